@@ -55,6 +55,8 @@ impl Shell {
         sandbox.set_env("PATH", path.to_str().expect("UTF-8"));
         let home = sandbox.project();
         sandbox.set_env("HOME", home.to_str().expect("UTF-8"));
+        sandbox.write("passphrase", "secret");
+        sandbox.set_env("ASSIZE_PASSPHRASE_FILE", "passphrase");
         Self(sandbox)
     }
 

@@ -445,6 +445,7 @@ async fn unknown_peer_gets_only_shared_builds() {
     let node = LocalNode::start(&[], &[]).await;
     let mut peer = UnknownPeer::connect(&node).await;
     let [key, other] = [1, 2].map(|n| SigningKey::from_bytes(&[n; 32]));
+    let key = node::attest::Attester { key: key.into(), sync: None };
     let (action, built) = record_build(&node.store, b"DB_PASSWORD=hunter2");
     let id = action.id();
     let source = *action.inputs().next().unwrap();
@@ -486,8 +487,9 @@ async fn unknown_peer_gets_only_shared_builds() {
 #[test]
 fn proofs_share_nothing() {
     let home = tempfile::tempdir().unwrap();
-    let store = Store::open(home.path(), |_| false).unwrap();
+    let store = std::sync::Arc::new(Store::open(home.path(), |_| false).unwrap());
     let [key, other] = [1, 2].map(|n| SigningKey::from_bytes(&[n; 32]));
+    let key = node::attest::Attester { key: key.into(), sync: None };
     let (action, built) = record_build(&store, b"source");
     let claim =
         Body::Built(node::attest::attestation(&built, &AttesterKey::from_signing_key(&other)));

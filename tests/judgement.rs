@@ -20,6 +20,7 @@ use std::{
 use protocol::{
     evidence::{Equivocation, Evidence, Revocation},
     execution_proof::{ExecutionProof, TranscriptHash},
+    feed::{Head, SignedHead},
     id::{ActionId, StatementId},
     key::{AttesterKey, Context, Signature, SigningKey},
     name::Name,
@@ -117,21 +118,59 @@ fn sign_statement(value: &Value, action: ActionId) -> Signed {
         Body::Succeed { successor, consent }
     };
     let prev = StatementId::from_bytes(if seq == 0 { [0; 32] } else { [1; 32] });
-    Statement { attester, seq, prev, time: 0, body }.sign(&signing).unwrap()
+    let time = value["time"].as_u64().unwrap_or(0);
+    Statement { attester, seq, prev, time, body }.sign(&signing).unwrap()
 }
 
 fn list_field<'v>(value: &'v Value, field: &str) -> impl Iterator<Item = &'v Value> {
     value[field].as_array().into_iter().flatten()
 }
 
+/// Returns the head of a feed with `len` entries. `last` is `known` or `other` (SPEC §0.6).
+fn head(statements: &[Signed], by: &Value, len: u64, last: &Value) -> Head {
+    let (attester, _) = find_key(by.as_str().unwrap());
+    let Some(seq) = len.checked_sub(1) else { return Head::empty(attester) };
+    if last == "known" {
+        return Head::after(entry(statements, &attester, seq).unwrap());
+    }
+    let other = json!({ "by": by, "seq": seq, "failed": "trap" });
+    Head::after(&sign_statement(&other, ActionId::from_bytes([2; 32])))
+}
+
+fn entry<'s>(statements: &'s [Signed], by: &AttesterKey, seq: u64) -> Option<&'s Signed> {
+    statements.iter().find(|s| s.statement().attester == *by && s.statement().seq == seq)
+}
+
+fn voters(case: &Value, roster: &Roster, statements: &[Signed]) -> Voters {
+    let mut statuses: KeyStatuses = evidence(case, statements).iter().collect();
+    statuses
+        .check_anchors(|by, seq| Ok::<_, ()>(entry(statements, by, seq).map(Signed::id)))
+        .unwrap();
+    let now = case["now"].as_u64().unwrap();
+    let voters = Voters::new(roster, Some(find_key(text_field(case, "self")).0), &statuses, now);
+    let last = |key: &AttesterKey| {
+        let heads = statements.iter().map(Head::after).filter(|head| head.attester() == *key);
+        heads.max_by_key(Head::len).unwrap_or(Head::empty(*key))
+    };
+    let heads: Vec<_> = voters.keys().map(|(key, _)| last(key)).collect();
+    voters.with_heads(heads, now)
+}
+
 fn evidence(case: &Value, statements: &[Signed]) -> Vec<Evidence> {
     let mut evidence: Vec<_> = statements.iter().cloned().map(Evidence::Statement).collect();
     for revocation in list_field(case, "revocations") {
         let (_, signing) = find_key(revocation[0].as_str().unwrap());
-        evidence.push(Evidence::Revocation(Revocation::sign(
-            &signing,
-            revocation[1].as_u64().unwrap(),
-        )));
+        let since = revocation[1].as_u64().unwrap();
+        let anchor =
+            revocation.get(2).map(|last| head(statements, &revocation[0], since, last).last());
+        evidence.push(Evidence::Revocation(Revocation::try_sign(&signing, since, anchor).unwrap()));
+    }
+    for signed in list_field(case, "heads") {
+        let (_, signing) = find_key(signed[0].as_str().unwrap());
+        let head = head(statements, &signed[0], signed[1].as_u64().unwrap(), &signed[3]);
+        evidence.push(Evidence::Head(
+            SignedHead::sign(&signing, &head, signed[2].as_u64().unwrap()).unwrap(),
+        ));
     }
     for by in list_field(case, "equivocations") {
         let fork = |nar: u8| {
@@ -177,9 +216,7 @@ fn check_verdict(case: &Value) -> String {
     let action = text_field(case, "action").parse().unwrap();
     let statements: Vec<_> =
         list_field(case, "statements").map(|value| sign_statement(value, action)).collect();
-    let standings: KeyStatuses = evidence(case, &statements).iter().collect();
-    let own = find_key(text_field(case, "self")).0;
-    let mut voters = Voters::new(&roster, Some(own), &standings, case["now"].as_u64().unwrap());
+    let mut voters = voters(case, &roster, &statements);
     voters.check();
     if policy.needs_checked_proofs() {
         let known = earlier_checks(case, &voters);

@@ -279,6 +279,11 @@ POLICIES = {
     "exemption_day_short": {"exemptions": [exemption("alice", until="2999-1-1")]},
     "exemption_reason_empty": {"exemptions": [exemption("alice", why="")]},
     "exemption_reason_1025": {"exemptions": [exemption("alice", why="x" * 1025)]},
+    "ok_fresh": {"fresh": "9999 days"},
+    "fresh_zero": {"fresh": "0 days"},
+    "fresh_too_long": {"fresh": "10000 days"},
+    "fresh_with_sign": {"fresh": "+1 day"},
+    "fresh_number": {"fresh": 7},
     "distinct_nothing": {"rule": {"atLeast": 1, "of": ["alice"], "distinct": []}},
 }
 for name, policy in POLICIES.items():
@@ -373,3 +378,51 @@ verdict("self_needs_no_proof", {"rule": "self", "executionProof": "present"}, sa
 holds = {"rule": TWO, "dissent": "hold"}
 verdict("dissent_without_proof", holds | {"executionProof": "present"}, *alike[:2], says(3, 2))
 verdict("disputed_under_hold_without_winner", holds, says(1), says(2, 2))
+
+# SPEC §10.6 and §15.1: anchors.
+ALICE = {"rule": "alice"}
+forked = {"equivocations": [key(1)]}
+verdict("anchor_outlasts_equivocation", ALICE, says(1), says(1, 2, 1), revocations=[[key(1), 1, "known"]], **forked)
+verdict("anchor_absent_with_equivocation", ALICE, says(1), revocations=[[key(1), 1]], **forked)
+verdict("anchor_in_other_branch", ALICE, says(1), revocations=[[key(1), 1, "other"]])
+verdict("anchor_after_last_entry", ALICE, says(1), revocations=[[key(1), 5, "other"]])
+verdict("anchors_conflict", ALICE, says(1), revocations=[[key(1), 1, "known"], [key(1), 5, "other"]])
+earlier = [[key(1), 2, "known"], [key(1), 1]]
+verdict("anchor_with_earlier_revocation", ALICE, says(1), says(1, 2, 1), revocations=earlier, **forked)
+verdict("anchor_allows_no_successor", ALICE, succeeds(1, 5, 0), says(5), revocations=[[key(1), 1, "known"]], **forked)
+
+# SPEC §15.7: the age of a feed.
+DAY = {"rule": "alice", "fresh": "1 day"}
+verdict("fresh_at_limit", DAY, says(1, time=NOW - 86_400))
+verdict("stale_after_limit", DAY, says(1, time=NOW - 86_401))
+verdict("fresh_by_head", DAY, says(1), heads=[[key(1), 1, NOW, "known"], [key(1), 1, 5, "known"]])
+verdict("stale_with_withheld_entry", DAY, says(1), heads=[[key(1), 1, NOW, "known"], [key(1), 2, NOW - 1, "other"]])
+verdict("stale_with_head_of_other_branch", DAY, says(1), heads=[[key(1), 1, NOW, "other"]])
+verdict("fresh_in_near_future", DAY, says(1, time=NOW + 3600))
+verdict("stale_in_far_future", DAY, says(1, time=NOW + 3601))
+verdict("stale_after_revocation", DAY, says(1, time=NOW), revocations=[[key(1), 1, "known"]])
+verdict("fresh_by_head_of_successor", DAY, says(1), succeeds(1, 5, 1), heads=[[key(5), 0, NOW, "known"]])
+verdict("stale_with_head_of_old_key", DAY, says(1), succeeds(1, 5, 1), heads=[[key(1), 2, NOW, "known"]])
+verdict("stale_dissent_holds", DAY | {"dissent": "hold"}, says(1, time=NOW), says(2, 2))
+verdict("stale_votes_can_still_win", DAY | {"rule": TWO}, says(1), says(2), says(3, 2))
+verdict("stale_side_keeps_dispute", DAY | {"rule": rule(1, *ALL)}, says(1), says(2, 2, time=NOW))
+verdict("self_is_never_stale", DAY | {"rule": "self"}, says(SELF))
+
+
+def signature(context, *parts):
+    data = b"".join(part.to_bytes(8, "big") if isinstance(part, int) else part for part in parts)
+    return curve.sign(SECRETS[1], f"assize 2026-11 {context}\n".encode() + data)
+
+
+SIGNER, YEAR_10000 = curve.public(SECRETS[1]), 253_402_300_800
+ITEMS = {
+    "ok_anchor": ["revocation", SIGNER, 3, signature("revocation", SIGNER, 3, HASH), HASH],
+    "anchor_not_signed": ["revocation", SIGNER, 3, signature("revocation", SIGNER, 3), HASH],
+    "anchor_removed": ["revocation", SIGNER, 3, signature("revocation", SIGNER, 3, HASH)],
+    "anchor_before_entry_0": ["revocation", SIGNER, 0, signature("revocation", SIGNER, 0, HASH), HASH],
+    "ok_head": ["head", SIGNER, 3, NOW, HASH, signature("head", SIGNER, 3, NOW, HASH)],
+    "head_time_changed": ["head", SIGNER, 3, NOW + 1, HASH, signature("head", SIGNER, 3, NOW, HASH)],
+    "head_in_year_10000": ["head", SIGNER, 3, YEAR_10000, HASH, signature("head", SIGNER, 3, YEAR_10000, HASH)],
+}
+for name, item in ITEMS.items():
+    write(f"evidence/{name}.evidence", b"assize evidence 1\n" + encode(item))

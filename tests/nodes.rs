@@ -67,6 +67,7 @@ fn equivocation_is_detected_by_all_nodes() {
     mallory.sandbox.ok(["key", "backup", "backup"]);
     let backup = mallory.sandbox.project().join("backup");
     twin.sandbox.ok(["key", "restore", backup.to_str().expect("a path")]);
+    twin.sandbox.ok(["attest", "publish", "--force"]);
     mallory.sandbox.build("b");
     twin.sandbox.build("c");
     for machine in [&alice, &bob, &carol] {

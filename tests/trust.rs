@@ -83,7 +83,7 @@ impl Workspace {
         let items = evidence::read(&bytes).unwrap();
         let item = |item: UnverifiedEvidence| match item.verify().unwrap() {
             Evidence::Statement(signed) => Some(signed),
-            Evidence::Revocation(_) | Evidence::Equivocation(_) => None,
+            _ => None,
         };
         items.filter_map(|i| item(i.unwrap())).collect()
     }
@@ -165,6 +165,20 @@ fn manual_commands_have_documented_output() {
     }
 }
 
+#[test]
+fn manuals_about_keys_have_documented_output() {
+    let read = |page| fs::read_to_string(repository().join("docs").join(page)).unwrap();
+    for manual in ["keys.md", "stolen-key.md"].map(read) {
+        let workspace = Workspace::new(blocks(&read("trust.md"), "jsonnet")[0]);
+        let commands = commands(&manual, &["alice", "bob", "carol", "new", "thief"]);
+        assert!(commands.len() > 10, "only {} commands were found", commands.len());
+        for command in commands {
+            let CommandOutput { code, out, err } = workspace.shell(command.person, command.line);
+            assert!(command.matches(code, &out), "{command:#?}\n{code}\n{out}{err}");
+        }
+    }
+}
+
 const PROJECT: &str = "
 local assize = import 'assize.libsonnet';
 local tools = assize.tools(assize.source('files.wasm'), assize.source('unpack.wasm'));
@@ -209,7 +223,8 @@ fn attested_graph_is_resolved_without_builds() {
     let blocked = workspace.shell("carol", "assize why --all b");
     assert!(blocked.out.contains("to build  b: waits for a"), "{}", blocked.out);
     // Bob can attest `a` again, because he has built it.
-    workspace.ok("bob", "assize attest publish");
+    assert_eq!(workspace.ok("bob", "assize attest publish"), "");
+    workspace.ok("bob", "assize attest publish --retracted");
     workspace.ok("bob", "assize attest export -o bob.evidence");
     workspace.ok("carol", "assize attest import bob.evidence");
     assert_eq!(workspace.ok("carol", "assize why --all b"), known);

@@ -17,6 +17,7 @@ use crate::{
     exit::CliError,
     network::{LocalNode, Reach},
     progress::Display,
+    signing,
 };
 
 /// The options shared by all commands that build packages.
@@ -62,6 +63,13 @@ impl BuildArgs {
         let config = context.config()?;
         let mut fetch = config.fetch.clone();
         fetch.offline |= self.offline;
+        let share = self.share || root.is_some_and(|root| config.shares(root));
+        let key = match config.attests() {
+            true if share => Some(context.unlocked_key()?),
+            // A private build is signed only if others have built it, which is worth no question.
+            true => Some(signing::unlock_silently(context.key()?)?),
+            false => None,
+        };
         Ok(RealiseOptions {
             jobs: self.jobs.map_or_else(|| config.jobs(), usize::from),
             again,
@@ -70,9 +78,13 @@ impl BuildArgs {
             keep_failed: self.keep_failed.as_deref().map(std::path::absolute).transpose()?,
             fetch,
             substituter: None,
-            share: self.share || root.is_some_and(|root| config.shares(root)),
-            attester: if config.attests() { Some(context.key()?) } else { None },
+            share,
+            attester: key.map(|key| context.attester(key, self.reach())),
         })
+    }
+
+    fn reach(&self) -> Reach {
+        if self.offline { Reach::Offline } else { Reach::Peers }
     }
 
     /// Returns a substituter, unless `--no-substitute` is given, the roster is empty, or all
@@ -88,8 +100,7 @@ impl BuildArgs {
         if self.no_substitute || nobody_else || self.has_all_outputs(context, store, evaluation)? {
             return Ok((None, None));
         }
-        let reach = if self.offline { Reach::Offline } else { Reach::Peers };
-        let (substitutes, local) = context.substitutes(store, reach)?;
+        let (substitutes, local) = context.substitutes(store, self.reach())?;
         Ok((Some(Arc::new(substitutes)), local))
     }
 

@@ -13,13 +13,10 @@ use node::{
     config::Config,
     eval::{self, EvalLimits, Evaluation, Mode, Request, Root},
     judgement::{RosterFile, TrustState},
-    key::Keys,
+    key::{KeyFile, Keys},
     realise::{Observer, RealiseOptions, Realised, Realiser},
 };
-use protocol::{
-    id::DerivationId,
-    key::{AttesterKey, SigningKey},
-};
+use protocol::id::DerivationId;
 use store::{Notice, OpenError, Store};
 
 use crate::{
@@ -253,14 +250,14 @@ impl Context {
         Keys::new(&self.home)
     }
 
-    /// Returns this machine's key. Creates it on first use.
-    pub(crate) fn key(&self) -> Result<SigningKey, CliError> {
+    /// Returns this machine's key. Creates it on first use. It may be encrypted.
+    pub(crate) fn key(&self) -> Result<KeyFile, CliError> {
         let keys = self.keys();
         let (key, made) = keys.load_or_create()?;
         if made {
             self.tell(&format!(
                 "created this machine's key, {}; run `assize key backup DIR` to back it up",
-                AttesterKey::from_signing_key(&key)
+                key.attester()
             ));
         }
         Ok(key)
@@ -281,7 +278,7 @@ impl Context {
             Some(policy) => Some(policy),
             None => self.config()?.policy,
         };
-        let own = self.keys().load()?.map(|key| AttesterKey::from_signing_key(&key));
+        let own = self.keys().attester()?;
         let roster = self.roster().read()?;
         Ok(TrustState::new(store.clone(), roster, policy.as_ref(), own)?)
     }

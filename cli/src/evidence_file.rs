@@ -48,6 +48,8 @@ pub(crate) struct ImportSummary {
     known: u64,
     equivocations: Vec<AttesterKey>,
     refused: u64,
+    /// The keys among `equivocations` whose earlier entries still count.
+    protected: Vec<AttesterKey>,
 }
 
 impl ImportSummary {
@@ -76,7 +78,13 @@ impl std::fmt::Display for ImportSummary {
         if self.refused > 0 {
             write!(f, ", {} rejected", self.refused)?;
         }
-        for key in &self.equivocations {
+        for key in &self.protected {
+            write!(
+                f,
+                "\n{key} signed contradicting statements, but is revoked; the entries before the revocation still count"
+            )?;
+        }
+        for key in self.equivocations.iter().filter(|key| !self.protected.contains(key)) {
             write!(
                 f,
                 "\n{key} equivocated: it signed two contradicting statements and has lost all its votes"
@@ -112,6 +120,11 @@ pub(crate) fn import_file(
             break;
         }
         store.ingest(batch)?.into_iter().for_each(|kept| summary.add(context, kept));
+    }
+    for key in &summary.equivocations {
+        if node::attest::key_status(store, key)?.key_invalidation().is_none() {
+            summary.protected.push(*key);
+        }
     }
     match failed {
         None => Ok(summary),

@@ -257,6 +257,7 @@ impl From<node::key::KeyFileError> for CliError {
                     path.display()
                 )
             }
+            KeyFileError::WrongPassphrase { .. } | KeyFileError::EmptyPassphrase => "try again with another passphrase".into(),
             KeyFileError::Io { .. } | KeyFileError::Foreign { .. } | KeyFileError::Random(_) => {
                 return Self::from_error(Code::Failed, &error);
             }
@@ -304,6 +305,9 @@ impl From<store::AppendSignedError> for CliError {
             store::AppendSignedError::Ingest(error) => error.into(),
             store::AppendSignedError::Feed(_) => Self::from_error(Code::Failed, &error)
                 .hint("this key has been replaced; run `assize key show` to see the current one"),
+            store::AppendSignedError::Sign(protocol::statement::SignError::Signer(error)) => {
+                error.into()
+            }
             store::AppendSignedError::Sign(_) => Self::from_error(Code::Failed, &error),
         }
     }
@@ -313,11 +317,17 @@ impl From<node::attest::AttestError> for CliError {
     fn from(error: node::attest::AttestError) -> Self {
         match error {
             node::attest::AttestError::Lookup(error) => error.into(),
-            node::attest::AttestError::Say(error) => error.into(),
-            node::attest::AttestError::Void { .. } => Self::from_error(Code::Failed, &error).hint(
-                "run `assize key rotate`, then share the new key with the people who trust you",
-            ),
+            node::attest::AttestError::Append(error) => error.into(),
+            node::attest::AttestError::Key(error) => error.into(),
+            _ => Self::new(Code::Failed, format!("cannot sign: {error}"))
+                .hint(crate::signing::hint(&error)),
         }
+    }
+}
+
+impl From<protocol::key::SignerError> for CliError {
+    fn from(error: protocol::key::SignerError) -> Self {
+        Self::from_error(Code::Key, &error).hint(crate::signing::UNLOCK_HINT)
     }
 }
 

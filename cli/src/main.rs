@@ -30,6 +30,7 @@ mod policy;
 mod progress;
 mod provenance;
 mod rebuild;
+mod signing;
 mod statements;
 mod target;
 mod verdict;

@@ -3,7 +3,7 @@
 
 use std::{
     collections::BTreeSet,
-    sync::Arc,
+    sync::{Arc, Mutex, PoisonError},
     time::{Duration, SystemTime, UNIX_EPOCH},
 };
 
@@ -13,11 +13,7 @@ use node::{
     net::{Config, Multiaddr, peers::PeersFile},
     substitute::Substituter,
 };
-use protocol::{
-    id::ActionId,
-    key::{AttesterKey, SigningKey},
-    rebuild_request::RebuildRequest,
-};
+use protocol::{id::ActionId, rebuild_request::RebuildRequest};
 use store::Store;
 use tokio::{runtime::Runtime, sync::mpsc, task::JoinHandle};
 
@@ -38,14 +34,18 @@ const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);
 /// statements in the store.
 const SYNC_TIMEOUT: Duration = Duration::from_secs(10);
 
+/// The temporary node of this process. A second one would have the same peer id.
+static LOCAL_NODE: Mutex<Option<mpsc::WeakSender<Command>>> = Mutex::new(None);
+
 /// Signs a rebuild request for these actions. The number of the request is the current time, so
 /// that later requests have higher numbers.
 pub(crate) fn rebuild_request(
-    key: &SigningKey,
+    context: &Context,
     actions: impl IntoIterator<Item = ActionId>,
-) -> RebuildRequest {
+) -> Result<RebuildRequest, CliError> {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    RebuildRequest::sign(key, u64::try_from(now.as_millis()).unwrap_or(u64::MAX), actions)
+    let number = u64::try_from(now.as_millis()).unwrap_or(u64::MAX);
+    Ok(RebuildRequest::try_sign(&context.unlocked_key()?, number, actions)?)
 }
 
 /// The nodes that a command may ask for statements and archives.
@@ -71,7 +71,7 @@ impl LocalNode {
     /// Starts a node that accepts no incoming connections.
     pub(crate) fn start(context: &Context, store: &Arc<Store>) -> Result<Self, CliError> {
         let config = Config { listen: Some(Vec::new()), ..context.config()?.network };
-        let own = context.keys().load()?.map(|key| AttesterKey::from_signing_key(&key));
+        let own = context.keys().attester()?;
         let runtime =
             tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build()?;
         let (commands, heard) = mpsc::channel(COMMAND_CAPACITY);
@@ -87,7 +87,15 @@ impl LocalNode {
             let driver = Driver::new(store.clone(), &config, &[], own, note)?;
             runtime.spawn(driver.run(heard))
         };
+        *LOCAL_NODE.lock().unwrap_or_else(PoisonError::into_inner) = Some(commands.downgrade());
         Ok(Self { commands, runtime: Some(runtime), running: Some(running) })
+    }
+
+    /// Returns a client for the temporary node of this process, if it is running.
+    fn running() -> Option<NodeClient> {
+        let commands =
+            LOCAL_NODE.lock().unwrap_or_else(PoisonError::into_inner).as_ref()?.upgrade()?;
+        (!commands.is_closed()).then_some(NodeClient::InProcess(commands))
     }
 
     /// Returns a client for this node.
@@ -144,23 +152,32 @@ impl Context {
         store: &Arc<Store>,
         reach: Reach,
     ) -> Result<(Option<NodeClient>, Option<LocalNode>), CliError> {
-        let (node, local) = match (reach, NodeClient::connect(&self.home)) {
-            (Reach::Offline, _) => (None, None),
-            (_, Ok(node)) => (Some(node), None),
-            (Reach::Peers, Err(_)) if PeersFile::new(&self.home).read()?.peers.is_empty() => {
-                (None, None)
-            }
-            (Reach::Peers | Reach::LocalNetwork, Err(_)) => {
-                let local = LocalNode::start(self, store)?;
-                (Some(local.node()), Some(local))
-            }
-        };
+        let (node, local) = self.connect(store, reach)?;
         if let Some(node) = node.clone()
             && !self.block_on(async move { node.wait_for_sync(SYNC_TIMEOUT).await })??
         {
             self.tell("the node has not received all statements yet, so some may be missing");
         }
         Ok((node, local))
+    }
+
+    /// Like [`Context::node`], but does not wait.
+    pub(crate) fn connect(
+        &self,
+        store: &Arc<Store>,
+        reach: Reach,
+    ) -> Result<(Option<NodeClient>, Option<LocalNode>), CliError> {
+        Ok(match (reach, LocalNode::running().or_else(|| NodeClient::connect(&self.home).ok())) {
+            (Reach::Offline, _) => (None, None),
+            (_, Some(node)) => (Some(node), None),
+            (Reach::Peers, None) if PeersFile::new(&self.home).read()?.peers.is_empty() => {
+                (None, None)
+            }
+            (Reach::Peers | Reach::LocalNetwork, None) => {
+                let local = LocalNode::start(self, store)?;
+                (Some(local.node()), Some(local))
+            }
+        })
     }
 }
 
@@ -200,7 +217,7 @@ impl Log {
                 format!("temporarily banned {node}: {why:?}")
             }
             NodeEvent::Equivocation { attester } => {
-                format!("{attester} signed two contradicting statements and has lost all its votes")
+                format!("{attester} signed two contradicting statements")
             }
             NodeEvent::Warning { message: what } => format!("warning: {what}"),
         };

@@ -12,7 +12,7 @@ use trust::policy::{PackagePolicy, Preset, RuleSource};
 use crate::{
     exit::{CliError, Code},
     file,
-    output::Line,
+    output::{Line, count},
     target::package_name,
     verdict::mark,
 };
@@ -63,8 +63,13 @@ pub(crate) fn describe(view: &PackagePolicy<'_>) -> Line {
     };
     let preset = view.preset().map_or_else(String::new, |preset| format!("{preset}: "));
     let (dissent, proof) = (json!(view.dissent()), json!(view.execution_proof()));
+    let fresh = match view.fresh().map(|age| age.as_secs() / 3600) {
+        Some(hours) if hours % 24 == 0 => format!("; fresh: {}", count(hours / 24, "day")),
+        Some(hours) => format!("; fresh: {}", count(hours, "hour")),
+        None => String::new(),
+    };
     Line::new(format!(
-        "{of}: {preset}{}; dissent: {}; execution proof: {}",
+        "{of}: {preset}{}; dissent: {}; execution proof: {}{fresh}",
         view.rule(),
         dissent.as_str().unwrap_or_default(),
         proof.as_str().unwrap_or_default()

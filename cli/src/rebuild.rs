@@ -18,8 +18,9 @@ use trust::audit::Support;
 use crate::{
     context::Context,
     exit::{CliError, Code},
+    network::Reach,
     output::{self, Line, Style},
-    statements,
+    signing, statements,
 };
 
 /// Creates a rebuilder that signs with this machine's key. Fails if this system cannot confine
@@ -35,7 +36,9 @@ pub(crate) fn rebuilder(
             .caused_by(Some(&e))
             .hint("run `assize doctor` to see how to enable it")
     })?;
-    Ok(Rebuilder::new(context.builder(store), node, context.key()?, limits))
+    let reach = if node.is_some() { Reach::Peers } else { Reach::Offline };
+    let attester = context.attester(context.unlocked_key()?, reach);
+    Ok(Rebuilder::new(context.builder(store), node, attester, limits))
 }
 
 /// Converts an error from a rebuilder, and adds a hint about the next step.
@@ -91,9 +94,8 @@ pub(crate) fn rebuild_error(action: &ActionId, error: &RebuildError) -> CliError
         RebuildError::Realise(_) | RebuildError::Unstable => {
             (Code::NotDeterministic, format!("run `assize show {action}` to see the action"))
         }
-        RebuildError::Attest(_)
-        | RebuildError::Say(_)
-        | RebuildError::Provenance(_)
+        RebuildError::Attest(error) => (Code::Failed, signing::hint(error).into()),
+ RebuildError::Provenance(_)
         | RebuildError::Lookup(_) => {
             (Code::Failed, "run `assize doctor` to check the free disk space".into())
         }

@@ -18,7 +18,7 @@ pub(crate) fn find_attester(context: &Context, text: &str) -> Result<AttesterKey
         return text.parse().map_err(|e: KeyError| CliError::from_error(Code::Key, &e));
     }
     if text == SELF {
-        return Ok(AttesterKey::from_signing_key(&context.key()?));
+        return Ok(context.key()?.attester());
     }
     let roster = context.roster().read()?;
     let named = text.parse().ok().and_then(|name| roster.get(&name).map(|attester| attester.key));
@@ -33,6 +33,9 @@ pub(crate) fn describe_invalidation(invalidation: Invalidation) -> String {
     match invalidation {
         Invalidation::Equivocated => "equivocated: the key has lost all its votes".into(),
         Invalidation::Revoked { since } => format!("revoked from entry {since} on"),
+        Invalidation::AnchorMissing { seq } => {
+            format!("revoked, and entry {seq} is missing here or is not the owner's")
+        }
         Invalidation::Ended { at } => format!("its feed ended at entry {at}"),
         Invalidation::Retracted { by } => format!("retracted by entry {by}"),
     }

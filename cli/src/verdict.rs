@@ -5,7 +5,8 @@ use std::process::ExitCode;
 use protocol::{id::ActionId, name::Name, output::Output};
 use trust::{
     date::Day,
-    ledger::{ExclusionReason, Ineligible, ProofStatus},
+    key_status::Invalidation,
+    ledger::{ExcludedClaim, ExclusionReason, Ineligible, ProofStatus},
     policy::RuleSource,
     roster::SELF,
     verdict::{Outcome, Reasoning, RuleDetails, RuleStatus, Side, Verdict, Vote, VoterStatus},
@@ -55,7 +56,7 @@ pub(crate) fn explain(action: &ActionId, package: &Name, verdict: &Verdict) -> V
         word.and(format!("  {package}  {action}")),
         Line::new(describe_rule_source(reasoning)),
     ];
-    add_rule_lines(&reasoning.rule, 0, &mut lines);
+    add_rule_lines(&reasoning.rule, &reasoning.excluded, 0, &mut lines);
     for side in &reasoning.sides {
         lines.push(describe_side(side));
         lines.extend(side.votes.iter().map(|vote| Line::new(describe_vote(vote)).indented(2)));
@@ -99,18 +100,39 @@ fn describe_rule_source(reasoning: &Reasoning) -> String {
     }
 }
 
-fn add_rule_lines(node: &RuleStatus, depth: usize, lines: &mut Vec<Line>) {
+fn add_rule_lines(
+    node: &RuleStatus,
+    excluded: &[ExcludedClaim],
+    depth: usize,
+    lines: &mut Vec<Line>,
+) {
     let mark =
         if node.met { Line::styled(Style::Good, "✔") } else { Line::styled(Style::Dim, "·") };
     let line = mark.and(format!(" {}: ", node.rule)).indented(depth);
     match &node.is {
-        RuleDetails::Voter { status } => lines.push(match status {
-            VoterStatus::Agrees => line.and("agrees"),
-            VoterStatus::Unproven => line.and("agrees, but without the required execution proof"),
-            VoterStatus::Differs => line.and_styled(Style::Error, "got different outputs"),
-            VoterStatus::Nothing => line.and("no vote yet"),
-            VoterStatus::Ineligible(ineligible) => line.and(describe_ineligibility(ineligible)),
-        }),
+        RuleDetails::Voter { status, as_of } => {
+            let line = match status {
+                VoterStatus::Agrees => line.and("agrees"),
+                VoterStatus::Unproven => {
+                    line.and("agrees, but without the required execution proof")
+                }
+                VoterStatus::Stale => line.and("agreed, but the policy requires more recent news"),
+                VoterStatus::Differs => line.and_styled(Style::Error, "got different outputs"),
+                VoterStatus::Nothing => {
+                    match excluded.iter().any(|claim| claim.voter.as_str() == node.rule) {
+                        true => line.and("no vote that counts"),
+                        false => line.and("no vote yet"),
+                    }
+                }
+                VoterStatus::Ineligible(ineligible) => line.and(describe_ineligibility(ineligible)),
+            };
+            lines.push(match as_of {
+                Some(time) => {
+                    line.and_styled(Style::Dim, format!(", as of {}", describe_time(*time)))
+                }
+                None => line,
+            });
+        }
         RuleDetails::AtLeast { have, need, distinct, of } => {
             let distinct: Vec<_> = distinct
                 .iter()
@@ -122,8 +144,17 @@ fn add_rule_lines(node: &RuleStatus, depth: usize, lines: &mut Vec<Line>) {
                 format!(" ({})", distinct.join(", "))
             };
             lines.push(line.and(format!("{have} of {need} needed{distinct}")));
-            of.iter().for_each(|node| add_rule_lines(node, depth + 1, lines));
+            of.iter().for_each(|node| add_rule_lines(node, excluded, depth + 1, lines));
         }
+    }
+}
+
+fn describe_time(time: u64) -> String {
+    match node::attest::now().saturating_sub(time) / 60 {
+        0 => "a moment ago".into(),
+        minutes @ ..120 => format!("{} ago", output::count(minutes, "minute")),
+        minutes @ ..2880 => format!("{} hours ago", minutes / 60),
+        minutes => format!("{} days ago", minutes / 1440),
     }
 }
 
@@ -170,7 +201,17 @@ fn describe_vote(vote: &Vote) -> String {
 /// Returns the best next step for the user, if any.
 pub(crate) fn next_step(verdict: &Verdict) -> Option<String> {
     let Verdict { outcome, reasoning } = verdict;
-    let others = reasoning.missing.iter().map(Name::as_str).filter(|name| *name != SELF);
+    let is_revoked = |name: &Name| {
+        reasoning.excluded.iter().any(|claim| {
+            claim.voter == *name
+                && matches!(
+                    claim.reason,
+                    ExclusionReason::Invalidated(Invalidation::Revoked { .. })
+                )
+        })
+    };
+    let others = verdict.stale_voters().chain(&reasoning.missing).filter(|name| !is_revoked(name));
+    let others = others.map(Name::as_str).filter(|name| *name != SELF);
     let others: Vec<_> = others.take(5).collect();
     match outcome {
         Outcome::Accepted { .. } => None,

@@ -4,21 +4,116 @@
 //! A result is recorded before the statement about it is signed. If the process crashes in between,
 //! only the signature is missing, and [`unsigned_builds`] finds the result.
 
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::{
+    sync::Arc,
+    time::{Duration, SystemTime, UNIX_EPOCH},
+};
 
 use protocol::{
+    evidence::Evidence,
+    feed::SignedHead,
     id::ActionId,
-    key::{AttesterKey, SigningKey},
+    key::AttesterKey,
     name::Name,
-    statement::{Attestation, Body, Platform, Signed},
+    statement::{Attestation, Body, Platform, SignError, Signed},
 };
 use store::{AppendSignedError, LookupError, Realisation, Store};
 use trust::key_status::{Invalidation, KeyStatus, KeyStatuses};
 
-use crate::sharing;
+use crate::{
+    key::{Doubt, KeyFile, KeyFileError, Keys},
+    sharing,
+};
 
 /// Name of the engine in attestations.
 pub const ENGINE: &str = "wasmtime-48.0.11";
+
+/// Interval at which the head of an unchanged feed is signed again.
+const HEAD_INTERVAL: Duration = Duration::from_hours(1);
+
+/// Gets the entries of this machine's feed that only its peers have.
+pub trait FeedSync: std::fmt::Debug + Send + Sync {
+    /// Blocks until the store has these entries, or returns the reason why it does not.
+    fn sync(&self, store: &Arc<Store>, own: &AttesterKey) -> Result<(), String>;
+}
+
+/// The key of this machine. It signs only if the store has its whole feed (SPEC §10.7).
+#[derive(Debug, Clone)]
+pub struct Attester {
+    pub key: KeyFile,
+    /// `None` if no peers are asked.
+    pub sync: Option<Arc<dyn FeedSync>>,
+}
+
+impl Attester {
+    pub fn public(&self) -> AttesterKey {
+        self.key.attester()
+    }
+
+    /// Returns an error if a new statement would not count, or could be an equivocation.
+    pub fn check(&self, store: &Arc<Store>) -> Result<(), AttestError> {
+        let attester = self.public();
+        let synced = self.sync.as_ref().map_or(Ok(()), |peers| peers.sync(store, &attester));
+        if let Some(why) = invalidation_of_next(store, &attester)? {
+            return Err(AttestError::Void { attester, why });
+        }
+        match Keys::new(store.home()).doubt()? {
+            Some(doubt) => Err(doubt.into()),
+            None => synced.map_err(AttestError::Sync),
+        }
+    }
+
+    /// Signs the next statement of the feed.
+    pub fn append(&self, store: &Arc<Store>, body: Body) -> Result<Signed, AttestError> {
+        self.check(store)?;
+        Ok(store.append_signed(&self.key, now(), [body])?.remove(0))
+    }
+
+    /// Signs the head of the feed, unless the feed has a recent time.
+    pub fn refresh_head(&self, store: &Arc<Store>) -> Result<(), AttestError> {
+        if is_head_due(store, &self.public())? {
+            self.check(store)?;
+            let signed = SignedHead::sign(&self.key, &store.head(&self.public())?, now());
+            let signed = signed.map_err(|e| AppendSignedError::from(SignError::from(e)))?;
+            store.ingest([Evidence::Head(signed)]).map_err(AppendSignedError::from)?;
+            if is_head_due(store, &self.public())? {
+                return Err(AttestError::LaterHead);
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Returns `true` if the head of this machine's feed should be signed now.
+pub fn is_head_due(store: &Store, own: &AttesterKey) -> Result<bool, LookupError> {
+    let head = store.head(own)?;
+    // A machine that only downloads has no votes to keep fresh.
+    if head.is_empty() && Keys::new(store.home()).retired().next().is_none() {
+        return Ok(false);
+    }
+    let as_of = key_status(store, own)?.as_of(&head, now());
+    Ok(as_of.is_none_or(|time| now().saturating_sub(time) >= HEAD_INTERVAL.as_secs()))
+}
+
+/// Reads the evidence about some keys.
+pub fn key_statuses(
+    store: &Store,
+    keys: impl IntoIterator<Item = AttesterKey>,
+) -> Result<KeyStatuses, LookupError> {
+    let mut statuses = KeyStatuses::default();
+    for key in keys {
+        store.key_evidence(&key)?.iter().for_each(|evidence| statuses.apply(evidence));
+    }
+    statuses.check_anchors(|key, seq| {
+        store.statements(key, seq).next().map(|entry| entry.map(|signed| signed.id())).transpose()
+    })?;
+    Ok(statuses)
+}
+
+/// Reads the evidence about one key.
+pub fn key_status(store: &Store, key: &AttesterKey) -> Result<KeyStatus, LookupError> {
+    Ok(key_statuses(store, [*key])?.get(key).cloned().unwrap_or_default())
+}
 
 /// The result of an attempt to attest a local execution.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -42,12 +137,21 @@ pub enum Attested {
 pub enum AttestError {
     #[error("cannot read earlier statements")]
     Lookup(#[from] LookupError),
-    #[error("cannot sign the result")]
-    Say(#[from] AppendSignedError),
+    #[error(transparent)]
+    Append(#[from] AppendSignedError),
+    #[error(transparent)]
+    Key(#[from] KeyFileError),
+    #[error(transparent)]
+    Doubt(#[from] Doubt),
+    #[error("cannot get the latest entries of the key's feed: {0}")]
+    Sync(String),
+    #[error("the key has signed a head with a future time, or with entries that this store lacks")]
+    LaterHead,
     /// The key is no longer valid, so new statements would not count.
-    #[error("cannot sign the result: {attester} {}", match why {
+    #[error("{attester} {}", match why {
         Invalidation::Equivocated => "has signed contradicting statements".to_owned(),
         Invalidation::Revoked { since } => format!("was revoked from entry {since} on"),
+        Invalidation::AnchorMissing { seq } => format!("was revoked after an entry {seq} that this store does not have"),
         Invalidation::Ended { at } => format!("was replaced by another key at entry {at}"),
         Invalidation::Retracted { by } => format!("has retracted this statement at entry {by}"),
     })]
@@ -81,29 +185,33 @@ pub fn invalidation_of_next(
     store: &Store,
     attester: &AttesterKey,
 ) -> Result<Option<Invalidation>, LookupError> {
-    let statuses: KeyStatuses = store.key_evidence(attester)?.iter().collect();
-    let Some(status) = statuses.get(attester) else { return Ok(None) };
-    Ok(status.invalidation(store.head(attester)?.len()))
+    Ok(key_status(store, attester)?.invalidation(store.head(attester)?.len()))
 }
 
 /// Signs an attestation for a local execution, unless one already exists or the build is private.
 pub fn attest(
-    store: &Store,
-    key: &SigningKey,
+    store: &Arc<Store>,
+    key: &Attester,
     built: &Realisation,
 ) -> Result<Attested, AttestError> {
-    let attester = AttesterKey::from_signing_key(key);
+    let attester = key.public();
     if !sharing::may_sign(store, built)? {
         return Ok(Attested::Private);
     }
-    match existing_attestation(store, &attester, built)? {
+    let mut existing = existing_attestation(store, &attester, built)?;
+    if existing.is_none() {
+        let before = store.head(&attester)?;
+        key.check(store)?;
+        // After a restore, the check may have downloaded an attestation of this action.
+        if store.head(&attester)? != before {
+            existing = existing_attestation(store, &attester, built)?;
+        }
+    }
+    match existing {
         Some(known) => Ok(known),
         None => {
-            if let Some(why) = invalidation_of_next(store, &attester)? {
-                return Err(AttestError::Void { attester, why });
-            }
             let body = Body::Built(attestation(built, &attester));
-            let signed = store.append_signed(key, now(), [body])?.remove(0);
+            let signed = store.append_signed(&key.key, now(), [body])?.remove(0);
             Ok(Attested::New(Box::new(signed)))
         }
     }
@@ -121,6 +229,21 @@ pub fn unsigned_builds(store: &Store, key: &AttesterKey) -> Result<Vec<Realisati
     Ok(unsigned)
 }
 
+/// Returns `true` if one of `keys` has attested this result and then retracted it, even if the key
+/// has been revoked since.
+pub fn was_retracted(
+    store: &Store,
+    keys: &KeyStatuses,
+    built: &Realisation,
+) -> Result<bool, LookupError> {
+    Ok(store.claims(&built.action)?.iter().map(Signed::statement).any(|statement| {
+        matches!(&statement.body, Body::Built(claim) if claim.outputs == built.outputs)
+            && keys
+                .get(&statement.attester)
+                .is_some_and(|key| key.retraction(statement.seq).is_some())
+    }))
+}
+
 /// The attestations that this machine has retracted, for example because its engine had a bug.
 /// Their actions are treated as if they had not been executed, so they may be executed again.
 #[derive(Debug, Clone, Default)]
@@ -130,11 +253,10 @@ impl Retractions {
     /// Reads the retractions of `key`, which must be the key of this machine.
     pub fn load(store: &Store, key: Option<&AttesterKey>) -> Result<Self, LookupError> {
         let Some(key) = key else { return Ok(Self(None)) };
-        let statuses: KeyStatuses = store.key_evidence(key)?.iter().collect();
+        let status = key_status(store, key)?;
         // Most machines have never retracted anything. Storing `None` for them saves a lookup in
         // each later call.
-        let status = statuses.get(key).filter(|standing| standing.has_retracted());
-        Ok(Self(status.map(|standing| (*key, standing.clone()))))
+        Ok(Self(status.has_retracted().then_some((*key, status))))
     }
 
     /// Returns `true` if this machine has attested a result, and has retracted every attestation of
@@ -173,8 +295,8 @@ fn existing_attestation(
     key: &AttesterKey,
     built: &Realisation,
 ) -> Result<Option<Attested>, LookupError> {
-    let statuses: KeyStatuses = store.key_evidence(key)?.iter().collect();
-    let counts = |seq| statuses.get(key).is_none_or(|status| status.invalidation(seq).is_none());
+    let status = key_status(store, key)?;
+    let counts = |seq| status.invalidation(seq).is_none();
     let mut known = None;
     for claim in store.claims(&built.action)? {
         let statement = claim.statement();

@@ -35,13 +35,16 @@ pub(crate) fn change<T, E>(
     let lock = lock.map_err(|e| failed("lock", e))?;
     lock.lock().map_err(|e| failed("lock", e))?;
     let (result, text) = change()?;
-    let write = || {
-        let mut file = tempfile::NamedTempFile::new_in(dir)?;
-        file.write_all(text.as_bytes())?;
-        file.as_file().sync_all()?;
-        file.persist(path).map_err(|e| e.error)?;
-        File::open(dir)?.sync_all()
-    };
-    write().map_err(|e| failed("write", e))?;
+    write(path, text.as_bytes()).map_err(|e| failed("write", e))?;
     Ok(result)
+}
+
+/// Replaces a file atomically and durably. Only its owner can read the new file.
+pub fn write(path: &Path, content: &[u8]) -> io::Result<()> {
+    let dir = path.parent().unwrap_or(Path::new("/"));
+    let mut file = tempfile::NamedTempFile::new_in(dir)?;
+    file.write_all(content)?;
+    file.as_file().sync_all()?;
+    file.persist(path).map_err(|e| e.error)?;
+    File::open(dir)?.sync_all()
 }

@@ -7,6 +7,7 @@
 //!
 //! * `kept.rs`: gives the replicator access to the store.
 //! * `unknown.rs`: stores the feeds of unknown keys.
+//! * `own_feed.rs`: compares the feed of this machine with the copies of its peers.
 //! * `blobs.rs`: downloads and uploads archives.
 //! * `dials.rs`: dials the configured peers.
 //! * `reach.rs`: finds the addresses of this node and the providers of archives.
@@ -23,6 +24,7 @@ mod blobs;
 mod dials;
 mod kept;
 mod metrics;
+mod own_feed;
 mod reach;
 mod unknown;
 
@@ -42,6 +44,7 @@ use libp2p::{
     swarm::{DialError, SwarmEvent, dial_opts::DialOpts},
 };
 use protocol::{
+    evidence::{Evidence, KeyProofs, UnverifiedEvidence},
     id::NarHash,
     key::{AttesterKey, SigningKey},
     limits,
@@ -68,6 +71,7 @@ use self::{
     blobs::{Downloads, PartialFile, UploadLimit},
     dials::Dials,
     metrics::Metrics,
+    own_feed::Report,
     reach::Reach,
     unknown::UnknownFeeds,
 };
@@ -183,6 +187,8 @@ pub struct NodeStatus {
     pub neighbours: BTreeMap<String, Multiaddr>,
     /// State of the feeds and downloads.
     pub feeds: Status,
+    /// The key of this machine, once the store has all its entries that reachable peers have.
+    pub synced_key: Option<String>,
 }
 
 /// The reachability of a node.
@@ -278,12 +284,14 @@ pub struct Driver {
     metrics: Metrics,
     roster: Watched<RosterFile>,
     peers: Watched<PeersFile>,
+    keys: Watched<Keys>,
     own: Option<AttesterKey>,
     on_event: Box<dyn FnMut(NodeEvent) + Send>,
 }
 
 struct ConnectedPeer {
     address: Multiaddr,
+    report: Option<Report>,
     /// Slots for requests from this peer, and for uploads to it.
     request_slots: Arc<Semaphore>,
     upload_slots: Arc<Semaphore>,
@@ -323,6 +331,8 @@ enum Event {
     Piece { task: u64, nar: NarHash, piece: PieceResult },
     ArchiveAdded { nar: NarHash, result: Result<(), AddArchiveError> },
     Sent { bytes: u64 },
+    Reported { peer: PeerId, own: AttesterKey, report: Report },
+    Warning(String),
 }
 
 impl Driver {
@@ -336,7 +346,8 @@ impl Driver {
         on_event: impl FnMut(NodeEvent) + Send + 'static,
     ) -> Result<Self, DriverError> {
         let home = store.home().to_owned();
-        let key: SigningKey = Keys::new(&home).node()?;
+        let keys = Keys::new(&home);
+        let key: SigningKey = keys.node()?;
         let swarm = net::swarm(&key, config)?;
         let (sender, events) = mpsc::channel(EVENTS_MAX);
         let (roster, peers) = (RosterFile::new(&home), PeersFile::new(&home));
@@ -388,11 +399,15 @@ impl Driver {
             metrics: Metrics::new(),
             roster: Watched::new(roster, roster_path),
             peers: Watched::new(peers, peers_path),
+            keys: Watched { path: keys.path(), file: keys, changed: None },
             own,
             on_event: Box::new(on_event),
         };
         driver.read_peers()?;
         driver.provide_own(0)?;
+        for attester in driver.store.attesters()? {
+            driver.read_anchor(attester, &driver.store.key_evidence(&attester)?);
+        }
         Ok(driver)
     }
 
@@ -445,12 +460,18 @@ impl Driver {
 
     fn command(&mut self, command: Command) {
         match command {
-            Command::Status(reply) => _ = reply.send(self.status()),
+            Command::Status(reply) => {
+                // The caller may have just changed the key or the peers.
+                self.poll_files();
+                let _ = reply.send(self.status());
+            }
             Command::Metrics(reply) => {
                 let status = self.status();
                 let _ = reply.send(self.metrics.text(&status));
             }
             Command::WaitForSync(reply) => {
+                // The caller may have just changed the roster or the peers.
+                self.poll_files();
                 self.sync_waiters.retain(|waiter| !waiter.is_closed());
                 // If too many callers are waiting, give up immediately.
                 if self.sync_waiters.len() >= SYNC_WAITERS_MAX {
@@ -498,6 +519,7 @@ impl Driver {
             absent: absent.map(ToString::to_string).collect(),
             neighbours: self.reach.neighbours(),
             feeds: self.replicator.status(),
+            synced_key: self.confirm_own_feed().map(|key| key.to_string()),
         }
     }
 
@@ -524,6 +546,7 @@ impl Driver {
                 let group = net::address_group(&address);
                 let link = ConnectedPeer {
                     address: address.clone(),
+                    report: None,
                     request_slots: Arc::new(Semaphore::new(REQUESTS_PER_PEER_MAX)),
                     upload_slots: Arc::new(Semaphore::new(UPLOADS_PER_PEER_MAX)),
                 };
@@ -712,6 +735,8 @@ impl Driver {
                 };
                 self.input(Input::ArchiveAdded { nar, result: Err(why) });
             }
+            Event::Reported { peer, own, report } => self.on_report(&peer, own, report),
+            Event::Warning(message) => self.warn(&message),
             Event::Sent { bytes } => {
                 self.upload.sent(bytes);
                 self.metrics.sent(bytes);
@@ -748,18 +773,7 @@ impl Driver {
                     reply.map(|reply| reply.send(answer))
                 });
             }
-            Effect::Ingest { task, items } => {
-                let (store, events) = (self.store.clone(), self.sender.clone());
-                let unknown = self.unknown.clone();
-                let all_followed = self.replicator.followed();
-                let attesters = items.iter().map(|item| item.attester());
-                let followed = attesters.filter(|key| all_followed.contains(key)).collect();
-                spawn_blocking(move || {
-                    let result = kept::ingest(&store, &unknown, &followed, items)
-                        .map_err(|e| format!("cannot store statements from a peer: {e}"));
-                    let _ = events.blocking_send(Event::Ingested { task, result });
-                });
-            }
+            Effect::Ingest { task, items } => self.ingest(task, items),
             Effect::Forget { attester } => {
                 if let Err(error) = self.unknown.remove(&attester) {
                     self.warn(&format!("cannot remove the feed of {attester}: {error}"));
@@ -828,9 +842,26 @@ impl Driver {
         }
     }
 
+    fn ingest(&self, task: u64, items: Vec<UnverifiedEvidence>) {
+        let (store, events) = (self.store.clone(), self.sender.clone());
+        let unknown = self.unknown.clone();
+        let own = self.own;
+        let attesters = items.iter().map(|item| item.attester());
+        let followed = attesters.filter(|key| self.replicator.followed().contains(key)).collect();
+        spawn_blocking(move || {
+            if let Some(warning) = own.and_then(|own| own_feed::check_batch(&store, own, &items)) {
+                let _ = events.blocking_send(Event::Warning(warning));
+            }
+            let result = kept::ingest(&store, &unknown, &followed, items)
+                .map_err(|e| format!("cannot store statements from a peer: {e}"));
+            let _ = events.blocking_send(Event::Ingested { task, result });
+        });
+    }
+
     fn send_request(&mut self, node: NodeId, question: u64, request: Request) {
         let Some(peer) = node_id::to_peer_id(&node) else { return };
         let (stream, events) = (self.open(peer, net::QUERY), self.sender.clone());
+        let own = self.own;
         tokio::spawn(async move {
             let exchange = async {
                 let mut stream = stream.await.map_err(io::Error::other)?;
@@ -840,7 +871,11 @@ impl Driver {
             };
             let answer = time::timeout(REQUEST_TIMEOUT, exchange).await;
             let answer = answer.ok().and_then(Result::ok);
+            let report = own.and_then(|own| Report::from_exchange(own, &request, answer.as_ref()));
             let _ = events.send(Event::ResponseReceived { question, answer }).await;
+            if let Some((own, report)) = own.zip(report) {
+                let _ = events.send(Event::Reported { peer, own, report }).await;
+            }
         });
     }
 
@@ -902,6 +937,9 @@ impl Driver {
     /// Handles changes that other processes have made to the roster, the peers and the store. Also
     /// dials peers and announces archives.
     fn poll_files(&mut self) {
+        if self.keys.has_changed() {
+            self.read_own_key();
+        }
         // Evidence may arrive while its attester is added to the roster.
         let is_misplaced = !self.unknown.among(self.replicator.followed()).is_empty();
         if self.roster.has_changed() || is_misplaced {
@@ -941,10 +979,11 @@ impl Driver {
                 Ok(None) => {}
                 Err(error) => self.warn(&error),
             }
+            let evidence = self.store.key_evidence(&attester).unwrap_or_default();
+            self.read_anchor(attester, &evidence);
             // If the key has a successor, the feed of the successor must be followed, too.
-            let has_key_evidence =
-                || self.store.key_evidence(&attester).is_ok_and(|evidence| !evidence.is_empty());
-            if self.replicator.followed().contains(&attester) && has_key_evidence() {
+            let affects_keys = evidence.iter().any(|item| !matches!(item, Evidence::Head(_)));
+            if self.replicator.followed().contains(&attester) && affects_keys {
                 self.follow();
             }
             if Some(attester) == self.own
@@ -952,6 +991,12 @@ impl Driver {
             {
                 self.warn(&error);
             }
+        }
+    }
+
+    fn read_anchor(&mut self, attester: AttesterKey, evidence: &[Evidence]) {
+        if let Some((seq, _)) = KeyProofs::from_iter(evidence).anchor {
+            self.input(Input::Anchored { attester, seq });
         }
     }
 

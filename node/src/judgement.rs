@@ -138,11 +138,12 @@ impl TrustState {
             Some(policy) => Policy::compile(policy, &roster, now)?,
             None => Policy::default_for(&roster, now),
         };
-        let mut key_statuses = KeyStatuses::default();
-        for attester in store.attesters()? {
-            store.key_evidence(&attester)?.iter().for_each(|evidence| key_statuses.apply(evidence));
-        }
-        let mut voters = Voters::new(&roster, own, &key_statuses, now);
+        let attesters = store.attesters()?;
+        // Read the heads first, so that the statuses include every retraction up to these heads.
+        let heads: Vec<_> =
+            attesters.iter().map(|key| store.head(key)).collect::<Result<_, _>>()?;
+        let key_statuses = attest::key_statuses(&store, attesters)?;
+        let mut voters = Voters::new(&roster, own, &key_statuses, now).with_heads(heads, now);
         let retractions = Retractions::load(&store, own.as_ref())?;
         if policy.needs_checked_proofs() {
             let checked = checked(&mut Knowledge(&store, &retractions), &voters)?;

@@ -1,8 +1,9 @@
 //! The secret keys on disk. They are created on first use, and only their owner can read them.
 //!
 //! ```text
-//! keys/attester             the attester's key as text; mode 0600
-//! keys/node                 the node's key, in the same format
+//! keys/attester             the attester's key (file.rs, agent.rs); mode 0600
+//! keys/confirmed.json       the permission to continue its feed (doubt.rs)
+//! keys/node                 the node's key
 //! keys/attester.next        the attester's next key, during a succession
 //! keys/retired/<attester>   the attester's earlier keys
 //! ```
@@ -11,19 +12,29 @@
 //! the feed, it could sign a second statement with the same sequence number, and would lose all its
 //! votes (SPEC §10.6).
 
+mod agent;
+mod doubt;
+mod file;
+
 use std::{
     fs::{self, File, OpenOptions},
-    io::{self, Read as _, Write as _},
+    io::{self, Read as _},
     os::unix::fs::{
         DirBuilderExt as _, MetadataExt as _, OpenOptionsExt as _, PermissionsExt as _,
     },
     path::{Path, PathBuf},
 };
 
-use protocol::key::{AttesterKey, SecretError, SigningKey, parse_secret, secret_text};
+use protocol::key::{AttesterKey, SecretError, SigningKey};
 
-/// Maximum size of a key file in bytes: the text of a key and a newline.
-const FILE_BYTES_MAX: u64 = 128;
+pub use self::{
+    doubt::Doubt,
+    file::{FormatError, KeyFile},
+};
+use crate::document;
+
+/// Maximum size of a key file in bytes.
+pub const FILE_BYTES_MAX: u64 = 16 << 10;
 
 /// The error type for key files.
 #[derive(Debug, thiserror::Error)]
@@ -44,11 +55,15 @@ pub enum KeyFileError {
     Content {
         path: PathBuf,
         #[source]
-        source: SecretError,
+        source: FormatError,
     },
     /// A key already exists. Keys are never overwritten.
     #[error("`{path}` already exists and contains the key {attester}")]
     Exists { path: PathBuf, attester: AttesterKey },
+    #[error("wrong passphrase for {attester}")]
+    WrongPassphrase { attester: AttesterKey },
+    #[error("the passphrase is empty")]
+    EmptyPassphrase,
     #[error("cannot get random numbers from the system: {0}")]
     Random(getrandom::Error),
 }
@@ -79,24 +94,26 @@ impl Keys {
     /// # Errors
     ///
     /// Returns an error if the file is invalid, or if other users can read it.
-    pub fn load(&self) -> Result<Option<SigningKey>, KeyFileError> {
+    pub fn load(&self) -> Result<Option<KeyFile>, KeyFileError> {
         read(&self.path())
+    }
+
+    /// Returns the attester's public key, or `None` if it has not been created yet.
+    pub fn attester(&self) -> Result<Option<AttesterKey>, KeyFileError> {
+        Ok(self.load()?.map(|key| key.attester()))
     }
 
     /// Returns the attester's key, and creates it if it does not exist. The second value is `true`
     /// if the key was created.
-    pub fn load_or_create(&self) -> Result<(SigningKey, bool), KeyFileError> {
+    pub fn load_or_create(&self) -> Result<(KeyFile, bool), KeyFileError> {
         if let Some(key) = self.load()? {
             return Ok((key, false));
         }
-        match self.create(&random()?) {
-            Ok(key) => Ok((key, true)),
+        let key = KeyFile::generate()?;
+        match self.create(&key, None) {
             // Another process has created the key in the meantime.
-            Err(KeyFileError::Exists { .. }) => match self.load()? {
-                Some(key) => Ok((key, false)),
-                None => self.create(&random()?).map(|key| (key, true)),
-            },
-            Err(error) => Err(error),
+            Err(KeyFileError::Exists { .. }) => self.load_or_create(),
+            result => result.map(|()| (key, true)),
         }
     }
 
@@ -105,94 +122,135 @@ impl Keys {
     /// # Errors
     ///
     /// Returns [`KeyFileError::Exists`] if a key already exists, even if it is the same one.
-    pub fn create(&self, key: &SigningKey) -> Result<SigningKey, KeyFileError> {
-        self.write(&self.path(), key)?;
-        Ok(key.clone())
+    pub fn create(&self, key: &KeyFile, doubt: Option<Doubt>) -> Result<(), KeyFileError> {
+        let _lock = self.lock()?;
+        self.check_absent()?;
+        write(&self.path(), &key.to_text())?;
+        self.write_doubt(doubt)
+    }
+
+    /// Returns [`KeyFileError::Exists`] if the attester's key exists.
+    pub fn check_absent(&self) -> Result<(), KeyFileError> {
+        self.attester()?
+            .map_or(Ok(()), |attester| Err(KeyFileError::Exists { path: self.path(), attester }))
+    }
+
+    /// Replaces the attester's key with another form of the same key.
+    pub fn convert(
+        &self,
+        convert: impl FnOnce(KeyFile) -> Result<KeyFile, KeyFileError>,
+    ) -> Result<(), KeyFileError> {
+        let _lock = self.lock()?;
+        let Some(key) = self.load()? else { return Ok(()) };
+        let doubt = self.read_doubt()?;
+        write(&self.path(), &convert(key)?.to_text())?;
+        self.write_doubt(doubt)
+    }
+
+    /// Encrypts the attester's key. Also encrypts its earlier keys, with which a thief could end
+    /// the vote of the current one.
+    pub fn encrypt(&self, passphrase: &[u8]) -> Result<(), KeyFileError> {
+        for path in self.retired() {
+            if let Some(key @ KeyFile::Plain(_)) = read(&path)? {
+                write(&path, &key.encrypt(passphrase)?.to_text())?;
+            }
+        }
+        self.convert(|key| key.encrypt(passphrase))
+    }
+
+    /// Returns the paths of the attester's earlier keys.
+    pub fn retired(&self) -> impl Iterator<Item = PathBuf> {
+        let files = fs::read_dir(self.dir.join("retired")).into_iter().flatten().flatten();
+        // A crash may leave a temporary file.
+        files
+            .filter(|file| !file.file_name().as_encoded_bytes().starts_with(b"."))
+            .map(|file| file.path())
+    }
+
+    /// Returns the attester's current and earlier public keys.
+    pub fn attesters(&self) -> Result<Vec<AttesterKey>, KeyFileError> {
+        let keys = self.retired().chain([self.path()]).filter_map(|path| read(&path).transpose());
+        keys.map(|key| Ok(key?.attester())).collect()
+    }
+
+    /// Returns the path of the node's key.
+    pub fn node_path(&self) -> PathBuf {
+        self.dir.join("node")
     }
 
     /// Returns `true` if the node's key exists, which means that a node has been started before.
     pub fn has_node(&self) -> bool {
-        self.dir.join("node").exists()
+        self.node_path().exists()
     }
 
     /// Returns the node's key, and creates it if it does not exist. The key identifies the node in
     /// the network, and does not sign statements.
     pub fn node(&self) -> Result<SigningKey, KeyFileError> {
-        let path = self.dir.join("node");
-        if let Some(key) = read(&path)? {
-            return Ok(key);
+        let path = self.node_path();
+        let _lock = self.lock()?;
+        if !path.exists() {
+            // Reboots before the first use of the network are no reason for doubt.
+            self.write_doubt(self.read_doubt()?)?;
+            write(&path, &KeyFile::generate()?.to_text())?;
         }
-        let key = random()?;
-        self.write(&path, &key)?;
-        Ok(key)
+        match read(&path)? {
+            Some(KeyFile::Plain(key)) => Ok(*key),
+            _ => Err(KeyFileError::Content { path, source: SecretError::Shape.into() }),
+        }
     }
 
-    /// Creates the attester's next key, which is stored separately from the current one. If a
-    /// succession has already begun, returns the existing next key.
-    pub fn prepare_successor(&self) -> Result<SigningKey, KeyFileError> {
-        if let Some(key) = read(&self.successor_path())? {
-            return Ok(key);
-        }
-        let key = random()?;
-        self.write(&self.successor_path(), &key)?;
-        Ok(key)
+    /// Stores the attester's next key, separately from the current one. Replaces the next key of an
+    /// earlier attempt, so no succession must have been signed yet.
+    pub fn prepare_successor(&self, key: &KeyFile) -> Result<(), KeyFileError> {
+        write(&self.successor_path(), &key.to_text())
     }
 
     /// Returns the attester's next key, or `None` if no succession has begun.
-    pub fn successor(&self) -> Result<Option<SigningKey>, KeyFileError> {
+    pub fn successor(&self) -> Result<Option<KeyFile>, KeyFileError> {
         read(&self.successor_path())
+    }
+
+    /// Keeps other processes from rotating the key until the file is dropped.
+    pub fn lock_rotation(&self) -> Result<File, KeyFileError> {
+        let path = self.dir.join("rotation.lock");
+        File::create(&path).and_then(|file| file.lock().map(|()| file)).map_err(io("lock", &path))
     }
 
     /// Replaces the attester's key with the next one. The old key is kept in `retired/`.
     ///
     /// # Errors
     ///
-    /// After an error, this function can be called again, no matter which steps have already been
-    /// completed.
+    /// After an error, this function can be called again if the next key still exists.
     pub fn succeed(&self) -> Result<(), KeyFileError> {
-        let (path, next) = (self.path(), self.successor_path());
+        let _lock = self.lock()?;
         if let Some(old) = self.load()? {
             let retired = self.dir.join("retired");
             directory(&retired)?;
-            let name =
-                data_encoding::HEXLOWER.encode(AttesterKey::from_signing_key(&old).as_bytes());
-            let to = retired.join(name);
-            if !to.exists() {
-                self.write(&to, &old)?;
-            }
+            let name = data_encoding::HEXLOWER.encode(old.attester().as_bytes());
+            write(&retired.join(name), &old.to_text())?;
         }
-        fs::rename(&next, &path).map_err(io("rename", &next))?;
-        sync(&self.dir)
+        let next = self.successor_path();
+        fs::rename(&next, self.path()).map_err(io("rename", &next))?;
+        self.write_doubt(None)
     }
 
-    /// Writes a key to a new file, atomically and durably. Never replaces a file.
-    fn write(&self, path: &Path, key: &SigningKey) -> Result<(), KeyFileError> {
+    /// Creates the directory, and keeps other processes from changing it until the file is dropped.
+    fn lock(&self) -> Result<File, KeyFileError> {
         directory(&self.dir)?;
-        let mut file = tempfile::Builder::new()
-            .prefix(".new-")
-            .permissions(fs::Permissions::from_mode(0o600))
-            .tempfile_in(&self.dir)
-            .map_err(io("write in", &self.dir))?;
-        file.write_all(format!("{}\n", secret_text(key)).as_bytes()).map_err(io("write", path))?;
-        file.as_file().sync_all().map_err(io("write", path))?;
-        match file.persist_noclobber(path) {
-            Ok(_) => sync(path.parent().unwrap_or(&self.dir)),
-            Err(e) if e.error.kind() == io::ErrorKind::AlreadyExists => match read(path)? {
-                Some(found) => Err(KeyFileError::Exists {
-                    path: path.into(),
-                    attester: AttesterKey::from_signing_key(&found),
-                }),
-                None => Err(io("write", path)(e.error)),
-            },
-            Err(e) => Err(io("write", path)(e.error)),
-        }
+        File::open(&self.dir)
+            .and_then(|dir| dir.lock().map(|()| dir))
+            .map_err(io("lock", &self.dir))
     }
 }
 
-fn random() -> Result<SigningKey, KeyFileError> {
-    let mut seed = [0; 32];
-    getrandom::fill(&mut seed).map_err(KeyFileError::Random)?;
-    Ok(SigningKey::from_bytes(&seed))
+fn write(path: &Path, text: &str) -> Result<(), KeyFileError> {
+    document::write(path, text.as_bytes()).map_err(io("write", path))
+}
+
+fn random_bytes<const N: usize>() -> Result<[u8; N], KeyFileError> {
+    let mut bytes = [0; N];
+    getrandom::fill(&mut bytes).map_err(KeyFileError::Random)?;
+    Ok(bytes)
 }
 
 fn io(what: &'static str, path: &Path) -> impl FnOnce(io::Error) -> KeyFileError {
@@ -201,14 +259,10 @@ fn io(what: &'static str, path: &Path) -> impl FnOnce(io::Error) -> KeyFileError
 }
 
 fn directory(dir: &Path) -> Result<(), KeyFileError> {
-    fs::DirBuilder::new().recursive(true).mode(0o700).create(dir).map_err(io("make", dir))
+    fs::DirBuilder::new().recursive(true).mode(0o700).create(dir).map_err(io("create", dir))
 }
 
-fn sync(dir: &Path) -> Result<(), KeyFileError> {
-    File::open(dir).and_then(|dir| dir.sync_all()).map_err(io("sync", dir))
-}
-
-fn read(path: &Path) -> Result<Option<SigningKey>, KeyFileError> {
+fn read(path: &Path) -> Result<Option<KeyFile>, KeyFileError> {
     // Do not follow a symlink, and do not block on a pipe.
     let flags = rustix::fs::OFlags::NOFOLLOW | rustix::fs::OFlags::NONBLOCK;
     let file = match OpenOptions::new().read(true).custom_flags(flags.bits() as i32).open(path) {
@@ -226,7 +280,7 @@ fn read(path: &Path) -> Result<Option<SigningKey>, KeyFileError> {
     }
     let mut text = String::new();
     file.take(FILE_BYTES_MAX).read_to_string(&mut text).map_err(io("read", path))?;
-    match parse_secret(text.trim_end()) {
+    match KeyFile::parse(&text) {
         Ok(key) => Ok(Some(key)),
         Err(source) => Err(KeyFileError::Content { path: path.into(), source }),
     }
@@ -244,11 +298,14 @@ mod tests {
         let (key, made) = keys.load_or_create().unwrap();
         assert!(made);
         let (again, made) = keys.load_or_create().unwrap();
-        assert!(!made && again.to_bytes() == key.to_bytes());
+        assert!(!made && again.attester() == key.attester());
         let mode = |path: &Path| fs::metadata(path).unwrap().permissions().mode() & 0o777;
         assert_eq!((mode(&keys.path()), mode(&home.path().join("keys"))), (0o600, 0o700));
-        assert!(matches!(keys.create(&random().unwrap()), Err(KeyFileError::Exists { .. })));
-        assert_eq!(keys.load().unwrap().unwrap().to_bytes(), key.to_bytes());
+        assert!(matches!(
+            keys.create(&KeyFile::generate().unwrap(), None),
+            Err(KeyFileError::Exists { .. })
+        ));
+        assert_eq!(keys.load().unwrap().unwrap().attester(), key.attester());
     }
 
     #[test]
@@ -279,20 +336,15 @@ mod tests {
         let home = tempfile::tempdir().unwrap();
         let keys = Keys::new(home.path());
         let (old, _) = keys.load_or_create().unwrap();
-        let new = keys.prepare_successor().unwrap();
-        assert_eq!(keys.prepare_successor().unwrap().to_bytes(), new.to_bytes());
+        let new = KeyFile::generate().unwrap();
+        keys.prepare_successor(&new).unwrap();
         // This is the state between the two writes of `succeed`.
         let retired = home.path().join("keys/retired");
         directory(&retired).unwrap();
-        keys.write(
-            &retired.join(
-                data_encoding::HEXLOWER.encode(AttesterKey::from_signing_key(&old).as_bytes()),
-            ),
-            &old,
-        )
-        .unwrap();
+        let name = data_encoding::HEXLOWER.encode(old.attester().as_bytes());
+        write(&retired.join(name), &old.to_text()).unwrap();
         keys.succeed().unwrap();
-        assert_eq!(keys.load().unwrap().unwrap().to_bytes(), new.to_bytes());
+        assert_eq!(keys.load().unwrap().unwrap().attester(), new.attester());
         assert!(keys.successor().unwrap().is_none());
         assert_eq!(fs::read_dir(&retired).unwrap().count(), 1);
     }

@@ -37,7 +37,7 @@ pub mod attest;
 pub mod build;
 pub mod config;
 pub mod control;
-mod document;
+pub mod document;
 pub mod driver;
 pub mod eval;
 pub mod fetch;

@@ -25,7 +25,7 @@ use protocol::{
     execution_proof::TranscriptHash,
     graph::GraphNode,
     id::{ActionId, DerivationId, NarHash},
-    key::{AttesterKey, SigningKey},
+    key::AttesterKey,
     name::Name,
     nar,
     output::{Output, Outputs},
@@ -35,7 +35,7 @@ use tokio::task::JoinSet;
 use trust::verdict::Verdict;
 
 use crate::{
-    attest::{self, AttestError, Attested, Retractions},
+    attest::{self, AttestError, Attested, Attester, Retractions},
     build::{self, BuildError, Builder, Limits},
     fetch::{self, FetchError},
     schedule::{Counts, Known, Schedule, ScheduleError, Task},
@@ -143,7 +143,7 @@ pub struct RealiseOptions {
     /// Source of outputs from other builders. If `None`, no such outputs are used.
     pub substituter: Option<Arc<Substituter>>,
     /// Key that signs the results. Without a key, nothing is attested.
-    pub attester: Option<SigningKey>,
+    pub attester: Option<Attester>,
     /// Share the roots and everything that they depend on.
     pub share: bool,
 }
@@ -326,17 +326,20 @@ impl Realiser {
         }
         let executed: BTreeSet<_> = executed.iter().collect();
         let mut private = 0;
+        let mut has_failed = false;
         for (derivation, action) in schedule.actions() {
             let result = known.retractions.valid_result(known.store, &action.id());
             let Some(built) = result.map_err(ScheduleError::Known)? else { continue };
-            match sign(known.store, &self.options, action, &built) {
+            match sign(self.builder.store(), &self.options, action, &built) {
                 Ok(Some(Attested::Private)) => {
                     private += usize::from(executed.contains(&built.action))
                 }
                 Ok(_) => {}
+                // Continue, because the remaining results must still be shared.
+                Err(_) if has_failed => {}
                 Err(error) => {
                     self.observer.on_event(derivation, Event::NotAttested(&error));
-                    break;
+                    has_failed = true;
                 }
             }
         }
@@ -345,7 +348,7 @@ impl Realiser {
 
     fn knowledge(&self) -> Result<Knowledge<'_>, LookupError> {
         let store: &Store = self.builder.store();
-        let own = self.options.attester.as_ref().map(AttesterKey::from_signing_key);
+        let own = self.options.attester.as_ref().map(Attester::public);
         let retractions = Retractions::load(store, own.as_ref())?;
         let substituter = self.options.substituter.as_deref();
         Ok(Knowledge { store, retractions, substituter, observer: &*self.observer })
@@ -402,7 +405,7 @@ impl Realiser {
             let result = executed.and_then(|executed| {
                 let recorded = record(
                     builder.store(),
-                    options.attester.as_ref().map(AttesterKey::from_signing_key).as_ref(),
+                    options.attester.as_ref().map(Attester::public).as_ref(),
                     &task.action,
                     Some(task.derivation),
                     derivation.name(),
@@ -410,13 +413,12 @@ impl Realiser {
                     begun.elapsed(),
                 )?;
                 // A signing error does not make the execution fail, because the recorded result can
-                // be signed later.
-                if let Some(recorded) = recorded {
-                    match sign(builder.store(), &options, &task.action, &recorded) {
-                        Ok(Some(attested)) => observer.on_event(&id, Event::Attested(&attested)),
-                        Ok(None) => {}
-                        Err(error) => observer.on_event(&id, Event::NotAttested(&error)),
-                    }
+                // be signed later. `sign_all` tries again and reports the error once.
+                if let Some(recorded) = recorded
+                    && let Ok(Some(attested)) =
+                        sign(builder.store(), &options, &task.action, &recorded)
+                {
+                    observer.on_event(&id, Event::Attested(&attested));
                 }
                 Ok(executed.outputs)
             });
@@ -435,7 +437,7 @@ impl Realiser {
 /// Shares a result if that is requested, and signs it unless it is private. Returns `None` if there
 /// is no key.
 fn sign(
-    store: &Store,
+    store: &Arc<Store>,
     options: &RealiseOptions,
     action: &Action,
     built: &Realisation,

@@ -21,18 +21,18 @@ use std::{
 use protocol::{
     action::{Action, FetchAction},
     id::{ActionId, NarHash},
-    key::{AttesterKey, SigningKey},
+    key::AttesterKey,
     message::KnownAction,
     name::Name,
     output::{Output, Outputs},
     statement::{self, Body, FailureKind, Signed},
     trace::Trace,
 };
-use store::{AppendSignedError, LookupError, Realisation, Store};
+use store::{LookupError, Realisation, Store};
 use trust::{audit::ActionResult, limits::PROVENANCE_TIME_MAX};
 
 use crate::{
-    attest::{self, AttestError, Attested, Retractions},
+    attest::{self, AttestError, Attested, Attester, Retractions},
     build::{self, BuildError, Builder, Failure, Limits},
     control::{ControlError, NodeClient},
     judgement::{RosterFile, TrustState, TrustStateError},
@@ -130,8 +130,6 @@ pub enum RebuildError {
     Unstable,
     #[error(transparent)]
     Attest(#[from] AttestError),
-    #[error("cannot sign the statement about the failure")]
-    Say(#[from] AppendSignedError),
     #[error(transparent)]
     Lookup(#[from] LookupError),
 }
@@ -170,7 +168,6 @@ impl RebuildError {
             | Self::Node(_)
             | Self::Realise(_)
             | Self::Attest(_)
-            | Self::Say(_)
             | Self::Lookup(_) => false,
         }
     }
@@ -204,7 +201,7 @@ struct Allowance {
 pub struct Rebuilder {
     builder: Builder,
     node: Option<NodeClient>,
-    key: SigningKey,
+    key: Attester,
     limits: Limits,
 }
 
@@ -246,12 +243,7 @@ impl Subject {
 impl Rebuilder {
     /// Creates a rebuilder. It asks peers through `node`, runs each build with `limits`, and signs
     /// with `key`.
-    pub fn new(
-        builder: Builder,
-        node: Option<NodeClient>,
-        key: SigningKey,
-        limits: Limits,
-    ) -> Self {
+    pub fn new(builder: Builder, node: Option<NodeClient>, key: Attester, limits: Limits) -> Self {
         Self { builder, node, key, limits }
     }
 
@@ -260,7 +252,7 @@ impl Rebuilder {
     }
 
     pub fn attester(&self) -> AttesterKey {
-        AttesterKey::from_signing_key(&self.key)
+        self.key.public()
     }
 
     pub fn node(&self) -> Option<&NodeClient> {
@@ -583,11 +575,6 @@ impl Rebuilder {
         if is_private || claims.iter().any(same) {
             return Ok(None);
         }
-        let statements = self.store().append_signed(
-            &self.key,
-            attest::now(),
-            [Body::Failed(failure.clone())],
-        )?;
-        Ok(statements.into_iter().next().map(Box::new))
+        Ok(Some(Box::new(self.key.append(self.store(), Body::Failed(failure))?)))
     }
 }

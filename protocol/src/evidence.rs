@@ -1,7 +1,8 @@
-//! Proofs against keys, and the file format for statements and proofs (SPEC §10.5 to §10.7, §12).
+//! Proofs against keys, and the file format for statements and proofs (SPEC §10.5 to §10.8, §12).
 //!
-//! An evidence file contains statements, revocations and equivocations by any number of attesters,
-//! in any order. Each item carries its own signatures, so the file itself need not be trusted.
+//! An evidence file contains statements, revocations, equivocations and signed heads by any number
+//! of attesters, in any order. Each item carries its own signatures, so the file itself need not be
+//! trusted.
 
 use minicbor::{
     Decoder, Encode, Encoder,
@@ -11,7 +12,11 @@ use minicbor::{
 
 use crate::{
     encode::{self, DecodeError, expect_len, refuse},
-    key::{AttesterKey, Context, Signature, SignatureError, SigningKey, Verifier},
+    feed::SignedHead,
+    id::StatementId,
+    key::{
+        AttesterKey, Context, Signature, SignatureError, Signer, SignerError, SigningKey, Verifier,
+    },
     limits,
     statement::{Signed, Unverified},
 };
@@ -32,6 +37,7 @@ const ITEM_BYTES_MAX: usize = 2 * limits::STATEMENT_BYTES_MAX + 256;
 pub struct Revocation {
     attester: AttesterKey,
     since: u64,
+    anchor: Option<StatementId>,
     signature: Signature,
 }
 
@@ -39,9 +45,27 @@ impl Revocation {
     /// Signs a revocation of all entries with a sequence number of at least `since`. If `since` is
     /// 0, the whole feed is revoked.
     pub fn sign(key: &SigningKey, since: u64) -> Self {
-        let attester = AttesterKey::from_signing_key(key);
-        let signature = Signature::sign(key, Context::Revocation, &Self::message(&attester, since));
-        Self { attester, since, signature }
+        Self::try_sign(key, since, None).expect("a key in memory can always sign")
+    }
+
+    /// Like [`Revocation::sign`], for a key that may be unavailable. `anchor` is the id of the entry
+    /// before `since`, and protects the entries up to it from equivocations. It is ignored if
+    /// `since` is 0.
+    pub fn try_sign(
+        key: &dyn Signer,
+        since: u64,
+        anchor: Option<StatementId>,
+    ) -> Result<Self, SignerError> {
+        let attester = key.attester();
+        let anchor = anchor.filter(|_| since > 0);
+        let signature =
+            key.try_sign(Context::Revocation, &Self::message(&attester, since, anchor))?;
+        Ok(Self { attester, since, anchor, signature })
+    }
+
+    /// Returns the id of the last entry that is not revoked, if the revocation names it.
+    pub fn anchor(&self) -> Option<StatementId> {
+        self.anchor
     }
 
     /// Returns the revoked key.
@@ -54,15 +78,13 @@ impl Revocation {
         self.since
     }
 
-    fn message(attester: &AttesterKey, since: u64) -> [u8; 40] {
-        let mut bytes = [0; 40];
-        bytes[..32].copy_from_slice(attester.as_bytes());
-        bytes[32..].copy_from_slice(&since.to_be_bytes());
-        bytes
+    fn message(attester: &AttesterKey, since: u64, anchor: Option<StatementId>) -> Vec<u8> {
+        let anchor = anchor.as_ref().map_or(&[][..], |id| id.as_bytes());
+        [&attester.as_bytes()[..], &since.to_be_bytes(), anchor].concat()
     }
 
     fn verify(&self) -> Result<(), SignatureError> {
-        let message = Self::message(&self.attester, self.since);
+        let message = Self::message(&self.attester, self.since, self.anchor);
         Verifier::new(self.attester)?.verify(Context::Revocation, &message, &self.signature)
     }
 }
@@ -135,6 +157,53 @@ pub enum Evidence {
     Revocation(Revocation),
     /// A proof that a key signed contradictory statements.
     Equivocation(Equivocation),
+    /// The head of a feed at a certain time.
+    Head(SignedHead),
+}
+
+/// The combined effect of the evidence about one key that is not part of its feed. The order of the
+/// items does not matter, and neither do duplicates.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub struct KeyProofs {
+    /// Sequence number of the first revoked entry.
+    pub revoked_since: Option<u64>,
+    /// The last entry that the owner stands by: its sequence number and its id.
+    pub anchor: Option<(u64, StatementId)>,
+    /// `true` if there is an equivocation.
+    pub has_equivocated: bool,
+    /// The latest signed head.
+    pub head: Option<SignedHead>,
+}
+
+impl KeyProofs {
+    /// Adds an item, and returns `true` if it has any effect. Statements have none.
+    pub fn add(&mut self, item: &Evidence) -> bool {
+        let before = *self;
+        match item {
+            Evidence::Statement(_) => {}
+            Evidence::Equivocation(_) => self.has_equivocated = true,
+            Evidence::Head(head) => self.head = self.head.max(Some(*head)),
+            Evidence::Revocation(revocation) => {
+                let anchor = revocation.anchor.map(|id| (revocation.since - 1, id));
+                let since = match (self.anchor, anchor) {
+                    // One of the two may be a thief's, and there is no way to tell which.
+                    (Some(known), Some(new)) if known != new => 0,
+                    _ => revocation.since.min(self.revoked_since.unwrap_or(u64::MAX)),
+                };
+                self.revoked_since = Some(since);
+                self.anchor = self.anchor.or(anchor).filter(|_| since > 0);
+            }
+        }
+        *self != before
+    }
+}
+
+impl<'e> FromIterator<&'e Evidence> for KeyProofs {
+    fn from_iter<I: IntoIterator<Item = &'e Evidence>>(items: I) -> Self {
+        let mut proofs = Self::default();
+        items.into_iter().for_each(|item| _ = proofs.add(item));
+        proofs
+    }
 }
 
 /// A well-formed item whose signatures have not been verified.
@@ -146,6 +215,8 @@ pub enum UnverifiedEvidence {
     Revocation(Revocation),
     /// Two statements that are claimed to contradict each other.
     Equivocation(Box<[Unverified; 2]>),
+    /// The head of a feed at a certain time.
+    Head(SignedHead),
 }
 
 /// An error while reading or verifying evidence.
@@ -183,6 +254,10 @@ impl UnverifiedEvidence {
     pub fn verify(self) -> Result<Evidence, EvidenceError> {
         match self {
             Self::Statement(statement) => Ok(Evidence::Statement(statement.verify()?)),
+            Self::Head(head) => {
+                head.verify()?;
+                Ok(Evidence::Head(head))
+            }
             Self::Revocation(revocation) => {
                 revocation.verify()?;
                 Ok(Evidence::Revocation(revocation))
@@ -202,6 +277,7 @@ impl UnverifiedEvidence {
     pub fn assume_verified(self) -> Result<Evidence, EquivocationError> {
         match self {
             Self::Statement(statement) => Ok(Evidence::Statement(statement.assume_verified())),
+            Self::Head(head) => Ok(Evidence::Head(head)),
             Self::Revocation(revocation) => Ok(Evidence::Revocation(revocation)),
             Self::Equivocation(both) => {
                 let [first, second] = both.map(Unverified::assume_verified);
@@ -219,6 +295,7 @@ impl UnverifiedEvidence {
     pub fn attester(&self) -> AttesterKey {
         match self {
             Self::Statement(statement) => statement.statement().attester,
+            Self::Head(head) => head.attester(),
             Self::Revocation(revocation) => revocation.attester(),
             Self::Equivocation(both) => both[0].statement().attester,
         }
@@ -235,6 +312,7 @@ impl From<Evidence> for UnverifiedEvidence {
     fn from(evidence: Evidence) -> Self {
         match evidence {
             Evidence::Statement(statement) => Self::Statement(statement.into()),
+            Evidence::Head(head) => Self::Head(head),
             Evidence::Revocation(revocation) => Self::Revocation(revocation),
             Evidence::Equivocation(Equivocation(both)) => {
                 Self::Equivocation(Box::new((*both).map(Unverified::from)))
@@ -248,6 +326,7 @@ impl Evidence {
     pub fn attester(&self) -> AttesterKey {
         match self {
             Self::Statement(statement) => statement.statement().attester,
+            Self::Head(head) => head.attester(),
             Self::Revocation(revocation) => revocation.attester(),
             Self::Equivocation(equivocation) => equivocation.attester(),
         }
@@ -309,12 +388,14 @@ fn read_item(bytes: &[u8]) -> Result<(UnverifiedEvidence, usize), DecodeError> {
 
 const STATEMENT: &str = "statement";
 const REVOCATION: &str = "revocation";
+const HEAD: &str = "head";
 const EQUIVOCATION: &str = "equivocation";
 
 impl<C> Encode<C> for Evidence {
     fn encode<W: Write>(&self, e: &mut Encoder<W>, _: &mut C) -> Result<(), WriteFailed<W::Error>> {
         match self {
             Self::Statement(statement) => encode_item(e, &[statement.bytes()]),
+            Self::Head(head) => encode_head(e, head),
             Self::Revocation(revocation) => encode_revocation(e, revocation),
             Self::Equivocation(equivocation) => {
                 encode_item(e, &equivocation.statements().each_ref().map(Signed::bytes))
@@ -327,6 +408,7 @@ impl<C> Encode<C> for UnverifiedEvidence {
     fn encode<W: Write>(&self, e: &mut Encoder<W>, _: &mut C) -> Result<(), WriteFailed<W::Error>> {
         match self {
             Self::Statement(statement) => encode_item(e, &[statement.bytes()]),
+            Self::Head(head) => encode_head(e, head),
             Self::Revocation(revocation) => encode_revocation(e, revocation),
             Self::Equivocation(both) => encode_item(e, &both.each_ref().map(Unverified::bytes)),
         }
@@ -347,8 +429,19 @@ fn encode_revocation<W: Write>(
     e: &mut Encoder<W>,
     revocation: &Revocation,
 ) -> Result<(), WriteFailed<W::Error>> {
-    let Revocation { attester, since, signature } = revocation;
-    e.array(4)?.str(REVOCATION)?.encode(attester)?.u64(*since)?.encode(signature)?.ok()
+    let Revocation { attester, since, anchor, signature } = revocation;
+    e.array(4 + u64::from(anchor.is_some()))?;
+    e.str(REVOCATION)?.encode(attester)?.u64(*since)?.encode(signature)?;
+    anchor.iter().try_for_each(|id| e.encode(id)?.ok())
+}
+
+fn encode_head<W: Write>(
+    e: &mut Encoder<W>,
+    head: &SignedHead,
+) -> Result<(), WriteFailed<W::Error>> {
+    let SignedHead { attester, len, time, last, signature } = head;
+    e.array(6)?.str(HEAD)?.encode(attester)?.u64(*len)?.u64(*time)?;
+    e.encode(last)?.encode(signature)?.ok()
 }
 
 impl<'b, C> minicbor::Decode<'b, C> for UnverifiedEvidence {
@@ -361,9 +454,35 @@ impl<'b, C> minicbor::Decode<'b, C> for UnverifiedEvidence {
                 Ok(Self::Statement(statement(d)?))
             }
             REVOCATION => {
-                expect_len(at, len, 4)?;
-                let (attester, since, signature) = (d.decode()?, d.u64()?, d.decode()?);
-                Ok(Self::Revocation(Revocation { attester, since, signature }))
+                let has_anchor = len == Some(5);
+                expect_len(at, len, if has_anchor { 5 } else { 4 })?;
+                let revocation = Revocation {
+                    attester: d.decode()?,
+                    since: d.u64()?,
+                    signature: d.decode()?,
+                    anchor: has_anchor.then(|| d.decode()).transpose()?,
+                };
+                if has_anchor && revocation.since == 0 {
+                    return Err(refuse(at, "a revocation from entry 0 on cannot have an anchor"));
+                }
+                Ok(Self::Revocation(revocation))
+            }
+            HEAD => {
+                expect_len(at, len, 6)?;
+                let head = SignedHead {
+                    attester: d.decode()?,
+                    len: d.u64()?,
+                    time: d.u64()?,
+                    last: d.decode()?,
+                    signature: d.decode()?,
+                };
+                if head.time > limits::LATEST_TIME {
+                    return Err(refuse(
+                        at,
+                        format!("the time {} is after the year 9999", head.time),
+                    ));
+                }
+                Ok(Self::Head(head))
             }
             EQUIVOCATION => {
                 expect_len(at, len, 3)?;
@@ -389,7 +508,8 @@ mod tests {
 
     use super::*;
     use crate::{
-        id::{ActionId, NarHash, StatementId},
+        feed::Head,
+        id::{ActionId, NarHash},
         name::Name,
         output::{Output, Outputs},
         statement::{Attestation, Body, Platform, Statement},
@@ -512,11 +632,41 @@ mod tests {
         let revocation = Revocation::sign(&key(1), 7);
         let forged = [
             Revocation { since: 8, ..revocation },
+            Revocation { anchor: Some(StatementId::from_bytes([1; 32])), ..revocation },
             Revocation { attester: attester(2), ..revocation },
         ];
         for forged in forged {
             let error = UnverifiedEvidence::Revocation(forged).verify().unwrap_err();
             assert_eq!(error.to_string(), SignatureError::Forged(forged.attester).to_string());
+        }
+    }
+
+    /// SPEC §17.1: a node that keeps only the items with an effect knows as much as any other.
+    #[test]
+    fn order_of_proofs_does_not_matter() {
+        let [one, other] = [1, 2].map(|digit| attest(1, None, outputs(digit)));
+        let anchored = |last: &Signed| {
+            Evidence::Revocation(Revocation::try_sign(&key(1), 1, Some(last.id())).unwrap())
+        };
+        let head =
+            |time| Evidence::Head(SignedHead::sign(&key(1), &Head::after(&one), time).unwrap());
+        let plain = |since| Evidence::Revocation(Revocation::sign(&key(1), since));
+        let all = [
+            anchored(&one),
+            anchored(&other),
+            plain(0),
+            plain(1),
+            plain(2),
+            head(1),
+            head(2),
+            equivocation(&one, &other),
+        ];
+        for n in 0..all.len().pow(4) {
+            let items = [0, 1, 2, 3].map(|digit| &all[n / all.len().pow(digit) % all.len()]);
+            let mut forward = KeyProofs::default();
+            let kept: Vec<_> = items.into_iter().filter(|item| forward.add(item)).collect();
+            assert_eq!(forward, items.into_iter().rev().collect());
+            assert_eq!(forward, kept.into_iter().rev().collect());
         }
     }
 

@@ -2,7 +2,7 @@
 
 use crate::{
     id::StatementId,
-    key::AttesterKey,
+    key::{AttesterKey, Context, Signature, SignatureError, Signer, SignerError, Verifier},
     statement::{Body, Signed},
 };
 
@@ -12,7 +12,65 @@ pub struct Head {
     attester: AttesterKey,
     next: u64,
     last: StatementId,
+    time: Option<u64>,
     has_ended: bool,
+}
+
+/// An attester's declaration that its feed had a certain head at a certain time (SPEC §10.8).
+///
+/// It is not an entry of the feed, so it can never be part of an equivocation. A head with more
+/// entries, or with the same number and a later time, is greater and replaces the other.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct SignedHead {
+    pub(crate) attester: AttesterKey,
+    pub(crate) len: u64,
+    pub(crate) time: u64,
+    pub(crate) last: StatementId,
+    pub(crate) signature: Signature,
+}
+
+impl SignedHead {
+    /// Signs the head of the feed of `key`. `time` is in seconds since the Unix epoch.
+    pub fn sign(key: &dyn Signer, head: &Head, time: u64) -> Result<Self, SignerError> {
+        let unsigned = Self {
+            attester: key.attester(),
+            len: head.len(),
+            time: time.min(crate::limits::LATEST_TIME),
+            last: head.last(),
+            signature: Signature::from_bytes([0; 64]),
+        };
+        Ok(Self { signature: key.try_sign(Context::Head, &unsigned.message())?, ..unsigned })
+    }
+
+    /// Returns the attester of the feed.
+    pub fn attester(&self) -> AttesterKey {
+        self.attester
+    }
+
+    /// Returns the number of entries that the feed had.
+    pub fn entries(&self) -> u64 {
+        self.len
+    }
+
+    /// Returns the time of signing, in seconds since the Unix epoch.
+    pub fn time(&self) -> u64 {
+        self.time
+    }
+
+    /// Returns `true` if `head` is the head that was signed.
+    pub fn matches(&self, head: &Head) -> bool {
+        (self.attester, self.len, self.last) == (head.attester, head.next, head.last)
+    }
+
+    pub(crate) fn message(&self) -> Vec<u8> {
+        let Self { attester, len, time, last, .. } = self;
+        [&attester.as_bytes()[..], &len.to_be_bytes(), &time.to_be_bytes(), last.as_bytes()]
+            .concat()
+    }
+
+    pub(crate) fn verify(&self) -> Result<(), SignatureError> {
+        Verifier::new(self.attester)?.verify(Context::Head, &self.message(), &self.signature)
+    }
 }
 
 /// The reason why a statement cannot be appended to a feed.
@@ -65,7 +123,13 @@ pub enum FeedError {
 impl Head {
     /// Returns the head of an empty feed.
     pub const fn empty(attester: AttesterKey) -> Self {
-        Self { attester, next: 0, last: StatementId::from_bytes([0; 32]), has_ended: false }
+        Self {
+            attester,
+            next: 0,
+            last: StatementId::from_bytes([0; 32]),
+            time: None,
+            has_ended: false,
+        }
     }
 
     /// Returns the head of a feed whose last entry is `last`.
@@ -75,6 +139,7 @@ impl Head {
             attester: statement.attester,
             next: statement.seq.saturating_add(1),
             last: last.id(),
+            time: Some(statement.time),
             has_ended: matches!(statement.body, Body::Succeed { .. }),
         }
     }
@@ -97,6 +162,11 @@ impl Head {
     /// Returns the id of the last entry, or zeros if there is none.
     pub fn last(&self) -> StatementId {
         self.last
+    }
+
+    /// Returns the time of the last entry, or `None` if there is none.
+    pub fn time(&self) -> Option<u64> {
+        self.time
     }
 
     /// Returns `true` if the feed ended with a succession, so that no entry can follow.
@@ -132,7 +202,7 @@ impl Head {
 mod tests {
     use super::*;
     use crate::{
-        key::{Context, Signature, SigningKey},
+        key::SigningKey,
         statement::{Statement, succession},
     };
 

@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use crate::{
     action::Action,
     id::NarHash,
-    key::{Context, Signature, SigningKey},
+    key::{Context, Signer, SignerError},
     recipe::ABI,
     statement::{Body, Signed},
 };
@@ -66,20 +66,24 @@ fn statement(signed: &Signed, action: Option<&Action>) -> Value {
 
 /// Returns the DSSE envelope of an attestation as JSON. `key` must be the key of the attester who
 /// signed it.
-pub fn envelope(signed: &Signed, action: Option<&Action>, key: &SigningKey) -> Value {
+pub fn envelope(
+    signed: &Signed,
+    action: Option<&Action>,
+    key: &dyn Signer,
+) -> Result<Value, SignerError> {
     let payload = statement(signed, action).to_string();
     // The signing context already includes the start of DSSE's framing: `DSSEv1`, the length of the
     // type, and the type.
     let framed = format!("{} {payload}", payload.len());
-    let signature = Signature::sign(key, Context::InToto, framed.as_bytes());
-    json!({
+    let signature = key.try_sign(Context::InToto, framed.as_bytes())?;
+    Ok(json!({
         "payloadType": PAYLOAD_TYPE,
         "payload": data_encoding::BASE64.encode(payload.as_bytes()),
         "signatures": [{
             "keyid": signed.statement().attester.to_string(),
             "sig": data_encoding::BASE64.encode(signature.as_bytes()),
         }],
-    })
+    }))
 }
 
 #[cfg(test)]
@@ -92,7 +96,7 @@ mod tests {
     use crate::{
         derivation::{Derivation, Input},
         id::{ActionId, StatementId},
-        key::{AttesterKey, Verifier},
+        key::{AttesterKey, Signature, SigningKey, Verifier},
         name::Name,
         output::{Output, Outputs},
         statement::{Attestation, Failure, FailureKind, Platform, Statement},
@@ -133,7 +137,7 @@ mod tests {
             execution_proof: None,
             platform: Platform { engine: name("v8-1"), arch: name("riscv64"), os: name("freebsd") },
         }));
-        let envelope = envelope(&attestation, Some(&action), &key());
+        let envelope = envelope(&attestation, Some(&action), &key()).unwrap();
         let attester = attestation.statement().attester;
         assert_eq!(envelope["payloadType"], PAYLOAD_TYPE);
         assert_eq!(envelope["signatures"][0]["keyid"], attester.to_string());

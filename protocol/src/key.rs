@@ -6,7 +6,7 @@
 
 use std::{fmt, str::FromStr};
 
-use ed25519_dalek::{Signer as _, VerifyingKey};
+use ed25519_dalek::VerifyingKey;
 
 use crate::{encode, id::BASE32};
 
@@ -28,6 +28,8 @@ pub enum Context {
     Succession,
     /// A revocation of a key (SPEC §10.6).
     Revocation,
+    /// The head of a feed at a certain time (SPEC §10.8).
+    Head,
     /// A list of actions that an attester asks others to execute (SPEC §20).
     RebuildRequest,
     /// An in-toto statement in a DSSE envelope (SPEC §12.1).
@@ -41,12 +43,14 @@ impl Context {
             Self::Statement => b"assize 2026-11 statement\n",
             Self::Succession => b"assize 2026-11 succession\n",
             Self::Revocation => b"assize 2026-11 revocation\n",
+            Self::Head => b"assize 2026-11 head\n",
             Self::RebuildRequest => b"assize 2026-11 wish\n",
             Self::InToto => b"DSSEv1 28 application/vnd.in-toto+json ",
         }
     }
 
-    fn message(self, bytes: &[u8]) -> Vec<u8> {
+    /// Returns the bytes that a signature of `bytes` covers.
+    pub fn message(self, bytes: &[u8]) -> Vec<u8> {
         [self.prefix(), bytes].concat()
     }
 }
@@ -227,7 +231,31 @@ impl Signature {
 
     /// Signs `bytes` in the given context.
     pub fn sign(key: &SigningKey, context: Context, bytes: &[u8]) -> Self {
-        Self(key.sign(&context.message(bytes)).to_bytes())
+        Self(ed25519_dalek::Signer::sign(key, &context.message(bytes)).to_bytes())
+    }
+}
+
+/// A secret key that can sign. It may be outside of this process.
+pub trait Signer {
+    /// Returns the public key.
+    fn attester(&self) -> AttesterKey;
+
+    /// Signs `bytes` in the given context. Implementations must return only valid signatures.
+    fn try_sign(&self, context: Context, bytes: &[u8]) -> Result<Signature, SignerError>;
+}
+
+/// The reason why a [`Signer`] cannot sign.
+#[derive(Debug, thiserror::Error)]
+#[error(transparent)]
+pub struct SignerError(pub Box<dyn std::error::Error + Send + Sync>);
+
+impl Signer for SigningKey {
+    fn attester(&self) -> AttesterKey {
+        AttesterKey::from_signing_key(self)
+    }
+
+    fn try_sign(&self, context: Context, bytes: &[u8]) -> Result<Signature, SignerError> {
+        Ok(Signature::sign(self, context, bytes))
     }
 }
 
@@ -374,6 +402,7 @@ mod tests {
             Context::Statement,
             Context::Succession,
             Context::Revocation,
+            Context::Head,
             Context::RebuildRequest,
             Context::InToto,
         ];

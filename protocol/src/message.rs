@@ -20,7 +20,7 @@ use minicbor::{
 use crate::{
     action::Action,
     encode::{self, DecodeError, expect_len, list, refuse},
-    evidence::{Evidence, UnverifiedEvidence},
+    evidence::{Evidence, KeyProofs, UnverifiedEvidence},
     id::{ActionId, NarHash, StatementId},
     key::AttesterKey,
     limits,
@@ -54,7 +54,7 @@ pub enum Request {
         /// The sequence number of the first statement.
         from: u64,
     },
-    /// Asks for the proofs against a key.
+    /// Asks for the proofs against a key, and for its latest signed head.
     Proofs {
         /// The key in question.
         attester: AttesterKey,
@@ -130,7 +130,7 @@ pub struct FeedHead {
     pub len: u64,
     /// The id of the last entry, or zeros if none is known.
     pub last: StatementId,
-    /// The digest of all known proofs against the key.
+    /// The digest of all known proofs against the key, and of its latest signed head.
     pub proofs: ProofsDigest,
 }
 
@@ -214,24 +214,19 @@ impl ProofsDigest {
     /// Returns the digest of a set of proofs. Their order does not matter, and statements are
     /// ignored.
     ///
-    /// The digest depends only on the earliest revocation and on whether there is an equivocation.
-    /// Other proofs are redundant. If they were included, nodes that received the same proofs in a
-    /// different order could have different digests.
+    /// The digest depends only on their effect. If redundant proofs were included, nodes that
+    /// received the same proofs in a different order could have different digests.
     pub fn from_proofs<'e>(proofs: impl IntoIterator<Item = &'e Evidence>) -> Self {
-        let (mut revoked, mut equivocated) = (None::<u64>, false);
-        for proof in proofs {
-            match proof {
-                Evidence::Statement(_) => {}
-                Evidence::Equivocation(_) => equivocated = true,
-                Evidence::Revocation(revocation) => {
-                    let since = revocation.since();
-                    revoked = Some(revoked.map_or(since, |known| known.min(since)));
-                }
-            }
-        }
+        let KeyProofs { revoked_since, anchor, has_equivocated, head } =
+            proofs.into_iter().collect();
         let mut bytes = Vec::new();
-        bytes.extend(revoked.iter().flat_map(|since| since.to_be_bytes()));
-        bytes.extend(equivocated.then_some(0xff));
+        bytes.extend(revoked_since.iter().flat_map(|since| since.to_be_bytes()));
+        if let Some((seq, id)) = anchor {
+            bytes.extend(seq.to_be_bytes());
+            bytes.extend(id.as_bytes());
+        }
+        bytes.extend(has_equivocated.then_some(0xff));
+        bytes.extend(head.iter().flat_map(|head| head.message()));
         match bytes.is_empty() {
             true => Self::default(),
             false => Self(blake3::derive_key("assize 2026-11 proofs", &bytes)),

@@ -13,7 +13,9 @@ use minicbor::{
 use crate::{
     encode::{self, DecodeError, expect_array, list, refuse},
     id::ActionId,
-    key::{AttesterKey, Context, Signature, SignatureError, SigningKey, Verifier},
+    key::{
+        AttesterKey, Context, Signature, SignatureError, Signer, SignerError, SigningKey, Verifier,
+    },
     limits,
 };
 
@@ -46,11 +48,20 @@ impl RebuildRequest {
         number: u64,
         actions: impl IntoIterator<Item = ActionId>,
     ) -> Self {
+        Self::try_sign(key, number, actions).expect("a key in memory can always sign")
+    }
+
+    /// Like [`RebuildRequest::sign`], for a key that may be unavailable.
+    pub fn try_sign(
+        key: &dyn Signer,
+        number: u64,
+        actions: impl IntoIterator<Item = ActionId>,
+    ) -> Result<Self, SignerError> {
         let actions: std::collections::BTreeSet<_> = actions.into_iter().collect();
         let actions = actions.into_iter().take(limits::REBUILD_REQUEST_ACTIONS_MAX).collect();
-        let unsigned = Unsigned { attester: AttesterKey::from_signing_key(key), number, actions };
-        let signature = Signature::sign(key, Context::RebuildRequest, &encode::to_bytes(&unsigned));
-        Self { unsigned, signature }
+        let unsigned = Unsigned { attester: key.attester(), number, actions };
+        let signature = key.try_sign(Context::RebuildRequest, &encode::to_bytes(&unsigned))?;
+        Ok(Self { unsigned, signature })
     }
 
     /// Returns the attester who made the request.

@@ -21,7 +21,7 @@ use crate::{
     encode::{self, DecodeError, expect_array, expect_len, refuse},
     execution_proof::ExecutionProof,
     id::{ActionId, StatementId},
-    key::{AttesterKey, Context, Signature, SignatureError, SigningKey, Verifier},
+    key::{AttesterKey, Context, Signature, SignatureError, Signer, SignerError, Verifier},
     limits,
     name::Name,
     output::{self, Outputs},
@@ -45,7 +45,7 @@ pub struct Statement {
     /// The id of the previous entry, or zeros for entry 0.
     pub prev: StatementId,
     /// The time of signing according to the attester, in seconds since the Unix epoch. At most
-    /// [`limits::LATEST_TIME`]. The time is purely informational, and no decision depends on it.
+    /// [`limits::LATEST_TIME`]. It shows only how old a copy of the feed is (SPEC §15.7).
     pub time: u64,
     /// The content of the statement.
     pub body: Body,
@@ -159,16 +159,13 @@ impl Statement {
     ///
     /// Returns an error if the key is not that of the attester, or if [`Statement::from_bytes`]
     /// would reject the statement.
-    pub fn sign(self, key: &SigningKey) -> Result<Signed, SignError> {
-        if self.attester != AttesterKey::from_signing_key(key) {
-            return Err(SignError::Attester {
-                attester: self.attester,
-                key: AttesterKey::from_signing_key(key),
-            });
+    pub fn sign(self, key: &dyn Signer) -> Result<Signed, SignError> {
+        if self.attester != key.attester() {
+            return Err(SignError::Attester { attester: self.attester, key: key.attester() });
         }
         let bytes = self.to_bytes();
         Self::from_bytes(&bytes).map_err(SignError::Invalid)?;
-        let signature = Signature::sign(key, Context::Statement, &bytes);
+        let signature = key.try_sign(Context::Statement, &bytes)?;
         Ok(Signed { statement: self, bytes: [signature.as_bytes(), bytes.as_slice()].concat() })
     }
 
@@ -205,6 +202,9 @@ pub enum SignError {
     /// The statement is invalid, so readers would reject it.
     #[error("not a valid statement")]
     Invalid(#[source] DecodeError),
+    /// The secret key is not available.
+    #[error(transparent)]
+    Signer(#[from] SignerError),
 }
 
 /// A well-formed statement whose signature has not been verified.
@@ -461,6 +461,7 @@ impl<'b, C> minicbor::Decode<'b, C> for Platform {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::key::SigningKey;
     use crate::{id::NarHash, output::Output};
 
     fn key(n: u8) -> SigningKey {

@@ -9,7 +9,7 @@ use std::{
 };
 
 use protocol::{
-    evidence::{Equivocation, Evidence},
+    evidence::{Equivocation, Evidence, KeyProofs},
     feed::{FeedError, Head},
     id::{ActionId, NarHash},
     key::AttesterKey,
@@ -102,15 +102,8 @@ impl Disk {
     }
 
     fn ingest_proof(&mut self, proof: Arc<Evidence>) -> IngestResult {
-        let implies = |known: &Arc<Evidence>| match (&**known, &*proof) {
-            (Evidence::Equivocation(_), Evidence::Equivocation(_)) => true,
-            (Evidence::Revocation(known), Evidence::Revocation(proof)) => {
-                known.since() <= proof.since()
-            }
-            _ => false,
-        };
         let known = self.proofs.entry(proof.attester()).or_default();
-        if known.iter().any(implies) {
+        if !KeyProofs::from_iter(known.iter().map(|known| &**known)).add(&proof) {
             return IngestResult::Known;
         }
         known.push(proof);

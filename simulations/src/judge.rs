@@ -218,7 +218,7 @@ impl Judge {
         match proof {
             Evidence::Equivocation(_) => self.rules.variant == Some(Variant::EquivocatorCounts),
             Evidence::Revocation(_) => self.rules.variant == Some(Variant::RevokedCounts),
-            Evidence::Statement(_) => false,
+            Evidence::Statement(_) | Evidence::Head(_) => false,
         }
     }
 

@@ -76,6 +76,10 @@ impl SignatureCache {
                 is_valid
                     .then(|| VerifiedEvidence::Proof(Arc::new(Evidence::Revocation(*revocation))))
             }
+            UnverifiedEvidence::Head(_) => {
+                self.checks += 1;
+                Some(VerifiedEvidence::Proof(Arc::new(item.clone().verify().ok()?)))
+            }
             UnverifiedEvidence::Equivocation(both) => {
                 let (one, other) = (self.statement(&both[0])?, self.statement(&both[1])?);
                 let proof = Equivocation::new(one.signed.clone(), other.signed.clone()).ok()?;

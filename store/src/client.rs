@@ -18,8 +18,8 @@ use protocol::{
     evidence::Evidence,
     feed::Head,
     id::{ActionId, NarHash},
-    key::{AttesterKey, SigningKey},
-    statement::{Body, Signed, Statement},
+    key::{AttesterKey, Signer},
+    statement::{Body, Signed},
 };
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
@@ -367,26 +367,18 @@ impl Client {
     /// statements are never published.
     pub(crate) fn append_signed(
         &self,
-        key: &SigningKey,
+        key: &dyn Signer,
         time: u64,
         bodies: impl IntoIterator<Item = Body>,
     ) -> Result<Vec<Signed>, AppendSignedError> {
-        let attester = AttesterKey::from_signing_key(key);
+        let attester = key.attester();
         let bodies: Vec<_> = bodies.into_iter().collect();
         let mut appended: Vec<Signed> = Vec::new();
         while appended.len() < bodies.len() {
-            let mut head = self.head(&attester).map_err(IngestError::from)?;
-            let mut next = Vec::new();
+            let head = self.head(&attester).map_err(IngestError::from)?;
             // Sign all statements before sending any, so that nothing is sent if one of them is
             // invalid.
-            for body in &bodies[appended.len()..] {
-                let body = body.clone();
-                let statement =
-                    Statement { attester, seq: head.len(), prev: head.last(), time, body };
-                let signed = statement.sign(key)?;
-                head = head.follow(&signed)?;
-                next.push(signed);
-            }
+            let next = crate::feeds::sign_next(key, head, time, &bodies[appended.len()..])?;
             for list in wire::lists(next, |signed| signed.bytes().len()) {
                 let payloads =
                     list.iter().map(|signed| Evidence::Statement(signed.clone()).to_bytes());

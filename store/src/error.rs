@@ -58,6 +58,9 @@ pub enum RecordError {
     /// The journal could not be written. The fact is not recorded.
     #[error(transparent)]
     Append(#[from] AppendError),
+    /// A signed head could not be written.
+    #[error(transparent)]
+    Disk(#[from] crate::DiskError),
     /// The index failed before the fact was recorded.
     #[error("nothing was recorded because the index failed; reopen the store to rebuild it")]
     Index(#[from] IndexError),

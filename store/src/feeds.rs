@@ -5,23 +5,24 @@
 //! against the key. This module does not decide which votes count.
 
 use std::{
-    collections::{BTreeMap, BTreeSet},
+    collections::{BTreeMap, BTreeSet, btree_map::Entry},
     sync::{MutexGuard, PoisonError},
 };
 
 use protocol::{
-    evidence::{Equivocation, Evidence, Revocation},
-    feed::{FeedError, Head},
+    evidence::{Equivocation, Evidence, KeyProofs},
+    feed::{FeedError, Head, SignedHead},
     id::ActionId,
-    key::{AttesterKey, SigningKey},
+    key::{AttesterKey, Signer},
     statement::{Body, Signed, Statement},
 };
 
 use crate::{
     AppendSignedError, IngestError, Kept, LookupError, RecordError, Store,
-    backend::{Backend, LocalBackend, unexpected_fact},
+    backend::{Backend, LocalBackend},
     fact::Fact,
     index::Index,
+    signed_heads,
 };
 
 /// Maximum number of statements that [`Store::statements`] reads at once.
@@ -33,8 +34,11 @@ struct Batch<'s> {
     local: &'s LocalBackend,
     heads: MutexGuard<'s, BTreeMap<AttesterKey, Head>>,
     additions: BTreeMap<AttesterKey, FeedAdditions>,
-    /// The earliest revocation of each key that was looked up. If it is new, its index in `facts`.
-    revocations: BTreeMap<AttesterKey, (u64, Option<usize>)>,
+    /// The effect of the old and the new proofs, for each key that was looked up.
+    proofs: BTreeMap<AttesterKey, KeyProofs>,
+    /// The index in `facts` of each key's new revocation without an anchor.
+    revocations: BTreeMap<AttesterKey, usize>,
+    signed_heads: BTreeMap<AttesterKey, SignedHead>,
     facts: Vec<Fact>,
 }
 
@@ -76,7 +80,7 @@ impl Store {
     /// which.
     pub fn append_signed(
         &self,
-        key: &SigningKey,
+        key: &dyn Signer,
         time: u64,
         bodies: impl IntoIterator<Item = Body>,
     ) -> Result<Vec<Signed>, AppendSignedError> {
@@ -84,19 +88,16 @@ impl Store {
             Backend::Local(local) => local,
             Backend::Remote(client) => return client.append_signed(key, time, bodies),
         };
-        let attester = AttesterKey::from_signing_key(key);
-        let mut batch = local.batch();
-        let mut appended = Vec::new();
-        for body in bodies {
-            let head = batch.head(&attester).map_err(IngestError::from)?;
-            let statement = Statement { attester, seq: head.len(), prev: head.last(), time, body };
-            let signed = statement.sign(key)?;
-            let next = head.follow(&signed)?;
-            batch.push(signed.clone(), next);
-            appended.push(signed);
+        let attester = key.attester();
+        let bodies: Vec<_> = bodies.into_iter().collect();
+        // Sign without holding the lock, because ssh-agent may wait for its user.
+        loop {
+            let head = self.head(&attester).map_err(IngestError::from)?;
+            let statements = sign_next(key, head, time, &bodies)?;
+            if local.append_if_next(statements.clone())? {
+                return Ok(statements);
+            }
         }
-        batch.commit().map_err(IngestError::from)?;
-        Ok(appended)
     }
 
     /// Returns the head of a feed.
@@ -121,7 +122,14 @@ impl Store {
     /// Returns all known attesters, sorted by key.
     pub fn attesters(&self) -> Result<Vec<AttesterKey>, LookupError> {
         match &self.backend {
-            Backend::Local(local) => Ok(local.read_index(|index| index.attesters())?),
+            Backend::Local(local) => {
+                let mut keys = local.read_index(|index| index.attesters())?;
+                // A successor may have a signed head before it has a feed.
+                keys.extend(signed_heads::attesters(&local.home)?);
+                keys.sort_unstable();
+                keys.dedup();
+                Ok(keys)
+            }
             Backend::Remote(client) => Ok(client.attesters()?),
         }
     }
@@ -175,7 +183,8 @@ impl Store {
     }
 
     /// Returns the evidence that affects whether a key's votes count: its revocations,
-    /// equivocations, retractions and succession. The oldest comes first.
+    /// equivocations, retractions and succession. The oldest comes first. The latest signed head
+    /// comes last.
     pub fn key_evidence(&self, attester: &AttesterKey) -> Result<Vec<Evidence>, LookupError> {
         match &self.backend {
             Backend::Local(local) => local.key_evidence(attester),
@@ -184,21 +193,28 @@ impl Store {
     }
 }
 
+/// Signs the statements that follow `head`.
+pub(crate) fn sign_next(
+    key: &dyn Signer,
+    mut head: Head,
+    time: u64,
+    bodies: &[Body],
+) -> Result<Vec<Signed>, AppendSignedError> {
+    let sign = |body| {
+        let attester = head.attester();
+        let signed =
+            Statement { attester, seq: head.len(), prev: head.last(), time, body }.sign(key)?;
+        head = head.follow(&signed)?;
+        Ok(signed)
+    };
+    bodies.iter().cloned().map(sign).collect()
+}
+
 impl LocalBackend {
     fn key_evidence(&self, attester: &AttesterKey) -> Result<Vec<Evidence>, LookupError> {
         let locations = self.key_evidence_locations(attester)?;
-        locations.into_iter().map(|at| self.evidence_at(at)).collect()
-    }
-
-    /// Returns the revocation of a key that counts.
-    fn revocation(&self, attester: &AttesterKey) -> Result<Option<Revocation>, LookupError> {
-        let Some(at) = self.with_buffered_index(|index| index.revocation(attester))? else {
-            return Ok(None);
-        };
-        match self.evidence_at(at)? {
-            Evidence::Revocation(revocation) => Ok(Some(revocation)),
-            _ => Err(unexpected_fact(at).into()),
-        }
+        let head = signed_heads::read(&self.home, attester).map(Evidence::Head);
+        locations.into_iter().map(|at| self.evidence_at(at)).chain(head.map(Ok)).collect()
     }
 
     /// Appends signed statements to a feed, if they follow its current head. Otherwise, appends
@@ -253,7 +269,9 @@ impl LocalBackend {
             local: self,
             heads: self.heads.lock().unwrap_or_else(PoisonError::into_inner),
             additions: BTreeMap::new(),
+            proofs: BTreeMap::new(),
             revocations: BTreeMap::new(),
+            signed_heads: BTreeMap::new(),
             facts: Vec::new(),
         }
     }
@@ -343,50 +361,45 @@ impl Batch<'_> {
         }
     }
 
-    /// Adds a proof, unless the store already has one with the same effect. One equivocation is
-    /// enough to disqualify a key, and only the earliest revocation counts. Ignoring all other
-    /// proofs prevents an attacker from filling the disk with them.
+    /// Adds a proof or a signed head, unless it has no effect. Otherwise, an attacker could fill the
+    /// disk with them.
     fn add_proof(&mut self, proof: Evidence) -> Result<Kept, LookupError> {
-        if let Evidence::Revocation(revocation) = proof {
-            return self.add_revocation(revocation);
-        }
-        let has_same_effect = |known: &Evidence| matches!(known, Evidence::Equivocation(known) if known.attester() == proof.attester());
-        let in_batch =
-            self.facts.iter().any(|fact| matches!(fact, Fact::Evidence(e) if has_same_effect(e)));
-        if in_batch || self.local.key_evidence(&proof.attester())?.iter().any(has_same_effect) {
-            return Ok(Kept::Known);
-        }
-        self.facts.push(Fact::Evidence(proof));
-        Ok(Kept::New)
-    }
-
-    /// Adds a revocation that takes effect earlier than the known one, and replaces that one.
-    fn add_revocation(&mut self, revocation: Revocation) -> Result<Kept, LookupError> {
-        let attester = revocation.attester();
-        let known = match self.revocations.get(&attester) {
-            Some(known) => Some(*known),
-            None => self.local.revocation(&attester)?.map(|known| (known.since(), None)),
-        };
-        if let Some(known) = known.filter(|(since, _)| *since <= revocation.since()) {
-            self.revocations.insert(attester, known);
-            return Ok(Kept::Known);
-        }
-        let fact = Fact::Evidence(Evidence::Revocation(revocation));
-        let n = match known {
-            Some((_, Some(n))) => {
-                self.facts[n] = fact;
-                n
-            }
-            _ => {
-                self.facts.push(fact);
-                self.facts.len() - 1
+        let attester = proof.attester();
+        let known = match self.proofs.entry(attester) {
+            Entry::Occupied(entry) => entry.into_mut(),
+            Entry::Vacant(entry) => {
+                entry.insert(self.local.key_evidence(&attester)?.iter().collect())
             }
         };
-        self.revocations.insert(attester, (revocation.since(), Some(n)));
+        if !known.add(&proof) {
+            return Ok(Kept::Known);
+        }
+        let index = match &proof {
+            Evidence::Head(head) => {
+                self.signed_heads.insert(attester, *head);
+                return Ok(Kept::New);
+            }
+            Evidence::Revocation(revocation) if revocation.anchor().is_none() => {
+                *self.revocations.entry(attester).or_insert(self.facts.len())
+            }
+            _ => self.facts.len(),
+        };
+        match self.facts.get_mut(index) {
+            Some(replaced) => *replaced = Fact::Evidence(proof),
+            None => self.facts.push(Fact::Evidence(proof)),
+        }
         Ok(Kept::New)
     }
 
     fn commit(mut self) -> Result<(), RecordError> {
+        for (attester, head) in &self.signed_heads {
+            signed_heads::write(&self.local.home, *head)?;
+            self.local
+                .changed_feeds
+                .lock()
+                .unwrap_or_else(PoisonError::into_inner)
+                .insert(*attester);
+        }
         if self.facts.is_empty() {
             return Ok(());
         }

@@ -11,7 +11,7 @@ use crate::{
     fact::Fact,
     index::buffer::BufferedIndex,
     journal::{Journal, recover},
-    open,
+    open, signed_heads,
 };
 
 impl Store {
@@ -38,6 +38,7 @@ impl Store {
 impl LocalBackend {
     pub(crate) fn forget(&self, attester: &AttesterKey) -> Result<Vec<Notice>, OpenError> {
         let mut heads = self.heads.lock().unwrap_or_else(PoisonError::into_inner);
+        signed_heads::remove(&self.home, attester)?;
         let mut journal = self.journal.exclusive();
         let mut index = self.index.write().unwrap_or_else(PoisonError::into_inner);
         // Close and discard the index before the locations of the facts change.

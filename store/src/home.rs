@@ -18,6 +18,7 @@ pub(crate) struct Home {
     pub(crate) unknown_feeds: PathBuf,
     pub(crate) quarantine: PathBuf,
     pub(crate) shared: PathBuf,
+    pub(crate) heads: PathBuf,
 }
 
 impl Home {
@@ -35,6 +36,7 @@ impl Home {
             unknown_feeds: path("unknown"),
             quarantine: path("quarantine"),
             shared: path("shared"),
+            heads: path("heads"),
         }
     }
 

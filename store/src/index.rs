@@ -355,7 +355,7 @@ impl Index {
         Ok(found)
     }
 
-    /// Returns the location of the revocation that counts.
+    /// Returns the location of the earliest revocation without an anchor.
     pub(crate) fn revocation(
         &self,
         attester: &AttesterKey,

@@ -27,7 +27,7 @@ pub(crate) enum IndexUpdate {
         is_key_evidence: bool,
     },
     KeyEvidence(AttesterKey),
-    /// The revocation that counts. It replaces the previous one of the same key.
+    /// The earliest revocation without an anchor. It replaces the previous one of the same key.
     Revocation(AttesterKey),
 }
 
@@ -53,8 +53,10 @@ impl IndexUpdate {
                     ),
                 }
             }
-            Fact::Evidence(Evidence::Revocation(proof)) => Self::Revocation(proof.attester()),
-            Fact::Evidence(Evidence::Equivocation(proof)) => Self::KeyEvidence(proof.attester()),
+            Fact::Evidence(Evidence::Revocation(proof)) if proof.anchor().is_none() => {
+                Self::Revocation(proof.attester())
+            }
+            Fact::Evidence(proof) => Self::KeyEvidence(proof.attester()),
         }
     }
 

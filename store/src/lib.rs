@@ -57,6 +57,7 @@ mod power;
 mod report;
 mod serve;
 mod shared;
+mod signed_heads;
 pub mod socket;
 mod unpack;
 mod usage;

@@ -101,7 +101,7 @@ impl Store {
 /// # Errors
 ///
 /// Returns an error if the directory belongs to another user. Also returns an error if other users
-/// could change its content, because they may have replaced machine code that builds execute.
+/// could have added its files, because they may have replaced machine code that builds execute.
 pub fn create_home(root: &Path) -> Result<(), OpenError> {
     create_dir(root, 0o700)?;
     let metadata = fs::metadata(root).context("read the metadata of", root)?;

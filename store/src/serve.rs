@@ -396,7 +396,7 @@ fn evidence(payload: &[u8]) -> Result<Evidence, ErrorResponse> {
 fn signed(payload: &[u8]) -> Result<Signed, ErrorResponse> {
     match evidence(payload)? {
         Evidence::Statement(signed) => Ok(signed),
-        Evidence::Revocation(_) | Evidence::Equivocation(_) => Err(refused(&NotAStatement)),
+        _ => Err(refused(&NotAStatement)),
     }
 }
 
@@ -451,6 +451,7 @@ impl From<RecordError> for ErrorResponse {
                 Fault::Refused
             }
             RecordError::Append(AppendError::Disk(e) | AppendError::Closed(e)) => disk_fault(e),
+            RecordError::Disk(e) => disk_fault(e),
             RecordError::Index(_) | RecordError::Unindexed(_) => Fault::Index,
             RecordError::Served(_) => Fault::Refused,
         };

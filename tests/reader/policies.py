@@ -126,10 +126,15 @@ class Policy:
     def __init__(self, value, roster, now):
         self.roster, self.now, self.names, self.open, self.nodes = roster, now, {}, [], 0
         self.groups, self.overrides, self.exemptions = roster.groups(), [], []
+        self.fresh = None
         if isinstance(value, str):
             self.terms = self.preset(value)
             return
-        fields(value, [], ["preset", "rule", "dissent", "executionProof", "rules", "overrides", "exemptions"])
+        fields(value, [], ["preset", "rule", "dissent", "executionProof", "fresh", "rules", "overrides", "exemptions"])
+        if "fresh" in value:
+            age = isinstance(value["fresh"], str) and re.fullmatch("([1-9][0-9]{0,3}) (hour|day)s?", value["fresh"])
+            need(age, "no age")
+            self.fresh = int(age[1]) * {"hour": 3600, "day": 86_400}[age[2]]
         need(not {"preset", "rule"} <= value.keys(), "both `preset` and `rule`")
         self.read_names(value.get("rules", {}))
         if "rule" not in value:

@@ -99,10 +99,19 @@ def evidence_item(value):
         need(all(isinstance(data, bytes) for data in array(fields, 2)), "no statements")
         one, other = map(Statement, fields)
         return lambda: equivocation(one, other)
+    if kind == "head":
+        attester, length, time, last, signature = array(fields, 5)
+        raw(attester, 32), uint(length), uint(time, 253_402_300_799), raw(last, 32), raw(signature, 64)
+        data = attester + length.to_bytes(8, "big") + time.to_bytes(8, "big") + last
+        return lambda: verify(attester, "head", data, signature)
     need(kind == "revocation", "an unknown kind")
-    attester, since, signature = array(fields, 3)
+    attester, since, signature, *anchor = array(fields, 3, 4)
     raw(attester, 32), uint(since), raw(signature, 64)
-    return lambda: verify(attester, "revocation", attester + since.to_bytes(8, "big"), signature)
+    data = attester + since.to_bytes(8, "big")
+    if anchor:
+        need(raw(anchor[0], 32) and (since > 0 or misread("anchors of entry 0")), "an anchor before entry 0")
+        data += b"" if misread("anchors without a signature") else anchor[0]
+    return lambda: verify(attester, "revocation", data, signature)
 
 
 def equivocation(one, other):

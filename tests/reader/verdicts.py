@@ -24,9 +24,11 @@ class Keys:
     def __init__(self, case):
         self.equivocated = {parse_key(key) for key in case.get("equivocations", [])}
         self.revoked, self.successions, self.retractions = {}, defaultdict(dict), defaultdict(list)
-        for key, since in case.get("revocations", []):
+        self.anchors = defaultdict(set)
+        for key, since, *anchor in case.get("revocations", []):
             key = parse_key(key)
             self.revoked[key] = min(since, self.revoked.get(key, since))
+            self.anchors[key] |= {(since, entry) for entry in anchor}
         for statement in case["statements"]:
             by, seq = parse_key(statement["by"]), statement["seq"]
             if "succeed" in statement:
@@ -35,6 +37,10 @@ class Keys:
                 self.retractions[by].append((seq, *statement["retract"]))
 
     def revoked_from(self, key):
+        if anchors := self.anchors[key]:
+            conflict = len(anchors) > 1 and not misread("the earlier anchor counts")
+            missing = min(anchors)[1] != "known" and not misread("anchors that are not compared")
+            return 0 if conflict or missing else self.revoked[key]
         return 0 if key in self.equivocated else self.revoked.get(key, float("inf"))
 
     def end(self, key):
@@ -50,6 +56,8 @@ class Keys:
 
     def successor(self, key):
         successions = self.successions[key]
+        if key in self.equivocated:
+            return None
         if len(set(successions.values())) != 1 or min(successions) >= self.revoked_from(key):
             return None
         return successions[min(successions)]
@@ -140,6 +148,20 @@ def claims(case, keys, owner):
     return votes
 
 
+def times(case, keys, key):
+    """Returns the times that a key supplies (SPEC §15.7)."""
+    if key in keys.equivocated or (key in keys.revoked and not misread("times of revoked keys")):
+        return []
+    feed = [statement for statement in case["statements"] if parse_key(statement["by"]) == key]
+    last = max(feed, key=lambda statement: statement["seq"], default={"seq": -1})
+    found = [last.get("time", 0)] if feed else []
+    if heads := [head[1:] for head in case.get("heads", []) if parse_key(head[0]) == key]:
+        length, time, entry = max(heads)
+        matches = (length, entry) == (last["seq"] + 1, "known") or misread("heads of other entries")
+        found += [time] if matches and "succeed" not in last else []
+    return [time for time in found if time - case["now"] <= limit("times in the future", 3600)]
+
+
 def verdict(case):
     """Returns the word, and the accepted outputs."""
     policy = policy_case(case)
@@ -156,6 +178,14 @@ def verdict(case):
         exempt = voter == "self" and not misread("proofs of `self`")
         return exempt or votes[voter].proof in SUFFICIENT[terms.proof]
 
+    def is_fresh(voter):
+        chain = [key for key, owner in who.owner.items() if owner[0] == voter]
+        maximum = policy.fresh - misread("stale at the exact age")
+        return any(case["now"] - time <= maximum for key in chain for time in times(case, keys, key))
+
+    stale = {voter for voter in votes if policy.fresh and voter != "self" and not is_fresh(voter)}
+    if stale and misread("dissent of stale voters"):
+        votes = {voter: vote for voter, vote in votes.items() if voter not in stale}
     # Step 3: the sides, each with its supporters.
     sides = defaultdict(set)
     for voter, vote in votes.items():
@@ -164,8 +194,10 @@ def verdict(case):
         elif not misread("dissent without a proof"):
             sides[vote.outputs] |= set()
     # Step 4: the winners.
-    winners = [outputs for outputs, support in sides.items() if met(terms.rule, support, value_of)]
+    winners = [outputs for outputs, support in sides.items() if met(terms.rule, support - stale, value_of)]
     # Step 5: the word.
+    if sum(met(terms.rule, support, value_of) for support in sides.values()) > 1:
+        return ["disputed"]
     if len(winners) == 1 and (len(sides) == 1 or terms.dissent != "hold"):
         return ["accepted", *(f"{name} {nar} {size}" for name, nar, size in winners[0])]
     if winners:

@@ -601,7 +601,7 @@ pub fn ledger(data: &[u8]) -> bool {
     voters.check();
     let statements = evidence.iter().filter_map(|item| match item {
         Evidence::Statement(signed) => ActionClaim::from_statement(signed),
-        Evidence::Revocation(_) | Evidence::Equivocation(_) => None,
+        Evidence::Revocation(_) | Evidence::Head(_) | Evidence::Equivocation(_) => None,
     });
     let statements: Vec<ActionClaim> = statements.collect();
     let (action, names) = (ActionId::from_bytes([7; 32]), BTreeSet::from([Name::out()]));

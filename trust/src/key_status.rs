@@ -10,17 +10,22 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use protocol::{
-    evidence::Evidence,
+    evidence::{Evidence, KeyProofs},
+    feed::Head,
+    id::StatementId,
     key::AttesterKey,
     statement::{Body, Signed},
 };
 use serde::Serialize;
 
+use crate::limits::CLOCK_SKEW_MAX;
+
 /// The status of one key. Its size is linear in the number of retractions that the key signed.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct KeyStatus {
-    revoked_since: Option<u64>,
-    equivocated: bool,
+    proofs: KeyProofs,
+    /// `true` if the local copy of the feed contains the anchor of the revocation.
+    has_anchor: bool,
     /// The retractions. Each tuple contains the sequence number of the retraction, followed by the
     /// first and the last sequence number that it withdraws.
     retractions: BTreeSet<(u64, u64, u64)>,
@@ -48,6 +53,12 @@ pub enum Invalidation {
         /// Sequence number of the first statement that does not count.
         since: u64,
     },
+    /// The key was revoked, and the local copy of the feed does not lead to the anchor of the
+    /// revocation. The copy is incomplete, or a thief has signed it.
+    AnchorMissing {
+        /// Sequence number of the anchor.
+        seq: u64,
+    },
     /// The feed ended with a succession, at or before this statement.
     Ended {
         /// Sequence number of the succession.
@@ -63,18 +74,9 @@ pub enum Invalidation {
 impl KeyStatus {
     fn apply(&mut self, evidence: &Evidence) {
         match evidence {
-            Evidence::Revocation(revocation) => {
-                let since = revocation.since();
-                self.revoked_since =
-                    Some(self.revoked_since.map_or(since, |known| known.min(since)));
-            }
-            Evidence::Equivocation(equivocation) => {
-                self.equivocated = true;
-                for statement in equivocation.statements() {
-                    self.apply_statement(statement);
-                }
-            }
             Evidence::Statement(statement) => self.apply_statement(statement),
+            // The statements in an equivocation have no effect, because one may be a thief's.
+            proof => _ = self.proofs.add(proof),
         }
     }
 
@@ -102,11 +104,15 @@ impl KeyStatus {
     pub fn invalidation(&self, seq: u64) -> Option<Invalidation> {
         self.key_invalidation().or_else(|| self.entry_invalidation(seq)).or_else(|| {
             // A retraction has no effect if it has been invalidated itself.
-            let mut counting =
-                self.retractions.iter().filter(|(by, ..)| self.entry_invalidation(*by).is_none());
-            let by = counting.find(|(_, first, last)| (*first..=*last).contains(&seq))?.0;
+            let by = self.retraction(seq).filter(|by| self.entry_invalidation(*by).is_none())?;
             Some(Invalidation::Retracted { by })
         })
+    }
+
+    /// Returns the sequence number of the first retraction of an entry, whether or not it counts.
+    pub fn retraction(&self, seq: u64) -> Option<u64> {
+        let covers = |(_, first, last): &&(u64, u64, u64)| (*first..=*last).contains(&seq);
+        self.retractions.iter().find(covers).map(|(by, ..)| *by)
     }
 
     /// Returns `true` if the key signed a retraction.
@@ -116,14 +122,30 @@ impl KeyStatus {
 
     /// Returns the reason why no statement of the key counts, or `None` if some may count.
     pub fn key_invalidation(&self) -> Option<Invalidation> {
-        if self.equivocated {
-            return Some(Invalidation::Equivocated);
+        match self.proofs {
+            KeyProofs { anchor: Some(_), .. } if self.has_anchor => None,
+            KeyProofs { anchor: Some((seq, _)), .. } => Some(Invalidation::AnchorMissing { seq }),
+            KeyProofs { has_equivocated: true, .. } => Some(Invalidation::Equivocated),
+            KeyProofs { revoked_since: Some(0), .. } => Some(Invalidation::Revoked { since: 0 }),
+            _ => None,
         }
-        (self.revoked_since == Some(0)).then_some(Invalidation::Revoked { since: 0 })
+    }
+
+    /// Returns the latest time at which the local copy of the feed is known to have been complete
+    /// (SPEC §15.7). `head` is the head of that copy.
+    pub fn as_of(&self, head: &Head, now: u64) -> Option<u64> {
+        // A thief may have signed the times.
+        if self.proofs.revoked_since.is_some() || self.proofs.has_equivocated {
+            return None;
+        }
+        let signed = self.proofs.head.filter(|signed| signed.matches(head) && !head.has_ended());
+        let times = head.time().into_iter().chain(signed.map(|signed| signed.time()));
+        // A time in the future would keep an old copy fresh.
+        times.filter(|time| time.saturating_sub(now) <= CLOCK_SKEW_MAX.as_secs()).max()
     }
 
     fn entry_invalidation(&self, seq: u64) -> Option<Invalidation> {
-        if let Some(since) = self.revoked_since.filter(|since| *since <= seq) {
+        if let Some(since) = self.proofs.revoked_since.filter(|since| *since <= seq) {
             return Some(Invalidation::Revoked { since });
         }
         // The comparison includes the entry of the succession itself. Any other statement with its
@@ -136,7 +158,11 @@ impl KeyStatus {
     /// different keys, or if the succession is not valid.
     pub fn successor(&self) -> Option<AttesterKey> {
         let succession = self.succession?;
-        if self.equivocated || self.revoked_since.is_some_and(|since| since <= succession.seq) {
+        // An anchor preserves earlier votes, but must not let an equivocator continue to vote.
+        if self.proofs.has_equivocated
+            || self.key_invalidation().is_some()
+            || self.proofs.revoked_since.is_some_and(|since| since <= succession.seq)
+        {
             return None;
         }
         succession.successor
@@ -157,6 +183,21 @@ impl KeyStatuses {
             return;
         }
         self.0.entry(evidence.attester()).or_default().apply(evidence);
+    }
+
+    /// Compares the anchors of revocations with the local copies of the feeds. `entry` returns the
+    /// id of an entry, or `None` if it is missing. Call this after all evidence has been applied.
+    /// Until then, no statement of a key with an anchor counts.
+    pub fn check_anchors<E>(
+        &mut self,
+        mut entry: impl FnMut(&AttesterKey, u64) -> Result<Option<StatementId>, E>,
+    ) -> Result<(), E> {
+        for (key, status) in &mut self.0 {
+            if let Some((seq, id)) = status.proofs.anchor {
+                status.has_anchor = entry(key, seq)? == Some(id);
+            }
+        }
+        Ok(())
     }
 
     /// Returns the status of a key, or `None` if there is no evidence about the key.

@@ -16,10 +16,12 @@ mod check;
 use std::{
     cmp::Reverse,
     collections::{BTreeMap, BTreeSet},
+    sync::Arc,
 };
 
 use protocol::{
     execution_proof::{ExecutionProof, TranscriptHash},
+    feed::Head,
     id::ActionId,
     key::AttesterKey,
     name::Name,
@@ -235,6 +237,8 @@ pub struct Claims {
     pub ineligible: BTreeMap<Name, Ineligible>,
     /// Number of unknown keys with claims about the action. They do not influence the verdict.
     pub unknown_keys: usize,
+    /// The time at which the feed of each voter was last known to be complete.
+    pub(crate) as_of: Arc<BTreeMap<Name, u64>>,
 }
 
 /// A vote without its details, for fast counting.
@@ -283,6 +287,7 @@ pub struct Voters {
     keys: BTreeMap<AttesterKey, Owner>,
     ineligible: BTreeMap<Name, Ineligible>,
     checked_proofs: CheckedProofs,
+    as_of: Arc<BTreeMap<Name, u64>>,
 }
 
 /// The voter that a key belongs to.
@@ -369,7 +374,30 @@ impl Voters {
                 ineligible.insert(name.clone(), Ineligible::Expired { until });
             }
         }
-        Self { voter_index, keys, ineligible, checked_proofs: CheckedProofs::default() }
+        Self {
+            voter_index,
+            keys,
+            ineligible,
+            checked_proofs: CheckedProofs::default(),
+            as_of: Arc::default(),
+        }
+    }
+
+    /// Determines the age of each voter's feed (SPEC §15.7). `heads` are the heads of the local
+    /// copies.
+    #[must_use]
+    pub fn with_heads(self, heads: impl IntoIterator<Item = Head>, now: u64) -> Self {
+        let mut as_of = BTreeMap::new();
+        for head in heads {
+            if let Some(owner) = self.keys.get(&head.attester())
+                && owner.name.as_str() != roster::SELF
+                && let Some(time) = owner.status.as_of(&head, now)
+            {
+                let latest = as_of.entry(owner.name.clone()).or_default();
+                *latest = time.max(*latest);
+            }
+        }
+        Self { as_of: Arc::new(as_of), ..self }
     }
 
     /// Adds the results of earlier checks of execution proofs. From then on, the status of an
@@ -453,6 +481,7 @@ impl Voters {
             excluded,
             self.ineligible.clone(),
             unknown_keys.len(),
+            self.as_of.clone(),
         )
     }
 
@@ -504,6 +533,7 @@ impl Claims {
         excluded: Vec<ExcludedClaim>,
         ineligible: BTreeMap<Name, Ineligible>,
         unknown_keys: usize,
+        as_of: Arc<BTreeMap<Name, u64>>,
     ) -> Self {
         let sides: BTreeSet<&Outputs> = votes.iter().map(|(_, vote)| &vote.outputs).collect();
         let sides: Vec<Outputs> = sides.into_iter().cloned().collect();
@@ -514,7 +544,7 @@ impl Claims {
         };
         let compact_votes = votes.iter().map(compact).collect();
         let votes = votes.into_iter().map(|(_, vote)| vote).collect();
-        Self { voter_index, compact_votes, votes, sides, excluded, ineligible, unknown_keys }
+        Self { voter_index, compact_votes, votes, sides, excluded, ineligible, unknown_keys, as_of }
     }
 
     /// Returns all votes, sorted by the name of the voter.
@@ -556,6 +586,7 @@ impl Claims {
             self.excluded.clone(),
             self.ineligible.clone(),
             self.unknown_keys,
+            self.as_of.clone(),
         )
     }
 

@@ -66,3 +66,6 @@ pub const REBUILD_RETRY_DELAY: Duration = Duration::from_secs(60);
 pub const REBUILD_RETRY_DELAY_MAX: Duration = Duration::from_secs(86_400);
 /// Number of failures after which an action is no longer retried.
 pub const REBUILD_FAILURES_MAX: u32 = 8;
+
+/// Maximum time by which a signed time may be in the future (SPEC §15.7).
+pub const CLOCK_SKEW_MAX: std::time::Duration = std::time::Duration::from_secs(3600);

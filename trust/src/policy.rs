@@ -16,7 +16,7 @@
 mod compile;
 mod rule;
 
-use std::{fmt, ops::Index};
+use std::{fmt, ops::Index, time::Duration};
 
 use protocol::{glob::Glob, name::Name};
 use serde::Serialize;
@@ -121,6 +121,9 @@ pub struct Policy {
     exemptions: Vec<Exemption>,
     voters: VoterTable,
     notes: Vec<Note>,
+    /// Maximum age of a voter's feed.
+    fresh: Option<Duration>,
+    now: u64,
 }
 
 /// A note for the owner of a policy about something that may be unintended, but is not an error.
@@ -469,6 +472,16 @@ impl<'p> PackagePolicy<'p> {
     /// Returns the requirement for execution proofs.
     pub fn execution_proof(&self) -> ProofRule {
         self.terms().execution_proof
+    }
+
+    /// Returns the maximum age of a voter's feed, if the policy has one.
+    pub fn fresh(&self) -> Option<Duration> {
+        self.policy.fresh
+    }
+
+    /// Returns the earliest time at which a voter's feed must be known to have been complete.
+    pub(crate) fn fresh_since(&self) -> Option<u64> {
+        self.fresh().map(|age| self.policy.now.saturating_sub(age.as_secs()))
     }
 
     /// Returns the preset that the rule comes from, if any.

@@ -101,9 +101,11 @@ pub struct Vote {
     pub platform: Platform,
     /// Status of the execution proof.
     pub execution_proof: ProofStatus,
-    /// `true` if the execution proof is sufficient, so that the vote counts for this side. Even
-    /// without a sufficient proof, the vote counts as dissent from all other sides.
+    /// `true` if the execution proof is sufficient and the feed is fresh, so that the vote counts
+    /// for this side. Any vote counts as dissent from all other sides.
     pub counts: bool,
+    /// `true` if the voter's feed is older than the policy allows.
+    pub stale: bool,
     /// The key that signed the statement, or `None` for this machine's own execution.
     pub key: Option<AttesterKey>,
     /// Sequence number of the statement, or `None` for this machine's own execution.
@@ -130,6 +132,9 @@ pub enum RuleDetails {
     Voter {
         /// Status of the voter.
         status: VoterStatus,
+        /// The time at which the voter's feed was last known to be complete, in seconds since the
+        /// Unix epoch. `None` for this machine, and if no such time is known.
+        as_of: Option<u64>,
     },
     /// A threshold over several rules.
     AtLeast {
@@ -153,6 +158,8 @@ pub enum VoterStatus {
     Agrees,
     /// The voter claims the same outputs, but without the required execution proof.
     Unproven,
+    /// The voter claims the same outputs, but its feed is older than the policy allows.
+    Stale,
     /// The voter claims different outputs.
     Differs,
     /// The voter has not voted yet.
@@ -219,6 +226,8 @@ enum VoteState {
         vote: usize,
         /// `true` if the execution proof is sufficient.
         proven: bool,
+        /// `true` if the voter's feed is older than the policy allows.
+        stale: bool,
     },
 }
 
@@ -227,7 +236,7 @@ struct SideTally {
     side: usize,
     /// `true` if the votes satisfy the rule.
     met: bool,
-    /// Number of votes with a sufficient execution proof.
+    /// Number of votes that count.
     votes: usize,
 }
 
@@ -258,7 +267,11 @@ impl<'a> Evaluation<'a> {
                 | (ProofRule::Known, ProofStatus::Absent | ProofStatus::Unchecked)
                 | (ProofRule::Verified, _) => position == voters.own_position(),
             };
-            votes[position] = VoteState::For { side: vote.side, vote: n, proven };
+            let stale = package_policy.fresh_since().is_some_and(|since| {
+                let as_of = claims.as_of.get(claims.voter_index.name(vote.position));
+                position != voters.own_position() && as_of.is_none_or(|time| *time < since)
+            });
+            votes[position] = VoteState::For { side: vote.side, vote: n, proven, stale };
         }
         Self { claims, package_policy, votes }
     }
@@ -268,8 +281,8 @@ impl<'a> Evaluation<'a> {
     fn sides(&self) -> Vec<SideTally> {
         let mut votes: Vec<Option<usize>> = vec![None; self.claims.sides.len()];
         for state in &self.votes {
-            if let VoteState::For { side, proven, .. } = *state {
-                *votes[side].get_or_insert(0) += usize::from(proven);
+            if let VoteState::For { side, proven, stale, .. } = *state {
+                *votes[side].get_or_insert(0) += usize::from(proven && !stale);
             }
         }
         let with_votes = votes
@@ -290,6 +303,14 @@ impl<'a> Evaluation<'a> {
 
     fn outcome(&self, sides: &[SideTally]) -> Outcome {
         let winners = sides.iter().filter(|tally| tally.met).count();
+        // Otherwise, an attacker could settle a dispute by withholding the news of one side.
+        let would_win = |tally: &&SideTally| {
+            let agrees = |voter: &Voter| self.agrees_if_fresh(voter, tally.side);
+            self.package_policy.rule().met(self.package_policy.voters(), &agrees)
+        };
+        if self.package_policy.fresh().is_some() && sides.iter().filter(would_win).count() > 1 {
+            return Outcome::Disputed;
+        }
         match (winners, sides.first()) {
             (1, Some(first))
                 if sides.len() == 1 || self.package_policy.dissent() != Dissent::Hold =>
@@ -308,9 +329,14 @@ impl<'a> Evaluation<'a> {
         }
     }
 
-    fn agrees(&self, voter: &Voter, wanted_side: usize) -> Option<Agreement<'a>> {
+    fn agrees(&self, voter: &Voter, side: usize) -> Option<Agreement<'a>> {
+        let is_stale = matches!(self.votes[voter.position()], VoteState::For { stale: true, .. });
+        self.agrees_if_fresh(voter, side).filter(|_| !is_stale)
+    }
+
+    fn agrees_if_fresh(&self, voter: &Voter, wanted_side: usize) -> Option<Agreement<'a>> {
         match self.votes[voter.position()] {
-            VoteState::For { side, vote, proven: true } if side == wanted_side => {
+            VoteState::For { side, vote, proven: true, .. } if side == wanted_side => {
                 Some(Agreement::OnPlatform(&self.claims.vote_at(vote).platform))
             }
             VoteState::For { .. } | VoteState::NoVote | VoteState::Expired => None,
@@ -318,7 +344,7 @@ impl<'a> Evaluation<'a> {
     }
 
     /// Returns `true` if `side` would win against the other sides, provided that all voters that
-    /// can still vote agree with it.
+    /// can still vote agree with it, and that all feeds become fresh.
     fn could_be_accepted(&self, side: usize) -> bool {
         let can_still_vote = |voter: &Voter| {
             self.votes[voter.position()] == VoteState::NoVote
@@ -326,7 +352,7 @@ impl<'a> Evaluation<'a> {
         };
         let met = || {
             self.package_policy.rule().met(self.package_policy.voters(), &|voter| {
-                self.agrees(voter, side)
+                self.agrees_if_fresh(voter, side)
                     .or(can_still_vote(voter).then_some(Agreement::OnAnyPlatform))
             })
         };
@@ -344,13 +370,14 @@ impl<'a> Evaluation<'a> {
     fn describe_sides(&self, sides: &[SideTally]) -> Vec<Side> {
         let mut votes: Vec<Vec<Vote>> = vec![Vec::new(); self.claims.sides.len()];
         for ((name, _), state) in self.package_policy.voters().iter().zip(&self.votes) {
-            if let VoteState::For { side, vote: index, proven } = *state {
+            if let VoteState::For { side, vote: index, proven, stale } = *state {
                 let vote = self.claims.vote_at(index);
                 votes[side].push(Vote {
                     voter: name.clone(),
                     platform: vote.platform.clone(),
                     execution_proof: vote.execution_proof,
-                    counts: proven,
+                    counts: proven && !stale,
+                    stale,
                     key: vote.key,
                     seq: vote.seq,
                 });
@@ -371,7 +398,8 @@ impl<'a> Evaluation<'a> {
         let (met, details) = match rule {
             Rule::Voter(voter) => {
                 let status = self.voter_status(voter, side);
-                (status == VoterStatus::Agrees, RuleDetails::Voter { status })
+                let as_of = self.claims.as_of.get(voter.name()).copied();
+                (status == VoterStatus::Agrees, RuleDetails::Voter { status, as_of })
             }
             Rule::AtLeast(rule) => {
                 let tally = rule.tally(self.package_policy.voters(), &agrees);
@@ -387,6 +415,7 @@ impl<'a> Evaluation<'a> {
     fn voter_status(&self, voter: &Voter, wanted_side: Option<usize>) -> VoterStatus {
         match self.votes[voter.position()] {
             VoteState::For { side, .. } if Some(side) != wanted_side => VoterStatus::Differs,
+            VoteState::For { proven: true, stale: true, .. } => VoterStatus::Stale,
             VoteState::For { proven: true, .. } => VoterStatus::Agrees,
             VoteState::For { proven: false, .. } => VoterStatus::Unproven,
             VoteState::NoVote | VoteState::Expired => {
@@ -404,7 +433,7 @@ impl<'a> Evaluation<'a> {
 fn collect_missing<'r>(rule: &'r Rule, status: &RuleStatus, missing: &mut BTreeSet<&'r Name>) {
     match (rule, &status.is) {
         _ if status.met => {}
-        (Rule::Voter(voter), RuleDetails::Voter { status: VoterStatus::Nothing }) => {
+        (Rule::Voter(voter), RuleDetails::Voter { status: VoterStatus::Nothing, .. }) => {
             missing.insert(voter.name());
         }
         (Rule::Voter(_), _) => {}
@@ -424,6 +453,12 @@ impl Verdict {
             Outcome::Accepted { outputs } => Some(outputs),
             Outcome::Pending | Outcome::Disputed | Outcome::Untrusted => None,
         }
+    }
+
+    /// Returns the voters of the leading side whose feeds are older than the policy allows.
+    pub fn stale_voters(&self) -> impl Iterator<Item = &Name> {
+        let votes = self.reasoning.sides.iter().take(1).flat_map(|side| &side.votes);
+        votes.filter(|vote| vote.stale).map(|vote| &vote.voter)
     }
 
     /// Returns the votes for outputs other than the accepted ones. If no outputs are accepted,
@@ -452,6 +487,9 @@ impl fmt::Display for Verdict {
                     && have < need
                 {
                     write!(f, "; has {have}")?;
+                }
+                if self.stale_voters().next().is_some() {
+                    write!(f, "; no recent news from {}", list(self.stale_voters()))?;
                 }
             }
             Outcome::Disputed => {

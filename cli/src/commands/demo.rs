@@ -13,7 +13,6 @@ use protocol::{
     evidence::Evidence,
     feed::Head,
     id::{ActionId, NarHash},
-    key::AttesterKey,
     name::Name,
     output::{Output, Outputs},
     statement::{Attestation, Body, Statement},
@@ -226,7 +225,7 @@ impl Story {
     fn equivocate(&self, squares: &Built) -> Result<(), CliError> {
         chapter(4, "Carol regrets her lie, and tells Bob that she never signed it.")?;
         let (secret, store) = (self.carol.secret()?, self.carol.store()?);
-        let key = AttesterKey::from_signing_key(&secret);
+        let key = secret.attester();
         let lie = store.head(&key)?.len().saturating_sub(1);
         let mut before = Head::empty(key);
         for signed in store.statements(&key, 0).take(usize::try_from(lie).unwrap_or(usize::MAX)) {

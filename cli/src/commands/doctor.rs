@@ -2,6 +2,10 @@
 
 use std::process::ExitCode;
 
+use node::{
+    attest::{AttestError, Attester},
+    key::{Doubt, KeyFile},
+};
 use serde::Serialize;
 
 use crate::{
@@ -9,6 +13,7 @@ use crate::{
     exit::CliError,
     file::{DISK_FREE_MIN, free_space},
     output::{self, Style, bytes},
+    signing,
 };
 
 /// Check this machine and the store for problems, and suggest fixes
@@ -55,6 +60,7 @@ impl Doctor {
     pub(crate) fn run(self, context: &Context) -> Result<ExitCode, CliError> {
         let mut checks = vec![engine(), sandbox(), memory(), processors(), config(context)];
         checks.extend(store(context));
+        checks.extend(key(context));
         checks.extend(context.shared().ok().map(|shared| Check::good("visible", shared)));
         checks.extend(clients());
         let bad = checks.iter().any(|check| check.state == State::Bad);
@@ -137,6 +143,36 @@ fn config(context: &Context) -> Check {
             format!("fix `{}`", path.display()),
         ),
     }
+}
+
+fn key(context: &Context) -> Option<Check> {
+    let key = match context.keys().load() {
+        Ok(key) => key?,
+        Err(error) => {
+            let error = CliError::from(error);
+            let (found, hint) = error.summary();
+            return Some(Check::problem(
+                State::Bad,
+                "key",
+                found,
+                hint.unwrap_or("check the file"),
+            ));
+        }
+    };
+    let form = match key {
+        KeyFile::Plain(_) => "not encrypted",
+        KeyFile::Encrypted { .. } => "encrypted",
+        KeyFile::Public(_) => "signs through ssh-agent",
+    };
+    let attester = Attester { key, sync: None };
+    let Err(error) = attester.check(&context.store().ok()?) else {
+        return Some(Check::good("key", format!("{}, {form}", attester.public())));
+    };
+    let state = match error {
+        AttestError::Doubt(Doubt::Rebooted | Doubt::Restored) => State::Warning,
+        _ => State::Bad,
+    };
+    Some(Check::problem(state, "key", error.to_string(), signing::hint(&error)))
 }
 
 fn store(context: &Context) -> Vec<Check> {

@@ -131,7 +131,7 @@ impl<'s> RebuildRequester<'s> {
         if self.last.as_ref().is_none_or(|(_, when)| when.elapsed() > pause) {
             self.pause =
                 if same { (2 * pause).min(REQUEST_INTERVAL_MAX) } else { REQUEST_INTERVAL_MIN };
-            let request = network::rebuild_request(&context.key()?, wanted.iter().copied());
+            let request = network::rebuild_request(context, wanted.iter().copied())?;
             context.block_on(node.publish_rebuild_request(request))??;
             self.last = Some((wanted, Instant::now()));
         }
@@ -141,10 +141,9 @@ impl<'s> RebuildRequester<'s> {
     /// Cancels the request. If no peer receives the cancellation, the request expires on its own.
     fn cancel(&self, context: &Context) {
         if let (Some(node), Some(_)) = (self.node, &self.last)
-            && let Ok(key) = context.key()
+            && let Ok(request) = network::rebuild_request(context, [])
         {
-            let _ =
-                context.block_on(node.publish_rebuild_request(network::rebuild_request(&key, [])));
+            let _ = context.block_on(node.publish_rebuild_request(request));
         }
     }
 }

@@ -2,26 +2,34 @@
 
 use std::{
     fs,
-    io::Write as _,
-    os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _},
+    os::unix::fs::DirBuilderExt as _,
     path::{Path, PathBuf},
     process::ExitCode,
+    sync::Arc,
 };
 
-use node::attest::{invalidation_of_next, now};
+use node::{
+    attest::{self, AttestError},
+    document,
+    key::{self, Doubt, KeyFile},
+    net::peers::PeersFile,
+};
 use protocol::{
-    evidence::{self, Evidence, Revocation},
-    key::{AttesterKey, Context as Signed, Signature, SigningKey, parse_secret, secret_text},
+    evidence::{self, Evidence, KeyProofs, Revocation},
+    id::StatementId,
+    key::{AttesterKey, Context as Signed, Signer as _},
     statement::{Body, succession},
 };
-use trust::key_status::Invalidation;
+use store::Store;
 
 use crate::{
     context::Context,
     evidence_file::{export_feeds, import_file},
     exit::{CliError, Code},
     file,
+    network::Reach,
     output::{self, Style},
+    signing::{passphrase, unlock},
 };
 
 /// File name of the secret key in a backup.
@@ -30,7 +38,10 @@ const SECRET_FILE: &str = "attester.secret";
 /// File name of the feed in a backup.
 const FEED_FILE: &str = "feed.evidence";
 
-/// Manage the key that signs your builds: show, back up, restore, rotate, revoke
+/// Maximum size of each other file in a backup, in bytes.
+const SETTINGS_BYTES_MAX: u64 = 64 << 20;
+
+/// Manage the key that signs your builds: show, encrypt, back up, restore, rotate, revoke
 ///
 /// The key is created on first use. It is stored in the store's directory, where only you can read
 /// it.
@@ -40,17 +51,28 @@ pub(crate) enum KeyCommand {
     /// Print the public key, which others need to trust your builds
     #[command(after_help = examples!("assize key show"))]
     Show,
-    /// Back up the secret key and its feed to a new directory
+    /// Encrypt the secret key with a passphrase
     ///
-    /// Only you can read the directory. Always restore a key together with the latest entries of
-    /// its feed. Otherwise, the key signs statements that contradict earlier ones, and loses all
-    /// its votes.
+    /// Commands that sign then ask for the passphrase, unless ssh-agent has the key, or the variable
+    /// ASSIZE_PASSPHRASE_FILE names a file that contains the passphrase.
+    #[command(after_help = examples!("assize key encrypt"))]
+    Encrypt,
+    /// Remove the passphrase from the secret key
+    #[command(after_help = examples!("assize key decrypt"))]
+    Decrypt,
+    /// Back up the key, its feed and the settings to a new directory
+    ///
+    /// The settings are the roster, the peers, the configuration and the key of the node. Only you
+    /// can read the directory. An encrypted key stays encrypted.
     #[command(after_help = examples!("assize key backup key-backup"))]
     Backup {
         /// Directory to create
         dir: PathBuf,
     },
-    /// Restore the key and its feed from a backup
+    /// Restore the key, its feed and the settings from a backup
+    ///
+    /// Existing files are kept. The key signs again when a peer has sent the entries that the
+    /// backup lacks, or has confirmed that there are none.
     #[command(after_help = examples!("assize key restore key-backup"))]
     Restore {
         /// Directory that `assize key backup` created
@@ -61,11 +83,19 @@ pub(crate) enum KeyCommand {
     /// The old key names its successor, so both count as one voter for everyone who trusts the old
     /// key.
     #[command(after_help = examples!("assize key rotate"))]
-    Rotate,
+    Rotate {
+        /// Use the Ed25519 key in ssh-agent that has this public key, instead of a new key
+        #[arg(long, value_name = "FILE.pub")]
+        ssh_key: Option<PathBuf>,
+    },
     /// Write a revocation certificate, or revoke the key immediately
     ///
     /// You can create a certificate in advance and keep it in a safe place. The key no longer
     /// counts for anyone who imports the certificate with `assize attest import`.
+    ///
+    /// After a theft, find the first entry that is not yours with `assize attest list self`, or take
+    /// the number of entries. Revoke the key with `--now --since SEQ`: earlier entries then still
+    /// count. Then run `assize key rotate` and `assize attest publish`.
     #[command(after_help = examples!("assize key revoke -o revocation.evidence"))]
     Revoke {
         /// First entry that no longer counts [default: 0, the whole feed]
@@ -86,7 +116,9 @@ impl KeyCommand {
             Self::Show => show(context)?,
             Self::Backup { dir } => backup(context, &dir)?,
             Self::Restore { dir } => restore(context, &dir)?,
-            Self::Rotate => rotate(context)?,
+            Self::Encrypt => encrypt(context, true)?,
+            Self::Decrypt => encrypt(context, false)?,
+            Self::Rotate { ssh_key } => rotate(context, ssh_key.as_deref())?,
             Self::Revoke { since, output, now } => revoke(context, since, output.as_deref(), now)?,
         }
         Ok(ExitCode::SUCCESS)
@@ -94,7 +126,7 @@ impl KeyCommand {
 }
 
 fn show(context: &Context) -> Result<(), CliError> {
-    let attester = AttesterKey::from_signing_key(&context.key()?);
+    let attester = context.key()?.attester();
     if context.json {
         let file = context.keys().path();
         return Ok(output::json("key", &serde_json::json!({ "key": attester, "file": file }))?);
@@ -103,53 +135,112 @@ fn show(context: &Context) -> Result<(), CliError> {
 }
 
 /// Returns the existing key. Does not create one.
-fn existing_key(context: &Context) -> Result<SigningKey, CliError> {
+fn existing_key(context: &Context) -> Result<KeyFile, CliError> {
     context.keys().load()?.ok_or_else(|| {
         CliError::new(Code::NotFound, "this machine has no key yet")
             .hint("run `assize key show` to create one")
     })
 }
 
-fn backup(context: &Context, dir: &Path) -> Result<(), CliError> {
-    let key = existing_key(context)?;
-    let store = context.store()?;
-    let failed = |e: std::io::Error| {
-        CliError::new(Code::Failed, format!("cannot write `{}`: {e}", dir.display()))
-            .hint("choose a directory that does not exist yet")
-    };
-    fs::DirBuilder::new().mode(0o700).create(dir).map_err(failed)?;
-    let mut options = fs::OpenOptions::new();
-    options.write(true).create_new(true).mode(0o600);
-    let mut secret = options.open(dir.join(SECRET_FILE)).map_err(failed)?;
-    writeln!(secret, "{}", secret_text(&key)).and_then(|()| secret.sync_all()).map_err(failed)?;
-    let mut feed = options.open(dir.join(FEED_FILE)).map_err(failed)?;
-    let count = export_feeds(&store, &[AttesterKey::from_signing_key(&key)], 0, &mut feed)?;
-    feed.sync_all().map_err(failed)?;
-    fs::File::open(dir).and_then(|dir| dir.sync_all()).map_err(failed)?;
+fn encrypt(context: &Context, is_encrypted: bool) -> Result<(), CliError> {
+    let keys = context.keys();
+    let key = context.key()?;
+    let path = keys.path();
+    match (&key, is_encrypted) {
+        (KeyFile::Plain(_), true) => keys.encrypt(&passphrase(true)?)?,
+        (KeyFile::Encrypted { .. }, false) => {
+            let passphrase = passphrase(false)?;
+            keys.convert(|key| key.decrypt(&passphrase))?;
+        }
+        (KeyFile::Plain(_), false) => {}
+        (KeyFile::Encrypted { .. }, true) => {
+            return Err(CliError::new(Code::Key, "the key is already encrypted")
+                .hint("to change the passphrase, run `assize key decrypt` first"));
+        }
+        (KeyFile::Public(_), _) => {
+            return Err(CliError::new(
+                Code::Key,
+                "the secret key is in ssh-agent, not in the store",
+            )
+            .hint("change the passphrase of its file with `ssh-keygen -p`"));
+        }
+    }
     if context.json {
-        let data = serde_json::json!({ "key": AttesterKey::from_signing_key(&key), "dir": dir, "items": count });
+        return show(context);
+    }
+    context.tell(&match is_encrypted {
+        true => format!("encrypted the key, but not its backups; run `ssh-add '{}'` to sign without typing the passphrase", path.display()),
+        false => "the key has no passphrase now".into(),
+    });
+    Ok(())
+}
+
+/// Returns the files that a restored node needs to find its peers and to judge as before: the name
+/// in a backup, and the path on this machine.
+fn settings(context: &Context) -> [(&'static str, PathBuf); 4] {
+    let config = Some(context.config_file().to_owned()).filter(|path| path.exists());
+    [
+        ("trust.json", context.roster().path().into()),
+        ("peers.json", PeersFile::new(&context.home).path().into()),
+        ("config.jsonnet", config.unwrap_or_else(|| context.home.join("config.jsonnet"))),
+        ("node.secret", context.keys().node_path()),
+    ]
+}
+
+fn write_private(path: &Path, content: &[u8]) -> Result<(), CliError> {
+    let dir = path.parent().unwrap_or(Path::new("."));
+    let created = fs::DirBuilder::new().recursive(true).mode(0o700).create(dir);
+    created
+        .and_then(|()| document::write(path, content))
+        .map_err(|e| CliError::new(Code::Failed, format!("cannot write `{}`: {e}", path.display())))
+}
+
+fn read_key(path: &Path) -> Result<KeyFile, CliError> {
+    let bytes = file::read(path, key::FILE_BYTES_MAX)?;
+    KeyFile::parse(&String::from_utf8_lossy(&bytes)).map_err(|e| {
+        CliError::new(Code::Key, format!("`{}` does not contain a valid key: {e}", path.display()))
+    })
+}
+
+fn backup(context: &Context, dir: &Path) -> Result<(), CliError> {
+    let attester = existing_key(context)?.attester();
+    let store = context.store()?;
+    fs::DirBuilder::new().mode(0o700).create(dir).map_err(|e| {
+        CliError::new(Code::Failed, format!("cannot create `{}`: {e}", dir.display()))
+            .hint("choose a directory that does not exist yet")
+    })?;
+    let mut feed = Vec::new();
+    let count = export_feeds(&store, &[attester], 0, &mut feed)?;
+    write_private(&dir.join(FEED_FILE), &feed)?;
+    // The key comes last, so that an incomplete backup cannot be restored.
+    let files = settings(context).into_iter().filter(|(_, path)| path.exists());
+    for (name, path) in files.chain([(SECRET_FILE, context.keys().path())]) {
+        write_private(&dir.join(name), &file::read(&path, SETTINGS_BYTES_MAX)?)?;
+    }
+    fs::File::open(dir.join(".."))?.sync_all()?;
+    if context.json {
+        let data = serde_json::json!({ "key": attester, "dir": dir, "items": count });
         return Ok(output::json("backup", &data)?);
     }
-    context.tell(&format!(
-        "saved the key and {} in `{}`; make a new backup from time to time",
-        output::count(count, "statement"),
-        dir.display()
-    ));
+    context.tell(&format!("saved the key, its feed and the settings in `{}`", dir.display()));
     Ok(())
 }
 
 fn restore(context: &Context, dir: &Path) -> Result<(), CliError> {
-    let path = dir.join(SECRET_FILE);
-    let text = fs::read_to_string(&path).map_err(|e| {
-        CliError::new(Code::NotFound, format!("cannot read `{}`: {e}", path.display()))
-            .hint("choose a directory that `assize key backup` created")
-    })?;
-    let key = parse_secret(text.trim_end()).map_err(|e| CliError::from_error(Code::Key, &e))?;
+    let key = read_key(&dir.join(SECRET_FILE))
+        .map_err(|e| e.hint("choose a directory that `assize key backup` created"))?;
+    context.keys().check_absent()?;
     let store = context.store()?;
-    // Import the feed first, because a key must not sign anything without its feed.
+    // The key comes last, so that an interrupted restore can be repeated.
     import_file(context, &store, &dir.join(FEED_FILE))?;
-    context.keys().create(&key)?;
-    let attester = AttesterKey::from_signing_key(&key);
+    for (name, path) in settings(context).into_iter().filter(|(name, _)| dir.join(name).exists()) {
+        match path.exists() {
+            true => context.tell(&format!("kept the existing `{}`", path.display())),
+            false => write_private(&path, &file::read(&dir.join(name), SETTINGS_BYTES_MAX)?)?,
+        }
+    }
+    context.keys().create(&key, Some(Doubt::Restored))?;
+    let attester = key.attester();
     let len = store.head(&attester)?.len();
     if context.json {
         return Ok(output::json(
@@ -158,37 +249,77 @@ fn restore(context: &Context, dir: &Path) -> Result<(), CliError> {
         )?);
     }
     context.tell(&format!("restored {attester} with {}", output::count(len, "statement")));
-    context.tell(
-        "if the key has signed anything since this backup, import its newer feed with `assize attest import FILE` before the next build",
-    );
+    context.tell("run `assize attest publish` to get newer statements from your peers; the key signs nothing until one has answered");
     Ok(())
 }
 
-fn rotate(context: &Context) -> Result<(), CliError> {
-    let old = existing_key(context)?;
-    let store = context.store()?;
+fn rotate(context: &Context, ssh_key: Option<&Path>) -> Result<(), CliError> {
     let keys = context.keys();
-    let new = keys.prepare_successor()?;
-    let (from, successor) =
-        (AttesterKey::from_signing_key(&old), AttesterKey::from_signing_key(&new));
-    let void = invalidation_of_next(&store, &from)?
-        .filter(|why| !matches!(why, Invalidation::Ended { .. }));
-    // If an earlier rotation was interrupted after this step, the succession has already been
-    // signed, and only the key files need to be updated.
-    if void.is_none() && !store.head(&from)?.has_ended() {
-        let consent = Signature::sign(&new, Signed::Succession, &succession(&from, &successor));
-        store.append_signed(&old, now(), [Body::Succeed { successor, consent }])?;
+    let store = context.store()?;
+    let chosen =
+        ssh_key.map(|path| unlock(KeyFile::Public(read_key(path)?.attester()))).transpose()?;
+    if let (Some(chosen), None) = (&chosen, keys.load()?) {
+        keys.create(chosen, Some(Doubt::Restored))?;
+        context.tell("if this key has never signed a build, run `assize attest publish --force`");
+        return show(context);
     }
+    existing_key(context)?;
+    let _lock = keys.lock_rotation()?;
+    let old = existing_key(context)?;
+    let from = old.attester();
+    // If a rotation was interrupted after the succession, only the key files need to be updated.
+    let successor = match keys.successor()? {
+        Some(next) if store.head(&from)?.has_ended() => next,
+        _ => name_successor(context, &store, old, chosen)?,
+    }
+    .attester();
     keys.succeed()?;
     if context.json {
         return Ok(output::json("rotate", &serde_json::json!({ "from": from, "to": successor }))?);
     }
     output::say(&successor.to_string())?;
-    context.tell(match void {
-        None => "people who trust the old key count the new one as the same voter, once they have the old key's feed",
-        Some(_) => "the old key no longer counts and cannot name a successor; share the new key with the people who trust you",
+    context.tell(match attest::key_status(&store, &from)?.successor() == Some(successor) {
+        true => "people who trust the old key count the new one as the same voter, once they have the old key's feed",
+        false => "the old key no longer counts and cannot name a successor; share the new key with the people who trust you",
     });
+    context.tell("make a new backup, and restart any node or command that rebuilds packages");
     Ok(())
+}
+
+/// Stores the next key, and signs the succession if the old key still counts.
+fn name_successor(
+    context: &Context,
+    store: &Arc<Store>,
+    old: KeyFile,
+    chosen: Option<KeyFile>,
+) -> Result<KeyFile, CliError> {
+    let from = old.attester();
+    let is_plain = matches!(old, KeyFile::Plain(_));
+    let new = chosen.map_or_else(KeyFile::generate, Ok)?;
+    let successor = new.attester();
+    if successor == from || !store.head(&successor)?.is_empty() {
+        return Err(CliError::new(Code::Key, format!("{successor} has already been used"))
+            .hint("create a new key with `ssh-keygen -t ed25519`"));
+    }
+    let mut attester = context.attester(old, Reach::Peers);
+    let counts = match attester.check(store) {
+        Err(AttestError::Void { .. }) => false,
+        result => result.map(|()| true)?,
+    };
+    if counts {
+        attester.key = unlock(attester.key)?;
+    }
+    let consent = new.try_sign(Signed::Succession, &succession(&from, &successor))?;
+    // The new key is protected if the old one was.
+    let new = match new {
+        KeyFile::Plain(_) if !is_plain => new.encrypt(&passphrase(true)?)?,
+        _ => new,
+    };
+    context.keys().prepare_successor(&new)?;
+    if counts {
+        attester.append(store, Body::Succeed { successor, consent })?;
+    }
+    Ok(new)
 }
 
 fn revoke(context: &Context, since: u64, output: Option<&Path>, now: bool) -> Result<(), CliError> {
@@ -200,10 +331,18 @@ fn revoke(context: &Context, since: u64, output: Option<&Path>, now: bool) -> Re
         .hint("use `--output FILE` to write a certificate for later, or `--now` to revoke the key, which cannot be undone"));
     }
     let key = existing_key(context)?;
-    let attester = AttesterKey::from_signing_key(&key);
-    let certificate = Evidence::Revocation(Revocation::sign(&key, since));
+    let attester = key.attester();
+    let anchor =
+        since.checked_sub(1).map(|seq| find_anchor(context, &attester, seq)).transpose()?.flatten();
+    let certificate = Evidence::Revocation(Revocation::try_sign(&unlock(key)?, since, anchor)?);
     if let Some(path) = output {
-        let bytes = [evidence::MAGIC, &certificate.to_bytes()].concat();
+        let mut bytes = [evidence::MAGIC, &certificate.to_bytes()].concat();
+        if since > 0 {
+            // Recipients need the anchor and the entries that lead to it.
+            let mut feed = Vec::new();
+            export_feeds(&*context.store()?, &[attester], 0, &mut feed)?;
+            bytes.extend(&feed[evidence::MAGIC.len()..]);
+        }
         file::write(path, |file| Ok(file.write_all(&bytes)?))?;
         context.tell(&format!(
             "wrote `{}`; keep it safe, because {attester} no longer counts for anyone who imports it",
@@ -222,4 +361,29 @@ fn revoke(context: &Context, since: u64, output: Option<&Path>, now: bool) -> Re
         output::json("revocation", &data)?;
     }
     Ok(())
+}
+
+/// Returns the id of the last entry that a revocation keeps. Returns `None` if this feed already
+/// contains another anchor, because a second one would revoke everything.
+fn find_anchor(
+    context: &Context,
+    own: &AttesterKey,
+    seq: u64,
+) -> Result<Option<StatementId>, CliError> {
+    let store = context.store()?;
+    let Some(entry) = store.statements(own, seq).next().transpose()? else {
+        return Err(CliError::new(
+            Code::Usage,
+            format!("cannot keep entry {seq}, because it does not exist"),
+        )
+        .hint("run `assize attest list self` to list the entries"));
+    };
+    let status = attest::key_status(&store, own)?;
+    if let Some(revived) = (0..=seq).find(|entry| status.retraction(*entry) > Some(seq)) {
+        context.tell(&format!("entry {revived} will count again, because its retraction is revoked; if the retraction was yours, run `assize key revoke --now --since {revived}`"));
+    }
+    let known = KeyProofs::from_iter(&store.key_evidence(own)?).anchor;
+    let is_protected =
+        known.is_some_and(|(_, id)| id != entry.id()) && status.key_invalidation().is_none();
+    Ok((!is_protected).then(|| entry.id()))
 }

@@ -16,7 +16,6 @@ use node::{
     net::{Config, Multiaddr},
     watch::{Event, Watch},
 };
-use protocol::key::AttesterKey;
 use rustix::process::Signal;
 use sd_notify::NotifyState;
 use tokio::{
@@ -29,9 +28,10 @@ use crate::{
     dashboard::{Dashboard, Live},
     exit::{CliError, Code},
     log_file::LogFile,
-    network::{self, COMMAND_CAPACITY, Log, parse_address},
+    network::{self, COMMAND_CAPACITY, Log, Reach, parse_address},
     output,
     rebuild::{log_line, rebuilder},
+    signing,
 };
 
 /// Maximum time for open requests to finish when the node stops.
@@ -39,6 +39,9 @@ const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Timeout for the start of a node, which may have to rebuild its index.
 const START_TIMEOUT: Duration = Duration::from_secs(300);
+
+/// Interval at which a node checks if it should sign the head of its feed.
+const HEAD_CHECK_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Run a node, show its status, or stop it
 ///
@@ -129,12 +132,7 @@ impl Run {
         let configured = context.config()?;
         let config = self.network_config(configured.network)?;
         let peers = parse_addresses(&self.peer)?;
-        if self.watch {
-            // Create the key before the node starts, because a node announces its own feed only if
-            // the key already exists.
-            context.key()?;
-        }
-        let own = context.keys().load()?.map(|key| AttesterKey::from_signing_key(&key));
+        let own = context.keys().attester()?;
         let (store, service) = context.serve_store()?;
         let (commands, received) = mpsc::channel(COMMAND_CAPACITY);
         let watch = match self.watch {
@@ -165,6 +163,7 @@ impl Run {
             let control = Control::bind(store.home(), self.metrics).await?;
             stop_on_signal(commands.clone())?;
             tokio::spawn(notify_watchdog(commands.clone()));
+            tokio::spawn(sign_heads(context.clone(), store.clone(), log.clone()));
             let watches = watch.is_some();
             if let Some(watch) = watch {
                 tokio::spawn(rebuild(watch, log, dashboard.as_ref().map(Dashboard::live)));
@@ -210,6 +209,14 @@ impl Run {
         }
         let log = self.log.clone().unwrap_or_else(|| context.home.join("node.log"));
         context.create_home()?;
+        // A process in the background cannot ask for a passphrase.
+        if self.watch && !signing::has_passphrase_file() && !context.key()?.is_available() {
+            return Err(CliError::new(
+                Code::Key,
+                "the node cannot sign, because the key is locked",
+            )
+            .hint(signing::UNLOCK_HINT));
+        }
         let is_first = !context.keys().has_node();
         // The log file also receives anything that the process prints before it opens the log, or
         // when it crashes.
@@ -288,6 +295,30 @@ fn stop_on_signal(commands: mpsc::Sender<Command>) -> std::io::Result<()> {
         let _ = commands.send(Command::Stop).await;
     });
     Ok(())
+}
+
+/// Keeps the votes of this machine fresh for as long as the node runs (SPEC §10.8).
+async fn sign_heads(context: Context, store: Arc<store::Store>, log: Arc<Mutex<Log>>) {
+    let sign = move || {
+        if let Some(key) = context.keys().load()?
+            && node::attest::is_head_due(&store, &key.attester())?
+        {
+            context.attester(signing::unlock_silently(key)?, Reach::Peers).refresh_head(&store)?;
+        }
+        Ok::<_, CliError>(())
+    };
+    let mut last_error = None;
+    while let Ok(result) = tokio::task::spawn_blocking(sign.clone()).await {
+        let error = result.err().map(|error| error.summary().0);
+        if let Some(reason) = error.as_ref().filter(|_| error != last_error) {
+            let message = format!("others get no news from this machine: {reason}");
+            log.lock()
+                .unwrap_or_else(PoisonError::into_inner)
+                .write_event(&NodeEvent::Warning { message });
+        }
+        last_error = error;
+        tokio::time::sleep(HEAD_CHECK_INTERVAL).await;
+    }
 }
 
 /// Rebuilds packages for as long as the node runs. If rebuilding fails, the error is logged and the

@@ -11,7 +11,6 @@ use node::{
     },
 };
 use protocol::{
-    key::AttesterKey,
     limits::TICKET_ADDRESSES_MAX,
     ticket::{Ticket, TicketError},
 };
@@ -150,7 +149,7 @@ fn invite(context: &Context, qr: bool) -> Result<(), CliError> {
         addresses.retain(|address| !peers::is_loopback(address));
     }
     let addresses = addresses.iter().take(TICKET_ADDRESSES_MAX).map(ToString::to_string).collect();
-    let attester = context.keys().load()?.map(|key| AttesterKey::from_signing_key(&key));
+    let attester = context.keys().attester()?;
     let node = peers::key_of(&id).ok_or_else(|| {
         CliError::new(Code::Unreachable, "the key of the running node has an unsupported type")
     })?;

@@ -73,6 +73,7 @@ fn show(context: &Context) -> Result<(), CliError> {
                 json!({
                     "source": view.source(), "override": view.overriding(), "rule": view.rule().to_string(), "preset": view.preset(),
                     "dissent": view.dissent(), "executionProof": view.execution_proof(),
+                    "freshSeconds": view.fresh().map(|age| age.as_secs()),
                 })
             })
             .collect();

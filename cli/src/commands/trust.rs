@@ -134,7 +134,7 @@ impl TrustCommand {
                 let groups = groups.into_iter().collect();
                 let until = until.map(Day::end);
                 let attester = Attester { key, groups, operator, until, note };
-                let own = context.keys().load()?.map(|key| AttesterKey::from_signing_key(&key));
+                let own = context.keys().attester()?;
                 context.roster().change(|roster| {
                     roster.add(name.clone(), attester)?;
                     own.map_or(Ok(()), |own| roster.check_own(&own)).map_err(ChangeError::from)

@@ -151,7 +151,9 @@ impl State {
             Event::Attested(_) => None,
             Event::NotAttested(error) => {
                 let line = Line::default().styled(Style::Busy, "!");
-                Some(Message::Notable(line.plain(format!(" not signed: {error}"))))
+                Some(Message::Notable(
+                    line.plain(format!(" not signed: {error}; {}", crate::signing::hint(error))),
+                ))
             }
         }
     }

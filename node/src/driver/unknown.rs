@@ -14,7 +14,7 @@ use std::{
 };
 
 use protocol::{
-    evidence::{self, Equivocation, Evidence, EvidenceError, UnverifiedEvidence},
+    evidence::{self, Equivocation, Evidence, EvidenceError, KeyProofs, UnverifiedEvidence},
     feed::{FeedError, Head},
     id::StatementId,
     key::AttesterKey,
@@ -254,6 +254,7 @@ impl Feed {
     /// Adds a proof if it changes what is known about the key.
     fn add_proof(&mut self, store: &Store, proof: &Evidence) -> Result<IngestResult, Error> {
         let mut known = store.key_evidence(&proof.attester())?;
+        let in_store = known.len();
         for item in self.read(self.proofs.iter().copied())? {
             known.push(item.assume_verified()?);
         }
@@ -261,9 +262,10 @@ impl Feed {
         if digest == self.digest {
             return Ok(IngestResult::Known);
         }
-        if digest == ProofsDigest::from_proofs([proof]) {
-            self.proofs.clear();
-        }
+        // Keep only the earlier proofs that add something to the new one.
+        let mut effect = KeyProofs::from_iter([proof]);
+        let mut earlier = known[in_store..].iter();
+        self.proofs.retain(|_| earlier.next().is_some_and(|item| effect.add(item)));
         let slot = self.append(proof)?;
         self.proofs.push(slot);
         self.digest = digest;

@@ -10,7 +10,7 @@
 //! replayed when the store is next opened.
 //!
 //! No read can miss a buffered record, because the index can be accessed only through
-//! [`BufferedIndex::flush`], [`BufferedIndex::key_evidence`] and [`BufferedIndex::revocation`].
+//! [`BufferedIndex::flush`] and [`BufferedIndex::key_evidence`].
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
@@ -81,24 +81,12 @@ impl BufferedIndex {
     /// function for every attester from which it receives statements, so the buffer is applied only
     /// if it can change the result.
     pub(crate) fn key_evidence(&self, attester: &AttesterKey) -> Result<Vec<Location>, IndexError> {
-        self.flush_key_evidence()?.key_evidence(attester)
-    }
-
-    /// Returns the result of [`Index::revocation`], including buffered records.
-    pub(crate) fn revocation(
-        &self,
-        attester: &AttesterKey,
-    ) -> Result<Option<Location>, IndexError> {
-        self.flush_key_evidence()?.revocation(attester)
-    }
-
-    /// Applies the buffered records if there is evidence about keys among them.
-    fn flush_key_evidence(&self) -> Result<&Index, IndexError> {
         let mut buffer = self.lock();
         if buffer.as_ref().is_none_or(|waiting| waiting.has_key_evidence) {
             self.apply(&mut buffer)?;
         }
-        Ok(&self.index)
+        drop(buffer);
+        self.index.key_evidence(attester)
     }
 
     /// Panics if a record of the journal is neither in the index nor in the buffer, or if

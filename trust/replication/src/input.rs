@@ -88,6 +88,14 @@ pub enum Input {
         /// The key.
         attester: AttesterKey,
     },
+    /// The store has a revocation with an anchor (SPEC §10.6). The entries up to the anchor are
+    /// needed even if the key has equivocated.
+    Anchored {
+        /// The revoked key.
+        attester: AttesterKey,
+        /// Sequence number of the anchor.
+        seq: u64,
+    },
     /// A peer has passed on a rebuild request.
     RebuildRequestReceived {
         /// The peer that passed the request on. It need not be the author.

@@ -63,8 +63,8 @@ pub use self::{
 
 use self::limits::{
     FEED_REQUESTS_MAX, FOLLOWED_BYTES_PER_DAY, GOSSIP_INTERVAL, GOSSIP_ITEMS_MAX, HEADS_INTERVAL,
-    HEADS_RESPONSES_MAX, OUTBOX_ITEMS_MAX, REQUEST_TIMEOUT, UNKNOWN_FEED_REQUESTS_MAX,
-    UNKNOWN_PROOF_REQUESTS_MAX, VERIFICATIONS_MAX,
+    HEADS_RESPONSES_MAX, OUTBOX_ITEMS_MAX, PROOF_REQUESTS_MAX, REQUEST_TIMEOUT,
+    UNKNOWN_FEED_REQUESTS_MAX, UNKNOWN_PROOF_REQUESTS_MAX, VERIFICATIONS_MAX,
 };
 
 /// The state machine that replicates feeds and archives between this node and its peers.
@@ -75,6 +75,8 @@ pub struct Replicator {
     feeds: BTreeMap<AttesterKey, FeedHead>,
     /// Attesters that have equivocated. No more entries of their feeds are requested.
     equivocators: BTreeSet<AttesterKey>,
+    /// The last entry of each revoked feed that is needed despite an equivocation.
+    anchors: BTreeMap<AttesterKey, u64>,
     /// Followed feeds for which a connected peer has announced entries that this node does not have.
     /// `pull` removes outdated ones.
     incomplete_feeds: BTreeSet<AttesterKey>,
@@ -179,6 +181,7 @@ impl Replicator {
             follow,
             feeds: BTreeMap::new(),
             equivocators,
+            anchors: BTreeMap::new(),
             incomplete_feeds: BTreeSet::new(),
             daily_bytes: BTreeMap::new(),
             unknown: UnknownFeeds::default(),
@@ -245,16 +248,12 @@ impl Replicator {
                 }
             }
             Input::UnknownRemoved { attester } => self.unknown.forget(&attester),
-            Input::Follow { attesters } => {
-                attesters.iter().for_each(|attester| self.unknown.forget(attester));
-                self.incomplete_feeds.retain(|attester| attesters.contains(attester));
-                self.daily_bytes.retain(|attester, _| attesters.contains(attester));
-                // Request all heads again, because feeds that were ignored so far may now be
-                // followed.
-                self.links.iter_mut().for_each(|(_, link)| link.follow(&attesters, now));
-                self.follow = attesters;
-                self.count_unfollowed_statements();
+            Input::Anchored { attester, seq } => {
+                if self.anchors.insert(attester, seq).is_none() {
+                    self.links.iter_mut().for_each(|(_, link)| link.next_heads = now);
+                }
             }
+            Input::Follow { attesters } => self.on_follow(attesters, now),
             Input::Download { nar, size, missing } => {
                 self.start_download(nar, size, missing, &mut effects)
             }
@@ -270,6 +269,7 @@ impl Replicator {
         self.expire_requests(now, &mut effects);
         self.advance_downloads(now, &mut effects);
         self.request_heads(now, &mut effects);
+        self.request_proofs(now, &mut effects);
         self.pull(now, &mut effects);
         self.publish(now, &mut effects);
         self.slow_check_at = self.next_slow_check(now);
@@ -331,8 +331,9 @@ impl Replicator {
             }
             Request::Have { .. } | Request::Action { .. } | Request::Log { .. } => false,
         };
-        self.links.iter().all(|(_, link)| link.next_heads > now)
-            && !self.pending_requests.values().any(about_feeds)
+        self.links.iter().all(|(_, link)| {
+            link.next_heads > now && !matches!(link.queued_proofs.last(), Some((true, _)))
+        }) && !self.pending_requests.values().any(about_feeds)
             && !self.tasks.values().flat_map(|task| &task.items).any(|(key, _)| is_followed(key))
             && self.incomplete_feeds.is_empty()
     }
@@ -369,7 +370,9 @@ impl Replicator {
 
     /// Returns `true` if statements of `attester` may be requested and stored.
     fn is_wanted(&self, attester: &AttesterKey) -> bool {
-        if self.equivocators.contains(attester) {
+        let lacks_anchor =
+            || self.anchors.get(attester).is_some_and(|seq| self.feed_len(attester) <= *seq);
+        if self.equivocators.contains(attester) && !lacks_anchor() {
             false
         } else if self.follow.contains(attester) {
             self.bytes_today(attester) < FOLLOWED_BYTES_PER_DAY
@@ -381,9 +384,12 @@ impl Replicator {
     /// Returns `true` if an item may be stored. Proofs against followed keys always may.
     fn is_item_wanted(&self, item: &UnverifiedEvidence) -> bool {
         let attester = item.attester();
-        let is_proof = !matches!(item, UnverifiedEvidence::Statement(_));
-        self.is_wanted(&attester)
-            || is_proof && self.follow.contains(&attester) && !self.equivocators.contains(&attester)
+        let may_have_effect = match item {
+            UnverifiedEvidence::Revocation(_) => true,
+            UnverifiedEvidence::Equivocation(_) => !self.equivocators.contains(&attester),
+            UnverifiedEvidence::Statement(_) | UnverifiedEvidence::Head(_) => false,
+        };
+        self.is_wanted(&attester) || may_have_effect && self.follow.contains(&attester)
     }
 
     /// Returns the number of bytes that a followed attester has added today.
@@ -424,6 +430,17 @@ impl Replicator {
             *bytes.entry(item.attester()).or_default() += item.encoded_len() as u64;
         }
         bytes.iter().map(|(attester, new)| self.unknown.cost(attester, *new)).sum()
+    }
+
+    fn on_follow(&mut self, attesters: BTreeSet<AttesterKey>, now: Time) {
+        attesters.iter().for_each(|attester| self.unknown.forget(attester));
+        self.incomplete_feeds.retain(|attester| attesters.contains(attester));
+        self.daily_bytes.retain(|attester, _| attesters.contains(attester));
+        // Request all heads again, because feeds that were ignored so far may now be
+        // followed.
+        self.links.iter_mut().for_each(|(_, link)| link.follow(&attesters, now));
+        self.follow = attesters;
+        self.count_unfollowed_statements();
     }
 
     fn on_connected(
@@ -592,6 +609,9 @@ impl Replicator {
                 // next heads.
                 link.forget_head(&attester);
             }
+            (Request::Proofs { attester }, Some(Response::Busy) | None) => {
+                link.forget_proofs(&attester)
+            }
             (_, Some(Response::Busy) | None) => {}
             (_, Some(_)) => self.strike(node, Misbehaviour::ProtocolViolation, now, effects),
         }
@@ -622,8 +642,9 @@ impl Replicator {
         let attester = head.attester;
         let is_followed = self.follow.contains(&attester);
         let is_wanted = self.is_wanted(&attester);
-        // Proofs against a followed key are requested even if it has reached its daily limit.
-        if !is_wanted && (!is_followed || self.equivocators.contains(&attester)) {
+        // Proofs against a followed key are requested even if it has equivocated or reached its
+        // daily limit.
+        if !is_wanted && !is_followed {
             return;
         }
         let known = self.feeds.get(&attester).copied();
@@ -636,9 +657,22 @@ impl Replicator {
         }
         let Some(link) = self.links.get_mut(&node) else { return };
         if head.proofs != known.map(|known| known.proofs).unwrap_or_default()
-            && (is_followed || link.pending < UNKNOWN_PROOF_REQUESTS_MAX)
+            && (is_followed
+                || link.pending + (link.queued_proofs.len() as u32) < UNKNOWN_PROOF_REQUESTS_MAX)
             && link.needs_proofs(head, is_followed)
         {
+            link.queued_proofs.insert((is_followed, attester));
+        }
+    }
+
+    /// Sends queued requests for proofs, those for followed keys first.
+    fn request_proofs(&mut self, now: Time, effects: &mut Vec<Effect>) {
+        let mut due = Vec::new();
+        for (node, link) in self.links.iter_mut() {
+            let free_slots = link.pending..PROOF_REQUESTS_MAX;
+            due.extend(free_slots.map_while(|_| Some((*node, link.queued_proofs.pop_last()?.1))));
+        }
+        for (node, attester) in due {
             self.send_request(node, Request::Proofs { attester }, now, effects);
         }
     }
@@ -979,8 +1013,10 @@ impl Replicator {
             self.equivocators.insert(proof.attester());
         }
         // Publish new proofs from a response, because other peers may not have them yet. Proofs
-        // from gossip are relayed anyway.
-        if matches!((source, result), (Source::Proofs, IngestResult::New)) {
+        // from gossip are relayed anyway, and signed heads are not urgent.
+        if matches!((source, result), (Source::Proofs, IngestResult::New))
+            && !matches!(proof, UnverifiedEvidence::Head(_))
+        {
             self.queue_gossip(proof, now);
         }
     }

@@ -205,3 +205,7 @@ const _: () = {
         "the longest rebuild request takes 9 KiB"
     );
 };
+
+/// Requests for proofs are queued while this many requests to the same peer are pending. Peers drop
+/// requests beyond their own limit, and every signed head needs one.
+pub const PROOF_REQUESTS_MAX: u32 = 4;

@@ -44,6 +44,8 @@ pub(super) struct Link {
     requested_proofs: BTreeMap<AttesterKey, ProofsDigest>,
     /// The same for unknown keys. Cleared when full.
     requested_unknown_proofs: BTreeMap<AttesterKey, ProofsDigest>,
+    /// Keys whose proofs will be requested. The flag is `true` if the key is followed.
+    pub(super) queued_proofs: BTreeSet<(bool, AttesterKey)>,
     /// Time of the next request for heads.
     pub(super) next_heads: Time,
     /// Number of pages of heads that are still accepted before `next_heads`, including the page
@@ -107,6 +109,7 @@ impl Links {
             unknown: BTreeMap::new(),
             requested_proofs: BTreeMap::new(),
             requested_unknown_proofs: BTreeMap::new(),
+            queued_proofs: BTreeSet::new(),
             next_heads: now,
             pages_left: 0,
             pending: 0,
@@ -270,6 +273,11 @@ impl Link {
             &mut self.requested_unknown_proofs
         };
         requested.insert(head.attester, head.proofs) != Some(head.proofs)
+    }
+
+    /// Forgets a failed request for the proofs against a followed key, so that it is repeated.
+    pub(super) fn forget_proofs(&mut self, attester: &AttesterKey) {
+        self.requested_proofs.remove(attester);
     }
 
     /// Adapts the announcements to a new set of followed attesters. The peer will be asked for all

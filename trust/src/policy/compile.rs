@@ -4,7 +4,10 @@
 //! Without limits, a short policy could grow exponentially, for example if each rule refers to the
 //! previous one twice.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
 use protocol::{glob::Glob, name::Name};
 use serde_json::{Map, Value};
@@ -20,8 +23,8 @@ use crate::{
     suggest,
 };
 
-const POLICY_FIELDS: [&str; 7] =
-    ["preset", "rule", "dissent", "executionProof", "rules", "overrides", "exemptions"];
+const POLICY_FIELDS: [&str; 8] =
+    ["preset", "rule", "dissent", "executionProof", "fresh", "rules", "overrides", "exemptions"];
 const OVERRIDE_FIELDS: [&str; 4] = ["package", "rule", "dissent", "executionProof"];
 const EXEMPTION_FIELDS: [&str; 4] = ["package", "rule", "until", "why"];
 const RULE_FIELDS: [&str; 3] = ["atLeast", "of", "distinct"];
@@ -180,6 +183,24 @@ fn execution_proof(
     }
 }
 
+fn age(value: &Value) -> Result<Duration, PolicyError> {
+    let parse = || {
+        let (number, unit) = value.as_str()?.split_once(' ')?;
+        let hours = match unit {
+            "hour" | "hours" => 1,
+            "day" | "days" => 24,
+            _ => return None,
+        };
+        let is_plain = number.len() <= 4 && !number.starts_with(['0', '+']);
+        let number = number.parse::<u64>().ok().filter(|_| is_plain)?;
+        Some(Duration::from_hours(number * hours))
+    };
+    parse().map_or_else(
+        || expected("policy.fresh", "an age such as `12 hours` or `7 days`", value),
+        Ok,
+    )
+}
+
 impl<'a> Compiler<'a> {
     pub(super) fn new(roster: &'a Roster, now: u64) -> Self {
         let voters = VoterTable::from_roster(roster, now);
@@ -230,7 +251,9 @@ impl<'a> Compiler<'a> {
             }
             other => return expected(at, "the name of a preset or an object", other),
         };
-        Ok(Policy { terms, overrides, exemptions, voters: self.voters, notes: self.notes })
+        let fresh = policy.get("fresh").map(age).transpose()?;
+        let Self { voters, notes, now, .. } = self;
+        Ok(Policy { terms, overrides, exemptions, voters, notes, fresh, now })
     }
 
     /// Reads the named rules. Each must be valid, even if it is not used.

@@ -175,7 +175,7 @@ fn replayed_statements_have_no_effect() {
     assert_eq!(case.outcome(), "untrusted");
 }
 
-/// Statements count if they were signed before the revocation, not after it.
+/// Only the statements before the first revoked entry count.
 #[test]
 fn stale_statements_of_a_revoked_key_do_not_count() {
     let mut feed = Feed::new("a");

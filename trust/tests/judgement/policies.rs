@@ -685,11 +685,11 @@ fn verdict_as_json_has_reasons() {
     );
     assert_eq!(
         is["of"][0],
-        json!({ "rule": "alice", "met": true, "is": { "voter": { "status": "agrees" } } })
+        json!({ "rule": "alice", "met": true, "is": { "voter": { "status": "agrees", "asOf": null } } })
     );
     assert_eq!(
         is["of"][1],
-        json!({ "rule": "bob", "met": false, "is": { "voter": { "status": "nothing" } } })
+        json!({ "rule": "bob", "met": false, "is": { "voter": { "status": "nothing", "asOf": null } } })
     );
     let side = &reasoning["sides"][0];
     assert_eq!(side["votes"][0]["platform"]["arch"], "x86_64");

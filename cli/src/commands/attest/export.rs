@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use protocol::{key::AttesterKey, statement::Body};
+use protocol::statement::Body;
 use serde_json::json;
 use trust::roster::SELF;
 
@@ -61,10 +61,10 @@ impl Export {
     }
 
     fn write_in_toto(&self, context: &Context, target: &str) -> Result<(), CliError> {
-        let key = context.key()?;
+        let key = context.unlocked_key()?;
         let store = context.store()?;
         let action = target::find(context, &store, &self.project, target)?.require_action()?;
-        let own = AttesterKey::from_signing_key(&key);
+        let own = key.attester();
         let attestation = store.claims(&action)?.into_iter().rev().find(|signed| {
             signed.statement().attester == own && matches!(signed.statement().body, Body::Built(_))
         });
@@ -74,7 +74,7 @@ impl Export {
                 .hint("run `assize build --share ATTR` to share the package and sign the build"));
         };
         let known = store.action(&action)?;
-        let envelope = protocol::intoto::envelope(&attestation, known.as_ref(), &key);
+        let envelope = protocol::intoto::envelope(&attestation, known.as_ref(), &key)?;
         file::write(&self.output, |file| Ok(writeln!(file, "{envelope}")?))
     }
 }

@@ -26,7 +26,7 @@ impl Forget {
         let key: AttesterKey =
             self.key.parse().map_err(|e: KeyError| CliError::from_error(Code::Key, &e))?;
         let store = context.store()?;
-        let own = context.keys().load()?.map(|key| AttesterKey::from_signing_key(&key));
+        let own = context.keys().attester()?;
         let trust = TrustState::new(store.clone(), context.roster().read()?, None, own)?;
         if let Some(voter) = trust.voters().name_of(&key) {
             let error = CliError::new(Code::Usage, format!("{key} belongs to `{voter}`"));

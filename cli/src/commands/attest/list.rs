@@ -1,11 +1,9 @@
 //! `assize attest list`: lists the known feeds, or the statements of one attester.
 
-use protocol::key::AttesterKey;
+use node::attest;
+use protocol::{key::AttesterKey, statement::Body};
 use serde_json::json;
-use trust::{
-    key_status::{KeyStatus, KeyStatuses},
-    roster::SELF,
-};
+use trust::{date::Day, key_status::KeyStatus, roster::SELF};
 
 use crate::{
     context::Context,
@@ -41,12 +39,9 @@ impl List {
 fn list_feeds(context: &Context) -> Result<(), CliError> {
     let store = context.store()?;
     let roster = context.roster().read()?;
-    let own = context.keys().load()?.map(|key| AttesterKey::from_signing_key(&key));
+    let own = context.keys().attester()?;
     let attesters = store.attesters()?;
-    let mut statuses = KeyStatuses::default();
-    for key in &attesters {
-        store.key_evidence(key)?.iter().for_each(|evidence| statuses.apply(evidence));
-    }
+    let statuses = attest::key_statuses(&store, attesters.iter().copied())?;
     let successor = |key: &AttesterKey| statuses.get(key).and_then(KeyStatus::successor);
     let mut data = Vec::new();
     for key in attesters {
@@ -82,11 +77,11 @@ fn list_feeds(context: &Context) -> Result<(), CliError> {
 fn list_statements(context: &Context, attester: &str, from: u64) -> Result<(), CliError> {
     let key = find_attester(context, attester)?;
     let store = context.store()?;
-    let statuses: KeyStatuses = store.key_evidence(&key)?.iter().collect();
+    let status = attest::key_status(&store, &key)?;
     for signed in store.statements(&key, from) {
         let signed = signed?;
         let seq = signed.statement().seq;
-        let invalidation = statuses.get(&key).and_then(|status| status.invalidation(seq));
+        let invalidation = status.invalidation(seq);
         if context.json {
             // Print one object per line, because a feed can be long.
             let mut data = to_json(&signed);
@@ -96,7 +91,13 @@ fn list_statements(context: &Context, attester: &str, from: u64) -> Result<(), C
         }
         let reason =
             invalidation.map_or_else(String::new, |i| format!("  ({})", describe_invalidation(i)));
-        output::say(&format!("{seq:>6}  {}{reason}", describe(&signed)))?;
+        let built = match &signed.statement().body {
+            Body::Built(built) => store.realisation(&built.action)?,
+            _ => None,
+        };
+        let package = built.map_or_else(String::new, |built| format!("{}  ", built.name));
+        let day = Day::from_time(signed.statement().time);
+        output::say(&format!("{seq:>6}  {day}  {package}{}{reason}", describe(&signed)))?;
     }
     Ok(())
 }

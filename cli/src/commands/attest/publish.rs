@@ -1,31 +1,53 @@
 //! `assize attest publish`: signs shared builds that have not been signed yet.
 
 use node::attest::{self, Attested};
-use protocol::key::AttesterKey;
 
 use crate::{
     context::Context,
     exit::CliError,
+    network::Reach,
     output,
     statements::{describe, to_json},
 };
 
 /// Sign shared builds that have not been signed yet
+///
+/// Also signs the current time with the head of the feed, so that others know that their copy is
+/// up to date. A running node does this every hour.
 #[derive(clap::Args, Debug)]
 #[command(after_help = examples!("assize attest publish"))]
-pub(crate) struct Publish {}
+pub(crate) struct Publish {
+    /// Declare that this store has everything that its key has signed, without asking any peer
+    ///
+    /// If that is not true, the key signs contradicting statements and loses all its votes.
+    #[arg(long)]
+    force: bool,
+    /// Also sign results that you have retracted
+    #[arg(long)]
+    retracted: bool,
+}
 
 impl Publish {
     pub(super) fn run(self, context: &Context) -> Result<(), CliError> {
-        let key = context.key()?;
+        let reach = if self.force { Reach::Offline } else { Reach::Peers };
+        let key = context.attester(context.unlocked_key()?, reach);
+        if self.force {
+            context.keys().change_doubt(|_| None)?;
+        }
         let store = context.store()?;
-        let mut unsigned = attest::unsigned_builds(&store, &AttesterKey::from_signing_key(&key))?;
+        key.check(&store)?;
+        let mut unsigned = attest::unsigned_builds(&store, &key.public())?;
         // Sign the oldest build first.
         unsigned.reverse();
         let mut statements = Vec::new();
         let mut contradictions = Vec::new();
         let mut private = 0;
+        let own_keys = attest::key_statuses(&store, context.keys().attesters()?)?;
         for built in unsigned {
+            if !self.retracted && attest::was_retracted(&store, &own_keys, &built)? {
+                context.tell(&format!("skipped {}, because it was retracted", built.action));
+                continue;
+            }
             match attest::attest(&store, &key, &built)? {
                 Attested::New(signed) => statements.push(signed),
                 Attested::Known => {}
@@ -33,6 +55,7 @@ impl Publish {
                 Attested::Contradicts { seq } => contradictions.push((built.action, seq)),
             }
         }
+        key.refresh_head(&store)?;
         for (action, seq) in &contradictions {
             context.tell(&format!(
                 "{action} is not signed: entry {seq} of this machine's feed has a different result"

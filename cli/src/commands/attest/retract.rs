@@ -1,12 +1,12 @@
 //! `assize attest retract`: retracts statements of this machine.
 
 use node::attest;
-use protocol::{key::AttesterKey, statement::Body};
-use trust::key_status::KeyStatuses;
+use protocol::statement::Body;
 
 use crate::{
     context::Context,
     exit::{CliError, Code},
+    network::Reach,
     output,
     statements::{describe, to_json},
 };
@@ -25,9 +25,9 @@ impl Retract {
     pub(super) fn run(self, context: &Context) -> Result<(), CliError> {
         let first = self.first;
         let last = self.last.unwrap_or(first);
-        let key = context.key()?;
+        let key = context.attester(context.unlocked_key()?, Reach::Peers);
         let store = context.store()?;
-        let attester = AttesterKey::from_signing_key(&key);
+        let attester = key.public();
         let len = store.head(&attester)?.len();
         if first > last || last >= len {
             let what = format!(
@@ -36,10 +36,8 @@ impl Retract {
             return Err(CliError::new(Code::Usage, what)
                 .hint("run `assize attest list self` to list the entries"));
         }
-        let statuses: KeyStatuses = store.key_evidence(&attester)?.iter().collect();
-        let counts =
-            |seq| statuses.get(&attester).is_none_or(|status| status.invalidation(seq).is_none());
-        if !(first..=last).any(counts) {
+        let status = attest::key_status(&store, &attester)?;
+        if (first..=last).all(|seq| status.invalidation(seq).is_some()) {
             context.tell(if first == last {
                 "nothing to retract: the statement no longer counts"
             } else {
@@ -47,14 +45,11 @@ impl Retract {
             });
             return Ok(());
         }
-        let signed = store.append_signed(&key, attest::now(), [Body::Retract { first, last }])?;
-        for signed in &signed {
-            if context.json {
-                output::json("statement", &to_json(signed))?;
-            } else {
-                context.tell(&format!("entry {} {}", signed.statement().seq, describe(signed)));
-            }
+        let signed = key.append(&store, Body::Retract { first, last })?;
+        if context.json {
+            return Ok(output::json("statement", &to_json(&signed))?);
         }
+        context.tell(&format!("entry {} {}", signed.statement().seq, describe(&signed)));
         Ok(())
     }
 }

@@ -64,6 +64,11 @@ impl Verify {
 fn describe_proof(item: &Evidence) -> Option<String> {
     match item {
         Evidence::Statement(_) => None,
+        Evidence::Head(head) => Some(format!(
+            "the feed had {} on {}",
+            output::count(head.entries(), "statement"),
+            trust::date::Day::from_time(head.time())
+        )),
         Evidence::Revocation(revocation) => {
             Some(format!("revoked from entry {} on", revocation.since()))
         }

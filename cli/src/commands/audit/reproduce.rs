@@ -73,7 +73,7 @@ impl Reproduce {
         let reach = if self.offline { Reach::Offline } else { Reach::LocalNetwork };
         let (node, _local) = context.node(&store, reach)?;
         if let (true, Some(node)) = (self.ask, &node) {
-            let request = network::rebuild_request(&context.key()?, [action]);
+            let request = network::rebuild_request(context, [action])?;
             context.block_on(node.publish_rebuild_request(request))??;
         }
         let traces = self

@@ -9,10 +9,10 @@ use std::{
     time::{Duration, Instant},
 };
 
-use node::key::Keys;
+use node::key::{KeyFile, Keys};
 use protocol::{
     id::{ActionId, IdError, NarHash},
-    key::{AttesterKey, SigningKey},
+    key::AttesterKey,
 };
 use serde_json::Value;
 use store::Store;
@@ -141,12 +141,12 @@ impl Machine {
         }
     }
 
-    pub(super) fn secret(&self) -> Result<SigningKey, CliError> {
+    pub(super) fn secret(&self) -> Result<KeyFile, CliError> {
         Ok(Keys::new(&self.home).load_or_create()?.0)
     }
 
     pub(super) fn key(&self) -> Result<AttesterKey, CliError> {
-        Ok(AttesterKey::from_signing_key(&self.secret()?))
+        Ok(self.secret()?.attester())
     }
 
     /// Opens the store through the running node.

@@ -497,8 +497,19 @@ fn announcements_of_unknown_keys_are_limited() {
     let answer = Response::Heads { heads, more: false };
     let effects = peer.handle(response_received(sent_requests(&effects)[0].1, answer), Time(0));
     assert_eq!(requested_feeds(&effects).len(), 1);
-    assert_eq!(effects.len(), 1 + limits::UNKNOWN_PROOF_REQUESTS_MAX as usize);
+    assert_eq!(effects.len(), 1 + limits::PROOF_REQUESTS_MAX as usize);
     assert!(peer.status().missing == 0 && peer.is_synced(Time(0)));
+    // Each response frees a slot for a queued request.
+    let mut pending = sent_requests(&effects);
+    let mut answered = 0;
+    while let Some((_, id, request)) = pending.pop() {
+        if let Request::Proofs { .. } = request {
+            let response = response_received(id, Response::Items(vec![]));
+            pending.extend(sent_requests(&peer.handle(response, Time(0))));
+            answered += 1;
+        }
+    }
+    assert_eq!(answered, limits::UNKNOWN_PROOF_REQUESTS_MAX);
 }
 
 /// Proofs that a peer announces but does not send are requested only once.

@@ -1,0 +1,71 @@
+//! The latest signed head of each feed (SPEC §10.8).
+//!
+//! A head is replaced every hour, so it has a file of its own instead of a record in the journal.
+//! The file contains the evidence item, followed by its CRC-32C.
+
+use std::{
+    fs::{self, File},
+    io::{self, Read as _, Write as _},
+    path::PathBuf,
+};
+
+use protocol::{
+    evidence::{Evidence, UnverifiedEvidence},
+    feed::SignedHead,
+    key::AttesterKey,
+};
+
+use crate::{
+    disk::{self, DiskError},
+    home::Home,
+};
+
+/// Maximum size of a file in bytes.
+const FILE_BYTES_MAX: u64 = 256;
+
+fn path(home: &Home, attester: &AttesterKey) -> PathBuf {
+    home.heads.join(attester.to_string().replace(':', "-"))
+}
+
+/// Returns the keys that have a signed head.
+pub(crate) fn attesters(home: &Home) -> Result<impl Iterator<Item = AttesterKey>, DiskError> {
+    let files = disk::list(&home.heads)?.into_iter();
+    Ok(files.filter_map(|file| file.file_name().to_str()?.replace('-', ":").parse().ok()))
+}
+
+/// Returns the signed head of a feed. A damaged file counts as missing: the feed then seems older
+/// than it is, until a peer sends the head again.
+pub(crate) fn read(home: &Home, attester: &AttesterKey) -> Option<SignedHead> {
+    let mut bytes = Vec::new();
+    File::open(path(home, attester)).ok()?.take(FILE_BYTES_MAX).read_to_end(&mut bytes).ok()?;
+    let (item, checksum) = bytes.split_last_chunk()?;
+    let Ok(UnverifiedEvidence::Head(head)) = UnverifiedEvidence::from_bytes(item) else {
+        return None;
+    };
+    (crc32c::crc32c(item).to_le_bytes() == *checksum && head.attester() == *attester)
+        .then_some(head)
+}
+
+/// Replaces the signed head of a feed, atomically and durably.
+pub(crate) fn write(home: &Home, head: SignedHead) -> Result<(), DiskError> {
+    let path = path(home, &head.attester());
+    let mut bytes = Evidence::Head(head).to_bytes();
+    bytes.extend(crc32c::crc32c(&bytes).to_le_bytes());
+    disk::create_dir(&home.heads, 0o700)?;
+    let write = || {
+        let mut file = tempfile::NamedTempFile::new_in(&home.tmp)?;
+        file.write_all(&bytes)?;
+        disk::sync_file(file.as_file())?;
+        file.persist(&path).map_err(|e| e.error)
+    };
+    write().map_err(|e| DiskError::new("write", &path, e))?;
+    disk::sync_dir(&home.heads)
+}
+
+pub(crate) fn remove(home: &Home, attester: &AttesterKey) -> Result<(), DiskError> {
+    let path = path(home, attester);
+    match fs::remove_file(&path) {
+        Err(e) if e.kind() != io::ErrorKind::NotFound => Err(DiskError::new("remove", &path, e)),
+        _ => Ok(()),
+    }
+}
