@@ -1,19 +1,23 @@
-//! Floods against one node in a process of its own: statements, heads, revocations, connections and
-//! requests. For each attack, the test prints what it cost the attacker and the node. The node stays
-//! within its limits, and serves a peer that its owner has named.
+//! Attacks on one node in a process of its own, by peers, a package, a local user and a web page.
+//! For each attack, the test prints what it cost the attacker and the node. The node stays within
+//! its limits, and serves a peer that its owner has named.
 
 use std::{
     collections::BTreeMap,
     fs,
+    io::{Read as _, Write as _},
     net::{Ipv4Addr, SocketAddrV4, TcpStream},
     ops::Bound::{Excluded, Unbounded},
+    os::unix::{fs::PermissionsExt as _, process::CommandExt as _},
     path::{Path, PathBuf},
+    process::{Command, Stdio},
     sync::Arc,
     time::{Duration, Instant},
 };
 
 use node::net::Multiaddr;
 use protocol::{
+    action::Action,
     evidence::{Evidence, Revocation},
     feed::Head,
     id::{ActionId, NarHash, StatementId},
@@ -68,7 +72,10 @@ struct Victim {
 
 impl Victim {
     fn start() -> Self {
-        let machine = Machine::new(ASSIZE).with_memory_limit(MEMORY_MIB_MAX);
+        let machine = Machine::new(ASSIZE).with_memory_limit(MEMORY_MIB_MAX).with_flag("--watch");
+        machine
+            .sandbox
+            .configure("{ watch: { limits: { seconds: 3, memory: 64 * 1024 * 1024 } } }");
         let friend = Keypair::generate_ed25519();
         // Nothing listens on this address, so the friend has to connect.
         let address = format!("/ip4/{FRIEND}/tcp/1/p2p/{}", friend.public().to_peer_id());
@@ -76,6 +83,13 @@ impl Victim {
         let machine = machine.start();
         let address = machine.address.parse().expect("an address");
         Self { machine, address, friend }
+    }
+
+    /// Returns the host and the port of the dashboard, and the path that contains its token.
+    fn dashboard(&self) -> (String, String) {
+        let url = self.machine.sandbox.ok(["dashboard"]);
+        let (host, path) = url.trim().trim_start_matches("http://").split_once('/').expect("a URL");
+        (host.into(), format!("/{path}"))
     }
 
     fn process(&self) -> PathBuf {
@@ -120,7 +134,6 @@ impl Victim {
             after.others.saturating_sub(before.others) >> 10,
         );
         assert!(after.memory >> 10 < MEMORY_MIB_MAX, "{} MiB", after.memory >> 10);
-        assert_eq!(after.journal, before.journal, "{attack}: the journal is for the roster");
         after
     }
 }
@@ -133,10 +146,10 @@ fn size(path: &Path) -> u64 {
     entries.filter_map(Result::ok).map(|entry| size(&entry.path())).sum()
 }
 
-/// Returns the CPU time in the content of `/proc/*/stat`.
+/// Returns the CPU time in the content of `/proc/*/stat`, including finished child processes.
 fn cpu_ticks(stat: &str) -> u64 {
     let (_, fields) = stat.rsplit_once(')').expect("the name is in parentheses");
-    let times = fields.split_whitespace().skip(11).take(2);
+    let times = fields.split_whitespace().skip(11).take(4);
     times.map(|ticks| ticks.parse::<u64>().expect("a number")).sum()
 }
 
@@ -355,8 +368,154 @@ fn connect_silently(port: u16) -> Option<TcpStream> {
     Some(socket.into())
 }
 
+/// Sends a request, and returns the status code of the response.
+fn http_status(host: &str, head: &str) -> String {
+    let mut stream = TcpStream::connect(host).expect("the dashboard listens");
+    stream.write_all(format!("{head}\r\nConnection: close\r\n\r\n").as_bytes()).expect("a request");
+    let mut response = String::new();
+    stream.read_to_string(&mut response).expect("a response");
+    response.split(' ').nth(1).expect("a status").into()
+}
+
+/// Another user of the machine cannot get at the store, and cannot block the dashboard.
+async fn attack_as_local_user(victim: &Victim) -> u64 {
+    let home = victim.machine.sandbox.home();
+    if rustix::process::geteuid().is_root() {
+        // Only the store itself may be in the way.
+        let parent = home.parent().expect("a directory");
+        fs::set_permissions(parent, fs::Permissions::from_mode(0o755)).expect("a mode");
+        for attempt in [
+            "cat $0/keys/attester",
+            "ls $0/journal",
+            "flock -n $0/lock true",
+            "stat $0/node.sock",
+            "touch $0/modules/x",
+        ] {
+            let mut command = Command::new("sh");
+            command.args(["-c", attempt]).arg(home).env("LC_ALL", "C").uid(65534).gid(65534);
+            let output = tests::run_command(command);
+            assert!(output.err.contains("Permission denied"), "{attempt}: {}", output.err);
+        }
+    } else {
+        eprintln!("skipped: access to files as another user, which only root can try");
+    }
+    let (host, login) = victim.dashboard();
+    let _idle: Vec<_> = (0..200).map(|_| TcpStream::connect(&host).expect("a socket")).collect();
+    let mut sent = 0;
+    for guess in 0..500 {
+        let request = format!("GET /?token={guess:032x} HTTP/1.1\r\nHost: {host}");
+        assert_eq!(http_status(&host, &request), "401");
+        sent += request.len() as u64;
+    }
+    assert_eq!(http_status(&host, &format!("GET {login} HTTP/1.1\r\nHost: {host}")), "303");
+    victim.check_service().await;
+    sent
+}
+
+/// A page in a real browser floods the dashboard. It reads nothing, although it knows the token.
+async fn attack_from_web_page(victim: &Victim) -> u64 {
+    let (host, login) = victim.dashboard();
+    let page = format!(
+        "<body><script type=module>
+         let read = 0;
+         for (let n = 0; n < 100; n++) {{
+           await fetch('http://{host}/policy', {{ method: 'POST', mode: 'no-cors' }})
+             .catch(() => {{}});
+           await fetch('http://{host}{login}', {{ credentials: 'include' }})
+             .then(() => read++, () => {{}});
+         }}
+         document.body.textContent = `read: ${{read}}`;
+         </script>"
+    );
+    let directory = victim.machine.sandbox.write("page.html", &page).project();
+    let mut browser = Command::new("chromium");
+    browser.args([
+        "--headless",
+        "--disable-gpu",
+        "--disable-background-networking",
+        "--no-first-run",
+    ]);
+    browser.args([
+        "--disable-component-update",
+        "--no-proxy-server",
+        "--enable-logging=stderr",
+        "--virtual-time-budget=60000",
+    ]);
+    browser.args(rustix::process::geteuid().is_root().then_some("--no-sandbox"));
+    browser.arg(format!("--user-data-dir={}/browser", directory.display()));
+    browser.arg("--dump-dom").arg(format!("file://{}/page.html", directory.display()));
+    let browser = browser.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn();
+    let browser = browser.expect("this test needs Chromium");
+    victim.check_service().await;
+    let output = browser.wait_with_output().expect("the browser exits");
+    let [shown, log] = [&output.stdout, &output.stderr].map(|text| String::from_utf8_lossy(text));
+    // This message shows that the requests reached the dashboard.
+    assert!(log.contains("No 'Access-Control-Allow-Origin' header"), "{log}");
+    assert!(shown.contains("read: 0"), "{shown}");
+    // After DNS rebinding, the page has the origin of the dashboard, but not its host name.
+    assert_eq!(http_status(&host, &format!("GET {login} HTTP/1.1\r\nHost: evil.example")), "421");
+    victim.check_service().await;
+    page.len() as u64
+}
+
+/// Records the action of the package `a` with another program, without executing it.
+fn replace_program(machine: &Machine, module: &[u8]) -> ActionId {
+    let shown = machine.sandbox.write("x.wasm", module).json(&["show", "a"]);
+    let id = shown["action"].as_str().expect("an action").parse().expect("an id");
+    let nar = machine.sandbox.ok(["nar", "hash", "x.wasm"]).trim().parse().expect("a hash");
+    let store = machine.store();
+    let path = machine.sandbox.project().join("x.wasm");
+    node::source::add(&store, &path, &[], nar).expect("a source");
+    let Ok(Some(Action::Build(mut build))) = store.action(&id) else { panic!("`a` is a build") };
+    build.inputs.values_mut().for_each(|input| *input = nar);
+    let action = Action::Build(build);
+    store.record_all(&[store::Fact::Action(action.clone())]).expect("a record");
+    action.id()
+}
+
+/// An attester in the roster has the node rebuild programs that use up its time, its memory and its
+/// compiler. The node gives up on each, and signs nothing about them.
+async fn attack_with_packages(victim: &Victim) -> u64 {
+    let values = "v128 ".repeat(1000);
+    let calls = format!("(func {}{})", "(call $give)".repeat(40), "(call $take)".repeat(40));
+    let bomb = format!(
+        "(func $give (result {values}) (unreachable)) (func $take (param {values})) {}",
+        calls.repeat(200)
+    );
+    let programs = [
+        ("(loop (br 0))", ""),
+        ("(loop (drop (memory.grow (i32.const 256))) (br 0))", ""),
+        ("", &bomb),
+    ];
+    let attacker = Machine::new(ASSIZE);
+    attacker.sandbox.configure("{ attest: false }").build("a");
+    attacker.key();
+    let mut sent = 0;
+    for (start, rest) in programs {
+        let module = format!(
+            "(module (memory (export \"memory\") 1) (func (export \"_start\") {start}) {rest})"
+        );
+        let module = wat::parse_str(module).expect("the test's own module");
+        sent += module.len() as u64;
+        let action = replace_program(&attacker, &module);
+        let output = Output { nar: NarHash::from_bytes([1; 32]), size: 1 };
+        attacker.attest(action, Outputs::from([(Name::out(), output)]), None);
+    }
+    let attacker = attacker.start();
+    victim.machine.trust("mallory", &attacker);
+    victim.machine.sandbox.ok(["peer", "add", &attacker.address]);
+    for _ in programs {
+        victim.machine.wait_for_event("began");
+        victim.check_service().await;
+        let refused = victim.machine.wait_for_event("refused").to_string();
+        assert!(refused.contains("limit") || refused.contains("timed out"), "{refused}");
+    }
+    assert_eq!(victim.machine.sandbox.ok(["attest", "list", "self"]), "");
+    sent
+}
+
 #[tokio::test(flavor = "multi_thread")]
-async fn flooded_node_stays_within_limits() {
+async fn attacked_node_stays_within_limits() {
     let victim = Victim::start();
     victim.check_service().await;
     eprintln!("{:<12} {:^27}  {:^40}", "", "attacker", "node");
@@ -365,6 +524,7 @@ async fn flooded_node_stays_within_limits() {
         "attack", "sent", "CPU", "CPU", "memory", "journal", "other files"
     );
     let mut usage = victim.usage();
+    let journal = usage.journal;
     macro_rules! attack {
         ($name:literal, $attack:ident) => {
             let cpu = own_cpu();
@@ -377,5 +537,9 @@ async fn flooded_node_stays_within_limits() {
     attack!("heads", flood_with_heads);
     attack!("revocations", flood_with_revocations);
     attack!("connections", flood_with_connections);
-    let _ = usage;
+    attack!("local user", attack_as_local_user);
+    attack!("web page", attack_from_web_page);
+    assert_eq!(usage.journal, journal, "the journal is for the roster");
+    attack!("package", attack_with_packages);
+    assert!(usage.journal - journal < 64 << 10, "{} bytes", usage.journal - journal);
 }
