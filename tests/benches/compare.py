@@ -75,8 +75,8 @@ def main():
                 bench(assize, work)
 
 
-def clang(assize, work):
-    """Compiles one large file of Lua with Assize, with stock WASI and with native clang."""
+def write_lvm_project(assize):
+    """Writes a project that compiles one large file of Lua. Returns the flags of the compiler."""
     quiet = f"{assize} -q"
     for attribute in ("lua", "clang", "sysroot"):
         run(f"{quiet} build -f {PACKAGES} {attribute}")
@@ -102,6 +102,13 @@ local compiler = (import 'clang.libsonnet')(assize, stage0, tools);
 local cc = assize.c {{ clang:: compiler.clang, sysroot:: compiler.sysroot, tools:: tools, module:: 'llvm.core.wasm' }};
 {{ lvm: cc.object({{ name: 'lvm', src: assize.source('lua'), file: 'lvm.c', flags: {listed} }}) }}
 """)
+    return flags
+
+
+def clang(assize, work):
+    """Compiles one large file of Lua with Assize, with stock WASI and with native clang."""
+    quiet = f"{assize} -q"
+    flags = write_lvm_project(assize)
     stock = (
         f"{quiet} run -f {PACKAGES} clang --dir sysroot=/sysroot:ro --dir lua=/lua --dir .=/out --dir /tmp=/tmp -- "
         f"--target=wasm32-wasip1 --sysroot=/sysroot -resource-dir=/sysroot {flags} -I/lua -c /lua/lvm.c -o /out/lvm.o"
