@@ -426,3 +426,18 @@ ITEMS = {
 }
 for name, item in ITEMS.items():
     write(f"evidence/{name}.evidence", b"assize evidence 1\n" + encode(item))
+
+
+def tokens(text):
+    words = [word.encode() for word in text.split()]
+    data = b"".join(len(word).to_bytes(8, "little") + word + bytes(-len(word) % 8) for word in words)
+    return data.hex().replace(COUNTER.hex(), "#")
+
+
+# SPEC §2: one node more than an archive may have. The root has 42 directories, which contain the others.
+lines = ["nar", f"1 {tokens('nix-archive-1 ( type directory')}"]
+for n, children in enumerate([100_000] * 41 + [94_262]):
+    lines.append(f"1 {tokens(f'entry ( name {n:02} node ( type directory')}")
+    lines.append(f"{children} {tokens('entry ( name ##### node ( type directory ) )')}")
+    lines.append(f"1 {tokens(') )')}")
+write("nar/nodes_too_many.parts", "\n".join([*lines, f"1 {tokens(')')}", ""]).encode())

@@ -88,6 +88,7 @@ def content(path):
     return kind, b"".join(part(*line.split()) for line in lines)
 
 
+@cache
 def part(times, pattern):
     """Returns a part of a long vector (SPEC §0.6)."""
     if "#" not in pattern:

@@ -149,7 +149,9 @@ class Archive:
     def __init__(self, data):
         self.data, self.at = data, 0
         self.expect(b"nix-archive-1")
+        self.nodes = 0
         self.node(0)
+        need(self.nodes <= 4_194_304 or misread("nodes of an archive"), "too many nodes")
         need(self.at == len(data), "bytes after the archive")
 
     def token(self):
@@ -167,6 +169,7 @@ class Archive:
 
     def node(self, depth):
         need(depth <= 64, "a deep node")
+        self.nodes += 1
         self.expect(b"(", b"type")
         kind = self.token()
         if kind == b"regular":
@@ -186,7 +189,7 @@ class Archive:
             self.entries(depth)
 
     def entries(self, depth):
-        last = b""
+        last, previous, count = b"", None, 0
         while (token := self.token()) != b")":
             need(token == b"entry", "another token")
             self.expect(b"(", b"name")
@@ -194,6 +197,13 @@ class Archive:
             need(1 <= len(entry) <= 255 and not set(entry) & set(b"/\0"), "a name")
             need(entry not in (b".", b"..") and entry > last, "a name out of order")
             self.expect(b"node")
-            self.node(depth + 1)
+            # Skipping repeated nodes makes the largest vector take seconds instead of minutes.
+            if previous and self.data.startswith(previous, self.at):
+                self.at += len(previous)
+                self.nodes += count
+            else:
+                start, before = self.at, self.nodes
+                self.node(depth + 1)
+                previous, count = self.data[start : self.at], self.nodes - before
             self.expect(b")")
             last = entry

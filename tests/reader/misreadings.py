@@ -3,8 +3,8 @@
 Where a rule can be misread, the reader asks `misread(NAME)`, or `limit(NAME, MAXIMUM)` for a limit. Both do nothing
 special unless `active` is that name.
 
-Three limits of SPEC §2 have no misreading here. No valid statement or rebuild request is as long as its limit, and an
-archive with more nodes than allowed has more than 700 MB.
+Three misreadings cannot change any result, so they are not listed. No valid statement or rebuild request is as long as
+its limit in SPEC §2. A vote with a verified execution proof counts whether or not that proof makes its voter known.
 """
 
 MISREADINGS = {
@@ -20,6 +20,7 @@ MISREADINGS = {
     "length of actions": "2",
     "length of responses": "2",
     "length of gossip messages": "2",
+    "nodes of an archive": "2",
     "heads of a response": "2",
     "context of derivations": "3",
     "context of actions": "3",

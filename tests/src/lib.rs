@@ -309,8 +309,8 @@ fn expand_part(line: &str) -> Vec<u8> {
     if !pattern.contains('#') {
         return from_hex(pattern).repeat(times);
     }
-    let number = |n| format!("{n:05}").chars().flat_map(|digit| ['3', digit]).collect::<String>();
-    (0..times).flat_map(|n| from_hex(&pattern.replace('#', &number(n)))).collect()
+    let pieces: Vec<_> = pattern.split('#').map(from_hex).collect();
+    (0..times).map(|n| pieces.join(format!("{n:05}").as_bytes())).collect::<Vec<_>>().concat()
 }
 
 /// Compares the result of `read` for each file in `vectors/` with the `.expect` file of the same
