@@ -202,6 +202,10 @@ pub(crate) fn open_tail(dir: &Path, id: [u8; 16], survey: &Survey) -> Result<Tai
     let file = OpenOptions::new().read(true).write(true).open(&path).context("open", &path)?;
     if survey.torn.is_some() {
         file.set_len(end.into()).and_then(|()| sync_file(&file)).context("shorten", &path)?;
+    } else {
+        // The previous owner may have been killed before its sync. A statement that peers have seen
+        // must survive a power failure, or its sequence number would be used again.
+        disk::sync_content(&file).context("sync", &path)?;
     }
     Ok(Tail::new(file, segment, end))
 }
