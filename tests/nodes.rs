@@ -102,7 +102,7 @@ fn node_is_exclusive_and_restarts_after_kill() {
     machine.sandbox.fails(
         &["node", "run", "--no-mdns", "--listen", "/ip4/127.0.0.1/tcp/0"],
         1,
-        &["another process has the store open", "assize node stop"],
+        &["a node is already running", "assize node stop"],
     );
     // All other commands still work.
     machine.sandbox.build("a");

@@ -25,6 +25,7 @@ mod peer;
 mod policy;
 mod run;
 mod show;
+mod status;
 mod store;
 mod trust;
 mod watch;
@@ -82,6 +83,7 @@ enum Command {
     Eval(eval::Eval),
     Show(show::Show),
     Log(log::Log),
+    Status(status::Status),
     Why(why::Why),
     WhoCanFoolMe(fool::WhoCanFoolMe),
     #[command(subcommand)]
@@ -160,6 +162,7 @@ fn dispatch(command: Command, context: &Context) -> Result<ExitCode, CliError> {
         Command::Eval(command) => command.run(context),
         Command::Show(command) => command.run(context),
         Command::Log(command) => command.run(context),
+        Command::Status(command) => command.run(context),
         Command::Why(command) => command.run(context),
         Command::WhoCanFoolMe(command) => command.run(context),
         Command::Attest(command) => command.run(context),

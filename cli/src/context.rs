@@ -20,7 +20,7 @@ use protocol::{
     id::DerivationId,
     key::{AttesterKey, SigningKey},
 };
-use store::{Notice, OpenError, Store};
+use store::{Notice, OpenError, Store, StoreEvent};
 
 use crate::{
     exit::{self, CliError, Code},
@@ -74,23 +74,25 @@ impl Context {
         Ok(Self { home, json, quiet, executable: std::env::current_exe()?, config_file })
     }
 
-    /// Opens the store. Waits while another process has the store open.
+    /// Opens the store, side by side with other commands.
     pub(crate) fn store(&self) -> Result<Arc<Store>, CliError> {
-        let waiting = |pid: Option<u32>| {
-            let owner =
-                pid.map_or_else(|| "another process".into(), |pid| format!("process {pid}"));
-            self.tell(&format!(
-                "waiting for {owner}, which has the store open; to let commands run at the same time, start a node with `assize node start`"
-            ));
-            true
-        };
-        self.open(waiting)
+        let context = self.clone();
+        let store = Store::join(&self.home, move |event| context.tell_store_event(&event));
+        Ok(Arc::new(store.map_err(|e| self.open_error(&e))?))
     }
 
-    fn open(&self, waiting: impl FnMut(Option<u32>) -> bool) -> Result<Arc<Store>, CliError> {
-        let store = Store::open(&self.home, waiting).map_err(|e| self.open_error(&e))?;
-        self.tell_repairs(store.notices());
-        Ok(Arc::new(store))
+    fn tell_store_event(&self, event: &StoreEvent<'_>) {
+        match event {
+            StoreEvent::Waiting { pid: Some(pid) } => {
+                self.tell(&format!("waiting for process {pid}, which has the store open"));
+            }
+            StoreEvent::Waiting { pid: None } => self.tell("waiting for the store"),
+            StoreEvent::Suspended { pid } => self.tell(&format!(
+                "waiting for process {pid}, which is suspended; run `kill -CONT {pid}` to continue it"
+            )),
+            StoreEvent::CollectingGarbage => self.tell("waiting for garbage collection"),
+            StoreEvent::Repaired(notices) => self.tell_repairs(notices),
+        }
     }
 
     /// Prints the problems that were found and repaired in the store.
@@ -117,6 +119,8 @@ impl Context {
         match error {
             // These errors already say what to do, so they need no hint.
             OpenError::Connect(_) | OpenError::Served(_) => described,
+            OpenError::Busy { .. } => CliError::new(code, "a node is already running")
+                .hint("run `assize node status` to see it, or `assize node stop` to stop it"),
             OpenError::Foreign { .. } => described
                 .hint("run the command as that user, or choose another store with `--home DIR`"),
             OpenError::Writable { .. } => described.hint(format!(
@@ -133,14 +137,12 @@ impl Context {
         store::create_home(&self.home).map_err(|e| self.open_error(&e))
     }
 
-    /// Opens the store for a node, which serves it to other commands. Fails if another process has
-    /// it open.
+    /// Opens the store for a node, which serves it to all commands. Fails if a node is running.
     pub(crate) fn serve_store(&self) -> Result<(Arc<Store>, store::Service), CliError> {
-        let store = self.open(|_| false)?;
-        let service = store.serve().map_err(|e| {
-            CliError::from_error(Code::Failed, &e)
-                .hint("run `assize node status` to see the running node, or `assize node stop` to stop it")
-        })?;
+        let store = Store::take_over(&self.home, |event| self.tell_store_event(&event));
+        let store = Arc::new(store.map_err(|e| self.open_error(&e))?);
+        self.tell_repairs(store.notices());
+        let service = store.serve().map_err(|e| CliError::from_error(Code::Failed, &e))?;
         Ok((store, service))
     }
 

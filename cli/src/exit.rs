@@ -194,8 +194,6 @@ impl From<store::LookupError> for CliError {
 /// Converts an error from a lookup in the store.
 fn lookup_error(error: &store::LookupError) -> CliError {
     match error {
-        store::LookupError::InUse { .. } => CliError::from_error(Code::Failed, error)
-            .hint("run `assize store gc --dry-run` to see what would be removed"),
         // This error already says what to do, so it needs no hint.
         store::LookupError::Served(served) if !is_store_failure(served) => {
             CliError::from_error(Code::Failed, error)

@@ -203,6 +203,10 @@ impl Shared {
             Event::Ended(time) => {
                 serde_json::json!({ "event": "ended", "seconds": time.as_secs_f64() })
             }
+            Event::Waiting { pid } => serde_json::json!({ "event": "waiting", "pid": pid }),
+            Event::Reused(time) => {
+                serde_json::json!({ "event": "reused", "seconds": time.as_secs_f64() })
+            }
             Event::Failed(error) => {
                 serde_json::json!({ "event": "failed", "message": error.to_string() })
             }

@@ -96,6 +96,7 @@ pub fn attest(
     if !sharing::may_sign(store, built)? {
         return Ok(Attested::Private);
     }
+    let _signing = store.lock_signing().map_err(LookupError::from)?;
     match existing_attestation(store, &attester, built)? {
         Some(known) => Ok(known),
         None => {

@@ -336,11 +336,10 @@ impl Driver {
         on_event: impl FnMut(NodeEvent) + Send + 'static,
     ) -> Result<Self, DriverError> {
         let home = store.home().to_owned();
-        let key: SigningKey = Keys::new(&home).node()?;
-        let swarm = net::swarm(&key, config)?;
+        let unknown = UnknownFeeds::open(&store).map_err(DriverError::UnknownFeeds)?;
+        let swarm = net::swarm(&identity(&store, &unknown, config)?, config)?;
         let (sender, events) = mpsc::channel(EVENTS_MAX);
         let (roster, peers) = (RosterFile::new(&home), PeersFile::new(&home));
-        let unknown = UnknownFeeds::open(&store).map_err(DriverError::UnknownFeeds)?;
         let mut follow = kept::follow(&store, &roster, own)?;
         for attester in unknown.among(&follow) {
             // If this fails, peers send the feed again.
@@ -912,6 +911,10 @@ impl Driver {
         {
             self.warn(&error);
         }
+        // Peers took this node for the temporary one, and have not sent their subscriptions again.
+        if !self.store.is_client() && self.unknown.inherit_lock() {
+            self.connected.keys().for_each(|peer| _ = self.swarm.disconnect_peer_id(*peer));
+        }
         self.read_changed_feeds();
         for nar in self.downloads.unwatched() {
             self.input(Input::CancelDownload { nar });
@@ -1021,6 +1024,21 @@ impl Driver {
         }
         Ok(())
     }
+}
+
+/// Returns the key of a node. Peers accept only two connections for each key, so further temporary
+/// nodes of a store get random keys. A closed group would refuse those.
+fn identity(
+    store: &Store,
+    unknown: &UnknownFeeds,
+    config: &net::Config,
+) -> Result<SigningKey, KeyFileError> {
+    if unknown.has_lock() || !store.is_client() || config.peers_only {
+        return Keys::new(store.home()).node();
+    }
+    let mut secret = [0; 32];
+    getrandom::fill(&mut secret).map_err(KeyFileError::Random)?;
+    Ok(SigningKey::from_bytes(&secret))
 }
 
 /// Passes a request to the event loop, and waits for the response.

@@ -49,6 +49,7 @@ pub mod provenance;
 pub mod realise;
 pub mod rebuild;
 pub mod run;
+pub mod running;
 pub mod sandbox;
 pub mod schedule;
 pub mod sharing;

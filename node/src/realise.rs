@@ -11,6 +11,7 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     fs, io,
+    ops::ControlFlow,
     path::PathBuf,
     sync::{
         Arc,
@@ -38,6 +39,7 @@ use crate::{
     attest::{self, AttestError, Attested, Retractions},
     build::{self, BuildError, Builder, Limits},
     fetch::{self, FetchError},
+    running::{ActionLock, Activity},
     schedule::{Counts, Known, Schedule, ScheduleError, Task},
     sharing,
     substitute::{self, SubstituteError, Substituter},
@@ -62,6 +64,12 @@ pub enum Event<'e> {
         /// `true` if a file is fetched or outputs are downloaded, `false` if a build is executed.
         fetches: bool,
     },
+    /// Another process is executing the same action.
+    Waiting {
+        pid: u32,
+    },
+    /// Another process has produced the outputs. This one has waited for the given time.
+    Reused(Duration),
     /// The progress of a build.
     Building(build::Progress<'e>),
     /// The progress of a fetch.
@@ -366,26 +374,23 @@ impl Realiser {
         let (builder, options, observer) =
             (self.builder.clone(), self.options.clone(), self.observer.clone());
         async move {
-            let begun = Instant::now();
             let id = task.derivation;
             let fetches = task.substitute.is_some() || matches!(task.action, Action::Fetch(_));
             let (name, action) = (derivation.name(), task.action.id());
             observer.on_event(&id, Event::Began { name, action, fetches });
+            let lock = match claim(builder.store(), &options, &task, name, &*observer).await {
+                ControlFlow::Continue(lock) => lock,
+                ControlFlow::Break(result) => return (task, result),
+            };
+            let begun = Instant::now();
+            if fetches {
+                lock.show(Activity::Fetching);
+            }
             let executed = if let (Some(outputs), Some(substitutes)) =
                 (&task.substitute, &options.substituter)
             {
-                let progress =
-                    |done, total| observer.on_event(&id, Event::Substituting { done, total });
-                let downloaded = substitutes
-                    .download_outputs(builder.store(), &task.action, outputs, progress)
-                    .await;
-                observer.on_event(
-                    &id,
-                    match &downloaded {
-                        Ok(()) => Event::Substituted(begun.elapsed()),
-                        Err(error) => Event::NotSubstituted(error),
-                    },
-                );
+                let downloaded =
+                    download(builder.store(), substitutes, &task, outputs, &*observer).await;
                 match (downloaded, &task.action) {
                     (Err(error), _) => return (task, Err(error.into())),
                     (Ok(()), Action::Build(_)) => {
@@ -397,7 +402,7 @@ impl Realiser {
                     (Ok(()), Action::Fetch(_)) => fetched(builder.store(), outputs.clone()),
                 }
             } else {
-                execute(&builder, &options, &task, &derivation, &observer).await
+                execute(&builder, &options, &task, &derivation, &observer, &lock).await
             };
             let result = executed.and_then(|executed| {
                 let recorded = record(
@@ -430,6 +435,54 @@ impl Realiser {
             (task, result)
         }
     }
+}
+
+/// Locks the action of a task. Ends the task if another process has produced the outputs by then.
+async fn claim(
+    store: &Store,
+    options: &RealiseOptions,
+    task: &Task,
+    name: &Name,
+    observer: &dyn Observer,
+) -> ControlFlow<Result<Outputs, RealiseError>, ActionLock> {
+    let begun = Instant::now();
+    let action = task.action.id();
+    let waiting = |pid| observer.on_event(&task.derivation, Event::Waiting { pid });
+    let found = ActionLock::acquire(store, &action, name, waiting).await.and_then(|lock| {
+        let own = options.attester.as_ref().map(AttesterKey::from_signing_key);
+        Ok((lock, Retractions::load(store, own.as_ref())?.valid_result(store, &action)?))
+    });
+    let is_complete = |outputs: &Outputs| outputs.values().all(|it| store.contains(&it.nar));
+    match found.map_err(RealiseError::Lookup) {
+        Ok((_, Some(built))) if !options.again && is_complete(&built.outputs) => {
+            observer.on_event(&task.derivation, Event::Reused(begun.elapsed()));
+            ControlFlow::Break(Ok(built.outputs))
+        }
+        Ok((lock, _)) => ControlFlow::Continue(lock),
+        Err(error) => {
+            observer.on_event(&task.derivation, Event::Failed(&error));
+            ControlFlow::Break(Err(error))
+        }
+    }
+}
+
+/// Downloads the accepted outputs of a task.
+async fn download(
+    store: &Arc<Store>,
+    substituter: &Substituter,
+    task: &Task,
+    outputs: &Outputs,
+    observer: &dyn Observer,
+) -> Result<(), SubstituteError> {
+    let begun = Instant::now();
+    let id = &task.derivation;
+    let progress = |done, total| observer.on_event(id, Event::Substituting { done, total });
+    let downloaded = substituter.download_outputs(store, &task.action, outputs, progress).await;
+    match &downloaded {
+        Ok(()) => observer.on_event(id, Event::Substituted(begun.elapsed())),
+        Err(error) => observer.on_event(id, Event::NotSubstituted(error)),
+    }
+    downloaded
 }
 
 /// Shares a result if that is requested, and signs it unless it is private. Returns `None` if there
@@ -467,6 +520,7 @@ async fn execute(
     task: &Task,
     derivation: &Derivation,
     observer: &Arc<dyn Observer>,
+    lock: &ActionLock,
 ) -> Result<Executed, RealiseError> {
     match (&task.action, derivation.kind()) {
         (Action::Build(action), Kind::Build(build)) => {
@@ -480,7 +534,7 @@ async fn execute(
             let progress = |progress: build::Progress<'_>| {
                 observer.on_event(&task.derivation, Event::Building(progress))
             };
-            let built = builder.build(action, &options, &progress).await?;
+            let built = builder.build(action, &options, &lock.showing(progress)).await?;
             Ok(Executed { outputs: built.outputs, transcript: built.transcript })
         }
         (_, Kind::Fetch(fetch)) => {

@@ -38,6 +38,7 @@ use crate::{
     judgement::{RosterFile, TrustState, TrustStateError},
     provenance::ProvenanceError,
     realise::{self, Executed, RealiseError},
+    running::ActionLock,
     sharing,
     substitute::{self, SubstituteError},
 };
@@ -337,6 +338,8 @@ impl Rebuilder {
         allowance: &mut Allowance,
         progress: &(dyn Fn(build::Progress<'_>) + Send + Sync),
     ) -> Result<Rebuilt, RebuildError> {
+        let lock = self.lock(&subject).await?;
+        let progress = &lock.showing(progress);
         let retractions = Retractions::load(self.store(), Some(&self.attester()))?;
         let on_record = retractions.valid_result(self.store(), &subject.id)?;
         if let Some(realisation) = on_record.filter(|known| known.transcript.is_some()) {
@@ -361,6 +364,8 @@ impl Rebuilder {
         times: u32,
         progress: &(dyn Fn(build::Progress<'_>) + Send + Sync),
     ) -> Result<Rebuilt, RebuildError> {
+        let lock = self.lock(&subject).await?;
+        let progress = &lock.showing(progress);
         let begun = Instant::now();
         let first = self.execute(&subject, &mut self.allowance(), progress).await?;
         for _ in 1..times {
@@ -399,8 +404,14 @@ impl Rebuilder {
         let Action::Build(build) = &subject.known.action else {
             return Err(RebuildError::NoTrace { action: subject.id });
         };
+        let lock = self.lock(subject).await?;
+        let progress = &lock.showing(progress);
         self.download_inputs(&subject.known, &mut self.allowance()).await?;
         Ok(self.builder.trace(build, self.limits, call, progress).await?)
+    }
+
+    async fn lock(&self, subject: &Subject) -> Result<ActionLock, LookupError> {
+        ActionLock::acquire(self.store(), &subject.id, &subject.name(), |_| ()).await
     }
 
     async fn execute(

@@ -438,6 +438,7 @@ async fn execute(
         observe(Event::Skipped { action, name: &name });
         return Ok(None);
     }
+    let _protected = crate::running::inhibit_gc(rebuilder.store()).await?;
     observe(Event::Began { action, name: &name });
     let counted = Mutex::new(Instant::now());
     // Adds the time since the last call.

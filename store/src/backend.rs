@@ -5,7 +5,6 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    fs::File,
     sync::{Mutex, PoisonError, RwLock},
 };
 
@@ -20,6 +19,7 @@ use crate::{
     home::Home,
     index::{Index, buffer::BufferedIndex},
     journal::{Entry, Journal, Location, SEGMENT_FULL_BYTES},
+    lock::FileLock,
 };
 
 /// Maximum total length of the facts that are appended to the journal in one call, in bytes.
@@ -36,8 +36,8 @@ const _: () = assert!(
 pub(crate) enum Backend {
     /// This process has the journal and the index open.
     Local(Box<LocalBackend>),
-    /// Another process has the journal and the index open, and serves them to this one.
-    Remote(Client),
+    /// Requests go to the current owner, which may be this process.
+    Remote(Box<Client>),
 }
 
 /// The open journal and index.
@@ -51,22 +51,19 @@ pub(crate) struct LocalBackend {
     /// Attesters whose feeds or proofs have changed since the last call to
     /// [`crate::Store::take_changed_feeds`].
     pub(crate) changed_feeds: Mutex<BTreeSet<AttesterKey>>,
-    /// Held during garbage collection.
-    pub(crate) gc_lock: Mutex<()>,
     pub(crate) connections: Connections,
     /// The lock file, which this process has locked. Declared last so that it is dropped last.
-    _lock: File,
+    _lock: FileLock,
 }
 
 impl LocalBackend {
-    pub(crate) fn new(home: Home, index: BufferedIndex, journal: Journal, lock: File) -> Self {
+    pub(crate) fn new(home: Home, index: BufferedIndex, journal: Journal, lock: FileLock) -> Self {
         Self {
             home,
             index: RwLock::new(Some(index)),
             journal,
             heads: Mutex::default(),
             changed_feeds: Mutex::default(),
-            gc_lock: Mutex::default(),
             connections: Connections::default(),
             _lock: lock,
         }

@@ -1,16 +1,10 @@
 //! A client of the process that has the store open (docs/internals.md).
 //!
-//! Each open [`crate::Store`] has one connection, which handles one request at a time. The owner
-//! counts the connections before it collects garbage, so a client keeps its connection until it
-//! closes the store. A failed connection is not replaced, because data read from one owner may be
-//! invalid for the next.
+//! The owner can change between two requests, and a request can be carried out twice (`link.rs`).
 
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
-    fs::{File, OpenOptions},
-    os::unix::net::UnixStream,
-    sync::{Mutex, PoisonError},
-    time::Duration,
+    sync::{Mutex, MutexGuard, PoisonError},
 };
 
 use protocol::{
@@ -21,19 +15,16 @@ use protocol::{
     key::{AttesterKey, SigningKey},
     statement::{Body, Signed, Statement},
 };
-use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
 use crate::{
-    AppendSignedError, GcOptions, GcReport, IngestError, Kept, LookupError, Notice, OpenError,
-    PrefixMatch, Realisation, RecordError, ServedError, VerifyReport,
+    AppendSignedError, IngestError, Kept, LookupError, Notice, PrefixMatch, Realisation,
+    RecordError, ServedError, VerifyReport,
     entries::{in_chunks, new_entries},
     fact::{FACT_BYTES_MAX, Fact},
-    home::Home,
     journal::Location,
-    wire::{
-        self, FRAME_BYTES_MAX, FrameError, Greeting, Hello, ITEMS_MAX, Part, Payload, Request,
-        Response, VERSION,
-    },
+    link::Link,
+    lock::FileLock,
+    wire::{self, ITEMS_MAX, Payload, Request, Response},
 };
 
 /// Maximum number of realisations per request.
@@ -41,122 +32,36 @@ const REALISATIONS_PER_REQUEST: usize = 256;
 
 const _: () = assert!(REALISATIONS_PER_REQUEST <= ITEMS_MAX);
 
-/// A connection to the owner, over which the client has already sent its greeting.
-pub(crate) struct ClientConnection {
-    stream: UnixStream,
-    clients_lock: File,
-}
-
-/// The outcome of waiting for the owner's greeting.
-pub(crate) enum GreetingResult {
-    Accepted(Client),
-    /// The owner has exited, or has stopped serving the store.
-    Closed,
-}
-
-/// Timeout for receiving the rest of a greeting after its first bytes have arrived.
-const GREETING_TIMEOUT: Duration = Duration::from_secs(5);
-
-impl ClientConnection {
-    /// Connects to the process that serves the store in `home`. Returns `None` if no process does.
-    pub(crate) fn connect(home: &Home) -> Option<Self> {
-        if !home.socket().exists() {
-            return None;
-        }
-        // Acquire the lock before this process can create files in `tmp/`. The next owner empties
-        // `tmp/` only if it can lock this file exclusively.
-        let mut options = OpenOptions::new();
-        let clients_lock = options
-            .read(true)
-            .write(true)
-            .create(true)
-            .truncate(false)
-            .open(home.clients_lock())
-            .ok()?;
-        clients_lock.lock_shared().ok()?;
-        let stream = crate::socket::connect(&home.socket()).ok()?;
-        let hello = wire::frame(&Hello { version: VERSION })?;
-        // Ignore errors: an owner that refuses the connection may respond without reading the
-        // greeting.
-        let _ = wire::send(&stream, &hello);
-        Some(Self { stream, clients_lock })
-    }
-
-    /// Waits for the owner's greeting. Returns `None` if it does not arrive in time.
-    pub(crate) fn wait_for_greeting(
-        &mut self,
-        max_wait: Duration,
-    ) -> Result<Option<GreetingResult>, OpenError> {
-        let timeout = Timespec::try_from(max_wait).ok();
-        loop {
-            match poll(&mut [PollFd::new(&self.stream, PollFlags::IN)], timeout.as_ref()) {
-                Ok(0) => return Ok(None),
-                Ok(_) => break,
-                Err(rustix::io::Errno::INTR) => {}
-                Err(_) => return Ok(Some(GreetingResult::Closed)),
-            }
-        }
-        let (Ok(stream), Ok(clients_lock)) =
-            (self.stream.try_clone(), self.clients_lock.try_clone())
-        else {
-            return Ok(Some(GreetingResult::Closed));
-        };
-        let timed = stream.set_read_timeout(Some(GREETING_TIMEOUT)).is_ok();
-        match wire::receive::<Greeting>(&stream, FRAME_BYTES_MAX) {
-            Ok(Greeting(Ok(()))) if timed && stream.set_read_timeout(None).is_ok() => {
-                let client = Client { connection: Mutex::new(Some(stream)), clients_lock };
-                Ok(Some(GreetingResult::Accepted(client)))
-            }
-            Ok(Greeting(Ok(()))) | Err(FrameError::Io(_)) => Ok(Some(GreetingResult::Closed)),
-            Ok(Greeting(Err(unwelcome))) => Err(unwelcome.into()),
-            Err(FrameError::Malformed(_)) => Err(ServedError::InvalidResponse.into()),
-        }
-    }
-}
-
 pub(crate) struct Client {
-    /// `None` after the connection has failed.
-    connection: Mutex<Option<UnixStream>>,
-    /// A shared lock, which prevents the next owner from emptying `tmp/`.
-    #[expect(dead_code, reason = "held, not read")]
-    clients_lock: File,
+    link: Link,
+    /// A shared lock, which protects `tmp/` and all archives from other processes.
+    pub(crate) in_use: FileLock,
+    changed_feeds: Mutex<BTreeSet<AttesterKey>>,
 }
 
 /// The error for a response of the wrong kind.
 struct UnexpectedResponse;
 
 impl Client {
+    pub(crate) fn new(link: Link, in_use: FileLock) -> Self {
+        Self { link, in_use, changed_feeds: Mutex::default() }
+    }
+
+    /// Returns the attesters for which this client has added evidence.
+    pub(crate) fn changed_feeds(&self) -> MutexGuard<'_, BTreeSet<AttesterKey>> {
+        self.changed_feeds.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     /// Sends a request, and passes each part of the response to `each`.
     fn send_request(
         &self,
         request: &Request,
         mut each: impl FnMut(Response) -> Result<(), UnexpectedResponse>,
     ) -> Result<(), ServedError> {
-        let frame = wire::frame(request).ok_or(ServedError::TooLong { limit: FRAME_BYTES_MAX })?;
-        let mut connection = self.connection.lock().unwrap_or_else(PoisonError::into_inner);
-        // Take the connection, and put it back only after the complete response has been read.
-        let stream = connection.take().ok_or(ServedError::Disconnected)?;
-        wire::send(&stream, &frame).map_err(|_| ServedError::Disconnected)?;
-        loop {
-            let part: Part =
-                wire::receive(&stream, FRAME_BYTES_MAX).map_err(|error| match error {
-                    FrameError::Io(_) => ServedError::Disconnected,
-                    FrameError::Malformed(_) => ServedError::InvalidResponse,
-                })?;
-            match (part.more, part.response) {
-                (false, Response::Failed(remote)) => {
-                    *connection = Some(stream);
-                    return Err(remote.into());
-                }
-                (more, answer) => {
-                    each(answer).map_err(|UnexpectedResponse| ServedError::InvalidResponse)?;
-                    if !more {
-                        *connection = Some(stream);
-                        return Ok(());
-                    }
-                }
-            }
-        }
+        self.link.request(request)?.into_iter().try_for_each(|response| match response {
+            Response::Failed(remote) => Err(remote.into()),
+            answer => each(answer).map_err(|UnexpectedResponse| ServedError::InvalidResponse),
+        })
     }
 
     fn request_done(&self, request: &Request) -> Result<(), ServedError> {
@@ -310,7 +215,9 @@ impl Client {
     }
 
     pub(crate) fn unpin(&self, name: &str) -> Result<bool, ServedError> {
-        self.request_bool(&Request::Unpin(name.to_owned()))
+        // If the request is carried out twice, its response says that there is no such pin.
+        let existed = self.pins().is_ok_and(|pins| pins.contains_key(name));
+        Ok(self.request_bool(&Request::Unpin(name.to_owned()))? || existed)
     }
 
     pub(crate) fn pins(&self) -> Result<BTreeMap<String, BTreeSet<NarHash>>, LookupError> {
@@ -341,7 +248,8 @@ impl Client {
         evidence: impl IntoIterator<Item = Evidence>,
     ) -> Result<Vec<Kept>, IngestError> {
         let mut kept = Vec::new();
-        let payloads = evidence.into_iter().map(|item| item.to_bytes());
+        let (attesters, payloads): (Vec<_>, Vec<_>) =
+            evidence.into_iter().map(|item| (item.attester(), item.to_bytes())).unzip();
         for list in wire::lists(payloads, Payload::len) {
             if list.is_empty() {
                 continue;
@@ -359,6 +267,8 @@ impl Client {
                 return Err(RecordError::from(ServedError::InvalidResponse).into());
             }
         }
+        let stored = attesters.iter().zip(&kept).filter(|(_, it)| !matches!(it, Kept::Refused(_)));
+        self.changed_feeds().extend(stored.map(|(attester, _)| attester));
         Ok(kept)
     }
 
@@ -388,16 +298,29 @@ impl Client {
                 next.push(signed);
             }
             for list in wire::lists(next, |signed| signed.bytes().len()) {
-                let payloads =
-                    list.iter().map(|signed| Evidence::Statement(signed.clone()).to_bytes());
-                let follows = self.request_bool(&Request::AppendStatements(payloads.collect()));
-                if !follows.map_err(|error| IngestError::from(RecordError::from(error)))? {
+                let len = list.len();
+                let kept = self.append_statements(&list);
+                let kept = kept.map_err(|error| IngestError::from(RecordError::from(error)))?;
+                appended.extend(list.into_iter().take(kept));
+                if kept < len {
                     break;
                 }
-                appended.extend(list);
             }
         }
+        self.changed_feeds().insert(attester);
         Ok(appended)
+    }
+
+    /// Returns the number of statements at the start of the list that are in their feed afterwards.
+    fn append_statements(&self, list: &[Signed]) -> Result<usize, ServedError> {
+        let payloads = list.iter().map(|signed| Evidence::Statement(signed.clone()).to_bytes());
+        let mut kept = 0;
+        self.send_request(&Request::AppendStatements(payloads.collect()), |answer| {
+            let Response::Count(count) = answer else { return Err(UnexpectedResponse) };
+            kept = count as usize;
+            Ok(())
+        })?;
+        Ok(kept)
     }
 
     pub(crate) fn head(&self, attester: &AttesterKey) -> Result<Head, LookupError> {
@@ -456,33 +379,6 @@ impl Client {
         attester: &AttesterKey,
     ) -> Result<Vec<Evidence>, LookupError> {
         Ok(self.request_evidence(&Request::KeyEvidence(*attester))?)
-    }
-
-    pub(crate) fn gc(&self, options: &GcOptions) -> Result<GcReport, LookupError> {
-        let mut report = GcReport::default();
-        let mut in_use = None;
-        self.send_request(&Request::CollectGarbage(options.clone()), |answer| {
-            match answer {
-                Response::RemovedNars(nars) => report.nars.extend(nars),
-                Response::GcAreas(bytes, [logs, modules, temp, kept]) => {
-                    report = GcReport {
-                        nars: std::mem::take(&mut report.nars),
-                        nar_bytes: bytes,
-                        logs,
-                        modules,
-                        temp,
-                        kept,
-                    };
-                }
-                Response::InUse(processes) => in_use = Some(processes as usize),
-                _ => return Err(UnexpectedResponse),
-            }
-            Ok(())
-        })?;
-        match in_use {
-            Some(processes) => Err(LookupError::InUse { processes }),
-            None => Ok(report),
-        }
     }
 
     pub(crate) fn verify(

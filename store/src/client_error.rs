@@ -5,9 +5,9 @@ use std::error::Error;
 /// The error type for requests to the owner of the store.
 #[derive(Debug, thiserror::Error)]
 pub enum ServedError {
-    /// The owner has exited, or has stopped serving the store. It may or may not have carried out
-    /// the last request. Everything that it has acknowledged is durable.
-    #[error("the running node has stopped; run the command again")]
+    /// Many connections in a row have ended without a response. The request may or may not have been
+    /// carried out.
+    #[error("the process that has the store open keeps disconnecting; run the command again")]
     Disconnected,
     /// The response is invalid, or does not match the request.
     #[error("invalid response from the running node; restart it and try again")]

@@ -37,7 +37,7 @@ pub enum OpenError {
     #[error("cannot open the index")]
     Index(#[from] IndexError),
     /// The owner serves other processes, but has refused this one.
-    #[error("cannot connect to the running node")]
+    #[error("cannot connect to the process that has the store open")]
     Connect(#[from] ConnectError),
     /// The owner did not carry out a request, or did not confirm that it had done so.
     #[error(transparent)]
@@ -88,13 +88,8 @@ pub enum LookupError {
     Served(#[from] ServedError),
     /// Other processes are using the store, and garbage collection could remove archives that they
     /// need.
-    #[error("the store is in use by {processes} other process{}; try again when {} ended",
-        if *processes == 1 { "" } else { "es" },
-        if *processes == 1 { "it has" } else { "they have" })]
-    InUse {
-        /// The number of other processes that prevent garbage collection.
-        processes: usize,
-    },
+    #[error("other processes are using the store")]
+    InUse,
 }
 
 /// The error type for adding evidence.

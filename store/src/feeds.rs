@@ -107,14 +107,14 @@ impl Store {
         }
     }
 
-    /// Returns the attesters whose feeds or proofs have changed since the last call. Only the owner
-    /// tracks changes, so a client always gets an empty set.
+    /// Returns the attesters whose feeds or proofs have changed since the last call. A client only
+    /// learns about the evidence that it has added itself.
     pub fn take_changed_feeds(&self) -> BTreeSet<AttesterKey> {
         match &self.backend {
             Backend::Local(local) => std::mem::take(
                 &mut local.changed_feeds.lock().unwrap_or_else(PoisonError::into_inner),
             ),
-            Backend::Remote(_) => BTreeSet::new(),
+            Backend::Remote(client) => std::mem::take(&mut client.changed_feeds()),
         }
     }
 
@@ -201,18 +201,23 @@ impl LocalBackend {
         }
     }
 
-    /// Appends signed statements to a feed, if they follow its current head. Otherwise, appends
-    /// none of them and returns `false`.
-    pub(crate) fn append_if_next(&self, statements: Vec<Signed>) -> Result<bool, IngestError> {
+    /// Appends signed statements until one does not follow the head of its feed, and returns their
+    /// number. Statements that are already in the feed count, too: an earlier owner may have ended
+    /// before it could confirm them.
+    pub(crate) fn append_if_next(&self, statements: Vec<Signed>) -> Result<u32, IngestError> {
         let mut batch = self.batch();
+        let mut kept = 0;
         for signed in statements {
-            let Ok(next) = batch.head(&signed.statement().attester)?.follow(&signed) else {
-                return Ok(false);
-            };
-            batch.push(signed, next);
+            let Statement { attester, seq, .. } = *signed.statement();
+            match batch.head(&attester)?.follow(&signed) {
+                Ok(next) => batch.push(signed, next),
+                Err(_) if batch.statement(&attester, seq)?.as_ref() == Some(&signed) => {}
+                Err(_) => break,
+            }
+            kept += 1;
         }
         batch.commit()?;
-        Ok(true)
+        Ok(kept)
     }
 
     pub(crate) fn statements(

@@ -17,8 +17,9 @@ use protocol::id::{ActionId, NarHash};
 
 use crate::{
     ArchiveInfo, Area, DiskError, GcOptions, GcReport, LookupError, Store,
-    backend::{Backend, LocalBackend},
+    backend::Backend,
     disk::{self, IoContext as _},
+    lock::{Access, FileLock},
 };
 
 /// Minimum age at which logs and temporary files are removed. Newer ones may belong to a running
@@ -40,12 +41,9 @@ impl Store {
     /// Archives that are added during garbage collection are kept. A removed archive remains
     /// readable by processes that have it open.
     ///
-    /// Other processes may need archives that are not pinned. For this reason, garbage collection
-    /// is refused in two cases, unless it is a dry run:
-    ///
-    /// * Another process has the store open as a client.
-    /// * A client requests garbage collection while the owner has a
-    ///   [`GcInhibitor`](crate::GcInhibitor).
+    /// Other processes may need archives that are not pinned. So garbage collection is refused while
+    /// another client has the store open, or while it is [inhibited](Self::inhibit_gc). A dry run
+    /// is never refused.
     ///
     /// New clients have to wait until garbage collection has finished. Other threads of this
     /// process are not taken into account, so the caller must make sure that they do not need
@@ -56,34 +54,54 @@ impl Store {
     ///
     /// If the error is [`LookupError::InUse`], or if the pins cannot be read, nothing is removed.
     pub fn gc(&self, options: &GcOptions) -> Result<GcReport, LookupError> {
+        self.gc_or_wait(options, || false)
+    }
+
+    /// Like [`Self::gc`], but calls `waiting` if the store is in use. If it returns `true`, waits
+    /// until the store is unused. Other processes can still open the store in the meantime.
+    pub fn gc_or_wait(
+        &self,
+        options: &GcOptions,
+        waiting: impl FnOnce() -> bool,
+    ) -> Result<GcReport, LookupError> {
+        let _sweeping = self.gc_lock.lock().unwrap_or_else(PoisonError::into_inner);
+        if options.dry_run {
+            return self.sweep(options, SystemTime::now());
+        }
         match &self.backend {
-            Backend::Local(local) => self.gc_for(local, None, options),
+            Backend::Local(_) => {
+                self.sweep_alone(&FileLock::open(self.home.clients_lock())?, options, waiting)
+            }
             Backend::Remote(client) => {
-                // Prevent other threads from adding archives, because the owner would not notice
-                // the new archives and could remove them.
-                let _guard = self.added_during_gc.lock().unwrap_or_else(PoisonError::into_inner);
-                client.gc(options)
+                let report = self.sweep_alone(&client.in_use, options, waiting);
+                client.in_use.lock(Access::Shared)?;
+                report
             }
         }
     }
 
-    /// Collects garbage for a client, or for the owner if `requester` is `None`.
-    pub(crate) fn gc_for(
+    /// Prevents garbage collection until the returned value is dropped. Waits if it is running.
+    ///
+    /// An owner must call this function before it builds or downloads, because it then uses archives
+    /// that are not pinned. Clients are always protected.
+    pub fn inhibit_gc(&self) -> Result<FileLock, DiskError> {
+        FileLock::acquire(self.home.clients_lock(), Access::Shared)
+    }
+
+    fn sweep_alone(
         &self,
-        local: &LocalBackend,
-        requester: Option<u64>,
+        in_use: &FileLock,
         options: &GcOptions,
+        waiting: impl FnOnce() -> bool,
     ) -> Result<GcReport, LookupError> {
-        let _sweeping = local.gc_lock.lock().unwrap_or_else(PoisonError::into_inner);
-        let _alone = match options.dry_run {
-            true => None,
-            false => Some(
-                local
-                    .connections
-                    .try_exclusive(requester)
-                    .map_err(|processes| LookupError::InUse { processes })?,
-            ),
-        };
+        if !in_use.try_lock(Access::Exclusive)? {
+            if !waiting() {
+                return Err(LookupError::InUse);
+            }
+            in_use.lock(Access::Exclusive)?;
+        }
+        // No process is at work, so these locks belong to processes that were killed.
+        sweep_files(&self.home.running, false, |_, _| true)?;
         *self.added_during_gc.lock().unwrap_or_else(PoisonError::into_inner) =
             Some(BTreeSet::new());
         let report = self.sweep(options, SystemTime::now());

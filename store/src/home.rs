@@ -18,6 +18,7 @@ pub(crate) struct Home {
     pub(crate) unknown_feeds: PathBuf,
     pub(crate) quarantine: PathBuf,
     pub(crate) shared: PathBuf,
+    pub(crate) running: PathBuf,
 }
 
 impl Home {
@@ -35,6 +36,7 @@ impl Home {
             unknown_feeds: path("unknown"),
             quarantine: path("quarantine"),
             shared: path("shared"),
+            running: path("running"),
         }
     }
 
@@ -63,8 +65,18 @@ impl Home {
         self.root.join("store.sock")
     }
 
-    /// Returns the path of a lock file. A client holds a shared lock on the file while the client
-    /// may have files in `tmp/`.
+    /// Returns the path of the file that the owner has locked.
+    pub(crate) fn owner_lock(&self) -> PathBuf {
+        self.root.join("lock")
+    }
+
+    /// Returns the path of the file that a node locks while it waits to become the owner.
+    pub(crate) fn takeover_lock(&self) -> PathBuf {
+        self.root.join("takeover.lock")
+    }
+
+    /// Returns the path of a lock file. A process holds a shared lock on it while it may need
+    /// archives without a pin, or files in `tmp/`.
     pub(crate) fn clients_lock(&self) -> PathBuf {
         self.root.join("clients.lock")
     }

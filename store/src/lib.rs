@@ -9,6 +9,7 @@
 //!            index.rs     index/                 the location of each fact, in a sled database
 //! opening    open.rs      one owner at a time; repairs the store after a crash
 //! clients    backend.rs   journal and index: in this process, or through client.rs ─▶ serve.rs
+//!            link.rs      finds the owner, and the next one    lock.rs: locks between processes
 //! sharing    shared.rs    shared/                what other nodes may see
 //! upkeep     gc.rs, verify.rs, forget.rs, bundle.rs (export and import), usage.rs
 //! tests      check.rs     the invariants of journal, index and heads
@@ -18,7 +19,8 @@
 //! Only one process at a time has the journal and the index open. This process is the *owner*. If
 //! the owner serves the store ([`Store::serve`]), other processes of the same user can open it as
 //! *clients*. Clients have the same functions as the owner. They access archives, logs and modules
-//! directly, as files, and request facts from the owner over a socket.
+//! directly, as files, and request facts from the owner over a socket. If the owner ends, one of its
+//! clients takes its place ([`Store::join`]).
 //!
 //! Acknowledged data survives if the process is killed at any time. It also survives a power
 //! failure, provided that the disk really stores what it reports as synced. Opening a store makes
@@ -46,6 +48,8 @@ mod home;
 mod index;
 mod index_update;
 mod journal;
+mod link;
+mod lock;
 mod map;
 mod nars;
 mod notice;
@@ -86,6 +90,8 @@ pub use self::{
     },
     index::IndexError,
     journal::{AppendError, RecordReadError},
+    link::StoreEvent,
+    lock::{FileLock, WorkLock, work_notes},
     nars::{AddArchiveError, AddedArchive, Archive, ArchiveError, GetError},
     notice::{Notice, RebuildReason},
     open::create_home,
@@ -95,7 +101,7 @@ pub use self::{
         ArchiveInfo, Area, DamagedNar, GcOptions, GcReport, Kept, NarFault, PrefixMatch,
         VerifyReport,
     },
-    serve::{GcInhibitor, ServeError, Service},
+    serve::{ServeError, Service},
     shared::count_shared_actions,
     unpack::{UnpackError, UnpackStats, unpack},
     usage::Usage,
@@ -110,6 +116,8 @@ pub struct Store {
     /// Locked while an archive is added or removed. During garbage collection, contains the
     /// archives added since the collection started, which must be kept.
     added_during_gc: Mutex<Option<BTreeSet<NarHash>>>,
+    /// Held during garbage collection.
+    gc_lock: Mutex<()>,
     /// Directories in `cas/` whose names are known to be durable.
     durable_dirs: Mutex<BTreeSet<PathBuf>>,
 }
@@ -118,6 +126,11 @@ impl Store {
     /// Returns the repairs that were made when the store was opened.
     pub fn notices(&self) -> &[Notice] {
         &self.notices
+    }
+
+    /// Returns `true` if this process does not own the store permanently.
+    pub fn is_client(&self) -> bool {
+        matches!(self.backend, backend::Backend::Remote(_))
     }
 
     /// Returns the directory of the store.

@@ -9,12 +9,11 @@
 //! ```
 
 use std::{
-    fs::{self, File, OpenOptions, Permissions, TryLockError},
+    fs::{self, File, Permissions},
     io::{self, Read as _},
-    os::unix::fs::{FileExt as _, MetadataExt as _, PermissionsExt as _},
+    os::unix::fs::{MetadataExt as _, PermissionsExt as _},
     path::Path,
     sync::Mutex,
-    time::{Duration, Instant},
 };
 
 use rustix::process::geteuid;
@@ -22,7 +21,7 @@ use rustix::process::geteuid;
 use crate::{
     Notice, OpenError, RebuildReason, Store,
     backend::{Backend, LocalBackend},
-    client::{Client, ClientConnection, GreetingResult},
+    client::Client,
     disk::{self, DiskError, IoContext as _, create_dir, sync_dir},
     home::Home,
     index::{Index, buffer::BufferedIndex, remove_torn_snapshots},
@@ -30,49 +29,84 @@ use crate::{
         Journal,
         recover::{self, Survey},
     },
+    link::{Entered, Link, Search, StoreEvent},
+    lock::{Access, FileLock},
 };
 
-/// Interval between attempts to acquire the lock or to connect to the process that has the store
-/// open.
-const LOCK_RETRY_INTERVAL: Duration = Duration::from_millis(20);
-
-/// Time to wait for the lock before reporting that the store is in use. A dead owner can appear to
-/// hold the lock for a moment, because a child process keeps all files of its parent open until it
-/// executes another program.
-const LOCK_GRACE: Duration = Duration::from_secs(1);
-
-/// Time to wait for the owner's greeting before reporting a delay. The owner does not send
-/// greetings during garbage collection.
-const GREETING_GRACE: Duration = Duration::from_secs(1);
-
 impl Store {
-    /// Opens the store in the directory `home`. Creates the store if it does not exist, and repairs
-    /// any corruption.
+    /// Opens the store in the directory `home`, side by side with other processes. Creates the store
+    /// if it does not exist, and repairs any corruption.
     ///
-    /// If another process has the store open and serves it, this function returns a client of that
-    /// process. A client repairs nothing, and its functions fail after the owner has exited.
+    /// This process is the owner only while it needs the store and finds no other owner. A change of
+    /// the owner causes no errors. Other processes cannot collect garbage until the store is dropped.
     ///
-    /// If the owner does not serve the store, or is collecting garbage, `waiting` is called once
-    /// with the owner's process id. If it returns `true`, this function waits until the store is
-    /// available.
+    /// # Errors
+    ///
+    /// Returns an error if the store cannot be read or written, or if the owner runs another version.
+    pub fn join(
+        home: &Path,
+        observer: impl Fn(StoreEvent<'_>) + Send + Sync + 'static,
+    ) -> Result<Self, OpenError> {
+        create_home(home)?;
+        let home = Home::new(home);
+        let link = Link::new(home.clone(), None, Box::new(observer));
+        link.attach()?;
+        Self::from_link(home, link)
+    }
+
+    /// Opens the store, and owns it until it is dropped. A process that has joined the store gives
+    /// it up, and waits until the caller [serves](Self::serve) it.
+    ///
+    /// # Errors
+    ///
+    /// Returns [`OpenError::Busy`] if another process already serves the store permanently.
+    pub fn take_over(home: &Path, observer: impl Fn(StoreEvent<'_>)) -> Result<Self, OpenError> {
+        create_home(home)?;
+        let home = Home::new(home);
+        let waiting = |pid| {
+            observer(StoreEvent::from_delay(pid));
+            true
+        };
+        let lock = Search::new(&home, waiting).take_over()?;
+        Self::own(home, lock)
+    }
+
+    /// Opens the store, and owns it until it is dropped. If another process serves the store,
+    /// [joins](Self::join) it instead.
+    ///
+    /// If the owner does not respond, `waiting` is called with its process id. If it returns `true`,
+    /// this function waits until the store is available.
     ///
     /// # Errors
     ///
     /// Returns an error if the store is in use, or cannot be read or written. Corruption is not an
     /// error: it is repaired, and reported in [`Store::notices`].
-    pub fn open(home: &Path, waiting: impl FnMut(Option<u32>) -> bool) -> Result<Self, OpenError> {
+    pub fn open(home: &Path, waiting: impl FnOnce(Option<u32>) -> bool) -> Result<Self, OpenError> {
         create_home(home)?;
         let home = Home::new(home);
-        let lock = match lock_or_connect(&home, waiting)? {
-            Entered::Owner(lock) => lock,
-            Entered::Client(client) => {
-                return Ok(Self::new(home, Vec::new(), Backend::Remote(client)));
+        match Search::new(&home, waiting).lock_or_connect()? {
+            Entered::Owner(lock) => Self::own(home, lock),
+            Entered::Client(stream) => {
+                Self::from_link(home.clone(), Link::new(home, Some(stream), Box::new(|_| ())))
             }
-        };
+        }
+    }
+
+    fn from_link(home: Home, link: Link) -> Result<Self, OpenError> {
+        let in_use = FileLock::open(home.clients_lock())?;
+        if !in_use.try_lock(Access::Shared)? {
+            link.notify(StoreEvent::CollectingGarbage);
+            in_use.lock(Access::Shared)?;
+        }
+        Ok(Self::new(home, Vec::new(), Backend::Remote(Box::new(Client::new(link, in_use)))))
+    }
+
+    /// Opens the journal and the index.
+    pub(crate) fn own(home: Home, lock: FileLock) -> Result<Self, OpenError> {
         for dir in [&home.cas, &home.journal, &home.logs, &home.modules] {
             create_dir(dir, 0o755)?;
         }
-        for dir in [&home.tmp, &home.quarantine, &home.shared] {
+        for dir in [&home.tmp, &home.quarantine, &home.shared, &home.running] {
             create_dir(dir, 0o700)?;
         }
         // The directories may not be durable yet, because the process that created them may have
@@ -90,6 +124,7 @@ impl Store {
             notices,
             backend,
             added_during_gc: Mutex::default(),
+            gc_lock: Mutex::default(),
             durable_dirs: Mutex::default(),
         }
     }
@@ -127,76 +162,13 @@ fn user_name(uid: u32) -> String {
     user.map_or_else(|| format!("user {uid}"), |fields| format!("`{}`", fields[0]))
 }
 
-enum Entered {
-    /// The lock file, which this process has locked.
-    Owner(File),
-    Client(Client),
-}
-
-/// Acquires the lock and writes the id of this process to the lock file, or becomes a client of the
-/// owner.
-fn lock_or_connect(
-    home: &Home,
-    mut waiting: impl FnMut(Option<u32>) -> bool,
-) -> Result<Entered, OpenError> {
-    let path = home.root.join("lock");
-    let mut options = OpenOptions::new();
-    let file = options.read(true).write(true).create(true).truncate(false).open(&path);
-    let file = file.context("open", &path)?;
-    let mut is_waiting = false;
-    let start = Instant::now();
-    let mut check_grace = || {
-        if !is_waiting && start.elapsed() >= LOCK_GRACE {
-            let mut owner = [0; 16];
-            let len = file.read_at(&mut owner, 0).unwrap_or(0);
-            let pid =
-                std::str::from_utf8(&owner[..len]).ok().and_then(|text| text.trim().parse().ok());
-            is_waiting = waiting(pid);
-            return if is_waiting { Ok(()) } else { Err(OpenError::Busy { pid }) };
-        }
-        Ok(())
-    };
-    loop {
-        match file.try_lock() {
-            Ok(()) => break,
-            Err(TryLockError::WouldBlock) => {}
-            Err(TryLockError::Error(e)) => return Err(DiskError::new("lock", &path, e).into()),
-        }
-        if let Some(mut connection) = ClientConnection::connect(home) {
-            loop {
-                match connection.wait_for_greeting(GREETING_GRACE)? {
-                    Some(GreetingResult::Accepted(client)) => return Ok(Entered::Client(client)),
-                    // The owner has exited, or is about to stop serving.
-                    Some(GreetingResult::Closed) => break,
-                    None => check_grace()?,
-                }
-            }
-        }
-        check_grace()?;
-        std::thread::sleep(LOCK_RETRY_INTERVAL);
-    }
-    // The process id is only informative, so a full disk is not an error. The id is padded to a
-    // constant length, so that the file need not be truncated. Some file systems flush a truncated
-    // file to disk immediately, which is slow.
-    let _ = file.write_all_at(format!("{:<10}\n", std::process::id()).as_bytes(), 0);
-    Ok(Entered::Owner(file))
-}
-
-/// Empties `tmp/`, unless clients of a dead owner may still have files in it.
+/// Empties `tmp/`, unless clients may have files in it.
 fn empty_temp(home: &Home) -> Result<Vec<Notice>, DiskError> {
-    let path = home.clients_lock();
-    let mut options = OpenOptions::new();
-    let file = options
-        .read(true)
-        .write(true)
-        .create(true)
-        .truncate(false)
-        .open(&path)
-        .context("open", &path)?;
-    match file.try_lock() {
-        Ok(()) => remove_contents(&home.tmp),
-        Err(TryLockError::WouldBlock) => Ok(Vec::new()),
-        Err(TryLockError::Error(e)) => Err(DiskError::new("lock", &path, e)),
+    let lock = FileLock::open(home.clients_lock())?;
+    // Clients that find the lock taken report a garbage collection, so take it only if necessary.
+    match !disk::list(&home.tmp)?.is_empty() && lock.try_lock(Access::Exclusive)? {
+        true => remove_contents(&home.tmp),
+        false => Ok(Vec::new()),
     }
 }
 

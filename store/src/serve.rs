@@ -1,7 +1,7 @@
 //! Serves the journal and the index to other processes of the same user (docs/internals.md).
 //!
 //! ```text
-//! accept ─▶ thread ─▶ check user ─▶ Hello ─▶ wait for garbage collection ─▶ Greeting ─▶ requests
+//! accept ─▶ thread ─▶ check user ─▶ Hello ─▶ Greeting ─▶ requests
 //! ```
 //!
 //! A response is complete before its first byte is sent, so no lock is held while a slow client
@@ -73,17 +73,6 @@ pub struct Service {
     accepting: Option<JoinHandle<Vec<JoinHandle<()>>>>,
 }
 
-/// Prevents clients from collecting garbage until this value is dropped. See [`Store::inhibit_gc`].
-pub struct GcInhibitor(Arc<Store>);
-
-impl Drop for GcInhibitor {
-    fn drop(&mut self) {
-        if let Backend::Local(local) = &self.0.backend {
-            local.connections.allow_gc();
-        }
-    }
-}
-
 impl Store {
     /// Serves this store to other processes of the same user until the returned [`Service`] is
     /// dropped. These processes become clients when they open the store.
@@ -94,8 +83,13 @@ impl Store {
     /// the socket cannot be created. Other processes then have to wait until this one closes the
     /// store.
     pub fn serve(self: &Arc<Self>) -> Result<Service, ServeError> {
+        self.serve_as(false)
+    }
+
+    /// Serves the store. If `can_release` is set, the caller must close it when a node asks for it.
+    pub(crate) fn serve_as(self: &Arc<Self>, can_release: bool) -> Result<Service, ServeError> {
         let Backend::Local(local) = &self.backend else { return Err(ServeError::Client) };
-        if !local.connections.begin_serving() {
+        if !local.connections.begin_serving(can_release) {
             return Err(ServeError::Serving);
         }
         let started = self.start();
@@ -103,19 +97,6 @@ impl Store {
             local.connections.end_serving();
         }
         started
-    }
-
-    /// Prevents clients from collecting garbage until the returned value is dropped. Processes that
-    /// build or download should call this function, because they use archives that are not pinned.
-    /// If garbage collection is already running, this function waits until it has finished.
-    ///
-    /// For a client, this function does nothing, because an open client already prevents other
-    /// processes from collecting garbage.
-    pub fn inhibit_gc(self: &Arc<Self>) -> GcInhibitor {
-        if let Backend::Local(local) = &self.backend {
-            local.connections.inhibit_gc();
-        }
-        GcInhibitor(self.clone())
     }
 
     fn start(self: &Arc<Self>) -> Result<Service, ServeError> {
@@ -151,7 +132,7 @@ impl Drop for Service {
         while threads.iter().any(|thread| !thread.is_finished()) && Instant::now() < end {
             std::thread::sleep(RETRY_INTERVAL);
         }
-        // Threads that have not finished are collecting garbage or verifying the store. They end
+        // Threads that have not finished are rebuilding the index or verifying the store. They end
         // when they are done, or when the process exits.
         threads.into_iter().filter(JoinHandle::is_finished).for_each(|thread| _ = thread.join());
         local.connections.end_serving();
@@ -195,11 +176,8 @@ fn start_client(store: &Arc<Store>, stream: UnixStream) -> Option<JoinHandle<()>
     };
     let guard = ConnectionGuard { store: store.clone(), id };
     let client = move || {
-        if let Backend::Local(local) = &guard.store.backend {
-            // Ignore the result, because an error means that the client has disconnected and cannot
-            // receive a response.
-            let _ = serve(&guard.store, local, id, &stream);
-        }
+        // An error means that the client has disconnected and cannot receive a response.
+        let _ = serve(&guard.store, &stream);
     };
     std::thread::Builder::new().name("store client".into()).spawn(client).ok()
 }
@@ -219,7 +197,7 @@ impl Drop for ConnectionGuard {
 }
 
 /// Serves a client. Returns `None` when the connection ends.
-fn serve(store: &Store, local: &LocalBackend, id: u64, stream: &UnixStream) -> Option<()> {
+fn serve(store: &Store, stream: &UnixStream) -> Option<()> {
     if !is_ours(stream) {
         return greet(stream, Err(ConnectError::User));
     }
@@ -230,14 +208,10 @@ fn serve(store: &Store, local: &LocalBackend, id: u64, stream: &UnixStream) -> O
         return greet(stream, Err(ConnectError::Version { owner: VERSION, ours: version }));
     }
     stream.set_read_timeout(None).ok()?;
-    if !local.connections.accept(id) {
-        return None;
-    }
     greet(stream, Ok(()))?;
     loop {
         let request = wire::receive(&mut from, FRAME_BYTES_MAX).ok()?;
-        let answers =
-            answer(store, local, id, request).unwrap_or_else(|ErrorResponse(answer)| vec![answer]);
+        let answers = respond(store, request, Origin::Socket);
         let last = answers.len() - 1;
         for (n, answer) in answers.into_iter().enumerate() {
             wire::send(stream, &wire::frame(&Part { more: n < last, response: answer })?).ok()?;
@@ -259,11 +233,25 @@ fn is_ours(stream: &UnixStream) -> bool {
 /// An error in the form of a response.
 struct ErrorResponse(Response);
 
+/// The sender of a request.
+#[derive(Clone, Copy)]
+pub(crate) enum Origin {
+    Socket,
+    /// This process, which has already verified all signatures in the request.
+    ThisProcess,
+}
+
 /// Carries out a request. Returns at least one response.
+pub(crate) fn respond(store: &Store, request: Request, origin: Origin) -> Vec<Response> {
+    let Backend::Local(local) = &store.backend else { return vec![refused(&ServeError::Client).0] };
+    let _open = local.connections.begin_request();
+    answer(store, local, origin, request).unwrap_or_else(|ErrorResponse(answer)| vec![answer])
+}
+
 fn answer(
     store: &Store,
     local: &LocalBackend,
-    requester: u64,
+    origin: Origin,
     request: Request,
 ) -> Result<Vec<Response>, ErrorResponse> {
     Ok(match request {
@@ -283,21 +271,27 @@ fn answer(
         }
         Request::FindPrefix(text) => vec![Response::PrefixMatch(store.find_prefix(&text)?)],
         Request::Record(payloads) => {
-            let facts =
-                payloads.iter().map(|payload| fact(payload)).collect::<Result<Vec<_>, _>>()?;
+            let facts = payloads
+                .iter()
+                .map(|payload| fact(payload, origin))
+                .collect::<Result<Vec<_>, _>>()?;
             local.record_all(&facts)?;
             vec![Response::Done]
         }
         Request::Unpin(name) => vec![Response::Bool(store.unpin(&name)?)],
         Request::Ingest(payloads) => {
-            let evidence =
-                payloads.iter().map(|payload| evidence(payload)).collect::<Result<Vec<_>, _>>()?;
+            let evidence = payloads
+                .iter()
+                .map(|payload| evidence(payload, origin))
+                .collect::<Result<Vec<_>, _>>()?;
             kept(store.ingest(evidence)?)
         }
         Request::AppendStatements(payloads) => {
-            let statements =
-                payloads.iter().map(|payload| signed(payload)).collect::<Result<Vec<_>, _>>()?;
-            vec![Response::Bool(local.append_if_next(statements)?)]
+            let statements = payloads
+                .iter()
+                .map(|payload| signed(payload, origin))
+                .collect::<Result<Vec<_>, _>>()?;
+            vec![Response::Count(local.append_if_next(statements)?)]
         }
         Request::LastStatement(attester) => {
             facts(local.last_statement(&attester)?.map(statement_fact))
@@ -312,12 +306,7 @@ fn answer(
         Request::KeyEvidence(attester) => {
             facts(store.key_evidence(&attester)?.into_iter().map(Fact::Evidence))
         }
-        Request::CollectGarbage(options) => {
-            let report = store.gc_for(local, Some(requester), &options)?;
-            let areas = [report.logs, report.modules, report.temp, report.kept];
-            let nars = wire::lists(report.nars, |_| 64).into_iter().map(Response::RemovedNars);
-            nars.chain([Response::GcAreas(report.nar_bytes, areas)]).collect()
-        }
+        Request::Release => vec![Response::Bool(local.connections.request_release())],
         Request::Verify { repair } => {
             let mut report = VerifyReport::default();
             local.verify(repair, &mut report)?;
@@ -381,20 +370,23 @@ fn statement_fact(signed: Signed) -> Fact {
 }
 
 /// Decodes a fact that a client has sent, and verifies it if it is signed evidence.
-fn fact(payload: &[u8]) -> Result<Fact, ErrorResponse> {
+fn fact(payload: &[u8], origin: Origin) -> Result<Fact, ErrorResponse> {
     match Fact::from_bytes(payload).map_err(|e| refused(&e))? {
-        Fact::Evidence(item) => Ok(Fact::Evidence(evidence(&item.to_bytes())?)),
+        Fact::Evidence(item) => Ok(Fact::Evidence(evidence(&item.to_bytes(), origin)?)),
         fact => Ok(fact),
     }
 }
 
-fn evidence(payload: &[u8]) -> Result<Evidence, ErrorResponse> {
+fn evidence(payload: &[u8], origin: Origin) -> Result<Evidence, ErrorResponse> {
     let item = UnverifiedEvidence::from_bytes(payload).map_err(|e| refused(&e))?;
-    item.verify().map_err(|e| refused(&e))
+    match origin {
+        Origin::Socket => item.verify().map_err(|e| refused(&e)),
+        Origin::ThisProcess => item.assume_verified().map_err(|e| refused(&e)),
+    }
 }
 
-fn signed(payload: &[u8]) -> Result<Signed, ErrorResponse> {
-    match evidence(payload)? {
+fn signed(payload: &[u8], origin: Origin) -> Result<Signed, ErrorResponse> {
+    match evidence(payload, origin)? {
         Evidence::Statement(signed) => Ok(signed),
         Evidence::Revocation(_) | Evidence::Equivocation(_) => Err(refused(&NotAStatement)),
     }
@@ -434,11 +426,10 @@ impl From<RecordReadError> for ErrorResponse {
 impl From<LookupError> for ErrorResponse {
     fn from(error: LookupError) -> Self {
         let fault = match &error {
-            LookupError::InUse { processes } => return Self(Response::InUse(*processes as u64)),
             LookupError::Index(_) => Fault::Index,
             LookupError::Journal(RecordReadError::Disk(e)) | LookupError::Disk(e) => disk_fault(e),
             LookupError::Journal(_) => Fault::Damage,
-            LookupError::Served(_) => Fault::Refused,
+            LookupError::Served(_) | LookupError::InUse => Fault::Refused,
         };
         Self::new(fault, &error)
     }
@@ -469,68 +460,18 @@ impl From<IngestError> for ErrorResponse {
 
 impl From<OpenError> for ErrorResponse {
     fn from(error: OpenError) -> Self {
-        let fault = match &error {
-            OpenError::Disk(e) => disk_fault(e),
-            OpenError::Index(_) => Fault::Index,
-            OpenError::Busy { .. }
-            | OpenError::Foreign { .. }
-            | OpenError::Writable { .. }
-            | OpenError::Connect(_)
-            | OpenError::Served(_) => Fault::Refused,
-        };
-        Self::new(fault, &error)
+        Self::new(open_fault(&error), &error)
     }
 }
 
-#[cfg(test)]
-mod tests {
-    use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
-
-    use super::*;
-
-    /// Waits until a condition is met, for at most one minute.
-    #[track_caller]
-    fn wait_until(condition: impl Fn() -> bool) {
-        let end = Instant::now() + Duration::from_secs(60);
-        while !condition() {
-            assert!(Instant::now() < end, "the condition was not met within a minute");
-            std::thread::sleep(RETRY_INTERVAL);
-        }
-    }
-
-    /// A client that arrives during garbage collection is told to wait, and is accepted afterwards.
-    #[test]
-    fn clients_wait_during_garbage_collection() {
-        let home = tempfile::tempdir().unwrap();
-        let store = Arc::new(Store::open(home.path(), |_| false).unwrap());
-        let service = store.serve().unwrap();
-        let Backend::Local(local) = &store.backend else { panic!("a client") };
-        let exclusive = local.connections.try_exclusive(None).unwrap();
-        assert!(matches!(Store::open(home.path(), |_| false), Err(OpenError::Busy { .. })));
-        let is_waiting = AtomicBool::new(false);
-        let is_accepted = AtomicBool::new(false);
-        std::thread::scope(|scope| {
-            scope.spawn(|| {
-                let client = Store::open(home.path(), |_| !is_waiting.swap(true, Relaxed)).unwrap();
-                is_accepted.store(true, Relaxed);
-                assert_eq!(client.attesters().unwrap(), []);
-            });
-            wait_until(|| is_waiting.load(Relaxed));
-            assert!(!is_accepted.load(Relaxed));
-            drop(exclusive);
-        });
-        // A waiting client does not prevent the owner from ending the service. Earlier clients
-        // disappear from the list when their threads notice that they have disconnected.
-        let has_no_clients = || local.connections.is_empty();
-        wait_until(has_no_clients);
-        let exclusive = local.connections.try_exclusive(None);
-        assert!(exclusive.is_ok());
-        std::thread::scope(|scope| {
-            let opening = scope.spawn(|| Store::open(home.path(), |_| false).map(drop));
-            wait_until(|| !has_no_clients());
-            drop(service);
-            assert!(matches!(opening.join().unwrap(), Err(OpenError::Busy { .. })));
-        });
-        drop(exclusive);
+pub(crate) fn open_fault(error: &OpenError) -> Fault {
+    match error {
+        OpenError::Disk(e) => disk_fault(e),
+        OpenError::Index(_) => Fault::Index,
+        OpenError::Busy { .. }
+        | OpenError::Foreign { .. }
+        | OpenError::Writable { .. }
+        | OpenError::Connect(_)
+        | OpenError::Served(_) => Fault::Refused,
     }
 }

@@ -6,7 +6,7 @@ use std::{
     os::{
         fd::AsRawFd as _,
         unix::{
-            fs::PermissionsExt as _,
+            fs::{DirBuilderExt as _, PermissionsExt as _},
             net::{UnixListener, UnixStream},
         },
     },
@@ -31,17 +31,17 @@ impl Drop for SocketName {
 }
 
 /// Creates a socket at `path` and listens on it. Other users can never connect to it. Any existing
-/// socket is replaced. The listener is non-blocking.
+/// socket is replaced, so the caller must own the store. The listener is non-blocking.
 pub fn listen(path: &Path) -> Result<(UnixListener, SocketName), DiskError> {
-    let parent = path.parent().unwrap_or(Path::new("."));
-    let mut private = tempfile::Builder::new();
-    let private =
-        private.prefix(".socket-").permissions(Permissions::from_mode(0o700)).tempdir_in(parent);
-    let private = private.context("create a directory in", parent)?;
-    let bound = private.path().join("socket");
+    // The name is constant, so that killed processes leave at most one such directory.
+    let private = path.with_extension("new");
+    let _ = fs::remove_dir_all(&private);
+    fs::DirBuilder::new().mode(0o700).create(&private).context("create", &private)?;
+    let bound = private.join("socket");
     let listener = bind(&bound).context("create the socket", &bound)?;
     fs::set_permissions(&bound, Permissions::from_mode(0o600)).context("protect", &bound)?;
     fs::rename(&bound, path).context("rename to", path)?;
+    let _ = fs::remove_dir(&private);
     Ok((listener, SocketName(path.to_owned())))
 }
 

@@ -16,7 +16,6 @@ use std::{
     io::{self, Read},
     os::unix::ffi::OsStrExt as _,
     path::PathBuf,
-    time::{Duration, SystemTime},
 };
 
 use minicbor::{
@@ -33,7 +32,7 @@ use protocol::{
 };
 
 use crate::{
-    ArchiveInfo, Area, GcOptions, Kept, Notice, PrefixMatch, RebuildReason,
+    Kept, Notice, PrefixMatch, RebuildReason,
     client_error::{ConnectError, ERROR_TEXT_BYTES_MAX, ERROR_TEXTS_MAX, Fault, RemoteError},
     fact::FACT_BYTES_MAX,
     journal::Location,
@@ -41,7 +40,7 @@ use crate::{
 
 /// Version of the protocol. It must be increased whenever the messages below or the encoding of
 /// facts change.
-pub(crate) const VERSION: u32 = 2;
+pub(crate) const VERSION: u32 = 3;
 
 /// Maximum length of a frame, in bytes. Large enough for one fact of any length, or for many
 /// shorter items.
@@ -99,7 +98,7 @@ pub(crate) enum Request {
     Unpin(String),
     /// Encoded evidence.
     Ingest(Vec<Payload>),
-    /// Encoded statements, which are appended together or not at all.
+    /// Encoded statements, which are appended as far as they continue their feed.
     AppendStatements(Vec<Payload>),
     /// The last statement of a feed.
     LastStatement(AttesterKey),
@@ -111,7 +110,8 @@ pub(crate) enum Request {
     AttestedActions,
     DisputedActions,
     KeyEvidence(AttesterKey),
-    CollectGarbage(GcOptions),
+    /// Asks the owner to close the store. The response is `false` if it will not.
+    Release,
     Verify {
         repair: bool,
     },
@@ -129,15 +129,10 @@ pub(crate) enum Response {
     Locations(Vec<Location>),
     PrefixMatch(PrefixMatch),
     IngestResults(Vec<Kept>),
-    RemovedNars(Vec<ArchiveInfo>),
-    /// The remaining results of garbage collection: the total length of the removed archives, then
-    /// the removed logs, the removed modules, the removed temporary files, and the archives that
-    /// were kept.
-    GcAreas(u64, [Area; 4]),
+    Count(u32),
     Notices(Vec<Notice>),
     /// The number of facts that were checked, and the number of errors in the index.
     Verified(u64, u64),
-    InUse(u64),
     Failed(RemoteError),
 }
 
@@ -294,15 +289,7 @@ impl Encode<()> for Request {
             Self::Claims(id) => e.array(2)?.u8(15)?.encode(id)?.ok(),
             Self::AttestedActions => e.array(1)?.u8(16)?.ok(),
             Self::KeyEvidence(attester) => e.array(2)?.u8(17)?.encode(attester)?.ok(),
-            Self::CollectGarbage(GcOptions { dry_run, keep, older_than }) => {
-                e.array(4)?.u8(18)?.bool(*dry_run)?;
-                match older_than {
-                    None => e.null()?,
-                    Some(age) => e.array(2)?.u64(age.as_secs())?.u32(age.subsec_nanos())?,
-                };
-                e.array(keep.len() as u64)?;
-                keep.iter().try_for_each(|nar| e.encode(nar)?.ok())
-            }
+            Self::Release => e.array(1)?.u8(18)?.ok(),
             Self::Verify { repair } => e.array(2)?.u8(19)?.bool(*repair)?.ok(),
             Self::Reindex => e.array(1)?.u8(20)?.ok(),
             Self::DisputedActions => e.array(1)?.u8(21)?.ok(),
@@ -333,7 +320,7 @@ impl<'b> Decode<'b, ()> for Request {
             (Some(2), 15) => Self::Claims(d.decode()?),
             (Some(1), 16) => Self::AttestedActions,
             (Some(2), 17) => Self::KeyEvidence(d.decode()?),
-            (Some(4), 18) => Self::CollectGarbage(get_options(d)?),
+            (Some(1), 18) => Self::Release,
             (Some(2), 19) => Self::Verify { repair: d.bool()? },
             (Some(1), 20) => Self::Reindex,
             (Some(1), 21) => Self::DisputedActions,
@@ -363,18 +350,11 @@ impl Encode<()> for Part {
             Response::Locations(locations) => put(e.array(2)?.u8(4)?, locations, put_location),
             Response::PrefixMatch(found) => put_prefix_match(e.array(2)?.u8(5)?, found),
             Response::IngestResults(kept) => put(e.array(2)?.u8(6)?, kept, put_kept),
-            Response::RemovedNars(nars) => put(e.array(2)?.u8(7)?, nars, |e, nar| {
-                e.array(3)?.encode(nar.hash)?.u64(nar.size)?.i64(unix_nanos(nar.added_at))?.ok()
-            }),
-            Response::GcAreas(bytes, areas) => {
-                e.array(3)?.u8(8)?.u64(*bytes)?;
-                put(e, areas, |e, area| e.array(2)?.u64(area.files)?.u64(area.bytes)?.ok())
-            }
+            Response::Count(count) => e.array(2)?.u8(7)?.u32(*count)?.ok(),
             Response::Notices(notices) => put(e.array(2)?.u8(9)?, notices, put_notice),
             Response::Verified(facts, faults) => {
                 e.array(3)?.u8(10)?.u64(*facts)?.u64(*faults)?.ok()
             }
-            Response::InUse(processes) => e.array(2)?.u8(11)?.u64(*processes)?.ok(),
             Response::Failed(remote) => {
                 e.array(3)?.u8(12)?.u8(remote.fault() as u8)?;
                 put(e, &remote.texts(), |e, text| e.str(text)?.ok())
@@ -398,11 +378,9 @@ impl<'b> Decode<'b, ()> for Part {
             (Some(2), 4) => Response::Locations(list(d, get_location)?),
             (Some(2), 5) => Response::PrefixMatch(get_prefix_match(d)?),
             (Some(2), 6) => Response::IngestResults(list(d, get_kept)?),
-            (Some(2), 7) => Response::RemovedNars(list(d, get_archive_info)?),
-            (Some(3), 8) => Response::GcAreas(d.u64()?, get_areas(d)?),
+            (Some(2), 7) => Response::Count(d.u32()?),
             (Some(2), 9) => Response::Notices(list(d, get_notice)?),
             (Some(3), 10) => Response::Verified(d.u64()?, d.u64()?),
-            (Some(2), 11) => Response::InUse(d.u64()?),
             (Some(3), 12) => {
                 let at = d.position();
                 let fault =
@@ -484,26 +462,6 @@ fn get_id(d: &mut Decoder<'_>) -> Result<[u8; 32], Malformed> {
     d.bytes()?.try_into().map_err(|_| refuse(at, "invalid id"))
 }
 
-fn get_options(d: &mut Decoder<'_>) -> Result<GcOptions, Malformed> {
-    let dry_run = d.bool()?;
-    let at = d.position();
-    let older_than = match d.datatype()? {
-        minicbor::data::Type::Null => {
-            d.null()?;
-            None
-        }
-        _ => match (d.array()?, d.u64()?, d.u32()?) {
-            (Some(2), secs, nanos) if nanos < 1_000_000_000 => Some(Duration::new(secs, nanos)),
-            _ => return Err(refuse(at, "invalid duration")),
-        },
-    };
-    let at = d.position();
-    let len = d.array()?.ok_or_else(|| refuse(at, "indefinite length"))?;
-    // All elements have the same length, so their number is limited by the length of the frame.
-    let keep = (0..len).map(|_| d.decode()).collect::<Result<_, _>>()?;
-    Ok(GcOptions { dry_run, keep, older_than })
-}
-
 fn put_prefix_match<W: Write>(
     e: &mut Encoder<W>,
     found: &PrefixMatch,
@@ -581,40 +539,6 @@ fn evidence(bytes: &[u8]) -> Option<Evidence> {
     UnverifiedEvidence::from_bytes(bytes).ok()?.assume_verified().ok()
 }
 
-fn get_archive_info(d: &mut Decoder<'_>) -> Result<ArchiveInfo, Malformed> {
-    let at = d.position();
-    if d.array()? != Some(3) {
-        return Err(refuse(at, "invalid description of a removed archive"));
-    }
-    Ok(ArchiveInfo { hash: d.decode()?, size: d.u64()?, added_at: from_unix_nanos(d.i64()?) })
-}
-
-fn get_areas(d: &mut Decoder<'_>) -> Result<[Area; 4], Malformed> {
-    let at = d.position();
-    let areas = list(d, |d| match (d.position(), d.array()?) {
-        (_, Some(2)) => Ok(Area { files: d.u64()?, bytes: d.u64()? }),
-        (at, _) => Err(refuse(at, "invalid area")),
-    })?;
-    areas.try_into().map_err(|_| refuse(at, "expected four areas"))
-}
-
-/// Returns the number of nanoseconds since the Unix epoch. Times before 1677 or after 2262 are
-/// clamped.
-fn unix_nanos(time: SystemTime) -> i64 {
-    let clamped = |span: Duration| i64::try_from(span.as_nanos()).unwrap_or(i64::MAX);
-    match time.duration_since(SystemTime::UNIX_EPOCH) {
-        Ok(after) => clamped(after),
-        Err(before) => -clamped(before.duration()),
-    }
-}
-
-fn from_unix_nanos(nanos: i64) -> SystemTime {
-    let span = Duration::from_nanos(nanos.unsigned_abs());
-    let epoch = SystemTime::UNIX_EPOCH;
-    let time = if nanos < 0 { epoch.checked_sub(span) } else { epoch.checked_add(span) };
-    time.unwrap_or(epoch)
-}
-
 fn put_notice<W: Write>(e: &mut Encoder<W>, notice: &Notice) -> Result<(), WriteFailed<W::Error>> {
     match notice {
         Notice::TornTail { segment, at, cut, saved } => {
@@ -690,8 +614,6 @@ fn get_path(d: &mut Decoder<'_>) -> Result<PathBuf, Malformed> {
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeSet;
-
     use protocol::{
         evidence::Equivocation,
         id::StatementId,
@@ -706,11 +628,6 @@ mod tests {
         let nar = NarHash::from_bytes([2; 32]);
         let attester = AttesterKey::from_signing_key(&SigningKey::from_bytes(&[3; 32]));
         let at = Location { segment: 1, offset: 40, len: 7 };
-        let options = GcOptions {
-            dry_run: true,
-            keep: BTreeSet::from([nar]),
-            older_than: Some(Duration::new(7, 999_999_999)),
-        };
         vec![
             Request::Action(id),
             Request::Realisation(id),
@@ -731,8 +648,7 @@ mod tests {
             Request::AttestedActions,
             Request::DisputedActions,
             Request::KeyEvidence(attester),
-            Request::CollectGarbage(options),
-            Request::CollectGarbage(GcOptions::default()),
+            Request::Release,
             Request::Verify { repair: true },
             Request::Reindex,
             Request::Forget(attester),
@@ -789,7 +705,6 @@ mod tests {
         let id = ActionId::from_bytes([1; 32]);
         let nar = NarHash::from_bytes([2; 32]);
         let at = Location { segment: 1, offset: 40, len: 7 };
-        let removed = |added_at| ArchiveInfo { hash: nar, size: 9, added_at };
         let failed = |fault| {
             Response::Failed(
                 RemoteError::from_texts(
@@ -810,15 +725,9 @@ mod tests {
             Response::PrefixMatch(PrefixMatch::Nar(nar)),
             Response::PrefixMatch(PrefixMatch::Ambiguous(vec!["a".into(), "b".into()])),
             Response::IngestResults(kept()),
-            Response::RemovedNars(
-                [i64::MIN + 1, -1, 0, 1, i64::MAX]
-                    .map(|nanos| removed(from_unix_nanos(nanos)))
-                    .into(),
-            ),
-            Response::GcAreas(7, [1, 2, 3, 4].map(|n| Area { files: n, bytes: n * 1000 })),
+            Response::Count(7),
             Response::Notices(notices()),
             Response::Verified(1, 2),
-            Response::InUse(3),
             failed(Fault::Refused),
             failed(Fault::Index),
             failed(Fault::Damage),

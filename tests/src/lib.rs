@@ -252,6 +252,10 @@ pub fn copy_dir(from: &Path, to: &Path) {
             copy_dir(&source, &target);
             continue;
         }
+        // A killed command leaves its socket.
+        if !source.is_file() {
+            continue;
+        }
         let fixed = source.extension().is_some_and(|e| e == "nar" || e == "cwasm");
         if !fixed || fs::hard_link(&source, &target).is_err() {
             fs::copy(&source, &target).expect("a copy");

@@ -2,11 +2,14 @@
 
 use std::{
     fs::File,
-    io::{self, BufWriter, IsTerminal as _, Read, Write as _},
+    io::{self, IsTerminal as _, Read, Write as _},
+    path::Path,
     process::ExitCode,
     sync::Arc,
+    time::Duration,
 };
 
+use node::running::{self, Activity, Running};
 use protocol::id::ActionId;
 use store::Store;
 
@@ -38,6 +41,10 @@ pub(crate) struct Log {
     /// If the build did not run on this machine, ask connected nodes for the end of the log
     #[arg(long)]
     ask: bool,
+
+    /// If the build is running, keep printing its log until it ends
+    #[arg(long)]
+    follow: bool,
 }
 
 impl Log {
@@ -45,6 +52,12 @@ impl Log {
         let store = context.store()?;
         let target = target::find(context, &store, &self.project, &self.target)?;
         let action = target.require_action()?;
+        // Until the first step begins, the file is missing or belongs to an earlier execution.
+        let is_starting =
+            |running: Running| !matches!(running.activity, Activity::Executing { .. });
+        while self.follow && running::find(&context.home, &action)?.is_some_and(is_starting) {
+            std::thread::sleep(FOLLOW_INTERVAL);
+        }
         let log = match File::open(store.log_path(&action)) {
             Ok(log) => log,
             Err(e) if e.kind() == io::ErrorKind::NotFound && self.ask => {
@@ -56,7 +69,12 @@ impl Log {
             }
             Err(e) => return Err(e.into()),
         };
-        self.print(context, &action, log)
+        // A pager may keep this process alive for a long time.
+        drop(store);
+        match self.follow {
+            true => self.print(context, &action, Followed { log, home: &context.home, action }),
+            false => self.print(context, &action, log),
+        }
     }
 
     fn print(
@@ -67,7 +85,7 @@ impl Log {
     ) -> Result<ExitCode, CliError> {
         // Copy the log in pieces, because the configured maximum length of a log can exceed the
         // available memory.
-        let mut to = BufWriter::new(output::Stdout);
+        let mut to = output::Stdout;
         if context.json {
             let data = serde_json::json!({ "action": action.to_string(), "log": "" });
             let envelope = output::envelope("log", &data).to_string();
@@ -85,6 +103,28 @@ impl Log {
         }
         to.flush()?;
         Ok(ExitCode::SUCCESS)
+    }
+}
+
+/// Interval between checks for new lines in the log of a running build.
+const FOLLOW_INTERVAL: Duration = Duration::from_millis(100);
+
+/// A log that ends only when its build has ended.
+struct Followed<'h> {
+    log: File,
+    home: &'h Path,
+    action: ActionId,
+}
+
+impl Read for Followed<'_> {
+    fn read(&mut self, to: &mut [u8]) -> io::Result<usize> {
+        loop {
+            let running = running::find(self.home, &self.action).map_err(io::Error::other)?;
+            match self.log.read(to)? {
+                0 if running.is_some() => std::thread::sleep(FOLLOW_INTERVAL),
+                read => return Ok(read),
+            }
+        }
     }
 }
 
@@ -125,8 +165,10 @@ fn for_each_piece(
     mut each: impl FnMut(&str) -> io::Result<()>,
 ) -> io::Result<()> {
     let mut bytes = Vec::new();
+    let mut piece = vec![0; PIECE_BYTES];
     loop {
-        let read = from.by_ref().take(PIECE_BYTES as u64).read_to_end(&mut bytes)?;
+        let read = from.read(&mut piece)?;
+        bytes.extend_from_slice(&piece[..read]);
         // If the input ends in the middle of a character, keep the incomplete character (at most
         // three bytes) for the next piece.
         let cut = match bytes.utf8_chunks().last() {

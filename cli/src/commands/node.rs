@@ -42,8 +42,8 @@ const START_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// Run a node, show its status, or stop it
 ///
-/// A node exchanges statements and archives with its peers. While it runs, all other commands can
-/// use the store at the same time.
+/// A node exchanges statements and archives with its peers. It can start and stop while other
+/// commands are running.
 #[derive(clap::Subcommand, Debug)]
 #[command(after_help = examples!("assize node start", "assize node status"))]
 pub(crate) enum NodeCommand {
@@ -239,7 +239,7 @@ impl Run {
                 }
                 Err(error) => return Err(error.into()),
             }
-            if process.try_wait()?.is_some() {
+            if process.try_wait()?.is_some() && NodeClient::connect(&context.home).is_err() {
                 let words = std::fs::read(&log)?;
                 let words = words.get(usize::try_from(before).unwrap_or(0)..).unwrap_or_default();
                 let mut error = CliError::new(Code::Failed, "the node failed to start");

@@ -273,7 +273,12 @@ fn verify(context: &Context, store: &Arc<Store>, repair: bool) -> Result<ExitCod
 
 fn gc(context: &Context, store: &Store, dry_run: bool, days: Option<u32>) -> Result<(), CliError> {
     let older_than = days.map(|days| Duration::from_secs(u64::from(days) * 24 * 3600));
-    let report = store.gc(&GcOptions { dry_run, keep: BTreeSet::new(), older_than })?;
+    let waiting = || {
+        context.tell("waiting for other commands to end; run `assize status` to see their builds");
+        true
+    };
+    let options = GcOptions { dry_run, keep: BTreeSet::new(), older_than };
+    let report = store.gc_or_wait(&options, waiting)?;
     if context.json {
         return Ok(output::json(
             "gc",

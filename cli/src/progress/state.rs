@@ -112,6 +112,8 @@ impl State {
                 self.running.insert(*id, running);
                 Some(Message::Started(message))
             }
+            Event::Waiting { pid } => Some(self.running.get_mut(id)?.wait_for(pid)),
+            Event::Reused(time) => self.finish(id, "another command finished", time),
             Event::Building(progress) => self.running.get_mut(id)?.build(progress),
             Event::Fetching(progress) => {
                 self.running.get_mut(id)?.doing = fetching(progress);
@@ -198,6 +200,12 @@ fn fetching(progress: Fetching) -> String {
 }
 
 impl Running {
+    fn wait_for(&mut self, pid: u32) -> Message {
+        self.doing =
+            format!("waiting for process {pid}, which is already {} it", verb(self.fetches));
+        Message::Started(Line::default().plain(format!("  {}: {}", self.name, self.doing)))
+    }
+
     /// Applies the progress of a build. Returns a message if a module is being compiled to machine
     /// code, because this takes a long time and happens only once.
     fn build(&mut self, progress: Building<'_>) -> Option<Message> {

@@ -17,7 +17,7 @@ use protocol::{
 };
 use replication::{DownloadError, PieceResult};
 use serde::{Deserialize, Serialize};
-use store::{AddArchiveError, DiskError, GcInhibitor, Partial, Store};
+use store::{AddArchiveError, DiskError, FileLock, Partial, Store};
 use tokio::{
     sync::{oneshot, watch},
     task::{AbortHandle, spawn_blocking},
@@ -121,7 +121,7 @@ struct Download {
 /// An open partial file. While it exists, garbage collection is inhibited.
 pub(super) struct PartialFile {
     partial: Partial,
-    busy: GcInhibitor,
+    busy: FileLock,
 }
 
 impl PartialFile {
@@ -132,7 +132,7 @@ impl PartialFile {
         nar: &NarHash,
         size: u64,
     ) -> Result<Option<Self>, DiskError> {
-        let busy = store.inhibit_gc();
+        let busy = store.inhibit_gc()?;
         Ok(store.partial(nar, size)?.map(|partial| Self { partial, busy }))
     }
 

@@ -10,7 +10,10 @@ use std::{
     io::{self, Write as _},
     os::unix::fs::{DirBuilderExt as _, FileExt as _},
     path::{Path, PathBuf},
-    sync::{Mutex, MutexGuard, PoisonError},
+    sync::{
+        Mutex, MutexGuard, PoisonError,
+        atomic::{AtomicBool, Ordering::Relaxed},
+    },
 };
 
 use protocol::{
@@ -34,9 +37,9 @@ const FILE_BYTES_MAX: u64 = UNKNOWN_FEED_BYTES_MAX + 2 * RESPONSE_BYTES_MAX as u
 /// The feeds of unknown keys in one store.
 pub(super) struct UnknownFeeds {
     dir: PathBuf,
-    /// A lock on the directory. `None` if another process has it. This process then keeps no such
-    /// feeds.
-    lock: Option<File>,
+    /// The lock on the directory. Without it, this process keeps no such feeds.
+    lock: File,
+    has_lock: AtomicBool,
     feeds: Mutex<BTreeMap<AttesterKey, Feed>>,
 }
 
@@ -69,9 +72,9 @@ impl UnknownFeeds {
         let dir = store.unknown_feeds_dir().to_owned();
         fs::DirBuilder::new().recursive(true).mode(0o700).create(&dir)?;
         let lock = File::create(dir.join("lock"))?;
-        let lock = lock.try_lock().is_ok().then_some(lock);
+        let has_lock = lock.try_lock().is_ok();
         let mut feeds = BTreeMap::new();
-        if lock.is_some() {
+        if has_lock {
             for entry in fs::read_dir(&dir)? {
                 let path = entry?.path();
                 if path.extension().is_none_or(|extension| extension != "evidence") {
@@ -85,7 +88,25 @@ impl UnknownFeeds {
                 }
             }
         }
-        Ok(Self { dir, lock, feeds: Mutex::new(feeds) })
+        Ok(Self { dir, lock, has_lock: has_lock.into(), feeds: Mutex::new(feeds) })
+    }
+
+    /// Returns `false` if another node of this store has started earlier.
+    pub(super) fn has_lock(&self) -> bool {
+        self.has_lock.load(Relaxed)
+    }
+
+    /// Takes the lock if the other node has just ended. Removes its feeds, which peers send again.
+    pub(super) fn inherit_lock(&self) -> bool {
+        if self.has_lock() || self.lock.try_lock().is_err() {
+            return false;
+        }
+        let files = fs::read_dir(&self.dir).into_iter().flatten().flatten();
+        for file in files.filter(|file| file.file_name() != "lock") {
+            let _ = fs::remove_file(file.path());
+        }
+        self.has_lock.store(true, Relaxed);
+        true
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<AttesterKey, Feed>> {
@@ -113,7 +134,7 @@ impl UnknownFeeds {
 
     /// Adds verified evidence.
     pub(super) fn ingest(&self, store: &Store, item: Evidence) -> Result<IngestResult, Error> {
-        if self.lock.is_none() {
+        if !self.has_lock() {
             return Ok(IngestResult::Refused);
         }
         let attester = item.attester();

@@ -294,11 +294,6 @@ fn long_messages_are_split() {
         kept.len() == 5000 && kept.iter().all(|kept| matches!(kept, store::Kept::Equivocation(_)))
     );
     assert_eq!(other_client.key_evidence(&attester(1)).unwrap().len(), 1);
-    // A request that is too long is refused before it is sent, and the connection can still be
-    // used.
-    let keep = (0..300_000).map(|n| nar(9, n)).collect();
-    let refused = client.gc(&GcOptions { dry_run: true, keep, ..GcOptions::default() });
-    assert!(matches!(refused, Err(LookupError::Served(ServedError::TooLong { .. }))));
     assert_eq!(client.attesters().unwrap(), [attester(1)]);
 }
 

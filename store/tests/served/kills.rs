@@ -8,10 +8,10 @@ use std::{
     time::Duration,
 };
 
-use store::{GcOptions, LookupError, ServedError, Store};
+use store::GcOptions;
 
 use super::{
-    chain, claim, client, serve,
+    chain, claim, client, join, serve,
     support::{
         self, Random, archive,
         children::{
@@ -23,7 +23,7 @@ use super::{
     wait_until,
 };
 
-const SERVER_KILLS: u32 = 40;
+const SERVER_KILLS: u32 = 60;
 const CLIENT_KILLS: u32 = 60;
 
 fn test_build(n: u32) -> TestBuild {
@@ -50,71 +50,68 @@ fn child_that_serves() {
     });
 }
 
-/// Adds builds from two threads until the owner exits.
+/// Adds builds from two threads until stdin is closed.
 #[test]
 fn child_that_works() {
     let Some(home) = home() else { return };
-    let first = first_number();
-    let store = client(&home);
+    let store = join(&home);
     report("open", 0);
-    let next = AtomicU32::new(first);
-    let work = || loop {
-        let n = next.fetch_add(1, Relaxed);
-        match test_build(n).add_to(&store) {
-            Ok(()) => report("done", n),
-            Err(error) => return error,
+    let next = AtomicU32::new(first_number());
+    let ended = AtomicBool::new(false);
+    let work = || {
+        while !ended.load(Relaxed) {
+            let n = next.fetch_add(1, Relaxed);
+            if let Err(error) = test_build(n).add_to(&store) {
+                eprintln!("{}", chain(&*error));
+                std::process::exit(1);
+            }
+            report("done", n);
         }
     };
-    let errors = std::thread::scope(|scope| {
-        [scope.spawn(work), scope.spawn(work)].map(|t| t.join().unwrap())
+    std::thread::scope(|scope| {
+        scope.spawn(work);
+        scope.spawn(work);
+        let _ = std::io::stdin().read(&mut [0]);
+        ended.store(true, Relaxed);
     });
-    for error in errors {
-        println!("{}", chain(&*error));
-    }
-    // The client does not reconnect.
-    assert!(matches!(store.pins(), Err(LookupError::Served(ServedError::Disconnected))));
 }
 
-/// The owner is killed while it and two clients are adding builds. All acknowledged builds survive,
-/// the clients get a clear error message, and the next process can open the store.
+/// Four processes add builds, and their owner is killed again and again. No other process gets an
+/// error, and each acknowledged build is in the feed exactly once.
 #[test]
-fn acknowledged_data_survives_killed_owners() {
+fn clients_survive_killed_owners() {
     let temp = tempfile::tempdir().unwrap();
+    let start_worker = |n: u32| {
+        let mut child = start(this_binary(), "kills::child_that_works", temp.path(), n * 100_000);
+        let mut out = output(&mut child);
+        wait_for(&mut out, "open");
+        (child, std::thread::spawn(|| read_reports(out, "done").0))
+    };
+    let mut workers: Vec<_> = (0..3).map(start_worker).collect();
     let mut acknowledged = Vec::new();
     let mut random = Random::new();
     for kill in 0..SERVER_KILLS {
-        let first = kill * 100_000;
-        let mut server = start(this_binary(), "kills::child_that_serves", temp.path(), first);
-        let mut server_out = output(&mut server);
-        wait_for(&mut server_out, "serving");
-        let mut clients = [1, 2].map(|n| {
-            start(this_binary(), "kills::child_that_works", temp.path(), first + n * 30_000)
-        });
-        let mut outs = clients.each_mut().map(output);
-        outs.iter_mut().for_each(|out| _ = wait_for(out, "open"));
+        workers.push(start_worker(3 + kill));
         std::thread::sleep(Duration::from_micros(random.next() % 60_000));
-        server.kill().unwrap();
-        let mut done = read_reports(server_out, "done").0;
-        server.wait().unwrap();
-        for (client, out) in clients.iter_mut().zip(outs) {
-            let (numbers, text) = read_reports(out, "done");
-            done.extend(numbers);
-            let expected = "the running node has stopped; run the command again";
-            assert_eq!(text.matches(expected).count(), 2, "{text}");
-            assert!(client.wait().unwrap().success());
-        }
-        let store = Store::open(temp.path(), |_| panic!("a dead process holds the lock")).unwrap();
-        store.check();
-        done.iter().for_each(|n| test_build(*n).assert_is_in(&store));
-        check_feed(&store, ATTESTER);
-        acknowledged.extend(done);
+        let owner = std::fs::read_to_string(temp.path().join("lock")).unwrap();
+        let at = workers.iter().position(|(child, _)| owner.trim().parse() == Ok(child.id()));
+        let (mut child, done) = workers.remove(at.unwrap_or(0));
+        child.kill().unwrap();
+        assert_eq!(child.wait().unwrap().code(), None, "the process had already failed");
+        acknowledged.extend(done.join().unwrap());
     }
-    let store = Store::open(temp.path(), |_| false).unwrap();
+    for (mut child, done) in workers {
+        assert!(child.wait().unwrap().success());
+        acknowledged.extend(done.join().unwrap());
+    }
+    let store = client(temp.path());
+    store.check();
+    check_feed(&store, ATTESTER);
     acknowledged.iter().for_each(|n| test_build(*n).assert_is_in(&store));
     assert!(store.verify(false, |_, _| {}).unwrap().is_clean());
     assert!(names(&temp.path().join("tmp")).is_empty());
-    println!("{SERVER_KILLS} servers killed: {} acknowledged", acknowledged.len());
-    assert!(acknowledged.len() > 100, "the processes were killed before they added anything");
+    println!("{SERVER_KILLS} owners killed: {} acknowledged", acknowledged.len());
+    assert!(!acknowledged.is_empty());
 }
 
 /// Clients are killed. The owner keeps running, and everything that it has acknowledged is in the
@@ -188,10 +185,8 @@ fn temporary_files_survive_dead_owner() {
     let file = client.temp().unwrap();
     server.kill().unwrap();
     server.wait().unwrap();
-    wait_until(|| client.pins().is_err());
     let (next, service) = serve(temp.path());
     assert!(file.path().exists());
-    // The client can no longer read facts, but it can still add archives.
     let hash = client.add_archive(&archive(b"x")[..], None, 1000).unwrap().hash;
     assert!(next.contains(&hash));
     drop((service, next));

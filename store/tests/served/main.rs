@@ -31,8 +31,12 @@ fn serve(home: &Path) -> (Arc<Store>, Service) {
     (store, service)
 }
 
+fn join(home: &Path) -> Store {
+    Store::join(home, |_| ()).unwrap()
+}
+
 fn client(home: &Path) -> Store {
-    Store::open(home, |_| panic!("no process serves the store")).unwrap()
+    Store::open(home, |_| true).unwrap()
 }
 
 /// Returns a claim that action number `n` has produced an archive with the hash `[output_byte;

@@ -2,138 +2,99 @@
 
 use std::{
     collections::BTreeSet,
-    sync::{
-        Arc,
-        atomic::{AtomicU32, Ordering::Relaxed},
-    },
+    sync::{Arc, mpsc},
     time::Instant,
 };
 
-use protocol::{
-    evidence::{Evidence, Revocation},
-    id::ActionId,
-};
-use store::{
-    AppendSignedError, CLIENTS_MAX, ConnectError, Fact, GcOptions, IngestError, LookupError,
-    OpenError, RecordError, ServeError, ServedError, Store,
-};
+use protocol::id::ActionId;
+use store::{CLIENTS_MAX, Fact, GcOptions, LookupError, OpenError, ServeError, Store};
 
 use super::{
-    claim, client, serve,
-    support::{action, archive, built, key},
+    claim, client, join, serve,
+    support::{action, archive, attester, built, key},
     wait_until,
 };
 
-/// A waiting process can use the store as soon as the owner serves it again or closes it.
 #[test]
-fn waiting_process_can_use_store_after_serving_ends() {
+fn clients_continue_after_owner_ends() {
     let home = tempfile::tempdir().unwrap();
     let (owner, service) = serve(home.path());
     assert!(matches!(owner.serve().map(drop), Err(ServeError::Serving)));
-    let lost = Arc::new(client(home.path()));
-    assert!(matches!(lost.serve().map(drop), Err(ServeError::Client)));
-    drop(service);
-    assert!(!home.path().join("store.sock").exists());
-    assert!(matches!(lost.attesters(), Err(LookupError::Served(ServedError::Disconnected))));
-    let refused = lost.record(&Fact::Action(action(1)));
-    assert!(matches!(refused, Err(RecordError::Served(ServedError::Disconnected))));
-    let refused = lost.ingest([Evidence::Revocation(Revocation::sign(&key(1), 0))]);
-    assert!(matches!(
-        refused,
-        Err(IngestError::Record(RecordError::Served(ServedError::Disconnected)))
-    ));
-    let refused = lost.append_signed(&key(1), 0, [claim(1, 1)]);
-    assert!(matches!(
-        refused,
-        Err(AppendSignedError::Ingest(IngestError::Lookup(LookupError::Served(
-            ServedError::Disconnected
-        ))))
-    ));
-    // If the owner does not serve the store, other processes cannot use it.
-    assert!(
-        matches!(Store::open(home.path(), |_| false), Err(OpenError::Busy { pid: Some(pid) }) if pid == std::process::id())
-    );
-    let asked = AtomicU32::new(0);
-    let waiting = |_| asked.fetch_add(1, Relaxed) == 0;
-    let (first, second) = std::thread::scope(|scope| {
-        let first = scope.spawn(|| Store::open(home.path(), waiting).unwrap());
-        wait_until(|| asked.load(Relaxed) == 1);
-        let service = owner.serve().unwrap();
-        let first = first.join().unwrap();
-        first.record(&Fact::Action(action(1))).unwrap();
-        asked.store(0, Relaxed);
-        drop(service);
-        let second = scope.spawn(|| Store::open(home.path(), waiting).unwrap());
-        wait_until(|| asked.load(Relaxed) == 1);
-        drop(owner);
-        (first, second.join().unwrap())
-    });
-    assert!(first.attesters().is_err());
-    assert!(second.action(&action(1).id()).unwrap().is_some());
-}
-
-#[test]
-fn gc_is_refused_while_store_is_in_use() {
-    let home = tempfile::tempdir().unwrap();
-    let (owner, _service) = serve(home.path());
-    let one = client(home.path());
-    let other = client(home.path());
-    let admit =
-        |store: &Store, n: u8| store.add_archive(&archive(&[n; 50])[..], None, 1000).unwrap().hash;
-    let hashes = [admit(&owner, 0), admit(&one, 1), admit(&other, 2)];
-    one.pin("kept", &BTreeSet::from([hashes[0]])).unwrap();
-    let options = GcOptions { keep: BTreeSet::from([hashes[1]]), ..GcOptions::default() };
-    let dry = GcOptions { dry_run: true, ..options.clone() };
-    let in_use = |store: &Store, n: usize| match store.gc(&options) {
-        Err(error @ LookupError::InUse { processes }) => {
-            assert_eq!(processes, n);
-            error.to_string()
-        }
-        other => panic!("{other:?}"),
-    };
-    assert_eq!(
-        in_use(&owner, 2),
-        "the store is in use by 2 other processes; try again when they have ended"
-    );
-    assert_eq!(
-        in_use(&one, 1),
-        "the store is in use by 1 other process; try again when it has ended"
-    );
-    let expected = other.gc(&dry).unwrap();
-    assert_eq!(expected, owner.gc(&dry).unwrap());
-    assert!(hashes.iter().all(|hash| owner.contains(hash)));
-    drop(other);
-    wait_until(|| {
-        one.gc(&dry).is_ok() && !matches!(one.gc(&options), Err(LookupError::InUse { .. }))
-    });
-    assert_eq!(hashes.map(|hash| owner.contains(&hash)), [true, true, false]);
-    assert_eq!(expected.nars.iter().map(|nar| nar.hash).collect::<Vec<_>>(), [hashes[2]]);
-    in_use(&owner, 1);
-    // A client cannot collect garbage while the owner has a `GcInhibitor`. The owner itself can.
-    let busy = [owner.inhibit_gc(), owner.inhibit_gc()];
-    in_use(&one, 1);
-    drop(busy);
-    one.gc(&options).unwrap();
+    let one = Arc::new(join(home.path()));
+    let other = join(home.path());
+    assert!(matches!(one.serve().map(drop), Err(ServeError::Client)));
+    drop((service, owner));
+    one.append_signed(&key(1), 0, [claim(1, 1)]).unwrap();
+    assert_eq!(one.take_changed_feeds(), [attester(1)].into());
+    assert_eq!(other.head(&attester(1)).unwrap().len(), 1);
     drop(one);
-    let _busy = owner.inhibit_gc();
-    wait_until(|| owner.gc(&options).is_ok());
+    assert_eq!(other.head(&attester(1)).unwrap().len(), 1);
 }
 
 #[test]
-fn too_many_clients_are_refused() {
+fn node_takes_over_from_busy_clients_but_not_from_node() {
+    let home = tempfile::tempdir().unwrap();
+    let clients = [join(home.path()), join(home.path())];
+    let _node = std::thread::scope(|scope| {
+        for client in &clients {
+            scope.spawn(|| while client.attesters().unwrap().is_empty() {});
+        }
+        let node = Arc::new(Store::take_over(home.path(), |_| ()).unwrap());
+        node.append_signed(&key(1), 0, [claim(1, 1)]).unwrap();
+        node.serve().unwrap()
+    });
+    assert!(matches!(Store::take_over(home.path(), |_| ()), Err(OpenError::Busy { .. })));
+}
+
+#[test]
+fn idle_host_closes_store() {
+    let home = tempfile::tempdir().unwrap();
+    let idle = join(home.path());
+    idle.record(&Fact::Action(action(1))).unwrap();
+    wait_until(|| !client(home.path()).is_client());
+    assert!(idle.action(&action(1).id()).unwrap().is_some());
+}
+
+#[test]
+fn archives_are_protected_across_owners() {
+    let home = tempfile::tempdir().unwrap();
+    let is_refused =
+        |store: &Store| matches!(store.gc(&GcOptions::default()), Err(LookupError::InUse));
+    let (owner, service) = serve(home.path());
+    let builder = join(home.path());
+    let inhibitor = owner.inhibit_gc().unwrap();
+    assert!(is_refused(&builder));
+    drop(inhibitor);
+    let [kept, garbage] =
+        [0, 1].map(|n| builder.add_archive(&archive(&[n; 50])[..], None, 1000).unwrap().hash);
+    assert!(is_refused(&owner));
+    drop((service, owner));
+
+    // The builder has never been connected to the next owner.
+    let collectors = [join(home.path()), join(home.path())];
+    let dry = GcOptions { dry_run: true, ..GcOptions::default() };
+    assert_eq!(collectors[0].gc(&dry).unwrap().nars.len(), 2);
+    let (waits, waiting) = mpsc::channel();
+    std::thread::scope(|scope| {
+        for collector in collectors {
+            let waits = || waits.send(()).is_ok();
+            scope.spawn(move || collector.gc_or_wait(&GcOptions::default(), waits).unwrap());
+            waiting.recv_timeout(std::time::Duration::from_secs(60)).unwrap();
+        }
+        assert!(join(home.path()).contains(&garbage));
+        builder.pin("kept", &BTreeSet::from([kept])).unwrap();
+        drop(builder);
+    });
+    assert_eq!([kept, garbage].map(|hash| join(home.path()).contains(&hash)), [true, false]);
+}
+
+#[test]
+fn excess_clients_wait() {
     let home = tempfile::tempdir().unwrap();
     let (_store, _service) = serve(home.path());
     let mut clients: Vec<_> = (0..CLIENTS_MAX).map(|_| client(home.path())).collect();
-    match Store::open(home.path(), |_| panic!("the client has to wait")).map(drop) {
-        Err(OpenError::Connect(full)) => {
-            assert_eq!(full, ConnectError::Full { limit: CLIENTS_MAX as u32 });
-            assert_eq!(full.to_string(), "the node already serves its maximum of 64 processes");
-        }
-        other => panic!("{other:?}"),
-    }
-    clients.iter().for_each(|client| assert_eq!(client.attesters().unwrap(), []));
-    clients.pop();
-    wait_until(|| Store::open(home.path(), |_| panic!("the client has to wait")).is_ok());
+    let last = Store::open(home.path(), |_| clients.pop().is_some()).unwrap();
+    assert_eq!((clients.len(), last.attesters().unwrap()), (CLIENTS_MAX - 1, vec![]));
 }
 
 /// The path of the store is too long for a socket address.

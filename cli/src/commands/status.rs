@@ -1,0 +1,43 @@
+//! `assize status`: lists the running builds.
+
+use std::{process::ExitCode, time::Duration};
+
+use node::{
+    attest,
+    running::{self, Activity, Running},
+};
+
+use crate::{context::Context, exit::CliError, output};
+
+/// List the builds that are running, in any terminal or in the node
+///
+/// To read along with one of them, run `assize log --follow` with its action.
+#[derive(clap::Args, Debug)]
+#[command(after_help = examples!("assize status"))]
+pub(crate) struct Status;
+
+impl Status {
+    pub(crate) fn run(self, context: &Context) -> Result<ExitCode, CliError> {
+        let all = running::list(&context.home)?;
+        if context.json {
+            output::json("running", &all)?;
+            return Ok(ExitCode::SUCCESS);
+        }
+        if all.is_empty() {
+            context.tell("no builds are running");
+        }
+        let width = all.iter().map(|running| running.name.len()).max().unwrap_or(0);
+        for Running { name, action, pid, began, activity } in all {
+            let time = output::duration(Duration::from_secs(attest::now().saturating_sub(began)));
+            let activity = match activity {
+                Activity::Preparing => "preparing".into(),
+                Activity::Fetching => "fetching".into(),
+                Activity::Compiling => "compiling".into(),
+                Activity::Executing { step, steps } => format!("step {step} of {steps}"),
+            };
+            let line = format!("{name:width$}  {activity:11}  {time}  process {pid}  {action}");
+            output::say(&output::plain(&line))?;
+        }
+        Ok(ExitCode::SUCCESS)
+    }
+}

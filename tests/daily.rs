@@ -1,0 +1,155 @@
+//! Tests of daily use: several commands at once, hints, completions and the operation of a machine.
+
+use std::{
+    fs,
+    io::{BufRead as _, BufReader, Read},
+    process::Child,
+    thread,
+    time::{Duration, Instant},
+};
+
+use rustix::process::{Pid, Signal, kill_process};
+use tests::{
+    Sandbox,
+    machine::{Machine, STEP_TIMEOUT},
+};
+
+const ASSIZE: &str = env!("CARGO_BIN_EXE_assize");
+
+/// A program that prints one line and never ends.
+const SPIN: &str = r#"(module
+  (import "wasi_snapshot_preview1" "fd_write" (func $write (param i32 i32 i32 i32) (result i32)))
+  (memory (export "memory") 1)
+  (data (i32.const 0) "\10\00\00\00\09\00\00\00") (data (i32.const 16) "spinning\n")
+  (func (export "_start")
+    (drop (call $write (i32.const 2) (i32.const 0) (i32.const 1) (i32.const 8)))
+    (loop (br 0))))"#;
+
+/// A command in another terminal. It is killed when this value is dropped.
+struct Background(Child);
+
+impl Background {
+    fn start(sandbox: &Sandbox, args: &[&str]) -> Self {
+        Self(sandbox.command(args).spawn().expect("the program starts"))
+    }
+
+    #[track_caller]
+    fn wait_for_message(&mut self, text: &str) {
+        wait_for_line(self.0.stderr.as_mut().expect("a pipe"), text);
+    }
+
+    /// Waits until the command has succeeded, and returns its stderr.
+    #[track_caller]
+    fn finish(mut self) -> String {
+        let err = std::io::read_to_string(self.0.stderr.take().expect("a pipe")).expect("text");
+        assert!(self.0.wait().expect("a process").success(), "{err}");
+        err
+    }
+}
+
+impl Drop for Background {
+    fn drop(&mut self) {
+        let _ = self.0.kill();
+        let _ = self.0.wait();
+    }
+}
+
+#[track_caller]
+fn wait_for_line(from: impl Read, text: &str) {
+    let mut lines = BufReader::new(from).lines().map_while(Result::ok);
+    assert!(lines.any(|line| line.contains(text)), "the output ended without `{text}`");
+}
+
+#[track_caller]
+fn wait_until(mut condition: impl FnMut() -> bool) {
+    let end = Instant::now() + 5 * STEP_TIMEOUT;
+    while !condition() {
+        assert!(Instant::now() < end, "the condition was never met");
+        thread::sleep(Duration::from_millis(50));
+    }
+}
+
+fn machine() -> Machine {
+    let machine = Machine::new(ASSIZE);
+    let config = "{ policy: 'one', network: { listen: ['/ip4/127.0.0.1/tcp/0'], mdns: false } }";
+    machine.sandbox.configure(config);
+    machine
+}
+
+/// Starts a build that never ends.
+fn spin(sandbox: &Sandbox) -> Background {
+    sandbox.write("spin.wasm", wat::parse_str(SPIN).expect("the test's own module")).write(
+        "spin.jsonnet",
+        "local assize = import 'assize.libsonnet';
+         assize.derivation({
+           name: 'spin', inputs: { spin: assize.source('spin.wasm') }, steps: [{ run: '/in/spin' }],
+         })",
+    );
+    let build = Background::start(sandbox, &["build", "-f", "spin.jsonnet"]);
+    wait_until(|| sandbox.json(&["status"])[0]["activity"] == "executing");
+    build
+}
+
+#[test]
+fn commands_work_during_endless_build() {
+    let machine = machine();
+    let sandbox = &machine.sandbox;
+    let program = "(module (memory (export \"memory\") 1) (func (export \"_start\")))";
+    sandbox.write_program("tool", &wat::parse_str(program).expect("the test's own module"));
+    let first = spin(sandbox);
+    let mut log = Background::start(sandbox, &["log", "--follow", "-f", "spin.jsonnet"]);
+    wait_for_line(log.0.stdout.as_mut().expect("a pipe"), "spinning");
+    let mut gc = Background::start(sandbox, &["store", "gc"]);
+    gc.wait_for_message("waiting for other commands");
+    for line in ["run tool", "why tool", "node start", "store ls", "node stop", "store verify"] {
+        sandbox.ok(line.split(' '));
+    }
+
+    // A suspended build delays only the commands that need its result.
+    wait_until(|| fs::File::open(sandbox.home().join("lock")).unwrap().try_lock().is_ok());
+    kill_process(Pid::from_child(&first.0), Signal::STOP).expect("the build is running");
+    assert_eq!(sandbox.executed("tool"), [""; 0]);
+    let mut second = Background::start(sandbox, &["build", "-f", "spin.jsonnet"]);
+    second.wait_for_message(&format!("waiting for process {}, which is already", first.0.id()));
+    drop(first);
+    wait_until(|| sandbox.ok(["status"]).contains(&format!("process {} ", second.0.id())));
+    drop(second);
+    log.finish();
+    assert!(gc.finish().contains("0 archives kept"));
+    assert_eq!(sandbox.ok(["status"]), "");
+}
+
+#[test]
+fn concurrent_builds_execute_and_sign_each_action_once() {
+    let machine = machine();
+    let builds: Vec<_> = (0..4).map(|_| Background::start(&machine.sandbox, &["build"])).collect();
+    let mut machine = machine.start();
+    machine.kill();
+    let messages: String = builds.into_iter().map(Background::finish).collect();
+    assert_eq!(messages.matches("✔ built").count(), 5, "{messages}");
+    let key = machine.key().parse().expect("a key");
+    assert_eq!(machine.store().head(&key).expect("the feed").len(), 5);
+}
+
+/// The build has a temporary node, and so has each download.
+#[test]
+fn downloads_and_new_node_work_beside_temporary_node() {
+    let alice = machine();
+    alice.sandbox.ok(["build", "a", "b", "c"]);
+    let alice = alice.start();
+    let bob = machine();
+    bob.trust("alice", &alice);
+    alice.trust("bob", &bob);
+    bob.sandbox.ok(["peer", "add", &alice.address]);
+    let build = spin(&bob.sandbox);
+    bob.wait_for_verdict("c", 0);
+    for fetch in ["a", "b", "c"].map(|name| Background::start(&bob.sandbox, &["fetch", name])) {
+        fetch.finish();
+    }
+    let bob = bob.start();
+    bob.wait_for_event("connected");
+    drop(build);
+    bob.wait_for_event("disconnected");
+    bob.sandbox.build("large");
+    wait_until(|| alice.sandbox.run(["why", "large"]).code == 0);
+}
