@@ -40,7 +40,7 @@ for uri in [build.build_type, run.builder.id]:
     if not urllib.parse.urlsplit(uri).scheme:
         raise ValueError(f"not a URI: {uri!r}")
 for one in [*statement.pb.subject, *build.resolved_dependencies]:
-    print(one.name, one.digest["blake3"])
+    print(one.name, *one.digest.values())
 "#;
 
 fn script(text: &str) -> Command {
@@ -99,7 +99,9 @@ fn independent_tools_verify_envelope() {
     let found = check_statement(&statement);
     assert_eq!(found.code, 0, "{}", found.err);
     let lines: Vec<_> = found.out.lines().collect();
-    assert_eq!(lines[..2], [format!("out {b}"), format!("from {a}")], "{}", found.out);
+    let sum = run_with_stdin(Command::new("sha256sum"), b"a\n").out;
+    let file = format!("out/a.txt {}", &sum[..64]);
+    assert_eq!(lines[..3], [format!("out {b}"), file, format!("from {a}")], "{}", found.out);
     // Invalid statements are rejected.
     for (pointer, value) in [
         ("/subject", json!([])),

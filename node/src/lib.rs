@@ -41,6 +41,7 @@ mod document;
 pub mod driver;
 pub mod eval;
 pub mod fetch;
+pub mod intoto;
 pub mod judgement;
 pub mod key;
 pub mod net;

@@ -18,18 +18,31 @@ use crate::{
 /// The media type of the payload. It is part of the signed bytes.
 const PAYLOAD_TYPE: &str = "application/vnd.in-toto+json";
 
+/// A file in an output. It is a subject of its own, so that common tools can check it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct OutputFile {
+    /// The name of the output, a slash, and the path in it. The path is empty if the output is a file.
+    pub name: String,
+    /// The SHA-256 hash of the content.
+    pub sha256: [u8; 32],
+}
+
 fn digest(nar: &NarHash) -> Value {
     json!({ "blake3": nar.to_hex() })
 }
 
 /// Returns the in-toto statement, or null if `signed` is not an attestation. If `action` is `Some`,
 /// the statement lists the inputs of the action.
-fn statement(signed: &Signed, action: Option<&Action>) -> Value {
+fn statement(signed: &Signed, action: Option<&Action>, files: &[OutputFile]) -> Value {
     let Body::Built(built) = &signed.statement().body else { return Value::Null };
     let subject: Vec<_> = built
         .outputs
         .iter()
         .map(|(name, output)| json!({ "name": name.as_str(), "digest": digest(&output.nar) }))
+        .chain(files.iter().map(|file| {
+            let sha256 = data_encoding::HEXLOWER.encode(&file.sha256);
+            json!({ "name": file.name, "digest": { "sha256": sha256 } })
+        }))
         .collect();
     let dependencies: Vec<_> = match action {
         Some(Action::Build(build)) => build
@@ -66,8 +79,13 @@ fn statement(signed: &Signed, action: Option<&Action>) -> Value {
 
 /// Returns the DSSE envelope of an attestation as JSON. `key` must be the key of the attester who
 /// signed it.
-pub fn envelope(signed: &Signed, action: Option<&Action>, key: &SigningKey) -> Value {
-    let payload = statement(signed, action).to_string();
+pub fn envelope(
+    signed: &Signed,
+    action: Option<&Action>,
+    files: &[OutputFile],
+    key: &SigningKey,
+) -> Value {
+    let payload = statement(signed, action, files).to_string();
     // The signing context already includes the start of DSSE's framing: `DSSEv1`, the length of the
     // type, and the type.
     let framed = format!("{} {payload}", payload.len());
@@ -133,7 +151,7 @@ mod tests {
             execution_proof: None,
             platform: Platform { engine: name("v8-1"), arch: name("riscv64"), os: name("freebsd") },
         }));
-        let envelope = envelope(&attestation, Some(&action), &key());
+        let envelope = envelope(&attestation, Some(&action), &[], &key());
         let attester = attestation.statement().attester;
         assert_eq!(envelope["payloadType"], PAYLOAD_TYPE);
         assert_eq!(envelope["signatures"][0]["keyid"], attester.to_string());
@@ -170,6 +188,6 @@ mod tests {
             kind: FailureKind::Trap,
             platform: Platform::current(Name::new("v8-1").unwrap()),
         };
-        assert_eq!(statement(&signed(Body::Failed(failure)), None), Value::Null);
+        assert_eq!(statement(&signed(Body::Failed(failure)), None, &[]), Value::Null);
     }
 }

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 
 use protocol::{key::AttesterKey, statement::Body};
 use serde_json::json;
+use store::GetError;
 use trust::roster::SELF;
 
 use crate::{
@@ -65,16 +66,24 @@ impl Export {
         let store = context.store()?;
         let action = target::find(context, &store, &self.project, target)?.require_action()?;
         let own = AttesterKey::from_signing_key(&key);
-        let attestation = store.claims(&action)?.into_iter().rev().find(|signed| {
-            signed.statement().attester == own && matches!(signed.statement().body, Body::Built(_))
+        let claims = store.claims(&action)?;
+        let found = claims.iter().rev().find_map(|signed| match &signed.statement().body {
+            Body::Built(built) if signed.statement().attester == own => Some((signed, built)),
+            _ => None,
         });
-        let Some(attestation) = attestation else {
+        let Some((attestation, built)) = found else {
             let what = format!("this machine has not signed {action}");
             return Err(CliError::new(Code::NotFound, what)
                 .hint("run `assize build --share ATTR` to share the package and sign the build"));
         };
+        let files = node::intoto::output_files(&store, &built.outputs).map_err(|e| match e {
+            GetError::Missing { .. } => {
+                CliError::from(e).hint("run `assize build` to build it again")
+            }
+            _ => e.into(),
+        })?;
         let known = store.action(&action)?;
-        let envelope = protocol::intoto::envelope(&attestation, known.as_ref(), &key);
+        let envelope = protocol::intoto::envelope(attestation, known.as_ref(), &files, &key);
         file::write(&self.output, |file| Ok(writeln!(file, "{envelope}")?))
     }
 }
