@@ -3,15 +3,16 @@
 use std::{
     fs,
     io::{BufRead as _, BufReader, Read},
-    process::Child,
+    process::{Child, Command},
     thread,
     time::{Duration, Instant},
 };
 
 use rustix::process::{Pid, Signal, kill_process};
 use tests::{
-    Sandbox,
+    CommandOutput, Sandbox,
     machine::{Machine, STEP_TIMEOUT},
+    run_command,
 };
 
 const ASSIZE: &str = env!("CARGO_BIN_EXE_assize");
@@ -152,4 +153,33 @@ fn downloads_and_new_node_work_beside_temporary_node() {
     bob.wait_for_event("disconnected");
     bob.sandbox.build("large");
     wait_until(|| alice.sandbox.run(["why", "large"]).code == 0);
+}
+
+/// Runs a line in a shell that finds the program.
+fn shell(sandbox: &Sandbox, line: &str) -> CommandOutput {
+    let model = sandbox.command([""; 0]);
+    let mut command = Command::new("bash");
+    command.envs(model.get_envs().filter_map(|(name, value)| Some((name, value?))));
+    command.arg("-c").arg(format!("PATH=\"${{0%/*}}:$PATH\"; {line}")).arg(ASSIZE);
+    command.current_dir(sandbox.project());
+    run_command(command)
+}
+
+#[test]
+fn report_contains_verifiable_evidence() {
+    let sandbox = Sandbox::new(ASSIZE);
+    sandbox.ok(["demo", "--keep", "kept"]);
+    sandbox.fails(&["demo", "--keep", "kept"], 1, &["does not exist yet"]);
+    sandbox.ok("--home kept/dave audit report -o report.html".split(' '));
+    let report = fs::read_to_string(sandbox.project().join("report.html")).expect("the report");
+    let command =
+        report.split(['<', '>']).find(|text| text.starts_with("sed ")).expect("a command");
+    let checked = shell(&sandbox, command);
+    assert!(checked.out.contains("! equivocated: entry "), "{checked:?}");
+
+    let as_dave =
+        |line: &str| sandbox.ok(format!("--home kept/dave {line} --file kept/project").split(' '));
+    as_dave("build --offline --no-substitute squares");
+    assert!(as_dave("audit show squares").starts_with("differs only in statements that do not"));
+    assert!(as_dave("audit reproduce --offline squares").contains("! carol: not counted"));
 }

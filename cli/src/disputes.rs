@@ -168,6 +168,9 @@ pub(crate) fn describe(action: &impl Display, package: &Name, dispute: &Dispute)
     let words: Vec<_> =
         dispute.severities.iter().map(|severity| severity_name(*severity)).collect();
     let words = match words.is_empty() {
+        true if dispute.sides.len() > 1 => {
+            Line::styled(Style::Busy, "differs only in statements that do not count")
+        }
         true => Line::styled(Style::Good, "no disagreement"),
         false => Line::styled(Style::Error, words.join(", ")),
     };

@@ -1,9 +1,10 @@
 //! Evidence files: statements, and proofs against keys.
 
-use std::{io::Write, path::Path, sync::Arc};
+use std::{collections::BTreeSet, io::Write, path::Path, sync::Arc};
 
 use protocol::{
     evidence::{self, Evidence, EvidenceError, UnverifiedEvidence},
+    id::ActionId,
     key::AttesterKey,
     limits,
 };
@@ -39,6 +40,28 @@ pub(crate) fn export_feeds(
         }
     }
     Ok(count)
+}
+
+/// Returns the statements about `actions`, and the evidence against their keys and against `keys`.
+pub(crate) fn collect(
+    store: &Store,
+    actions: impl IntoIterator<Item = ActionId>,
+    keys: impl IntoIterator<Item = AttesterKey>,
+) -> Result<Vec<Evidence>, CliError> {
+    let mut items = Vec::new();
+    for action in actions {
+        items.extend(store.claims(&action)?.into_iter().map(Evidence::Statement));
+    }
+    let keys: BTreeSet<_> = items.iter().map(Evidence::attester).chain(keys).collect();
+    for key in keys {
+        items.extend(store.key_evidence(&key)?);
+    }
+    Ok(items)
+}
+
+/// Returns the content of an evidence file.
+pub(crate) fn encode(items: &[Evidence]) -> Vec<u8> {
+    evidence::MAGIC.iter().copied().chain(items.iter().flat_map(Evidence::to_bytes)).collect()
 }
 
 /// A summary of an import: the number of items for each result.

@@ -5,7 +5,7 @@ use protocol::{
     statement::{Body, FailureKind, Signed},
 };
 use serde_json::{Value, json};
-use trust::{key_status::Invalidation, roster::SELF};
+use trust::{date::Day, key_status::Invalidation, roster::SELF};
 
 use crate::{
     context::Context,
@@ -59,6 +59,12 @@ pub(crate) fn describe(signed: &Signed) -> String {
         Body::Retract { first, last } => format!("retracts entries {first} to {last}"),
         Body::Succeed { successor, .. } => format!("replaces the key with {successor}"),
     }
+}
+
+/// Describes a statement in one line, with its entry and its date.
+pub(crate) fn describe_entry(signed: &Signed) -> String {
+    let statement = signed.statement();
+    format!("entry {}  {}  {}", statement.seq, Day::from_time(statement.time), describe(signed))
 }
 
 /// Converts a statement to JSON.

@@ -6,7 +6,13 @@
 
 mod machine;
 
-use std::{fs, path::Path, process::ExitCode, sync::mpsc, time::Instant};
+use std::{
+    fs,
+    path::{Path, PathBuf},
+    process::ExitCode,
+    sync::mpsc,
+    time::Instant,
+};
 
 use node::attest;
 use protocol::{
@@ -70,6 +76,18 @@ pub(crate) struct Demo {
     /// First build a C program with clang, which downloads the compiler and takes several minutes
     #[arg(long)]
     with_clang: bool,
+
+    /// Keep the stores and the project in this new directory, to practise `assize audit` on them
+    #[arg(long, value_name = "DIR")]
+    keep: Option<PathBuf>,
+}
+
+/// Creates the directory for `--keep`, and returns its absolute path.
+fn create_kept(path: &Path) -> Result<PathBuf, CliError> {
+    fs::create_dir(path).and_then(|()| path.canonicalize()).map_err(|e| {
+        CliError::new(Code::Failed, format!("cannot create `{}`: {e}", path.display()))
+            .hint("choose a path that does not exist yet")
+    })
 }
 
 impl Demo {
@@ -79,7 +97,8 @@ impl Demo {
         }
         // The directory is removed at the end, even after an error or Ctrl-C.
         let dir = tempfile::Builder::new().prefix("assize-demo-").tempdir()?;
-        let path = dir.path().to_owned();
+        let kept = self.keep.as_deref().map(create_kept).transpose()?;
+        let path = kept.as_deref().unwrap_or(dir.path()).to_owned();
         let (done, ended) = mpsc::sync_channel(1);
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let story = std::thread::spawn(move || {
@@ -104,7 +123,14 @@ impl Demo {
         }
         let result = story.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic));
         dir.close()?;
-        result.map(|()| ExitCode::SUCCESS)
+        result?;
+        if let Some(kept) = kept {
+            context.tell(&format!(
+                "to investigate as Dave, run `assize audit list --home ../dave` in `{}`",
+                kept.join("project").display()
+            ));
+        }
+        Ok(ExitCode::SUCCESS)
     }
 }
 

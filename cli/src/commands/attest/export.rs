@@ -9,7 +9,7 @@ use trust::roster::SELF;
 
 use crate::{
     context::{Context, Project},
-    evidence_file::export_feeds,
+    evidence_file::{self, export_feeds},
     exit::{CliError, Code},
     file, output,
     statements::find_attester,
@@ -30,6 +30,10 @@ pub(crate) struct Export {
     /// with SLSA provenance in a DSSE envelope
     #[arg(long, value_name = "ATTR|act:…", conflicts_with_all = ["attesters", "from"])]
     in_toto: Option<String>,
+    /// Instead of feeds, write the statements of all attesters about one package, and the evidence
+    /// against their keys
+    #[arg(long, value_name = "ATTR|act:…", conflicts_with_all = ["attesters", "from", "in_toto"])]
+    package: Option<String>,
     #[command(flatten)]
     project: Project,
     /// File to write, or `-` for stdout
@@ -39,9 +43,10 @@ pub(crate) struct Export {
 
 impl Export {
     pub(super) fn run(self, context: &Context) -> Result<(), CliError> {
-        match &self.in_toto {
-            None => self.write_feeds(context),
-            Some(target) => self.write_in_toto(context, target),
+        match (&self.in_toto, &self.package) {
+            (Some(target), _) => self.write_in_toto(context, target),
+            (None, Some(target)) => self.write_package(context, target),
+            (None, None) => self.write_feeds(context),
         }
     }
 
@@ -54,6 +59,25 @@ impl Export {
             .collect::<Result<Vec<_>, _>>()?;
         let store = context.store()?;
         let count = file::write(&self.output, |file| export_feeds(&store, &keys, self.from, file))?;
+        self.report(context, count)
+    }
+
+    fn write_package(&self, context: &Context, target: &str) -> Result<(), CliError> {
+        let store = context.store()?;
+        let action = target::find(context, &store, &self.project, target)?.require_action()?;
+        let items = evidence_file::collect(&store, [action], [])?;
+        if items.is_empty() {
+            let what = format!("there are no statements about {action}");
+            return Err(CliError::new(Code::NotFound, what)
+                .hint("run `assize build --share` to share the package and sign the build"));
+        }
+        file::write(&self.output, |file| Ok(file.write_all(&evidence_file::encode(&items))?))?;
+        context
+            .tell("note: without whole feeds, the file does not prove that no vote was withdrawn");
+        self.report(context, items.len() as u64)
+    }
+
+    fn report(&self, context: &Context, count: u64) -> Result<(), CliError> {
         if context.json && !file::is_standard(&self.output) {
             return Ok(output::json("export", &json!({ "items": count }))?);
         }
@@ -74,7 +98,7 @@ impl Export {
         let Some((attestation, built)) = found else {
             let what = format!("this machine has not signed {action}");
             return Err(CliError::new(Code::NotFound, what)
-                .hint("run `assize build --share ATTR` to share the package and sign the build"));
+                .hint("run `assize build --share` to share the package and sign the build"));
         };
         let files = node::intoto::output_files(&store, &built.outputs).map_err(|e| match e {
             GetError::Missing { .. } => {

@@ -6,6 +6,7 @@ use protocol::{
     evidence::{self, Evidence, UnverifiedEvidence},
     key::AttesterKey,
     limits,
+    statement::Signed,
 };
 use serde_json::json;
 
@@ -15,7 +16,7 @@ use crate::{
     exit::CliError,
     file,
     output::{self, Style},
-    statements::describe,
+    statements::{describe, describe_entry, to_json},
 };
 
 /// Check the signatures in a file and show its contents, without using the store
@@ -29,29 +30,33 @@ pub(crate) struct Verify {
 impl Verify {
     pub(super) fn run(self, context: &Context) -> Result<(), CliError> {
         let bytes = file::read(&self.file, limits::EVIDENCE_BYTES_MAX)?;
-        let mut found: BTreeMap<AttesterKey, (u64, Vec<String>)> = BTreeMap::new();
+        let mut found: BTreeMap<AttesterKey, (Vec<Signed>, Vec<String>)> = BTreeMap::new();
         for item in evidence::read(&bytes).map_err(|e| evidence_error(&self.file, &e))? {
             let item = item
                 .and_then(UnverifiedEvidence::verify)
                 .map_err(|e| evidence_error(&self.file, &e))?;
             let (statements, proofs) = found.entry(item.attester()).or_default();
-            match describe_proof(&item) {
-                None => *statements += 1,
-                Some(proof) => proofs.push(proof),
+            proofs.extend(describe_proof(&item));
+            if let Evidence::Statement(signed) = item {
+                statements.push(signed);
             }
         }
         if context.json {
             let data: Vec<_> = found
                 .iter()
                 .map(|(key, (statements, proofs))| {
-                    json!({ "key": key, "statements": statements, "proofs": proofs })
+                    let entries: Vec<_> = statements.iter().map(to_json).collect();
+ json!({ "key": key, "statements": entries.len(), "entries": entries, "proofs": proofs })
                 })
                 .collect();
             return Ok(output::json("evidence", &data)?);
         }
         for (key, (statements, proofs)) in &found {
-            let statements = output::count(*statements, "statement");
-            output::say(&format!("{key}  {statements}, all signatures valid"))?;
+            let count = output::count(statements.len(), "statement");
+            output::say(&format!("{key}  {count}, all signatures valid"))?;
+            for signed in statements {
+                output::say(&format!("  {}", describe_entry(signed)))?;
+            }
             for proof in proofs {
                 output::say(&format!("  {} {proof}", Style::Busy.paint("!")))?;
             }

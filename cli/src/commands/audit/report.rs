@@ -3,15 +3,23 @@
 
 use std::path::PathBuf;
 
+use data_encoding::BASE64;
 use maud::html;
+use protocol::{evidence::Evidence, statement::Body};
+use store::Store;
+use trust::date::Day;
 
 use super::filter::{Filter, Findings};
 use crate::{
     context::Context,
     dashboard::page::{self, Plain},
     disputes::{Disagreement, describe, equivocation},
+    evidence_file,
     exit::CliError,
-    file, output,
+    file,
+    output::{self, Line},
+    statements::describe_entry,
+    target::displayed_name,
 };
 
 /// Write all disagreements to an HTML file, or to a JSON file with --json
@@ -27,21 +35,60 @@ pub(crate) struct Report {
 
 impl Report {
     pub(super) fn run(self, context: &Context) -> Result<(), CliError> {
-        let found = self.filter.find_matching(context, &context.store()?)?;
-        let report = match context.json {
-            true => output::envelope("disagreements", &found).to_string(),
-            false => html(&found),
+        let store = context.store()?;
+        let found = self.filter.find_matching(context, &store)?;
+        let actions = found.disputes.iter().filter_map(|one| one.action.parse().ok());
+        let keys = found.equivocations.iter().map(|one| one.key);
+        let items = evidence_file::collect(&store, actions, keys)?;
+        let evidence = evidence_file::encode(&items);
+        let report = if context.json {
+            let mut report = output::envelope("disagreements", &found);
+            report["data"]["evidence"] = BASE64.encode(&evidence).into();
+            report.to_string()
+        } else {
+            html(&found, &describe_equivocations(&store, &found, &items)?, &evidence)
         };
         file::write(&self.output, |to| Ok(to.write_all(report.as_bytes())?))
     }
 }
 
+/// The command that checks the evidence in a report.
+const CHECK_COMMAND: &str =
+    "sed -n 's/^evidence //p' report.html | base64 -d | assize attest verify -";
+
+/// Number of bytes of evidence in one line. It is a multiple of three, so that no line is padded.
+const LINE_BYTES: usize = 57;
+
+/// Describes each equivocation with its two statements.
+fn describe_equivocations(
+    store: &Store,
+    found: &Findings,
+    items: &[Evidence],
+) -> Result<Vec<Line>, CliError> {
+    let mut lines = Vec::new();
+    for item in items {
+        let Evidence::Equivocation(proof) = item else { continue };
+        let Some(one) = found.equivocations.iter().find(|one| one.key == proof.attester()) else {
+            continue;
+        };
+        lines.push(equivocation(one));
+        for signed in proof.statements() {
+            let mut line = Line::new(describe_entry(signed)).indented(1);
+            if let Body::Built(built) = &signed.statement().body {
+                line = line.and(format!("  package {}", displayed_name(store, &built.action)?));
+            }
+            lines.push(line);
+        }
+    }
+    Ok(lines)
+}
+
 /// Renders the report.
-fn html(found: &Findings) -> String {
+fn html(found: &Findings, equivocations: &[Line], evidence: &[u8]) -> String {
     let n = found.equivocations.len() + found.disputes.len();
-    let equivocations: Vec<_> = found.equivocations.iter().map(equivocation).collect();
     let body = html! {
         p {
+            "Written on " (Day::from_time(node::attest::now()).to_string()) ". "
             @match n {
                 0 => "No disagreements are known.",
                 1 => "One disagreement is known.",
@@ -50,11 +97,20 @@ fn html(found: &Findings) -> String {
         }
         @if !equivocations.is_empty() {
             h2 { "Keys that signed contradicting statements and have lost all their votes" }
-            (page::lines(&equivocations))
+            (page::lines(equivocations))
         }
         @for Disagreement { action, package, dispute } in &found.disputes {
             h2 { (Plain(package.as_str())) }
             (page::lines(&describe(action, package, dispute)))
+        }
+        @if n > 0 {
+            h2 { "Signed statements" }
+            p { "The text above is not signed, and its names were chosen by the author. To check the signatures and to read the statements, save this page as " code { "report.html" } " and run:" }
+            p { code { (CHECK_COMMAND) } }
+            details {
+                summary { "The statements with their signatures" }
+                pre { @for line in evidence.chunks(LINE_BYTES) { "\nevidence " (BASE64.encode(line)) } "\n" }
+            }
         }
     };
     page::standalone("Disagreements", &body).into_string()

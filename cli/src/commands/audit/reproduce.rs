@@ -12,23 +12,26 @@ use node::{
     rebuild::{RebuildError, Rebuilder, Subject},
 };
 use protocol::{
-    evidence::{self, Evidence},
     id::ActionId,
     name::Name,
     trace::{Divergence, Event, Trace},
 };
 use serde_json::json;
-use store::Store;
-use trust::audit::{ActionResult, Support};
+use trust::{
+    audit::{ActionResult, Dispute, Support},
+    roster::SELF,
+};
 
 use crate::{
     context::{Context, Project},
     disputes::describe_result,
+    evidence_file,
     exit::{CliError, Code},
     file,
     network::{self, Reach},
     output::{self, Style},
     rebuild::{rebuild_error, rebuilder},
+    statements::describe_invalidation,
     target,
 };
 
@@ -89,10 +92,12 @@ impl Reproduce {
         let tracer = Tracer { context, rebuilder: &rebuilder, subject: &subject, action: &action };
         let comparisons = self.compare_traces(&tracer, &traces)?;
         if let Some(to) = &self.output {
-            write_statements(&store, &action, to)?;
+            let items = evidence_file::collect(&store, [action], [])?;
+            file::write(to, |file| Ok(file.write_all(&evidence_file::encode(&items))?))?;
         }
-        let reproduced =
-            Reproduced { attesters: dispute.compare_claims(result.as_ref()), result, comparisons };
+        let attesters = dispute.compare_claims(result.as_ref());
+        let not_counted = not_counted(&dispute, &attesters);
+        let reproduced = Reproduced { result, attesters, not_counted, comparisons };
         match context.json {
             true => output::json("reproduced", &reproduced.to_json(&action))?,
             false => reproduced.print()?,
@@ -147,16 +152,12 @@ fn execute(
     }
 }
 
-/// Writes all statements about an action to an evidence file.
-fn write_statements(store: &Store, action: &ActionId, to: &Path) -> Result<(), CliError> {
-    let statements = store.claims(action)?;
-    file::write(to, |file| {
-        file.write_all(evidence::MAGIC)?;
-        for signed in statements {
-            file.write_all(&Evidence::Statement(signed).to_bytes())?;
-        }
-        Ok(())
-    })
+/// Returns the voters that are not among `counted`, each with the reason.
+fn not_counted(dispute: &Dispute, counted: &BTreeMap<Name, Support>) -> BTreeMap<Name, String> {
+    let invalid = dispute.claimants().filter_map(|(claimant, _)| {
+        Some((claimant.voter.clone()?, describe_invalidation(claimant.invalidated_by?)))
+    });
+    invalid.filter(|(name, _)| !counted.contains_key(name) && name.as_str() != SELF).collect()
 }
 
 /// The result on this machine, and its comparison with the claims and traces of others.
@@ -164,6 +165,7 @@ struct Reproduced<'t> {
     /// `None` if the results differ between executions.
     result: Option<ActionResult>,
     attesters: BTreeMap<Name, Support>,
+    not_counted: BTreeMap<Name, String>,
     comparisons: Vec<Comparison<'t>>,
 }
 
@@ -173,6 +175,7 @@ impl Reproduced<'_> {
             "action": action.to_string(),
             "result": self.result,
             "attesters": self.attesters,
+            "notCounted": self.not_counted,
             "traces": self.comparisons.iter().map(Comparison::to_json).collect::<Vec<_>>(),
         })
     }
@@ -190,6 +193,9 @@ impl Reproduced<'_> {
         for (name, support) in &self.attesters {
             let (style, sign, text) = describe_support(*support);
             output::say(&format!("{} {name}: {text}", style.paint(sign)))?;
+        }
+        for (name, reason) in &self.not_counted {
+            output::say(&format!("{} {name}: not counted: {reason}", Style::Busy.paint("!")))?;
         }
         self.comparisons
             .iter()
