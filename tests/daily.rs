@@ -12,7 +12,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use tests::{
     CommandOutput, Sandbox,
     machine::{Machine, STEP_TIMEOUT},
-    run_command,
+    manual, repository, run_command,
 };
 
 const ASSIZE: &str = env!("CARGO_BIN_EXE_assize");
@@ -182,4 +182,32 @@ fn report_contains_verifiable_evidence() {
     as_dave("build --offline --no-substitute squares");
     assert!(as_dave("audit show squares").starts_with("differs only in statements that do not"));
     assert!(as_dave("audit reproduce --offline squares").contains("! carol: not counted"));
+}
+
+#[test]
+fn pasted_hints_work_in_other_directory() {
+    let machine = machine();
+    let sandbox = &machine.sandbox;
+    shell(sandbox, "mkdir 'my files' && mv *.* 'my files'");
+    for line in ["build --dry-run a", "show b", "log small", "show .", "policy test --policy one c"]
+    {
+        let first = shell(sandbox, &format!("assize {line} -f 'my files'"));
+        let hint = first.err.split('`').find(|part| part.starts_with("assize "));
+        let next = shell(sandbox, hint.unwrap_or_else(|| panic!("{line}: {first:?}")));
+        assert!(!next.out.is_empty() && !next.err.contains("error"), "{first:?}\n{next:?}");
+    }
+    assert_eq!(sandbox.ok(["store", "ls"]).lines().count(), 4, "`a` was not requested");
+    let full = shell(sandbox, "assize store ls > /dev/full");
+    assert!(full.err.contains("hint: the disk is full"), "{full:?}");
+}
+
+fn page(name: &str) -> String {
+    fs::read_to_string(repository().join("docs").join(name)).expect("the page")
+}
+
+#[test]
+fn first_example_of_fetch_is_valid() {
+    let sandbox = Sandbox::new(ASSIZE);
+    sandbox.write("build.jsonnet", manual::blocks(&page("fetching.md"), "jsonnet")[0]);
+    sandbox.fails(&["build", "--offline", "six"], 1, &["network access is disabled"]);
 }

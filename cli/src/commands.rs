@@ -32,9 +32,12 @@ mod watch;
 mod why;
 mod worker;
 
+use clap::{CommandFactory as _, FromArgMatches as _};
+
 use crate::{
     context::Context,
     exit::{self, CliError, Code},
+    hints::Hints,
     output::Colour,
 };
 
@@ -116,22 +119,28 @@ enum Command {
 impl Cli {
     /// Parses the command line and runs the command.
     pub(crate) fn main() -> ExitCode {
-        match <Self as clap::Parser>::try_parse() {
-            Ok(cli) => cli.run(),
+        let mut command = Self::command();
+        let matches = command.try_get_matches_from_mut(std::env::args_os());
+        match matches.and_then(|matches| Ok((Self::from_arg_matches(&matches)?, matches))) {
+            Ok((cli, matches)) => cli.run(&Hints::new(&command, &matches)),
             Err(error) => report_clap_error(&error),
         }
     }
 
-    fn run(self) -> ExitCode {
+    fn run(self, hints: &Hints) -> ExitCode {
         self.color.decide();
         if let Command::Worker(worker) = self.command {
             return worker.run();
         }
         let json = self.json;
         let context = Context::new(self.home, json, self.quiet);
-        match context.and_then(|context| dispatch(self.command, &context)) {
+        let result = context.and_then(|mut context| {
+            context.hints = hints.clone();
+            dispatch(self.command, &context)
+        });
+        match result {
             Ok(code) => code,
-            Err(error) => error.report(json),
+            Err(error) => error.complete_hint(hints).report(json),
         }
     }
 }

@@ -24,6 +24,7 @@ use store::{Notice, OpenError, Store, StoreEvent};
 
 use crate::{
     exit::{self, CliError, Code},
+    hints::Hints,
     output::{self, Style},
 };
 
@@ -45,6 +46,7 @@ pub(crate) struct Context {
     pub(crate) home: PathBuf,
     pub(crate) json: bool,
     pub(crate) quiet: bool,
+    pub(crate) hints: Hints,
     executable: PathBuf,
     config_file: PathBuf,
 }
@@ -71,7 +73,14 @@ impl Context {
             Ok(strategy) if !own.exists() => strategy.config_dir().join("assize/config.jsonnet"),
             _ => own,
         };
-        Ok(Self { home, json, quiet, executable: std::env::current_exe()?, config_file })
+        Ok(Self {
+            home,
+            json,
+            quiet,
+            hints: Hints::default(),
+            executable: std::env::current_exe()?,
+            config_file,
+        })
     }
 
     /// Opens the store, side by side with other commands.

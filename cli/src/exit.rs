@@ -2,7 +2,12 @@
 
 use std::{error::Error, fmt, io, path::Path, process::ExitCode};
 
-use crate::output::{self, Style};
+use rustix::io::Errno;
+
+use crate::{
+    hints::Hints,
+    output::{self, Style},
+};
 
 /// The list of exit codes in `assize --help`.
 pub(crate) const CODES_HELP: &str = "\
@@ -121,6 +126,20 @@ impl CliError {
 
     pub(crate) fn hint(mut self, hint: impl Into<String>) -> Self {
         self.hint = Some(hint.into());
+        self
+    }
+
+    /// Completes the commands in the hint. A full disk replaces the hint, because it can make any
+    /// step fail.
+    pub(crate) fn complete_hint(mut self, hints: &Hints) -> Self {
+        // Errors from other processes arrive as text.
+        let (text, _) = self.summary();
+        if [Errno::NOSPC, Errno::DQUOT].iter().any(|errno| text.contains(&errno.to_string())) {
+            self.code = Code::Failed;
+            return self
+                .hint("the disk is full; free some space, for example with `assize store gc`");
+        }
+        self.hint = self.hint.map(|hint| hints.complete(&hint));
         self
     }
 

@@ -23,6 +23,7 @@ mod disputes;
 mod evidence_file;
 mod exit;
 mod file;
+mod hints;
 mod log_file;
 mod network;
 mod output;

@@ -88,7 +88,7 @@ impl Target {
                 Code::NotFound,
                 format!("the inputs of `{}` have not been built yet", self.label),
             )
-            .hint(format!("run `assize build {}` first", self.label))
+            .hint("run `assize build` first")
         })
     }
 }

@@ -31,7 +31,7 @@ pub enum SourceError {
         source: store::PackError,
     },
     /// The source has changed since it was evaluated, or the store rejected it.
-    #[error("cannot add source `{path}` to the store; it may have changed since the evaluation")]
+    #[error("cannot add source `{path}` to the store")]
     AddArchive {
         path: PathBuf,
         #[source]

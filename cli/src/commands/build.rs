@@ -10,6 +10,7 @@ use crate::{
     build_output::{self, OutputArgs, RequestedOutput, requested_outputs},
     context::{Context, Project, label},
     exit::{CliError, Code},
+    hints::quote,
     output::{self, Style},
     progress::Display,
 };
@@ -157,7 +158,7 @@ impl Build {
             let is_in_store = outputs.is_some_and(|o| o.values().all(|o| store.contains(&o.nar)));
             let attribute = label(root, evaluation);
             if !is_in_store {
-                missing.get_or_insert_with(|| attribute.clone());
+                missing.get_or_insert_with(|| quote(&root.attribute));
             }
             data.push(serde_json::json!({
                 "attribute": attribute,
@@ -175,7 +176,8 @@ impl Build {
         if context.json {
             output::json("plan", &data)?;
         } else if let Some(attribute) = missing {
-            context.tell(&format!("run `assize why --all {attribute}` to see all dependencies"));
+            let hint = format!("run `assize why --all {attribute}` to see all dependencies");
+            context.tell(&context.hints.complete(&hint));
         }
         Ok(())
     }

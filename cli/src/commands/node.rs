@@ -2,9 +2,10 @@
 
 use std::{
     fs::File,
+    io::Write as _,
     net::SocketAddr,
     os::unix::process::CommandExt as _,
-    path::PathBuf,
+    path::{Path, PathBuf},
     process::{Command as Process, ExitCode, Stdio},
     sync::{Arc, Mutex, PoisonError},
     time::{Duration, Instant},
@@ -240,13 +241,7 @@ impl Run {
                 Err(error) => return Err(error.into()),
             }
             if process.try_wait()?.is_some() && NodeClient::connect(&context.home).is_err() {
-                let words = std::fs::read(&log)?;
-                let words = words.get(usize::try_from(before).unwrap_or(0)..).unwrap_or_default();
-                let mut error = CliError::new(Code::Failed, "the node failed to start");
-                for line in String::from_utf8_lossy(words).lines() {
-                    error = error.detail(line);
-                }
-                return Err(error.hint(format!("see the log in `{}`", log.display())));
+                return Err(start_error(&log, before));
             }
         };
         let status = context.block_on(async move { node.status().await })??;
@@ -270,6 +265,21 @@ impl Run {
         ));
         Ok(ExitCode::SUCCESS)
     }
+}
+
+/// Returns the error of a node that has ended. `before` is the earlier length of its log.
+fn start_error(log: &Path, before: u64) -> CliError {
+    let error = CliError::new(Code::Failed, "the node failed to start");
+    let words = std::fs::read(log).unwrap_or_default();
+    let words = words.get(usize::try_from(before).unwrap_or(0)..).unwrap_or_default();
+    if words.ends_with(b"\n") {
+        let error = String::from_utf8_lossy(words).lines().fold(error, CliError::detail);
+        return error.hint(format!("see the log in `{}`", log.display()));
+    }
+    // The node could not write its error. Find out why.
+    let written = File::options().append(true).open(log).and_then(|mut log| log.write_all(b"\n"));
+    let cause = written.err();
+    error.caused_by(cause.as_ref().map(|e| e as _)).hint("run `assize node run` to see the error")
 }
 
 fn parse_addresses(texts: &[String]) -> Result<Vec<Multiaddr>, CliError> {

@@ -36,15 +36,13 @@ impl Show {
             let (what, hint) = match ran_without_outputs(&store, &id)? {
                 true => (
                     "was executed here, but has no outputs",
-                    format!("run `assize log {label}` to see its log"),
+                    "run `assize log` to see its log".into(),
                 ),
                 false if self.target.starts_with("act:") => (
                     "is not in the store",
                     format!("run `assize attest rebuild {id}` to execute it here"),
                 ),
-                false => {
-                    ("has not been built yet", format!("run `assize build {label}` to build it"))
-                }
+                false => ("has not been built yet", "run `assize build` to build it".into()),
             };
             return Err(
                 CliError::new(Code::NotFound, format!("`{label}` ({id}) {what}")).hint(hint)

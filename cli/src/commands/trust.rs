@@ -131,6 +131,12 @@ impl TrustCommand {
     pub(crate) fn run(self, context: &Context) -> Result<ExitCode, CliError> {
         match self {
             Self::Add { name, key, groups, operator, until, note } => {
+                if context.roster().read()?.get(&name).is_some_and(|known| known.key != key) {
+                    let what = format!("`{name}` is already in the roster, with another key");
+                    return Err(CliError::new(Code::Policy, what).hint(format!(
+                        "to replace the key, run `assize trust remove {name}` first"
+                    )));
+                }
                 let groups = groups.into_iter().collect();
                 let until = until.map(Day::end);
                 let attester = Attester { key, groups, operator, until, note };

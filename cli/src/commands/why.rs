@@ -114,6 +114,7 @@ fn print_next_step(
             "the action was executed here, but has no outputs; run `assize log {action}` to see its log"
         ));
     } else if let Some(next) = next_step(verdict) {
+        let next = context.hints.complete(&next);
         output::print_error(&format!("{}: {next}", Style::Hint.paint("hint")));
     }
     Ok(())

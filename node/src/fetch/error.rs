@@ -162,6 +162,10 @@ pub enum FetchError {
         found: Vec<String>,
     },
 
+    /// The index has files of the version, but all of them have other hashes.
+    #[error("no file of {location} has the hash {expected}; files of that version: {}", List(.found))]
+    NoFileWithHash { location: String, expected: Sri, found: Vec<String> },
+
     /// The version has several files, and the index lacks the hashes that would identify the right
     /// one.
     #[error("{location} has several files, and the index has no {} hashes to identify the right one: {}", .algorithm, List(.found))]
@@ -214,6 +218,12 @@ impl FetchError {
             Self::Transport { source, .. } if is_certificate(source) => {
                 Some("if your network has its own CA, set SSL_CERT_FILE to the file that contains its certificate".into())
             }
+            Self::Transport { source, .. } if is_offline(source) => Some(
+                "there is no network, or the host is unknown; check the connection, or add `--offline` to use only files on this machine".into(),
+            ),
+            Self::NoFileWithHash { .. } => {
+                Some("check the hash; to see the hash of one of these files, name it in the field `file`".into())
+            }
             Self::Status { .. }
             | Self::Transport { .. }
             | Self::Stalled { .. }
@@ -232,7 +242,7 @@ impl FetchError {
                 Some(format!("install {install}, or set a URL template in `fetch.mirrors.{mirror}`"))
             }
             Self::ClientFailed { client, .. } => {
-                Some(format!("check that {client} itself can download the package; Assize uses its configuration"))
+                Some(format!("check the network, and that {client} itself can download the package; Assize uses its configuration"))
             }
             Self::NoFile { .. } | Self::AmbiguousFile { .. } => {
                 Some("name the file: `pypi:NAME@VERSION#FILE`".into())
@@ -291,6 +301,19 @@ fn is_certificate(error: &ureq::Error) -> bool {
     }
 }
 
+fn is_offline(error: &ureq::Error) -> bool {
+    use std::io::ErrorKind::{NetworkDown, NetworkUnreachable};
+    match error {
+        ureq::Error::HostNotFound | ureq::Error::Timeout(ureq::Timeout::Resolve) => true,
+        // Failed DNS lookups have no kind of their own.
+        ureq::Error::Io(e) => {
+            matches!(e.kind(), NetworkUnreachable | NetworkDown)
+                || e.to_string().starts_with("failed to lookup address")
+        }
+        _ => false,
+    }
+}
+
 /// Failed DNS lookups do not count as transient. A retry would take as long to fail, and usually
 /// the name is wrong or the machine is offline.
 fn is_transient(error: &ureq::Error) -> bool {
@@ -307,9 +330,8 @@ fn is_transient(error: &ureq::Error) -> bool {
                 | Kind::TimedOut
                 | Kind::WouldBlock
                 | Kind::HostUnreachable
-                | Kind::NetworkUnreachable
-                | Kind::NetworkDown
         ),
+        ureq::Error::Timeout(ureq::Timeout::Resolve) => false,
         ureq::Error::Timeout(_) | ureq::Error::ConnectionFailed => true,
         _ => false,
     }

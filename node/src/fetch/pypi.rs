@@ -301,7 +301,13 @@ fn choose(files: &[Entry], wanted: &Wanted) -> Result<Url, FetchError> {
         // file is right.
         [only] => Ok(only.url.clone()),
         [] => Err(none()),
-        all if all.iter().all(|f| f.hashes.contains_key(algorithm)) => Err(none()),
+        all if all.iter().all(|f| f.hashes.contains_key(algorithm)) => {
+            Err(FetchError::NoFileWithHash {
+                location: wanted.location.to_owned(),
+                expected: wanted.sri.clone(),
+                found: names(),
+            })
+        }
         _ => Err(FetchError::AmbiguousFile {
             location: wanted.location.to_owned(),
             algorithm,
@@ -402,7 +408,7 @@ global.trusted-host='t.example:8443'
         assert_eq!(name(&all, 2, None).unwrap(), "six-1.16.0-py2.py3-none-any.whl");
         assert_eq!(name(&all, 9, Some("six-1.16.0.tar.gz")).unwrap(), "six-1.16.0.tar.gz");
         assert!(
-            matches!(name(&all, 3, None), Err(FetchError::NoFile { found, .. }) if found.len() == 2)
+            matches!(name(&all, 3, None), Err(FetchError::NoFileWithHash { found, .. }) if found.len() == 2)
         );
         assert!(matches!(name(&all, 2, Some("six.whl")), Err(FetchError::NoFile { .. })));
         assert_eq!(name(&[old.clone(), plain.clone()], 9, None).unwrap(), "six-1.16.tar.gz");

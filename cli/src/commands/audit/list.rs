@@ -26,12 +26,15 @@ impl List {
         found.equivocations.iter().try_for_each(|one| equivocation(one).print_data())?;
         found.disputes.iter().try_for_each(|one| disagreement(one).print_data())?;
         let n = found.equivocations.len() + found.disputes.len();
-        context.tell(&match n {
-            0 => "no disagreements found".into(),
-            n => format!(
-                "{} found; run `assize audit show act:…` for details",
-                output::count(n, "disagreement")
-            ),
+        let count = output::count(n, "disagreement");
+        context.tell(&match found.disputes.first() {
+            None if n == 0 => "no disagreements found".into(),
+            None => {
+                format!("{count} found; run `assize audit report -o report.html` for the proof")
+            }
+            Some(first) => {
+                format!("{count} found; run `assize audit show {}` for details", first.action)
+            }
         });
         Ok(())
     }
