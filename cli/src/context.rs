@@ -266,15 +266,16 @@ impl Context {
 
     /// Returns this machine's key. Creates it on first use.
     pub(crate) fn key(&self) -> Result<SigningKey, CliError> {
-        let keys = self.keys();
-        let (key, made) = keys.load_or_create()?;
-        if made {
-            self.tell(&format!(
-                "created this machine's key, {}; run `assize key backup DIR` to back it up",
-                AttesterKey::from_signing_key(&key)
-            ));
+        Ok(self.keys().load_or_create()?.0)
+    }
+
+    /// Recommends a backup of the key. The key matters only when there are other machines.
+    pub(crate) fn recommend_backup(&self) {
+        if self.keys().path().exists() {
+            self.tell(
+                "others know this machine by its key; run `assize key backup DIR` to back it up",
+            );
         }
-        Ok(key)
     }
 
     pub(crate) fn roster(&self) -> RosterFile {

@@ -299,7 +299,7 @@ async fn show_overview(State(shown): SharedState) -> Response {
 async fn show_peers(State(shown): SharedState) -> Response {
     match shown.status().await {
         Ok(status) => {
-            let body = overview::peers(&status);
+            let body = overview::peers(&status, shown.context.peer_labels());
             Page { title: "Peers".into(), section: "/peers", live: true, body }.into_response()
         }
         Err(error) => failed(&error),

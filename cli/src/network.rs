@@ -123,6 +123,17 @@ impl Context {
         Ok((Substituter::new(self.judgement(store, None)?, node), local))
     }
 
+    /// Returns a function that formats a peer id, with the roster's name for the key in its ticket.
+    pub(crate) fn peer_labels(&self) -> impl Fn(&str) -> String + use<> {
+        // An invalid file only costs the names. The node reports it.
+        let owners = PeersFile::new(&self.home).read().unwrap_or_default().owners;
+        let roster = self.roster().read().unwrap_or_default();
+        move |id| match owners.get(id).and_then(|key| roster.name_of(&key.parse().ok()?)) {
+            Some(name) => format!("{name} ({id})"),
+            None => id.to_owned(),
+        }
+    }
+
     /// Describes for users what other nodes can see of this store.
     pub(crate) fn shared(&self) -> Result<String, CliError> {
         let count = store::count_shared_actions(&self.home).map_err(store::LookupError::from)?;

@@ -20,10 +20,20 @@ use crate::{
 /// Maximum size of a policy file, in bytes.
 const POLICY_BYTES_MAX: u64 = 1 << 20;
 
-/// Reads a policy, which is given as the name of a preset or the path of a file.
+/// Parses a rule such as `2 of alice,bob,carol`, and returns its policy.
+pub(crate) fn parse_threshold(text: &str) -> Option<Value> {
+    let (count, names) = text.split_once(" of ")?;
+    let names: Vec<_> = names.split(',').map(str::trim).collect();
+    Some(json!({ "rule": { "atLeast": count.trim().parse::<u32>().ok()?, "of": names } }))
+}
+
+/// Reads a policy, which is given as the name of a preset, a threshold or the path of a file.
 pub(crate) fn read_policy(text: &str) -> Result<Value, CliError> {
     if Preset::from_name(text).is_some() {
         return Ok(Value::from(text));
+    }
+    if let Some(policy) = parse_threshold(text) {
+        return Ok(policy);
     }
     let bytes = file::read(Path::new(text), POLICY_BYTES_MAX)
         .map_err(|e| e.hint(format!("choose a file, or one of the presets {}", preset_names())))?;

@@ -354,11 +354,12 @@ fn status(context: &Context) -> Result<ExitCode, CliError> {
     }
     output::say(&format!("reachable  {}", network::reachable(reachable)))?;
     output::say(&format!("visible    {}", output::plain(&context.shared()?)))?;
+    let label = context.peer_labels();
     for (id, address) in peers {
-        output::say(&format!("connected  {}  {}", text(id), text(address)))?;
+        output::say(&format!("connected  {}  {}", text(&label(id)), text(address)))?;
     }
     for id in absent {
-        output::say(&format!("offline    {}", text(id)))?;
+        output::say(&format!("offline    {}", text(&label(id))))?;
     }
     for (id, address) in neighbours.iter().filter(|(id, _)| !peers.contains_key(*id)) {
         output::say(&format!("nearby     {}  {}", text(id), text(address)))?;

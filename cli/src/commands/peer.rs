@@ -11,17 +11,18 @@ use node::{
     },
 };
 use protocol::{
-    key::AttesterKey,
     limits::TICKET_ADDRESSES_MAX,
     ticket::{Ticket, TicketError},
 };
 use qrcode::{EcLevel, QrCode, render::unicode};
+use trust::roster::SELF;
 
 use crate::{
     context::Context,
     exit::{CliError, Code},
     network::parse_address,
     output,
+    statements::find_attester,
 };
 
 /// Manage the nodes that your node connects to
@@ -76,7 +77,10 @@ impl PeerCommand {
             Self::List => list(context, &file)?,
             Self::Remove { id } => {
                 let known = |peers: &mut Peers| match id.parse() {
-                    Ok(peer) => peers.peers.remove(&peer).is_some(),
+                    Ok(peer) => {
+                        peers.owners.remove(&id);
+                        peers.peers.remove(&peer).is_some()
+                    }
                     Err(_) => false,
                 };
                 if !file.change(|peers| Ok(known(peers)))? {
@@ -106,6 +110,7 @@ fn add_ticket(context: &Context, file: &PeersFile, ticket: &Ticket) -> Result<()
     }
     context.tell(&format!("your node will connect to {node} whenever it runs"));
     if let Some(key) = ticket.attester {
+        file.change(|peers| Ok(peers.owners.insert(node.to_string(), key.to_string())))?;
         context
             .tell(&format!("to trust the builds of its owner, run `assize trust add NAME {key}`"));
     }
@@ -150,7 +155,8 @@ fn invite(context: &Context, qr: bool) -> Result<(), CliError> {
         addresses.retain(|address| !peers::is_loopback(address));
     }
     let addresses = addresses.iter().take(TICKET_ADDRESSES_MAX).map(ToString::to_string).collect();
-    let attester = context.keys().load()?.map(|key| AttesterKey::from_signing_key(&key));
+    let attester = Some(find_attester(context, SELF)?);
+    context.recommend_backup();
     let node = peers::key_of(&id).ok_or_else(|| {
         CliError::new(Code::Unreachable, "the key of the running node has an unsupported type")
     })?;

@@ -3,7 +3,7 @@
 use std::process::ExitCode;
 
 use serde_json::{Value, json};
-use trust::policy::Preset;
+use trust::policy::{Policy, Preset};
 
 use crate::{
     commands::why::Subject,
@@ -11,7 +11,7 @@ use crate::{
     exit::{CliError, Code},
     file,
     output::{self, Style},
-    policy::{Change, changes, describe, preset_names, read_policy},
+    policy::{Change, changes, describe, parse_threshold, preset_names, read_policy},
 };
 
 /// Show the policy, choose a preset, or test another policy
@@ -21,11 +21,13 @@ pub(crate) enum PolicyCommand {
     /// Show the current policy, and any notes about it
     #[command(after_help = examples!("assize policy show"))]
     Show,
-    /// Switch to a preset, unless you have written a configuration yourself
+    /// Switch to a preset or a simple rule, unless you have written a configuration yourself
     #[command(after_help = examples!("assize policy use majority"))]
     Use {
-        /// Name of the preset: local-only, solo, one, majority, two-thirds or strict
-        preset: String,
+        /// Preset (local-only, solo, one, majority, two-thirds or strict), or a rule such as
+        /// '2 of alice,bob,self'
+        #[arg(value_name = "PRESET|RULE")]
+        policy: String,
     },
     /// Explain the verdict that another policy would give
     ///
@@ -51,7 +53,7 @@ impl PolicyCommand {
     pub(crate) fn run(self, context: &Context) -> Result<ExitCode, CliError> {
         match self {
             Self::Show => show(context)?,
-            Self::Use { preset } => use_preset(context, &preset)?,
+            Self::Use { policy } => use_policy(context, &policy)?,
             Self::Test { subject, policy } => {
                 return subject.explain(context, Some(read_policy(&policy)?), false);
             }
@@ -95,29 +97,55 @@ fn show(context: &Context) -> Result<(), CliError> {
     Ok(())
 }
 
-fn use_preset(context: &Context, preset: &str) -> Result<(), CliError> {
-    let Some(preset) = Preset::from_name(preset) else {
-        return Err(CliError::new(Code::Usage, format!("unknown preset `{preset}`"))
-            .hint(format!("choose one of {}", preset_names())));
+/// The text before and after the policy in a configuration that `assize policy use` has written.
+const CONFIG_START: &str =
+    "// All other settings have their defaults: see docs/config.md.\n{\n  policy: ";
+const CONFIG_END: &str = ",\n}\n";
+
+/// Returns `true` if `assize policy use` could have written this configuration.
+fn is_generated(config: &str) -> bool {
+    let policy = config.strip_prefix(CONFIG_START).and_then(|rest| rest.strip_suffix(CONFIG_END));
+    let is_threshold = |policy: Value| {
+        policy
+            == json!({ "rule": { "atLeast": policy["rule"]["atLeast"], "of": policy["rule"]["of"] } })
+    };
+    policy.is_some_and(|policy| {
+        Preset::from_name(policy.trim_matches('\'')).is_some()
+            || serde_json::from_str(policy).is_ok_and(is_threshold)
+    })
+}
+
+fn use_policy(context: &Context, text: &str) -> Result<(), CliError> {
+    let policy = match (Preset::from_name(text), parse_threshold(text)) {
+        (Some(preset), _) => format!("'{}'", preset.name()),
+        (None, Some(policy)) => {
+            Policy::compile(&policy, &context.roster().read()?, node::attest::now()).map_err(
+                |e| {
+                    CliError::from_error(Code::Policy, &e)
+                        .hint("run `assize trust list` to see the names; this machine is `self`")
+                },
+            )?;
+            policy.to_string()
+        }
+        (None, None) => {
+            return Err(CliError::new(Code::Usage, format!("unknown preset `{text}`")).hint(
+                format!(
+                    "choose one of {}, or a rule such as '2 of alice,bob,self'",
+                    preset_names()
+                ),
+            ));
+        }
     };
     let path = context.config_file();
-    let text = |preset: &Preset| {
-        let preset = preset.name();
-        format!(
-            "// All other settings have their defaults: see docs/config.md.\n{{\n  policy: '{preset}',\n}}\n"
-        )
-    };
-    // A file that this command wrote may be replaced, unless the user has changed it.
-    let chosen = |known: String| Preset::ALL.iter().any(|preset| text(preset) == known);
-    if path.exists() && !std::fs::read_to_string(path).is_ok_and(chosen) {
-        let preset = preset.name();
+    if path.exists() && !std::fs::read_to_string(path).is_ok_and(|known| is_generated(&known)) {
         let what = format!("`{}` was written by hand, so it is not changed", path.display());
-        return Err(CliError::new(Code::Policy, what)
-            .hint(format!("set `policy: '{preset}'` in that file")));
+        return Err(
+            CliError::new(Code::Policy, what).hint(format!("set `policy: {policy}` in that file"))
+        );
     }
     let path = context.home.join("config.jsonnet");
     context.create_home()?;
-    file::write(&path, |file| Ok(file.write_all(text(&preset).as_bytes())?))?;
+    file::write(&path, |file| Ok(write!(file, "{CONFIG_START}{policy}{CONFIG_END}")?))?;
     context.tell(&format!("wrote `{}`", path.display()));
     Ok(())
 }

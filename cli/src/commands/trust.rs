@@ -8,7 +8,7 @@ use serde_json::json;
 use store::Store;
 use trust::{
     date::Day,
-    roster::{Attester, Roster, RosterError},
+    roster::{Attester, Roster, RosterError, SELF},
     verdict::Outcome,
 };
 
@@ -17,6 +17,7 @@ use crate::{
     exit::{CliError, Code},
     file,
     output::{self, Style},
+    statements::find_attester,
     target::package_name,
 };
 
@@ -72,8 +73,12 @@ pub(crate) enum TrustCommand {
         groups: Vec<Name>,
     },
     /// Print the roster, for others to import
-    #[command(after_help = examples!("assize trust export > roster.json"))]
-    Export,
+    #[command(after_help = examples!("assize trust export --as office > roster.json"))]
+    Export {
+        /// Include this machine, under this name
+        #[arg(long = "as", value_name = "NAME")]
+        own_name: Option<Name>,
+    },
     /// Add the attesters from a roster that `export` printed
     ///
     /// Fails if a name or a key is already used by a different entry in your roster.
@@ -89,8 +94,9 @@ fn key_or_ticket(text: &str) -> Result<AttesterKey, String> {
         return text.parse().map_err(|e: protocol::key::KeyError| e.to_string());
     }
     let ticket: Ticket = text.parse().map_err(|e: protocol::ticket::TicketError| e.to_string())?;
-    let key =
-        ticket.attester.ok_or("the ticket contains no key; its owner has not created one yet")?;
+    let key = ticket
+        .attester
+        .ok_or("the ticket contains no key; ask its owner to run `assize peer invite` again")?;
     // Convert the key to text and parse it again, because a ticket is untrusted input. This applies
     // the same checks as to a key that the user types.
     key.to_string().parse().map_err(|e: protocol::key::KeyError| e.to_string())
@@ -147,6 +153,9 @@ impl TrustCommand {
                 })?;
                 print(context, |n| *n == name)?;
                 print_policy_notes(context)?;
+                if context.roster().read()?.len() == 1 {
+                    context.recommend_backup();
+                }
             }
             Self::List => print(context, |_| true)?,
             Self::Remove { name } => remove(context, &name)?,
@@ -157,7 +166,7 @@ impl TrustCommand {
                 })?;
                 print(context, |n| *n == name)?;
             }
-            Self::Export => output::raw(context.roster().read()?.to_json().as_bytes())?,
+            Self::Export { own_name } => export(context, own_name)?,
             Self::Import { file } => import(context, &file)?,
         }
         Ok(ExitCode::SUCCESS)
@@ -259,15 +268,27 @@ fn remove(context: &Context, name: &Name) -> Result<(), CliError> {
     Ok(())
 }
 
+fn export(context: &Context, own_name: Option<Name>) -> Result<(), CliError> {
+    let mut roster = context.roster().read()?;
+    match own_name {
+        Some(name) => roster.add(name, Attester::new(find_attester(context, SELF)?))?,
+        None => context.tell("note: to include this machine, add `--as NAME`"),
+    }
+    Ok(output::raw(roster.to_json().as_bytes())?)
+}
+
 fn import(context: &Context, path: &std::path::Path) -> Result<(), CliError> {
     let bytes = file::read(path, ROSTER_BYTES_MAX)?;
     let text = String::from_utf8(bytes).map_err(|e| CliError::from_error(Code::Failed, &e))?;
     let others = Roster::parse(&text)?;
+    let own = context.keys().path().exists().then(|| find_attester(context, SELF)).transpose()?;
     let count = context.roster().change(|roster| {
         let mut added = 0;
         for (name, attester) in others.iter() {
             // An identical entry is not a conflict.
-            if roster.get(name) != Some(attester) {
+            if own == Some(attester.key) {
+                context.tell(&format!("skipped `{name}`: here, this machine is called `self`"));
+            } else if roster.get(name) != Some(attester) {
                 roster.add(name.clone(), attester.clone())?;
                 added += 1;
             }

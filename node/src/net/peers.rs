@@ -59,6 +59,10 @@ pub struct Peers {
     /// The addresses of each peer, without the peer id at their end.
     #[serde(with = "by_id")]
     pub peers: BTreeMap<PeerId, Vec<Multiaddr>>,
+    /// The attester key in the ticket of each peer. A ticket can name any key, so this is only for
+    /// display.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub owners: BTreeMap<String, String>,
 }
 
 /// Serializes peer ids as text, and checks the limits when deserializing.

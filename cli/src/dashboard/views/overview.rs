@@ -128,11 +128,11 @@ fn health(survey: &Survey, status: &NodeStatus, free: Option<u64>) -> Vec<Line> 
 }
 
 /// Renders the peers page.
-pub(in crate::dashboard) fn peers(status: &NodeStatus) -> Markup {
+pub(in crate::dashboard) fn peers(status: &NodeStatus, label: impl Fn(&str) -> String) -> Markup {
     let row = |id: &str, address: &str, style, word: &str| {
         html! {
             td { (page::styled(style, word)) }
-            td { code { (Plain(id)) } }
+            td { code { (Plain(label(id))) } }
             td { code { (Plain(address)) } }
         }
     };
