@@ -15,6 +15,7 @@ mod aot;
 mod content;
 mod engine;
 mod errno;
+mod estimate;
 mod frames;
 mod job;
 mod limits;
@@ -91,6 +92,8 @@ pub enum Progress<'p> {
         module: &'p str,
         /// Size of the WebAssembly module.
         bytes: usize,
+        /// The estimated progress. It is 0 only in the first event.
+        percent: u8,
     },
     /// A step has started.
     Step {
@@ -359,7 +362,8 @@ impl Builder {
             else {
                 continue;
             };
-            let compiling = || progress(Progress::Compiling { module, bytes: wasm.len() });
+            let compiling =
+                |percent| progress(Progress::Compiling { module, bytes: wasm.len(), percent });
             let begun = Instant::now();
             let memory = limits.process_memory();
             let code = self.modules.compiled(wasm, memory, code_left, compiling);

@@ -33,7 +33,7 @@ pub struct Running {
 pub enum Activity {
     Preparing,
     Fetching,
-    Compiling,
+    Compiling { percent: u8 },
     Executing { step: usize, steps: usize },
 }
 
@@ -104,7 +104,7 @@ impl ActionLock {
     ) -> impl Fn(Progress<'_>) + Send + Sync {
         move |progress| {
             match progress {
-                Progress::Compiling { .. } => self.show(Activity::Compiling),
+                Progress::Compiling { percent, .. } => self.show(Activity::Compiling { percent }),
                 Progress::Step { step, total } => {
                     self.show(Activity::Executing { step, steps: total });
                 }

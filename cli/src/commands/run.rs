@@ -16,8 +16,8 @@ use crate::{
     build_output::requested_outputs,
     context::{Context, Project, label},
     exit::{CliError, Code},
-    output::{self, Style, bytes},
-    progress::Display,
+    output::{self, Style},
+    progress::{Display, Meter},
     target,
 };
 
@@ -137,13 +137,8 @@ impl Run {
         let (path, wasm) =
             self.program(&archive, only.main.as_deref(), derivation_name(&evaluation, only))?;
         let builder = Builder::new(store.clone(), &std::env::current_exe()?);
-        let compiling = || {
-            context.tell(&format!(
-                "{} {path} to machine code ({}), which is needed only once",
-                Style::Dim.paint("compiling"),
-                bytes(wasm.len() as u64)
-            ));
-        };
+        drop(display);
+        let compiling = Meter::compiling(context, &path, wasm.len());
         let memory = limits.process_memory();
         let compiled = builder.modules().compiled(wasm, memory, limits.code(), compiling);
         let compiled = context.block_on(compiled)?.map_err(|e| {

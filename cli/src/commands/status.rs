@@ -32,7 +32,7 @@ impl Status {
             let activity = match activity {
                 Activity::Preparing => "preparing".into(),
                 Activity::Fetching => "fetching".into(),
-                Activity::Compiling => "compiling".into(),
+                Activity::Compiling { percent } => format!("compiling, about {percent}%"),
                 Activity::Executing { step, steps } => format!("step {step} of {steps}"),
             };
             let line = format!("{name:width$}  {activity:11}  {time}  process {pid}  {action}");

@@ -61,8 +61,8 @@ impl Live {
             Event::Progress { action, progress } => {
                 let Some(execution) = seen.executions.get_mut(action) else { return };
                 match progress {
-                    Progress::Compiling { module, .. } => {
-                        execution.doing = format!("compiling {module}")
+                    Progress::Compiling { module, percent, .. } => {
+                        execution.doing = format!("compiling {module}, about {percent}%")
                     }
                     Progress::Step { step, total: of } => {
                         execution.doing = format!("step {step} of {of}")

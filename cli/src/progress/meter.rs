@@ -1,5 +1,5 @@
-//! Shows the progress of a download. On a terminal, this is a single line that is repainted.
-//! Elsewhere, a new line is printed at regular intervals.
+//! Shows the progress of a download or a compilation. On a terminal, this is a single line that is
+//! repainted. Elsewhere, a new line is printed at regular intervals.
 
 use std::{
     io::Write as _,
@@ -8,12 +8,30 @@ use std::{
 };
 
 use super::{Mode, REPAINT_INTERVAL};
-use crate::output::{bytes, duration, print_error};
+use crate::{
+    context::Context,
+    output::{bytes, duration, plain, print_error},
+};
 
 /// Interval between progress lines if stderr is not a terminal.
 const LINE_INTERVAL: Duration = Duration::from_secs(10);
 
-/// The progress of a download.
+pub(super) fn compiling_begins(name: &str, size: usize) -> String {
+    let size = bytes(size as u64);
+    plain(&format!("compiling {name} to machine code ({size}), which is needed only once"))
+}
+
+/// Describes a compilation that has taken `time` so far.
+pub(super) fn compiling(name: &str, percent: u8, time: Duration) -> String {
+    // At both ends, the estimate says little about the remaining time.
+    let left = match u32::from(percent) {
+        done @ 5..90 => format!(", {} left", duration(time * (100 - done) / done)),
+        _ => String::new(),
+    };
+    plain(&format!("compiling {name}, about {percent}%{left}"))
+}
+
+/// The progress of a download or a compilation.
 pub(crate) struct Meter {
     label: &'static str,
     total: u64,
@@ -37,6 +55,23 @@ impl Meter {
 
     /// Sets the number of bytes received.
     pub(crate) fn set(&self, done: u64) {
+        self.show(|time| {
+            let rate = bytes((done as f64 / time.as_secs_f64().max(0.001)) as u64);
+            let total = bytes(self.total);
+            format!("{} {} of {total}, {rate}/s ({})", self.label, bytes(done), duration(time))
+        });
+    }
+
+    /// Returns a function that shows the progress of compiling a module with `size` bytes.
+    pub(crate) fn compiling(context: &Context, name: &str, size: usize) -> impl FnMut(u8) {
+        let meter = Self::new("compiling", size as u64, context.quiet, context.json);
+        move |percent| match percent {
+            0 => context.tell(&compiling_begins(name, size)),
+            _ => meter.show(|time| compiling(name, percent, time)),
+        }
+    }
+
+    fn show(&self, line: impl FnOnce(Duration) -> String) {
         let pause = match self.mode {
             Mode::Tree => REPAINT_INTERVAL,
             Mode::Lines => LINE_INTERVAL,
@@ -47,16 +82,7 @@ impl Meter {
             return;
         }
         *said = Instant::now();
-        let time = self.begun.elapsed();
-        let rate = (done as f64 / time.as_secs_f64().max(0.001)) as u64;
-        let line = format!(
-            "{} {} of {}, {}/s ({})",
-            self.label,
-            bytes(done),
-            bytes(self.total),
-            bytes(rate),
-            duration(time)
-        );
+        let line = line(self.begun.elapsed());
         match self.mode {
             Mode::Tree => self.paint(&line),
             _ => print_error(&line),
@@ -71,7 +97,8 @@ impl Meter {
 
 impl Drop for Meter {
     fn drop(&mut self) {
-        if self.mode == Mode::Tree {
+        let was_shown = self.last_shown.get_mut().is_ok_and(|last| *last != self.begun);
+        if self.mode == Mode::Tree && was_shown {
             self.paint("");
         }
     }

@@ -11,7 +11,10 @@ use node::{
 };
 use protocol::id::DerivationId;
 
-use super::Line;
+use super::{
+    Line,
+    meter::{compiling, compiling_begins},
+};
 use crate::{
     output::{Style, bytes, duration, plain},
     verdict::summary,
@@ -56,6 +59,8 @@ pub(super) struct Running {
     /// The unfinished last line of the log.
     line: Vec<u8>,
     reminded: Instant,
+    /// The start of the first step. The time before it was spent on the compiler or on waiting.
+    first_step: Option<Instant>,
 }
 
 /// A message for the user.
@@ -108,13 +113,14 @@ impl State {
                     tail: VecDeque::new(),
                     line: Vec::new(),
                     reminded: now,
+                    first_step: None,
                 };
                 self.running.insert(*id, running);
                 Some(Message::Started(message))
             }
             Event::Waiting { pid } => Some(self.running.get_mut(id)?.wait_for(pid)),
             Event::Reused(time) => self.finish(id, "another command finished", time),
-            Event::Building(progress) => self.running.get_mut(id)?.build(progress),
+            Event::Building(progress) => self.running.get_mut(id)?.build(progress, now),
             Event::Fetching(progress) => {
                 self.running.get_mut(id)?.doing = fetching(progress);
                 None
@@ -137,8 +143,9 @@ impl State {
             }
             Event::Substituted(time) => self.finish(id, "downloaded", time),
             Event::Ended(time) => {
-                let past = if self.running.get(id)?.fetches { "fetched" } else { "built" };
-                self.finish(id, past, time)
+                let Running { fetches, first_step, .. } = *self.running.get(id)?;
+                let time = first_step.map_or(time, |begun| now - begun);
+                self.finish(id, if fetches { "fetched" } else { "built" }, time)
             }
             Event::Failed(_) => {
                 let Running { name, fetches, .. } = self.running.remove(id)?;
@@ -208,19 +215,21 @@ impl Running {
 
     /// Applies the progress of a build. Returns a message if a module is being compiled to machine
     /// code, because this takes a long time and happens only once.
-    fn build(&mut self, progress: Building<'_>) -> Option<Message> {
+    fn build(&mut self, progress: Building<'_>, now: Instant) -> Option<Message> {
         match progress {
-            Building::Compiling { module, bytes: size } => {
+            Building::Compiling { module, bytes: size, percent } => {
                 let name = module.rsplit('/').next().unwrap_or(module);
-                self.doing = plain(&format!(
-                    "compiling {name} to machine code ({}), which is needed only once",
-                    bytes(size as u64)
-                ));
-                return Some(Message::Notable(
-                    Line::default().plain(format!("  {}: {}", self.name, self.doing)),
-                ));
+                self.doing = compiling(name, percent, now - self.begun);
+                let line = format!("  {}: {}", self.name, compiling_begins(name, size));
+                return (percent == 0).then(|| Message::Notable(Line::default().plain(line)));
             }
-            Building::Step { step, total: of } => self.doing = format!("step {step} of {of}"),
+            Building::Step { step, total: of } => {
+                if step == 1 {
+                    self.first_step = Some(now);
+                    self.begun = now;
+                }
+                self.doing = format!("step {step} of {of}");
+            }
             Building::Log(log) => self.log(log),
         }
         None
@@ -322,13 +331,20 @@ pub(super) mod tests {
         assert_eq!((state.running.len(), state.failed, state.waiting()), (0, 1, 3));
         // Events for unknown derivations are ignored.
         assert_eq!(state.handle_event(&id(9), Event::Ended(Duration::ZERO), now), None);
-        let compiling = Building::Compiling { module: "/in/x/bin/x.wasm", bytes: 2048 };
+        let compiling = Building::Compiling { module: "/in/x/bin/x.wasm", bytes: 2048, percent: 0 };
         begin(&mut state, 3, "c", false, now);
         let said = state.handle_event(&id(3), Event::Building(compiling), now);
         assert_message(
             said,
             "  c: compiling x.wasm to machine code (2.0 KiB), which is needed only once",
         );
+        let later = now + Duration::from_secs(10);
+        let compiling = Building::Compiling { module: "/in/x.wasm", bytes: 2048, percent: 25 };
+        assert_eq!(state.handle_event(&id(3), Event::Building(compiling), later), None);
+        assert_eq!(state.running[&id(3)].doing, "compiling x.wasm, about 25%, 30 s left");
+        state.handle_event(&id(3), Event::Building(Building::Step { step: 1, total: 1 }), later);
+        let said = state.handle_event(&id(3), Event::Ended(later - now), later);
+        assert_message(said, "✔ built c 0.0 s");
     }
 
     #[test]

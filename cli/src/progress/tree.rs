@@ -7,8 +7,8 @@
 //! ├─ ▶ lua-lvm 2.1 s  lvm.c:1200: warning: …
 //! │      lvm.c:1100: note: …
 //! ├─ ↓ zlib-src 0.3 s  120.0 KiB of 1.4 MiB
-//! ├─ ⏸ lua-lapi
-//! └─ ⏸ and 12 more
+//! ├─ ○ lua-lapi
+//! └─ ○ and 12 more
 //! ∑ 2 running, 13 waiting, 20 done 6.0 s
 //! ```
 //!
@@ -78,7 +78,7 @@ fn branches(state: &State, now: Instant, room: usize, lines: &mut Vec<Line>) {
     if running.len() > shown {
         branch.add(Line::default().plain(format!("and {} more", running.len() - shown)));
     }
-    let wait = || Line::default().styled(Style::Dim, "⏸ ");
+    let wait = || Line::default().styled(Style::Dim, "○ ");
     for name in &state.next[..named] {
         branch.add(wait().plain(name));
     }
@@ -151,7 +151,7 @@ impl Branches<'_> {
 /// tree count as two columns.
 fn cut(Line(pieces): Line, width: usize) -> Line {
     let columns =
-        |c: char| if c.is_ascii() || "├└│─▶↓⏸∑…".contains(c) { 1 } else { 2 };
+        |c: char| if c.is_ascii() || "├└│─▶↓○∑…".contains(c) { 1 } else { 2 };
     let mut left = width;
     let mut cut = Vec::new();
     for (style, text) in pieces {
@@ -218,8 +218,8 @@ mod tests {
             all
             ├─ ▶ a 3.0 s\u{20}\u{20}
             ├─ ▶ b 3.0 s\u{20}\u{20}
-            ├─ ⏸ c
-            └─ ⏸ d
+            ├─ ○ c
+            └─ ○ d
             ∑ 2 running, 2 waiting, 7 done 3.0 s",
         );
         check(
@@ -229,12 +229,12 @@ mod tests {
             "
             all
             ├─ ▶ a 3.0 s\u{20}\u{20}
-            ├─ ⏸ b
-            ├─ ⏸ c
-            ├─ ⏸ d
-            ├─ ⏸ e
-            ├─ ⏸ f
-            └─ ⏸ and 92 more
+            ├─ ○ b
+            ├─ ○ c
+            ├─ ○ d
+            ├─ ○ e
+            ├─ ○ f
+            └─ ○ and 92 more
             ∑ 1 running, 97 waiting, 7 done 3.0 s",
         );
         check(&state(&[], &["b"], 0), 80, 24, "");
@@ -247,8 +247,8 @@ mod tests {
             "
             all
             ├─ ▶ a 3.0 s\u{20}\u{20}
-            ├─ ⏸ b
-            └─ ⏸ and 12 more
+            ├─ ○ b
+            └─ ○ and 12 more
             ∑ 1 running, 13 waiting (12 may be skipped), 7 done 3.0 s",
         );
     }
@@ -268,7 +268,7 @@ mod tests {
             │      1
             │      2
             │      3
-            └─ ⏸ b
+            └─ ○ b
             ∑ 1 running, 1 waiting, 7 done 3.0 s",
         );
         check(
@@ -279,7 +279,7 @@ mod tests {
             all
             ├─ ▶ a 3.0 s  4
             │      3
-            └─ ⏸ b
+            └─ ○ b
             ∑ 1 running, 1 waiting, 7 done 3.0 s",
         );
         check(

@@ -30,6 +30,7 @@ use tokio::{
 
 use super::{
     engine::{self, Refused},
+    estimate,
     frames::{self, FrameError},
     job::Frame,
 };
@@ -101,7 +102,9 @@ impl Modules {
     }
 
     /// Returns the path of the compiled code of `wasm`. If the module is not in the cache, or if its
-    /// code has been replaced, calls `compiling` and then compiles it.
+    /// code has been replaced, compiles it. `compiling` is then called with 0, and again whenever
+    /// the estimated percentage has grown.
+    ///
     /// The compiler may use `memory` bytes of memory, and the code may have `code` bytes. To stop the
     /// compiler, drop the future.
     ///
@@ -112,7 +115,7 @@ impl Modules {
         wasm: &[u8],
         memory: u64,
         code: u64,
-        compiling: impl FnOnce(),
+        compiling: impl FnMut(u8),
     ) -> Result<PathBuf, ModuleError> {
         let engine = engine::engine().map_err(ModuleError::Engine)?;
         let hash = blake3::Hasher::new().update_rayon(wasm).finalize().to_hex();
@@ -171,7 +174,7 @@ impl Modules {
         wasm: &[u8],
         memory: u64,
         code: u64,
-        compiling: impl FnOnce(),
+        compiling: impl FnMut(u8),
     ) -> Result<Option<Version>, ModuleError> {
         fs::create_dir_all(&self.directory).map_err(failed(&self.directory))?;
         let key = self.key()?;
@@ -185,10 +188,9 @@ impl Modules {
         if is_intact(&key, path) {
             return Ok(found);
         }
-        compiling();
         let mut new =
             tempfile::NamedTempFile::new_in(&self.directory).map_err(failed(&self.directory))?;
-        self.compile(wasm, memory, code, &mut new).await?;
+        self.compile(wasm, memory, code, &mut new, compiling).await?;
         let hash = keyed_digest(&key, path, new.path()).map_err(failed(new.path()))?;
         fs::write(&digest, hash.to_hex().as_str()).map_err(failed(&digest))?;
         new.persist(path).map_err(|e| failed(path)(e.error))?;
@@ -202,7 +204,9 @@ impl Modules {
         memory: u64,
         code: u64,
         to: &mut tempfile::NamedTempFile,
+        mut compiling: impl FnMut(u8),
     ) -> Result<(), ModuleError> {
+        compiling(0);
         let mut child = Command::from(process::worker(&self.executable, "compile"))
             .arg(memory.to_string())
             .stdin(Stdio::piped())
@@ -212,6 +216,7 @@ impl Modules {
             .spawn()
             .map_err(failed(&self.executable))?;
         let (input, output) = (child.stdin.take(), child.stdout.take());
+        let progress = estimate::report(child.id(), wasm, compiling);
         let answer = async {
             if let Some(mut input) = input {
                 // If the worker refuses the module early, it closes its stdin, and this write
@@ -237,7 +242,11 @@ impl Modules {
                 _ => Err(closed()),
             }
         };
-        match answer.await {
+        let answer = tokio::select! {
+            answer = answer => answer,
+            never = progress => match never {},
+        };
+        match answer {
             Err(ModuleError::Communication(FrameError::Closed)) => match child.wait().await {
                 Ok(status) => Err(ModuleError::Crashed(status)),
                 Err(e) => Err(ModuleError::Communication(e.into())),

@@ -1,0 +1,76 @@
+//! Estimates the progress of a compiler process, because wasmtime reports none.
+//!
+//! The estimate compares the CPU time of the process with the length of the code. So it depends
+//! neither on the number of cores nor on the load of the machine.
+
+use std::{convert::Infallible, time::Duration};
+
+use wasmparser::{Parser, Payload};
+
+/// Interval between estimates.
+const ESTIMATE_INTERVAL: Duration = Duration::from_millis(250);
+
+/// Typical number of bytes of code that are compiled in one tick of the kernel's clock, which is
+/// 10 ms of CPU time. The 66 MB of clang take 60 to 110 s.
+const BYTES_PER_TICK: u64 = 7000;
+
+/// Calls `progress` whenever the estimated percentage has grown.
+pub(super) async fn report(
+    pid: Option<u32>,
+    wasm: &[u8],
+    mut progress: impl FnMut(u8),
+) -> Infallible {
+    let mut sections = Parser::new(0).parse_all(wasm).map_while(Result::ok);
+    let code = sections.find_map(|section| match section {
+        Payload::CodeSectionStart { size, .. } => Some(u64::from(size)),
+        _ => None,
+    });
+    let expected = 1 + code.unwrap_or(0) / BYTES_PER_TICK;
+    let mut reported = 0;
+    loop {
+        tokio::time::sleep(ESTIMATE_INTERVAL).await;
+        let percent = percent(pid.and_then(cpu_ticks).unwrap_or(0), expected);
+        if percent > reported {
+            reported = percent;
+            progress(percent);
+        }
+    }
+}
+
+/// Returns the sum of `utime` and `stime` of a process (proc_pid_stat(5)).
+fn cpu_ticks(pid: u32) -> Option<u64> {
+    let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
+    let fields = stat.rsplit_once(')')?.1.split_whitespace();
+    fields.skip(11).take(2).map(|field| field.parse::<u64>().ok()).sum()
+}
+
+/// Returns a percentage below 100. It grows more slowly after 70, because the machine may be slow.
+fn percent(used: u64, expected: u64) -> u8 {
+    match used.saturating_mul(100) / expected {
+        linear @ ..=70 => linear as u8,
+        linear => 99 - (29 * 30 / (linear - 40)) as u8,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn slow_compiler_approaches_the_end() {
+        let percents = [0, 35, 70, 71, 100, 200, u64::MAX].map(|used| percent(used, 100));
+        assert_eq!(percents, [0, 35, 70, 71, 85, 94, 99]);
+    }
+
+    #[tokio::test]
+    async fn busy_process_makes_progress() {
+        let mut shell = tokio::process::Command::new("sh");
+        let busy = shell.args(["-c", "while :; do :; done"]).kill_on_drop(true).spawn().unwrap();
+        let (sender, mut percents) = tokio::sync::mpsc::unbounded_channel();
+        // A module whose code section declares 128 MiB.
+        let wasm = b"\0asm\x01\0\0\0\x03\x01\0\x0a\x80\x80\x80\x40\0";
+        tokio::spawn(report(busy.id(), wasm, move |percent| _ = sender.send(percent)));
+        let first = tokio::time::timeout(Duration::from_secs(600), percents.recv()).await;
+        assert!(matches!(first, Ok(Some(1..50))), "{first:?}");
+    }
+}
