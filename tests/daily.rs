@@ -211,3 +211,12 @@ fn first_example_of_fetch_is_valid() {
     sandbox.write("build.jsonnet", manual::blocks(&page("fetching.md"), "jsonnet")[0]);
     sandbox.fails(&["build", "--offline", "six"], 1, &["network access is disabled"]);
 }
+
+#[test]
+fn exported_action_includes_outputs() {
+    let sandbox = &machine().sandbox;
+    let built = sandbox.json(&["build", "a"]);
+    sandbox.ok(["store", "export", built[0]["action"].as_str().unwrap(), "-o", "a.bundle"]);
+    assert_eq!(sandbox.json(&["store", "import", "a.bundle"])["nars"][0], built[0]["nar"]);
+    sandbox.fails(&["nar", "restore", "a.bundle", "o/."], 1, &["does not end in a file name"]);
+}

@@ -67,7 +67,11 @@ impl Archive {
 /// `index` is the index of `bytes`. Executable files get mode 0755, other files 0644 and
 /// directories 0755, as restricted by the umask. Nothing is synced.
 pub fn unpack(bytes: &[u8], index: &Index, to: &Path) -> Result<UnpackStats, UnpackError> {
-    let name = to.file_name().ok_or_else(|| UnpackError::NoName { path: to.to_owned() })?;
+    // `Path` ignores a dot at the end, but `o/.` is not a name for a new file.
+    let mut parts = to.as_os_str().as_bytes().rsplit(|byte| *byte == b'/');
+    let ends_in_dot = parts.find(|part| !part.is_empty()) == Some(b".");
+    let name = to.file_name().filter(|_| !ends_in_dot);
+    let name = name.ok_or_else(|| UnpackError::NoName { path: to.to_owned() })?;
     let parent = match to.parent() {
         Some(parent) if !parent.as_os_str().is_empty() => parent,
         _ => Path::new("."),

@@ -37,13 +37,16 @@ pub(crate) enum StoreCommand {
         #[arg(long)]
         repair: bool,
     },
-    /// Remove archives that are not pinned, and unused logs and compiled code
+    /// Remove archives that are not pinned, and old logs and compiled code
+    ///
+    /// Compiled code is kept until it has been unused for 30 days. Waits until no other command uses
+    /// the store.
     #[command(after_help = examples!("assize store gc --dry-run", "assize store gc --older-than 30"))]
     Gc {
         /// Only show what would be removed
         #[arg(long)]
         dry_run: bool,
-        /// Keep archives that were created or used in the last DAYS days
+        /// Keep archives that were added, and compiled code that was used, in the last DAYS days
         #[arg(long, value_name = "DAYS")]
         older_than: Option<u32>,
     },
@@ -68,6 +71,8 @@ pub(crate) enum StoreCommand {
     #[command(after_help = examples!("assize store pins"))]
     Pins,
     /// Write archives to a file that another store can import
+    ///
+    /// For a package or an action, the file contains the action and its outputs, but not its inputs.
     #[command(after_help = examples!("assize store export lua -o lua.bundle"))]
     Export {
         /// Attributes, which are built if necessary, or hashes (`nar:…`, `act:…`)
@@ -341,7 +346,12 @@ fn resolve_targets(
                     .map_err(|e: protocol::id::IdError| CliError::from_error(Code::Usage, &e))?,
             );
         } else if target.starts_with("act:") {
-            actions.insert(target::find(context, store, project, target)?.require_action()?);
+            let action = target::find(context, store, project, target)?.require_action()?;
+            match store.realisation(&action)? {
+                Some(built) => nars.extend(built.outputs.values().map(|output| output.nar)),
+                None => context.tell(&format!("note: {action} has no outputs on this machine")),
+            }
+            actions.insert(action);
         } else {
             let (root, evaluation) = context.evaluate(project, Some(target), Mode::Build)?;
             context.add_sources(store, &root, &evaluation)?;
