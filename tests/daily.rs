@@ -2,12 +2,14 @@
 
 use std::{
     fs,
-    io::{BufRead as _, BufReader, Read},
+    io::{BufRead as _, BufReader, Read, Write as _},
     process::{Child, Command},
     thread,
     time::{Duration, Instant},
 };
 
+use node::key::Keys;
+use protocol::{evidence::Evidence, statement::Statement};
 use rustix::process::{Pid, Signal, kill_process};
 use tests::{
     CommandOutput, Sandbox,
@@ -219,4 +221,38 @@ fn exported_action_includes_outputs() {
     sandbox.ok(["store", "export", built[0]["action"].as_str().unwrap(), "-o", "a.bundle"]);
     assert_eq!(sandbox.json(&["store", "import", "a.bundle"])["nars"][0], built[0]["nar"]);
     sandbox.fails(&["nar", "restore", "a.bundle", "o/."], 1, &["does not end in a file name"]);
+}
+
+/// Requests a page for monitoring from the running node.
+fn get(sandbox: &Sandbox, path: &str) -> String {
+    let mut stream = store::socket::connect(&sandbox.home().join("node.sock")).expect("a node");
+    write!(stream, "GET {path} HTTP/1.1\r\nHost: node\r\nConnection: close\r\n\r\n").unwrap();
+    std::io::read_to_string(stream).expect("a response")
+}
+
+#[test]
+fn monitoring_shows_equivocation_of_own_key() {
+    let machine = machine();
+    let sandbox = &machine.sandbox;
+    sandbox.build("a");
+    sandbox.ok(["node", "start"]);
+    wait_until(|| get(sandbox, "/metrics").contains("\nassize_actions_accepted 1\n"));
+    assert!(get(sandbox, "/health").ends_with("\nok\n"));
+
+    let store = machine.store();
+    let first = store.statements(&machine.key().parse().unwrap(), 0).next().unwrap().unwrap();
+    let key = Keys::new(sandbox.home()).load().expect("the key").expect("a key");
+    let second = Statement { time: 1, ..first.statement().clone() }.sign(&key).unwrap();
+    store.ingest([Evidence::Statement(second)]).expect("the store");
+    let health = get(sandbox, "/health");
+    assert!(health.starts_with("HTTP/1.1 503 ") && health.contains("cannot vote"), "{health}");
+    wait_until(|| get(sandbox, "/metrics").contains("\nassize_keys_equivocated 1\n"));
+    let metrics = get(sandbox, "/metrics");
+    assert!(metrics.contains("\nassize_own_key_invalid 1\n"), "{metrics}");
+    for line in metrics.lines().filter_map(|line| line.strip_prefix("# TYPE assize_")) {
+        let name = line.replace(" counter", "_total").replace(" gauge", "");
+        assert!(page("network.md").contains(&format!("`{name}`")), "{name} is not documented");
+    }
+    let log = sandbox.home().join("node.log");
+    wait_until(|| fs::read_to_string(&log).expect("the log").contains("Z listening on "));
 }

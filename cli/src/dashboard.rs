@@ -15,6 +15,7 @@
 mod guard;
 mod listener;
 mod live;
+mod monitor;
 pub(crate) mod page;
 mod plot;
 mod survey;
@@ -41,12 +42,12 @@ use serde::de::DeserializeOwned;
 use store::Store;
 use tokio::{net::TcpListener, sync::Semaphore, task, time};
 
-pub(crate) use live::Live;
+pub(crate) use self::{live::Live, monitor::Monitor};
 
 use self::{
     guard::{Admission, Guard, HEADERS},
     listener::LimitedListener,
-    survey::{Survey, Surveyor},
+    survey::Survey,
     views::{attesters, builds, disagreements, overview, packages, policy},
 };
 use crate::{
@@ -68,7 +69,6 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
 pub(crate) struct Dashboard {
     listener: TcpListener,
     guard: Guard,
-    live: Arc<Live>,
 }
 
 /// The state that all pages share.
@@ -78,8 +78,7 @@ struct DashboardState {
     node: NodeClient,
     /// `true` if the node rebuilds packages that others have built.
     watches: bool,
-    live: Arc<Live>,
-    surveyor: Surveyor,
+    monitor: Arc<Monitor>,
     guard: Guard,
     pages: Semaphore,
 }
@@ -111,17 +110,12 @@ impl Dashboard {
         })?;
         let guard = Guard::new(listener.local_addr()?)
             .map_err(|e| CliError::from_error(Code::Failed, &e))?;
-        Ok(Self { listener, guard, live: Arc::default() })
+        Ok(Self { listener, guard })
     }
 
     /// Returns the URL that contains the token.
     pub(crate) fn url(&self) -> String {
         self.guard.url()
-    }
-
-    /// Returns the receiver for events from the rebuilder.
-    pub(crate) fn live(&self) -> Arc<Live> {
-        self.live.clone()
     }
 
     /// Serves requests until this future is dropped.
@@ -131,20 +125,12 @@ impl Dashboard {
         store: Arc<Store>,
         node: NodeClient,
         watches: bool,
+        monitor: Arc<Monitor>,
     ) -> io::Result<()> {
-        let Self { listener, guard, live } = self;
-        let surveyor = Surveyor::start(context.clone(), store.clone());
+        let Self { listener, guard } = self;
         let pages = Semaphore::new(PAGES_RENDERED_MAX);
-        let shown = Arc::new(DashboardState {
-            context,
-            store,
-            node,
-            watches,
-            live,
-            surveyor,
-            guard,
-            pages,
-        });
+        let shown =
+            Arc::new(DashboardState { context, store, node, watches, monitor, guard, pages });
         let router = Router::new()
             .route("/", get(show_overview))
             .route("/packages", get(list_packages))
@@ -246,7 +232,7 @@ impl DashboardState {
     ) -> Response {
         let made = async {
             let _place = self.pages.acquire().await.ok()?;
-            let latest = self.surveyor.latest().await?;
+            let latest = self.monitor.surveyor.latest().await?;
             let shown = self.clone();
             let make = move || match &*latest {
                 Ok(survey) => make(&shown, survey).map_or_else(|e| failed(&e), Page::into_response),
@@ -290,7 +276,12 @@ async fn show_overview(State(shown): SharedState) -> Response {
         Err(error) => return failed(&error),
     };
     let make = move |shown: &DashboardState, survey: &Survey| {
-        let body = overview::overview(survey, &shown.context.home, &status, &shown.live.activity());
+        let body = overview::overview(
+            survey,
+            &shown.context.home,
+            &status,
+            &shown.monitor.live.activity(),
+        );
         Ok(Page { title: "Overview".into(), section: "/", live: true, body })
     };
     shown.page(make).await
@@ -348,7 +339,7 @@ async fn show_disagreement(State(shown): SharedState, Path(action): Path<String>
 async fn download(State(shown): SharedState, Path(action): Path<String>) -> Response {
     let downloaded = async {
         let action = page::parse(&action)?;
-        let latest = shown.surveyor.latest().await;
+        let latest = shown.monitor.surveyor.latest().await;
         let Some(Ok(survey)) = latest.as_deref() else {
             return Err(CliError::new(
                 Code::Failed,
@@ -386,7 +377,7 @@ async fn show_attester(State(shown): SharedState, Path(name): Path<String>) -> R
 }
 
 async fn show_builds(State(shown): SharedState) -> Response {
-    let body = builds::builds(&shown.live.activity(), shown.watches);
+    let body = builds::builds(&shown.monitor.live.activity(), shown.watches);
     Page { title: "Builds".into(), section: "/builds", live: true, body }.into_response()
 }
 

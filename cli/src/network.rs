@@ -223,7 +223,13 @@ impl Log {
 
     pub(crate) fn write_line(&mut self, line: &str) {
         match &mut self.file {
-            Some(file) => file.write(line),
+            Some(file) => {
+                let time = output::time(node::attest::now());
+                file.write(&match line.strip_prefix('{').filter(|_| self.json) {
+                    Some(fields) => format!("{{\"time\":\"{time}\",{fields}"),
+                    None => format!("{time} {line}"),
+                });
+            }
             None => output::print_error(line),
         }
     }

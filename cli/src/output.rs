@@ -214,6 +214,12 @@ pub(crate) fn duration(time: std::time::Duration) -> String {
     }
 }
 
+/// Formats seconds since the Unix epoch according to RFC 3339: `2027-01-31T08:05:00Z`.
+pub(crate) fn time(seconds: u64) -> String {
+    let day = trust::date::Day::from_time(seconds);
+    format!("{day}T{:02}:{:02}:{:02}Z", seconds / 3600 % 24, seconds / 60 % 60, seconds % 60)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -232,6 +238,7 @@ mod tests {
             [bytes(0), bytes(1023), bytes(1024), bytes(5 << 30)],
             ["0 B", "1023 B", "1.0 KiB", "5.0 GiB"]
         );
+        assert_eq!(time(1_234_567_890), "2009-02-13T23:31:30Z");
         let seconds = std::time::Duration::from_secs;
         assert_eq!(
             [duration(seconds(3)), duration(seconds(42)), duration(seconds(65))],

@@ -28,6 +28,7 @@ use std::{
     io,
     net::{IpAddr, SocketAddr},
     path::{Path, PathBuf},
+    sync::Arc,
     time::Duration,
 };
 
@@ -125,6 +126,15 @@ fn socket_path(home: &Path) -> PathBuf {
     home.join("node.sock")
 }
 
+/// The source of the parts of `/health` and `/metrics` that the event loop does not know.
+pub trait Monitor: Send + Sync + 'static {
+    /// Returns the problems that keep the node from doing its work. May block.
+    fn problems(&self) -> Vec<String>;
+
+    /// Returns further metrics in the text format of OpenMetrics, without the final line.
+    fn metrics(self: Arc<Self>) -> impl Future<Output = String> + Send;
+}
+
 /// The control socket of a node, and the listener for metrics.
 pub struct Control {
     listener: UnixListener,
@@ -158,11 +168,13 @@ impl Control {
         self,
         commands: mpsc::Sender<Command>,
         dashboard: Option<String>,
+        monitor: Arc<impl Monitor>,
     ) -> io::Result<()> {
         let Self { listener, metrics, name } = self;
+        let for_health = monitor.clone();
         let monitoring = Router::new()
-            .route("/metrics", get(metrics_text))
-            .route("/health", get(health))
+            .route("/metrics", get(move |commands| metrics_text(commands, monitor)))
+            .route("/health", get(move |commands| health(commands, for_health)))
             .route("/ready", get(ready))
             .with_state(commands.clone());
         let control = Router::new()
@@ -284,15 +296,26 @@ async fn check_host(request: Request<Body>, next: Next) -> Result<HttpResponse, 
     }
 }
 
-async fn metrics_text(State(commands): Commands) -> Result<HttpResponse, StatusCode> {
-    let text = send_command(&commands, Command::Metrics).await?;
+async fn metrics_text(
+    State(commands): Commands,
+    monitor: Arc<impl Monitor>,
+) -> Result<HttpResponse, StatusCode> {
+    let text = monitor.metrics().await + &send_command(&commands, Command::Metrics).await?;
     let kind = "application/openmetrics-text; version=1.0.0; charset=utf-8";
     Ok(([(header::CONTENT_TYPE, kind)], text).into_response())
 }
 
-/// Succeeds if the event loop of the node responds.
-async fn health(State(commands): Commands) -> Result<&'static str, StatusCode> {
-    send_command(&commands, Command::Status).await.map(|_| "ok\n")
+/// Succeeds if the event loop of the node responds, and the monitor finds no problems.
+async fn health(
+    State(commands): Commands,
+    monitor: Arc<impl Monitor>,
+) -> Result<(StatusCode, String), StatusCode> {
+    send_command(&commands, Command::Status).await?;
+    let problems = tokio::task::spawn_blocking(move || monitor.problems()).await;
+    Ok(match problems.map_err(|_| StatusCode::SERVICE_UNAVAILABLE)?.as_slice() {
+        [] => (StatusCode::OK, "ok\n".into()),
+        problems => (StatusCode::SERVICE_UNAVAILABLE, problems.join("\n") + "\n"),
+    })
 }
 
 /// Succeeds if a peer is connected, or if none is configured.

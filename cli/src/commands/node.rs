@@ -27,7 +27,7 @@ use tokio::{
 
 use crate::{
     context::Context,
-    dashboard::{Dashboard, Live},
+    dashboard::{Dashboard, Monitor},
     exit::{CliError, Code},
     log_file::LogFile,
     network::{self, COMMAND_CAPACITY, Log, parse_address},
@@ -167,15 +167,15 @@ impl Run {
             stop_on_signal(commands.clone())?;
             tokio::spawn(notify_watchdog(commands.clone()));
             let watches = watch.is_some();
+            let monitor = Monitor::start(context.clone(), store.clone());
             if let Some(watch) = watch {
-                tokio::spawn(rebuild(watch, log, dashboard.as_ref().map(Dashboard::live)));
+                tokio::spawn(rebuild(watch, log, monitor.clone()));
             }
-            let controlled = tokio::spawn(
-                control.serve(commands.clone(), dashboard.as_ref().map(Dashboard::url)),
-            );
+            let url = dashboard.as_ref().map(Dashboard::url);
+            let controlled = tokio::spawn(control.serve(commands.clone(), url, monitor.clone()));
             if let Some(dashboard) = dashboard {
                 let node = NodeClient::InProcess(commands);
-                tokio::spawn(dashboard.serve(context.clone(), store, node, watches));
+                tokio::spawn(dashboard.serve(context.clone(), store, node, watches, monitor));
             }
             // This has no effect without systemd.
             let _ = sd_notify::notify(&[NotifyState::Ready]);
@@ -302,7 +302,7 @@ fn stop_on_signal(commands: mpsc::Sender<Command>) -> std::io::Result<()> {
 
 /// Rebuilds packages for as long as the node runs. If rebuilding fails, the error is logged and the
 /// node continues.
-async fn rebuild(watch: Watch, log: Arc<Mutex<Log>>, live: Option<Arc<Live>>) {
+async fn rebuild(watch: Watch, log: Arc<Mutex<Log>>, monitor: Arc<Monitor>) {
     let lock = |log: &Mutex<Log>, line: Option<String>| {
         if let Some(line) = line {
             log.lock().unwrap_or_else(PoisonError::into_inner).write_line(&line);
@@ -315,9 +315,7 @@ async fn rebuild(watch: Watch, log: Arc<Mutex<Log>>, live: Option<Arc<Live>>) {
     let events = log.clone();
     let observe = move |event: Event<'_>| {
         lock(&events, log_line(&event, json, quiet));
-        if let Some(live) = &live {
-            live.record_event(&event);
-        }
+        monitor.live.record_event(&event);
     };
     if let Err(error) = watch.run(observe, false).await {
         log.lock()
