@@ -8,8 +8,6 @@ use std::{
     time::{Duration, Instant},
 };
 
-use node::key::Keys;
-use protocol::{evidence::Evidence, statement::Statement};
 use rustix::process::{Pid, Signal, kill_process};
 use tests::{
     CommandOutput, Sandbox,
@@ -239,11 +237,7 @@ fn monitoring_shows_equivocation_of_own_key() {
     wait_until(|| get(sandbox, "/metrics").contains("\nassize_actions_accepted 1\n"));
     assert!(get(sandbox, "/health").ends_with("\nok\n"));
 
-    let store = machine.store();
-    let first = store.statements(&machine.key().parse().unwrap(), 0).next().unwrap().unwrap();
-    let key = Keys::new(sandbox.home()).load().expect("the key").expect("a key");
-    let second = Statement { time: 1, ..first.statement().clone() }.sign(&key).unwrap();
-    store.ingest([Evidence::Statement(second)]).expect("the store");
+    machine.equivocate();
     let health = get(sandbox, "/health");
     assert!(health.starts_with("HTTP/1.1 503 ") && health.contains("cannot vote"), "{health}");
     wait_until(|| get(sandbox, "/metrics").contains("\nassize_keys_equivocated 1\n"));

@@ -206,7 +206,7 @@ fn browser_shows_all_pages_without_errors() {
     }
     // Hostile content is shown as plain text.
     assert!(text("attester-mallory").contains(TAG));
-    let difference = text("difference-_");
+    let difference = text("difference-unnamed");
     assert!(difference.contains(&format!("{TAG}\\u{{202e}}\\u{{1b}}]0;owned")), "{difference}");
     assert!(
         difference.contains("<script>alert(2)</script>") && difference.len() < 1 << 20,
@@ -295,4 +295,17 @@ fn unauthorized_requests_are_refused() {
     let other = other.with_flag("--no-dashboard").start();
     other.sandbox.fails(&["dashboard"], 4, &["has no dashboard"]);
     assert!(fs::read_dir(other.sandbox.home()).expect("the store").count() > 0);
+}
+
+#[test]
+fn equivocation_is_a_disagreement_and_a_health_problem() {
+    let machine = Machine::new(ASSIZE);
+    machine.sandbox.build("a");
+    let machine = machine.start();
+    let client = HttpClient::new(&machine);
+    client.wait_for_text("/disagreements", "No disagreements");
+    machine.equivocate();
+    let page = client.wait_for_text("/disagreements", "contradicting statements in entry 0");
+    assert!(!page.contains("No disagreements"), "{page}");
+    client.wait_for_text("/", "this machine cannot vote");
 }

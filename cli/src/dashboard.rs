@@ -37,7 +37,11 @@ use axum::{
     routing::{get, post},
 };
 use maud::{Markup, html};
-use node::{control::NodeClient, driver::NodeStatus};
+use node::{
+    control::{Monitor as _, NodeClient},
+    driver::NodeStatus,
+    running,
+};
 use serde::de::DeserializeOwned;
 use store::Store;
 use tokio::{net::TcpListener, sync::Semaphore, task, time};
@@ -276,12 +280,9 @@ async fn show_overview(State(shown): SharedState) -> Response {
         Err(error) => return failed(&error),
     };
     let make = move |shown: &DashboardState, survey: &Survey| {
-        let body = overview::overview(
-            survey,
-            &shown.context.home,
-            &status,
-            &shown.monitor.live.activity(),
-        );
+        let problems = shown.monitor.problems();
+        let seen = shown.monitor.live.activity();
+        let body = overview::overview(survey, &shown.context.home, &status, &seen, &problems);
         Ok(Page { title: "Overview".into(), section: "/", live: true, body })
     };
     shown.page(make).await
@@ -377,7 +378,12 @@ async fn show_attester(State(shown): SharedState, Path(name): Path<String>) -> R
 }
 
 async fn show_builds(State(shown): SharedState) -> Response {
-    let body = builds::builds(&shown.monitor.live.activity(), shown.watches);
+    let mut of_commands = match running::list(&shown.context.home) {
+        Ok(all) => all,
+        Err(error) => return failed(&error.into()),
+    };
+    of_commands.retain(|running| running.pid != std::process::id());
+    let body = builds::builds(&shown.monitor.live.activity(), &of_commands, shown.watches);
     Page { title: "Builds".into(), section: "/builds", live: true, body }.into_response()
 }
 

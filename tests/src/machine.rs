@@ -10,10 +10,11 @@ use std::{
 
 use node::{attest, key::Keys, sharing};
 use protocol::{
+    evidence::Evidence,
     execution_proof::ExecutionProof,
     id::ActionId,
     output::Outputs,
-    statement::{Attestation, Body},
+    statement::{Attestation, Body, Statement},
 };
 use serde_json::Value;
 use store::Store;
@@ -175,6 +176,16 @@ impl Machine {
         store
             .append_signed(&key, attest::now(), [Body::Built(built)])
             .expect("the statement was signed");
+    }
+
+    /// Signs a second version of the first statement of this machine.
+    pub fn equivocate(&self) {
+        let own = self.key().parse().expect("a key");
+        let store = self.store();
+        let first = store.statements(&own, 0).next().expect("a statement").expect("the feed");
+        let key = Keys::new(store.home()).load().expect("the key").expect("a key");
+        let second = Statement { time: 1, ..first.statement().clone() }.sign(&key);
+        store.ingest([Evidence::Statement(second.expect("a signature"))]).expect("the store");
     }
 
     /// Fetches an attribute that no connected peer has. Finding a node that has the output may take

@@ -5,7 +5,7 @@
 
 use difference::{Row, RowKind};
 use maud::{DOCTYPE, Markup, PreEscaped, Render, html};
-use protocol::id::ActionId;
+use protocol::{id::ActionId, name::Name};
 
 use crate::{
     exit::CliError,
@@ -47,6 +47,7 @@ impl<T: AsRef<str>> Render for Plain<T> {
 /// Renders a page. `section` is the path of its entry in the navigation bar. If `live` is set, the
 /// page refreshes itself.
 pub(super) fn frame(title: &str, section: &str, live: bool, body: &Markup) -> Markup {
+    let machine = std::fs::read_to_string("/proc/sys/kernel/hostname");
     html! {
         (DOCTYPE)
         html lang="en" {
@@ -61,6 +62,7 @@ pub(super) fn frame(title: &str, section: &str, live: bool, body: &Markup) -> Ma
             body {
                 a.skip href="#content" { "Skip to the content" }
                 header {
+                    p { strong { "Assize" } @if let Ok(name) = &machine { " on " (Plain(name.trim())) } }
                     nav aria-label="Pages" {
                         ul {
                             @for (address, name) in PAGES {
@@ -138,6 +140,11 @@ pub(crate) fn lines<'l>(all: impl IntoIterator<Item = &'l Line>) -> Markup {
             @for one in all { li class={ "d" (one.depth.min(8)) } { (line(one)) } }
         }
     }
+}
+
+/// Renders the name of a package.
+pub(super) fn package(name: &Name) -> Markup {
+    html! { @if *name == Name::unknown() { span.dim { "unnamed" } } @else { (Plain(name.as_str())) } }
 }
 
 /// Renders a link to the page of an action.

@@ -14,7 +14,12 @@ use tokio::{
     sync::{Notify, watch},
     task, time,
 };
-use trust::{audit::ClaimStatus, date::Day, ledger::ProofStatus, verdict::Outcome};
+use trust::{
+    audit::{ClaimStatus, Dispute},
+    date::Day,
+    ledger::ProofStatus,
+    verdict::Outcome,
+};
 
 use crate::{
     context::Context,
@@ -100,6 +105,8 @@ pub(super) struct Survey {
     /// The record of each attester in the roster. The counts are grouped by month, such as
     /// `2026-11`.
     pub(super) records: BTreeMap<Name, BTreeMap<String, Tally>>,
+    /// The number of pending actions that each voter has not voted on.
+    pub(super) missing_votes: BTreeMap<Name, usize>,
     /// The disk usage of the store.
     pub(super) usage: Option<Usage>,
     /// The number of known actions beyond [`ACTIONS_MAX`], which are not in the survey.
@@ -124,24 +131,17 @@ impl Survey {
             records.entry(name.clone()).or_default();
         }
         let (mut packages, mut disputes) = (Vec::new(), Vec::new());
+        let mut missing_votes = BTreeMap::new();
         for action in actions {
             let name = displayed_name(store, &action)?;
             let dispute = judgement.dispute(&action)?;
-            for (voter, claimant, status) in dispute.claim_statuses() {
-                // An attester whose clock is wrong must not create months in the future.
-                let day = Day::from_time(claimant.time.unwrap_or(time).min(time)).to_string();
-                let months = records.entry(voter.clone()).or_default();
-                let month = day.get(..7).unwrap_or(&day).to_owned();
-                months.entry(month).or_default().add(status, claimant.execution_proof);
-                if months.len() > MONTHS_MAX
-                    && let (Some((_, oldest)), Some(mut next)) =
-                        (months.pop_first(), months.first_entry())
-                {
-                    let sum = Tally::sum([&oldest, next.get()]);
-                    next.insert(sum);
+            add_to_records(&mut records, &dispute, time);
+            let verdict = judgement.verdict(&action, &package_name(store, &action)?)?;
+            if verdict.outcome == Outcome::Pending {
+                for voter in &verdict.reasoning.missing {
+                    *missing_votes.entry(voter.clone()).or_default() += 1;
                 }
             }
-            let verdict = judgement.verdict(&action, &package_name(store, &action)?)?;
             packages.push(Package {
                 votes: verdict.reasoning.sides.first().map_or(0, |side| side.votes.len()),
                 verdict: verdict.to_string(),
@@ -170,9 +170,31 @@ impl Survey {
             equivocations,
             disputes,
             records,
+            missing_votes,
             usage,
             omitted_actions: beyond,
         })
+    }
+}
+
+/// Counts the statements about an action in the records of their attesters.
+fn add_to_records(
+    records: &mut BTreeMap<Name, BTreeMap<String, Tally>>,
+    dispute: &Dispute,
+    now: u64,
+) {
+    for (voter, claimant, status) in dispute.claim_statuses() {
+        // An attester whose clock is wrong must not create months in the future.
+        let day = Day::from_time(claimant.time.unwrap_or(now).min(now)).to_string();
+        let months = records.entry(voter.clone()).or_default();
+        let month = day.get(..7).unwrap_or(&day).to_owned();
+        months.entry(month).or_default().add(status, claimant.execution_proof);
+        if months.len() > MONTHS_MAX
+            && let (Some((_, oldest)), Some(mut next)) = (months.pop_first(), months.first_entry())
+        {
+            let sum = Tally::sum([&oldest, next.get()]);
+            next.insert(sum);
+        }
     }
 }
 

@@ -1,7 +1,7 @@
 //! The page `/builds`: the activity of this node's rebuilder.
 
 use maud::{Markup, html};
-use node::attest;
+use node::{attest, running::Running};
 
 use crate::{
     dashboard::{
@@ -12,7 +12,11 @@ use crate::{
 };
 
 /// Renders the page.
-pub(in crate::dashboard) fn builds(seen: &Activity, watches: bool) -> Markup {
+pub(in crate::dashboard) fn builds(
+    seen: &Activity,
+    of_commands: &[Running],
+    watches: bool,
+) -> Markup {
     let now = attest::now();
     let ago =
         |time: u64| output::duration(std::time::Duration::from_secs(now.saturating_sub(time)));
@@ -27,10 +31,17 @@ pub(in crate::dashboard) fn builds(seen: &Activity, watches: bool) -> Markup {
         .collect();
     html! {
         @if !watches {
-            p { "This node does not rebuild packages that others have built. To change that, start it with " code { "assize node start --watch" } ". Builds that were started by other commands are not shown here." }
+            p { "This node does not rebuild packages that others have built. To change that, start it with " code { "assize node start --watch" } "." }
         }
         h2 { "Now" }
-        @if seen.executions.is_empty() { p { "Nothing is running; " (seen.waiting) " waiting." } }
+        @if seen.executions.is_empty() && of_commands.is_empty() { p { "Nothing is running." } }
+        @if seen.waiting > 0 { p { "The queue has " (output::count(seen.waiting, "rebuild")) "." } }
+        @for running in of_commands {
+            section {
+                h3 { (Plain(&running.name)) }
+                p { (page::action(&running.action)) " for " (ago(running.began)) ", in process " (running.pid) }
+            }
+        }
         @for (action, execution) in &seen.executions {
             section {
                 h3 { (Plain(execution.name.as_str())) }

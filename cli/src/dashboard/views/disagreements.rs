@@ -48,14 +48,22 @@ pub(in crate::dashboard) fn list(survey: &Survey, wanted: &Wanted) -> Markup {
             dispute.sides.iter().map(|side| list_attesters(&side.claimants)).collect();
         html! {
             td { (page::styled(style, disputes::severity_name(severity))) }
-            td { a href={ "/disagreements/" (action) } { (Plain(package.as_str())) } }
+            td { a href={ "/disagreements/" (action) } { (page::package(package)) } }
             td { (Plain(sides.join(" ≠ "))) }
             td { (Day::from_time(dispute.last).to_string()) }
             td { (page::action(action)) }
         }
     };
     let rows: Vec<_> = shown.iter().map(row).collect();
-    let equivocations: Vec<_> = survey.equivocations.iter().map(disputes::equivocation).collect();
+    let equivocations: Vec<_> = survey
+        .equivocations
+        .iter()
+        .filter(|one| {
+            wanted.attester.is_empty()
+                || one.who.as_ref().is_some_and(|who| who.as_str() == wanted.attester)
+        })
+        .map(disputes::equivocation)
+        .collect();
     html! {
         form method="get" action="/disagreements" {
             label {
@@ -74,7 +82,7 @@ pub(in crate::dashboard) fn list(survey: &Survey, wanted: &Wanted) -> Markup {
             (page::lines(&equivocations))
         }
         @if found.is_empty() {
-            p { "No disagreements are known." }
+            @if equivocations.is_empty() { p { "No disagreements are known." } }
         } @else {
             (page::table("Disagreements, most serious first", &["Severity", "Package", "Between", "Last statement", "Action"], &rows))
             (page::parts(&format!("/disagreements?attester={}&part=", wanted.attester), number, of))

@@ -3,8 +3,8 @@
 use std::{collections::BTreeMap, path::Path};
 
 use maud::{Markup, html};
-use node::driver::NodeStatus;
-use trust::audit::ClaimStatus;
+use node::driver::{NodeStatus, Reachable};
+use trust::{audit::ClaimStatus, roster::SELF};
 
 use super::attesters;
 use crate::{
@@ -15,7 +15,6 @@ use crate::{
         survey::{Survey, Tally},
     },
     file::{DISK_FREE_MIN, free_space},
-    network,
     output::{self, Line, Style},
     verdict::mark,
 };
@@ -26,6 +25,7 @@ pub(in crate::dashboard) fn overview(
     home: &Path,
     status: &NodeStatus,
     seen: &Activity,
+    problems: &[String],
 ) -> Markup {
     let mut outcomes = BTreeMap::<&str, u64>::new();
     for package in &survey.packages {
@@ -44,11 +44,7 @@ pub(in crate::dashboard) fn overview(
         ),
         ("peers", status.peers.len().to_string(), Some("/peers")),
         ("statements", status.feeds.statements.to_string(), Some("/attesters")),
-        (
-            "running, waiting",
-            format!("{}, {}", seen.executions.len(), seen.waiting),
-            Some("/builds"),
-        ),
+        ("rebuilds to do", (seen.executions.len() + seen.waiting).to_string(), Some("/builds")),
         (
             "store size",
             survey.usage.as_ref().map_or_else(|| "?".into(), |usage| output::bytes(usage.bytes())),
@@ -67,6 +63,8 @@ pub(in crate::dashboard) fn overview(
         })
         .collect();
     html! {
+        h2 { "Health" }
+        (page::lines(&health(survey, status, free, problems)))
         ul.facts {
             @for (what, value, link) in &facts {
                 li {
@@ -75,8 +73,6 @@ pub(in crate::dashboard) fn overview(
                 }
             }
         }
-        h2 { "Health" }
-        (page::lines(&health(survey, status, free)))
         h2 { "Attestations by month" }
         @if bars.is_empty() {
             p { "There are no attestations from trusted attesters yet. To trust someone, run " code { "assize trust add NAME TICKET" } "." }
@@ -91,7 +87,12 @@ pub(in crate::dashboard) fn overview(
     }
 }
 
-fn health(survey: &Survey, status: &NodeStatus, free: Option<u64>) -> Vec<Line> {
+fn health(
+    survey: &Survey,
+    status: &NodeStatus,
+    free: Option<u64>,
+    problems: &[String],
+) -> Vec<Line> {
     let line = |good: bool, text: String| match good {
         true => Line::styled(Style::Good, "✔").and(format!(" {text}")),
         false => Line::styled(Style::Busy, "!").and(format!(" {text}")),
@@ -104,7 +105,16 @@ fn health(survey: &Survey, status: &NodeStatus, free: Option<u64>) -> Vec<Line> 
                 n => format!("configured peers that are not connected: {n}"),
             },
         ),
-        line(true, format!("reachable: {}", network::reachable(&status.reachable))),
+        match &status.reachable {
+            Reachable::Unknown => {
+                line(true, "no peer has tested yet if this node is reachable".into())
+            }
+            Reachable::Yes { .. } => line(true, "other nodes can connect directly".into()),
+            Reachable::Relayed { .. } => {
+                line(true, "other nodes can connect through a relay".into())
+            }
+            Reachable::No { .. } => line(false, "other nodes cannot connect to this one".into()),
+        },
         line(
             status.feeds.missing == 0,
             match status.feeds.missing {
@@ -116,7 +126,7 @@ fn health(survey: &Survey, status: &NodeStatus, free: Option<u64>) -> Vec<Line> 
             survey.equivocations.is_empty(),
             match survey.equivocations.len() {
                 0 => "no key has signed contradicting statements".into(),
-                n => format!("keys that signed contradicting statements: {n}"),
+                n => format!("{} signed contradicting statements", output::count(n, "key")),
             },
         ),
     ];
@@ -124,7 +134,25 @@ fn health(survey: &Survey, status: &NodeStatus, free: Option<u64>) -> Vec<Line> 
         lines
             .push(line(free >= DISK_FREE_MIN, format!("{} free on the disk", output::bytes(free))));
     }
-    lines
+    lines.extend(missing_votes(survey).map(|text| line(false, text)));
+    let problem = |text| Line::styled(Style::Error, "✘").and(format!(" {text}"));
+    problems.iter().map(problem).chain(lines).collect()
+}
+
+/// Maximum number of voters whose missing votes are listed.
+const VOTERS_SHOWN_MAX: usize = 5;
+
+/// Describes the voters that most pending packages wait for.
+fn missing_votes(survey: &Survey) -> impl Iterator<Item = String> {
+    let mut voters: Vec<_> = survey.missing_votes.iter().collect();
+    voters.sort_by_key(|(_, count)| std::cmp::Reverse(**count));
+    voters.into_iter().take(VOTERS_SHOWN_MAX).map(|(name, count)| {
+        let packages = output::count(*count, "pending package");
+        match name.as_str() {
+            SELF => format!("this machine has not voted on {packages}; run `assize watch`"),
+            _ => format!("{name} has not voted on {packages}; ask them to run `assize watch`"),
+        }
+    })
 }
 
 /// Renders the peers page.

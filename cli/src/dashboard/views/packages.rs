@@ -50,7 +50,7 @@ pub(in crate::dashboard) fn list(survey: &Survey, wanted: &Wanted) -> Markup {
     let (shown, number, of) = part(&found, wanted.part);
     let row = |package: &&Package| {
         html! {
-            td { a href={ "/packages/" (package.action) } { (Plain(package.name.as_str())) } }
+            td { a href={ "/packages/" (package.action) } { (page::package(&package.name)) } }
             td { (outcome(&package.outcome)) }
             td { (Plain(&package.verdict)) }
             td.number { (package.votes) }
@@ -74,7 +74,7 @@ pub(in crate::dashboard) fn list(survey: &Survey, wanted: &Wanted) -> Markup {
             }
             button { "Show" }
         }
-        p { (found.len()) " found. Packages that were never built on this machine are called " code { "_" } ", because their attesters could choose any name." }
+        p { (found.len()) " found. Votes contain no names, so a package is unnamed until this machine builds it." }
         (page::table("Packages", &["Package", "Verdict", "Reason", "Votes", "Action"], &rows))
         (page::parts(&format!("/packages?{query}&part="), number, of))
     }
