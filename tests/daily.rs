@@ -250,3 +250,30 @@ fn monitoring_shows_equivocation_of_own_key() {
     let log = sandbox.home().join("node.log");
     wait_until(|| fs::read_to_string(&log).expect("the log").contains("Z listening on "));
 }
+
+#[test]
+fn bash_completes_packages_and_names() {
+    let sandbox = &machine().sandbox;
+    sandbox.write("other.jsonnet", "{ sets: { primes: {} }, 's$(reboot)': {} }");
+    sandbox.ok(["trust", "add", "alice", &machine().key()]);
+    for (words, expected) in [
+        ("bui", "build"),
+        ("build a l", "large"),
+        ("build -f other.jsonnet s", "sets"),
+        ("log --file = other.jsonnet sets.pr", "sets.primes"),
+        ("build -f missing ''", ""),
+        ("build --dry", "--dry-run"),
+        ("build -f ''", "files"),
+        ("run a -- ''", "files"),
+        ("--json trust remove ''", "alice"),
+        ("--home empty trust remove ''", ""),
+        ("policy use tw", "two-thirds"),
+        ("--color n", "never"),
+    ] {
+        let script = format!(
+            ". <(assize completions bash); compopt() {{ echo files; }}; COMP_WORDS=(assize {words})
+             COMP_CWORD=$((${{#COMP_WORDS[@]}} - 1)); _assize; echo ${{COMPREPLY[@]}}"
+        );
+        assert_eq!(shell(sandbox, &script).out.trim(), expected, "{words}");
+    }
+}

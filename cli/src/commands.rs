@@ -10,6 +10,7 @@ macro_rules! examples {
 mod attest;
 mod audit;
 mod build;
+mod completions;
 mod dashboard;
 mod demo;
 mod doctor;
@@ -110,7 +111,9 @@ enum Command {
     #[command(subcommand)]
     Nar(nar::NarCommand),
     Doctor(doctor::Doctor),
-    Completions(manual::Completions),
+    Completions(completions::Completions),
+    #[command(hide = true)]
+    Complete(completions::Complete),
     Man(manual::Man),
     #[command(subcommand, hide = true)]
     Worker(worker::Worker),
@@ -187,6 +190,7 @@ fn dispatch(command: Command, context: &Context) -> Result<ExitCode, CliError> {
         Command::Nar(command) => command.run(context),
         Command::Doctor(command) => command.run(context),
         Command::Completions(command) => command.run(),
+        Command::Complete(command) => command.run(),
         Command::Man(command) => command.run(context),
         Command::Worker(worker) => Ok(worker.run()),
     }

@@ -1,4 +1,4 @@
-//! `assize completions` and `assize man`: shell completions and manual pages.
+//! `assize man`: manual pages.
 
 use std::{path::PathBuf, process::ExitCode};
 
@@ -6,23 +6,6 @@ use clap::CommandFactory as _;
 
 use super::Cli;
 use crate::{context::Context, exit::CliError, output};
-
-/// Print completions for a shell
-#[derive(clap::Args, Debug)]
-#[command(after_help = examples!("assize completions bash >> ~/.bash_completion"))]
-pub(crate) struct Completions {
-    /// Shell that will load the completions
-    shell: clap_complete::Shell,
-}
-
-impl Completions {
-    pub(crate) fn run(self) -> Result<ExitCode, CliError> {
-        let mut text = Vec::new();
-        clap_complete::generate(self.shell, &mut Cli::command(), "assize", &mut text);
-        output::raw(&text)?;
-        Ok(ExitCode::SUCCESS)
-    }
-}
 
 /// Print the manual page, or write the pages of all commands to a directory
 #[derive(clap::Args, Debug)]
