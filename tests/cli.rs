@@ -720,8 +720,11 @@ fn manual_pages_and_descriptions_are_printed() {
     }
     assert!(sandbox.ok(["man"]).contains("assize"));
     sandbox.ok(["man", "pages"]);
-    let page = fs::read_to_string(sandbox.project().join("pages/assize-build.1")).expect("a page");
-    assert!(page.contains("\nExamples:\n  assize build"), "{page}");
+    let page = fs::read_to_string(sandbox.project().join("pages/assize-store-gc.1")).unwrap();
+    assert!(
+        page.contains(".SH EXAMPLES\n.nf\nassize store gc") && !page.contains("colours"),
+        "{page}"
+    );
     sandbox.ok(["doctor"]);
     assert!(sandbox.json(&["doctor"]).as_array().is_some_and(|checks| checks.len() >= 8));
     sandbox.build("a");

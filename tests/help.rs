@@ -115,8 +115,8 @@ fn collect_examples(shell: &Shell, command: &str, examples: &mut Vec<(String, Ve
         "`{start} --help` must end with one or two examples, which begin with `{start}`: {lines:?}"
     );
     examples.push((command.to_owned(), lines));
-    let subcommands = help.split_once("\nCommands:\n").map_or("", |(_, rest)| rest);
-    for line in subcommands.lines().take_while(|line| !line.is_empty()) {
+    let is_list = |part: &&str| part.to_lowercase().contains("commands:\n");
+    for line in help.split("\n\n").filter(is_list).flat_map(|list| list.lines().skip(1)) {
         // If a line continues the description of the previous command, it is indented further, and
         // `name` is empty.
         let name = line[2..].split(' ').next().unwrap_or_default();
@@ -149,6 +149,7 @@ fn examples_in_help_texts_succeed() {
     let shell = Shell::new();
     let mut examples = Vec::new();
     collect_examples(&shell, "", &mut examples);
+    assert!(examples.len() > 60, "only {examples:?}");
     let position = |list: &[&str], command: &str| list.iter().position(|name| *name == command);
     // The sort is stable, so all other commands stay in the order of the help texts.
     examples.sort_by_key(|(command, _)| match position(&FIRST, command) {

@@ -126,7 +126,10 @@ impl Cli {
         let matches = command.try_get_matches_from_mut(std::env::args_os());
         match matches.and_then(|matches| Ok((Self::from_arg_matches(&matches)?, matches))) {
             Ok((cli, matches)) => cli.run(&Hints::new(&command, &matches)),
-            Err(error) => report_clap_error(&error),
+            // Help is an error, too. Its layout is not computed for other commands.
+            Err(error) => {
+                report_clap_error(&manual::help_command().try_get_matches().err().unwrap_or(error))
+            }
         }
     }
 
