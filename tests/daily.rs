@@ -277,3 +277,25 @@ fn bash_completes_packages_and_names() {
         assert_eq!(shell(sandbox, &script).out.trim(), expected, "{words}");
     }
 }
+
+#[test]
+fn commands_in_operating_manual_work() {
+    let people = ["m1", "m2", "m3", "alice"];
+    let machines = people.map(|_| machine());
+    // `assize policy use` does not replace a configuration that was written by hand.
+    shell(&machines[3].sandbox, "rm $XDG_CONFIG_HOME/assize/config.jsonnet");
+    let project = machines[0].sandbox.project();
+    for command in manual::commands(&page("operating.md"), &people) {
+        let at = people.iter().position(|person| *person == command.person).expect("a person");
+        let sandbox = &machines[at].sandbox;
+        if command.line.starts_with("assize node status") {
+            // The node reads the new peers a moment after they were added.
+            wait_until(|| sandbox.ok(["node", "status"]).contains("connected  m2"));
+        }
+        let output = shell(sandbox, &format!("cd '{}'; {}", project.display(), command.line));
+        assert!(command.matches(output.code, &output.out), "{command:?}\n{output:?}");
+        if command.line.starts_with("assize policy use") {
+            shell(sandbox, "echo '+ { network: { mdns: false } }' >> $ASSIZE_HOME/config.jsonnet");
+        }
+    }
+}
