@@ -284,8 +284,13 @@ impl Client {
         let attester = AttesterKey::from_signing_key(key);
         let bodies: Vec<_> = bodies.into_iter().collect();
         let mut appended: Vec<Signed> = Vec::new();
+        let mut tried = None;
         while appended.len() < bodies.len() {
             let mut head = self.head(&attester).map_err(IngestError::from)?;
+            // The owner refuses to use a sequence number again that a repair has removed.
+            if tried.replace(head) == Some(head) {
+                return Err(IngestError::from(RecordError::from(ServedError::FeedShortened)).into());
+            }
             let mut next = Vec::new();
             // Sign all statements before sending any, so that nothing is sent if one of them is
             // invalid.

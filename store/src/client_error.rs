@@ -12,6 +12,8 @@ pub enum ServedError {
     /// The response is invalid, or does not match the request.
     #[error("invalid response from the running node; restart it and try again")]
     InvalidResponse,
+    #[error("the latest statements of this key were lost in a repair of the journal")]
+    FeedShortened,
     /// The request is too long.
     #[error("the request is too long: the running node accepts at most {limit} bytes")]
     TooLong {
@@ -121,7 +123,10 @@ impl ServedError {
     pub fn fault(&self) -> Option<Fault> {
         match self {
             Self::Failed(remote) => Some(remote.fault),
-            Self::Disconnected | Self::InvalidResponse | Self::TooLong { .. } => None,
+            Self::Disconnected
+            | Self::FeedShortened
+            | Self::InvalidResponse
+            | Self::TooLong { .. } => None,
         }
     }
 

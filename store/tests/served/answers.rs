@@ -336,3 +336,18 @@ fn damage_is_reported_to_clients() {
     assert_eq!(client.statements(&attester(1), 0).filter(Result::is_ok).count(), 3);
     assert_eq!(read_all(&client), read_all(&owner));
 }
+
+#[test]
+fn client_does_not_sign_over_lost_statement() {
+    let home = tempfile::tempdir().unwrap();
+    let (_owner, _service) = serve(home.path());
+    let client = client(home.path());
+    client.append_signed(&key(1), 0, [claim(0, 200), claim(1, 201)]).unwrap();
+    let path = home.path().join("journal/00000001.log");
+    let mut bytes = fs::read(&path).unwrap();
+    *bytes.last_mut().unwrap() ^= 1;
+    fs::write(&path, bytes).unwrap();
+    client.verify(true, |_, _| {}).unwrap();
+    let error = client.append_signed(&key(1), 0, [claim(2, 202)]).unwrap_err();
+    assert!(error.to_string().contains("lost in a repair"), "{error}");
+}
