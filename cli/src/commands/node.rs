@@ -180,6 +180,8 @@ impl Run {
             // This has no effect without systemd.
             let _ = sd_notify::notify(&[NotifyState::Ready]);
             driver.run(received).await;
+            // The next node can start from now on. It waits for the store instead of failing.
+            drop(service);
             let _ = sd_notify::notify(&[NotifyState::Stopping]);
             // Wait until all requests have been answered or dropped, and the socket has been
             // removed.
@@ -187,7 +189,6 @@ impl Run {
             Ok::<_, CliError>(())
         });
         runtime.shutdown_timeout(SHUTDOWN_TIMEOUT);
-        drop(service);
         ran.map(|()| ExitCode::SUCCESS)
     }
 
