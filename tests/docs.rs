@@ -187,6 +187,24 @@ fn commands_and_options_exist() {
 }
 
 #[test]
+fn all_kinds_of_json_output_are_documented() {
+    let text = |path: &Path| fs::read_to_string(repository().join(path)).unwrap_or_default();
+    let code: String =
+        files().iter().filter(|it| it.starts_with("cli/src")).map(|it| text(it)).collect();
+    let calls = ["output::json(", "output::envelope("].map(|call| code.split(call).skip(1));
+    let kinds: BTreeSet<_> = calls
+        .into_iter()
+        .flatten()
+        .filter_map(|rest| rest.trim_start().strip_prefix('"')?.split('"').next())
+        .collect();
+    assert!(kinds.len() > 40, "only {kinds:?}");
+    let page = text(Path::new("docs/json.md"));
+    let missing: Vec<_> =
+        kinds.iter().filter(|kind| !page.contains(&format!("\n| `{kind}` |"))).collect();
+    assert!(missing.is_empty(), "docs/json.md lacks {missing:?}");
+}
+
+#[test]
 fn anchors_are_those_of_github() {
     assert_eq!(anchor("Run a `node`, and stop it"), "run-a-node-and-stop-it");
     assert_eq!(anchor("7.2.1 Order of fixtures"), "721-order-of-fixtures");

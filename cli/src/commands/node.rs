@@ -208,6 +208,9 @@ impl Run {
         if let Ok(node) = NodeClient::connect(&context.home) {
             let status = context.block_on(async move { node.status().await })??;
             context.tell(&format!("{} is already running", status.node));
+            if context.json {
+                output::json("status", &status)?;
+            }
             return Ok(ExitCode::SUCCESS);
         }
         let log = self.log.clone().unwrap_or_else(|| context.home.join("node.log"));
