@@ -10,6 +10,7 @@ macro_rules! examples {
 mod attest;
 mod audit;
 mod build;
+mod completions;
 mod dashboard;
 mod demo;
 mod doctor;
@@ -25,15 +26,19 @@ mod peer;
 mod policy;
 mod run;
 mod show;
+mod status;
 mod store;
 mod trust;
 mod watch;
 mod why;
 mod worker;
 
+use clap::{CommandFactory as _, FromArgMatches as _};
+
 use crate::{
     context::Context,
     exit::{self, CliError, Code},
+    hints::Hints,
     output::Colour,
 };
 
@@ -82,6 +87,7 @@ enum Command {
     Eval(eval::Eval),
     Show(show::Show),
     Log(log::Log),
+    Status(status::Status),
     Why(why::Why),
     WhoCanFoolMe(fool::WhoCanFoolMe),
     #[command(subcommand)]
@@ -105,7 +111,9 @@ enum Command {
     #[command(subcommand)]
     Nar(nar::NarCommand),
     Doctor(doctor::Doctor),
-    Completions(manual::Completions),
+    Completions(completions::Completions),
+    #[command(hide = true)]
+    Complete(completions::Complete),
     Man(manual::Man),
     #[command(subcommand, hide = true)]
     Worker(worker::Worker),
@@ -114,22 +122,31 @@ enum Command {
 impl Cli {
     /// Parses the command line and runs the command.
     pub(crate) fn main() -> ExitCode {
-        match <Self as clap::Parser>::try_parse() {
-            Ok(cli) => cli.run(),
-            Err(error) => report_clap_error(&error),
+        let mut command = Self::command();
+        let matches = command.try_get_matches_from_mut(std::env::args_os());
+        match matches.and_then(|matches| Ok((Self::from_arg_matches(&matches)?, matches))) {
+            Ok((cli, matches)) => cli.run(&Hints::new(&command, &matches)),
+            // Help is an error, too. Its layout is not computed for other commands.
+            Err(error) => {
+                report_clap_error(&manual::help_command().try_get_matches().err().unwrap_or(error))
+            }
         }
     }
 
-    fn run(self) -> ExitCode {
+    fn run(self, hints: &Hints) -> ExitCode {
         self.color.decide();
         if let Command::Worker(worker) = self.command {
             return worker.run();
         }
         let json = self.json;
         let context = Context::new(self.home, json, self.quiet);
-        match context.and_then(|context| dispatch(self.command, &context)) {
+        let result = context.and_then(|mut context| {
+            context.hints = hints.clone();
+            dispatch(self.command, &context)
+        });
+        match result {
             Ok(code) => code,
-            Err(error) => error.report(json),
+            Err(error) => error.complete_hint(hints).report(json),
         }
     }
 }
@@ -160,6 +177,7 @@ fn dispatch(command: Command, context: &Context) -> Result<ExitCode, CliError> {
         Command::Eval(command) => command.run(context),
         Command::Show(command) => command.run(context),
         Command::Log(command) => command.run(context),
+        Command::Status(command) => command.run(context),
         Command::Why(command) => command.run(context),
         Command::WhoCanFoolMe(command) => command.run(context),
         Command::Attest(command) => command.run(context),
@@ -175,6 +193,7 @@ fn dispatch(command: Command, context: &Context) -> Result<ExitCode, CliError> {
         Command::Nar(command) => command.run(context),
         Command::Doctor(command) => command.run(context),
         Command::Completions(command) => command.run(),
+        Command::Complete(command) => command.run(),
         Command::Man(command) => command.run(context),
         Command::Worker(worker) => Ok(worker.run()),
     }

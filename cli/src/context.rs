@@ -17,10 +17,11 @@ use node::{
     realise::{Observer, RealiseOptions, Realised, Realiser},
 };
 use protocol::id::DerivationId;
-use store::{Notice, OpenError, Store};
+use store::{Notice, OpenError, Store, StoreEvent};
 
 use crate::{
     exit::{self, CliError, Code},
+    hints::Hints,
     output::{self, Style},
 };
 
@@ -42,6 +43,7 @@ pub(crate) struct Context {
     pub(crate) home: PathBuf,
     pub(crate) json: bool,
     pub(crate) quiet: bool,
+    pub(crate) hints: Hints,
     executable: PathBuf,
     config_file: PathBuf,
 }
@@ -68,26 +70,35 @@ impl Context {
             Ok(strategy) if !own.exists() => strategy.config_dir().join("assize/config.jsonnet"),
             _ => own,
         };
-        Ok(Self { home, json, quiet, executable: std::env::current_exe()?, config_file })
+        Ok(Self {
+            home,
+            json,
+            quiet,
+            hints: Hints::default(),
+            executable: std::env::current_exe()?,
+            config_file,
+        })
     }
 
-    /// Opens the store. Waits while another process has the store open.
+    /// Opens the store, side by side with other commands.
     pub(crate) fn store(&self) -> Result<Arc<Store>, CliError> {
-        let waiting = |pid: Option<u32>| {
-            let owner =
-                pid.map_or_else(|| "another process".into(), |pid| format!("process {pid}"));
-            self.tell(&format!(
-                "waiting for {owner}, which has the store open; to let commands run at the same time, start a node with `assize node start`"
-            ));
-            true
-        };
-        self.open(waiting)
+        let context = self.clone();
+        let store = Store::join(&self.home, move |event| context.tell_store_event(&event));
+        Ok(Arc::new(store.map_err(|e| self.open_error(&e))?))
     }
 
-    fn open(&self, waiting: impl FnMut(Option<u32>) -> bool) -> Result<Arc<Store>, CliError> {
-        let store = Store::open(&self.home, waiting).map_err(|e| self.open_error(&e))?;
-        self.tell_repairs(store.notices());
-        Ok(Arc::new(store))
+    fn tell_store_event(&self, event: &StoreEvent<'_>) {
+        match event {
+            StoreEvent::Waiting { pid: Some(pid) } => {
+                self.tell(&format!("waiting for process {pid}, which has the store open"));
+            }
+            StoreEvent::Waiting { pid: None } => self.tell("waiting for the store"),
+            StoreEvent::Suspended { pid } => self.tell(&format!(
+                "waiting for process {pid}, which is suspended; run `kill -CONT {pid}` to continue it"
+            )),
+            StoreEvent::CollectingGarbage => self.tell("waiting for garbage collection"),
+            StoreEvent::Repaired(notices) => self.tell_repairs(notices),
+        }
     }
 
     /// Prints the problems that were found and repaired in the store.
@@ -114,6 +125,8 @@ impl Context {
         match error {
             // These errors already say what to do, so they need no hint.
             OpenError::Connect(_) | OpenError::Served(_) => described,
+            OpenError::Busy { .. } => CliError::new(code, "a node is already running")
+                .hint("run `assize node status` to see it, or `assize node stop` to stop it"),
             OpenError::Foreign { .. } => described
                 .hint("run the command as that user, or choose another store with `--home DIR`"),
             OpenError::Writable { .. } => described.hint(format!(
@@ -130,14 +143,12 @@ impl Context {
         store::create_home(&self.home).map_err(|e| self.open_error(&e))
     }
 
-    /// Opens the store for a node, which serves it to other commands. Fails if another process has
-    /// it open.
+    /// Opens the store for a node, which serves it to all commands. Fails if a node is running.
     pub(crate) fn serve_store(&self) -> Result<(Arc<Store>, store::Service), CliError> {
-        let store = self.open(|_| false)?;
-        let service = store.serve().map_err(|e| {
-            CliError::from_error(Code::Failed, &e)
-                .hint("run `assize node status` to see the running node, or `assize node stop` to stop it")
-        })?;
+        let store = Store::take_over(&self.home, |event| self.tell_store_event(&event));
+        let store = Arc::new(store.map_err(|e| self.open_error(&e))?);
+        self.tell_repairs(store.notices());
+        let service = store.serve().map_err(|e| CliError::from_error(Code::Failed, &e))?;
         Ok((store, service))
     }
 
@@ -250,17 +261,18 @@ impl Context {
         Keys::new(&self.home)
     }
 
-    /// Returns this machine's key. Creates it on first use. It may be encrypted.
+    /// Returns this machine's key, which may be encrypted. Creates it on first use.
     pub(crate) fn key(&self) -> Result<KeyFile, CliError> {
-        let keys = self.keys();
-        let (key, made) = keys.load_or_create()?;
-        if made {
-            self.tell(&format!(
-                "created this machine's key, {}; run `assize key backup DIR` to back it up",
-                key.attester()
-            ));
+        Ok(self.keys().load_or_create()?.0)
+    }
+
+    /// Recommends a backup of the key. The key matters only when there are other machines.
+    pub(crate) fn recommend_backup(&self) {
+        if self.keys().path().exists() {
+            self.tell(
+                "others know this machine by its key; run `assize key backup DIR` to back it up",
+            );
         }
-        Ok(key)
     }
 
     pub(crate) fn roster(&self) -> RosterFile {

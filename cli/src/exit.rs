@@ -2,7 +2,12 @@
 
 use std::{error::Error, fmt, io, path::Path, process::ExitCode};
 
-use crate::output::{self, Style};
+use rustix::io::Errno;
+
+use crate::{
+    hints::Hints,
+    output::{self, Style},
+};
 
 /// The list of exit codes in `assize --help`.
 pub(crate) const CODES_HELP: &str = "\
@@ -124,6 +129,20 @@ impl CliError {
         self
     }
 
+    /// Completes the commands in the hint. A full disk replaces the hint, because it can make any
+    /// step fail.
+    pub(crate) fn complete_hint(mut self, hints: &Hints) -> Self {
+        // Errors from other processes arrive as text.
+        let (text, _) = self.summary();
+        if [Errno::NOSPC, Errno::DQUOT].iter().any(|errno| text.contains(&errno.to_string())) {
+            self.code = Code::Failed;
+            return self
+                .hint("the disk is full; free some space, for example with `assize store gc`");
+        }
+        self.hint = self.hint.map(|hint| hints.complete(&hint));
+        self
+    }
+
     /// Returns the message and its causes in one line, and the hint.
     pub(crate) fn summary(&self) -> (String, Option<&str>) {
         let what = std::iter::once(&self.message).chain(&self.causes);
@@ -194,8 +213,6 @@ impl From<store::LookupError> for CliError {
 /// Converts an error from a lookup in the store.
 fn lookup_error(error: &store::LookupError) -> CliError {
     match error {
-        store::LookupError::InUse { .. } => CliError::from_error(Code::Failed, error)
-            .hint("run `assize store gc --dry-run` to see what would be removed"),
         // This error already says what to do, so it needs no hint.
         store::LookupError::Served(served) if !is_store_failure(served) => {
             CliError::from_error(Code::Failed, error)

@@ -198,16 +198,13 @@ pub fn attest(
     if !sharing::may_sign(store, built)? {
         return Ok(Attested::Private);
     }
-    let mut existing = existing_attestation(store, &attester, built)?;
-    if existing.is_none() {
-        let before = store.head(&attester)?;
-        key.check(store)?;
-        // After a restore, the check may have downloaded an attestation of this action.
-        if store.head(&attester)? != before {
-            existing = existing_attestation(store, &attester, built)?;
-        }
+    if let Some(known) = existing_attestation(store, &attester, built)? {
+        return Ok(known);
     }
-    match existing {
+    key.check(store)?;
+    // The check may have downloaded an attestation, or another process may have signed one.
+    let _signing = store.lock_signing().map_err(LookupError::from)?;
+    match existing_attestation(store, &attester, built)? {
         Some(known) => Ok(known),
         None => {
             let body = Body::Built(attestation(built, &attester));

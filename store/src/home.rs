@@ -19,6 +19,7 @@ pub(crate) struct Home {
     pub(crate) quarantine: PathBuf,
     pub(crate) shared: PathBuf,
     pub(crate) heads: PathBuf,
+    pub(crate) running: PathBuf,
 }
 
 impl Home {
@@ -37,6 +38,7 @@ impl Home {
             quarantine: path("quarantine"),
             shared: path("shared"),
             heads: path("heads"),
+            running: path("running"),
         }
     }
 
@@ -65,8 +67,18 @@ impl Home {
         self.root.join("store.sock")
     }
 
-    /// Returns the path of a lock file. A client holds a shared lock on the file while the client
-    /// may have files in `tmp/`.
+    /// Returns the path of the file that the owner has locked.
+    pub(crate) fn owner_lock(&self) -> PathBuf {
+        self.root.join("lock")
+    }
+
+    /// Returns the path of the file that a node locks while it waits to become the owner.
+    pub(crate) fn takeover_lock(&self) -> PathBuf {
+        self.root.join("takeover.lock")
+    }
+
+    /// Returns the path of a lock file. A process holds a shared lock on it while it may need
+    /// archives without a pin, or files in `tmp/`.
     pub(crate) fn clients_lock(&self) -> PathBuf {
         self.root.join("clients.lock")
     }

@@ -2,9 +2,10 @@
 
 use std::{
     fs::File,
+    io::Write as _,
     net::SocketAddr,
     os::unix::process::CommandExt as _,
-    path::PathBuf,
+    path::{Path, PathBuf},
     process::{Command as Process, ExitCode, Stdio},
     sync::{Arc, Mutex, PoisonError},
     time::{Duration, Instant},
@@ -25,7 +26,7 @@ use tokio::{
 
 use crate::{
     context::Context,
-    dashboard::{Dashboard, Live},
+    dashboard::{Dashboard, Monitor},
     exit::{CliError, Code},
     log_file::LogFile,
     network::{self, COMMAND_CAPACITY, Log, Reach, parse_address},
@@ -45,8 +46,8 @@ const HEAD_CHECK_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Run a node, show its status, or stop it
 ///
-/// A node exchanges statements and archives with its peers. While it runs, all other commands can
-/// use the store at the same time.
+/// A node exchanges statements and archives with its peers. It can start and stop while other
+/// commands are running.
 #[derive(clap::Subcommand, Debug)]
 #[command(after_help = examples!("assize node start", "assize node status"))]
 pub(crate) enum NodeCommand {
@@ -165,19 +166,21 @@ impl Run {
             tokio::spawn(notify_watchdog(commands.clone()));
             tokio::spawn(sign_heads(context.clone(), store.clone(), log.clone()));
             let watches = watch.is_some();
+            let monitor = Monitor::start(context.clone(), store.clone());
             if let Some(watch) = watch {
-                tokio::spawn(rebuild(watch, log, dashboard.as_ref().map(Dashboard::live)));
+                tokio::spawn(rebuild(watch, log, monitor.clone()));
             }
-            let controlled = tokio::spawn(
-                control.serve(commands.clone(), dashboard.as_ref().map(Dashboard::url)),
-            );
+            let url = dashboard.as_ref().map(Dashboard::url);
+            let controlled = tokio::spawn(control.serve(commands.clone(), url, monitor.clone()));
             if let Some(dashboard) = dashboard {
                 let node = NodeClient::InProcess(commands);
-                tokio::spawn(dashboard.serve(context.clone(), store, node, watches));
+                tokio::spawn(dashboard.serve(context.clone(), store, node, watches, monitor));
             }
             // This has no effect without systemd.
             let _ = sd_notify::notify(&[NotifyState::Ready]);
             driver.run(received).await;
+            // The next node can start from now on. It waits for the store instead of failing.
+            drop(service);
             let _ = sd_notify::notify(&[NotifyState::Stopping]);
             // Wait until all requests have been answered or dropped, and the socket has been
             // removed.
@@ -185,7 +188,6 @@ impl Run {
             Ok::<_, CliError>(())
         });
         runtime.shutdown_timeout(SHUTDOWN_TIMEOUT);
-        drop(service);
         ran.map(|()| ExitCode::SUCCESS)
     }
 
@@ -205,6 +207,9 @@ impl Run {
         if let Ok(node) = NodeClient::connect(&context.home) {
             let status = context.block_on(async move { node.status().await })??;
             context.tell(&format!("{} is already running", status.node));
+            if context.json {
+                output::json("status", &status)?;
+            }
             return Ok(ExitCode::SUCCESS);
         }
         let log = self.log.clone().unwrap_or_else(|| context.home.join("node.log"));
@@ -246,14 +251,8 @@ impl Run {
                 }
                 Err(error) => return Err(error.into()),
             }
-            if process.try_wait()?.is_some() {
-                let words = std::fs::read(&log)?;
-                let words = words.get(usize::try_from(before).unwrap_or(0)..).unwrap_or_default();
-                let mut error = CliError::new(Code::Failed, "the node failed to start");
-                for line in String::from_utf8_lossy(words).lines() {
-                    error = error.detail(line);
-                }
-                return Err(error.hint(format!("see the log in `{}`", log.display())));
+            if process.try_wait()?.is_some() && NodeClient::connect(&context.home).is_err() {
+                return Err(start_error(&log, before));
             }
         };
         let status = context.block_on(async move { node.status().await })??;
@@ -277,6 +276,21 @@ impl Run {
         ));
         Ok(ExitCode::SUCCESS)
     }
+}
+
+/// Returns the error of a node that has ended. `before` is the earlier length of its log.
+fn start_error(log: &Path, before: u64) -> CliError {
+    let error = CliError::new(Code::Failed, "the node failed to start");
+    let words = std::fs::read(log).unwrap_or_default();
+    let words = words.get(usize::try_from(before).unwrap_or(0)..).unwrap_or_default();
+    if words.ends_with(b"\n") {
+        let error = String::from_utf8_lossy(words).lines().fold(error, CliError::detail);
+        return error.hint(format!("see the log in `{}`", log.display()));
+    }
+    // The node could not write its error. Find out why.
+    let written = File::options().append(true).open(log).and_then(|mut log| log.write_all(b"\n"));
+    let cause = written.err();
+    error.caused_by(cause.as_ref().map(|e| e as _)).hint("run `assize node run` to see the error")
 }
 
 fn parse_addresses(texts: &[String]) -> Result<Vec<Multiaddr>, CliError> {
@@ -323,7 +337,7 @@ async fn sign_heads(context: Context, store: Arc<store::Store>, log: Arc<Mutex<L
 
 /// Rebuilds packages for as long as the node runs. If rebuilding fails, the error is logged and the
 /// node continues.
-async fn rebuild(watch: Watch, log: Arc<Mutex<Log>>, live: Option<Arc<Live>>) {
+async fn rebuild(watch: Watch, log: Arc<Mutex<Log>>, monitor: Arc<Monitor>) {
     let lock = |log: &Mutex<Log>, line: Option<String>| {
         if let Some(line) = line {
             log.lock().unwrap_or_else(PoisonError::into_inner).write_line(&line);
@@ -336,9 +350,7 @@ async fn rebuild(watch: Watch, log: Arc<Mutex<Log>>, live: Option<Arc<Live>>) {
     let events = log.clone();
     let observe = move |event: Event<'_>| {
         lock(&events, log_line(&event, json, quiet));
-        if let Some(live) = &live {
-            live.record_event(&event);
-        }
+        monitor.live.record_event(&event);
     };
     if let Err(error) = watch.run(observe, false).await {
         log.lock()
@@ -375,11 +387,12 @@ fn status(context: &Context) -> Result<ExitCode, CliError> {
     }
     output::say(&format!("reachable  {}", network::reachable(reachable)))?;
     output::say(&format!("visible    {}", output::plain(&context.shared()?)))?;
+    let label = context.peer_labels();
     for (id, address) in peers {
-        output::say(&format!("connected  {}  {}", text(id), text(address)))?;
+        output::say(&format!("connected  {}  {}", text(&label(id)), text(address)))?;
     }
     for id in absent {
-        output::say(&format!("offline    {}", text(id)))?;
+        output::say(&format!("offline    {}", text(&label(id))))?;
     }
     for (id, address) in neighbours.iter().filter(|(id, _)| !peers.contains_key(*id)) {
         output::say(&format!("nearby     {}  {}", text(id), text(address)))?;

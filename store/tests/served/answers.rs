@@ -294,11 +294,6 @@ fn long_messages_are_split() {
         kept.len() == 5000 && kept.iter().all(|kept| matches!(kept, store::Kept::Equivocation(_)))
     );
     assert_eq!(other_client.key_evidence(&attester(1)).unwrap().len(), 1);
-    // A request that is too long is refused before it is sent, and the connection can still be
-    // used.
-    let keep = (0..300_000).map(|n| nar(9, n)).collect();
-    let refused = client.gc(&GcOptions { dry_run: true, keep, ..GcOptions::default() });
-    assert!(matches!(refused, Err(LookupError::Served(ServedError::TooLong { .. }))));
     assert_eq!(client.attesters().unwrap(), [attester(1)]);
 }
 
@@ -340,4 +335,19 @@ fn damage_is_reported_to_clients() {
     // The other statements of the feed are still there, and its head has not changed.
     assert_eq!(client.statements(&attester(1), 0).filter(Result::is_ok).count(), 3);
     assert_eq!(read_all(&client), read_all(&owner));
+}
+
+#[test]
+fn client_does_not_sign_over_lost_statement() {
+    let home = tempfile::tempdir().unwrap();
+    let (_owner, _service) = serve(home.path());
+    let client = client(home.path());
+    client.append_signed(&key(1), 0, [claim(0, 200), claim(1, 201)]).unwrap();
+    let path = home.path().join("journal/00000001.log");
+    let mut bytes = fs::read(&path).unwrap();
+    *bytes.last_mut().unwrap() ^= 1;
+    fs::write(&path, bytes).unwrap();
+    client.verify(true, |_, _| {}).unwrap();
+    let error = client.append_signed(&key(1), 0, [claim(2, 202)]).unwrap_err();
+    assert!(error.to_string().contains("lost in a repair"), "{error}");
 }

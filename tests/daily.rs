@@ -1,0 +1,301 @@
+//! Tests of daily use: several commands at once, hints, completions and the operation of a machine.
+
+use std::{
+    fs,
+    io::{BufRead as _, BufReader, Read, Write as _},
+    process::{Child, Command},
+    thread,
+    time::{Duration, Instant},
+};
+
+use rustix::process::{Pid, Signal, kill_process};
+use tests::{
+    CommandOutput, Sandbox,
+    machine::{Machine, STEP_TIMEOUT},
+    manual, repository, run_command,
+};
+
+const ASSIZE: &str = env!("CARGO_BIN_EXE_assize");
+
+/// A program that prints one line and never ends.
+const SPIN: &str = r#"(module
+  (import "wasi_snapshot_preview1" "fd_write" (func $write (param i32 i32 i32 i32) (result i32)))
+  (memory (export "memory") 1)
+  (data (i32.const 0) "\10\00\00\00\09\00\00\00") (data (i32.const 16) "spinning\n")
+  (func (export "_start")
+    (drop (call $write (i32.const 2) (i32.const 0) (i32.const 1) (i32.const 8)))
+    (loop (br 0))))"#;
+
+/// A command in another terminal. It is killed when this value is dropped.
+struct Background(Child);
+
+impl Background {
+    fn start(sandbox: &Sandbox, args: &[&str]) -> Self {
+        Self(sandbox.command(args).spawn().expect("the program starts"))
+    }
+
+    #[track_caller]
+    fn wait_for_message(&mut self, text: &str) {
+        wait_for_line(self.0.stderr.as_mut().expect("a pipe"), text);
+    }
+
+    /// Waits until the command has succeeded, and returns its stderr.
+    #[track_caller]
+    fn finish(mut self) -> String {
+        let err = std::io::read_to_string(self.0.stderr.take().expect("a pipe")).expect("text");
+        assert!(self.0.wait().expect("a process").success(), "{err}");
+        err
+    }
+}
+
+impl Drop for Background {
+    fn drop(&mut self) {
+        let _ = self.0.kill();
+        let _ = self.0.wait();
+    }
+}
+
+#[track_caller]
+fn wait_for_line(from: impl Read, text: &str) {
+    let mut lines = BufReader::new(from).lines().map_while(Result::ok);
+    assert!(lines.any(|line| line.contains(text)), "the output ended without `{text}`");
+}
+
+#[track_caller]
+fn wait_until(mut condition: impl FnMut() -> bool) {
+    let end = Instant::now() + 5 * STEP_TIMEOUT;
+    while !condition() {
+        assert!(Instant::now() < end, "the condition was never met");
+        thread::sleep(Duration::from_millis(50));
+    }
+}
+
+fn machine() -> Machine {
+    let machine = Machine::new(ASSIZE);
+    let config = "{ policy: 'one', network: { listen: ['/ip4/127.0.0.1/tcp/0'], mdns: false } }";
+    machine.sandbox.configure(config);
+    machine
+}
+
+/// Starts a build that never ends.
+fn spin(sandbox: &Sandbox) -> Background {
+    sandbox.write("spin.wasm", wat::parse_str(SPIN).expect("the test's own module")).write(
+        "spin.jsonnet",
+        "local assize = import 'assize.libsonnet';
+         assize.derivation({
+           name: 'spin', inputs: { spin: assize.source('spin.wasm') }, steps: [{ run: '/in/spin' }],
+         })",
+    );
+    let build = Background::start(sandbox, &["build", "-f", "spin.jsonnet"]);
+    wait_until(|| sandbox.json(&["status"])[0]["activity"] == "executing");
+    build
+}
+
+#[test]
+fn commands_work_during_endless_build() {
+    let machine = machine();
+    let sandbox = &machine.sandbox;
+    let program = "(module (memory (export \"memory\") 1) (func (export \"_start\")))";
+    sandbox.write_program("tool", &wat::parse_str(program).expect("the test's own module"));
+    let first = spin(sandbox);
+    let mut log = Background::start(sandbox, &["log", "--follow", "-f", "spin.jsonnet"]);
+    wait_for_line(log.0.stdout.as_mut().expect("a pipe"), "spinning");
+    let mut gc = Background::start(sandbox, &["store", "gc"]);
+    gc.wait_for_message("waiting for other commands");
+    for line in ["run tool", "why tool", "node start", "store ls", "node stop", "store verify"] {
+        sandbox.ok(line.split(' '));
+    }
+
+    // A suspended build delays only the commands that need its result.
+    wait_until(|| fs::File::open(sandbox.home().join("lock")).unwrap().try_lock().is_ok());
+    kill_process(Pid::from_child(&first.0), Signal::STOP).expect("the build is running");
+    assert_eq!(sandbox.executed("tool"), [""; 0]);
+    let mut second = Background::start(sandbox, &["build", "-f", "spin.jsonnet"]);
+    second.wait_for_message(&format!("waiting for process {}, which is already", first.0.id()));
+    drop(first);
+    wait_until(|| sandbox.ok(["status"]).contains(&format!("process {} ", second.0.id())));
+    drop(second);
+    log.finish();
+    assert!(gc.finish().contains("0 archives kept"));
+    assert_eq!(sandbox.ok(["status"]), "");
+}
+
+#[test]
+fn concurrent_builds_execute_and_sign_each_action_once() {
+    let machine = machine();
+    let builds: Vec<_> = (0..4).map(|_| Background::start(&machine.sandbox, &["build"])).collect();
+    let mut machine = machine.start();
+    machine.kill();
+    let messages: String = builds.into_iter().map(Background::finish).collect();
+    assert_eq!(messages.matches("✔ built").count(), 5, "{messages}");
+    let key = machine.key().parse().expect("a key");
+    assert_eq!(machine.store().head(&key).expect("the feed").len(), 5);
+}
+
+/// The build has a temporary node, and so has each download.
+#[test]
+fn downloads_and_new_node_work_beside_temporary_node() {
+    let alice = machine();
+    alice.sandbox.ok(["build", "a", "b", "c"]);
+    let alice = alice.start();
+    let bob = machine();
+    bob.trust("alice", &alice);
+    alice.trust("bob", &bob);
+    bob.sandbox.ok(["peer", "add", &alice.address]);
+    let build = spin(&bob.sandbox);
+    bob.wait_for_verdict("c", 0);
+    for fetch in ["a", "b", "c"].map(|name| Background::start(&bob.sandbox, &["fetch", name])) {
+        fetch.finish();
+    }
+    let bob = bob.start();
+    bob.wait_for_event("connected");
+    drop(build);
+    bob.wait_for_event("disconnected");
+    bob.sandbox.build("large");
+    wait_until(|| alice.sandbox.run(["why", "large"]).code == 0);
+}
+
+/// Runs a line in a shell that finds the program.
+fn shell(sandbox: &Sandbox, line: &str) -> CommandOutput {
+    let model = sandbox.command([""; 0]);
+    let mut command = Command::new("bash");
+    command.envs(model.get_envs().filter_map(|(name, value)| Some((name, value?))));
+    command.arg("-c").arg(format!("PATH=\"${{0%/*}}:$PATH\"; {line}")).arg(ASSIZE);
+    command.current_dir(sandbox.project());
+    run_command(command)
+}
+
+#[test]
+fn report_contains_verifiable_evidence() {
+    let sandbox = Sandbox::new(ASSIZE);
+    sandbox.ok(["demo", "--keep", "kept"]);
+    sandbox.fails(&["demo", "--keep", "kept"], 1, &["does not exist yet"]);
+    sandbox.ok("--home kept/dave audit report -o report.html".split(' '));
+    let report = fs::read_to_string(sandbox.project().join("report.html")).expect("the report");
+    let command =
+        report.split(['<', '>']).find(|text| text.starts_with("sed ")).expect("a command");
+    let checked = shell(&sandbox, command);
+    assert!(checked.out.contains("! equivocated: entry "), "{checked:?}");
+
+    let as_dave =
+        |line: &str| sandbox.ok(format!("--home kept/dave {line} --file kept/project").split(' '));
+    as_dave("build --offline --no-substitute squares");
+    assert!(as_dave("audit show squares").starts_with("differs only in statements that do not"));
+    assert!(as_dave("audit reproduce --offline squares").contains("! carol: not counted"));
+}
+
+#[test]
+fn pasted_hints_work_in_other_directory() {
+    let machine = machine();
+    let sandbox = &machine.sandbox;
+    shell(sandbox, "mkdir 'my files' && mv *.* 'my files'");
+    for line in ["build --dry-run a", "show b", "log small", "show .", "policy test --policy one c"]
+    {
+        let first = shell(sandbox, &format!("assize {line} -f 'my files'"));
+        let hint = first.err.split('`').find(|part| part.starts_with("assize "));
+        let next = shell(sandbox, hint.unwrap_or_else(|| panic!("{line}: {first:?}")));
+        assert!(!next.out.is_empty() && !next.err.contains("error"), "{first:?}\n{next:?}");
+    }
+    assert_eq!(sandbox.ok(["store", "ls"]).lines().count(), 4, "`a` was not requested");
+    let full = shell(sandbox, "assize store ls > /dev/full");
+    assert!(full.err.contains("hint: the disk is full"), "{full:?}");
+}
+
+fn page(name: &str) -> String {
+    fs::read_to_string(repository().join("docs").join(name)).expect("the page")
+}
+
+#[test]
+fn first_example_of_fetch_is_valid() {
+    let sandbox = Sandbox::new(ASSIZE);
+    sandbox.write("build.jsonnet", manual::blocks(&page("fetching.md"), "jsonnet")[0]);
+    sandbox.fails(&["build", "--offline", "six"], 1, &["network access is disabled"]);
+}
+
+#[test]
+fn exported_action_includes_outputs() {
+    let sandbox = &machine().sandbox;
+    let built = sandbox.json(&["build", "a"]);
+    sandbox.ok(["store", "export", built[0]["action"].as_str().unwrap(), "-o", "a.bundle"]);
+    assert_eq!(sandbox.json(&["store", "import", "a.bundle"])["nars"][0], built[0]["nar"]);
+    sandbox.fails(&["nar", "restore", "a.bundle", "o/."], 1, &["does not end in a file name"]);
+}
+
+/// Requests a page for monitoring from the running node.
+fn get(sandbox: &Sandbox, path: &str) -> String {
+    let mut stream = store::socket::connect(&sandbox.home().join("node.sock")).expect("a node");
+    write!(stream, "GET {path} HTTP/1.1\r\nHost: node\r\nConnection: close\r\n\r\n").unwrap();
+    std::io::read_to_string(stream).expect("a response")
+}
+
+#[test]
+fn monitoring_shows_equivocation_of_own_key() {
+    let machine = machine();
+    let sandbox = &machine.sandbox;
+    sandbox.build("a");
+    sandbox.ok(["node", "start"]);
+    wait_until(|| get(sandbox, "/metrics").contains("\nassize_actions_accepted 1\n"));
+    assert!(get(sandbox, "/health").ends_with("\nok\n"));
+
+    machine.equivocate();
+    let health = get(sandbox, "/health");
+    assert!(health.starts_with("HTTP/1.1 503 ") && health.contains("cannot vote"), "{health}");
+    wait_until(|| get(sandbox, "/metrics").contains("\nassize_keys_equivocated 1\n"));
+    let metrics = get(sandbox, "/metrics");
+    assert!(metrics.contains("\nassize_own_key_invalid 1\n"), "{metrics}");
+    for line in metrics.lines().filter_map(|line| line.strip_prefix("# TYPE assize_")) {
+        let name = line.replace(" counter", "_total").replace(" gauge", "");
+        assert!(page("network.md").contains(&format!("`{name}`")), "{name} is not documented");
+    }
+    let log = sandbox.home().join("node.log");
+    wait_until(|| fs::read_to_string(&log).expect("the log").contains("Z listening on "));
+}
+
+#[test]
+fn bash_completes_packages_and_names() {
+    let sandbox = &machine().sandbox;
+    sandbox.write("other.jsonnet", "{ sets: { primes: {} }, 's$(reboot)': {} }");
+    sandbox.ok(["trust", "add", "alice", &machine().key()]);
+    for (words, expected) in [
+        ("bui", "build"),
+        ("build a l", "large"),
+        ("build -f other.jsonnet s", "sets"),
+        ("log --file = other.jsonnet sets.pr", "sets.primes"),
+        ("build -f missing ''", ""),
+        ("build --dry", "--dry-run"),
+        ("build -f ''", "files"),
+        ("run a -- ''", "files"),
+        ("--json trust remove ''", "alice"),
+        ("--home empty trust remove ''", ""),
+        ("policy use tw", "two-thirds"),
+        ("--color n", "never"),
+    ] {
+        let script = format!(
+            ". <(assize completions bash); compopt() {{ echo files; }}; COMP_WORDS=(assize {words})
+             COMP_CWORD=$((${{#COMP_WORDS[@]}} - 1)); _assize; echo ${{COMPREPLY[@]}}"
+        );
+        assert_eq!(shell(sandbox, &script).out.trim(), expected, "{words}");
+    }
+}
+
+#[test]
+fn commands_in_operating_manual_work() {
+    let people = ["m1", "m2", "m3", "alice"];
+    let machines = people.map(|_| machine());
+    // `assize policy use` does not replace a configuration that was written by hand.
+    shell(&machines[3].sandbox, "rm $XDG_CONFIG_HOME/assize/config.jsonnet");
+    let project = machines[0].sandbox.project();
+    for command in manual::commands(&page("operating.md"), &people) {
+        let at = people.iter().position(|person| *person == command.person).expect("a person");
+        let sandbox = &machines[at].sandbox;
+        if command.line.starts_with("assize node status") {
+            // The node reads the new peers a moment after they were added.
+            wait_until(|| sandbox.ok(["node", "status"]).contains("connected  m2"));
+        }
+        let output = shell(sandbox, &format!("cd '{}'; {}", project.display(), command.line));
+        assert!(command.matches(output.code, &output.out), "{command:?}\n{output:?}");
+        if command.line.starts_with("assize policy use") {
+            shell(sandbox, "echo '+ { network: { mdns: false } }' >> $ASSIZE_HOME/config.jsonnet");
+        }
+    }
+}
