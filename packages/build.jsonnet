@@ -18,6 +18,7 @@ local cc = assize.c {
   tools:: tools,
   module:: 'llvm.core.wasm',
 };
+local xz = (import 'xz/xz.libsonnet')(assize, cc, tools);
 
 {
   // For use in other projects; see README.md.
@@ -32,6 +33,10 @@ local cc = assize.c {
   minigzip: (import 'zlib/minigzip.libsonnet')(assize, cc, self.zlib),
   lua: (import 'lua/lua.libsonnet')(assize, cc, tools),
   sqlite: (import 'sqlite/sqlite.libsonnet')(assize, cc, tools),
+  jq: (import 'jq/jq.libsonnet')(assize, cc, tools),
+  quickjs: (import 'quickjs/quickjs.libsonnet')(assize, cc, tools),
+  liblzma: xz.liblzma,
+  xz: xz.xz,
   python: (import 'python/python.libsonnet')(assize, tools),
 
   // Needs only stage 0: a program in WebAssembly text, and the lists that it prints.

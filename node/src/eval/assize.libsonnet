@@ -42,6 +42,9 @@ local split(at, files, args) =
     outputs: parts,
   } + only(args, common));
 
+// Numbered inputs: `prefix0`, `prefix1`, …
+local numbered(prefix, handles) = { [prefix + i]: handles[i] for i in std.range(0, std.length(handles) - 1) };
+
 // Common tasks of shell scripts, done by two small WebAssembly tools: `files` and `unpack`.
 local tools(files, unpack) = {
   files:: files,
@@ -84,6 +87,22 @@ local tools(files, unpack) = {
       inputs: { from: args.from },
     } + only(args, common))),
 
+  // Copies the tree `src`, applies `patches` to it in their order, and then adds files and directories:
+  // `add` maps their paths to handles.
+  tree:: located('tools.tree', function(at, args)
+    assert native.check('tools.tree', args, ['patches', 'add', 'description'], ['name', 'src']);
+    local patches = get(args, 'patches', []);
+    local added = std.objectFields(get(args, 'add', {}));
+    local step(command) = { run: '/in/files', args: ['files'] + command };
+    native.derivationAt(at, {
+      name: args.name,
+      inputs: numbered('patch', patches) + numbered('add', [args.add[path] for path in added]) +
+              { files: files, src: args.src },
+      steps: [step(['copy', '/in/src/.', '/out'])] +
+             [step(['patch', '/out', '/in/patch%d' % i]) for i in std.range(0, std.length(patches) - 1)] +
+             [step(['copy', '/in/add%d' % i, '/out/' + added[i]]) for i in std.range(0, std.length(added) - 1)],
+    } + only(args, common))),
+
   // Unpacks an archive. `strip` is the number of leading directories to remove, `only` selects files by globs.
   unpack:: located('tools.unpack', function(at, args)
     assert native.check(
@@ -98,9 +117,6 @@ local tools(files, unpack) = {
       inputs: { archive: args.archive },
     } + only(args, common + ['executable']))),
 };
-
-// Numbered inputs: `prefix0`, `prefix1`, …
-local numbered(prefix, handles) = { [prefix + i]: handles[i] for i in std.range(0, std.length(handles) - 1) };
 
 // A C compiler. Every `::` field can be overridden: `local cc = assize.c { clang:: …, sysroot:: … };`
 local c = {

@@ -754,7 +754,8 @@ fn tools_create_their_commands() {
           split: tools.split({{ name: 'a', from: src, parts: {{ b: ['*.c'], a: ['*.h', 'x'] }} }}),
           write: tools.write({{ name: 'a', file: 'config.h', text: '1\n' }}),
           substitute: tools.substitute({{ name: 'a', from: src, file: 'f', replace: [['x', 'y']] }}),
-          unpack: tools.unpack({{ name: 'a', archive: src, strip: 1, only: ['*/include/**'] }}) }}"
+          unpack: tools.unpack({{ name: 'a', archive: src, strip: 1, only: ['*/include/**'] }}),
+          tree: tools.tree({{ name: 'a', src: src, patches: [src], add: {{ 'b/c': src }} }}) }}"
     ));
     let first = |attribute: &str| commands(&project.build(attribute)).remove(0);
     assert_eq!(first("select"), "/in/tool tool select /in/from /out *.c x/**");
@@ -766,6 +767,14 @@ fn tools_create_their_commands() {
         "/in/tool tool substitute --in /in/from/f --out /out/f --replace x y"
     );
     assert_eq!(first("unpack"), "/in/tool tool /in/archive /out --strip 1 --only */include/**");
+    assert_eq!(
+        commands(&project.build("tree")),
+        [
+            "/in/files files copy /in/src/. /out",
+            "/in/files files patch /out /in/patch0",
+            "/in/files files copy /in/add0 /out/b/c"
+        ]
+    );
 }
 
 #[test]
@@ -854,6 +863,7 @@ fn manual_examples_are_valid() {
             "sysroot/a",
             "src/a",
             "src.tar.gz",
+            "config.h",
             "a.wasm",
             "b.wasm",
         ] {
