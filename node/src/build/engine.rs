@@ -85,11 +85,11 @@ pub enum Refused {
         start: String,
     },
     /// The file is a component, not a core module.
-    #[error("this is a component; only core modules with WASI preview 1 are supported")]
+    #[error("it is a component, not a core module; compile it with `--target wasm32-wasip1`")]
     Component,
     /// An import that is not a function of WASI preview 1.
     #[error(
-        "it imports `{module}` `{name}`; only functions of `wasi_snapshot_preview1` are available"
+        "it imports `{module}` `{name}`; only functions of `wasi_snapshot_preview1` are available, so compile it with `--target wasm32-wasip1`"
     )]
     Import {
         /// The module to import from.
@@ -97,10 +97,14 @@ pub enum Refused {
         /// The name of the import.
         name: String,
     },
-    #[error("it uses shared memory; threads are not supported")]
+    #[error(
+        "it needs threads and shared memory, which are not supported; compile it with `--target wasm32-wasip1` and without `-pthread`"
+    )]
     SharedMemory,
     /// A required export is missing: the entry point or the memory.
-    #[error("it does not export `{name}`")]
+    #[error(
+        "it does not export `{name}`, so it is not a program; compile a `main` function with `--target wasm32-wasip1`"
+    )]
     Export {
         /// The name of the missing export.
         name: String,
@@ -111,6 +115,10 @@ pub enum Refused {
         "it uses relaxed SIMD instructions, whose results depend on the processor; compile it without `-mrelaxed-simd`"
     )]
     RelaxedSimd,
+    #[error(
+        "it uses legacy exception instructions; compile it with `-mllvm -wasm-use-legacy-eh=false`"
+    )]
+    LegacyExceptions,
     /// The module is invalid, or uses a feature that is not part of the ABI.
     #[error("{0}")]
     Invalid(String),
@@ -121,9 +129,12 @@ impl Refused {
     fn from_compiler(error: &wasmtime::Error) -> Self {
         let text = format!("{error:#}");
         // The error has no code, so only its text shows the missing feature.
-        match text.contains("relaxed SIMD support is not enabled") {
-            true => Self::RelaxedSimd,
-            false => Self::Invalid(text),
+        if text.contains("relaxed SIMD support is not enabled") {
+            Self::RelaxedSimd
+        } else if text.contains("legacy_exceptions") || text.contains("legacy exceptions") {
+            Self::LegacyExceptions
+        } else {
+            Self::Invalid(text)
         }
     }
 }
@@ -156,6 +167,12 @@ pub fn check(wasm: &[u8]) -> Result<(), Refused> {
     for payload in Parser::new(0).parse_all(wasm) {
         match payload.map_err(invalid)? {
             Payload::ImportSection(imports) => {
+                // Threads come first, because they also explain the other unknown imports.
+                for import in imports.clone().into_imports() {
+                    if matches!(import.map_err(invalid)?.ty, TypeRef::Memory(ty) if ty.shared) {
+                        return Err(Refused::SharedMemory);
+                    }
+                }
                 for import in imports.into_imports() {
                     let import = import.map_err(invalid)?;
                     let known = import.module == wasi::MODULE
@@ -205,7 +222,8 @@ mod tests {
     #[track_caller]
     fn assert_refused(wat: &str, message: &str) {
         let wasm = wat::parse_str(wat).unwrap();
-        assert_eq!(check(&wasm).unwrap_err().to_string(), message);
+        let error = precompile(&wasm).unwrap_err().to_string();
+        assert!(error.contains(message) && error.contains(" compile "), "{error}");
     }
 
     #[test]
@@ -225,9 +243,14 @@ mod tests {
             "(module (import \"wasi_snapshot_preview1\" \"fd_read\" (memory 1)))",
             "it imports `wasi_snapshot_preview1` `fd_read`; only functions of `wasi_snapshot_preview1` are available",
         );
+        assert_refused("(module (memory 1 1 shared))", "it needs threads");
         assert_refused(
-            "(module (memory 1 1 shared))",
-            "it uses shared memory; threads are not supported",
+            r#"(module (import "wasi" "thread-spawn" (func)) (import "env" "memory" (memory 1 2 shared)))"#,
+            "it needs threads",
+        );
+        assert_refused(
+            r#"(module (memory (export "memory") 1) (func (export "_start") try catch_all end))"#,
+            "-wasm-use-legacy-eh=false",
         );
         assert_refused("(module (memory (export \"memory\") 1))", "it does not export `_start`");
         assert_refused("(module (func (export \"_start\")))", "it does not export `memory`");
