@@ -12,11 +12,17 @@ local tools = assize.tools(stage0.files, stage0.unpack);
 
 local clang = import 'clang.libsonnet';
 local compiler = clang(assize, stage0, tools);
-local cc = assize.c {
+local plain = assize.c {
   clang:: compiler.clang,
   sysroot:: compiler.sysroot,
   tools:: tools,
   module:: 'llvm.core.wasm',
+};
+// Programs from this compiler start in the `cwd` of their step.
+local cc = plain {
+  commonObjects:: [
+    plain.object({ name: 'cwd', src: assize.source('posix', exclude=['*.h']), file: 'cwd.c' }),
+  ],
 };
 local xz = (import 'xz/xz.libsonnet')(assize, cc, tools);
 
@@ -28,11 +34,13 @@ local xz = (import 'xz/xz.libsonnet')(assize, cc, tools);
   clang: compiler.clang,
   sysroot: compiler.sysroot,
 
-  hello: (import 'hello/hello.libsonnet')(assize, cc),
-  zlib: (import 'zlib/zlib.libsonnet')(assize, cc, tools),
-  minigzip: (import 'zlib/minigzip.libsonnet')(assize, cc, self.zlib),
-  lua: (import 'lua/lua.libsonnet')(assize, cc, tools),
-  sqlite: (import 'sqlite/sqlite.libsonnet')(assize, cc, tools),
+  // Builders have signed these packages without `cwd.c`, which would change their hashes.
+  hello: (import 'hello/hello.libsonnet')(assize, plain),
+  zlib: (import 'zlib/zlib.libsonnet')(assize, plain, tools),
+  minigzip: (import 'zlib/minigzip.libsonnet')(assize, plain, self.zlib),
+  lua: (import 'lua/lua.libsonnet')(assize, plain, tools),
+  sqlite: (import 'sqlite/sqlite.libsonnet')(assize, plain, tools),
+
   jq: (import 'jq/jq.libsonnet')(assize, cc, tools),
   quickjs: (import 'quickjs/quickjs.libsonnet')(assize, cc, tools),
   liblzma: xz.liblzma,

@@ -185,6 +185,34 @@ fn changed_file_is_compiled_alone() {
     sandbox.fails(&["build", "sum"], 100, &["exited with code 1", "add.c:1:", "expected ';'"]);
 }
 
+#[test]
+fn compiled_programs_start_in_cwd() {
+    let sandbox = sandbox();
+    copy_dir(&repository().join("packages"), &sandbox.project().join("packages"));
+    // In C++, with the flags from packages/README.md.
+    let program = r#"#include <stdio.h>
+        #include <sys/stat.h>
+        #include <unistd.h>
+        int main() {
+          if (mkdir("out", 0755) || !fopen("out/x", "w")) return 1;
+          if (access("/build/a/out/x", F_OK) || access("../a/out/x", F_OK)) return 2;
+          puts(getcwd(new char[99], 99));
+        }"#;
+    sandbox.write("src/main.cpp", program).write(
+        "build.jsonnet",
+        "local assize = import 'assize.libsonnet', cc = (import 'packages/build.jsonnet').cc;
+         local main = cc.object({
+           name: 'main', src: assize.source('src'), file: 'main.cpp', flags: ['-fno-exceptions'],
+         });
+         local pwd = cc.program({ name: 'pwd', objects: [main], libraries: ['c++', 'c++abi'] });
+         assize.derivation({ name: 'x', inputs: { pwd: pwd, files: cc.tools.files }, steps: [
+           { run: '/in/files', args: ['files', 'mkdir', '/build/a'] },
+           { run: '/in/pwd/bin/pwd.wasm', cwd: '/build/a', stdout: '/out/pwd' },
+         ] })",
+    );
+    assert_eq!(sandbox.cat(&sandbox.build("."), "pwd"), "/build/a\n");
+}
+
 /// Builds the example project in packages/README.md.
 #[test]
 fn example_project_has_documented_output() {

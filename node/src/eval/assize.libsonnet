@@ -145,6 +145,8 @@ local c = {
   libraryDirs:: ['/in/sysroot/lib/wasm32-unknown-wasip1', '/in/sysroot/lib/' + this.target],
   startup:: ['/in/sysroot/lib/%s/crt1-command.o' % this.target],
   runtime:: ['-lc', '/in/sysroot/lib/wasm32-unknown-wasip1/libclang_rt.builtins.a'],
+  // Results of `object` that are linked into every program.
+  commonObjects:: [],
 
   // A derivation that runs one of the tools in `clang`.
   local call(at, args, tool, argv, inputs, before=[]) = native.derivationAt(at, {
@@ -218,15 +220,16 @@ local c = {
     assert native.check('c.program', args, shared + ['libraries', 'ldflags', 'mainProgram'], ['name', 'objects']);
     local libraries = get(args, 'libraries', []);
     local archives = [l for l in libraries if !std.isString(l)];
+    local objects = this.commonObjects + args.objects;
     local out = 'bin/%s.wasm' % args.name;
     call(
       at,
       { mainProgram: out } + args,
       'wasm-ld',
       ['-m', 'wasm32'] + ['-L' + dir for dir in this.libraryDirs] + this.ldflags + get(args, 'ldflags', []) +
-      this.startup + paths('object', args.objects, objectOf) + paths('archive', archives, libraryOf) +
+      this.startup + paths('object', objects, objectOf) + paths('archive', archives, libraryOf) +
       ['-l' + l for l in libraries if std.isString(l)] + this.runtime + ['-o', '/out/' + out],
-      numbered('object', args.objects) + numbered('archive', archives) +
+      numbered('object', objects) + numbered('archive', archives) +
       { files: this.tools.files, sysroot: get(args, 'sysroot', this.sysroot) },
       before=[{ run: '/in/files', args: ['files', 'mkdir', '/out/bin'] }],
     )),
