@@ -22,22 +22,11 @@ use protocol::{
 };
 use store::{Notice, OpenError, Store};
 
+pub(crate) use crate::project::Project;
 use crate::{
     exit::{self, CliError, Code},
     output::{self, Style},
 };
-
-/// The project that a command evaluates.
-#[derive(clap::Args, Debug, Clone)]
-pub(crate) struct Project {
-    /// File to evaluate, or directory with a `build.jsonnet`
-    #[arg(short, long, default_value = ".", value_name = "PATH")]
-    pub(crate) file: PathBuf,
-
-    /// Directory that must contain all imports and sources [default: the directory of the file]
-    #[arg(long, value_name = "DIR")]
-    pub(crate) root: Option<PathBuf>,
-}
 
 /// The paths and global options that are passed to every command.
 #[derive(Clone)]
@@ -181,7 +170,10 @@ impl Context {
                 )
             }
         };
-        let mut file = project.file.canonicalize().map_err(missing(&project.file))?;
+        // An empty attribute and `.` both mean the top-level value of the file.
+        let attribute = attribute.filter(|a| !matches!(*a, "" | "."));
+        let path = project.path(self, attribute.is_none() && mode == Mode::Build)?;
+        let mut file = path.canonicalize().map_err(missing(&path))?;
         if file.is_dir() {
             file.push("build.jsonnet");
             file = file.canonicalize().map_err(missing(&file))?;
@@ -199,8 +191,7 @@ impl Context {
         let request = Request {
             root: root.clone(),
             file: relative.to_owned(),
-            // An empty attribute and `.` both mean the top-level value of the file.
-            attribute: attribute.filter(|a| !matches!(*a, "" | ".")).map(str::to_owned),
+            attribute: attribute.map(str::to_owned),
             mode,
         };
         let trace = |line: &str| {

@@ -28,6 +28,7 @@ mod network;
 mod output;
 mod policy;
 mod progress;
+mod project;
 mod provenance;
 mod rebuild;
 mod statements;

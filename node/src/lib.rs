@@ -10,6 +10,7 @@
 //! ```
 //!
 //! * [`eval`]: evaluates Jsonnet files to derivations, in a separate process.
+//! * [`builtin`]: unpacks the packages that are part of the program.
 //! * [`source`]: packs the source files of a project.
 //! * [`build`]: executes an action in a separate process.
 //! * [`fetch`]: gets a file from its origin.
@@ -35,6 +36,7 @@
 mod address;
 pub mod attest;
 pub mod build;
+pub mod builtin;
 pub mod config;
 pub mod control;
 mod document;

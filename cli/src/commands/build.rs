@@ -128,12 +128,13 @@ impl Build {
         let mut add_option = |name: &str, path: &Path| {
             words.push(format!("{name} '{}'", path.display().to_string().replace('\'', r"'\''")));
         };
-        if self.project.file != Path::new(".") {
-            add_option("-f", &self.project.file);
+        if let Some(file) = &self.project.file {
+            add_option("-f", file);
         }
         if let Some(root) = &self.project.root {
             add_option("--root", root);
         }
+        words.extend(self.project.builtin.then(|| "--builtin".into()));
         words.extend(self.attributes.iter().cloned());
         words.join(" ")
     }

@@ -114,8 +114,8 @@ impl Run {
     /// Builds the package and compiles its program. Returns the path of the machine code, and the
     /// configured limits.
     fn build(&self, context: &Context) -> Result<(PathBuf, Limits), CliError> {
-        let (root, evaluation) =
-            context.evaluate(&self.project, Some(&self.attribute), Mode::Build)?;
+        let project = self.project.for_program(context, &self.attribute)?;
+        let (root, evaluation) = context.evaluate(&project, Some(&self.attribute), Mode::Build)?;
         let only = target::single_root(&evaluation, &self.attribute)?;
         let store = context.store()?;
         context.add_sources(&store, &root, &evaluation)?;

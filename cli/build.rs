@@ -1,0 +1,41 @@
+//! Embeds `packages/` in the program, so that it works without this repository.
+//!
+//! Several clones may share one target directory. So neither the generated code nor the
+//! instructions for Cargo contain the path of this clone.
+
+use std::{env, fs, io, path::Path};
+
+/// The directory of the packages, relative to this crate.
+const PACKAGES: &str = "../packages";
+
+fn main() -> io::Result<()> {
+    println!("cargo::rerun-if-changed={PACKAGES}");
+    let out = env::var_os("OUT_DIR").expect("Cargo sets the variable");
+    let out = Path::new(&out);
+    let mut files = Vec::new();
+    collect("", &mut files)?;
+    files.sort();
+    let mut list = String::new();
+    for (n, file) in files.iter().enumerate() {
+        fs::write(out.join(n.to_string()), fs::read(Path::new(PACKAGES).join(file))?)?;
+        list += &format!("({file:?}, include_bytes!(\"{n}\")),\n");
+    }
+    fs::write(out.join("packages.rs"), format!("&[{list}]"))
+}
+
+/// Adds the files that builds need. `directory` is empty or ends with a slash.
+fn collect(directory: &str, files: &mut Vec<String>) -> io::Result<()> {
+    for entry in fs::read_dir(Path::new(PACKAGES).join(directory))? {
+        let entry = entry?;
+        let name = entry.file_name().to_string_lossy().into_owned();
+        let is_source_of_seeds = directory == "stage0/" && name != "seeds";
+        if is_source_of_seeds || name.starts_with('.') || name.ends_with(".md") {
+            continue;
+        }
+        match entry.file_type()?.is_dir() {
+            true => collect(&format!("{directory}{name}/"), files)?,
+            false => files.push(format!("{directory}{name}")),
+        }
+    }
+    Ok(())
+}

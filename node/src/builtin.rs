@@ -1,0 +1,45 @@
+//! Writes the packages that are part of the program to the disk, where the evaluator can read them.
+
+use std::{
+    fs,
+    io::{self, Write as _},
+    os::unix::fs::PermissionsExt as _,
+    path::{Path, PathBuf},
+};
+
+/// The files of a project, each with its relative path and its content. None is executable.
+#[derive(Debug, Clone, Copy)]
+pub struct Files(pub &'static [(&'static str, &'static [u8])]);
+
+impl Files {
+    /// Returns a directory with these files in the store `home`. Each version of the files has its
+    /// own directory, so that several versions of the program can share a store.
+    pub fn in_store(self, home: &Path) -> io::Result<PathBuf> {
+        let mut hasher = blake3::Hasher::new();
+        for part in self.0.iter().flat_map(|(path, content)| [path.as_bytes(), content]) {
+            hasher.update(&(part.len() as u64).to_le_bytes()).update(part);
+        }
+        let directory = home.join("builtin").join(&hasher.finalize().to_hex()[..16]);
+        self.write(&directory)?;
+        Ok(directory)
+    }
+
+    /// Writes the files that are missing from `directory` or have changed. Nothing is synced,
+    /// because the next call repairs the effects of a crash.
+    pub fn write(self, directory: &Path) -> io::Result<()> {
+        for (path, content) in self.0 {
+            let path = directory.join(path);
+            let has_length = fs::metadata(&path).is_ok_and(|m| m.len() == content.len() as u64);
+            if has_length && fs::read(&path).is_ok_and(|found| found == *content) {
+                continue;
+            }
+            fs::create_dir_all(path.parent().unwrap_or(directory))?;
+            // A temporary file in a subdirectory would change the hash of a source.
+            let mode = fs::Permissions::from_mode(0o666);
+            let mut file = tempfile::Builder::new().permissions(mode).tempfile_in(directory)?;
+            file.write_all(content)?;
+            file.persist(path)?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,48 @@
+//! Tests of the built-in packages, and of running and installing programs.
+
+use std::fs;
+
+use tests::{Sandbox, repository};
+
+const ASSIZE: &str = env!("CARGO_BIN_EXE_assize");
+
+/// Returns a program that exits with `code`.
+fn exiting(code: i32) -> Vec<u8> {
+    let text = format!(
+        r#"(module (import "wasi_snapshot_preview1" "proc_exit" (func $exit (param i32)))
+             (memory (export "memory") 1) (func (export "_start") (call $exit (i32.const {code}))))"#
+    );
+    wat::parse_str(text).expect("the test's own module")
+}
+
+#[test]
+fn builtin_packages_are_those_of_the_repository() {
+    let sandbox = Sandbox::new(ASSIZE);
+    let packages = repository().join("packages");
+    let expected = sandbox.ok(["eval", "-f", packages.to_str().unwrap()]);
+    assert_eq!(sandbox.ok(["eval"]), expected);
+    let copy = fs::read_dir(sandbox.home().join("builtin")).unwrap().next().unwrap().unwrap();
+    fs::write(copy.path().join("hello/hello.c"), "").unwrap();
+    fs::remove_file(copy.path().join("build.jsonnet")).unwrap();
+    assert_eq!(sandbox.ok(["eval"]), expected);
+    sandbox.fails(&["build"], 4, &["build.jsonnet"]);
+}
+
+#[test]
+fn project_does_not_replace_builtin_program_unnoticed() {
+    let sandbox = Sandbox::new(ASSIZE);
+    let cubes = ["run", "numbers.numbers", "--", "cubes"];
+    assert_eq!(sandbox.ok(cubes), "1 8 27 64\n");
+    sandbox.write_program("lua", &exiting(7));
+    assert_eq!(sandbox.ok(cubes), "1 8 27 64\n");
+    let replaced = sandbox.run(["run", "lua"]);
+    assert!(replaced.code == 7 && replaced.err.contains("--builtin"), "{replaced:?}");
+    sandbox.write("build.jsonnet", "error 'hostile'");
+    sandbox.fails(&cubes, 3, &["hostile", "--builtin"]);
+    sandbox.ok(["run", "--builtin", "numbers.numbers", "--", "cubes"]);
+    // Only root can give a file away.
+    if std::os::unix::fs::chown(sandbox.project().join("build.jsonnet"), Some(4720), None).is_ok() {
+        sandbox.fails(&cubes, 1, &["belongs to another user"]);
+        sandbox.fails(&["eval", "-f", "."], 3, &["hostile"]);
+    }
+}
