@@ -46,3 +46,29 @@ fn project_does_not_replace_builtin_program_unnoticed() {
         sandbox.fails(&["eval", "-f", "."], 3, &["hostile"]);
     }
 }
+
+#[test]
+fn high_exit_codes_are_passed_on() {
+    let sandbox = Sandbox::new(ASSIZE);
+    for (code, expected) in [(126, 126), (128, 128), (255, 255), (-1, 255)] {
+        assert_eq!(sandbox.write_program("x", &exiting(code)).run(["run", "x"]).code, expected);
+    }
+}
+
+#[test]
+fn closed_pipe_ends_program() {
+    // Writes much more than a pipe holds, and ignores all errors.
+    let yes = r#"(module
+      (import "wasi_snapshot_preview1" "fd_write" (func $write (param i32 i32 i32 i32) (result i32)))
+      (memory (export "memory") 1) (data (i32.const 0) "\10\00\00\00\00\10\00\00")
+      (func (export "_start") (local $n i32) (loop
+        (drop (call $write (i32.const 1) (i32.const 0) (i32.const 1) (i32.const 8)))
+        (local.set $n (i32.add (local.get $n) (i32.const 1)))
+        (br_if 0 (i32.lt_u (local.get $n) (i32.const 10000))))))"#;
+    let sandbox = Sandbox::new(ASSIZE);
+    sandbox.write_program("yes", &wat::parse_str(yes).unwrap());
+    let mut child = sandbox.command(["run", "-q", "yes"]).spawn().unwrap();
+    drop(child.stdout.take());
+    let output = child.wait_with_output().unwrap();
+    assert_eq!((output.status.code(), output.stderr), (Some(141), vec![]));
+}

@@ -113,14 +113,15 @@ fn run_on_thread(
         })?;
     }
     let mut linker = Linker::new(engine);
-    net::define(&mut linker, !grants.listeners.is_empty()).map_err(start)?;
+    net::define(&mut linker).map_err(start)?;
     let guest = net::Guest::new(
         Limiter::new(grants.memory),
         builder.build_p1(),
         grants.listeners,
         grants.directories.len(),
         refused,
-    );
+    )
+    .map_err(|e| start(e.into()))?;
     let mut store = Store::new(engine, guest);
     store.limiter(|guest| &mut guest.limiter);
     // The module's start function may already end the program.

@@ -25,6 +25,7 @@ pub(crate) enum Errno {
     Nobufs = 42,
     Noent = 44,
     Nomem = 48,
+    Nospc = 51,
     Notconn = 53,
     Notdir = 54,
     Notempty = 55,

@@ -4,6 +4,7 @@
 //! ```text
 //! --net ─▶ Listener ─▶ descriptors.rs   0 1 2 │ listeners │ directories │ opened files, connections
 //! guest ─▶ calls.rs ─ descriptor ─┬▶ socket.rs      sockets on the host
+//!                                 ├▶ stream.rs      stdout, stderr and pipes
 //!                                 └▶ wasmtime-wasi  everything else, with separate numbers
 //!          poll.rs                  waits for both
 //! ```
@@ -13,7 +14,7 @@
 //! no datagrams.
 //!
 //! The preview 1 implementation in wasmtime-wasi does not support sockets. This module adds them on
-//! top of wasmtime-wasi, but only if a listener is granted.
+//! top of wasmtime-wasi.
 //!
 //! # Descriptor numbers
 //!
@@ -35,18 +36,19 @@ mod calls;
 mod descriptors;
 mod poll;
 mod socket;
+mod stream;
 
 use std::{
     io,
     net::{SocketAddr, TcpListener},
 };
 
-use wasmtime::{Caller, Linker};
-use wasmtime_wasi::p1::{WasiP1Ctx, wasi_snapshot_preview1 as theirs};
-use wiggle::GuestMemory;
+use wasmtime::Linker;
+use wasmtime_wasi::{I32Exit, p1::WasiP1Ctx};
 
 use crate::build::{Errno, Limiter, MODULE};
 use descriptors::{Descriptor, Descriptors};
+use stream::Stream;
 
 /// A listening TCP socket for a program.
 #[derive(Debug)]
@@ -116,35 +118,24 @@ impl Guest {
         listeners: Vec<Listener>,
         directories: usize,
         refused: impl FnOnce() + Send + 'static,
-    ) -> Self {
+    ) -> io::Result<Self> {
+        let refused = listeners.is_empty().then(|| Box::new(refused) as _);
         let sockets = listeners.into_iter().map(|listener| listener.socket.into());
-        let descriptors = Descriptors::new(sockets, directories);
-        Self { limiter, wasi, descriptors, refused: Some(Box::new(refused)) }
+        let mut descriptors = Descriptors::new(sockets, directories);
+        for (number, fd) in [(1, rustix::stdio::stdout()), (2, rustix::stdio::stderr())] {
+            descriptors.open(number, Descriptor::Stream(Stream(fd.try_clone_to_owned()?)));
+        }
+        Ok(Self { limiter, wasi, descriptors, refused })
     }
 }
 
-/// Defines the functions that a program may import. These are the functions of wasmtime-wasi. If
-/// `network` is `true`, the functions in [`calls`] replace some of them. Otherwise, `sock_accept`
-/// fails as in wasmtime-wasi, but reports the attempt.
-pub(super) fn define(linker: &mut Linker<Guest>, network: bool) -> wasmtime::Result<()> {
+/// Defines the functions that a program may import: those in [`calls`], and the remaining ones of
+/// wasmtime-wasi.
+pub(super) fn define(linker: &mut Linker<Guest>) -> wasmtime::Result<()> {
     wasmtime_wasi::p1::add_to_linker_sync(linker, |guest| &mut guest.wasi)?;
     linker.allow_shadowing(true);
-    if network {
-        return calls::define(linker);
-    }
-    let refuse = |mut caller: Caller<'_, Guest>, fd: u32, flags: u32, to: u32| {
-        let (memory, guest) = calls::enter(&mut caller)?;
-        if let Some(refused) = guest.refused.take() {
-            refused();
-        }
-        theirs::sock_accept(
-            &mut guest.wasi,
-            &mut GuestMemory::Unshared(memory),
-            fd as _,
-            flags as _,
-            to as _,
-        )
-    };
-    linker.func_wrap(MODULE, "sock_accept", refuse)?;
-    Ok(())
+    // wasmtime-wasi refuses exit codes above 125.
+    let exit = |code: i32| -> wasmtime::Result<()> { Err(I32Exit(code).into()) };
+    linker.func_wrap(MODULE, "proc_exit", exit)?;
+    calls::define(linker)
 }

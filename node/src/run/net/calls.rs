@@ -1,19 +1,23 @@
 //! The functions of preview 1 that take a descriptor. They replace those in wasmtime-wasi.
 //!
-//! If the descriptor is a socket, the function handles the call itself. Otherwise, it calls
-//! wasmtime-wasi with the number that the descriptor has there.
+//! If the descriptor is a socket or a stream, the function handles the call itself. Otherwise, it
+//! calls wasmtime-wasi with the number that the descriptor has there.
 
 use std::convert::identity as at_once;
 
 use wasmtime::{AsContextMut as _, Caller, Extern, Linker};
 use wasmtime_wasi::{
+    I32Exit,
     p1::wasi_snapshot_preview1::{self as theirs, WasiSnapshotPreview1 as _},
     runtime::in_tokio,
 };
 use wiggle::GuestMemory;
 
-use super::{Descriptor, Errno, Guest, poll};
+use super::{Descriptor, Errno, Guest, Stream, poll};
 use crate::build::{MODULE, Mem};
+
+/// The exit code that shells report for a program that was ended by `SIGPIPE`.
+const CLOSED_PIPE: i32 = 141;
 
 /// Returns the program's memory and state. Each host function calls this first.
 pub(super) fn enter<'c>(
@@ -35,19 +39,39 @@ fn answer(result: Result<(), Errno>) -> i32 {
     result.map_or_else(|errno| errno as i32, |()| 0)
 }
 
+/// Expands to the first of its arguments.
+macro_rules! first {
+    ($first:expr $(, $other:expr)?) => {
+        $first
+    };
+}
+
 /// Defines functions. Each has the form `name(arguments) [descriptors] socket, memory => result for
-/// a socket`. `$wait` turns the return value of wasmtime-wasi into a result.
+/// a socket`. If the result for a stream differs, `, stream => result` follows.
+/// `$wait` turns the return value of wasmtime-wasi into a result.
 macro_rules! define {
     ($linker:ident $wait:ident: $(
-        $name:ident($($arg:ident: $type:ty),*) [$($fd:ident)+] $socket:pat_param, $memory:pat_param => $ours:expr;
+        $name:ident($($arg:ident: $type:ty),*) [$($fd:ident)+] $socket:pat_param, $memory:pat_param => $ours:expr
+        $(, $stream:pat_param => $streamed:expr)?;
     )*) => {$(
         $linker.func_wrap(
             MODULE,
             stringify!($name),
             |mut caller: Caller<'_, Guest>, $($arg: $type),*| -> wasmtime::Result<i32> {
                 let (bytes, guest) = enter(&mut caller)?;
+                let mut on_stream = |_stream: &Stream| -> wasmtime::Result<i32> {
+                    $(let $stream = _stream;)?
+                    #[allow(unused_variables, reason = "some calls need it only for sockets")]
+                    let $memory = &mut Mem::new(bytes);
+                    match first!($($streamed,)? $ours) {
+                        // Many programs ignore this error, because a signal usually ends them.
+                        Err(Errno::Pipe) => Err(I32Exit(CLOSED_PIPE).into()),
+                        result => Ok(answer(result)),
+                    }
+                };
                 $(let $fd = match guest.descriptors.get($fd) {
                     Ok(Descriptor::Wasi(number)) => *number,
+                    Ok(Descriptor::Stream(stream)) => return on_stream(stream),
                     Ok(Descriptor::Socket($socket)) => {
                         let $memory = &mut Mem::new(bytes);
                         return Ok(answer($ours));
@@ -73,20 +97,24 @@ fn define_waiting(linker: &mut Linker<Guest>) -> wasmtime::Result<()> {
     define! { linker in_tokio:
         fd_advise(fd: u32, at: u64, len: u64, advice: u32) [fd] _, _ => Err(Errno::Spipe);
         fd_datasync(fd: u32) [fd] _, _ => Err(Errno::Inval);
-        fd_fdstat_get(fd: u32, to: u32) [fd] socket, memory => socket.status(memory, to);
-        fd_filestat_get(fd: u32, to: u32) [fd] socket, memory => socket.attributes(memory, to);
+        fd_fdstat_get(fd: u32, to: u32) [fd] socket, memory => socket.status(memory, to),
+            stream => stream.status(memory, to);
+        fd_filestat_get(fd: u32, to: u32) [fd] socket, memory => socket.attributes(memory, to),
+            stream => stream.attributes(memory, to);
         fd_filestat_set_size(fd: u32, size: u64) [fd] _, _ => Err(Errno::Inval);
         fd_filestat_set_times(fd: u32, accessed: u64, modified: u64, flags: u32) [fd]
             _, _ => Err(Errno::Notsup);
         fd_pread(fd: u32, vectors: u32, count: u32, at: u64, to: u32) [fd] _, _ => Err(Errno::Spipe);
         fd_pwrite(fd: u32, vectors: u32, count: u32, at: u64, to: u32) [fd] _, _ => Err(Errno::Spipe);
         fd_read(fd: u32, vectors: u32, count: u32, to: u32) [fd]
-            socket, memory => socket.receive(memory, vectors, count, 0, to);
+            socket, memory => socket.receive(memory, vectors, count, 0, to),
+            stream => stream.read(memory, vectors, count, to);
         fd_readdir(fd: u32, buffer: u32, len: u32, cookie: u64, to: u32) [fd] _, _ => Err(Errno::Notdir);
         fd_seek(fd: u32, by: i64, whence: u32, to: u32) [fd] _, _ => Err(Errno::Spipe);
         fd_sync(fd: u32) [fd] _, _ => Err(Errno::Inval);
         fd_write(fd: u32, vectors: u32, count: u32, to: u32) [fd]
-            socket, memory => socket.send(memory, vectors, count, 0, to);
+            socket, memory => socket.send(memory, vectors, count, 0, to),
+            stream => stream.write(memory, vectors, count, to);
         path_create_directory(fd: u32, path: u32, len: u32) [fd] _, _ => Err(Errno::Notdir);
         path_filestat_get(fd: u32, lookup: u32, path: u32, len: u32, to: u32) [fd]
             _, _ => Err(Errno::Notdir);
@@ -111,19 +139,26 @@ fn define_waiting(linker: &mut Linker<Guest>) -> wasmtime::Result<()> {
 fn define_immediate(linker: &mut Linker<Guest>) -> wasmtime::Result<()> {
     define! { linker at_once:
         fd_allocate(fd: u32, at: u64, len: u64) [fd] _, _ => Err(Errno::Spipe);
-        fd_fdstat_set_flags(fd: u32, flags: u32) [fd] socket, _ => socket.set_flags(flags);
+        fd_fdstat_set_flags(fd: u32, flags: u32) [fd] socket, _ => socket.set_flags(flags),
+            // Other processes share the flags of a stream.
+            _ => Err(Errno::Notsup);
         fd_fdstat_set_rights(fd: u32, rights: u64, inheriting: u64) [fd] _, _ => Err(Errno::Notsup);
-        fd_prestat_get(fd: u32, to: u32) [fd] socket, memory => socket.preopened(memory, to);
-        fd_prestat_dir_name(fd: u32, to: u32, len: u32) [fd] socket, _ => socket.preopened_name();
+        fd_prestat_get(fd: u32, to: u32) [fd] socket, memory => socket.preopened(memory, to),
+            _ => Err(Errno::Badf);
+        fd_prestat_dir_name(fd: u32, to: u32, len: u32) [fd] socket, _ => socket.preopened_name(),
+            _ => Err(Errno::Notdir);
         fd_tell(fd: u32, to: u32) [fd] _, _ => Err(Errno::Spipe);
         sock_recv(fd: u32, vectors: u32, count: u32, flags: u32, to: u32, out_flags: u32) [fd]
             // A stream never truncates a message, so no flag is set.
             socket, memory => memory
                 .put(out_flags, &[0, 0])
-                .and_then(|()| socket.receive(memory, vectors, count, flags, to));
+                .and_then(|()| socket.receive(memory, vectors, count, flags, to)),
+            _ => Err(Errno::Notsock);
         sock_send(fd: u32, vectors: u32, count: u32, flags: u32, to: u32) [fd]
-            socket, memory => socket.send(memory, vectors, count, flags, to);
-        sock_shutdown(fd: u32, how: u32) [fd] socket, _ => socket.shutdown(how);
+            socket, memory => socket.send(memory, vectors, count, flags, to),
+            _ => Err(Errno::Notsock);
+        sock_shutdown(fd: u32, how: u32) [fd] socket, _ => socket.shutdown(how),
+            _ => Err(Errno::Notsock);
     }
     Ok(())
 }
@@ -159,7 +194,7 @@ fn define_opening(linker: &mut Linker<Guest>) -> wasmtime::Result<()> {
             let (memory, guest) = enter(&mut caller)?;
             let (directory, number) = match guest.descriptors.get(fd) {
                 Ok(Descriptor::Wasi(directory)) => (*directory, guest.descriptors.lowest_free()),
-                Ok(Descriptor::Socket(_)) => return Ok(Errno::Notdir as i32),
+                Ok(_) => return Ok(Errno::Notdir as i32),
                 Err(errno) => return Ok(errno as i32),
             };
             let number = match number {
@@ -206,7 +241,7 @@ fn define_opening(linker: &mut Linker<Guest>) -> wasmtime::Result<()> {
 
 fn close(guest: &mut Guest, memory: &mut [u8], fd: u32) -> wasmtime::Result<i32> {
     match guest.descriptors.close(fd) {
-        Ok(Descriptor::Socket(_)) => Ok(0),
+        Ok(Descriptor::Socket(_) | Descriptor::Stream(_)) => Ok(0),
         Ok(Descriptor::Wasi(number)) => {
             let mut memory = GuestMemory::Unshared(memory);
             in_tokio(theirs::fd_close(&mut guest.wasi, &mut memory, number as _))
@@ -249,6 +284,9 @@ fn accept(
     flags: u32,
     to: u32,
 ) -> Result<(), Errno> {
+    if let Some(refused) = guest.refused.take() {
+        refused();
+    }
     let Descriptor::Socket(listener) = guest.descriptors.get(fd)? else {
         return Err(Errno::Notsock);
     };

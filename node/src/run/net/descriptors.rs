@@ -1,9 +1,9 @@
-//! The descriptor numbers of a program. Each number refers to a socket or to a descriptor in
-//! wasmtime-wasi.
+//! The descriptor numbers of a program. Each number refers to a socket, a stream or a descriptor
+//! in wasmtime-wasi.
 
 use std::os::fd::OwnedFd;
 
-use super::{Errno, socket::Socket};
+use super::{Errno, socket::Socket, stream::Stream};
 
 /// Maximum number of open descriptors.
 const DESCRIPTORS_MAX: usize = 65_536;
@@ -12,6 +12,7 @@ const DESCRIPTORS_MAX: usize = 65_536;
 #[derive(Debug)]
 pub(super) enum Descriptor {
     Socket(Socket),
+    Stream(Stream),
     /// The number of a descriptor that wasmtime-wasi manages.
     Wasi(u32),
 }
@@ -40,8 +41,8 @@ impl Descriptors {
         if free < DESCRIPTORS_MAX { Ok(free as u32) } else { Err(Errno::Mfile) }
     }
 
-    /// Assigns the number `fd` to a descriptor. The number must be free, so use
-    /// [`Descriptors::lowest_free`] to choose it.
+    /// Assigns the number `fd` to a descriptor. The number must be in use, or come from
+    /// [`Descriptors::lowest_free`].
     pub(super) fn open(&mut self, fd: u32, descriptor: Descriptor) {
         if fd as usize == self.0.len() {
             self.0.push(None);
@@ -65,7 +66,7 @@ mod tests {
         let mut descriptors = Descriptors::new([socket(), socket()].into_iter(), 2);
         let theirs = |d: &Descriptors, fd| match d.get(fd) {
             Ok(Descriptor::Wasi(number)) => Some(*number),
-            Ok(Descriptor::Socket(_)) => None,
+            Ok(_) => None,
             Err(errno) => panic!("{fd}: {errno:?}"),
         };
         let all: Vec<_> = (0..7).map(|fd| theirs(&descriptors, fd)).collect();

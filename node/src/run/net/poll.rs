@@ -2,7 +2,7 @@
 //!
 //! If no subscription refers to a socket, the call is passed on to wasmtime-wasi. Otherwise, the
 //! host's `poll` waits for sockets and clocks. It also waits for an alarm, which goes off when
-//! wasmtime-wasi has made progress.
+//! wasmtime-wasi has made progress. Streams are treated like sockets.
 
 use std::{
     os::fd::OwnedFd,
@@ -23,6 +23,7 @@ use super::{
     Descriptor, Errno, Guest,
     descriptors::Descriptors,
     socket::{Socket, errno},
+    stream::Stream,
 };
 use crate::build::Mem;
 
@@ -50,6 +51,7 @@ enum Wait<'g> {
     /// A point in time. `None` if the time is too far away to be represented.
     Until(Option<Instant>),
     Socket(&'g Socket, PollFlags),
+    Stream(&'g Stream, PollFlags),
     /// The number of a descriptor that wasmtime-wasi manages.
     Wasi(u32),
     /// An invalid subscription, which immediately results in an event with this error.
@@ -159,6 +161,7 @@ fn parse_subscription<'g>(
     };
     Ok(match descriptors.get(u32_at(16)) {
         Ok(Descriptor::Socket(socket)) => Wait::Socket(socket, flags),
+        Ok(Descriptor::Stream(stream)) => Wait::Stream(stream, flags),
         Ok(Descriptor::Wasi(number)) => Wait::Wasi(*number),
         Err(errno) => Wait::Error(errno),
     })
@@ -177,7 +180,7 @@ fn wait_once(
         match *wait {
             Wait::Until(time) => deadline = time.map(no_later).or(deadline),
             Wait::Error(_) => deadline = Some(no_later(Instant::now())),
-            Wait::Socket(..) => {}
+            Wait::Socket(..) | Wait::Stream(..) => {}
             Wait::Wasi(_) => {
                 let mut subscription = translated(subscription, *wait);
                 // The event is matched to its subscription by this index.
@@ -203,7 +206,9 @@ fn wait_once(
     let (now, mut polled) = (Instant::now(), polled.iter());
     for (subscription, wait) in waits {
         let flags = match wait {
-            Wait::Socket(..) => polled.next().map_or(PollFlags::empty(), PollFd::revents),
+            Wait::Socket(..) | Wait::Stream(..) => {
+                polled.next().map_or(PollFlags::empty(), PollFd::revents)
+            }
             _ => PollFlags::empty(),
         };
         happened.extend(event(subscription, *wait, flags, now));
@@ -232,7 +237,8 @@ fn event(
             };
             (0, bytes, if closed { HANGUP } else { 0 })
         }
-        Wait::Until(_) | Wait::Socket(..) | Wait::Wasi(_) => return None,
+        Wait::Stream(..) if !flags.is_empty() => (0, 1, 0),
+        Wait::Until(_) | Wait::Socket(..) | Wait::Stream(..) | Wait::Wasi(_) => return None,
     };
     let mut event = [0; EVENT_BYTES];
     event[..8].copy_from_slice(&subscription[..8]);
@@ -310,6 +316,7 @@ impl Wake for Alarm {
 fn socket_poll_fds<'g>(waits: &[(Subscription, Wait<'g>)]) -> Vec<PollFd<'g>> {
     let socket = |(_, wait): &(Subscription, Wait<'g>)| match *wait {
         Wait::Socket(socket, flags) => Some(PollFd::new(socket, flags)),
+        Wait::Stream(stream, flags) => Some(PollFd::new(stream, flags)),
         _ => None,
     };
     waits.iter().filter_map(socket).collect()

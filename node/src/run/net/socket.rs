@@ -200,7 +200,11 @@ impl Socket {
 
 /// Returns the address and length of each buffer that is not empty. Fails if a buffer is out of
 /// bounds.
-fn buffers(memory: &Mem<'_>, vectors: u32, count: u32) -> Result<Vec<(u32, u32)>, Errno> {
+pub(super) fn buffers(
+    memory: &Mem<'_>,
+    vectors: u32,
+    count: u32,
+) -> Result<Vec<(u32, u32)>, Errno> {
     if count > VECTORS_MAX {
         return Err(Errno::Inval);
     }
@@ -220,6 +224,7 @@ fn buffers(memory: &Mem<'_>, vectors: u32, count: u32) -> Result<Vec<(u32, u32)>
 pub(super) fn errno(error: Os) -> Errno {
     match error {
         Os::AGAIN => Errno::Again,
+        Os::BADF => Errno::Badf,
         Os::CONNABORTED => Errno::Connaborted,
         Os::CONNRESET => Errno::Connreset,
         Os::HOSTUNREACH => Errno::Hostunreach,
@@ -231,6 +236,7 @@ pub(super) fn errno(error: Os) -> Errno {
         Os::NFILE => Errno::Nfile,
         Os::NOBUFS => Errno::Nobufs,
         Os::NOMEM => Errno::Nomem,
+        Os::NOSPC => Errno::Nospc,
         Os::NOTCONN => Errno::Notconn,
         Os::NOTSUP => Errno::Notsup,
         Os::PERM => Errno::Perm,
