@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use tests::{Sandbox, repository};
+use tests::{Sandbox, machine::Machine, repository};
 
 const ASSIZE: &str = env!("CARGO_BIN_EXE_assize");
 
@@ -71,4 +71,41 @@ fn closed_pipe_ends_program() {
     drop(child.stdout.take());
     let output = child.wait_with_output().unwrap();
     assert_eq!((output.status.code(), output.stderr), (Some(141), vec![]));
+}
+
+/// Returns the tool `files` of stage 0, which copies, joins, links and removes files.
+fn files() -> Vec<u8> {
+    fs::read(repository().join("packages/stage0/seeds/files.wasm")).expect("the seed")
+}
+
+#[test]
+fn granted_directory_has_its_absolute_name() {
+    let sandbox = Sandbox::new(ASSIZE);
+    sandbox.write_program("files", &files()).write("a", "text");
+    let refused = sandbox.run(["run", "files", "--", "copy", "a", "b"]);
+    assert!(refused.err.contains("no access to `a`; add `--dir .`"), "{refused:?}");
+    let to = sandbox.project().join("b");
+    let copy = |dir| {
+        sandbox.run(["run", "files", "--dir", dir, "--", "concat", to.to_str().unwrap(), "a"])
+    };
+    assert_eq!((copy(".:ro").code, to.exists()), (1, false));
+    assert_eq!(copy(".").code, 0);
+    assert_eq!(fs::read(&to).unwrap(), b"text");
+}
+
+#[test]
+fn action_runs_only_while_accepted() {
+    let [alice, bob] = [(); 2].map(|()| Machine::new(ASSIZE));
+    let built = alice.sandbox.write_program("x", &exiting(7)).json(&["build", "x"]);
+    let action = built[0]["action"].as_str().unwrap();
+    assert_eq!(alice.sandbox.run(["run", action]).code, 7);
+    let alice = alice.start();
+    bob.trust("alice", &alice);
+    bob.sandbox.configure("{ policy: { rule: 'alice' }, network: { mdns: false } }");
+    bob.sandbox.ok(["peer", "add", &alice.address]);
+    bob.sandbox.ok(["fetch", action, "--dry-run", "--wait", "120"]);
+    bob.sandbox.fails(&["run", action, "--offline"], 4, &[&format!("assize fetch {action}")]);
+    bob.sandbox.ok(["fetch", action]);
+    assert_eq!(bob.sandbox.run(["run", action]).code, 7);
+    bob.sandbox.configure("{}").fails(&["run", action, "--offline"], 10, &["not accepted"]);
 }

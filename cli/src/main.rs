@@ -27,6 +27,7 @@ mod log_file;
 mod network;
 mod output;
 mod policy;
+mod program;
 mod progress;
 mod project;
 mod provenance;

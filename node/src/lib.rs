@@ -25,6 +25,7 @@
 //! * [`rebuild`]: executes actions from other attesters to check their results; [`watch`] does so
 //!   continuously.
 //! * [`sandbox`]: confines the worker processes of [`eval`] and [`build`].
+//! * [`program`]: finds the program in an output.
 //! * [`run`]: runs a built program with the access that its user grants.
 //! * [`config`]: reads the configuration.
 //! * [`net`]: configures libp2p and its limits.
@@ -47,6 +48,7 @@ pub mod judgement;
 pub mod key;
 pub mod net;
 mod process;
+pub mod program;
 pub mod provenance;
 pub mod realise;
 pub mod rebuild;
@@ -54,6 +56,7 @@ pub mod run;
 pub mod sandbox;
 pub mod schedule;
 pub mod sharing;
+pub mod shell;
 pub mod source;
 pub mod substitute;
 pub mod watch;

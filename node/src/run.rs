@@ -6,7 +6,10 @@
 
 mod net;
 
-use std::path::{Path, PathBuf};
+use std::{
+    fs,
+    path::{Path, PathBuf},
+};
 
 use tokio::sync::oneshot;
 use wasmtime::{Linker, Module, Store, WasmBacktrace};
@@ -15,6 +18,9 @@ use wasmtime_wasi::{FsPerms, I32Exit, WasiCtxBuilder};
 pub use net::{ListenError, Listener};
 
 use crate::build::{Abort, End, Limiter, engine, load_compiled, stack_bytes, trap_message};
+
+/// The exit code that shells report for a program that was ended by `SIGPIPE`.
+pub const CLOSED_PIPE: i32 = 141;
 
 /// A directory that a program may use.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -39,6 +45,45 @@ pub struct Grants {
     pub listeners: Vec<Listener>,
     /// Maximum total size of linear memory and tables, in bytes.
     pub memory: u64,
+}
+
+impl Grants {
+    /// Also grants directories under their absolute paths, if an argument uses such a path.
+    pub fn add_absolute_names(&mut self) {
+        for grant in self.directories.clone() {
+            let Ok(host) = grant.host.canonicalize() else { continue };
+            let paths = paths_in(&self.args).map(Path::new).filter(|path| path.is_absolute());
+            let mut names = paths.flat_map(Path::ancestors);
+            let name = names.find(|name| name.canonicalize().is_ok_and(|found| found == host));
+            if let Some(guest) = name.and_then(Path::to_str)
+                && self.directories.iter().all(|grant| grant.guest != guest)
+            {
+                self.directories.push(Grant { guest: guest.into(), ..grant });
+            }
+        }
+    }
+
+    /// Returns an argument that names a file outside all granted directories, and the directory
+    /// that is needed for it.
+    pub fn missing_directory(&self) -> Option<(String, String)> {
+        let granted: Vec<_> = self.directories.iter().flat_map(|d| d.host.canonicalize()).collect();
+        let is_missing = |path: PathBuf| !granted.iter().any(|host| path.starts_with(host));
+        let file =
+            paths_in(&self.args).find(|path| fs::canonicalize(path).is_ok_and(is_missing))?;
+        let path = Path::new(file);
+        let directory = if path.is_dir() { file } else { path.parent()?.to_str()? };
+        Some((file.into(), if directory.is_empty() { "." } else { directory }.into()))
+    }
+}
+
+/// Returns the arguments that may be paths, including the values in `--name=value`. Leaves out the
+/// name of the program, and words such as `/` and `..`, which are often separators or filters.
+fn paths_in(args: &[String]) -> impl Iterator<Item = &str> {
+    let words = args.iter().skip(1).map(|arg| match arg.split_once('=') {
+        Some((option, value)) if option.starts_with('-') => value,
+        _ => arg,
+    });
+    words.filter(|word| word.contains(|c| c != '.' && c != '/'))
 }
 
 /// The reason why a program did not run to completion.

@@ -1,24 +1,27 @@
 //! `assize run`: builds a package and runs its program.
 
-use std::{io, net::SocketAddr, path::PathBuf, process::ExitCode};
+use std::{net::SocketAddr, path::PathBuf, process::ExitCode, sync::Arc};
 
 use node::{
-    build::{Builder, Limits},
+    build::Limits,
     eval::Mode,
-    realise::RealiseOptions,
-    run::{Grant, Grants, ListenError, Listener, RunError},
+    provenance::ProvenanceJudge,
+    run::{Grant, Grants, Listener},
+    shell::quote,
 };
-use protocol::nar::Node;
-use store::Archive;
+use protocol::name::Name;
+use store::Store;
+use trust::verdict::Outcome;
 
 use crate::{
     build_args::BuildArgs,
-    build_output::requested_outputs,
-    context::{Context, Project, label},
+    context::{Context, Project},
     exit::{CliError, Code},
-    output::{self, Style, bytes},
-    progress::Display,
-    target,
+    network::Reach,
+    output,
+    program::{self, Compiled, Package, hint, unavailable},
+    provenance, target,
+    verdict::summary,
 };
 
 /// Run a program from a package, which is built if necessary
@@ -29,8 +32,9 @@ use crate::{
 #[derive(clap::Args, Debug)]
 #[command(after_help = examples!("assize run lua -- -e 'print(6 * 7)'", "assize run lua --dir . -- script.lua"))]
 pub(crate) struct Run {
-    /// Attribute of the package [default: the top-level value of the file]
-    #[arg(value_name = "ATTR", default_value = "", hide_default_value = true)]
+    /// Attribute of the package, or an action that was built or fetched [default: the top-level
+    /// value of the file]
+    #[arg(value_name = "ATTR|act:…", default_value = "", hide_default_value = true)]
     attribute: String,
 
     #[command(flatten)]
@@ -69,11 +73,14 @@ pub(crate) struct Run {
 impl Run {
     pub(crate) fn run(self, context: &Context) -> Result<ExitCode, CliError> {
         let mut grants = self.grants()?;
-        // `build` closes the store before it returns, so that other commands can use the store
+        let limits = context.config()?.limits;
+        // `prepare` closes the store before it returns, so that other commands can use the store
         // while the program runs.
-        let (program, limits) = self.build(context)?;
+        let (label, program) = self.prepare(context, limits)?;
         grants.memory = limits.memory;
-        grants.args.insert(0, self.attribute.clone());
+        grants.args.insert(0, label.clone());
+        grants.add_absolute_names();
+        let missing = grants.missing_directory();
         for (descriptor, address) in (3u32..).zip(&self.net) {
             let listener = Listener::bind(*address).map_err(unavailable)?;
             tell_listening(context, descriptor, listener.address());
@@ -81,76 +88,67 @@ impl Run {
         }
         let teller = context.clone();
         let refused = move || {
-            teller.tell(&format!(
-                "{}: the program tried to use the network, which was not granted; add `--net ADDRESS:PORT` to accept connections",
-                Style::Hint.paint("hint")
+            teller.tell(&hint(
+                "the program tried to use the network, which was not granted; add `--net ADDRESS:PORT` to accept connections",
             ));
         };
-        match context.block_on(node::run::run(&program, grants, refused))? {
-            Ok(code) => Ok(ExitCode::from((code & 0xff) as u8)),
-            Err(RunError::Trap { trap, backtrace }) => {
-                let mut error =
-                    CliError::new(Code::Failed, format!("`{}` trapped: {trap}", self.attribute));
-                for frame in backtrace {
-                    error = error.detail(format!("at {frame}"));
-                }
-                error.report(context.json);
-                Ok(ExitCode::from(134))
-            }
-            Err(RunError::Abort(abort)) => {
-                CliError::new(Code::Failed, format!("`{}` {abort}", self.attribute))
-                    .hint("to allow more memory, raise `limits.memory` in the configuration")
-                    .report(context.json);
-                Ok(ExitCode::from(134))
-            }
-            Err(error @ RunError::Directory { .. }) => {
-                Err(CliError::from_error(Code::NotFound, &error)
-                    .hint("choose an existing directory with `--dir PATH`"))
-            }
-            Err(error) => Err(CliError::from_error(Code::Failed, &error)),
+        let ended = context.block_on(node::run::run(&program.code, grants, refused))?;
+        if let Some((file, directory)) = missing.filter(|_| program::has_failed(&ended)) {
+            let directory = quote(&directory);
+            context.tell(&hint(&format!(
+                "the program has no access to `{file}`; add `--dir {directory}` before `--`"
+            )));
         }
+        program::exit_code(&label, ended, context.json)
     }
 
-    /// Builds the package and compiles its program. Returns the path of the machine code, and the
-    /// configured limits.
-    fn build(&self, context: &Context) -> Result<(PathBuf, Limits), CliError> {
-        let project = self.project.for_program(context, &self.attribute)?;
-        let (root, evaluation) = context.evaluate(&project, Some(&self.attribute), Mode::Build)?;
-        let only = target::single_root(&evaluation, &self.attribute)?;
-        let store = context.store()?;
-        context.add_sources(&store, &root, &evaluation)?;
-        let display = Display::new(label(only, &evaluation), context.quiet, context.json);
-        let (substituter, _local) = self.building.substitutes(context, &store, &evaluation)?;
-        let options = RealiseOptions {
-            substituter,
-            ..self.building.realise_options(context, Some(&root), false)?
+    /// Builds the package and compiles its program. Also returns the name of the package.
+    fn prepare(&self, context: &Context, limits: Limits) -> Result<(String, Compiled), CliError> {
+        let store;
+        let package = if self.attribute.starts_with("act:") {
+            store = context.store()?;
+            self.accepted_output(context, &store)?
+        } else {
+            let project = self.project.for_program(context, &self.attribute)?;
+            let (root, evaluation) =
+                context.evaluate(&project, Some(&self.attribute), Mode::Build)?;
+            target::single_root(&evaluation, &self.attribute)?;
+            store = context.store()?;
+            program::realise(context, &store, &self.building, &root, &evaluation)?.remove(0)
         };
-        let limits = options.limits;
-        let realiser = context.realiser(&store, options, display.observer());
-        let realised = context.realise(&realiser, &evaluation)?;
-        let outputs = requested_outputs(&evaluation, &realised.roots);
-        let output = outputs.iter().find(|o| o.is_default()).or(outputs.first());
-        let nar =
-            output.ok_or_else(|| CliError::new(Code::NotFound, "the package has no outputs"))?.nar;
-        store.check_nar(&nar)?;
-        let archive = store.open_nar(&nar)?;
-        let (path, wasm) =
-            self.program(&archive, only.main.as_deref(), derivation_name(&evaluation, only))?;
-        let builder = Builder::new(store.clone(), &std::env::current_exe()?);
-        let compiling = || {
-            context.tell(&format!(
-                "{} {path} to machine code ({}), which is needed only once",
-                Style::Dim.paint("compiling"),
-                bytes(wasm.len() as u64)
-            ));
+        let program = package.compile(context, &store, self.program.as_deref(), limits)?;
+        Ok((package.label, program))
+    }
+
+    /// Returns the output of an action, which must be accepted and in the store. Downloading is
+    /// left to `assize fetch`, because the user must check the sources that it lists.
+    fn accepted_output(&self, context: &Context, store: &Arc<Store>) -> Result<Package, CliError> {
+        let action =
+            target::find(context, store, &self.project, &self.attribute)?.require_action()?;
+        let reach = if self.building.offline { Reach::Offline } else { Reach::Peers };
+        let (substituter, _local) = context.substitutes(store, reach)?;
+        let mut judge = ProvenanceJudge::new(store.clone(), substituter.node().cloned());
+        let judged =
+            provenance::judge(context, &mut judge, &context.judgement(store, None)?, action)?;
+        for (id, verdict) in judged.verdicts.iter().filter(|(_, verdict)| verdict.reasoning.alarm) {
+            let (style, sign, text) = summary(&id.to_string(), verdict);
+            context.tell(&format!("{}{text}", style.paint(sign)));
+        }
+        let Some(outputs) = &judged.outputs else {
+            let is_disputed =
+                judged.open_verdicts().values().any(|v| matches!(v.outcome, Outcome::Disputed));
+            let code = if is_disputed { Code::Disputed } else { Code::Pending };
+            return Err(CliError::new(code, format!("the output of {action} is not accepted"))
+                .hint(format!("run `assize why {action}` to see the votes")));
         };
-        let memory = limits.process_memory();
-        let compiled = builder.modules().compiled(wasm, memory, limits.code(), compiling);
-        let compiled = context.block_on(compiled)?.map_err(|e| {
-            CliError::from_error(Code::Failed, &e)
-                .hint("compile the program as a command for WASI preview 1 (`wasm32-wasip1`)")
-        })?;
-        Ok((compiled, limits))
+        let nar = program::choose_output(outputs, None)?;
+        if !store.contains(&nar) {
+            let what = format!("the output of {action} is not in the store");
+            return Err(CliError::new(Code::NotFound, what).hint(format!(
+                "run `assize fetch {action}`, and check the sources that it lists"
+            )));
+        }
+        Ok(Package { label: self.attribute.clone(), name: Name::unknown(), nar, main: None })
     }
 
     fn grants(&self) -> Result<Grants, CliError> {
@@ -185,50 +183,6 @@ impl Run {
         }
         Ok(grants)
     }
-
-    /// Finds the program to run: the one that `--program` names, or else the one that the package
-    /// names. If neither names a program, tries these in order: the output itself if it is a file,
-    /// `bin/<name>.wasm`, `<name>.wasm`, and the only executable.
-    fn program<'a>(
-        &self,
-        archive: &'a Archive,
-        main: Option<&str>,
-        name: &str,
-    ) -> Result<(String, &'a [u8]), CliError> {
-        let content = |path: &str| {
-            let found = archive.index().lookup(path.as_bytes(), archive.bytes())?;
-            match archive.index().node_of(found) {
-                Node::File { .. } => archive.index().content(found, archive.bytes()),
-                _ => None,
-            }
-        };
-        let programs = programs(archive);
-        if let Some(path) = self.program.as_deref().or(main) {
-            return content(path).map(|wasm| (path.to_owned(), wasm)).ok_or_else(|| {
-                CliError::new(
-                    Code::NotFound,
-                    format!("there is no file `{path}` in `{}`", self.attribute),
-                )
-                .hint(program_hint(&programs))
-            });
-        }
-        let own = [String::new(), format!("bin/{name}.wasm"), format!("{name}.wasm")];
-        if let Some((path, wasm)) = own.iter().find_map(|path| Some((path.clone(), content(path)?)))
-        {
-            return Ok((if path.is_empty() { name.into() } else { path }, wasm));
-        }
-        match programs.as_slice() {
-            [only] => match content(only) {
-                Some(wasm) => Ok((only.clone(), wasm)),
-                None => Err(CliError::new(Code::NotFound, format!("`{only}` is not a file"))),
-            },
-            _ => Err(CliError::new(
-                Code::NotFound,
-                format!("cannot decide which program of `{}` to run", self.attribute),
-            )
-            .hint(program_hint(&programs))),
-        }
-    }
 }
 
 /// Parses `[tcp:]ADDRESS:PORT`. Host names are rejected, because other machines decide which
@@ -244,15 +198,6 @@ fn tcp_address(text: &str) -> Result<SocketAddr, String> {
     })
 }
 
-fn unavailable(error: ListenError) -> CliError {
-    let hint = match error.source.kind() {
-        io::ErrorKind::AddrInUse => "choose another port, or use port 0 for a free one",
-        io::ErrorKind::PermissionDenied => "choose a port above 1023, or use port 0 for a free one",
-        _ => "use 127.0.0.1 or [::1] for this machine only, 0.0.0.0 or [::] for all networks",
-    };
-    CliError::from_error(Code::Failed, &error).hint(hint)
-}
-
 /// Prints the address on which the program will listen.
 fn tell_listening(context: &Context, descriptor: u32, address: SocketAddr) {
     if context.json && !context.quiet {
@@ -261,29 +206,6 @@ fn tell_listening(context: &Context, descriptor: u32, address: SocketAddr) {
         output::print_error(&output::envelope("listening", &listening).to_string());
     } else {
         context.tell(&format!("listening on {address}"));
-    }
-}
-
-fn derivation_name<'e>(evaluation: &'e node::eval::Evaluation, root: &node::eval::Root) -> &'e str {
-    evaluation.derivations.get(&root.derivation).map_or("", |d| d.name().as_str())
-}
-
-/// Returns the paths of all executables in an output.
-fn programs(archive: &Archive) -> Vec<String> {
-    let nodes = archive.index().walk(archive.bytes());
-    let executable = nodes.into_iter().filter(|(_, id)| {
-        matches!(archive.index().node_of(*id), Node::File { executable: true, .. })
-    });
-    executable.map(|(path, _)| String::from_utf8_lossy(&path).into_owned()).collect()
-}
-
-fn program_hint(programs: &[String]) -> String {
-    match programs {
-        [] => "choose a package that contains a program".into(),
-        some => {
-            let some: Vec<_> = some.iter().take(8).map(String::as_str).collect();
-            format!("choose one with `--program`: {}", some.join(", "))
-        }
     }
 }
 

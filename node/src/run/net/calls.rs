@@ -14,10 +14,10 @@ use wasmtime_wasi::{
 use wiggle::GuestMemory;
 
 use super::{Descriptor, Errno, Guest, Stream, poll};
-use crate::build::{MODULE, Mem};
-
-/// The exit code that shells report for a program that was ended by `SIGPIPE`.
-const CLOSED_PIPE: i32 = 141;
+use crate::{
+    build::{MODULE, Mem},
+    run::CLOSED_PIPE,
+};
 
 /// Returns the program's memory and state. Each host function calls this first.
 pub(super) fn enter<'c>(

@@ -1,0 +1,171 @@
+//! Builds and compiles the program of a package, and reports how it ended.
+
+use std::{
+    io,
+    path::{Path, PathBuf},
+    process::ExitCode,
+    sync::Arc,
+};
+
+use node::{
+    build::Limits,
+    eval::{Evaluation, Root},
+    program,
+    realise::RealiseOptions,
+    run::{ListenError, RunError},
+};
+use protocol::{id::NarHash, name::Name, output::Outputs};
+use store::{Archive, Store};
+
+use crate::{
+    build_args::BuildArgs,
+    context::{Context, label},
+    exit::{CliError, Code},
+    output::{self, Style},
+    progress::Display,
+};
+
+/// The exit code that shells report for a program that has aborted.
+const ABORTED: u8 = 134;
+
+/// An output that should contain a program.
+pub(crate) struct Package {
+    /// The name for messages.
+    pub(crate) label: String,
+    /// The name of the derivation.
+    pub(crate) name: Name,
+    pub(crate) nar: NarHash,
+    /// The author's `mainProgram`.
+    pub(crate) main: Option<String>,
+}
+
+/// A program that is ready to run.
+pub(crate) struct Compiled {
+    /// The file with the machine code.
+    pub(crate) code: PathBuf,
+}
+
+/// Downloads or builds the roots of an evaluation. Returns a package for each, in the same order.
+pub(crate) fn realise(
+    context: &Context,
+    store: &Arc<Store>,
+    building: &BuildArgs,
+    directory: &Path,
+    evaluation: &Evaluation,
+) -> Result<Vec<Package>, CliError> {
+    context.add_sources(store, directory, evaluation)?;
+    let labels: Vec<_> = evaluation.roots.iter().map(|root| label(root, evaluation)).collect();
+    let display = Display::new(labels.join(", "), context.quiet, context.json);
+    let (substituter, _local) = building.substitutes(context, store, evaluation)?;
+    let options = building.realise_options(context, Some(directory), false)?;
+    let options = RealiseOptions { substituter, ..options };
+    let realiser = context.realiser(store, options, display.observer());
+    let realised = context.realise(&realiser, evaluation)?;
+    let package = |(root, label): (&Root, String)| {
+        let outputs = realised.roots.get(&root.derivation).map(|(_, outputs)| outputs);
+        let nar = choose_output(outputs.unwrap_or(&Outputs::new()), root.output.as_ref())?;
+        Ok(Package { label, name: name(root, evaluation), nar, main: root.main.clone() })
+    };
+    evaluation.roots.iter().zip(labels).map(package).collect()
+}
+
+/// Returns the name of the derivation of a root.
+pub(crate) fn name(root: &Root, evaluation: &Evaluation) -> Name {
+    evaluation.derivations.get(&root.derivation).map_or_else(Name::unknown, |d| d.name().clone())
+}
+
+/// Returns the output `name`, or else `out`, or else the first output.
+pub(crate) fn choose_output(outputs: &Outputs, name: Option<&Name>) -> Result<NarHash, CliError> {
+    let output = outputs.get(name.unwrap_or(&Name::out())).or(outputs.values().next());
+    Ok(output.ok_or_else(|| CliError::new(Code::NotFound, "the package has no outputs"))?.nar)
+}
+
+impl Package {
+    /// Compiles the program at the path `chosen`, or else the main program.
+    pub(crate) fn compile(
+        &self,
+        context: &Context,
+        store: &Arc<Store>,
+        chosen: Option<&str>,
+        limits: Limits,
+    ) -> Result<Compiled, CliError> {
+        let label = &self.label;
+        store.check_nar(&self.nar)?;
+        let archive = store.open_nar(&self.nar)?;
+        let missing = |what| CliError::new(Code::NotFound, what).hint(program_hint(&archive));
+        let path = chosen.or(self.main.as_deref()).map(str::to_owned);
+        let path = path
+            .or_else(|| program::guess(&archive, self.name.as_str()))
+            .ok_or_else(|| missing(format!("`{label}` has no main program")))?;
+        let wasm = program::read(&archive, &path)
+            .ok_or_else(|| missing(format!("there is no file `{path}` in `{label}`")))?;
+        let compiling = || {
+            context.tell(&format!(
+                "{} {} to machine code ({}), which is needed only once",
+                Style::Dim.paint("compiling"),
+                output::plain(if path.is_empty() { label } else { &path }),
+                output::bytes(wasm.len() as u64)
+            ));
+        };
+        let builder = context.builder(store);
+        let memory = limits.process_memory();
+        let code = builder.modules().compiled(wasm, memory, limits.code(), compiling);
+        let code = context.block_on(code)?.map_err(|e| {
+            CliError::new(Code::Failed, format!("cannot run `{label}`")).caused_by(Some(&e))
+        })?;
+        Ok(Compiled { code })
+    }
+}
+
+fn program_hint(archive: &Archive) -> String {
+    let mut programs = program::executables(archive);
+    programs.truncate(8);
+    match programs.is_empty() {
+        true => "choose a package that contains a program".into(),
+        false => format!("choose one with `--program`: {}", programs.join(", ")),
+    }
+}
+
+/// Returns the exit code of a program that has ended. Reports traps.
+pub(crate) fn exit_code(
+    label: &str,
+    ended: Result<i32, RunError>,
+    json: bool,
+) -> Result<ExitCode, CliError> {
+    let error = match ended {
+        Ok(code) => return Ok(ExitCode::from(code as u8)),
+        Err(RunError::Trap { trap, backtrace }) => {
+            let error = CliError::new(Code::Failed, format!("`{label}` trapped: {trap}"));
+            backtrace.iter().fold(error, |error, frame| error.detail(format!("at {frame}")))
+        }
+        Err(RunError::Abort(abort)) => CliError::new(Code::Failed, format!("`{label}` {abort}"))
+            .hint("to allow more memory, raise `limits.memory` in the configuration"),
+        Err(error @ RunError::Directory { .. }) => {
+            return Err(CliError::from_error(Code::NotFound, &error)
+                .hint("choose an existing directory with `--dir PATH`"));
+        }
+        Err(error) => return Err(CliError::from_error(Code::Failed, &error)),
+    };
+    error.report(json);
+    Ok(ABORTED.into())
+}
+
+/// Returns `true` if a program has exited with an error of its own.
+pub(crate) fn has_failed(ended: &Result<i32, RunError>) -> bool {
+    !matches!(ended, Ok(0 | node::run::CLOSED_PIPE) | Err(_))
+}
+
+/// Formats a hint that does not belong to an error.
+pub(crate) fn hint(text: &str) -> String {
+    format!("{}: {}", Style::Hint.paint("hint"), output::plain(text))
+}
+
+/// Converts the error for an address that a program cannot listen on.
+pub(crate) fn unavailable(error: ListenError) -> CliError {
+    let hint = match error.source.kind() {
+        io::ErrorKind::AddrInUse => "choose another port, or use port 0 for a free one",
+        io::ErrorKind::PermissionDenied => "choose a port above 1023, or use port 0 for a free one",
+        _ => "use 127.0.0.1 or [::1] for this machine only, 0.0.0.0 or [::] for all networks",
+    };
+    CliError::from_error(Code::Failed, &error).hint(hint)
+}

@@ -1,0 +1,30 @@
+//! Finds the program in the output of a package.
+
+use protocol::nar::Node;
+use store::Archive;
+
+/// Returns the content of the file at `path`. The empty path is the output itself.
+pub fn read<'a>(archive: &'a Archive, path: &str) -> Option<&'a [u8]> {
+    let found = archive.index().lookup(path.as_bytes(), archive.bytes())?;
+    match archive.index().node_of(found) {
+        Node::File { .. } => archive.index().content(found, archive.bytes()),
+        _ => None,
+    }
+}
+
+/// Returns the path of the program in a package that names none. Tries these in order: the output
+/// itself if it is a file, `bin/<name>.wasm`, `<name>.wasm`, and the only executable.
+pub fn guess(archive: &Archive, name: &str) -> Option<String> {
+    let usual = [String::new(), format!("bin/{name}.wasm"), format!("{name}.wasm")];
+    let only = || <[String; 1]>::try_from(executables(archive)).ok().map(|[only]| only);
+    usual.into_iter().find(|path| read(archive, path).is_some()).or_else(only)
+}
+
+/// Returns the paths of all executables in an output.
+pub fn executables(archive: &Archive) -> Vec<String> {
+    let nodes = archive.index().walk(archive.bytes());
+    let executable = nodes.into_iter().filter(|(_, id)| {
+        matches!(archive.index().node_of(*id), Node::File { executable: true, .. })
+    });
+    executable.map(|(path, _)| String::from_utf8_lossy(&path).into_owned()).collect()
+}
