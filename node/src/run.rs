@@ -5,10 +5,12 @@
 //! Directories, variables and listening sockets must be granted one by one.
 
 mod net;
+mod view;
 
 use std::{
     fs,
     path::{Path, PathBuf},
+    sync::Arc,
 };
 
 use tokio::sync::oneshot;
@@ -16,6 +18,7 @@ use wasmtime::{Linker, Module, Store, WasmBacktrace};
 use wasmtime_wasi::{FsPerms, I32Exit, WasiCtxBuilder};
 
 pub use net::{ListenError, Listener};
+pub use view::{Ambiguous, View};
 
 use crate::build::{Abort, End, Limiter, engine, load_compiled, stack_bytes, trap_message};
 
@@ -41,6 +44,8 @@ pub struct Grants {
     /// they are set here.
     pub env: Vec<(String, String)>,
     pub directories: Vec<Grant>,
+    /// The files of an installed program. A view replaces `directories`.
+    pub view: Option<Arc<View>>,
     /// Listening sockets. The program sees them as descriptors 3, 4 and so on.
     pub listeners: Vec<Listener>,
     /// Maximum total size of linear memory and tables, in bytes.
@@ -48,6 +53,19 @@ pub struct Grants {
 }
 
 impl Grants {
+    /// Returns the directories to open. For a view, these are the program's `/` and the bases.
+    fn preopened(&self) -> Vec<Grant> {
+        let Some(view) = &self.view else { return self.directories.clone() };
+        let bases = view.bases().iter().take(1).chain(view.bases());
+        bases
+            .map(|base| Grant {
+                host: base.path.clone(),
+                guest: "/".into(),
+                read_only: !base.writable,
+            })
+            .collect()
+    }
+
     /// Also grants directories under their absolute paths, if an argument uses such a path.
     pub fn add_absolute_names(&mut self) {
         for grant in self.directories.clone() {
@@ -150,7 +168,7 @@ fn run_on_thread(
     }
     // The guest has this thread to itself.
     builder.allow_blocking_current_thread(true);
-    for Grant { host, guest, read_only } in &grants.directories {
+    for Grant { host, guest, read_only } in &grants.preopened() {
         let perms = if *read_only { FsPerms::ReadOnly } else { FsPerms::ReadWrite };
         builder.preopened_dir(host, guest, perms).map_err(|e| RunError::Directory {
             path: host.clone(),
@@ -159,11 +177,14 @@ fn run_on_thread(
     }
     let mut linker = Linker::new(engine);
     net::define(&mut linker).map_err(start)?;
+    if let Some(view) = &grants.view {
+        net::paths::define(&mut linker, view).map_err(start)?;
+    }
     let guest = net::Guest::new(
         Limiter::new(grants.memory),
         builder.build_p1(),
         grants.listeners,
-        grants.directories.len(),
+        if grants.view.is_some() { 1 } else { grants.directories.len() },
         refused,
     )
     .map_err(|e| start(e.into()))?;

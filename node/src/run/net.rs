@@ -6,7 +6,8 @@
 //! guest ─▶ calls.rs ─ descriptor ─┬▶ socket.rs      sockets on the host
 //!                                 ├▶ stream.rs      stdout, stderr and pipes
 //!                                 └▶ wasmtime-wasi  everything else, with separate numbers
-//!          poll.rs                  waits for both
+//!          poll.rs                  waits for all of them
+//!          paths.rs                 checks the paths of installed programs
 //! ```
 //!
 //! In WASI preview 1, a program cannot create a socket. It can only accept connections on a socket
@@ -34,6 +35,7 @@
 
 mod calls;
 mod descriptors;
+pub(super) mod paths;
 mod poll;
 mod socket;
 mod stream;
@@ -105,13 +107,14 @@ pub(super) struct Guest {
     pub(super) limiter: Limiter,
     wasi: WasiP1Ctx,
     descriptors: Descriptors,
+    opened: paths::Opened,
     /// Called once if the program tries to accept a connection but has no listener.
     refused: Option<Box<dyn FnOnce() + Send>>,
 }
 
 impl Guest {
-    /// Creates the state of a program. `wasi` must have exactly these open descriptors: stdio and
-    /// `directories` preopened directories.
+    /// Creates the state of a program. It gets the first `directories` of the preopened directories
+    /// in `wasi`.
     pub(super) fn new(
         limiter: Limiter,
         wasi: WasiP1Ctx,
@@ -125,7 +128,7 @@ impl Guest {
         for (number, fd) in [(1, rustix::stdio::stdout()), (2, rustix::stdio::stderr())] {
             descriptors.open(number, Descriptor::Stream(Stream(fd.try_clone_to_owned()?)));
         }
-        Ok(Self { limiter, wasi, descriptors, refused })
+        Ok(Self { limiter, wasi, descriptors, opened: paths::Opened::new(), refused })
     }
 }
 

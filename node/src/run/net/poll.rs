@@ -21,6 +21,7 @@ use wiggle::GuestMemory;
 
 use super::{
     Descriptor, Errno, Guest,
+    calls::{AlignedMemory, CallError},
     descriptors::Descriptors,
     socket::{Socket, errno},
     stream::Stream,
@@ -58,24 +59,6 @@ enum Wait<'g> {
     Error(Errno),
 }
 
-/// The reason why a call ends without an event: an error that the program can handle, or a trap.
-enum PollError {
-    Errno(i32),
-    Trap(wasmtime::Error),
-}
-
-impl From<Errno> for PollError {
-    fn from(errno: Errno) -> Self {
-        Self::Errno(errno as i32)
-    }
-}
-
-impl From<wasmtime::Error> for PollError {
-    fn from(error: wasmtime::Error) -> Self {
-        Self::Trap(error)
-    }
-}
-
 type Subscription = [u8; SUBSCRIPTION_BYTES];
 type Event = [u8; EVENT_BYTES];
 
@@ -93,11 +76,7 @@ pub(super) fn poll_oneoff(
     count: u32,
     to: u32,
 ) -> wasmtime::Result<i32> {
-    match poll(guest, memory, subscriptions, events, count, to) {
-        Ok(()) => Ok(0),
-        Err(PollError::Errno(errno)) => Ok(errno),
-        Err(PollError::Trap(error)) => Err(error),
-    }
+    CallError::answer(poll(guest, memory, subscriptions, events, count, to))
 }
 
 fn poll(
@@ -107,7 +86,7 @@ fn poll(
     events: u32,
     count: u32,
     to: u32,
-) -> Result<(), PollError> {
+) -> Result<(), CallError> {
     if count == 0 || count > SUBSCRIPTIONS_MAX {
         return Err(Errno::Inval.into());
     }
@@ -116,7 +95,7 @@ fn poll(
     let bytes = memory.slice(subscriptions, count * SUBSCRIPTION_BYTES as u32)?;
     let (subscriptions, _) = bytes.as_chunks::<SUBSCRIPTION_BYTES>();
     let Guest { wasi, descriptors, .. } = guest;
-    let waits: Result<Vec<_>, PollError> =
+    let waits: Result<Vec<_>, CallError> =
         subscriptions.iter().map(|s| Ok((*s, parse_subscription(s, descriptors, wasi)?))).collect();
     let waits = waits?;
     let happened = if waits.iter().all(|(_, wait)| matches!(wait, Wait::Until(_) | Wait::Wasi(_))) {
@@ -139,7 +118,7 @@ fn parse_subscription<'g>(
     subscription: &Subscription,
     descriptors: &'g Descriptors,
     wasi: &mut WasiP1Ctx,
-) -> Result<Wait<'g>, PollError> {
+) -> Result<Wait<'g>, CallError> {
     let u32_at = |at: usize| u32::from_le_bytes([0, 1, 2, 3].map(|n| subscription[at + n]));
     let u64_at = |at: usize| u64::from(u32_at(at)) | u64::from(u32_at(at + 4)) << 32;
     let flags = match subscription[8] {
@@ -172,7 +151,7 @@ fn parse_subscription<'g>(
 fn wait_once(
     waits: &[(Subscription, Wait<'_>)],
     wasi: &mut WasiP1Ctx,
-) -> Result<Vec<Event>, PollError> {
+) -> Result<Vec<Event>, CallError> {
     let mut deadline: Option<Instant> = None;
     let mut passed_on = vec![];
     for (n, (subscription, wait)) in waits.iter().enumerate() {
@@ -269,7 +248,7 @@ fn poll_both(
     passed_on: &[Subscription],
     waits: &[(Subscription, Wait<'_>)],
     deadline: Option<Instant>,
-) -> Result<Vec<Event>, PollError> {
+) -> Result<Vec<Event>, CallError> {
     let alarm = Arc::new(Alarm::new()?);
     let waker = Waker::from(alarm.clone());
     let mut polled = socket_poll_fds(waits);
@@ -327,7 +306,7 @@ fn socket_poll_fds<'g>(waits: &[(Subscription, Wait<'g>)]) -> Vec<PollFd<'g>> {
 async fn poll_wasi(
     wasi: &mut WasiP1Ctx,
     subscriptions: &[Subscription],
-) -> Result<Vec<Event>, PollError> {
+) -> Result<Vec<Event>, CallError> {
     let (count, input) = (subscriptions.len(), subscriptions.len() * SUBSCRIPTION_BYTES);
     let mut room = AlignedMemory::new(input + count * EVENT_BYTES + 4);
     let memory = room.memory();
@@ -343,7 +322,7 @@ async fn poll_wasi(
     )
     .await?;
     if errno != 0 {
-        return Err(PollError::Errno(errno));
+        return Err(CallError::Errno(errno));
     }
     let happened = Mem::new(memory).u32(to as u32)? as usize;
     let (events, _) = memory[events..to].as_chunks::<EVENT_BYTES>();
@@ -351,13 +330,13 @@ async fn poll_wasi(
 }
 
 /// Returns the time of a clock in wasmtime-wasi, in nanoseconds.
-fn now(wasi: &mut WasiP1Ctx, clock: u32) -> Result<u64, PollError> {
+fn now(wasi: &mut WasiP1Ctx, clock: u32) -> Result<u64, CallError> {
     let mut room = AlignedMemory::new(8);
     let memory = room.memory();
     let errno =
         theirs::clock_time_get(wasi, &mut GuestMemory::Unshared(memory), clock as i32, 0, 0)?;
     if errno != 0 {
-        return Err(PollError::Errno(errno));
+        return Err(CallError::Errno(errno));
     }
     Ok(Mem::new(memory).u64(0)?)
 }
@@ -369,20 +348,4 @@ fn translated(subscription: &Subscription, wait: Wait<'_>) -> Subscription {
         subscription[16..20].copy_from_slice(&number.to_le_bytes());
     }
     subscription
-}
-
-/// Memory for a call to wasmtime-wasi, which requires alignment in the host's memory as well.
-struct AlignedMemory(Vec<u8>);
-
-impl AlignedMemory {
-    const ALIGNMENT: usize = 8;
-
-    fn new(bytes: usize) -> Self {
-        Self(vec![0; bytes + Self::ALIGNMENT - 1])
-    }
-
-    fn memory(&mut self) -> &mut [u8] {
-        let skip = self.0.as_ptr().align_offset(Self::ALIGNMENT).min(Self::ALIGNMENT - 1);
-        &mut self.0[skip..]
-    }
 }

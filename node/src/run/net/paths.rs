@@ -1,0 +1,284 @@
+//! The functions of preview 1 that take a path, for a program with a [`View`].
+//!
+//! The view resolves the symlinks in a path, and checks the result. These functions then open the
+//! resulting directories one by one, and never follow a symlink. So a second process cannot
+//! redirect a call after the check.
+//!
+//! Programs cannot create links. A link could preserve access to a file for later runs, or
+//! redirect the writes of other programs.
+
+use std::{
+    collections::BTreeMap,
+    fs::{File, Metadata},
+    os::{fd::OwnedFd, unix::fs::MetadataExt as _},
+    path::{Path, PathBuf},
+    sync::Arc,
+};
+
+use rustix::stdio::{stderr, stdin, stdout};
+use wasmtime::{Caller, Linker};
+use wasmtime_wasi::{p1::wasi_snapshot_preview1 as theirs, runtime::in_tokio};
+use wiggle::GuestMemory;
+
+use super::{
+    Descriptor, Errno, Guest, Stream,
+    calls::{AlignedMemory, CallError, enter},
+};
+use crate::{
+    build::{MODULE, Mem},
+    run::view::{PATH_BYTES_MAX, Purpose, Target, View},
+};
+
+/// The numbers in wasmtime-wasi of the program's directory `/`, and of the first base of the view.
+/// The program has no descriptors for the bases.
+const ROOT: u32 = 3;
+const FIRST_BASE: u32 = 4;
+
+/// The WASI flag `lookupflags::symlink_follow`.
+const FOLLOW: u32 = 1;
+
+/// Values of the WASI type `oflags`.
+const CREATE: u32 = 1;
+const DIRECTORY: u32 = 2;
+const TRUNCATE: u32 = 8;
+
+/// Values of the WASI type `rights`.
+const READ: u64 = 1 << 1;
+const WRITE: u64 = 1 << 6;
+
+/// The WASI file type `filetype::directory`.
+const TYPE_DIRECTORY: u8 = 3;
+
+/// Size of a `filestat` in bytes.
+const FILESTAT_BYTES: usize = 64;
+
+/// The addresses of two paths in the memory for wasmtime-wasi. Results are at address 0.
+const FIRST: usize = FILESTAT_BYTES;
+const SECOND: usize = FIRST + PATH_BYTES_MAX;
+
+/// The paths of the descriptors that a program has opened, by their numbers in wasmtime-wasi.
+pub(super) type Opened = BTreeMap<u32, PathBuf>;
+
+/// Calls a function of wasmtime-wasi with the separate memory of a [`Call`].
+macro_rules! pass_on {
+    ($call:ident.$name:ident($($arg:expr),*)) => {{
+        let mut memory = GuestMemory::Unshared($call.scratch.memory());
+        match in_tokio(theirs::$name(&mut $call.guest.wasi, &mut memory, $($arg as _),*))? {
+            0 => Ok(()),
+            errno => Err(CallError::Errno(errno)),
+        }
+    }};
+}
+
+/// Defines functions. Each has the form `name(arguments) call => result`.
+macro_rules! define {
+    ($linker:ident $view:ident: $($name:ident($($arg:ident: $type:ty),*) $call:pat_param => $body:expr;)*) => {$(
+        let view = $view.clone();
+        $linker.func_wrap(MODULE, stringify!($name), move |mut caller: Caller<'_, Guest>, $($arg: $type),*| {
+            Call::run(&mut caller, &view, |$call| $body)
+        })?;
+    )*};
+}
+
+/// Replaces all functions that take a path.
+pub(in crate::run) fn define(linker: &mut Linker<Guest>, view: &Arc<View>) -> wasmtime::Result<()> {
+    define! { linker view:
+        path_create_directory(fd: u32, path: u32, len: u32) call => {
+            let target = call.target(fd, path, len, 0, Purpose::Write)?;
+            let (dir, len) = call.enter(&target, FIRST, Errno::Exist)?;
+            pass_on!(call.path_create_directory(dir, FIRST, len))
+        };
+        path_filestat_get(fd: u32, lookup: u32, path: u32, len: u32, to: u32) call => {
+            let target = call.target(fd, path, len, lookup, Purpose::Read)?;
+            call.attributes(&target, to)
+        };
+        path_filestat_set_times(
+            fd: u32, lookup: u32, path: u32, len: u32, accessed: u64, modified: u64, flags: u32
+        ) call => {
+            let target = call.target(fd, path, len, lookup, Purpose::Write)?;
+            let (dir, len) = call.enter(&target, FIRST, Errno::Perm)?;
+            pass_on!(call.path_filestat_set_times(dir, 0, FIRST, len, accessed, modified, flags))
+        };
+        path_link(_fd: u32, _lookup: u32, _path: u32, _len: u32, _to: u32, _new: u32, _new_len: u32)
+            _ => Err(Errno::Perm.into());
+        path_open(
+            fd: u32, lookup: u32, path: u32, len: u32, oflags: u32, rights: u64, _inheriting: u64,
+            flags: u32, to: u32
+        ) call => {
+            let writes = oflags & (CREATE | TRUNCATE) != 0 || rights & WRITE != 0;
+            let purpose = if writes { Purpose::Write } else { Purpose::Read };
+            let target = call.target(fd, path, len, lookup, purpose)?;
+            call.open(&target, oflags, rights, flags, to)
+        };
+        path_readlink(fd: u32, path: u32, len: u32, buffer: u32, room: u32, to: u32) call => {
+            let target = call.target(fd, path, len, 0, Purpose::Read)?;
+            let (dir, len) = call.enter(&target, FIRST, Errno::Inval)?;
+            pass_on!(call.path_readlink(dir, FIRST, len, SECOND, PATH_BYTES_MAX, 0))?;
+            let len = call.result()?.min(room);
+            call.memory.put(buffer, Mem::new(call.scratch.memory()).slice(SECOND as u32, len)?)?;
+            Ok(call.memory.put_u32(to, len)?)
+        };
+        path_remove_directory(fd: u32, path: u32, len: u32) call => {
+            let target = call.target(fd, path, len, 0, Purpose::Move)?;
+            let (dir, len) = call.enter(&target, FIRST, Errno::Perm)?;
+            pass_on!(call.path_remove_directory(dir, FIRST, len))
+        };
+        path_rename(fd: u32, path: u32, len: u32, new_fd: u32, new_path: u32, new_len: u32) call => {
+            let old = call.target(fd, path, len, 0, Purpose::Move)?;
+            let new = call.target(new_fd, new_path, new_len, 0, Purpose::Move)?;
+            call.view.check_rename(&old, &new)?;
+            let (dir, len) = call.enter(&old, FIRST, Errno::Perm)?;
+            let (new_dir, new_len) = call.enter(&new, SECOND, Errno::Perm)?;
+            pass_on!(call.path_rename(dir, FIRST, len, new_dir, SECOND, new_len))
+        };
+        path_symlink(_target: u32, _target_len: u32, _fd: u32, _path: u32, _len: u32)
+            _ => Err(Errno::Perm.into());
+        path_unlink_file(fd: u32, path: u32, len: u32) call => {
+            let target = call.target(fd, path, len, 0, Purpose::Move)?;
+            let (dir, len) = call.enter(&target, FIRST, Errno::Perm)?;
+            pass_on!(call.path_unlink_file(dir, FIRST, len))
+        };
+    }
+    Ok(())
+}
+
+/// The state of one call.
+struct Call<'c> {
+    view: &'c View,
+    guest: &'c mut Guest,
+    memory: Mem<'c>,
+    /// The memory for calls to wasmtime-wasi.
+    scratch: AlignedMemory,
+    /// The directories to close at the end of the call.
+    entered: Vec<u32>,
+}
+
+impl<'c> Call<'c> {
+    fn run(
+        caller: &'c mut Caller<'_, Guest>,
+        view: &'c View,
+        body: impl FnOnce(&mut Self) -> Result<(), CallError>,
+    ) -> wasmtime::Result<i32> {
+        let (bytes, guest) = enter(caller)?;
+        let scratch = AlignedMemory::new(SECOND + PATH_BYTES_MAX);
+        let mut call = Self { view, guest, memory: Mem::new(bytes), scratch, entered: Vec::new() };
+        let mut result = body(&mut call);
+        while let Some(dir) = call.entered.pop() {
+            result = result.and(pass_on!(call.fd_close(dir)));
+        }
+        CallError::answer(result)
+    }
+
+    /// Reads and checks the path at `at`, which is relative to the descriptor `fd`.
+    fn target(
+        &self,
+        fd: u32,
+        at: u32,
+        len: u32,
+        lookup: u32,
+        purpose: Purpose,
+    ) -> Result<Target<'c>, Errno> {
+        let Descriptor::Wasi(number) = self.guest.descriptors.get(fd)? else {
+            return Err(Errno::Notdir);
+        };
+        if len as usize > PATH_BYTES_MAX {
+            return Err(Errno::Nametoolong);
+        }
+        let text = str::from_utf8(self.memory.slice(at, len)?).map_err(|_| Errno::Inval)?;
+        let path = match self.guest.opened.get(number) {
+            _ if text.is_empty() => return Err(Errno::Noent),
+            Some(directory) => directory.join(text),
+            None if *number == ROOT => self.view.absolute(Path::new(text)),
+            None => return Err(Errno::Notdir),
+        };
+        let is_directory = text.ends_with('/') || text.ends_with("/.");
+        let follow = lookup & FOLLOW != 0 || is_directory && purpose == Purpose::Read;
+        match self.view.target(&path, follow, purpose)? {
+            Target::File { path, .. } if is_directory && path.is_file() => Err(Errno::Notdir),
+            target => Ok(target),
+        }
+    }
+
+    /// Opens the directory of a file, and writes the name of the file to the address `at`. Returns
+    /// the directory and the length of the name. Fails with `otherwise` for all other targets.
+    fn enter(
+        &mut self,
+        target: &Target<'_>,
+        at: usize,
+        otherwise: Errno,
+    ) -> Result<(u32, usize), CallError> {
+        let Target::File { base, path } = target else { return Err(otherwise.into()) };
+        let inside = path.strip_prefix(&self.view.bases()[*base].path);
+        let mut names = inside.expect("a base contains its files").iter();
+        let last = names.next_back().unwrap_or(".".as_ref());
+        let mut dir = FIRST_BASE + *base as u32;
+        for name in names {
+            Mem::new(self.scratch.memory()).put(at as u32, name.as_encoded_bytes())?;
+            pass_on!(self.path_open(dir, 0, at, name.len(), DIRECTORY, READ, 0, 0, 0))?;
+            dir = self.result()?;
+            self.entered.push(dir);
+        }
+        Mem::new(self.scratch.memory()).put(at as u32, last.as_encoded_bytes())?;
+        Ok((dir, last.len()))
+    }
+
+    /// Returns the number that wasmtime-wasi has just written.
+    fn result(&mut self) -> Result<u32, Errno> {
+        Mem::new(self.scratch.memory()).u32(0)
+    }
+
+    fn attributes(&mut self, target: &Target<'_>, to: u32) -> Result<(), CallError> {
+        match target {
+            Target::File { .. } => {
+                let (dir, len) = self.enter(target, FIRST, Errno::Perm)?;
+                pass_on!(self.path_filestat_get(dir, 0, FIRST, len, 0))?;
+            }
+            Target::Passage(_) => self.scratch.memory()[16] = TYPE_DIRECTORY,
+            Target::Stdio(_) | Target::Stream(..) => {}
+        }
+        Ok(self.memory.put(to, &self.scratch.memory()[..FILESTAT_BYTES])?)
+    }
+
+    fn open(
+        &mut self,
+        target: &Target<'_>,
+        oflags: u32,
+        rights: u64,
+        flags: u32,
+        to: u32,
+    ) -> Result<(), CallError> {
+        self.memory.slice(to, 4)?;
+        let number = self.guest.descriptors.lowest_free()?;
+        let descriptor = match target {
+            Target::File { path, .. } => {
+                let (dir, len) = self.enter(target, FIRST, Errno::Perm)?;
+                pass_on!(self.path_open(dir, 0, FIRST, len, oflags, rights, 0, flags, 0))?;
+                let opened = self.result()?;
+                self.guest.opened.insert(opened, path.clone());
+                Descriptor::Wasi(opened)
+            }
+            Target::Passage(path) => {
+                self.view.refuse(path);
+                return Err(Errno::Perm.into());
+            }
+            _ if oflags & DIRECTORY != 0 => return Err(Errno::Notdir.into()),
+            Target::Stdio(number) => {
+                let fd = [stdin(), stdout(), stderr()][*number].try_clone_to_owned();
+                Descriptor::Stream(Stream(fd.map_err(|_| Errno::Mfile)?))
+            }
+            Target::Stream(path, granted) => {
+                Descriptor::Stream(Stream(open_stream(path, granted, rights).ok_or(Errno::Perm)?))
+            }
+        };
+        self.guest.descriptors.open(number, descriptor);
+        Ok(self.memory.put_u32(to, number)?)
+    }
+}
+
+/// Opens a pipe or device, unless it has been replaced since it was granted.
+fn open_stream(path: &Path, granted: &Metadata, rights: u64) -> Option<OwnedFd> {
+    let file =
+        File::options().read(rights & READ != 0).append(rights & WRITE != 0).open(path).ok()?;
+    let identity = |m: &Metadata| (m.dev(), m.ino(), m.file_type());
+    (identity(&file.metadata().ok()?) == identity(granted)).then(|| file.into())
+}
