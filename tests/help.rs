@@ -130,8 +130,9 @@ fn collect_examples(shell: &Shell, command: &str, examples: &mut Vec<(String, Ve
 /// is one of the package's inputs.
 fn dispute_package(home: &Path) {
     let store = Store::open(home, |_| true).expect("the store");
-    let mut built = store.realisations().expect("the index");
-    let action = built.next().expect("a build").expect("a fact").action;
+    // `lua` is the oldest build.
+    let built = store.realisations().expect("the index");
+    let action = built.last().expect("a build").expect("a fact").action;
     let Some(Action::Build(build)) = store.action(&action).expect("the index") else {
         panic!("{action} is not a build");
     };

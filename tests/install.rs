@@ -1,8 +1,9 @@
 //! Tests of the built-in packages, and of running and installing programs.
 
-use std::fs;
+use std::{env, fs, path::Path, thread, time::Instant};
 
-use tests::{Sandbox, machine::Machine, repository};
+use store::Store;
+use tests::{CommandOutput, Sandbox, machine::Machine, repository};
 
 const ASSIZE: &str = env!("CARGO_BIN_EXE_assize");
 
@@ -108,4 +109,310 @@ fn action_runs_only_while_accepted() {
     bob.sandbox.ok(["fetch", action]);
     assert_eq!(bob.sandbox.run(["run", action]).code, 7);
     bob.sandbox.configure("{}").fails(&["run", action, "--offline"], 10, &["not accepted"]);
+}
+
+/// A shell with `assize` and the installed programs on its `PATH`. The project is the home directory
+/// of the user. It contains the store, whose name needs quotes.
+struct Shell(Sandbox);
+
+impl Shell {
+    fn new() -> Self {
+        let sandbox = Sandbox::new("bash");
+        let user = sandbox.project();
+        let home = user.join("data/it's $mine");
+        let mut sandbox = sandbox.with_home(&home);
+        let directory = Path::new(ASSIZE).parent().unwrap().display();
+        let path = format!("{}/bin:{directory}:{}", home.display(), env::var("PATH").unwrap());
+        sandbox.set_env("PATH", &path);
+        sandbox.set_env("HOME", user.to_str().unwrap());
+        Self(sandbox)
+    }
+
+    /// Creates a shell in which a program is installed.
+    fn with(name: &str, wasm: &[u8]) -> Self {
+        let shell = Self::new();
+        shell.0.write_program(name, wasm);
+        shell.ok(&format!("assize install -f . {name}"));
+        shell
+    }
+
+    fn run(&self, line: &str) -> CommandOutput {
+        self.0.run(["-ec", line])
+    }
+
+    #[track_caller]
+    fn ok(&self, line: &str) -> String {
+        let output = self.run(line);
+        assert_eq!(output.code, 0, "{line}\n{output:#?}");
+        output.out
+    }
+
+    #[track_caller]
+    fn fails(&self, line: &str, code: i32, message: &str) {
+        let output = self.run(line);
+        assert!(output.code == code && output.err.contains(message), "{line}\n{output:#?}");
+    }
+
+    /// Writes the project with a program that declares `access`.
+    fn declare(&self, name: &str, wasm: &[u8], access: &str) {
+        self.0.write_program(name, wasm);
+        let text = fs::read_to_string(self.0.project().join("build.jsonnet")).unwrap();
+        self.0.write("build.jsonnet", text.replace("steps:", &format!("access: {access}, steps:")));
+    }
+}
+
+#[test]
+fn generations_protect_archives_until_deleted() {
+    let shell = Shell::with("x", &exiting(1));
+    shell.fails("assize rollback", 4, "no earlier generation");
+    let upgrade = |code| {
+        shell.0.write("program.wasm", exiting(code));
+        shell.ok("assize upgrade")
+    };
+    assert_eq!(upgrade(1), "");
+    upgrade(2);
+    shell.fails("assize rollback; x", 1, "generation 1");
+    upgrade(3);
+    // This also removes the machine code.
+    shell.ok("rm build.jsonnet; assize store gc --older-than 0");
+    shell.fails("assize upgrade", 4, "assize remove x");
+    assert_eq!(shell.run("x").code, 3);
+    shell.fails("assize rollback; x", 1, "generation 1");
+    shell.fails("assize rollback 2; x", 2, "generation 2");
+    let archives = r#"assize store gc >&2; find "$ASSIZE_HOME/cas" -type f | wc -l"#;
+    assert_eq!(shell.ok(archives), "3\n");
+    shell.fails("assize generations --keep 1; assize rollback 3", 4, "does not exist");
+    assert_eq!(shell.ok(archives), "1\n");
+    shell.fails("assize remove x y", 4, "`y` is not installed");
+    assert_eq!(shell.run("x").code, 2);
+    assert_eq!(shell.run("assize remove x; x").code, 127);
+}
+
+#[test]
+fn installed_programs_need_neither_store_nor_evaluation() {
+    let shell = Shell::with("x", &exiting(7));
+    shell.0.configure("error 'evaluated'").write("build.jsonnet", "error 'evaluated'");
+    // No other process can open the store, because this one does not serve it.
+    let _store = Store::open(shell.0.home(), |_| true).unwrap();
+    let line = "timeout 300 sh -ec 'assize list; assize remove x; assize rollback; x --help'";
+    assert_eq!(shell.run(line).code, 7);
+}
+
+#[test]
+fn damage_is_reported_and_can_be_repaired() {
+    let shell = Shell::with("x", &exiting(7));
+    let damage = |files: &str| {
+        shell.ok(&format!(r#"cd "$ASSIZE_HOME"; sed -i 's/_start/_START/; s/"nar"/"x"/' {files}"#))
+    };
+    damage("modules/*.cwasm");
+    assert_eq!(shell.run("x").code, 7);
+    damage("modules/*.cwasm cas/*/*");
+    shell.fails("x", 21, "assize upgrade x");
+    assert_eq!(shell.run("assize store verify --repair || true; assize upgrade x; x").code, 7);
+    shell.ok("assize install -f . x --as y");
+    damage("profile/2/generation.json");
+    shell.fails("x", 21, "assize rollback");
+    assert_eq!(shell.run("assize generations; assize rollback 1; x").code, 7);
+}
+
+#[test]
+fn concurrent_and_killed_changes_lose_nothing() {
+    let shell = Shell::with("x", &exiting(0));
+    shell.ok("for n in a b c d; do assize install -f . x --as $n & done; wait; a; b; c; d");
+    let begun = Instant::now();
+    shell.ok("assize remove a b");
+    let duration = begun.elapsed();
+    for n in 0..30 {
+        shell.ok("assize rollback 5");
+        let mut child = shell.0.command(["-c", "exec assize remove a b"]).spawn().unwrap();
+        thread::sleep(duration * n / 25);
+        child.kill().unwrap();
+        let is_acknowledged = !child.wait_with_output().unwrap().stdout.is_empty();
+        let listed = shell.ok("x; assize list | cut -c 1");
+        assert!(
+            listed == "c\nd\nx\n" || !is_acknowledged && listed == "a\nb\nc\nd\nx\n",
+            "{listed}"
+        );
+        assert_eq!(shell.ok(r#"ls "$ASSIZE_HOME/bin/""#), listed);
+    }
+}
+
+#[test]
+fn project_cannot_take_over_commands() {
+    let shell = Shell::new();
+    shell.0.write_program("numbers", &exiting(7));
+    assert!(shell.ok("assize install numbers.numbers; numbers cubes").ends_with("1 8 27 64\n"));
+    shell.fails("assize install -f . numbers", 1, "already installed");
+    shell.fails("assize install -f . numbers --as assize", 2, "is taken");
+    shell.fails("assize install -f . numbers --as ../x", 2, "invalid character");
+    shell.0.write_program("x", &exiting(7));
+    shell.fails("assize install x", 4, "assize install -f . x");
+    shell.ok(r#"assize install -f . x; sed -i "s/name: 'x'/name: 'ls'/" build.jsonnet"#);
+    shell.fails("assize install -f . x", 1, "would hide the command");
+    shell.ok("assize upgrade; ls");
+}
+
+#[test]
+fn files_and_pipes_in_arguments_can_be_used() {
+    let shell = Shell::with("files", &files());
+    shell.0.write("work/a", "a").write("other/b", "b").write("other/tree/sub/c", "c");
+    let ok = |line: &str| shell.ok(&format!("cd work; {line}"));
+    assert_eq!(
+        ok("files concat ~/other/new a ./a ~/work/a ../other/b ~/other/b; cat ~/other/new"),
+        "aaabb"
+    );
+    assert_eq!(
+        ok("echo in | files concat /dev/stdout <(echo pipe) /dev/null /dev/stdin"),
+        "pipe\nin\n"
+    );
+    assert_eq!(ok("files copy ~/other/tree copy; files remove ../other/tree; cat copy/sub/c"), "c");
+    assert_eq!(ok("ls . ../other"), ".:\na\ncopy\n\n../other:\nb\nnew\n");
+    // The same path exists below the current directory.
+    ok("mkdir -p .$HOME/other; printf B > .$HOME/other/b");
+    assert_eq!(
+        ok("files concat /dev/stdout ~/other/b; files concat /dev/stdout .$HOME/other/b"),
+        "bB"
+    );
+    shell.fails("cd work; files copy ~/other/b .$HOME/other/b", 1, "cannot tell");
+    assert_eq!(shell.run("cd work; files link a link").code, 1);
+    shell.fails(r"files $'\xff'", 2, "not UTF-8");
+}
+
+/// Returns a program that reads a letter and a path from stdin, and exits with the error number of
+/// a call: `r` opens the file, `w` creates it, `m` renames it, `l` links it, and `d` opens it from a
+/// second descriptor. With `e`, it exits with the number of its environment variables.
+fn intruder() -> Vec<u8> {
+    let import = |name: &str, types: &str| {
+        format!(
+            r#"(import "wasi_snapshot_preview1" "{name}" (func ${name} (param {types}) (result i32)))"#
+        )
+    };
+    let imports = [("fd_read", 4), ("path_rename", 6), ("path_link", 7), ("environ_sizes_get", 2)];
+    let imports = imports.map(|(name, count)| import(name, &"i32 ".repeat(count))).concat()
+        + &import("path_open", "i32 i32 i32 i32 i32 i64 i64 i32 i32");
+    let path = "i32.const 101 (i32.sub (i32.load (i32.const 8)) (i32.const 1))";
+    let loot = "i32.const 3 i32.const 17 i32.const 4";
+    let open = |fd: u32, path: &str, create: u32| {
+        format!(
+            "i32.const {fd} i32.const 1 {path} i32.const {create}
+             i64.const 2 i64.const 0 i32.const 0 i32.const 12 call $path_open"
+        )
+    };
+    let cases = [
+        (b'r', open(3, path, 0)),
+        (b'w', open(3, path, 1)),
+        (b'd', format!("{} drop {}", open(3, "i32.const 16 i32.const 1", 0), open(4, path, 0))),
+        (b'm', format!("i32.const 3 {path} {loot} call $path_rename")),
+        (b'l', format!("i32.const 3 i32.const 0 {path} {loot} call $path_link")),
+        (b'e', "i32.const 8 i32.const 12 call $environ_sizes_get drop i32.const 8 i32.load".into()),
+    ];
+    let cases = cases.map(|(letter, call)| {
+        format!("(if (i32.eq (i32.load8_u (i32.const 100)) (i32.const {letter})) (then {call} call $exit))")
+    });
+    let text = format!(
+        r#"(module {imports} (import "wasi_snapshot_preview1" "proc_exit" (func $exit (param i32)))
+          (memory (export "memory") 1)
+          (data (i32.const 0) "\64\00\00\00\00\10\00\00") (data (i32.const 16) ".loot")
+          (func (export "_start")
+            (drop (call $fd_read (i32.const 0) (i32.const 0) (i32.const 1) (i32.const 8)))
+            {} unreachable))"#,
+        cases.concat()
+    );
+    wat::parse_str(text).expect("the test's own module")
+}
+
+/// Error numbers of WASI.
+const LOOP: i32 = 32;
+const NOENT: i32 = 44;
+const PERM: i32 = 63;
+
+#[test]
+fn other_files_cannot_be_reached() {
+    let shell = Shell::with("x", &intruder());
+    shell
+        .ok("mkdir -p work other/sub .ssh; touch work/a other/named other/secret .ssh/key; cd work
+         ln -s ../other/secret link; ln -s ~/other out; ln -s ~/.ssh/key key; ln -s loop loop");
+    for (directory, args, call, expected) in [
+        ("work", "", "ra", 0),
+        ("work", "", "da", 0),
+        ("work", "", "e", 0),
+        ("work", "--in=../other/named", "w../other/named", 0),
+        ("work", "../other/named", "r../other/secret", NOENT),
+        ("work", "../other/named", "d../other/secret", NOENT),
+        ("work", "../other/named", "r$HOME/other/secret", NOENT),
+        ("work", "../other/named", "r../other/sub/../named", NOENT),
+        ("work", "../other/named", "w../other/new", NOENT),
+        ("work", "../other/named", "r../other", PERM),
+        ("work", "../other/named", "m../other", PERM),
+        ("work", "../other/named", "l../other/named", PERM),
+        ("work", "../other", "r../other/secret", 0),
+        ("work", ".. / ''", "r../other/secret", NOENT),
+        ("work", "", "rlink", NOENT),
+        ("work", "link", "rlink", 0),
+        ("work", "link", "wlink", PERM),
+        ("work", "out", "rout/secret", NOENT),
+        ("work", "key", "rkey", NOENT),
+        ("work", "loop", "rloop", LOOP),
+        ("work", "", "ma", 0),
+        (".", "", "r.ssh/key", NOENT),
+        (".", "", "w.profile", NOENT),
+        (".", ".ssh/key", "r.ssh/key", 0),
+        (".", ".ssh", "r.ssh/key", NOENT),
+        (".ssh", "", "rkey", 0),
+        (".", "\"$ASSIZE_HOME\"", "r$ASSIZE_HOME/lock", NOENT),
+        (".", "", "mdata", PERM),
+        ("..", "", "mproject", PERM),
+        ("..", "", "wconfig/assize/config.jsonnet", NOENT),
+        ("/", "", "rproc/self/mem", NOENT),
+    ] {
+        shell.fails(&format!("cd {directory}; printf %s \"{call}\" | x {args}"), expected, "");
+    }
+    shell.fails("cd work; printf rlink | x", NOENT, "other/secret`; name it in an argument");
+}
+
+#[test]
+fn declared_access_needs_agreement() {
+    let shell = Shell::new();
+    shell.0.write(".notes/a", "");
+    let call = |call: &str| shell.run(&format!("printf %s {call} | x")).code;
+    shell.declare("x", &intruder(), "{ read: ['~/.notes'], env: ['HOME', 'NOT_SET'] }");
+    shell.fails("echo y | assize install -f . x", 1, "read ~/.notes");
+    assert!(
+        shell
+            .ok("assize install -f . x -y; assize upgrade; assize list")
+            .contains("may read ~/.notes")
+    );
+    assert_eq!(["r$HOME/.notes/a", "w$HOME/.notes/a", "e"].map(call), [0, PERM, 1]);
+    shell.declare("x", &intruder(), "{ write: ['~/.cache/x'] }");
+    shell.fails("assize upgrade", 1, "read and write ~/.cache/x");
+    assert_eq!(call("w$HOME/.cache/x"), NOENT);
+    shell.ok("assize upgrade --yes");
+    assert_eq!(
+        ["w$HOME/.cache/x", "w$HOME/.cache/y", "r$HOME/.notes/a"].map(call),
+        [0, NOENT, NOENT]
+    );
+    // A symlink at a declared path would grant its target in the next run.
+    shell.declare("x", &intruder(), "{ write: ['~/loot'] }");
+    shell.ok("assize upgrade --yes; ln -s .notes link; touch file");
+    assert_eq!(["mlink", "mfile"].map(call), [PERM, 0]);
+    // Two variables describe the socket.
+    shell.declare("x", &intruder(), "{ listen: ['127.0.0.1:0'] }");
+    shell.fails("assize upgrade --yes; printf e | x", 2, "accept connections");
+    for misleading in [
+        "{ read: ['~/.cache/../.ssh'] }",
+        "{ read: ['~//etc'] }",
+        r"{ read: ['/a\nb'] }",
+        "{ env: ['V' + n for n in std.range(0, 16)] }",
+    ] {
+        shell.declare("x", &intruder(), misleading);
+        shell.fails("assize upgrade --yes", 3, "`access.");
+    }
+}
+
+#[test]
+fn new_project_replaces_no_files() {
+    let shell = Shell::new();
+    shell.0.write("my tool.2/src/main.c", "mine");
+    assert_eq!(shell.ok("cd my*; assize init; assize eval my-tool-2 >&2; cat src/main.c"), "mine");
+    shell.fails("assize init my*", 1, "build.jsonnet` already exists");
 }

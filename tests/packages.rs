@@ -232,6 +232,25 @@ fn example_project_has_documented_output() {
     assert_eq!(sandbox.ok(words(command)), expected);
 }
 
+#[test]
+fn install_manual_has_documented_output() {
+    let manual = fs::read_to_string(repository().join("docs/install.md")).expect("the manual");
+    let shell = Sandbox::new("sh");
+    copy_dir(store_with_packages(), &shell.project().join(".local/share/assize"));
+    let directory = Path::new(env!("CARGO_BIN_EXE_assize")).parent().expect("a directory");
+    let path = format!("{}:{}", directory.display(), std::env::var("PATH").expect("a PATH"));
+    let profile = blocks(&manual, "sh").concat();
+    let commands = commands(&manual, &[""]);
+    assert!(commands.len() > 20);
+    for command in commands {
+        let mut process = shell.command(["-c", &format!("{profile}{}", command.line)]);
+        process.env("PATH", &path).env("HOME", shell.project());
+        process.env_remove("ASSIZE_HOME").env_remove("XDG_DATA_HOME");
+        let output = tests::run_command(process);
+        assert!(command.matches(output.code, &output.out), "{}\n{output:#?}", command.line);
+    }
+}
+
 /// Runs the commands in the README exactly as they are written.
 #[test]
 fn readme_commands_have_documented_output() {

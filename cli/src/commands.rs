@@ -16,6 +16,9 @@ mod doctor;
 mod eval;
 mod fetch;
 mod fool;
+mod init;
+mod install;
+mod installed;
 mod key;
 mod log;
 mod manual;
@@ -79,6 +82,13 @@ enum Command {
     Build(build::Build),
     Fetch(fetch::Fetch),
     Run(run::Run),
+    Install(install::Install),
+    List(installed::List),
+    Upgrade(install::Upgrade),
+    Remove(installed::Remove),
+    Rollback(installed::Rollback),
+    Generations(installed::Generations),
+    Init(init::Init),
     Eval(eval::Eval),
     Show(show::Show),
     Log(log::Log),
@@ -157,6 +167,13 @@ fn dispatch(command: Command, context: &Context) -> Result<ExitCode, CliError> {
         Command::Build(command) => command.run(context),
         Command::Fetch(command) => command.run(context),
         Command::Run(command) => command.run(context),
+        Command::Install(command) => command.run(context),
+        Command::List(command) => command.run(context),
+        Command::Upgrade(command) => command.run(context),
+        Command::Remove(command) => command.run(context),
+        Command::Rollback(command) => command.run(context),
+        Command::Generations(command) => command.run(context),
+        Command::Init(command) => command.run(context),
         Command::Eval(command) => command.run(context),
         Command::Show(command) => command.run(context),
         Command::Log(command) => command.run(context),

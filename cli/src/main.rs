@@ -5,6 +5,7 @@
 //! context.rs     the store, the evaluator and the builder, opened on demand
 //! dashboard.rs   the pages that a running node serves to a browser
 //! exit.rs        error ─▶ exit code, causes, hint
+//! launch.rs      starts installed programs
 //! output.rs      results on stdout, as text or as JSON
 //! progress.rs    live progress on a terminal, plain lines elsewhere
 //! ```
@@ -23,6 +24,8 @@ mod disputes;
 mod evidence_file;
 mod exit;
 mod file;
+mod installation;
+mod launch;
 mod log_file;
 mod network;
 mod output;
@@ -39,5 +42,5 @@ mod verdict;
 use std::process::ExitCode;
 
 fn main() -> ExitCode {
-    exit::catch_panic(commands::Cli::main)
+    exit::catch_panic(|| launch::main().unwrap_or_else(commands::Cli::main))
 }

@@ -8,7 +8,7 @@ use std::{
 };
 
 use node::{
-    build::Limits,
+    build::{Limits, Modules},
     eval::{Evaluation, Root},
     program,
     realise::RealiseOptions,
@@ -23,6 +23,7 @@ use crate::{
     exit::{CliError, Code},
     output::{self, Style},
     progress::Display,
+    target,
 };
 
 /// The exit code that shells report for a program that has aborted.
@@ -43,30 +44,32 @@ pub(crate) struct Package {
 pub(crate) struct Compiled {
     /// The file with the machine code.
     pub(crate) code: PathBuf,
+    /// The path of the module in the output.
+    pub(crate) path: String,
+    /// The hash of the module.
+    pub(crate) module: blake3::Hash,
 }
 
-/// Downloads or builds the roots of an evaluation. Returns a package for each, in the same order.
+/// Downloads or builds the only root of an evaluation.
 pub(crate) fn realise(
     context: &Context,
     store: &Arc<Store>,
     building: &BuildArgs,
     directory: &Path,
     evaluation: &Evaluation,
-) -> Result<Vec<Package>, CliError> {
+) -> Result<Package, CliError> {
     context.add_sources(store, directory, evaluation)?;
-    let labels: Vec<_> = evaluation.roots.iter().map(|root| label(root, evaluation)).collect();
-    let display = Display::new(labels.join(", "), context.quiet, context.json);
+    let root = target::single_root(evaluation, "")?;
+    let label = label(root, evaluation);
+    let display = Display::new(label.clone(), context.quiet, context.json);
     let (substituter, _local) = building.substitutes(context, store, evaluation)?;
     let options = building.realise_options(context, Some(directory), false)?;
     let options = RealiseOptions { substituter, ..options };
     let realiser = context.realiser(store, options, display.observer());
     let realised = context.realise(&realiser, evaluation)?;
-    let package = |(root, label): (&Root, String)| {
-        let outputs = realised.roots.get(&root.derivation).map(|(_, outputs)| outputs);
-        let nar = choose_output(outputs.unwrap_or(&Outputs::new()), root.output.as_ref())?;
-        Ok(Package { label, name: name(root, evaluation), nar, main: root.main.clone() })
-    };
-    evaluation.roots.iter().zip(labels).map(package).collect()
+    let outputs = realised.roots.get(&root.derivation).map(|(_, outputs)| outputs);
+    let nar = choose_output(outputs.unwrap_or(&Outputs::new()), root.output.as_ref())?;
+    Ok(Package { label, name: name(root, evaluation), nar, main: root.main.clone() })
 }
 
 /// Returns the name of the derivation of a root.
@@ -113,7 +116,7 @@ impl Package {
         let code = context.block_on(code)?.map_err(|e| {
             CliError::new(Code::Failed, format!("cannot run `{label}`")).caused_by(Some(&e))
         })?;
-        Ok(Compiled { code })
+        Ok(Compiled { code, path, module: Modules::hash(wasm) })
     }
 }
 

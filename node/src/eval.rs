@@ -118,6 +118,8 @@ pub struct Root {
     pub output: Option<Name>,
     /// The author's `mainProgram`, which `assize run` executes.
     pub main: Option<String>,
+    /// The access that the program needs when it is installed.
+    pub access: crate::access::Access,
     pub description: Option<String>,
 }
 

@@ -11,6 +11,7 @@
 //!
 //! * [`eval`]: evaluates Jsonnet files to derivations, in a separate process.
 //! * [`builtin`]: unpacks the packages that are part of the program.
+//! * [`template`]: creates a new project.
 //! * [`source`]: packs the source files of a project.
 //! * [`build`]: executes an action in a separate process.
 //! * [`fetch`]: gets a file from its origin.
@@ -27,6 +28,7 @@
 //! * [`sandbox`]: confines the worker processes of [`eval`] and [`build`].
 //! * [`program`]: finds the program in an output.
 //! * [`run`]: runs a built program with the access that its user grants.
+//! * [`profile`]: keeps the installed programs, and the [`access`] that the user has agreed to.
 //! * [`config`]: reads the configuration.
 //! * [`net`]: configures libp2p and its limits.
 //! * [`driver`]: the event loop, which connects the state machine in `replication` to the network
@@ -34,6 +36,7 @@
 //! * [`control`]: lets other processes talk to a running node.
 #![deny(unsafe_code)]
 
+pub mod access;
 mod address;
 pub mod attest;
 pub mod build;
@@ -48,6 +51,7 @@ pub mod judgement;
 pub mod key;
 pub mod net;
 mod process;
+pub mod profile;
 pub mod program;
 pub mod provenance;
 pub mod realise;
@@ -59,4 +63,5 @@ pub mod sharing;
 pub mod shell;
 pub mod source;
 pub mod substitute;
+pub mod template;
 pub mod watch;

@@ -34,8 +34,8 @@ const MODULE_AGE_MIN: Duration = Duration::from_secs(30 * 24 * 3600);
 const PARTIAL_AGE_MIN: Duration = Duration::from_secs(7 * 24 * 3600);
 
 impl Store {
-    /// Removes archives that are neither pinned nor in [`GcOptions::keep`]. Also removes unused
-    /// logs, modules and temporary files.
+    /// Removes archives that are not pinned, installed or in [`GcOptions::keep`]. Also removes
+    /// unused logs, modules and temporary files.
     ///
     /// Archives that are added during garbage collection are kept. A removed archive remains
     /// readable by processes that have it open.
@@ -91,8 +91,15 @@ impl Store {
         report
     }
 
+    /// Returns the archives that are pinned or installed.
+    fn roots(&self) -> Result<BTreeSet<NarHash>, LookupError> {
+        let mut roots = crate::roots::protected(&self.home.root)?;
+        roots.extend(self.pins()?.into_values().flatten());
+        Ok(roots)
+    }
+
     fn sweep(&self, options: &GcOptions, start: SystemTime) -> Result<GcReport, LookupError> {
-        let mut keep: BTreeSet<NarHash> = self.pins()?.into_values().flatten().collect();
+        let mut keep = self.roots()?;
         keep.extend(&options.keep);
         let mut report = GcReport::default();
         let mut unwanted = Vec::new();
@@ -139,9 +146,9 @@ impl Store {
     /// The caller must have added the archive itself, because the store does not know which
     /// archives other callers are about to use.
     pub fn discard(&self, hash: &NarHash) -> Result<bool, LookupError> {
-        let is_pinned =
-            || Ok::<_, LookupError>(self.pins()?.values().any(|nars| nars.contains(hash)));
-        Ok(self.producers(hash)?.is_empty() && !is_pinned()? && self.unlink_nar(hash)?)
+        Ok(self.producers(hash)?.is_empty()
+            && !self.roots()?.contains(hash)
+            && self.unlink_nar(hash)?)
     }
 
     /// Removes an archive, unless it was added after garbage collection began. Returns `false` if

@@ -10,6 +10,7 @@
 //! opening    open.rs      one owner at a time; repairs the store after a crash
 //! clients    backend.rs   journal and index: in this process, or through client.rs ─▶ serve.rs
 //! sharing    shared.rs    shared/                what other nodes may see
+//! installed  roots.rs     profile/               archives that garbage collection keeps
 //! upkeep     gc.rs, verify.rs, forget.rs, bundle.rs (export and import), usage.rs
 //! tests      check.rs     the invariants of journal, index and heads
 //! results    report.rs, notice.rs, error.rs, client_error.rs
@@ -55,6 +56,7 @@ mod partial;
 #[cfg(test)]
 mod power;
 mod report;
+pub mod roots;
 mod serve;
 mod shared;
 pub mod socket;

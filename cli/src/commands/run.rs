@@ -114,7 +114,7 @@ impl Run {
                 context.evaluate(&project, Some(&self.attribute), Mode::Build)?;
             target::single_root(&evaluation, &self.attribute)?;
             store = context.store()?;
-            program::realise(context, &store, &self.building, &root, &evaluation)?.remove(0)
+            program::realise(context, &store, &self.building, &root, &evaluation)?
         };
         let program = package.compile(context, &store, self.program.as_deref(), limits)?;
         Ok((package.label, program))

@@ -37,7 +37,7 @@ pub(crate) enum StoreCommand {
         #[arg(long)]
         repair: bool,
     },
-    /// Remove archives that are not pinned, and unused logs and compiled code
+    /// Remove archives that are not pinned or installed, and unused logs and compiled code
     #[command(after_help = examples!("assize store gc --dry-run", "assize store gc --older-than 30"))]
     Gc {
         /// Only show what would be removed

@@ -92,6 +92,12 @@ fn failed(path: &Path) -> impl FnOnce(io::Error) -> ModuleError {
     move |source| ModuleError::Io { path: path.to_owned(), source }
 }
 
+/// Returns the name of the files of a module, without their extensions.
+fn file_stem(hash: &blake3::Hash) -> Result<String, ModuleError> {
+    let engine = engine::engine().map_err(ModuleError::Engine)?;
+    Ok(format!("{hash}-{}", engine::fingerprint(engine)))
+}
+
 impl Modules {
     /// Creates a cache in `directory`. `executable` is the path to this program, which also serves
     /// as the compiler process.
@@ -114,9 +120,7 @@ impl Modules {
         code: u64,
         compiling: impl FnOnce(),
     ) -> Result<PathBuf, ModuleError> {
-        let engine = engine::engine().map_err(ModuleError::Engine)?;
-        let hash = blake3::Hasher::new().update_rayon(wasm).finalize().to_hex();
-        let name = format!("{hash}-{}", engine::fingerprint(engine));
+        let name = file_stem(&Self::hash(wasm))?;
         let path = self.directory.join(format!("{name}.cwasm"));
         let verified = {
             let mut verified = self.verified.lock().unwrap_or_else(PoisonError::into_inner);
@@ -133,6 +137,20 @@ impl Modules {
         // Record the time of the last use. An error here is harmless.
         set_used(&path.with_extension("b3"));
         Ok(path)
+    }
+
+    /// Returns the hash that identifies a module.
+    pub fn hash(wasm: &[u8]) -> blake3::Hash {
+        blake3::Hasher::new().update_rayon(wasm).finalize()
+    }
+
+    /// Returns the path of the code of the module with this hash, if it exists and is intact.
+    pub(crate) fn cached(&self, hash: &blake3::Hash) -> Option<PathBuf> {
+        let path = self.directory.join(file_stem(hash).ok()?).with_extension("cwasm");
+        for file in [&path, &path.with_extension("b3"), &self.key_path()] {
+            set_used(file);
+        }
+        is_intact(&self.key().ok()?, &path).then_some(path)
     }
 
     /// Removes the modules that have not been used for the longest time, until the others take up at

@@ -43,6 +43,7 @@ use super::{
     read::{Fields, describe, name_of},
     session::Session,
 };
+use crate::access::{self, Access, PERMISSIONS_MAX, Permission};
 
 /// The hidden field that makes an object a handle.
 const TOKEN: &str = "$assize";
@@ -65,6 +66,7 @@ const BUILD: &[&str] = &[
     "executable",
     "limits",
     "mainProgram",
+    "access",
     "description",
 ];
 
@@ -204,6 +206,24 @@ impl LazyDerivation {
     /// Returns a string field that does not become part of the derivation, such as `description`.
     pub(super) fn metadata(&self, session: &Session, field: &str) -> Result<Option<String>> {
         self.fields(session).optional_text(field)
+    }
+
+    /// Returns the permissions in the field `access`, which is not part of the derivation.
+    pub(super) fn access(&self, session: &Session) -> Result<Access> {
+        let mut all = Access::new();
+        let Some(fields) = self.fields(session).object("access", access::KINDS)? else {
+            return Ok(all);
+        };
+        for kind in access::KINDS {
+            for value in fields.texts(kind)? {
+                all.insert(Permission::new(kind, value).map_err(|e| fields.rule_error(kind, e))?);
+            }
+            if all.len() > PERMISSIONS_MAX {
+                let rule = format!("a package can have at most {PERMISSIONS_MAX} permissions");
+                return Err(fields.rule_error(kind, rule));
+            }
+        }
+        Ok(all)
     }
 
     fn fields<'a>(&self, session: &'a Session) -> Fields<'a> {

@@ -123,6 +123,7 @@ impl Run {
                 derivation: handle::resolve(&self.session, &node)?,
                 output,
                 main: node.metadata(&self.session, "mainProgram")?,
+                access: node.access(&self.session)?,
                 description: node.metadata(&self.session, "description")?,
             });
         }

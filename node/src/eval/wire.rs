@@ -71,6 +71,8 @@ struct WireRoot {
     derivation: String,
     output: Option<String>,
     main: Option<String>,
+    #[serde(default)]
+    access: crate::access::Access,
     description: Option<String>,
 }
 
@@ -160,6 +162,7 @@ fn encode_outcome(outcome: Outcome) -> End {
         derivation: root.derivation.to_string(),
         output: root.output.as_ref().map(ToString::to_string),
         main: root.main,
+        access: root.access,
         description: root.description,
     };
     let source = |source: SourceUse| WireSource {
@@ -256,6 +259,7 @@ fn read_root(root: WireRoot) -> Result<Root, String> {
         derivation: root.derivation.parse().map_err(|e| format!("invalid root: {e}"))?,
         output: root.output.map(Name::new).transpose().map_err(|e| format!("invalid root: {e}"))?,
         main: root.main,
+        access: root.access,
         description: root.description,
     })
 }
@@ -335,6 +339,7 @@ mod tests {
             derivation: fetch("a").id(),
             output: Some(Name::out()),
             main: None,
+            access: [].into(),
             description: Some("d".into()),
         }
     }

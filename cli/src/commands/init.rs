@@ -1,0 +1,50 @@
+//! `assize init`: creates a project.
+
+use std::{path::PathBuf, process::ExitCode};
+
+use node::{shell::quote, template};
+use protocol::name::Name;
+
+use crate::{
+    context::Context,
+    exit::{CliError, Code},
+    output,
+    project::BUILTIN,
+};
+
+/// Create a project with a small C program
+///
+/// The project gets its own copy of the built-in packages, so its compiler does not change when you
+/// update Assize. An existing `src/main.c` is kept.
+#[derive(clap::Args, Debug)]
+#[command(after_help = examples!("assize init greet"))]
+pub(crate) struct Init {
+    /// Directory of the project, which is created if necessary and gives the program its name
+    #[arg(value_name = "DIR", default_value = ".")]
+    directory: PathBuf,
+}
+
+impl Init {
+    pub(crate) fn run(self, context: &Context) -> Result<ExitCode, CliError> {
+        let absolute = std::path::absolute(&self.directory)?;
+        let name = absolute.file_name().unwrap_or_default().to_string_lossy();
+        // A dot would need quotes in the attribute.
+        let name = name.replace(|c: char| !c.is_ascii_alphanumeric() && c != '_', "-");
+        let name =
+            Name::new(name.trim_matches('-')).or(Name::new("main")).expect("`main` is a name");
+        template::create(&self.directory, &name, BUILTIN).map_err(|e| {
+            CliError::from_error(Code::Failed, &e)
+                .hint("choose a new directory with `assize init DIR`")
+        })?;
+        if context.json {
+            let directory = absolute.to_string_lossy();
+            output::json("init", &serde_json::json!({ "directory": directory, "name": name }))?;
+        } else {
+            let directory = output::plain(&quote(&self.directory.to_string_lossy()));
+            context.tell(&format!(
+                "created a project; try it with `assize run -f {directory} {name}`"
+            ));
+        }
+        Ok(ExitCode::SUCCESS)
+    }
+}

@@ -1,0 +1,127 @@
+//! `assize list`, `remove`, `rollback` and `generations`. These commands do not open the store.
+
+use std::process::ExitCode;
+
+use protocol::{name::Name, plain::escape_line};
+use serde_json::json;
+use trust::date::Day;
+
+use crate::{
+    context::Context,
+    exit::CliError,
+    installation::{describe, report, short},
+    output,
+};
+
+/// List the installed programs, and the access that you have agreed to
+#[derive(clap::Args, Debug)]
+#[command(after_help = examples!("assize list"))]
+pub(crate) struct List {}
+
+impl List {
+    pub(crate) fn run(self, context: &Context) -> Result<ExitCode, CliError> {
+        let programs = context.profile()?.programs()?;
+        if context.json {
+            output::json("installed", &programs)?;
+            return Ok(ExitCode::SUCCESS);
+        }
+        if programs.is_empty() {
+            context.tell(
+                "no programs are installed; run `assize eval --builtin --list` to see the packages",
+            );
+        }
+        let width = programs.keys().map(|name| name.as_str().len()).max().unwrap_or(0);
+        for (name, program) in &programs {
+            let mut columns = vec![format!("{:width$}", name.as_str()), short(&program.nar)];
+            columns.extend(program.description.as_deref().map(escape_line));
+            output::say(&format!("{}  ({})", columns.join("  "), describe(&program.from)))?;
+            for permission in &program.access {
+                output::say(&format!("  may {permission}"))?;
+            }
+        }
+        Ok(ExitCode::SUCCESS)
+    }
+}
+
+/// Remove installed programs
+///
+/// Earlier generations keep the programs, so `assize rollback` can bring them back.
+#[derive(clap::Args, Debug)]
+#[command(alias = "uninstall", after_help = examples!("assize remove lua"))]
+pub(crate) struct Remove {
+    /// Commands to remove
+    #[arg(value_name = "NAME", required = true)]
+    names: Vec<Name>,
+}
+
+impl Remove {
+    pub(crate) fn run(self, context: &Context) -> Result<ExitCode, CliError> {
+        report(context, &context.profile()?.remove(&self.names)?)?;
+        Ok(ExitCode::SUCCESS)
+    }
+}
+
+/// Undo the last installation, upgrade or removal
+#[derive(clap::Args, Debug)]
+#[command(after_help = examples!("assize rollback", "assize rollback 1"))]
+pub(crate) struct Rollback {
+    /// Generation to switch to, which can also be a later one [default: the one before the last
+    /// change]
+    #[arg(value_name = "NUMBER")]
+    generation: Option<u32>,
+}
+
+impl Rollback {
+    pub(crate) fn run(self, context: &Context) -> Result<ExitCode, CliError> {
+        report(context, &context.profile()?.rollback(self.generation)?)?;
+        Ok(ExitCode::SUCCESS)
+    }
+}
+
+/// List or delete the generations of installed programs
+///
+/// Each installation, upgrade and removal creates a generation. Garbage collection keeps the
+/// programs of all generations.
+#[derive(clap::Args, Debug)]
+#[command(after_help = examples!("assize generations", "assize generations --keep 3"))]
+pub(crate) struct Generations {
+    /// Delete all but N generations: the current one, and the newest others
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..))]
+    keep: Option<u16>,
+}
+
+impl Generations {
+    pub(crate) fn run(self, context: &Context) -> Result<ExitCode, CliError> {
+        let profile = context.profile()?;
+        if let Some(keep) = self.keep {
+            let deleted = output::count(profile.prune(usize::from(keep) - 1)?, "generation");
+            context
+                .tell(&format!("deleted {deleted}; run `assize store gc` to free the disk space"));
+        }
+        // Damage must not hide the generations that the user can return to.
+        let current = profile.current().unwrap_or_default();
+        let mut all = Vec::new();
+        for number in profile.numbers()? {
+            let is_current = current == Some(number);
+            let generation = match profile.read(&number.to_string()) {
+                Ok(generation) => generation,
+                Err(error) => {
+                    context.tell(&error.to_string());
+                    continue;
+                }
+            };
+            let created = generation.created;
+            let names: Vec<_> = generation.programs.keys().map(Name::as_str).collect();
+            all.push(json!({ "number": number, "current": is_current, "created": created, "programs": names }));
+            if !context.json {
+                let mark = if is_current { '*' } else { ' ' };
+                let names = if names.is_empty() { "(empty)".into() } else { names.join(", ") };
+                output::say(&format!("{mark} {number}  {}  {names}", Day::from_time(created)))?;
+            }
+        }
+        if context.json {
+            output::json("generations", &all)?;
+        }
+        Ok(ExitCode::SUCCESS)
+    }
+}

@@ -1,0 +1,242 @@
+//! The steps that the commands for installed programs share: evaluating packages, asking for
+//! permissions, building, and reporting the changes.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    env,
+    io::{self, IsTerminal as _},
+    path::{Path, PathBuf},
+    sync::Arc,
+};
+
+use node::{
+    eval::{Evaluation, Mode, Root},
+    profile::{Installed, Profile, ProfileError, Programs, Selection, Switch},
+};
+use protocol::{id::NarHash, name::Name, plain::escape_line};
+use serde_json::json;
+use store::Store;
+
+use crate::{
+    build_args::BuildArgs,
+    context::{Context, Project},
+    exit::{CliError, Code},
+    output, program, target,
+};
+
+/// Maximum length of the description of an installed program, in characters.
+const DESCRIPTION_CHARS_MAX: usize = 200;
+
+/// The options of commands that install programs.
+#[derive(clap::Args, Debug)]
+pub(crate) struct InstallArgs {
+    /// Agree to all access that the packages declare, without asking
+    #[arg(short, long)]
+    yes: bool,
+
+    #[command(flatten)]
+    building: BuildArgs,
+}
+
+/// A package that has been evaluated, but not built yet.
+pub(crate) struct Candidate {
+    pub(crate) from: Selection,
+    /// The root directory of the project.
+    directory: PathBuf,
+    /// An evaluation with exactly one root.
+    evaluation: Evaluation,
+}
+
+/// Packages, by the names of their commands.
+pub(crate) type Candidates = BTreeMap<Name, Candidate>;
+
+impl Candidate {
+    pub(crate) fn evaluate(context: &Context, from: Selection) -> Result<Self, CliError> {
+        let builtin = from.file.is_none();
+        let project = Project { file: from.file.clone(), root: from.root.clone(), builtin };
+        let (directory, evaluation) =
+            context.evaluate(&project, Some(&from.attribute), Mode::Build)?;
+        target::single_root(&evaluation, &from.attribute).map_err(|error| {
+            let some: Vec<_> =
+                evaluation.roots.iter().take(8).map(|r| r.attribute.as_str()).collect();
+            error.hint(format!("the packages include {}", some.join(", ")))
+        })?;
+        Ok(Self { from, directory, evaluation })
+    }
+
+    fn root(&self) -> &Root {
+        &self.evaluation.roots[0]
+    }
+
+    /// Returns the default name of the command: that of the chosen program, or of the derivation.
+    pub(crate) fn name(&self) -> Name {
+        let stem =
+            self.from.program.as_ref().and_then(|path| Path::new(path).file_stem()?.to_str());
+        let chosen = stem.and_then(|stem| Name::new(stem).ok());
+        chosen.unwrap_or_else(|| program::name(self.root(), &self.evaluation))
+    }
+
+    /// Adds this package to `all` as the command `name`.
+    pub(crate) fn add_to(self, all: &mut Candidates, name: Name) -> Result<(), CliError> {
+        if name.as_str() == "assize" || all.get(&name).is_some_and(|other| other.from != self.from)
+        {
+            let what =
+                format!("the name `{name}` is taken, so `{}` cannot have it", self.from.attribute);
+            return Err(
+                CliError::new(Code::Usage, what).hint("install the package with `--as NAME`")
+            );
+        }
+        all.insert(name, self);
+        Ok(())
+    }
+}
+
+impl InstallArgs {
+    /// Builds and compiles programs, after the user has agreed to the access that the `installed`
+    /// versions do not have. The returned store protects the archives while it is open.
+    pub(crate) fn build(
+        &self,
+        context: &Context,
+        candidates: Candidates,
+        installed: &Programs,
+    ) -> Result<(Arc<Store>, Programs), CliError> {
+        for (name, candidate) in &candidates {
+            self.ask(context, name, candidate.root(), installed.get(name))?;
+        }
+        let limits = context.config()?.limits;
+        let store = context.store()?;
+        let mut programs = Programs::new();
+        for (name, candidate) in candidates {
+            let Root { access, description, .. } = candidate.root().clone();
+            let Candidate { from, directory, evaluation } = candidate;
+            let package =
+                program::realise(context, &store, &self.building, &directory, &evaluation)?;
+            let compiled = package.compile(context, &store, from.program.as_deref(), limits)?;
+            let program = Installed {
+                from,
+                description: description
+                    .map(|text| text.chars().take(DESCRIPTION_CHARS_MAX).collect()),
+                nar: package.nar,
+                path: compiled.path,
+                module: compiled.module,
+                access,
+                memory: limits.memory,
+            };
+            programs.insert(name, program);
+        }
+        Ok((store, programs))
+    }
+
+    /// Fails unless the user agrees to the new permissions of a package.
+    fn ask(
+        &self,
+        context: &Context,
+        name: &Name,
+        package: &Root,
+        old: Option<&Installed>,
+    ) -> Result<(), CliError> {
+        let new =
+            package.access.iter().filter(|new| old.is_none_or(|old| !old.access.contains(new)));
+        let new: Vec<_> = new.map(ToString::to_string).collect();
+        if new.is_empty() || self.yes {
+            new.iter().for_each(|permission| context.tell(&format!("`{name}` may {permission}")));
+            return Ok(());
+        }
+        let request = format!("`{name}` needs your permission to");
+        if context.json || !io::stdin().is_terminal() || !io::stderr().is_terminal() {
+            let error = CliError::new(Code::Failed, request).hint("add `--yes` to agree");
+            return Err(new.into_iter().fold(error, CliError::detail));
+        }
+        output::print_error(&format!("{request}\n  {}\nDo you agree? [y/N]", new.join("\n  ")));
+        let mut answer = String::new();
+        io::stdin().read_line(&mut answer)?;
+        match answer.trim().to_lowercase().as_str() {
+            "y" | "yes" => Ok(()),
+            _ => Err(CliError::new(Code::Failed, "you did not agree; nothing was changed")),
+        }
+    }
+}
+
+impl Context {
+    /// Returns the installed programs, after checking that no other user can change them.
+    pub(crate) fn profile(&self) -> Result<Profile, CliError> {
+        self.create_home()?;
+        Ok(Profile::new(&self.home, &env::current_exe()?))
+    }
+}
+
+/// Returns the directories in the variable `PATH`.
+pub(crate) fn search_path() -> Vec<PathBuf> {
+    env::var_os("PATH").map(|path| env::split_paths(&path).collect()).unwrap_or_default()
+}
+
+/// Returns the beginning of a hash.
+pub(crate) fn short(nar: &NarHash) -> String {
+    nar.to_string()[..16].to_owned()
+}
+
+/// Describes a package and its project.
+pub(crate) fn describe(from: &Selection) -> String {
+    escape_line(&match &from.file {
+        Some(file) => format!("{} in {}", from.attribute, file.display()),
+        None => format!("built-in {}", from.attribute),
+    })
+}
+
+/// Prints the programs that have changed, and the current generation.
+pub(crate) fn report(context: &Context, switch: &Switch) -> Result<(), CliError> {
+    let Switch { generation, before, after } = switch;
+    let names: BTreeSet<_> = before.keys().chain(after.keys()).collect();
+    let mut changes = Vec::new();
+    let mut lines = Vec::new();
+    for name in names.into_iter().filter(|name| before.get(*name) != after.get(*name)) {
+        let [old, new] = [before, after].map(|programs| programs.get(name).map(|p| p.nar));
+        changes.push(json!({ "name": name, "before": old, "after": new }));
+        lines.push(match (old, new) {
+            (_, None) => format!("removed {name}"),
+            (None, Some(new)) => format!("installed {name}  {}", short(&new)),
+            _ if old == new => format!("changed the settings of {name}"),
+            (Some(old), Some(new)) => format!("changed {name}  {} → {}", short(&old), short(&new)),
+        });
+    }
+    if context.json {
+        return Ok(output::json(
+            "switch",
+            &json!({ "generation": generation, "changes": changes }),
+        )?);
+    }
+    lines.iter().try_for_each(|line| output::say(line))?;
+    context.tell(&match generation {
+        None => "no programs are installed".into(),
+        Some(number) if lines.is_empty() => format!("nothing to change; at generation {number}"),
+        Some(number) => format!("now at generation {number}"),
+    });
+    Ok(())
+}
+
+impl From<ProfileError> for CliError {
+    fn from(error: ProfileError) -> Self {
+        let (code, hint) = match &error {
+            ProfileError::Io(..) | ProfileError::Lock(_) => {
+                (Code::Failed, "run `assize doctor` to check the store")
+            }
+            ProfileError::Damaged(path, _) => {
+                let current = path.ancestors().find(|at| at.ends_with("current"));
+                let anew =
+                    current.map(|link| format!(", or remove `{}` to start again", link.display()));
+                return Self::from_error(Code::StoreDamaged, &error).hint(format!(
+                    "choose another of `assize generations` with `assize rollback NUMBER`{}",
+                    anew.unwrap_or_default()
+                ));
+            }
+            ProfileError::NotInstalled(_) => {
+                (Code::NotFound, "run `assize list` to see the installed programs")
+            }
+            ProfileError::Changed(_) => (Code::Failed, "run the command again"),
+            ProfileError::NoGeneration(_) | ProfileError::NoParent => {
+                (Code::NotFound, "run `assize generations` to list the generations")
+            }
+        };
+        Self::from_error(code, &error).hint(hint)
+    }
+}

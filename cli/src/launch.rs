@@ -1,0 +1,96 @@
+//! Starts an installed program for its launcher. All arguments of the user belong to the program.
+
+use std::{
+    env,
+    io::{self, IsTerminal as _},
+    path::PathBuf,
+    process::ExitCode,
+};
+
+use etcetera::BaseStrategy as _;
+use node::{
+    profile::{LAUNCH, LaunchError, ProfileError},
+    run::RunError,
+};
+use protocol::name::Name;
+
+use crate::{
+    context::Context,
+    exit::{CliError, Code},
+    output::Colour,
+    program,
+};
+
+/// Runs an installed program. Returns `None` if this process was not started by a launcher.
+pub(crate) fn main() -> Option<ExitCode> {
+    let mut args = env::args_os().skip(1);
+    args.next().filter(|first| first == LAUNCH)?;
+    let home = PathBuf::from(args.next()?);
+    let generation = args.next()?.into_string().ok()?;
+    let name = Name::new(args.next()?.into_string().ok()?).ok()?;
+    Colour::Auto.decide();
+    let args = std::iter::once(Ok(name.to_string())).chain(args.map(|arg| arg.into_string()));
+    let args = args.collect::<Result<_, _>>().map_err(|arg| {
+        CliError::new(
+            Code::Usage,
+            format!("the argument {arg:?} is not UTF-8, which WASI requires"),
+        )
+    });
+    let ended = args.and_then(|args| run(home, &generation, &name, args));
+    Some(ended.unwrap_or_else(|error| error.report(false)))
+}
+
+fn run(
+    home: PathBuf,
+    generation: &str,
+    name: &Name,
+    args: Vec<String>,
+) -> Result<ExitCode, CliError> {
+    let context = Context::new(Some(home), false, false)?;
+    let profile = context.profile()?;
+    let program = profile.read(generation)?.programs.remove(name);
+    let program = program.ok_or_else(|| ProfileError::NotInstalled(name.clone()))?;
+    let cannot_start = |error: LaunchError| {
+        let described =
+            |code| CliError::new(code, format!("cannot start `{name}`")).caused_by(Some(&error));
+        match error {
+            LaunchError::Archive(_) => described(Code::StoreDamaged)
+                .hint(format!("run `assize store verify --repair`, then `assize upgrade {name}`")),
+            _ => described(Code::Failed),
+        }
+    };
+    let grants = program.grants(args, &own_files(&context)).map_err(cannot_start)?;
+    let view = grants.view.clone();
+    let compiling = || {
+        if io::stderr().is_terminal() {
+            context.tell(&format!("compiling `{name}` to machine code, which is needed only once"));
+        }
+    };
+    // Unlike `Context::block_on`, this lets Ctrl-C kill the process. Shells stop a loop only then.
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    let code = runtime.block_on(profile.code(&program, compiling)).map_err(cannot_start)?;
+    let ended = runtime.block_on(node::run::run(&code, grants, || {}));
+    if let Some(path) = view.and_then(|view| view.refused()).filter(|_| program::has_failed(&ended))
+    {
+        context.tell(&program::hint(&format!(
+            "`{name}` has no access to `{}`; name it in an argument, or change to its directory",
+            path.display()
+        )));
+    }
+    let reached_limit = matches!(ended, Err(RunError::Abort(_)));
+    let code = program::exit_code(name.as_str(), ended, false);
+    if reached_limit {
+        context.tell(&program::hint(&format!("then run `assize upgrade {name}`")));
+    }
+    code
+}
+
+/// Returns the paths with which a program could steal the key or take control of Assize.
+fn own_files(context: &Context) -> Vec<PathBuf> {
+    let mut paths = vec![context.home.clone(), context.config_file().into()];
+    paths.extend(env::current_exe());
+    if let Ok(strategy) = etcetera::choose_base_strategy() {
+        paths.extend([strategy.config_dir(), strategy.data_dir()].map(|dir| dir.join("assize")));
+    }
+    paths
+}

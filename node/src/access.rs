@@ -1,0 +1,91 @@
+//! Access that a package declares for its installed program, and that the user must agree to.
+
+use std::{
+    collections::BTreeSet,
+    fmt,
+    net::SocketAddr,
+    path::{Path, PathBuf},
+};
+
+use protocol::plain::is_plain;
+use serde::{Deserialize, Serialize};
+
+/// Maximum number of permissions of a package. The user must be able to see all of them at once.
+pub(crate) const PERMISSIONS_MAX: usize = 16;
+
+/// Maximum length of a path or of the name of a variable, in bytes.
+const VALUE_BYTES_MAX: usize = 128;
+
+/// The fields of `access` in a derivation.
+pub(crate) const KINDS: &[&str] = &["read", "write", "env", "listen"];
+
+/// All permissions of a package.
+pub type Access = BTreeSet<Permission>;
+
+/// A permission. Paths are absolute, or begin with `~/`.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(tag = "kind", content = "value", rename_all = "lowercase", try_from = "Unchecked")]
+pub enum Permission {
+    Read(String),
+    Write(String),
+    Env(String),
+    Listen(SocketAddr),
+}
+
+#[derive(Deserialize)]
+struct Unchecked {
+    kind: String,
+    value: String,
+}
+
+impl TryFrom<Unchecked> for Permission {
+    type Error = String;
+
+    fn try_from(unchecked: Unchecked) -> Result<Self, String> {
+        Self::new(&unchecked.kind, unchecked.value)
+    }
+}
+
+impl Permission {
+    /// Parses an element of the field `kind`. Refuses values that could mislead the user.
+    pub(crate) fn new(kind: &str, value: String) -> Result<Self, String> {
+        if value.is_empty() || value.len() > VALUE_BYTES_MAX || !value.chars().all(is_plain) {
+            return Err(format!(
+                "expected 1 to {VALUE_BYTES_MAX} bytes without control characters"
+            ));
+        }
+        let is_path = (value.starts_with('/') || value.starts_with("~/"))
+            && value.split('/').skip(1).all(|name| !["", ".", ".."].contains(&name));
+        let is_variable = value.chars().all(|c| c.is_ascii_alphanumeric() || c == '_');
+        let expected = match (kind, value.parse()) {
+            ("read", _) if is_path => return Ok(Self::Read(value)),
+            ("write", _) if is_path => return Ok(Self::Write(value)),
+            ("env", _) if is_variable => return Ok(Self::Env(value)),
+            ("listen", Ok(address)) => return Ok(Self::Listen(address)),
+            ("read" | "write", _) => "a path such as `/a/b` or `~/a`, without `..`",
+            ("env", _) => "the name of a variable",
+            ("listen", _) => "an IP address and a port",
+            _ => return Err("unknown kind of access".into()),
+        };
+        Err(format!("expected {expected}, found `{value}`"))
+    }
+}
+
+impl fmt::Display for Permission {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Read(path) => write!(f, "read {path}"),
+            Self::Write(path) => write!(f, "read and write {path}"),
+            Self::Env(name) => write!(f, "read the variable {name}"),
+            Self::Listen(address) => write!(f, "accept connections on {address}"),
+        }
+    }
+}
+
+/// Replaces the `~` at the beginning of a path. Returns `None` if the user has no home directory.
+pub(crate) fn expand(path: &str, user_home: Option<&Path>) -> Option<PathBuf> {
+    match path.strip_prefix("~/") {
+        Some(inside) => Some(user_home?.join(inside)),
+        None => Some(path.into()),
+    }
+}

@@ -1,0 +1,359 @@
+//! The installed programs. Each change creates a generation, and switches to it atomically.
+//!
+//! ```text
+//! bin                          symlink to profile/current/bin; this directory is on the PATH
+//! profile/assize               symlink to the program that made the last change
+//! profile/current              symlink to a generation
+//! profile/7/generation.json    the programs of generation 7
+//! profile/7/bin/jq             a script that starts `assize --launch`
+//! profile/7/nar:…              protects an archive (`store::roots`)
+//! profile/tmp-…                a generation that is being created or deleted
+//! ```
+//!
+//! A generation never changes, so readers need no lock. Nothing here opens the store.
+
+mod launch;
+
+use std::{
+    collections::BTreeMap,
+    fs::{self, File},
+    io::{self, Write as _},
+    os::unix::fs::{OpenOptionsExt as _, symlink},
+    path::{Path, PathBuf},
+};
+
+use protocol::{id::NarHash, name::Name};
+use serde::{Deserialize, Serialize};
+use store::roots;
+
+pub use launch::LaunchError;
+
+use crate::{access::Access, attest, document, shell::quote};
+
+/// The first argument with which a launcher starts this program. It is followed by the store, the
+/// name of a generation, the name of a command, and the arguments of the user.
+pub const LAUNCH: &str = "--launch";
+
+/// The name of the symlink to the current generation.
+const CURRENT: &str = "current";
+
+/// The name of the file that describes a generation.
+const MANIFEST: &str = "generation.json";
+
+/// Maximum length of that file, in bytes.
+const MANIFEST_BYTES_MAX: u64 = 16 << 20;
+
+/// The beginning of the names of temporary files.
+const TEMPORARY: &str = "tmp-";
+
+/// The place where an upgrade finds the new version of a program.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Selection {
+    /// The absolute path of the project, or `None` for the built-in packages.
+    pub file: Option<PathBuf>,
+    /// The root directory of the project, if the user has chosen one.
+    pub root: Option<PathBuf>,
+    pub attribute: String,
+    /// The path of the program in the output, if the user has chosen one.
+    pub program: Option<String>,
+}
+
+/// An installed program.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Installed {
+    pub from: Selection,
+    pub description: Option<String>,
+    #[serde(with = "text")]
+    pub nar: NarHash,
+    /// The path of the module in the archive.
+    pub path: String,
+    /// The hash of the module.
+    #[serde(with = "text")]
+    pub module: blake3::Hash,
+    /// The permissions that the user has agreed to.
+    pub access: Access,
+    /// The memory limit in bytes. It is copied here, because the configuration needs an evaluation.
+    pub memory: u64,
+}
+
+/// Programs, by the names of their commands.
+pub type Programs = BTreeMap<Name, Installed>;
+
+/// The installed programs at one point in time.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub struct Generation {
+    /// The generation that this one has replaced.
+    pub parent: Option<u32>,
+    /// The time of creation, in seconds since 1970.
+    pub created: u64,
+    pub programs: Programs,
+}
+
+/// A change of the current generation.
+#[derive(Debug)]
+pub struct Switch {
+    /// The current generation after the change. `None` if nothing was ever installed.
+    pub generation: Option<u32>,
+    pub before: Programs,
+    pub after: Programs,
+}
+
+/// The error type for operations on a [`Profile`].
+#[derive(Debug, thiserror::Error)]
+pub enum ProfileError {
+    #[error("cannot use `{0}`")]
+    Io(PathBuf, #[source] io::Error),
+    #[error(transparent)]
+    Lock(#[from] store::DiskError),
+    #[error("`{0}` is damaged")]
+    Damaged(PathBuf, #[source] io::Error),
+    #[error("`{0}` is not installed")]
+    NotInstalled(Name),
+    #[error("another command has changed `{0}` in the meantime")]
+    Changed(Name),
+    #[error("generation {0} does not exist")]
+    NoGeneration(u32),
+    #[error("there is no earlier generation")]
+    NoParent,
+}
+
+fn failed(path: &Path) -> impl FnOnce(io::Error) -> ProfileError {
+    move |source| ProfileError::Io(path.to_owned(), source)
+}
+
+/// The generations in a store.
+#[derive(Debug)]
+pub struct Profile {
+    home: PathBuf,
+    directory: PathBuf,
+    executable: PathBuf,
+}
+
+impl Profile {
+    /// Returns the profile of the store `home`. `executable` is the path of this program.
+    pub fn new(home: &Path, executable: &Path) -> Self {
+        Self { home: home.into(), directory: roots::directory(home), executable: executable.into() }
+    }
+
+    /// Returns the directory with the commands.
+    pub fn bin(&self) -> PathBuf {
+        self.home.join("bin")
+    }
+
+    /// Returns the number of the current generation, or `None` if nothing was ever installed.
+    pub fn current(&self) -> Result<Option<u32>, ProfileError> {
+        let link = self.directory.join(CURRENT);
+        let number = match fs::read_link(&link) {
+            Err(e) if e.kind() == io::ErrorKind::NotFound => return Ok(None),
+            target => target.map_err(failed(&link))?.to_string_lossy().parse(),
+        };
+        number.map(Some).map_err(|e| ProfileError::Damaged(link, io::Error::other(e)))
+    }
+
+    /// Returns the programs of the current generation.
+    pub fn programs(&self) -> Result<Programs, ProfileError> {
+        self.current()?.map_or(Ok(Programs::new()), |_| Ok(self.read(CURRENT)?.programs))
+    }
+
+    /// Returns the numbers of all generations, in ascending order.
+    pub fn numbers(&self) -> Result<Vec<u32>, ProfileError> {
+        let mut numbers: Vec<u32> = self.names()?.iter().flat_map(|name| name.parse()).collect();
+        numbers.sort_unstable();
+        Ok(numbers)
+    }
+
+    /// Reads a generation. `name` is its number, or the name that a launcher has passed.
+    pub fn read(&self, name: &str) -> Result<Generation, ProfileError> {
+        let path = self.directory.join(name).join(MANIFEST);
+        let read = || -> io::Result<Generation> {
+            let text = document::read(&path, MANIFEST_BYTES_MAX)?.ok_or(io::ErrorKind::NotFound)?;
+            Ok(serde_json::from_str(&text)?)
+        };
+        read().map_err(|e| ProfileError::Damaged(path, e))
+    }
+
+    /// Adds or replaces programs. Fails if one of them has changed since the caller has `seen` it.
+    /// The caller must have the store open, so that garbage collection cannot remove the archives.
+    pub fn install(&self, seen: &Programs, new: Programs) -> Result<Switch, ProfileError> {
+        self.change(|programs| {
+            for (name, program) in new {
+                if ![seen.get(&name), Some(&program)].contains(&programs.get(&name)) {
+                    return Err(ProfileError::Changed(name));
+                }
+                programs.insert(name, program);
+            }
+            Ok(())
+        })
+    }
+
+    /// Removes programs. Removes none if one of them is not installed.
+    pub fn remove(&self, names: &[Name]) -> Result<Switch, ProfileError> {
+        self.change(|programs| {
+            if let Some(name) = names.iter().find(|name| !programs.contains_key(*name)) {
+                return Err(ProfileError::NotInstalled(name.clone()));
+            }
+            programs.retain(|name, _| !names.contains(name));
+            Ok(())
+        })
+    }
+
+    /// Switches to the generation `to`, or to the one that the current generation has replaced.
+    pub fn rollback(&self, to: Option<u32>) -> Result<Switch, ProfileError> {
+        let _lock = self.lock()?;
+        let to = match to {
+            Some(to) => to,
+            None if self.current()?.is_none() => return Err(ProfileError::NoParent),
+            None => self.read(CURRENT)?.parent.ok_or(ProfileError::NoParent)?,
+        };
+        if !self.numbers()?.contains(&to) {
+            return Err(ProfileError::NoGeneration(to));
+        }
+        // A rollback is also the way out of a damaged generation.
+        let before = self.programs().unwrap_or_default();
+        let after = self.read(&to.to_string())?.programs;
+        self.switch(to)?;
+        Ok(Switch { generation: Some(to), before, after })
+    }
+
+    /// Deletes all generations except the current one and the `keep` newest others. Returns the
+    /// number of deleted generations.
+    pub fn prune(&self, keep: usize) -> Result<usize, ProfileError> {
+        let _lock = self.lock()?;
+        let current = self.current()?;
+        let mut old = self.numbers()?;
+        old.retain(|number| Some(*number) != current);
+        old.truncate(old.len().saturating_sub(keep));
+        for number in &old {
+            let path = self.directory.join(number.to_string());
+            let doomed = self.directory.join(format!("{TEMPORARY}{number}"));
+            fs::rename(&path, doomed).map_err(failed(&path))?;
+        }
+        sync(&self.directory).map_err(failed(&self.directory))?;
+        self.remove_temporary()?;
+        Ok(old.len())
+    }
+
+    /// Creates a generation and switches to it, unless `change` leaves the programs as they are.
+    fn change(
+        &self,
+        change: impl FnOnce(&mut Programs) -> Result<(), ProfileError>,
+    ) -> Result<Switch, ProfileError> {
+        let _lock = self.lock()?;
+        let mut generation = self.current()?;
+        let before = self.programs()?;
+        let mut after = before.clone();
+        change(&mut after)?;
+        if after != before {
+            let number = self.numbers()?.last().map_or(1, |last| last.saturating_add(1));
+            let new =
+                Generation { parent: generation, created: attest::now(), programs: after.clone() };
+            let staged = self.directory.join(format!("{TEMPORARY}{number}"));
+            self.write(&staged, CURRENT, &new)
+                .and_then(|()| fs::rename(&staged, self.directory.join(number.to_string())))
+                .map_err(failed(&staged))?;
+            generation = Some(number);
+        }
+        // Even without a change, because a killed command may not have synced its switch.
+        generation.map(|number| self.switch(number)).transpose()?;
+        Ok(Switch { generation, before, after })
+    }
+
+    /// Writes a generation to a directory, durably. Its launchers refer to it as `name`.
+    fn write(&self, directory: &Path, name: &str, generation: &Generation) -> io::Result<()> {
+        let manifest = serde_json::to_string_pretty(generation)?;
+        if manifest.len() as u64 > MANIFEST_BYTES_MAX {
+            return Err(io::ErrorKind::FileTooLarge.into());
+        }
+        let home = self.home.to_str().ok_or_else(|| io::Error::other("the path is not UTF-8"))?;
+        let home = quote(home);
+        let link = quote(&self.directory.join("assize").to_string_lossy());
+        let bin = directory.join("bin");
+        fs::create_dir_all(&bin)?;
+        create(&directory.join(MANIFEST), 0o444, &manifest)?;
+        for (command, program) in &generation.programs {
+            let launcher = format!(
+                "#!/bin/sh\n\
+                 assize={link}\n\
+                 [ -x \"$assize\" ] || assize=assize\n\
+                 exec \"$assize\" {LAUNCH} {home} {name} {command} \"$@\"\n"
+            );
+            create(&bin.join(command.as_str()), 0o555, &launcher)?;
+            roots::protect(directory, &program.nar)?;
+        }
+        sync(&bin).and_then(|()| sync(directory))
+    }
+
+    fn switch(&self, number: u32) -> Result<(), ProfileError> {
+        let current = self.directory.join(CURRENT);
+        let relative = current.strip_prefix(&self.home).unwrap_or(&current);
+        self.link(&self.bin(), &relative.join("bin"))?;
+        // This also makes the name of the generation durable, before `current` refers to it.
+        self.link_executable()?;
+        self.link(&current, Path::new(&number.to_string()))
+    }
+
+    /// Lets the launchers of all generations use this version of the program.
+    fn link_executable(&self) -> Result<(), ProfileError> {
+        self.link(&self.directory.join("assize"), &self.executable)
+    }
+
+    /// Creates or replaces a symlink, atomically and durably.
+    fn link(&self, path: &Path, target: &Path) -> Result<(), ProfileError> {
+        let new = self.directory.join(format!("{TEMPORARY}link"));
+        symlink(target, &new)
+            .and_then(|()| fs::rename(&new, path))
+            .and_then(|()| sync(path.parent().unwrap_or(path)))
+            .map_err(failed(path))
+    }
+
+    /// Waits for other changes to end, and removes the remains of killed commands.
+    fn lock(&self) -> Result<File, ProfileError> {
+        let lock = roots::lock(&self.home)?;
+        self.remove_temporary()?;
+        Ok(lock)
+    }
+
+    fn remove_temporary(&self) -> Result<(), ProfileError> {
+        for name in self.names()?.iter().filter(|name| name.starts_with(TEMPORARY)) {
+            let path = self.directory.join(name);
+            fs::remove_dir_all(&path).map_err(failed(&path))?;
+        }
+        Ok(())
+    }
+
+    fn names(&self) -> Result<Vec<String>, ProfileError> {
+        let entries = match fs::read_dir(&self.directory) {
+            Err(e) if e.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
+            entries => entries.map_err(failed(&self.directory))?,
+        };
+        let names = entries.map(|entry| Ok(entry?.file_name().to_string_lossy().into_owned()));
+        names.collect::<io::Result<_>>().map_err(failed(&self.directory))
+    }
+}
+
+fn create(path: &Path, mode: u32, text: &str) -> io::Result<()> {
+    let mut file = File::options().write(true).create_new(true).mode(mode).open(path)?;
+    file.write_all(text.as_bytes())?;
+    file.sync_all()
+}
+
+fn sync(directory: &Path) -> io::Result<()> {
+    File::open(directory)?.sync_all()
+}
+
+/// Stores a hash as its text.
+mod text {
+    use std::{fmt::Display, str::FromStr};
+
+    use serde::{Deserialize as _, Deserializer, Serializer, de::Error as _};
+
+    pub(super) fn serialize<S: Serializer>(value: &impl Display, to: S) -> Result<S::Ok, S::Error> {
+        to.collect_str(value)
+    }
+
+    pub(super) fn deserialize<'de, T: FromStr<Err: Display>, D: Deserializer<'de>>(
+        from: D,
+    ) -> Result<T, D::Error> {
+        String::deserialize(from)?.parse().map_err(D::Error::custom)
+    }
+}

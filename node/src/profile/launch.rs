@@ -1,0 +1,82 @@
+//! Prepares the start of an installed program, without an evaluation and without opening the store.
+
+use std::{env, fs, io, path::PathBuf, sync::Arc};
+
+use protocol::id::NarHash;
+use store::{Archive, roots};
+
+use super::{Installed, Profile};
+use crate::{
+    access::{Permission, expand},
+    build::{Limits, ModuleError, Modules},
+    process, program,
+    run::{Ambiguous, Grants, ListenError, Listener, View},
+};
+
+/// The reason why an installed program cannot start.
+#[derive(Debug, thiserror::Error)]
+pub enum LaunchError {
+    #[error("its archive {0} is missing or corrupted")]
+    Archive(NarHash),
+    #[error("cannot find the current directory")]
+    Directory(#[source] io::Error),
+    #[error(transparent)]
+    Module(#[from] ModuleError),
+    #[error(transparent)]
+    Ambiguous(#[from] Ambiguous),
+    #[error(transparent)]
+    Listen(#[from] ListenError),
+}
+
+impl Profile {
+    /// Returns the path of the machine code of a program. If the code is gone, or belongs to
+    /// another version of the engine, calls `compiling` and compiles the program again.
+    pub async fn code(
+        &self,
+        program: &Installed,
+        compiling: impl FnOnce(),
+    ) -> Result<PathBuf, LaunchError> {
+        let modules = Modules::new(&roots::modules_path(&self.home), &self.executable);
+        if let Some(code) = modules.cached(&program.module) {
+            return Ok(code);
+        }
+        let archive = Archive::open(&roots::archive_path(&self.home, &program.nar)).ok();
+        let wasm = archive.as_ref().and_then(|archive| program::read(archive, &program.path));
+        let wasm = wasm.filter(|wasm| Modules::hash(wasm) == program.module);
+        let wasm = wasm.ok_or(LaunchError::Archive(program.nar))?;
+        let limits = Limits { memory: program.memory, ..Limits::default() };
+        Ok(modules.compiled(wasm, limits.process_memory(), limits.code(), compiling).await?)
+    }
+}
+
+impl Installed {
+    /// Returns the access for one run with these arguments. The program cannot use the directories
+    /// in `hidden`, even if it is started in one of them.
+    pub fn grants(&self, args: Vec<String>, hidden: &[PathBuf]) -> Result<Grants, LaunchError> {
+        // Each directory with a named file takes up a descriptor.
+        process::raise_descriptors();
+        let current = env::current_dir().map_err(LaunchError::Directory)?;
+        let user_home = env::home_dir().filter(|home| home.is_absolute());
+        let mut view = View::new(&current, user_home.as_deref(), hidden);
+        let mut grants = Grants { args, memory: self.memory, ..Grants::default() };
+        for permission in &self.access {
+            match permission {
+                Permission::Read(path) | Permission::Write(path) => {
+                    let Some(path) = expand(path, user_home.as_deref()) else { continue };
+                    let writable = matches!(permission, Permission::Write(_));
+                    if let Some(parent) = path.parent().filter(|_| writable) {
+                        // If this fails, the program gets an error when it uses the path.
+                        let _ = fs::create_dir_all(parent);
+                    }
+                    view.add_path(&path, writable);
+                }
+                Permission::Env(name) => {
+                    grants.env.extend(env::var(name).map(|value| (name.clone(), value)))
+                }
+                Permission::Listen(address) => grants.listeners.push(Listener::bind(*address)?),
+            }
+        }
+        view.add_arguments(&grants.args)?;
+        Ok(Grants { view: Some(Arc::new(view)), ..grants })
+    }
+}

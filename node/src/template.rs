@@ -1,0 +1,57 @@
+//! Creates the files of a new project.
+
+use std::{
+    fs::{self, File},
+    io::{self, Write as _},
+    path::{Path, PathBuf},
+};
+
+use protocol::name::Name;
+
+use crate::builtin::Files;
+
+const BUILD: &str = "\
+local assize = import 'assize.libsonnet';
+local packages = import 'assize/packages/build.jsonnet';
+local cc = packages.cc;
+{
+  'NAME': cc.program({
+    name: 'NAME',
+    description: 'a new program',
+    objects: [cc.object({ name: 'main', src: assize.source('src'), file: 'main.c' })],
+  }),
+}
+";
+
+const MAIN: &str = r#"#include <stdio.h>
+
+int main(void) {
+  puts("Hello, world!");
+  return 0;
+}
+"#;
+
+/// The reason why a project was not created.
+#[derive(Debug, thiserror::Error)]
+pub enum TemplateError {
+    #[error("`{0}` already exists")]
+    Exists(PathBuf),
+    #[error("cannot write the project")]
+    Io(#[from] io::Error),
+}
+
+/// Creates a project with a C program and a copy of `packages`. Replaces no file.
+pub fn create(directory: &Path, name: &Name, packages: Files) -> Result<(), TemplateError> {
+    let build = directory.join("build.jsonnet");
+    let copy = directory.join("assize");
+    if let Some(path) = [&build, &copy].into_iter().find(|path| path.symlink_metadata().is_ok()) {
+        return Err(TemplateError::Exists(path.clone()));
+    }
+    fs::create_dir_all(directory.join("src"))?;
+    match File::create_new(directory.join("src/main.c")) {
+        Err(e) if e.kind() == io::ErrorKind::AlreadyExists => {}
+        file => file?.write_all(MAIN.as_bytes())?,
+    }
+    packages.write(&copy.join("packages"))?;
+    Ok(File::create_new(build)?.write_all(BUILD.replace("NAME", name.as_str()).as_bytes())?)
+}

@@ -1,0 +1,65 @@
+//! Directories that protect archives from garbage collection while they exist.
+//!
+//! ```text
+//! profile/lock           locked while the directories are changed or listed
+//! profile/NAME/nar:…     an empty file for each protected archive
+//! ```
+//!
+//! Unlike a pin, such a directory can be created without opening the store, and in one atomic step
+//! with the other files in it.
+
+use std::{
+    collections::BTreeSet,
+    fs::File,
+    io,
+    path::{Path, PathBuf},
+};
+
+use protocol::id::NarHash;
+
+use crate::{
+    DiskError,
+    disk::{self, IoContext as _},
+    home::Home,
+};
+
+/// Returns the directory that contains the protecting directories of the store `home`.
+pub fn directory(home: &Path) -> PathBuf {
+    home.join("profile")
+}
+
+/// Waits for the lock on [`directory`]. The caller must not wait for the store while it has the lock.
+pub fn lock(home: &Path) -> Result<File, DiskError> {
+    disk::create_dir(&directory(home), 0o700)?;
+    let path = directory(home).join("lock");
+    let file = File::create(&path).context("create", &path)?;
+    file.lock().context("lock", &path)?;
+    Ok(file)
+}
+
+/// Lets a directory protect an archive. The caller must sync the directory.
+pub fn protect(directory: &Path, nar: &NarHash) -> io::Result<()> {
+    File::create(directory.join(nar.to_string())).map(drop)
+}
+
+/// Returns the path of an archive. A protected archive can be read without opening the store.
+pub fn archive_path(home: &Path, nar: &NarHash) -> PathBuf {
+    Home::new(home).nar(nar)
+}
+
+/// Returns the directory of the compiled modules.
+pub fn modules_path(home: &Path) -> PathBuf {
+    Home::new(home).modules
+}
+
+/// Returns all protected archives.
+pub(crate) fn protected(home: &Path) -> Result<BTreeSet<NarHash>, DiskError> {
+    let mut nars = BTreeSet::new();
+    if directory(home).exists() {
+        let _lock = lock(home)?;
+        disk::walk(&directory(home), &mut |path, _| {
+            nars.extend(path.file_name().and_then(|name| name.to_str()?.parse::<NarHash>().ok()));
+        })?;
+    }
+    Ok(nars)
+}
