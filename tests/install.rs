@@ -416,3 +416,13 @@ fn new_project_replaces_no_files() {
     assert_eq!(shell.ok("cd my*; assize init; assize eval my-tool-2 >&2; cat src/main.c"), "mine");
     shell.fails("assize init my*", 1, "build.jsonnet` already exists");
 }
+
+#[test]
+fn programs_of_shell_are_kept_while_it_runs() {
+    let shell = Shell::new();
+    shell.0.write_program("x", &exiting(7));
+    let sweep = "assize generations --keep 1; assize store gc --older-than 0 >&2";
+    assert_eq!(shell.run(&format!("assize shell x -- sh -ec '{sweep}; x'")).code, 7);
+    assert_eq!(shell.run("x").code, 127);
+    assert_eq!(shell.ok(&format!(r#"{sweep}; find "$ASSIZE_HOME/cas" -type f"#)), "");
+}

@@ -27,6 +27,7 @@ mod node;
 mod peer;
 mod policy;
 mod run;
+mod shell;
 mod show;
 mod store;
 mod trust;
@@ -89,6 +90,7 @@ enum Command {
     Rollback(installed::Rollback),
     Generations(installed::Generations),
     Init(init::Init),
+    Shell(shell::Shell),
     Eval(eval::Eval),
     Show(show::Show),
     Log(log::Log),
@@ -174,6 +176,7 @@ fn dispatch(command: Command, context: &Context) -> Result<ExitCode, CliError> {
         Command::Rollback(command) => command.run(context),
         Command::Generations(command) => command.run(context),
         Command::Init(command) => command.run(context),
+        Command::Shell(command) => command.run(context),
         Command::Eval(command) => command.run(context),
         Command::Show(command) => command.run(context),
         Command::Log(command) => command.run(context),

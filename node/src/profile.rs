@@ -8,6 +8,7 @@
 //! profile/7/bin/jq             a script that starts `assize --launch`
 //! profile/7/nar:…              protects an archive (`store::roots`)
 //! profile/tmp-…                a generation that is being created or deleted
+//! profile/shell-…              the programs of a shell, which holds a lock on the directory
 //! ```
 //!
 //! A generation never changes, so readers need no lock. Nothing here opens the store.
@@ -45,6 +46,9 @@ const MANIFEST_BYTES_MAX: u64 = 16 << 20;
 
 /// The beginning of the names of temporary files.
 const TEMPORARY: &str = "tmp-";
+
+/// The beginning of the names of generations that belong to shells.
+const SHELL: &str = "shell-";
 
 /// The place where an upgrade finds the new version of a program.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -233,6 +237,23 @@ impl Profile {
         Ok(old.len())
     }
 
+    /// Creates commands without installing them. Returns their directory, and a file that keeps
+    /// them while it is open. After that, the next change to the profile deletes them.
+    pub fn lend(&self, programs: Programs) -> Result<(PathBuf, File), ProfileError> {
+        let _lock = self.lock()?;
+        self.link_executable()?;
+        let generation = Generation { parent: None, created: attest::now(), programs };
+        let create = || {
+            let name = format!("{SHELL}{:016x}", getrandom::u64()?);
+            let directory = self.directory.join(&name);
+            self.write(&directory, &name, &generation)?;
+            let held = File::open(&directory)?;
+            held.lock()?;
+            Ok((directory.join("bin"), held))
+        };
+        create().map_err(failed(&self.directory))
+    }
+
     /// Creates a generation and switches to it, unless `change` leaves the programs as they are.
     fn change(
         &self,
@@ -314,9 +335,12 @@ impl Profile {
     }
 
     fn remove_temporary(&self) -> Result<(), ProfileError> {
-        for name in self.names()?.iter().filter(|name| name.starts_with(TEMPORARY)) {
-            let path = self.directory.join(name);
-            fs::remove_dir_all(&path).map_err(failed(&path))?;
+        for name in self.names()? {
+            let path = self.directory.join(&name);
+            let is_unused = || File::open(&path).is_ok_and(|held| held.try_lock().is_ok());
+            if name.starts_with(TEMPORARY) || name.starts_with(SHELL) && is_unused() {
+                fs::remove_dir_all(&path).map_err(failed(&path))?;
+            }
         }
         Ok(())
     }

@@ -20,6 +20,9 @@ local cc = packages.cc;
     description: 'a new program',
     objects: [cc.object({ name: 'main', src: assize.source('src'), file: 'main.c' })],
   }),
+
+  // The programs for `assize shell`.
+  shell:: { program: $['NAME'], lua: packages.lua },
 }
 ";
 
