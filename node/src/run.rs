@@ -168,7 +168,9 @@ fn run_on_thread(
     }
     // The guest has this thread to itself.
     builder.allow_blocking_current_thread(true);
-    for Grant { host, guest, read_only } in &grants.preopened() {
+    let preopened = grants.preopened();
+    let visible = if grants.view.is_some() { 1 } else { preopened.len() };
+    for Grant { host, guest, read_only } in &preopened {
         let perms = if *read_only { FsPerms::ReadOnly } else { FsPerms::ReadWrite };
         builder.preopened_dir(host, guest, perms).map_err(|e| RunError::Directory {
             path: host.clone(),
@@ -184,7 +186,7 @@ fn run_on_thread(
         Limiter::new(grants.memory),
         builder.build_p1(),
         grants.listeners,
-        if grants.view.is_some() { 1 } else { grants.directories.len() },
+        preopened.into_iter().take(visible).map(|grant| grant.host).collect(),
         refused,
     )
     .map_err(|e| start(e.into()))?;

@@ -43,6 +43,7 @@ mod stream;
 use std::{
     io,
     net::{SocketAddr, TcpListener},
+    path::PathBuf,
 };
 
 use wasmtime::Linker;
@@ -113,22 +114,22 @@ pub(super) struct Guest {
 }
 
 impl Guest {
-    /// Creates the state of a program. It gets the first `directories` of the preopened directories
-    /// in `wasi`.
+    /// Creates the state of a program. It gets the first of the preopened directories in `wasi`,
+    /// whose paths are in `directories`.
     pub(super) fn new(
         limiter: Limiter,
         wasi: WasiP1Ctx,
         listeners: Vec<Listener>,
-        directories: usize,
+        directories: Vec<PathBuf>,
         refused: impl FnOnce() + Send + 'static,
     ) -> io::Result<Self> {
         let refused = listeners.is_empty().then(|| Box::new(refused) as _);
         let sockets = listeners.into_iter().map(|listener| listener.socket.into());
-        let mut descriptors = Descriptors::new(sockets, directories);
+        let mut descriptors = Descriptors::new(sockets, directories.len());
         for (number, fd) in [(1, rustix::stdio::stdout()), (2, rustix::stdio::stderr())] {
             descriptors.open(number, Descriptor::Stream(Stream(fd.try_clone_to_owned()?)));
         }
-        Ok(Self { limiter, wasi, descriptors, opened: paths::Opened::new(), refused })
+        Ok(Self { limiter, wasi, descriptors, opened: (3..).zip(directories).collect(), refused })
     }
 }
 

@@ -3,8 +3,9 @@
 //! If the descriptor is a socket or a stream, the function handles the call itself. Otherwise, it
 //! calls wasmtime-wasi with the number that the descriptor has there.
 
-use std::convert::identity as at_once;
+use std::{convert::identity as at_once, path::PathBuf};
 
+use rustix::fs::{Mode, OFlags, fsync, open};
 use wasmtime::{AsContextMut as _, Caller, Extern, Linker};
 use wasmtime_wasi::{
     I32Exit,
@@ -16,7 +17,7 @@ use wiggle::GuestMemory;
 use super::{Descriptor, Errno, Guest, Stream, poll};
 use crate::{
     build::{MODULE, Mem},
-    run::CLOSED_PIPE,
+    run::{CLOSED_PIPE, view::PATH_BYTES_MAX},
 };
 
 /// The reason why a call fails: an error that the program can handle, or a trap.
@@ -134,6 +135,7 @@ macro_rules! define {
 pub(super) fn define(linker: &mut Linker<Guest>) -> wasmtime::Result<()> {
     define_waiting(linker)?;
     define_immediate(linker)?;
+    linker.func_wrap(MODULE, "fd_sync", sync)?;
     define_opening(linker)
 }
 
@@ -156,7 +158,6 @@ fn define_waiting(linker: &mut Linker<Guest>) -> wasmtime::Result<()> {
             stream => stream.read(memory, vectors, count, to);
         fd_readdir(fd: u32, buffer: u32, len: u32, cookie: u64, to: u32) [fd] _, _ => Err(Errno::Notdir);
         fd_seek(fd: u32, by: i64, whence: u32, to: u32) [fd] _, _ => Err(Errno::Spipe);
-        fd_sync(fd: u32) [fd] _, _ => Err(Errno::Inval);
         fd_write(fd: u32, vectors: u32, count: u32, to: u32) [fd]
             socket, memory => socket.send(memory, vectors, count, 0, to),
             stream => stream.write(memory, vectors, count, to);
@@ -237,15 +238,15 @@ fn define_opening(linker: &mut Linker<Guest>) -> wasmtime::Result<()> {
          to: u32|
          -> wasmtime::Result<i32> {
             let (memory, guest) = enter(&mut caller)?;
-            let (directory, number) = match guest.descriptors.get(fd) {
-                Ok(Descriptor::Wasi(directory)) => (*directory, guest.descriptors.lowest_free()),
-                Ok(_) => return Ok(Errno::Notdir as i32),
-                Err(errno) => return Ok(errno as i32),
+            let directory = match guest.descriptors.get(fd) {
+                Ok(Descriptor::Wasi(directory)) => *directory,
+                other => return Ok(other.err().unwrap_or(Errno::Notdir) as i32),
             };
-            let number = match number {
+            let number = match guest.descriptors.lowest_free() {
                 Ok(number) => number,
                 Err(errno) => return Ok(errno as i32),
             };
+            let opened = host_path(guest, directory, &Mem::new(memory), path, len);
             let errno = in_tokio(theirs::path_open(
                 &mut guest.wasi,
                 &mut GuestMemory::Unshared(memory),
@@ -262,7 +263,7 @@ fn define_opening(linker: &mut Linker<Guest>) -> wasmtime::Result<()> {
             if errno != 0 {
                 return Ok(errno);
             }
-            Ok(answer(assign_opened(guest, &mut Mem::new(memory), number, to)))
+            Ok(answer(assign_opened(guest, &mut Mem::new(memory), number, to, opened)))
         },
     )?;
     linker.func_wrap(
@@ -284,10 +285,41 @@ fn define_opening(linker: &mut Linker<Guest>) -> wasmtime::Result<()> {
     Ok(())
 }
 
+/// Returns the path on this machine for a path in the program's memory.
+fn host_path(
+    guest: &Guest,
+    directory: u32,
+    memory: &Mem<'_>,
+    at: u32,
+    len: u32,
+) -> Option<PathBuf> {
+    let directory = guest.opened.get(&directory)?;
+    let path = str::from_utf8(memory.slice(at, len).ok()?).ok()?;
+    (directory.as_os_str().len() + path.len() < PATH_BYTES_MAX).then(|| directory.join(path))
+}
+
+/// `fd_sync`: unlike that of wasmtime-wasi, this function also syncs directories.
+fn sync(mut caller: Caller<'_, Guest>, fd: u32) -> wasmtime::Result<i32> {
+    let (memory, guest) = enter(&mut caller)?;
+    let number = match guest.descriptors.get(fd) {
+        Ok(Descriptor::Wasi(number)) => *number,
+        Ok(_) => return Ok(Errno::Inval as i32),
+        Err(errno) => return Ok(errno as i32),
+    };
+    let mut memory = GuestMemory::Unshared(memory);
+    let errno = in_tokio(theirs::fd_sync(&mut guest.wasi, &mut memory, number as _))?;
+    let Some(path) = guest.opened.get(&number).filter(|_| errno == Errno::Badf as i32) else {
+        return Ok(errno);
+    };
+    let directory = open(path, OFlags::DIRECTORY | OFlags::CLOEXEC, Mode::empty());
+    Ok(answer(directory.and_then(fsync).map_err(super::socket::errno)))
+}
+
 fn close(guest: &mut Guest, memory: &mut [u8], fd: u32) -> wasmtime::Result<i32> {
     match guest.descriptors.close(fd) {
         Ok(Descriptor::Socket(_) | Descriptor::Stream(_)) => Ok(0),
         Ok(Descriptor::Wasi(number)) => {
+            guest.opened.remove(&number);
             let mut memory = GuestMemory::Unshared(memory);
             in_tokio(theirs::fd_close(&mut guest.wasi, &mut memory, number as _))
         }
@@ -317,8 +349,11 @@ fn assign_opened(
     memory: &mut Mem<'_>,
     number: u32,
     to: u32,
+    path: Option<PathBuf>,
 ) -> Result<(), Errno> {
-    guest.descriptors.open(number, Descriptor::Wasi(memory.u32(to)?));
+    let opened = memory.u32(to)?;
+    guest.opened.extend(path.map(|path| (opened, path)));
+    guest.descriptors.open(number, Descriptor::Wasi(opened));
     memory.put_u32(to, number)
 }
 

@@ -187,8 +187,10 @@ impl<'c> Call<'c> {
         let text = str::from_utf8(self.memory.slice(at, len)?).map_err(|_| Errno::Inval)?;
         let path = match self.guest.opened.get(number) {
             _ if text.is_empty() => return Err(Errno::Noent),
+            Some(directory) if *number == ROOT && *directory == self.view.bases()[0].path => {
+                self.view.absolute(Path::new(text))
+            }
             Some(directory) => directory.join(text),
-            None if *number == ROOT => self.view.absolute(Path::new(text)),
             None => return Err(Errno::Notdir),
         };
         let is_directory = text.ends_with('/') || text.ends_with("/.");
