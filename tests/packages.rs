@@ -2,6 +2,7 @@
 //! WebAssembly.
 //!
 //! clang is downloaded and compiled to machine code only once, and kept in a persistent directory.
+//! So are jq, xz and QuickJS, which are built again only after a change to their inputs.
 //! Everything else is built again in every test run.
 
 use std::{
@@ -31,7 +32,17 @@ fn store_with_clang() -> &'static Path {
         }
         let sandbox = Sandbox::new(env!("CARGO_BIN_EXE_assize")).with_home(&home);
         // Building `hello` runs clang. Before its first run, clang is compiled to machine code.
-        sandbox.ok(["build", "-f", &packages(), "hello", "clang", "sysroot"]);
+        sandbox.ok([
+            "build",
+            "-f",
+            &packages(),
+            "hello",
+            "clang",
+            "sysroot",
+            "jq",
+            "xz",
+            "quickjs",
+        ]);
         home
     })
 }
@@ -130,6 +141,23 @@ fn sqlite_stores_and_queries_data() {
     query("t.db", "create table t(a, b); insert into t values (1, 'one'), (2, 'two')");
     assert_eq!(query("t.db", "select b from t where a = 2"), "two\n");
     assert!(fs::metadata(sandbox.project().join("t.db")).expect("the database").len() > 4096);
+}
+
+#[test]
+fn xz_replaces_files_and_restores_them() {
+    let sandbox = sandbox();
+    let text = "assize ".repeat(1000);
+    sandbox.write("a", &text).ok(["run", "xz", "--dir", ".", "--", "a"]);
+    assert!(!sandbox.project().join("a").exists());
+    assert!(fs::read(sandbox.project().join("a.xz")).expect("the result").len() < 200);
+    sandbox.ok(["shell", "xz", "--", "xz", "-d", "a.xz"]);
+    assert_eq!(fs::read_to_string(sandbox.project().join("a")).expect("the original"), text);
+}
+
+#[test]
+fn quickjs_runs_scripts() {
+    let script = "try { null.x } catch { console.log(2n ** 64n + '', /a+/.exec('baa')[0]) }";
+    assert_eq!(sandbox().ok(["run", "quickjs", "--", "-e", script]), "18446744073709551616 aa\n");
 }
 
 #[test]
