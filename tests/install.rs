@@ -38,7 +38,7 @@ fn project_does_not_replace_builtin_program_unnoticed() {
     assert_eq!(sandbox.ok(cubes), "1 8 27 64\n");
     let replaced = sandbox.run(["run", "lua"]);
     assert!(replaced.code == 7 && replaced.err.contains("--builtin"), "{replaced:?}");
-    sandbox.write("build.jsonnet", "error 'hostile'");
+    sandbox.write("build.jsonnet", "{ numbers:: error 'hostile', x: self.numbers }");
     sandbox.fails(&cubes, 3, &["hostile", "--builtin"]);
     sandbox.ok(["run", "--builtin", "numbers.numbers", "--", "cubes"]);
     // Only root can give a file away.

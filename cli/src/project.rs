@@ -64,18 +64,16 @@ impl Project {
             return Ok(self.clone());
         }
         let first = attribute.split('.').next().unwrap_or_default();
-        let defines = |project: &Self| -> Result<bool, CliError> {
-            let (_, listed) = context.evaluate(project, None, Mode::List)?;
-            Ok(listed.attributes.iter().any(|attribute| attribute.path == first))
-        };
-        if !defines(&Self::builtin())? {
+        let (_, builtin) = context.evaluate(&Self::builtin(), None, Mode::List)?;
+        if builtin.attributes.iter().all(|attribute| attribute.path != first) {
             return Ok(self.clone());
         }
         let hint = format!("for the built-in `{first}`, add `--builtin`");
-        if !defines(self).map_err(|error| error.hint(format!("fix `./{BUILD_FILE}`; {hint}")))? {
-            return Ok(Self::builtin());
+        match context.evaluate(self, Some(first), Mode::List) {
+            Ok(_) => context.tell(&format!("using `{first}` from `./{BUILD_FILE}`; {hint}")),
+            Err(error) if error.code == Code::NotFound => return Ok(Self::builtin()),
+            Err(error) => return Err(error.hint(format!("fix `./{BUILD_FILE}`; {hint}"))),
         }
-        context.tell(&format!("using `{first}` from `./{BUILD_FILE}`; {hint}"));
         Ok(self.clone())
     }
 }
