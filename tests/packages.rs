@@ -2,6 +2,7 @@
 //! WebAssembly.
 //!
 //! clang is downloaded and compiled to machine code only once, and kept in a persistent directory.
+//! So are jq, xz and QuickJS, which are built again only after a change to their inputs.
 //! Everything else is built again in every test run.
 
 use std::{
@@ -31,7 +32,17 @@ fn store_with_clang() -> &'static Path {
         }
         let sandbox = Sandbox::new(env!("CARGO_BIN_EXE_assize")).with_home(&home);
         // Building `hello` runs clang. Before its first run, clang is compiled to machine code.
-        sandbox.ok(["build", "-f", &packages(), "hello", "clang", "sysroot"]);
+        sandbox.ok([
+            "build",
+            "-f",
+            &packages(),
+            "hello",
+            "clang",
+            "sysroot",
+            "jq",
+            "xz",
+            "quickjs",
+        ]);
         home
     })
 }
@@ -133,6 +144,23 @@ fn sqlite_stores_and_queries_data() {
 }
 
 #[test]
+fn xz_replaces_files_and_restores_them() {
+    let sandbox = sandbox();
+    let text = "assize ".repeat(1000);
+    sandbox.write("a", &text).ok(["run", "xz", "--dir", ".", "--", "a"]);
+    assert!(!sandbox.project().join("a").exists());
+    assert!(fs::read(sandbox.project().join("a.xz")).expect("the result").len() < 200);
+    sandbox.ok(["shell", "xz", "--", "xz", "-d", "a.xz"]);
+    assert_eq!(fs::read_to_string(sandbox.project().join("a")).expect("the original"), text);
+}
+
+#[test]
+fn quickjs_runs_scripts() {
+    let script = "try { null.x } catch { console.log(2n ** 64n + '', /a+/.exec('baa')[0]) }";
+    assert_eq!(sandbox().ok(["run", "quickjs", "--", "-e", script]), "18446744073709551616 aa\n");
+}
+
+#[test]
 fn python_builds() {
     let sandbox = sandbox();
     let calendar = build(&sandbox, "calendar");
@@ -185,6 +213,34 @@ fn changed_file_is_compiled_alone() {
     sandbox.fails(&["build", "sum"], 100, &["exited with code 1", "add.c:1:", "expected ';'"]);
 }
 
+#[test]
+fn compiled_programs_start_in_cwd() {
+    let sandbox = sandbox();
+    copy_dir(&repository().join("packages"), &sandbox.project().join("packages"));
+    // In C++, with the flags from packages/README.md.
+    let program = r#"#include <stdio.h>
+        #include <sys/stat.h>
+        #include <unistd.h>
+        int main() {
+          if (mkdir("out", 0755) || !fopen("out/x", "w")) return 1;
+          if (access("/build/a/out/x", F_OK) || access("../a/out/x", F_OK)) return 2;
+          puts(getcwd(new char[99], 99));
+        }"#;
+    sandbox.write("src/main.cpp", program).write(
+        "build.jsonnet",
+        "local assize = import 'assize.libsonnet', cc = (import 'packages/build.jsonnet').cc;
+         local main = cc.object({
+           name: 'main', src: assize.source('src'), file: 'main.cpp', flags: ['-fno-exceptions'],
+         });
+         local pwd = cc.program({ name: 'pwd', objects: [main], libraries: ['c++', 'c++abi'] });
+         assize.derivation({ name: 'x', inputs: { pwd: pwd, files: cc.tools.files }, steps: [
+           { run: '/in/files', args: ['files', 'mkdir', '/build/a'] },
+           { run: '/in/pwd/bin/pwd.wasm', cwd: '/build/a', stdout: '/out/pwd' },
+         ] })",
+    );
+    assert_eq!(sandbox.cat(&sandbox.build("."), "pwd"), "/build/a\n");
+}
+
 /// Builds the example project in packages/README.md.
 #[test]
 fn example_project_has_documented_output() {
@@ -202,6 +258,25 @@ fn example_project_has_documented_output() {
     copy_dir(&repository().join("packages"), &sandbox.project().join("assize/packages"));
     sandbox.write("src/hello.c", c).write("build.jsonnet", project);
     assert_eq!(sandbox.ok(words(command)), expected);
+}
+
+#[test]
+fn install_manual_has_documented_output() {
+    let manual = fs::read_to_string(repository().join("docs/install.md")).expect("the manual");
+    let shell = Sandbox::new("sh");
+    copy_dir(store_with_packages(), &shell.project().join(".local/share/assize"));
+    let directory = Path::new(env!("CARGO_BIN_EXE_assize")).parent().expect("a directory");
+    let path = format!("{}:{}", directory.display(), std::env::var("PATH").expect("a PATH"));
+    let profile = blocks(&manual, "sh").concat();
+    let commands = commands(&manual, &[""]);
+    assert!(commands.len() > 20);
+    for command in commands {
+        let mut process = shell.command(["-c", &format!("{profile}{}", command.line)]);
+        process.env("PATH", &path).env("HOME", shell.project());
+        process.env_remove("ASSIZE_HOME").env_remove("XDG_DATA_HOME");
+        let output = tests::run_command(process);
+        assert!(command.matches(output.code, &output.out), "{}\n{output:#?}", command.line);
+    }
 }
 
 /// Runs the commands in the README exactly as they are written.

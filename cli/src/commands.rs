@@ -17,6 +17,9 @@ mod doctor;
 mod eval;
 mod fetch;
 mod fool;
+mod init;
+mod install;
+mod installed;
 mod key;
 mod log;
 mod manual;
@@ -25,6 +28,7 @@ mod node;
 mod peer;
 mod policy;
 mod run;
+mod shell;
 mod show;
 mod status;
 mod store;
@@ -84,6 +88,14 @@ enum Command {
     Build(build::Build),
     Fetch(fetch::Fetch),
     Run(run::Run),
+    Install(install::Install),
+    List(installed::List),
+    Upgrade(install::Upgrade),
+    Remove(installed::Remove),
+    Rollback(installed::Rollback),
+    Generations(installed::Generations),
+    Init(init::Init),
+    Shell(shell::Shell),
     Eval(eval::Eval),
     Show(show::Show),
     Log(log::Log),
@@ -174,6 +186,14 @@ fn dispatch(command: Command, context: &Context) -> Result<ExitCode, CliError> {
         Command::Build(command) => command.run(context),
         Command::Fetch(command) => command.run(context),
         Command::Run(command) => command.run(context),
+        Command::Install(command) => command.run(context),
+        Command::List(command) => command.run(context),
+        Command::Upgrade(command) => command.run(context),
+        Command::Remove(command) => command.run(context),
+        Command::Rollback(command) => command.run(context),
+        Command::Generations(command) => command.run(context),
+        Command::Init(command) => command.run(context),
+        Command::Shell(command) => command.run(context),
         Command::Eval(command) => command.run(context),
         Command::Show(command) => command.run(context),
         Command::Log(command) => command.run(context),

@@ -25,7 +25,7 @@ use crate::{
 };
 
 /// The environment variable that names a file with the passphrase.
-const PASSPHRASE_FILE: &str = "ASSIZE_PASSPHRASE_FILE";
+pub(crate) const PASSPHRASE_FILE: &str = "ASSIZE_PASSPHRASE_FILE";
 
 /// Maximum length of a passphrase in bytes. A terminal accepts no longer lines.
 const PASSPHRASE_BYTES_MAX: usize = 4096;

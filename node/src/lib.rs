@@ -10,6 +10,8 @@
 //! ```
 //!
 //! * [`eval`]: evaluates Jsonnet files to derivations, in a separate process.
+//! * [`builtin`]: unpacks the packages that are part of the program.
+//! * [`template`]: creates a new project.
 //! * [`source`]: packs the source files of a project.
 //! * [`build`]: executes an action in a separate process.
 //! * [`fetch`]: gets a file from its origin.
@@ -24,7 +26,9 @@
 //! * [`rebuild`]: executes actions from other attesters to check their results; [`watch`] does so
 //!   continuously.
 //! * [`sandbox`]: confines the worker processes of [`eval`] and [`build`].
+//! * [`program`]: finds the program in an output.
 //! * [`run`]: runs a built program with the access that its user grants.
+//! * [`profile`]: keeps the installed programs, and the [`access`] that the user has agreed to.
 //! * [`config`]: reads the configuration.
 //! * [`net`]: configures libp2p and its limits.
 //! * [`driver`]: the event loop, which connects the state machine in `replication` to the network
@@ -32,9 +36,11 @@
 //! * [`control`]: lets other processes talk to a running node.
 #![deny(unsafe_code)]
 
+pub mod access;
 mod address;
 pub mod attest;
 pub mod build;
+pub mod builtin;
 pub mod config;
 pub mod control;
 pub mod document;
@@ -46,6 +52,8 @@ pub mod judgement;
 pub mod key;
 pub mod net;
 mod process;
+pub mod profile;
+pub mod program;
 pub mod provenance;
 pub mod realise;
 pub mod rebuild;
@@ -54,6 +62,8 @@ pub mod running;
 pub mod sandbox;
 pub mod schedule;
 pub mod sharing;
+pub mod shell;
 pub mod source;
 pub mod substitute;
+pub mod template;
 pub mod watch;

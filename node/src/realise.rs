@@ -451,7 +451,7 @@ async fn claim(
     let action = task.action.id();
     let waiting = |pid| observer.on_event(&task.derivation, Event::Waiting { pid });
     let found = ActionLock::acquire(store, &action, name, waiting).await.and_then(|lock| {
-        let own = options.attester.as_ref().map(AttesterKey::from_signing_key);
+        let own = options.attester.as_ref().map(Attester::public);
         Ok((lock, Retractions::load(store, own.as_ref())?.valid_result(store, &action)?))
     });
     let is_complete = |outputs: &Outputs| outputs.values().all(|it| store.contains(&it.nar));

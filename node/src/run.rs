@@ -5,16 +5,25 @@
 //! Directories, variables and listening sockets must be granted one by one.
 
 mod net;
+mod view;
 
-use std::path::{Path, PathBuf};
+use std::{
+    fs,
+    path::{Path, PathBuf},
+    sync::Arc,
+};
 
 use tokio::sync::oneshot;
 use wasmtime::{Linker, Module, Store, WasmBacktrace};
 use wasmtime_wasi::{FsPerms, I32Exit, WasiCtxBuilder};
 
 pub use net::{ListenError, Listener};
+pub use view::{Ambiguous, View};
 
 use crate::build::{Abort, End, Limiter, engine, load_compiled, stack_bytes, trap_message};
+
+/// The exit code that shells report for a program that was ended by `SIGPIPE`.
+pub const CLOSED_PIPE: i32 = 141;
 
 /// A directory that a program may use.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -35,10 +44,64 @@ pub struct Grants {
     /// they are set here.
     pub env: Vec<(String, String)>,
     pub directories: Vec<Grant>,
+    /// The files of an installed program. A view replaces `directories`.
+    pub view: Option<Arc<View>>,
     /// Listening sockets. The program sees them as descriptors 3, 4 and so on.
     pub listeners: Vec<Listener>,
     /// Maximum total size of linear memory and tables, in bytes.
     pub memory: u64,
+}
+
+impl Grants {
+    /// Returns the directories to open. For a view, these are the program's `/` and the bases.
+    fn preopened(&self) -> Vec<Grant> {
+        let Some(view) = &self.view else { return self.directories.clone() };
+        let bases = view.bases().iter().take(1).chain(view.bases());
+        bases
+            .map(|base| Grant {
+                host: base.path.clone(),
+                guest: "/".into(),
+                read_only: !base.writable,
+            })
+            .collect()
+    }
+
+    /// Also grants directories under their absolute paths, if an argument uses such a path.
+    pub fn add_absolute_names(&mut self) {
+        for grant in self.directories.clone() {
+            let Ok(host) = grant.host.canonicalize() else { continue };
+            let paths = paths_in(&self.args).map(Path::new).filter(|path| path.is_absolute());
+            let mut names = paths.flat_map(Path::ancestors);
+            let name = names.find(|name| name.canonicalize().is_ok_and(|found| found == host));
+            if let Some(guest) = name.and_then(Path::to_str)
+                && self.directories.iter().all(|grant| grant.guest != guest)
+            {
+                self.directories.push(Grant { guest: guest.into(), ..grant });
+            }
+        }
+    }
+
+    /// Returns an argument that names a file outside all granted directories, and the directory
+    /// that is needed for it.
+    pub fn missing_directory(&self) -> Option<(String, String)> {
+        let granted: Vec<_> = self.directories.iter().flat_map(|d| d.host.canonicalize()).collect();
+        let is_missing = |path: PathBuf| !granted.iter().any(|host| path.starts_with(host));
+        let file =
+            paths_in(&self.args).find(|path| fs::canonicalize(path).is_ok_and(is_missing))?;
+        let path = Path::new(file);
+        let directory = if path.is_dir() { file } else { path.parent()?.to_str()? };
+        Some((file.into(), if directory.is_empty() { "." } else { directory }.into()))
+    }
+}
+
+/// Returns the arguments that may be paths, including the values in `--name=value`. Leaves out the
+/// name of the program, and words such as `/` and `..`, which are often separators or filters.
+fn paths_in(args: &[String]) -> impl Iterator<Item = &str> {
+    let words = args.iter().skip(1).map(|arg| match arg.split_once('=') {
+        Some((option, value)) if option.starts_with('-') => value,
+        _ => arg,
+    });
+    words.filter(|word| word.contains(|c| c != '.' && c != '/'))
 }
 
 /// The reason why a program did not run to completion.
@@ -105,7 +168,9 @@ fn run_on_thread(
     }
     // The guest has this thread to itself.
     builder.allow_blocking_current_thread(true);
-    for Grant { host, guest, read_only } in &grants.directories {
+    let preopened = grants.preopened();
+    let visible = if grants.view.is_some() { 1 } else { preopened.len() };
+    for Grant { host, guest, read_only } in &preopened {
         let perms = if *read_only { FsPerms::ReadOnly } else { FsPerms::ReadWrite };
         builder.preopened_dir(host, guest, perms).map_err(|e| RunError::Directory {
             path: host.clone(),
@@ -113,14 +178,18 @@ fn run_on_thread(
         })?;
     }
     let mut linker = Linker::new(engine);
-    net::define(&mut linker, !grants.listeners.is_empty()).map_err(start)?;
+    net::define(&mut linker).map_err(start)?;
+    if let Some(view) = &grants.view {
+        net::paths::define(&mut linker, view).map_err(start)?;
+    }
     let guest = net::Guest::new(
         Limiter::new(grants.memory),
         builder.build_p1(),
         grants.listeners,
-        grants.directories.len(),
+        preopened.into_iter().take(visible).map(|grant| grant.host).collect(),
         refused,
-    );
+    )
+    .map_err(|e| start(e.into()))?;
     let mut store = Store::new(engine, guest);
     store.limiter(|guest| &mut guest.limiter);
     // The module's start function may already end the program.

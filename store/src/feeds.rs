@@ -91,13 +91,14 @@ impl Store {
         let attester = key.attester();
         let bodies: Vec<_> = bodies.into_iter().collect();
         // Sign without holding the lock, because ssh-agent may wait for its user.
-        loop {
+        let mut appended = Vec::new();
+        while appended.len() < bodies.len() {
             let head = self.head(&attester).map_err(IngestError::from)?;
-            let statements = sign_next(key, head, time, &bodies)?;
-            if local.append_if_next(statements.clone())? {
-                return Ok(statements);
-            }
+            let next = sign_next(key, head, time, &bodies[appended.len()..])?;
+            let kept = local.append_if_next(next.clone())?;
+            appended.extend(next.into_iter().take(kept as usize));
         }
+        Ok(appended)
     }
 
     /// Returns the head of a feed.

@@ -11,6 +11,7 @@
 //! clients    backend.rs   journal and index: in this process, or through client.rs ─▶ serve.rs
 //!            link.rs      finds the owner, and the next one    lock.rs: locks between processes
 //! sharing    shared.rs    shared/                what other nodes may see
+//! installed  roots.rs     profile/               archives that garbage collection keeps
 //! upkeep     gc.rs, verify.rs, forget.rs, bundle.rs (export and import), usage.rs
 //! tests      check.rs     the invariants of journal, index and heads
 //! results    report.rs, notice.rs, error.rs, client_error.rs
@@ -59,6 +60,7 @@ mod partial;
 #[cfg(test)]
 mod power;
 mod report;
+pub mod roots;
 mod serve;
 mod shared;
 mod signed_heads;

@@ -29,6 +29,8 @@ const GLOBAL_OPTIONS: &str =
 
 const ENVIRONMENT: &str = "\
 ASSIZE_HOME              directory of the store, unless --home is given
+ASSIZE_PASSPHRASE_FILE   file with the passphrase of an encrypted key
+SSH_AUTH_SOCK            socket of the ssh-agent that holds the key
 NO_COLOR                 turns colours off
 CLICOLOR_FORCE           turns colours on
 HTTPS_PROXY, NO_PROXY    proxies for fetches";

@@ -37,7 +37,7 @@ pub(crate) enum StoreCommand {
         #[arg(long)]
         repair: bool,
     },
-    /// Remove archives that are not pinned, and old logs and compiled code
+    /// Remove archives that are not pinned or installed, and old logs and compiled code
     ///
     /// Compiled code is kept until it has been unused for 30 days. Waits until no other command uses
     /// the store.

@@ -6,7 +6,7 @@
 local located = native.located;
 
 // Fields of a derivation that helpers pass on unchanged.
-local common = ['env', 'stdin', 'limits', 'mainProgram', 'description'];
+local common = ['env', 'stdin', 'limits', 'mainProgram', 'access', 'description'];
 local only(args, fields) = { [f]: args[f] for f in fields if std.objectHasAll(args, f) };
 
 local get(args, field, default) = std.get(args, field, default);
@@ -41,6 +41,9 @@ local split(at, files, args) =
     inputs: { from: args.from },
     outputs: parts,
   } + only(args, common));
+
+// Numbered inputs: `prefix0`, `prefix1`, …
+local numbered(prefix, handles) = { [prefix + i]: handles[i] for i in std.range(0, std.length(handles) - 1) };
 
 // Common tasks of shell scripts, done by two small WebAssembly tools: `files` and `unpack`.
 local tools(files, unpack) = {
@@ -84,10 +87,26 @@ local tools(files, unpack) = {
       inputs: { from: args.from },
     } + only(args, common))),
 
+  // Copies the tree `src`, applies `patches` to it in their order, and then adds files and directories:
+  // `add` maps their paths to handles.
+  tree:: located('tools.tree', function(at, args)
+    assert native.check('tools.tree', args, ['patches', 'add', 'description'], ['name', 'src']);
+    local patches = get(args, 'patches', []);
+    local added = std.objectFields(get(args, 'add', {}));
+    local step(command) = { run: '/in/files', args: ['files'] + command };
+    native.derivationAt(at, {
+      name: args.name,
+      inputs: numbered('patch', patches) + numbered('add', [args.add[path] for path in added]) +
+              { files: files, src: args.src },
+      steps: [step(['copy', '/in/src/.', '/out'])] +
+             [step(['patch', '/out', '/in/patch%d' % i]) for i in std.range(0, std.length(patches) - 1)] +
+             [step(['copy', '/in/add%d' % i, '/out/' + added[i]]) for i in std.range(0, std.length(added) - 1)],
+    } + only(args, common))),
+
   // Unpacks an archive. `strip` is the number of leading directories to remove, `only` selects files by globs.
   unpack:: located('tools.unpack', function(at, args)
     assert native.check(
-      'tools.unpack', args, ['file', 'strip', 'only', 'executable', 'description'], ['name', 'archive']
+      'tools.unpack', args, ['file', 'strip', 'only', 'executable', 'mainProgram', 'access', 'description'], ['name', 'archive']
     );
     run(at, {
       name: args.name,
@@ -98,9 +117,6 @@ local tools(files, unpack) = {
       inputs: { archive: args.archive },
     } + only(args, common + ['executable']))),
 };
-
-// Numbered inputs: `prefix0`, `prefix1`, …
-local numbered(prefix, handles) = { [prefix + i]: handles[i] for i in std.range(0, std.length(handles) - 1) };
 
 // A C compiler. Every `::` field can be overridden: `local cc = assize.c { clang:: …, sysroot:: … };`
 local c = {
@@ -129,13 +145,15 @@ local c = {
   libraryDirs:: ['/in/sysroot/lib/wasm32-unknown-wasip1', '/in/sysroot/lib/' + this.target],
   startup:: ['/in/sysroot/lib/%s/crt1-command.o' % this.target],
   runtime:: ['-lc', '/in/sysroot/lib/wasm32-unknown-wasip1/libclang_rt.builtins.a'],
+  // Results of `object` that are linked into every program.
+  commonObjects:: [],
 
   // A derivation that runs one of the tools in `clang`.
   local call(at, args, tool, argv, inputs, before=[]) = native.derivationAt(at, {
     name: args.name,
     inputs: inputs { clang: get(args, 'clang', this.clang) },
     steps: before + [{ run: below('/in/clang', this.module), args: this.argv(tool) + argv }],
-  } + only(args, ['limits', 'description', 'mainProgram'])),
+  } + only(args, ['limits', 'description', 'mainProgram', 'access'])),
 
   local shared = ['clang', 'sysroot', 'limits', 'description'],
 
@@ -199,18 +217,19 @@ local c = {
   // Links the program `/out/bin/<name>.wasm`. `libraries` contains results of `c.library` and names
   // of libraries in the sysroot.
   program:: located('c.program', function(at, args)
-    assert native.check('c.program', args, shared + ['libraries', 'ldflags', 'mainProgram'], ['name', 'objects']);
+    assert native.check('c.program', args, shared + ['libraries', 'ldflags', 'mainProgram', 'access'], ['name', 'objects']);
     local libraries = get(args, 'libraries', []);
     local archives = [l for l in libraries if !std.isString(l)];
+    local objects = this.commonObjects + args.objects;
     local out = 'bin/%s.wasm' % args.name;
     call(
       at,
       { mainProgram: out } + args,
       'wasm-ld',
       ['-m', 'wasm32'] + ['-L' + dir for dir in this.libraryDirs] + this.ldflags + get(args, 'ldflags', []) +
-      this.startup + paths('object', args.objects, objectOf) + paths('archive', archives, libraryOf) +
+      this.startup + paths('object', objects, objectOf) + paths('archive', archives, libraryOf) +
       ['-l' + l for l in libraries if std.isString(l)] + this.runtime + ['-o', '/out/' + out],
-      numbered('object', args.objects) + numbered('archive', archives) +
+      numbered('object', objects) + numbered('archive', archives) +
       { files: this.tools.files, sysroot: get(args, 'sysroot', this.sysroot) },
       before=[{ run: '/in/files', args: ['files', 'mkdir', '/out/bin'] }],
     )),

@@ -46,7 +46,8 @@ impl Verify {
                 .iter()
                 .map(|(key, (statements, proofs))| {
                     let entries: Vec<_> = statements.iter().map(to_json).collect();
- json!({ "key": key, "statements": entries.len(), "entries": entries, "proofs": proofs })
+                    let count = entries.len();
+                    json!({ "key": key, "statements": count, "entries": entries, "proofs": proofs })
                 })
                 .collect();
             return Ok(output::json("evidence", &data)?);

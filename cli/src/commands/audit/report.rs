@@ -96,7 +96,7 @@ fn html(found: &Findings, equivocations: &[Line], evidence: &[u8]) -> String {
             }
         }
         @if !equivocations.is_empty() {
-            h2 { "Keys that signed contradicting statements and have lost all their votes" }
+            h2 { "Keys that signed contradicting statements" }
             (page::lines(equivocations))
         }
         @for Disagreement { action, package, dispute } in &found.disputes {

@@ -1,19 +1,69 @@
 //! The functions of preview 1 that take a descriptor. They replace those in wasmtime-wasi.
 //!
-//! If the descriptor is a socket, the function handles the call itself. Otherwise, it calls
-//! wasmtime-wasi with the number that the descriptor has there.
+//! If the descriptor is a socket or a stream, the function handles the call itself. Otherwise, it
+//! calls wasmtime-wasi with the number that the descriptor has there.
 
-use std::convert::identity as at_once;
+use std::{convert::identity as at_once, path::PathBuf};
 
+use rustix::fs::{Mode, OFlags, fsync, open};
 use wasmtime::{AsContextMut as _, Caller, Extern, Linker};
 use wasmtime_wasi::{
+    I32Exit,
     p1::wasi_snapshot_preview1::{self as theirs, WasiSnapshotPreview1 as _},
     runtime::in_tokio,
 };
 use wiggle::GuestMemory;
 
-use super::{Descriptor, Errno, Guest, poll};
-use crate::build::{MODULE, Mem};
+use super::{Descriptor, Errno, Guest, Stream, poll};
+use crate::{
+    build::{MODULE, Mem},
+    run::{CLOSED_PIPE, view::PATH_BYTES_MAX},
+};
+
+/// The reason why a call fails: an error that the program can handle, or a trap.
+pub(super) enum CallError {
+    Errno(i32),
+    Trap(wasmtime::Error),
+}
+
+impl From<Errno> for CallError {
+    fn from(errno: Errno) -> Self {
+        Self::Errno(errno as i32)
+    }
+}
+
+impl From<wasmtime::Error> for CallError {
+    fn from(error: wasmtime::Error) -> Self {
+        Self::Trap(error)
+    }
+}
+
+impl CallError {
+    /// Converts the result of a call to that of a host function.
+    pub(super) fn answer(result: Result<(), Self>) -> wasmtime::Result<i32> {
+        match result {
+            Ok(()) => Ok(0),
+            Err(Self::Errno(errno)) => Ok(errno),
+            Err(Self::Trap(error)) => Err(error),
+        }
+    }
+}
+
+/// Memory for a call to wasmtime-wasi, which requires alignment in the host's memory as well.
+pub(super) struct AlignedMemory(Vec<u8>);
+
+impl AlignedMemory {
+    const ALIGNMENT: usize = 8;
+
+    pub(super) fn new(bytes: usize) -> Self {
+        Self(vec![0; bytes + Self::ALIGNMENT - 1])
+    }
+
+    pub(super) fn memory(&mut self) -> &mut [u8] {
+        let skip = self.0.as_ptr().align_offset(Self::ALIGNMENT).min(Self::ALIGNMENT - 1);
+        &mut self.0[skip..]
+    }
+}
 
 /// Returns the program's memory and state. Each host function calls this first.
 pub(super) fn enter<'c>(
@@ -35,19 +85,39 @@ fn answer(result: Result<(), Errno>) -> i32 {
     result.map_or_else(|errno| errno as i32, |()| 0)
 }
 
+/// Expands to the first of its arguments.
+macro_rules! first {
+    ($first:expr $(, $other:expr)?) => {
+        $first
+    };
+}
+
 /// Defines functions. Each has the form `name(arguments) [descriptors] socket, memory => result for
-/// a socket`. `$wait` turns the return value of wasmtime-wasi into a result.
+/// a socket`. If the result for a stream differs, `, stream => result` follows.
+/// `$wait` turns the return value of wasmtime-wasi into a result.
 macro_rules! define {
     ($linker:ident $wait:ident: $(
-        $name:ident($($arg:ident: $type:ty),*) [$($fd:ident)+] $socket:pat_param, $memory:pat_param => $ours:expr;
+        $name:ident($($arg:ident: $type:ty),*) [$($fd:ident)+] $socket:pat_param, $memory:pat_param => $ours:expr
+        $(, $stream:pat_param => $streamed:expr)?;
     )*) => {$(
         $linker.func_wrap(
             MODULE,
             stringify!($name),
             |mut caller: Caller<'_, Guest>, $($arg: $type),*| -> wasmtime::Result<i32> {
                 let (bytes, guest) = enter(&mut caller)?;
+                let mut on_stream = |_stream: &Stream| -> wasmtime::Result<i32> {
+                    $(let $stream = _stream;)?
+                    #[allow(unused_variables, reason = "some calls need it only for sockets")]
+                    let $memory = &mut Mem::new(bytes);
+                    match first!($($streamed,)? $ours) {
+                        // Many programs ignore this error, because a signal usually ends them.
+                        Err(Errno::Pipe) => Err(I32Exit(CLOSED_PIPE).into()),
+                        result => Ok(answer(result)),
+                    }
+                };
                 $(let $fd = match guest.descriptors.get($fd) {
                     Ok(Descriptor::Wasi(number)) => *number,
+                    Ok(Descriptor::Stream(stream)) => return on_stream(stream),
                     Ok(Descriptor::Socket($socket)) => {
                         let $memory = &mut Mem::new(bytes);
                         return Ok(answer($ours));
@@ -65,6 +135,7 @@ macro_rules! define {
 pub(super) fn define(linker: &mut Linker<Guest>) -> wasmtime::Result<()> {
     define_waiting(linker)?;
     define_immediate(linker)?;
+    linker.func_wrap(MODULE, "fd_sync", sync)?;
     define_opening(linker)
 }
 
@@ -73,20 +144,23 @@ fn define_waiting(linker: &mut Linker<Guest>) -> wasmtime::Result<()> {
     define! { linker in_tokio:
         fd_advise(fd: u32, at: u64, len: u64, advice: u32) [fd] _, _ => Err(Errno::Spipe);
         fd_datasync(fd: u32) [fd] _, _ => Err(Errno::Inval);
-        fd_fdstat_get(fd: u32, to: u32) [fd] socket, memory => socket.status(memory, to);
-        fd_filestat_get(fd: u32, to: u32) [fd] socket, memory => socket.attributes(memory, to);
+        fd_fdstat_get(fd: u32, to: u32) [fd] socket, memory => socket.status(memory, to),
+            stream => stream.status(memory, to);
+        fd_filestat_get(fd: u32, to: u32) [fd] socket, memory => socket.attributes(memory, to),
+            stream => stream.attributes(memory, to);
         fd_filestat_set_size(fd: u32, size: u64) [fd] _, _ => Err(Errno::Inval);
         fd_filestat_set_times(fd: u32, accessed: u64, modified: u64, flags: u32) [fd]
             _, _ => Err(Errno::Notsup);
         fd_pread(fd: u32, vectors: u32, count: u32, at: u64, to: u32) [fd] _, _ => Err(Errno::Spipe);
         fd_pwrite(fd: u32, vectors: u32, count: u32, at: u64, to: u32) [fd] _, _ => Err(Errno::Spipe);
         fd_read(fd: u32, vectors: u32, count: u32, to: u32) [fd]
-            socket, memory => socket.receive(memory, vectors, count, 0, to);
+            socket, memory => socket.receive(memory, vectors, count, 0, to),
+            stream => stream.read(memory, vectors, count, to);
         fd_readdir(fd: u32, buffer: u32, len: u32, cookie: u64, to: u32) [fd] _, _ => Err(Errno::Notdir);
         fd_seek(fd: u32, by: i64, whence: u32, to: u32) [fd] _, _ => Err(Errno::Spipe);
-        fd_sync(fd: u32) [fd] _, _ => Err(Errno::Inval);
         fd_write(fd: u32, vectors: u32, count: u32, to: u32) [fd]
-            socket, memory => socket.send(memory, vectors, count, 0, to);
+            socket, memory => socket.send(memory, vectors, count, 0, to),
+            stream => stream.write(memory, vectors, count, to);
         path_create_directory(fd: u32, path: u32, len: u32) [fd] _, _ => Err(Errno::Notdir);
         path_filestat_get(fd: u32, lookup: u32, path: u32, len: u32, to: u32) [fd]
             _, _ => Err(Errno::Notdir);
@@ -111,19 +185,26 @@ fn define_waiting(linker: &mut Linker<Guest>) -> wasmtime::Result<()> {
 fn define_immediate(linker: &mut Linker<Guest>) -> wasmtime::Result<()> {
     define! { linker at_once:
         fd_allocate(fd: u32, at: u64, len: u64) [fd] _, _ => Err(Errno::Spipe);
-        fd_fdstat_set_flags(fd: u32, flags: u32) [fd] socket, _ => socket.set_flags(flags);
+        fd_fdstat_set_flags(fd: u32, flags: u32) [fd] socket, _ => socket.set_flags(flags),
+            // Other processes share the flags of a stream.
+            _ => Err(Errno::Notsup);
         fd_fdstat_set_rights(fd: u32, rights: u64, inheriting: u64) [fd] _, _ => Err(Errno::Notsup);
-        fd_prestat_get(fd: u32, to: u32) [fd] socket, memory => socket.preopened(memory, to);
-        fd_prestat_dir_name(fd: u32, to: u32, len: u32) [fd] socket, _ => socket.preopened_name();
+        fd_prestat_get(fd: u32, to: u32) [fd] socket, memory => socket.preopened(memory, to),
+            _ => Err(Errno::Badf);
+        fd_prestat_dir_name(fd: u32, to: u32, len: u32) [fd] socket, _ => socket.preopened_name(),
+            _ => Err(Errno::Notdir);
         fd_tell(fd: u32, to: u32) [fd] _, _ => Err(Errno::Spipe);
         sock_recv(fd: u32, vectors: u32, count: u32, flags: u32, to: u32, out_flags: u32) [fd]
             // A stream never truncates a message, so no flag is set.
             socket, memory => memory
                 .put(out_flags, &[0, 0])
-                .and_then(|()| socket.receive(memory, vectors, count, flags, to));
+                .and_then(|()| socket.receive(memory, vectors, count, flags, to)),
+            _ => Err(Errno::Notsock);
         sock_send(fd: u32, vectors: u32, count: u32, flags: u32, to: u32) [fd]
-            socket, memory => socket.send(memory, vectors, count, flags, to);
-        sock_shutdown(fd: u32, how: u32) [fd] socket, _ => socket.shutdown(how);
+            socket, memory => socket.send(memory, vectors, count, flags, to),
+            _ => Err(Errno::Notsock);
+        sock_shutdown(fd: u32, how: u32) [fd] socket, _ => socket.shutdown(how),
+            _ => Err(Errno::Notsock);
     }
     Ok(())
 }
@@ -157,15 +238,15 @@ fn define_opening(linker: &mut Linker<Guest>) -> wasmtime::Result<()> {
          to: u32|
          -> wasmtime::Result<i32> {
             let (memory, guest) = enter(&mut caller)?;
-            let (directory, number) = match guest.descriptors.get(fd) {
-                Ok(Descriptor::Wasi(directory)) => (*directory, guest.descriptors.lowest_free()),
-                Ok(Descriptor::Socket(_)) => return Ok(Errno::Notdir as i32),
-                Err(errno) => return Ok(errno as i32),
+            let directory = match guest.descriptors.get(fd) {
+                Ok(Descriptor::Wasi(directory)) => *directory,
+                other => return Ok(other.err().unwrap_or(Errno::Notdir) as i32),
             };
-            let number = match number {
+            let number = match guest.descriptors.lowest_free() {
                 Ok(number) => number,
                 Err(errno) => return Ok(errno as i32),
             };
+            let opened = host_path(guest, directory, &Mem::new(memory), path, len);
             let errno = in_tokio(theirs::path_open(
                 &mut guest.wasi,
                 &mut GuestMemory::Unshared(memory),
@@ -182,7 +263,7 @@ fn define_opening(linker: &mut Linker<Guest>) -> wasmtime::Result<()> {
             if errno != 0 {
                 return Ok(errno);
             }
-            Ok(answer(assign_opened(guest, &mut Mem::new(memory), number, to)))
+            Ok(answer(assign_opened(guest, &mut Mem::new(memory), number, to, opened)))
         },
     )?;
     linker.func_wrap(
@@ -204,10 +285,41 @@ fn define_opening(linker: &mut Linker<Guest>) -> wasmtime::Result<()> {
     Ok(())
 }
 
+/// Returns the path on this machine for a path in the program's memory.
+fn host_path(
+    guest: &Guest,
+    directory: u32,
+    memory: &Mem<'_>,
+    at: u32,
+    len: u32,
+) -> Option<PathBuf> {
+    let directory = guest.opened.get(&directory)?;
+    let path = str::from_utf8(memory.slice(at, len).ok()?).ok()?;
+    (directory.as_os_str().len() + path.len() < PATH_BYTES_MAX).then(|| directory.join(path))
+}
+
+/// `fd_sync`: unlike that of wasmtime-wasi, this function also syncs directories.
+fn sync(mut caller: Caller<'_, Guest>, fd: u32) -> wasmtime::Result<i32> {
+    let (memory, guest) = enter(&mut caller)?;
+    let number = match guest.descriptors.get(fd) {
+        Ok(Descriptor::Wasi(number)) => *number,
+        Ok(_) => return Ok(Errno::Inval as i32),
+        Err(errno) => return Ok(errno as i32),
+    };
+    let mut memory = GuestMemory::Unshared(memory);
+    let errno = in_tokio(theirs::fd_sync(&mut guest.wasi, &mut memory, number as _))?;
+    let Some(path) = guest.opened.get(&number).filter(|_| errno == Errno::Badf as i32) else {
+        return Ok(errno);
+    };
+    let directory = open(path, OFlags::DIRECTORY | OFlags::CLOEXEC, Mode::empty());
+    Ok(answer(directory.and_then(fsync).map_err(super::socket::errno)))
+}
+
 fn close(guest: &mut Guest, memory: &mut [u8], fd: u32) -> wasmtime::Result<i32> {
     match guest.descriptors.close(fd) {
-        Ok(Descriptor::Socket(_)) => Ok(0),
+        Ok(Descriptor::Socket(_) | Descriptor::Stream(_)) => Ok(0),
         Ok(Descriptor::Wasi(number)) => {
+            guest.opened.remove(&number);
             let mut memory = GuestMemory::Unshared(memory);
             in_tokio(theirs::fd_close(&mut guest.wasi, &mut memory, number as _))
         }
@@ -237,8 +349,11 @@ fn assign_opened(
     memory: &mut Mem<'_>,
     number: u32,
     to: u32,
+    path: Option<PathBuf>,
 ) -> Result<(), Errno> {
-    guest.descriptors.open(number, Descriptor::Wasi(memory.u32(to)?));
+    let opened = memory.u32(to)?;
+    guest.opened.extend(path.map(|path| (opened, path)));
+    guest.descriptors.open(number, Descriptor::Wasi(opened));
     memory.put_u32(to, number)
 }
 
@@ -249,6 +364,9 @@ fn accept(
     flags: u32,
     to: u32,
 ) -> Result<(), Errno> {
+    if let Some(refused) = guest.refused.take() {
+        refused();
+    }
     let Descriptor::Socket(listener) = guest.descriptors.get(fd)? else {
         return Err(Errno::Notsock);
     };

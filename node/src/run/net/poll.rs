@@ -2,7 +2,7 @@
 //!
 //! If no subscription refers to a socket, the call is passed on to wasmtime-wasi. Otherwise, the
 //! host's `poll` waits for sockets and clocks. It also waits for an alarm, which goes off when
-//! wasmtime-wasi has made progress.
+//! wasmtime-wasi has made progress. Streams are treated like sockets.
 
 use std::{
     os::fd::OwnedFd,
@@ -21,8 +21,10 @@ use wiggle::GuestMemory;
 
 use super::{
     Descriptor, Errno, Guest,
+    calls::{AlignedMemory, CallError},
     descriptors::Descriptors,
     socket::{Socket, errno},
+    stream::Stream,
 };
 use crate::build::Mem;
 
@@ -50,28 +52,11 @@ enum Wait<'g> {
     /// A point in time. `None` if the time is too far away to be represented.
     Until(Option<Instant>),
     Socket(&'g Socket, PollFlags),
+    Stream(&'g Stream, PollFlags),
     /// The number of a descriptor that wasmtime-wasi manages.
     Wasi(u32),
     /// An invalid subscription, which immediately results in an event with this error.
     Error(Errno),
-}
-
-/// The reason why a call ends without an event: an error that the program can handle, or a trap.
-enum PollError {
-    Errno(i32),
-    Trap(wasmtime::Error),
-}
-
-impl From<Errno> for PollError {
-    fn from(errno: Errno) -> Self {
-        Self::Errno(errno as i32)
-    }
-}
-
-impl From<wasmtime::Error> for PollError {
-    fn from(error: wasmtime::Error) -> Self {
-        Self::Trap(error)
-    }
 }
 
 type Subscription = [u8; SUBSCRIPTION_BYTES];
@@ -91,11 +76,7 @@ pub(super) fn poll_oneoff(
     count: u32,
     to: u32,
 ) -> wasmtime::Result<i32> {
-    match poll(guest, memory, subscriptions, events, count, to) {
-        Ok(()) => Ok(0),
-        Err(PollError::Errno(errno)) => Ok(errno),
-        Err(PollError::Trap(error)) => Err(error),
-    }
+    CallError::answer(poll(guest, memory, subscriptions, events, count, to))
 }
 
 fn poll(
@@ -105,7 +86,7 @@ fn poll(
     events: u32,
     count: u32,
     to: u32,
-) -> Result<(), PollError> {
+) -> Result<(), CallError> {
     if count == 0 || count > SUBSCRIPTIONS_MAX {
         return Err(Errno::Inval.into());
     }
@@ -114,7 +95,7 @@ fn poll(
     let bytes = memory.slice(subscriptions, count * SUBSCRIPTION_BYTES as u32)?;
     let (subscriptions, _) = bytes.as_chunks::<SUBSCRIPTION_BYTES>();
     let Guest { wasi, descriptors, .. } = guest;
-    let waits: Result<Vec<_>, PollError> =
+    let waits: Result<Vec<_>, CallError> =
         subscriptions.iter().map(|s| Ok((*s, parse_subscription(s, descriptors, wasi)?))).collect();
     let waits = waits?;
     let happened = if waits.iter().all(|(_, wait)| matches!(wait, Wait::Until(_) | Wait::Wasi(_))) {
@@ -137,7 +118,7 @@ fn parse_subscription<'g>(
     subscription: &Subscription,
     descriptors: &'g Descriptors,
     wasi: &mut WasiP1Ctx,
-) -> Result<Wait<'g>, PollError> {
+) -> Result<Wait<'g>, CallError> {
     let u32_at = |at: usize| u32::from_le_bytes([0, 1, 2, 3].map(|n| subscription[at + n]));
     let u64_at = |at: usize| u64::from(u32_at(at)) | u64::from(u32_at(at + 4)) << 32;
     let flags = match subscription[8] {
@@ -159,6 +140,7 @@ fn parse_subscription<'g>(
     };
     Ok(match descriptors.get(u32_at(16)) {
         Ok(Descriptor::Socket(socket)) => Wait::Socket(socket, flags),
+        Ok(Descriptor::Stream(stream)) => Wait::Stream(stream, flags),
         Ok(Descriptor::Wasi(number)) => Wait::Wasi(*number),
         Err(errno) => Wait::Error(errno),
     })
@@ -169,7 +151,7 @@ fn parse_subscription<'g>(
 fn wait_once(
     waits: &[(Subscription, Wait<'_>)],
     wasi: &mut WasiP1Ctx,
-) -> Result<Vec<Event>, PollError> {
+) -> Result<Vec<Event>, CallError> {
     let mut deadline: Option<Instant> = None;
     let mut passed_on = vec![];
     for (n, (subscription, wait)) in waits.iter().enumerate() {
@@ -177,7 +159,7 @@ fn wait_once(
         match *wait {
             Wait::Until(time) => deadline = time.map(no_later).or(deadline),
             Wait::Error(_) => deadline = Some(no_later(Instant::now())),
-            Wait::Socket(..) => {}
+            Wait::Socket(..) | Wait::Stream(..) => {}
             Wait::Wasi(_) => {
                 let mut subscription = translated(subscription, *wait);
                 // The event is matched to its subscription by this index.
@@ -203,7 +185,9 @@ fn wait_once(
     let (now, mut polled) = (Instant::now(), polled.iter());
     for (subscription, wait) in waits {
         let flags = match wait {
-            Wait::Socket(..) => polled.next().map_or(PollFlags::empty(), PollFd::revents),
+            Wait::Socket(..) | Wait::Stream(..) => {
+                polled.next().map_or(PollFlags::empty(), PollFd::revents)
+            }
             _ => PollFlags::empty(),
         };
         happened.extend(event(subscription, *wait, flags, now));
@@ -232,7 +216,8 @@ fn event(
             };
             (0, bytes, if closed { HANGUP } else { 0 })
         }
-        Wait::Until(_) | Wait::Socket(..) | Wait::Wasi(_) => return None,
+        Wait::Stream(..) if !flags.is_empty() => (0, 1, 0),
+        Wait::Until(_) | Wait::Socket(..) | Wait::Stream(..) | Wait::Wasi(_) => return None,
     };
     let mut event = [0; EVENT_BYTES];
     event[..8].copy_from_slice(&subscription[..8]);
@@ -263,7 +248,7 @@ fn poll_both(
     passed_on: &[Subscription],
     waits: &[(Subscription, Wait<'_>)],
     deadline: Option<Instant>,
-) -> Result<Vec<Event>, PollError> {
+) -> Result<Vec<Event>, CallError> {
     let alarm = Arc::new(Alarm::new()?);
     let waker = Waker::from(alarm.clone());
     let mut polled = socket_poll_fds(waits);
@@ -310,6 +295,7 @@ impl Wake for Alarm {
 fn socket_poll_fds<'g>(waits: &[(Subscription, Wait<'g>)]) -> Vec<PollFd<'g>> {
     let socket = |(_, wait): &(Subscription, Wait<'g>)| match *wait {
         Wait::Socket(socket, flags) => Some(PollFd::new(socket, flags)),
+        Wait::Stream(stream, flags) => Some(PollFd::new(stream, flags)),
         _ => None,
     };
     waits.iter().filter_map(socket).collect()
@@ -320,7 +306,7 @@ fn socket_poll_fds<'g>(waits: &[(Subscription, Wait<'g>)]) -> Vec<PollFd<'g>> {
 async fn poll_wasi(
     wasi: &mut WasiP1Ctx,
     subscriptions: &[Subscription],
-) -> Result<Vec<Event>, PollError> {
+) -> Result<Vec<Event>, CallError> {
     let (count, input) = (subscriptions.len(), subscriptions.len() * SUBSCRIPTION_BYTES);
     let mut room = AlignedMemory::new(input + count * EVENT_BYTES + 4);
     let memory = room.memory();
@@ -336,7 +322,7 @@ async fn poll_wasi(
     )
     .await?;
     if errno != 0 {
-        return Err(PollError::Errno(errno));
+        return Err(CallError::Errno(errno));
     }
     let happened = Mem::new(memory).u32(to as u32)? as usize;
     let (events, _) = memory[events..to].as_chunks::<EVENT_BYTES>();
@@ -344,13 +330,13 @@ async fn poll_wasi(
 }
 
 /// Returns the time of a clock in wasmtime-wasi, in nanoseconds.
-fn now(wasi: &mut WasiP1Ctx, clock: u32) -> Result<u64, PollError> {
+fn now(wasi: &mut WasiP1Ctx, clock: u32) -> Result<u64, CallError> {
     let mut room = AlignedMemory::new(8);
     let memory = room.memory();
     let errno =
         theirs::clock_time_get(wasi, &mut GuestMemory::Unshared(memory), clock as i32, 0, 0)?;
     if errno != 0 {
-        return Err(PollError::Errno(errno));
+        return Err(CallError::Errno(errno));
     }
     Ok(Mem::new(memory).u64(0)?)
 }
@@ -362,20 +348,4 @@ fn translated(subscription: &Subscription, wait: Wait<'_>) -> Subscription {
         subscription[16..20].copy_from_slice(&number.to_le_bytes());
     }
     subscription
-}
-
-/// Memory for a call to wasmtime-wasi, which requires alignment in the host's memory as well.
-struct AlignedMemory(Vec<u8>);
-
-impl AlignedMemory {
-    const ALIGNMENT: usize = 8;
-
-    fn new(bytes: usize) -> Self {
-        Self(vec![0; bytes + Self::ALIGNMENT - 1])
-    }
-
-    fn memory(&mut self) -> &mut [u8] {
-        let skip = self.0.as_ptr().align_offset(Self::ALIGNMENT).min(Self::ALIGNMENT - 1);
-        &mut self.0[skip..]
-    }
 }
