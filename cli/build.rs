@@ -1,11 +1,11 @@
-//! Embeds `packages/` in the program, so that it works without this repository.
+//! Embeds `packages/` in the program, so that the program works without this repository.
 //!
-//! Several clones may share one target directory. So neither the generated code nor the
-//! instructions for Cargo contain the path of this clone.
+//! Several clones may share one target directory, so neither the generated code nor the
+//! instructions for Cargo contain this clone's path.
 
 use std::{env, fs, io, path::Path};
 
-/// The directory of the packages, relative to this crate.
+/// The packages directory, relative to this crate.
 const PACKAGES: &str = "../packages";
 
 fn main() -> io::Result<()> {
@@ -23,7 +23,7 @@ fn main() -> io::Result<()> {
     fs::write(out.join("packages.rs"), format!("&[{list}]"))
 }
 
-/// Adds the files that builds need. `directory` is empty or ends with a slash.
+/// Collects the files needed to build the packages. `directory` is empty or ends with a slash.
 fn collect(directory: &str, files: &mut Vec<String>) -> io::Result<()> {
     for entry in fs::read_dir(Path::new(PACKAGES).join(directory))? {
         let entry = entry?;

@@ -1,6 +1,6 @@
-//! Attacks on one node in a process of its own, by peers, a package, a local user and a web page.
-//! For each attack, the test prints what it cost the attacker and the node. The node stays within
-//! its limits, and serves a peer that its owner has named.
+//! Attacks on a node by peers, a package, a local user and a web page. The node runs in its own
+//! process. For each attack, the test prints the cost to the attacker and to the node. The node
+//! stays within its limits, and keeps serving a peer that its owner has configured.
 
 use std::{
     collections::BTreeMap,
@@ -37,28 +37,28 @@ use tokio::task::JoinSet;
 
 const ASSIZE: &str = env!("CARGO_BIN_EXE_assize");
 
-/// Maximum memory of the node in MiB, which the system enforces.
+/// The node's memory limit in MiB, enforced by the operating system.
 const MEMORY_MIB_MAX: u64 = 900;
 
-/// Loopback addresses of an attacker and of the named peer.
+/// Loopback addresses of an attacker and of the configured peer.
 const ATTACKER: &str = "127.0.0.2";
 const FRIEND: &str = "127.0.0.1";
 
-/// Loopback addresses of an attacker with many. It can use up all connections of the node.
+/// Loopback addresses for an attacker with enough addresses to exhaust the node's connection slots.
 const ATTACKERS: [&str; 5] = ["127.0.0.3", "127.0.0.4", "127.0.0.5", "127.0.0.6", "127.0.0.7"];
 
-/// Number of connections from each of [`ATTACKERS`]. The node accepts fewer.
+/// Number of connections from each of [`ATTACKERS`]. This is more than the node accepts.
 const CONNECTIONS: usize = 40;
 
-/// The resources of a node that attacks could use up.
+/// Node resources that an attack could exhaust.
 #[derive(Clone, Copy)]
 struct Usage {
-    /// Bytes in the journal, and in all other files of the store.
+    /// Bytes in the journal, and in all other files in the store.
     journal: u64,
     others: u64,
     /// CPU time in clock ticks.
     cpu: u64,
-    /// The highest memory use so far, in KiB.
+    /// Peak memory usage so far, in KiB.
     memory: u64,
 }
 
@@ -66,7 +66,7 @@ struct Usage {
 struct Victim {
     machine: Machine,
     address: Multiaddr,
-    /// The node key of the peer that the owner has named.
+    /// The node key of the peer that the owner has configured.
     friend: Keypair,
 }
 
@@ -77,7 +77,7 @@ impl Victim {
             .sandbox
             .configure("{ watch: { limits: { seconds: 3, memory: 64 * 1024 * 1024 } } }");
         let friend = Keypair::generate_ed25519();
-        // Nothing listens on this address, so the friend has to connect.
+        // Nothing listens on this address, so the configured peer has to initiate the connection.
         let address = format!("/ip4/{FRIEND}/tcp/1/p2p/{}", friend.public().to_peer_id());
         machine.sandbox.ok(["peer", "add", &address]);
         let machine = machine.start();
@@ -85,7 +85,7 @@ impl Victim {
         Self { machine, address, friend }
     }
 
-    /// Returns the host and the port of the dashboard, and the path that contains its token.
+    /// Returns the dashboard's host and port, and the path that contains its token.
     fn dashboard(&self) -> (String, String) {
         let url = self.machine.sandbox.ok(["dashboard"]);
         let (host, path) = url.trim().trim_start_matches("http://").split_once('/').expect("a URL");
@@ -111,7 +111,8 @@ impl Victim {
         }
     }
 
-    /// Checks that the named peer can connect and gets a response, and that commands get one.
+    /// Checks that the configured peer can connect, and that the node responds both to that peer
+    /// and to commands.
     async fn check_service(&self) {
         let key = self.friend.clone();
         let friend = HostilePeer::connect_with_key(&self.address, FRIEND, key, nothing()).await;
@@ -146,7 +147,7 @@ fn size(path: &Path) -> u64 {
     entries.filter_map(Result::ok).map(|entry| size(&entry.path())).sum()
 }
 
-/// Returns the CPU time in the content of `/proc/*/stat`, including finished child processes.
+/// Parses the CPU time from the contents of `/proc/*/stat`, including finished child processes.
 fn cpu_ticks(stat: &str) -> u64 {
     let (_, fields) = stat.rsplit_once(')').expect("the name is in parentheses");
     let times = fields.split_whitespace().skip(11).take(4);
@@ -157,7 +158,7 @@ fn own_cpu() -> u64 {
     cpu_ticks(&fs::read_to_string("/proc/self/stat").expect("this process runs"))
 }
 
-/// The responses of a peer that has nothing.
+/// Returns the responses of a peer that has no data to offer.
 fn nothing() -> Responses {
     Arc::new(|request| {
         Some(match request {
@@ -199,7 +200,7 @@ fn long_feed(n: u64, len: u64) -> Vec<Signed> {
     (0..len).map(next).collect()
 }
 
-/// The responses of a peer that announces and sends these feeds.
+/// Returns the responses of a peer that announces and serves the given feeds.
 fn with_feeds(feeds: BTreeMap<AttesterKey, Vec<Signed>>) -> Responses {
     Arc::new(move |request| {
         Some(match request {
@@ -226,7 +227,7 @@ fn with_feeds(feeds: BTreeMap<AttesterKey, Vec<Signed>>) -> Responses {
     })
 }
 
-/// The responses of a peer that announces sixteen pages of feeds, but sends none of them.
+/// Returns the responses of a peer that announces sixteen pages of feeds, but sends none of them.
 fn with_false_heads(n: u8) -> Responses {
     Arc::new(move |request| {
         let Request::Heads { after } = request else { return None };
@@ -256,8 +257,8 @@ async fn connect(victim: &Victim, responses: Responses) -> HostilePeer {
     peer.expect("the node accepts unknown peers")
 }
 
-/// Long statements of many unknown keys take up no more than a peer may bring, and none of it in the
-/// journal.
+/// Long statements from many unknown keys stay within the per-peer quota and are never written to
+/// the journal.
 async fn flood_with_statements(victim: &Victim) -> u64 {
     let feeds: BTreeMap<_, _> =
         (0..4).map(|n| (AttesterKey::from_signing_key(&key(n)), long_feed(n, 12))).collect();
@@ -274,7 +275,7 @@ async fn flood_with_statements(victim: &Victim) -> u64 {
     peer.sent()
 }
 
-/// The node answers many requests for long statements at the same time.
+/// Floods the node with concurrent requests for long statements.
 async fn flood_with_requests(victim: &Victim) -> u64 {
     let mut peers = Vec::new();
     for _ in 0..8 {
@@ -298,7 +299,7 @@ async fn flood_with_requests(victim: &Victim) -> u64 {
     peers.iter().map(|peer| peer.sent()).sum()
 }
 
-/// Peers announce up to a quarter of a million feeds.
+/// Floods the node with announcements of up to a quarter of a million feeds.
 async fn flood_with_heads(victim: &Victim) -> u64 {
     let mut peers = Vec::new();
     for n in 0..4 {
@@ -313,10 +314,9 @@ async fn flood_with_heads(victim: &Victim) -> u64 {
     peers.iter().map(HostilePeer::sent).sum()
 }
 
-/// Six thousand revocations of one key, each better than the one before, take up no more than a key
-/// may.
+/// Six thousand revocations of one key, each superseding the last, stay within the per-key quota.
 async fn flood_with_revocations(victim: &Victim) -> u64 {
-    // The first attack has used up the limit of the other address.
+    // The first attack has exhausted the other address's quota.
     let peer = HostilePeer::connect(&victim.address, ATTACKERS[0], nothing()).await;
     let peer = peer.expect("the node accepts unknown peers");
     for batch in 0..30_u64 {
@@ -335,8 +335,8 @@ async fn flood_with_revocations(victim: &Victim) -> u64 {
     peer.sent()
 }
 
-/// Silent connections from one address leave room for others. Complete connections from several
-/// addresses take all places, but not that of the named peer.
+/// Silent connections from one address do not lock out other peers. Fully established connections
+/// from several addresses fill every slot except the one reserved for the configured peer.
 async fn flood_with_connections(victim: &Victim) -> u64 {
     let port = victim.machine.address.split('/').nth(4).expect("a TCP address");
     let port = port.parse().expect("a port");
@@ -358,7 +358,7 @@ async fn flood_with_connections(victim: &Victim) -> u64 {
     peers.iter().map(HostilePeer::sent).sum()
 }
 
-/// Opens a TCP connection from the address of the attackers.
+/// Opens a TCP connection from the attacker's address.
 fn connect_silently(port: u16) -> Option<TcpStream> {
     use rustix::net::{AddressFamily, SocketType, bind, connect, socket};
     let socket = socket(AddressFamily::INET, SocketType::STREAM, None).ok()?;
@@ -377,11 +377,11 @@ fn http_status(host: &str, head: &str) -> String {
     response.split(' ').nth(1).expect("a status").into()
 }
 
-/// Another user of the machine cannot get at the store, and cannot block the dashboard.
+/// Another local user can neither access the store nor block the dashboard.
 async fn attack_as_local_user(victim: &Victim) -> u64 {
     let home = victim.machine.sandbox.home();
     if rustix::process::geteuid().is_root() {
-        // Only the store itself may be in the way.
+        // Make sure that only the store's own permissions block access.
         let parent = home.parent().expect("a directory");
         fs::set_permissions(parent, fs::Permissions::from_mode(0o755)).expect("a mode");
         for attempt in [
@@ -412,7 +412,8 @@ async fn attack_as_local_user(victim: &Victim) -> u64 {
     sent
 }
 
-/// A page in a real browser floods the dashboard. It reads nothing, although it knows the token.
+/// A page in a real browser floods the dashboard. The page cannot read anything, even though it
+/// knows the token.
 async fn attack_from_web_page(victim: &Victim) -> u64 {
     let (host, login) = victim.dashboard();
     let page = format!(
@@ -452,13 +453,14 @@ async fn attack_from_web_page(victim: &Victim) -> u64 {
     // This message shows that the requests reached the dashboard.
     assert!(log.contains("No 'Access-Control-Allow-Origin' header"), "{log}");
     assert!(shown.contains("read: 0"), "{shown}");
-    // After DNS rebinding, the page has the origin of the dashboard, but not its host name.
+    // After DNS rebinding, the page has the dashboard's origin, but not its host name.
     assert_eq!(http_status(&host, &format!("GET {login} HTTP/1.1\r\nHost: evil.example")), "421");
     victim.check_service().await;
     page.len() as u64
 }
 
-/// Records the action of the package `a` with another program, without executing it.
+/// Records a variant of package `a`'s action that runs a different program. The action is not
+/// executed.
 fn replace_program(machine: &Machine, module: &[u8]) -> ActionId {
     let shown = machine.sandbox.write("x.wasm", module).json(&["show", "a"]);
     let id = shown["action"].as_str().expect("an action").parse().expect("an id");
@@ -473,8 +475,8 @@ fn replace_program(machine: &Machine, module: &[u8]) -> ActionId {
     action.id()
 }
 
-/// An attester in the roster has the node rebuild programs that use up its time, its memory and its
-/// compiler. The node gives up on each, and signs nothing about them.
+/// An attester in the roster makes the node rebuild programs that exhaust its time and memory and
+/// overload its compiler. The node gives up on each, and signs nothing about them.
 async fn attack_with_packages(victim: &Victim) -> u64 {
     let values = "v128 ".repeat(1000);
     let calls = format!("(func {}{})", "(call $give)".repeat(40), "(call $take)".repeat(40));

@@ -1,4 +1,4 @@
-//! Runs the commands in `docs/audit.md` on four nodes. The engine of one node miscompiles an
+//! Runs the commands in `docs/audit.md` on four nodes. One node's engine miscompiles an
 //! instruction.
 
 use std::{
@@ -44,8 +44,8 @@ fn compiled_code(machine: &Machine) -> [PathBuf; 2] {
     })
 }
 
-/// Replaces the machine code of a module. The digest of the new code is correct, because the owner of
-/// a machine knows its secret.
+/// Replaces the machine code of a module. The digest of the new code is correct, because the owner
+/// knows the machine's secret.
 fn replace_compiled_code(from: &Path, to: &Path) {
     fs::copy(from, to).expect("copied");
     let secret = fs::read(to.with_file_name("key")).expect("the secret of the modules");
@@ -56,7 +56,7 @@ fn replace_compiled_code(from: &Path, to: &Path) {
     fs::write(to.with_extension("b3"), hasher.finalize().to_hex().as_str()).expect("written");
 }
 
-/// Returns four machines that trust each other, and whose nodes are connected.
+/// Returns four connected machines that trust each other.
 fn connected_machines() -> [Machine; 4] {
     let machines = PEOPLE.map(|_| {
         let machine = Machine::new(ASSIZE);
@@ -197,7 +197,7 @@ fn action_of_double(machine: &Machine) -> ActionId {
     shown["data"]["action"].as_str().and_then(|action| action.parse().ok()).expect("an action")
 }
 
-/// Disagreements are listed, filtered by all criteria, and included in reports.
+/// Checks that disagreements are listed, can be filtered by each criterion, and appear in reports.
 #[test]
 fn disagreements_are_listed() {
     let machines = connected_machines();
@@ -264,7 +264,7 @@ fn disagreements_are_listed() {
     assert_eq!(json["data"]["disputes"][0]["package"], "double");
 }
 
-/// Returns a machine that publishes a package of two steps, and the action of the last step. If
+/// Returns a machine that publishes a two-step package, and the action of the last step. If
 /// `withheld` is set, there is no statement about the first step.
 fn publisher(source: &str, withheld: bool) -> (Machine, String) {
     let machine = Machine::new(ASSIZE);
@@ -292,7 +292,7 @@ fn publisher(source: &str, withheld: bool) -> (Machine, String) {
     (machine.start(), action)
 }
 
-/// Returns a machine that trusts others, and whose node is connected to them.
+/// Returns a machine that trusts the given machines and is connected to them.
 fn connected_to(others: &[(&str, &Machine)]) -> Machine {
     let machine = Machine::new(ASSIZE);
     machine.sandbox.ok(["key", "show"]);
@@ -303,7 +303,7 @@ fn connected_to(others: &[(&str, &Machine)]) -> Machine {
     machine.start()
 }
 
-/// Bob does not know Alice's source. His vote on her package covers all steps, and a person who
+/// Bob has never seen Alice's source code. His vote on her package covers all steps, and anyone who
 /// downloads the package sees the source.
 #[test]
 fn rebuild_covers_all_steps() {
@@ -318,7 +318,7 @@ fn rebuild_covers_all_steps() {
     for action in [&action, object.as_str().expect("an action")] {
         assert!(signed.contains(action), "{signed}");
     }
-    // The inputs are verified now, so they are not executed again.
+    // The inputs have now been verified, so they are not rebuilt.
     let output = bob.sandbox.run(["attest", "rebuild", &action]);
     assert_eq!(output.err.matches("executing").count(), 1, "{}", output.err);
 
@@ -331,7 +331,7 @@ fn rebuild_covers_all_steps() {
     assert!(explained.contains(&listed), "{explained}");
 }
 
-/// The last step of a package is worth nothing if nobody knows how its input was built.
+/// The last step of a package is worthless if nobody knows how its input was built.
 #[test]
 fn withheld_step_prevents_acceptance() {
     let (alice, action) = publisher("text", true);

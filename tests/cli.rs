@@ -1,4 +1,4 @@
-//! Tests of the command line: output, exit codes and effects on the store.
+//! Tests for the command-line interface: output, exit codes and effects on the store.
 
 use std::{
     fs,
@@ -12,7 +12,7 @@ use std::{
 use tests::{Sandbox, repository, run_with_stdin};
 
 /// Creates a project that contains the tool `files.wasm` from `packages/stage0`. `body` defines the
-/// attributes of the project.
+/// project's attributes.
 fn sandbox(body: &str) -> Sandbox {
     let sandbox = Sandbox::new(env!("CARGO_BIN_EXE_assize"));
     let seed = repository().join("packages/stage0/seeds/files.wasm");
@@ -143,15 +143,14 @@ fn change_rebuilds_only_affected_derivations() {
     assert_eq!(sandbox.executed("all"), ["a", "all", "b"]);
     write_project(&sandbox, "all: join('all', [write('a', '1'), write('b', '3')])");
     assert_eq!(sandbox.executed("all"), ["all", "b"]);
-    // If its environment changes, `a` has a new action. Its output stays the same, so `all` is not
-    // built again.
+    // Changing the environment of `a` gives it a new action. Its output stays the same, so `all` is
+    // not built again.
     write_project(
         &sandbox,
         "all: join('all', [write('a', '1', { env: { X: '1' } }), write('b', '3')])",
     );
     assert_eq!(sandbox.executed("all"), ["a"]);
-    // The name of a derivation is not part of its action, so nothing is built again after the names
-    // change.
+    // A derivation's name is not part of its action, so renaming does not trigger a rebuild.
     write_project(
         &sandbox,
         "all: join('other', [write('a', '1', { env: { X: '1' } }), write('c', '3')])",
@@ -300,8 +299,7 @@ fn json_flag_applies_to_results_and_errors() {
     assert_eq!(sandbox.json(&["store", "unpin", "p"])["name"], "p");
     assert!(sandbox.json(&["store", "reindex"])["notices"].is_array());
     assert_eq!(sandbox.json(&["man", "pages"])["directory"], "pages");
-    // Errors in the command line are also printed as JSON, even though they occur before `--json`
-    // is parsed.
+    // Usage errors are also printed as JSON, even though they occur before `--json` is parsed.
     for args in
         [&["build", "--json", "--no-such-flag"][..], &["--json"], &["store", "import", "--json"]]
     {
@@ -325,7 +323,7 @@ fn json_flag_applies_to_results_and_errors() {
     assert!(!output.err.contains("--home"), "{}", output.err);
 }
 
-/// A log of 20 MB with invalid UTF-8 is printed completely. With `--json`, the output is a single
+/// A 20 MB log containing invalid UTF-8 is printed in full. With `--json`, the output is a single
 /// JSON object.
 #[test]
 fn long_log_is_printed_completely() {
@@ -644,7 +642,8 @@ fn different_transcript_fails_rebuild() {
     sandbox.fails(&["build", "a", "--rebuild"], 104, &["different system calls", "bug in assize"]);
 }
 
-/// A build is signed only after its owner shares it. The message contains the command for that.
+/// A build is signed only after its owner shares it. The message shows the command that shares the
+/// build.
 #[test]
 fn builds_are_private_by_default() {
     let sandbox = sandbox("a: write('a', 'x'), b: join('b', [$.a])");
@@ -671,7 +670,7 @@ fn builds_are_private_by_default() {
     sandbox.fails(&["build", "c"], 3, &["absolute", "`src`"]);
 }
 
-/// No other user can read a store, and a store that others could change is refused.
+/// Only its owner can read a store, and a store that is writable by other users is rejected.
 #[test]
 fn store_belongs_to_one_user() {
     let sandbox = sandbox("a: write('a', 'x')");

@@ -1,4 +1,4 @@
-//! Tests of daily use: several commands at once, hints, completions and the operation of a machine.
+//! Tests of everyday use: concurrent commands, hints, shell completions and machine administration.
 
 use std::{
     fs,
@@ -17,7 +17,7 @@ use tests::{
 
 const ASSIZE: &str = env!("CARGO_BIN_EXE_assize");
 
-/// A program that prints one line and never ends.
+/// A program that prints one line and never exits.
 const SPIN: &str = r#"(module
   (import "wasi_snapshot_preview1" "fd_write" (func $write (param i32 i32 i32 i32) (result i32)))
   (memory (export "memory") 1)
@@ -26,7 +26,8 @@ const SPIN: &str = r#"(module
     (drop (call $write (i32.const 2) (i32.const 0) (i32.const 1) (i32.const 8)))
     (loop (br 0))))"#;
 
-/// A command in another terminal. It is killed when this value is dropped.
+/// A command running in the background, as if in another terminal. The process is killed when this
+/// value is dropped.
 struct Background(Child);
 
 impl Background {
@@ -39,7 +40,7 @@ impl Background {
         wait_for_line(self.0.stderr.as_mut().expect("a pipe"), text);
     }
 
-    /// Waits until the command has succeeded, and returns its stderr.
+    /// Waits for the command to exit successfully, and returns its stderr.
     #[track_caller]
     fn finish(mut self) -> String {
         let err = std::io::read_to_string(self.0.stderr.take().expect("a pipe")).expect("text");
@@ -77,7 +78,7 @@ fn machine() -> Machine {
     machine
 }
 
-/// Starts a build that never ends.
+/// Starts a build that never finishes.
 fn spin(sandbox: &Sandbox) -> Background {
     sandbox.write("spin.wasm", wat::parse_str(SPIN).expect("the test's own module")).write(
         "spin.jsonnet",
@@ -132,7 +133,7 @@ fn concurrent_builds_execute_and_sign_each_action_once() {
     assert_eq!(machine.store().head(&key).expect("the feed").len(), 5);
 }
 
-/// The build has a temporary node, and so has each download.
+/// The build and each of the downloads start their own temporary node.
 #[test]
 fn downloads_and_new_node_work_beside_temporary_node() {
     let alice = machine();
@@ -155,7 +156,7 @@ fn downloads_and_new_node_work_beside_temporary_node() {
     wait_until(|| alice.sandbox.run(["why", "large"]).code == 0);
 }
 
-/// Runs a line in a shell that finds the program.
+/// Runs a command line in a shell that has `assize` on its `PATH`.
 fn shell(sandbox: &Sandbox, line: &str) -> CommandOutput {
     let model = sandbox.command([""; 0]);
     let mut command = Command::new("bash");
@@ -221,7 +222,7 @@ fn exported_action_includes_outputs() {
     sandbox.fails(&["nar", "restore", "a.bundle", "o/."], 1, &["does not end in a file name"]);
 }
 
-/// Requests a page for monitoring from the running node.
+/// Requests a monitoring page from the running node.
 fn get(sandbox: &Sandbox, path: &str) -> String {
     let mut stream = store::socket::connect(&sandbox.home().join("node.sock")).expect("a node");
     write!(stream, "GET {path} HTTP/1.1\r\nHost: node\r\nConnection: close\r\n\r\n").unwrap();
@@ -289,7 +290,7 @@ fn commands_in_operating_manual_work() {
         let at = people.iter().position(|person| *person == command.person).expect("a person");
         let sandbox = &machines[at].sandbox;
         if command.line.starts_with("assize node status") {
-            // The node reads the new peers a moment after they were added.
+            // The node takes a moment to pick up the newly added peers.
             wait_until(|| sandbox.ok(["node", "status"]).contains("connected  m2"));
         }
         let output = shell(sandbox, &format!("cd '{}'; {}", project.display(), command.line));

@@ -1,4 +1,4 @@
-//! Tests of the dashboard of a node, with a real browser and with hostile requests.
+//! Tests a node's dashboard with a real browser and with hostile requests.
 
 use std::{
     fs,
@@ -74,7 +74,7 @@ impl HttpClient {
         self.send(&format!("GET {page}"), &[&host, &cookie])
     }
 
-    /// Requests a page until it contains `text`, and returns the page.
+    /// Polls a page until it contains `text`, and returns the page.
     fn wait_for_text(&self, page: &str, text: &str) -> String {
         let end = Instant::now() + STEP_TIMEOUT;
         loop {
@@ -212,7 +212,7 @@ fn browser_shows_all_pages_without_errors() {
         difference.contains("<script>alert(2)</script>") && difference.len() < 1 << 20,
         "{difference}"
     );
-    // The output on a terminal and the HTML file are also safe.
+    // The terminal output and the HTML file are also safe.
     let hostile_action = hostile_action.to_string();
     for args in
         [&["audit", "diff", &hostile_action][..], &["audit", "diff", &hostile_action, "--json"]]
@@ -270,13 +270,13 @@ fn unauthorized_requests_are_refused() {
         let answer = asker.send(request, &head);
         assert!(answer.starts_with(&format!("HTTP/1.1 {code} ")), "{request} {head:?}: {answer}");
     }
-    // Browsers send cookies to all ports of a host, so the dashboard shares its host with no other
-    // server.
+    // Browsers send cookies to all ports of a host, so the dashboard must not share its host with
+    // any other server.
     assert!(asker.host.starts_with("127.") && !asker.host.starts_with("127.0."), "{}", asker.host);
     // No page contains the token.
     let token = asker.cookie.split('=').nth(1).expect("its value");
     assert!(!page.split("\r\n\r\n").nth(1).expect("a body").contains(token));
-    // Clients that send nothing, or garbage, do not block other clients.
+    // Clients that stay silent or send garbage do not block other clients.
     let silent: Vec<_> =
         (0..200).map(|_| TcpStream::connect(&asker.host).expect("connected")).collect();
     let garbage = TcpStream::connect(&asker.host).expect("connected");

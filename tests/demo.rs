@@ -29,7 +29,7 @@ fn demo_prints_expected_results_and_cleans_up() {
     assert_shows("not counted: bob, entry 3: copied the result: the execution proof is wrong");
     assert_shows("alice       4  honest");
     assert_eq!(output.err, "");
-    // No files and no processes are left.
+    // No files or processes are left.
     assert_eq!(std::fs::read_dir(temp.path()).expect("it").count(), 0);
     let belongs_to_demo = |process: &std::fs::DirEntry| {
         let command = std::fs::read(process.path().join("cmdline")).unwrap_or_default();

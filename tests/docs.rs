@@ -1,4 +1,4 @@
-//! Tests that the links, file names and commands in the documents of this repository are valid.
+//! Tests that the links, file names and commands in this repository's documentation are valid.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -12,7 +12,7 @@ use tests::{Sandbox, repository};
 struct Document {
     /// The targets of all links.
     links: Vec<String>,
-    /// The anchors of all headings, as GitHub creates them.
+    /// The anchors of all headings, as GitHub generates them.
     anchors: BTreeSet<String>,
     /// The code spans, and the lines of code blocks.
     code: Vec<String>,
@@ -49,7 +49,7 @@ impl Document {
         document
     }
 
-    /// Returns the words in all code, without punctuation.
+    /// Returns the words in the document's code spans and code blocks, with punctuation stripped.
     fn words(&self) -> BTreeSet<&str> {
         let is_separator = |c: char| c.is_whitespace() || "'\"(),;:".contains(c);
         let words = self.code.iter().flat_map(|line| line.split(is_separator));
@@ -64,7 +64,7 @@ fn anchor(heading: &str) -> String {
     kept.collect::<String>().to_lowercase().replace(' ', "-")
 }
 
-/// Returns all files and directories of the repository, relative to its root.
+/// Returns all files and directories in the repository, relative to its root.
 fn files() -> BTreeSet<PathBuf> {
     let root = repository();
     let mut files = BTreeSet::new();
@@ -118,7 +118,7 @@ fn links_lead_to_existing_files_and_headings() {
 }
 
 /// A word counts as a file name if it begins with a directory of the repository, or ends in `.rs`.
-/// For Rust files, the end of the path is enough.
+/// For Rust files, a path suffix is enough.
 #[test]
 fn named_files_exist() {
     let files = files();

@@ -11,7 +11,8 @@ const ASSIZE: &str = env!("CARGO_BIN_EXE_assize");
 const TWO_OF_THREE: &str = "{ policy: { rule: { atLeast: 2, of: ['alice', 'bob', 'carol'] } } }";
 
 /// Returns three builders with running nodes, and a fourth machine. The fourth machine accepts
-/// outputs that have two of the builders' three votes, and its node will connect to theirs.
+/// outputs that have two of the builders' three votes, and its node will connect to the builders'
+/// nodes.
 fn builders() -> ([Machine; 3], Machine) {
     let builders = [(); 3].map(|()| Machine::new(ASSIZE));
     let dave = Machine::new(ASSIZE);
@@ -59,7 +60,7 @@ fn two_of_three_votes_allow_download() {
     dave.sandbox.ok(["store", "verify"]);
 }
 
-/// Clocks that are wrong by a day have no effect, because a feed is ordered by sequence numbers,
+/// A clock skew of one day has no effect, because feeds are ordered by sequence number
 /// and timeouts use the monotonic clock.
 #[test]
 fn wrong_clocks_do_not_prevent_downloads() {
@@ -148,8 +149,8 @@ fn build_downloads_accepted_outputs() {
     );
 }
 
-/// A download fails with a clear error if no reachable peer has the archive. It succeeds as soon as
-/// another peer has it.
+/// A download fails with a clear error if no reachable peer has the archive. The download succeeds
+/// as soon as another peer has a copy.
 #[test]
 fn download_works_again_with_new_provider() {
     let ([mut alice, mut bob, carol], dave) = builders();
@@ -173,8 +174,8 @@ fn download_works_again_with_new_provider() {
 }
 
 /// A provider does not send corrupted archives. If all providers have corrupted copies, the
-/// download fails and leaves nothing in the store. It succeeds as soon as one provider has an
-/// intact copy.
+/// download fails and leaves nothing in the store. The download succeeds as soon as one provider
+/// has an intact copy.
 #[test]
 fn damaged_archive_is_not_downloaded() {
     let ([alice, bob, _carol], dave) = builders();
@@ -205,7 +206,7 @@ fn damaged_archive_is_not_downloaded() {
     dave.sandbox.ok(["store", "verify"]);
 }
 
-/// A node finds a provider through a peer that does not have the archive itself. No other peer is
+/// A node finds a provider through a peer that has no copy of the archive. No other peer is
 /// configured.
 #[test]
 fn provider_is_found_through_common_peer() {

@@ -11,7 +11,7 @@ use tests::{
 
 const MUTANTS: usize = 1_000_000;
 
-/// Maximum growth of memory and address space, in KiB. The longest input has 64 KiB. A decoder that
+/// Maximum growth of memory and address space, in KiB. The longest input is 64 KiB. A decoder that
 /// trusts a length in the input, and allocates that much memory, would exceed this limit.
 const GROWTH_KIB_MAX: u64 = 16 << 10;
 

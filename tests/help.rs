@@ -19,11 +19,11 @@ use protocol::{
 use store::Store;
 use tests::{CommandOutput, Sandbox, machine::STEP_TIMEOUT, run_command};
 
-/// Commands whose examples run first, because most others need a package and a node.
+/// Commands whose examples run first, because most other examples need a package and a node.
 const FIRST: [&str; 2] = ["build", "node start"];
 
-/// Commands whose examples run last, because they remove or replace what others need. `peer add`
-/// follows `node stop`, so that no node tries to connect to the address in the example.
+/// Commands whose examples run last, because they remove or replace state that other examples need.
+/// `peer add` follows `node stop`, so that no node tries to connect to the address in the example.
 const LAST: [&str; 8] = [
     "attest retract",
     "trust remove",
@@ -35,7 +35,8 @@ const LAST: [&str; 8] = [
     "peer remove",
 ];
 
-/// Commands that refuse to replace a key or a configuration, so each needs an empty home.
+/// Commands that refuse to replace a key or a configuration, and therefore each need an empty home
+/// directory.
 const IN_EMPTY_HOME: [&str; 2] = ["key restore", "policy use"];
 
 /// A shell in a project with the package `lua`, whose program ignores its arguments and does
@@ -69,7 +70,7 @@ impl Shell {
         check(line, run_command(self.command(line)))
     }
 
-    /// Runs an example of a command, which must succeed.
+    /// Runs one of a command's examples and asserts that it succeeds.
     fn run_example(&self, command: &str, line: &str) {
         if command == "node run" {
             let running = self.command(line).spawn().expect("the shell starts");
@@ -128,8 +129,8 @@ fn collect_examples(shell: &Shell, command: &str, examples: &mut Vec<(String, Ve
     }
 }
 
-/// Signs a false attestation for the package `lua` with a different key. It claims that the output
-/// is one of the package's inputs.
+/// Signs a false attestation for the package `lua` using a different key. The attestation claims
+/// that the output is one of the package's inputs.
 fn dispute_package(home: &Path) {
     let store = Store::open(home, |_| true).expect("the store");
     // `lua` is the oldest build.
@@ -154,7 +155,7 @@ fn examples_in_help_texts_succeed() {
     collect_examples(&shell, "", &mut examples);
     assert!(examples.len() > 60, "only {examples:?}");
     let position = |list: &[&str], command: &str| list.iter().position(|name| *name == command);
-    // The sort is stable, so all other commands stay in the order of the help texts.
+    // The sort is stable, so all other commands keep the order in which the help lists them.
     examples.sort_by_key(|(command, _)| match position(&FIRST, command) {
         Some(n) => (0, n),
         None => position(&LAST, command).map_or((1, 0), |n| (2, n)),

@@ -91,7 +91,8 @@ fn growing_table_ends_at_memory_limit() {
     assert_build_fails(&sandbox, 100, &["the memory limit of 67108864 bytes"]);
 }
 
-/// The engine keeps exceptions in memory of its own.
+/// Checks that the memory limit also covers exceptions, which are stored in the engine's own
+/// memory.
 #[test]
 fn endless_exceptions_end_at_memory_limit() {
     let values = |each: &str| each.repeat(100);
@@ -116,7 +117,7 @@ fn endless_exceptions_end_at_memory_limit() {
     );
 }
 
-/// 4 KB of WebAssembly keep the compiler busy for many seconds.
+/// Uses a 4 KB module that keeps the compiler busy for many seconds.
 #[test]
 fn compiling_counts_toward_time_limit() {
     let values = "v128 ".repeat(1000);
@@ -173,7 +174,7 @@ fn endless_stdout_ends_at_log_limit() {
     assert!((900_000..=1_000_000).contains(&log.stdout.len()), "{} bytes", log.stdout.len());
 }
 
-/// Returns a module body that opens `/build/f` for writing as descriptor 4, with a buffer of 32 KiB
+/// Returns a module body that opens `/build/f` for writing as descriptor 4, with a 32 KiB buffer
 /// at address 16.
 fn body_with_file(body: &str) -> String {
     format!(
@@ -237,8 +238,8 @@ fn many_files_end_at_file_limit() {
 
 #[test]
 fn too_many_locals_are_refused() {
-    // A function with 600 declarations of 2^24 locals each. The text format cannot express this as
-    // briefly, so the module is assembled by hand.
+    // A function with 600 declarations of 2^24 locals each. The text format cannot express this
+    // compactly, so the module is assembled by hand.
     let mut body = vec![];
     write_leb128(&mut body, 600);
     for _ in 0..600 {
@@ -328,7 +329,7 @@ fn pointer_outside_of_memory_gives_efault() {
     assert_build_fails(&sandbox(&body, ""), 100, &["exited with code 21"]);
 }
 
-/// Starts a build that never ends. Returns the process and the id of its worker.
+/// Starts a build that never finishes. Returns the process and its worker's id.
 fn endless_build(sandbox: &Sandbox) -> (Child, String) {
     let mut child = sandbox.command(["build"]).spawn().expect("the program starts");
     let worker = loop {
@@ -371,7 +372,7 @@ fn killed_worker_fails_build() {
     sandbox.ok(["store", "verify"]);
 }
 
-/// `node/tests/sandbox.rs` tests the sandbox itself.
+/// The sandbox's restrictions are tested separately, in `node/tests/sandbox.rs`.
 #[test]
 fn worker_enters_sandbox_without_environment() {
     let sandbox = sandbox(ENDLESS, "seconds: 60");
@@ -402,8 +403,8 @@ fn builds_for_others_need_a_sandbox() {
     std::thread::scope(|scope| scope.spawn(on_old_kernel).join().expect("a successful test"));
 }
 
-/// Makes Landlock look absent, as on an old kernel, for this thread and the processes that it
-/// starts.
+/// Makes Landlock appear unavailable, as on an old kernel, for this thread and the processes that
+/// it starts.
 fn hide_landlock() {
     const ENOSYS: u32 = 38;
     let filter = serde_json::json!({ "old": {
@@ -440,7 +441,7 @@ fn programs() -> Sandbox {
     sandbox
 }
 
-/// Returns the files below `directory` that have the given extension and contain `content`.
+/// Returns the files under `directory` that have the given extension and contain `content`.
 fn files(directory: &Path, extension: &str, content: &[u8]) -> BTreeSet<PathBuf> {
     let mut found = BTreeSet::new();
     for entry in std::fs::read_dir(directory).expect("a directory").flatten() {
@@ -497,8 +498,8 @@ fn replaced_archive_is_not_used() {
 
 #[test]
 fn hard_links_count_toward_disk_limit() {
-    // `/out/AAAA` has a size of 400 kB and 300 additional hard links. An archive contains a
-    // separate copy for each link, so its size would be 120 MB.
+    // `/out/AAAA` is 400 kB and has 300 additional hard links. An archive contains a
+    // separate copy for each link, so the archive would be 120 MB.
     let body = format!(
         "(import \"{WASI}\" \"path_open\"
            (func $open (param i32 i32 i32 i32 i32 i64 i64 i32 i32) (result i32)))

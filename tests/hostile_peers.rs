@@ -1,6 +1,7 @@
-//! Honest nodes among hostile ones. The hostile nodes send spam, false heads, wrong archives and
-//! garbage, and flood the protocols of Assize and of libp2p. Valid statements still reach all
-//! honest nodes, invalid data reaches none, and memory use stays within its limit.
+//! Tests of honest nodes in a network that also contains hostile nodes. The hostile nodes send
+//! spam, false heads, wrong archives and garbage, and flood the Assize and libp2p protocols. Valid
+//! statements still reach all honest nodes, invalid data reaches none, and memory use stays within
+//! its limit.
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -44,11 +45,11 @@ const NOW: u64 = 1_800_000_000;
 
 const STEP_TIMEOUT: Duration = Duration::from_secs(120);
 
-/// Maximum memory of this process in bytes. The process runs ten nodes. Each may keep in memory the
+/// Maximum memory usage of this process, in bytes. The process runs ten nodes. Each may buffer the
 /// pieces that it is downloading and uploading.
 const MEMORY_BYTES_MAX: u64 = 512 << 20;
 
-/// Standard protocols of libp2p, which nodes support in addition to those of Assize.
+/// Standard libp2p protocols, which nodes support in addition to Assize's own.
 const PING: StreamProtocol = StreamProtocol::new("/ipfs/ping/1.0.0");
 const IDENTIFY: StreamProtocol = StreamProtocol::new("/ipfs/id/1.0.0");
 const IDENTIFY_PUSH: StreamProtocol = StreamProtocol::new("/ipfs/id/push/1.0.0");
@@ -82,7 +83,7 @@ async fn send_false_responses(
     send(&mut stream, &answer).await
 }
 
-/// Sends the requested number of bytes, but with wrong content.
+/// Sends the requested number of bytes, but with the wrong content.
 async fn send_wrong_piece(mut stream: Stream) -> std::io::Result<()> {
     let request =
         PieceRequest::from_bytes(&receive(&mut stream).await?).map_err(std::io::Error::other)?;
@@ -93,8 +94,8 @@ async fn send_wrong_piece(mut stream: Stream) -> std::io::Result<()> {
     stream.flush().await
 }
 
-/// Keeps opening streams. Sends nothing or too much on some of them. Requests data on others, but
-/// never reads it.
+/// Opens streams continuously. On some streams it sends nothing or too much data. On others it
+/// requests data but never reads the response.
 async fn flood_assize_protocols(
     mut streams: libp2p_stream::Control,
     to: PeerId,
@@ -296,7 +297,7 @@ async fn hostile_nodes_do_not_stop_replication() {
         assert_eq!(node.store.attesters().unwrap(), [alice]);
         assert_eq!(node.store.key_evidence(&alice).unwrap(), []);
     }
-    // This node is connected to one that has the archive.
+    // This node is directly connected to a peer that has the archive.
     let downloader = &honest[2];
     let fetched = timeout(STEP_TIMEOUT, downloader.client.download(nar, size, |_| {}))
         .await
@@ -319,8 +320,8 @@ async fn hostile_nodes_do_not_stop_replication() {
         let banned = node.banned.lock().unwrap();
         assert!(banned.is_disjoint(&honest_ids), "an honest node was banned: {banned:?}");
     }
-    // A rebuild request by a followed attester reaches the last node. That node stores only a
-    // limited number of requests by unknown keys.
+    // A rebuild request from a followed attester reaches the last node. That node stores only a
+    // limited number of requests from unknown keys.
     let request_arrives = async {
         for number in 1.. {
             first
@@ -351,7 +352,7 @@ async fn hostile_nodes_do_not_stop_replication() {
     }
 }
 
-/// An unknown peer, which knows only the address of a node.
+/// An unknown peer, which knows only the node's address.
 struct UnknownPeer {
     streams: libp2p_stream::Control,
     node: PeerId,
@@ -438,8 +439,8 @@ fn record_build(store: &Store, source: &[u8]) -> (Action, Realisation) {
     (action, built)
 }
 
-/// A peer that knows all ids and hashes gets nothing of a private build. If it signs a statement
-/// about the build, it learns the owner's vote, but still gets no data.
+/// A peer that knows all ids and hashes still cannot retrieve any part of a private build. If the
+/// peer signs a statement about the build, it learns the owner's vote, but still gets no data.
 #[tokio::test(flavor = "multi_thread")]
 async fn unknown_peer_gets_only_shared_builds() {
     let node = LocalNode::start(&[], &[]).await;
@@ -482,7 +483,7 @@ async fn unknown_peer_gets_only_shared_builds() {
     assert!(peer.gets(output.nar, output.size).await);
 }
 
-/// Two owners built the same private project, and each received a statement of the other. Their
+/// Two owners built the same private project, and each received a statement from the other. Their
 /// outputs stay private. Actions from peers cannot be used to copy private archives.
 #[test]
 fn proofs_share_nothing() {
@@ -508,7 +509,7 @@ fn proofs_share_nothing() {
     assert!(store.is_shared_action(&action.id()));
 }
 
-/// With `peersOnly`, a node is connected to its configured peers, and refuses all other nodes.
+/// With `peersOnly`, a node connects to its configured peers and refuses all other nodes.
 #[tokio::test(flavor = "multi_thread")]
 async fn private_network_refuses_unknown_nodes() {
     let peer = LocalNode::start(&[], &[]).await;

@@ -41,7 +41,7 @@ fn project_does_not_replace_builtin_program_unnoticed() {
     sandbox.write("build.jsonnet", "{ numbers:: error 'hostile', x: self.numbers }");
     sandbox.fails(&cubes, 3, &["hostile", "--builtin"]);
     sandbox.ok(["run", "--builtin", "numbers.numbers", "--", "cubes"]);
-    // Only root can give a file away.
+    // Only root can change a file's owner.
     if std::os::unix::fs::chown(sandbox.project().join("build.jsonnet"), Some(4720), None).is_ok() {
         sandbox.fails(&cubes, 1, &["belongs to another user"]);
         sandbox.fails(&["eval", "-f", "."], 3, &["hostile"]);
@@ -58,7 +58,7 @@ fn high_exit_codes_are_passed_on() {
 
 #[test]
 fn closed_pipe_ends_program() {
-    // Writes much more than a pipe holds, and ignores all errors.
+    // Writes far more data than fits in a pipe buffer, and ignores all errors.
     let yes = r#"(module
       (import "wasi_snapshot_preview1" "fd_write" (func $write (param i32 i32 i32 i32) (result i32)))
       (memory (export "memory") 1) (data (i32.const 0) "\10\00\00\00\00\10\00\00")
@@ -74,7 +74,7 @@ fn closed_pipe_ends_program() {
     assert_eq!((output.status.code(), output.stderr), (Some(141), vec![]));
 }
 
-/// Returns the tool `files` of stage 0, which copies, joins, links and removes files.
+/// Returns the stage 0 tool `files`, which copies, joins, links and removes files.
 fn files() -> Vec<u8> {
     fs::read(repository().join("packages/stage0/seeds/files.wasm")).expect("the seed")
 }
@@ -111,8 +111,8 @@ fn action_runs_only_while_accepted() {
     bob.sandbox.configure("{}").fails(&["run", action, "--offline"], 10, &["not accepted"]);
 }
 
-/// A shell with `assize` and the installed programs on its `PATH`. The project is the home directory
-/// of the user. It contains the store, whose name needs quotes.
+/// A shell with `assize` and the installed programs on its `PATH`. The project directory doubles as
+/// the user's home directory. It contains the store, whose name must be quoted in shell commands.
 struct Shell(Sandbox);
 
 impl Shell {
@@ -128,7 +128,7 @@ impl Shell {
         Self(sandbox)
     }
 
-    /// Creates a shell in which a program is installed.
+    /// Creates a shell with the given program already installed.
     fn with(name: &str, wasm: &[u8]) -> Self {
         let shell = Self::new();
         shell.0.write_program(name, wasm);
@@ -153,7 +153,7 @@ impl Shell {
         assert!(output.code == code && output.err.contains(message), "{line}\n{output:#?}");
     }
 
-    /// Writes the project with a program that declares `access`.
+    /// Writes a project whose program declares `access`.
     fn declare(&self, name: &str, wasm: &[u8], access: &str) {
         self.0.write_program(name, wasm);
         let text = fs::read_to_string(self.0.project().join("build.jsonnet")).unwrap();
@@ -192,7 +192,7 @@ fn generations_protect_archives_until_deleted() {
 fn installed_programs_need_neither_store_nor_evaluation() {
     let shell = Shell::with("x", &exiting(7));
     shell.0.configure("error 'evaluated'").write("build.jsonnet", "error 'evaluated'");
-    // No other process can open the store, because this one does not serve it.
+    // No other process can open the store, because this process holds it open without serving it.
     let _store = Store::open(shell.0.home(), |_| true).unwrap();
     let line = "timeout 300 sh -ec 'assize list; assize remove x; assize rollback; x --help'";
     assert_eq!(shell.run(line).code, 7);
@@ -267,7 +267,7 @@ fn files_and_pipes_in_arguments_can_be_used() {
     );
     assert_eq!(ok("files copy ~/other/tree copy; files remove ../other/tree; cat copy/sub/c"), "c");
     assert_eq!(ok("ls . ../other"), ".:\na\ncopy\n\n../other:\nb\nnew\n");
-    // The same path exists below the current directory.
+    // Create the same path relative to the current directory.
     ok("mkdir -p .$HOME/other; printf B > .$HOME/other/b");
     assert_eq!(
         ok("files concat /dev/stdout ~/other/b; files concat /dev/stdout .$HOME/other/b"),
@@ -278,9 +278,10 @@ fn files_and_pipes_in_arguments_can_be_used() {
     shell.fails(r"files $'\xff'", 2, "not UTF-8");
 }
 
-/// Returns a program that reads a letter and a path from stdin, and exits with the error number of
-/// a call: `r` opens the file, `w` creates it, `m` renames it, `l` links it, and `d` opens it from a
-/// second descriptor. With `e`, it exits with the number of its environment variables.
+/// Returns a program that reads a letter and a path from stdin, makes a WASI call, and exits with
+/// the resulting error number. The letter selects the call: `r` opens the file, `w` creates it, `m`
+/// renames it, `l` links it, and `d` opens it from a second descriptor. With `e`, the exit code is
+/// the number of environment variables.
 fn intruder() -> Vec<u8> {
     let import = |name: &str, types: &str| {
         format!(
@@ -321,7 +322,7 @@ fn intruder() -> Vec<u8> {
     wat::parse_str(text).expect("the test's own module")
 }
 
-/// Error numbers of WASI.
+/// WASI error numbers.
 const LOOP: i32 = 32;
 const NOENT: i32 = 44;
 const PERM: i32 = 63;
@@ -391,11 +392,12 @@ fn declared_access_needs_agreement() {
         ["w$HOME/.cache/x", "w$HOME/.cache/y", "r$HOME/.notes/a"].map(call),
         [0, NOENT, NOENT]
     );
-    // A symlink at a declared path would grant its target in the next run.
+    // A symlink at a declared path would give the program access to the symlink's target on the
+    // next run.
     shell.declare("x", &intruder(), "{ write: ['~/loot'] }");
     shell.ok("assize upgrade --yes; ln -s .notes link; touch file");
     assert_eq!(["mlink", "mfile"].map(call), [PERM, 0]);
-    // Two variables describe the socket.
+    // The program receives two environment variables that describe the socket.
     shell.declare("x", &intruder(), "{ listen: ['127.0.0.1:0'] }");
     shell.fails("assize upgrade --yes; printf e | x", 2, "accept connections");
     for misleading in [

@@ -1,5 +1,5 @@
 //! Verifies in-toto envelopes (SPEC §12.1) with independent tools. securesystemslib, which in-toto
-//! itself uses, checks the signature. The models of in-toto-attestation check the signed statement.
+//! itself uses, checks the signature. The in-toto-attestation models check the signed statement.
 
 use std::{fs, process::Command};
 
@@ -17,9 +17,9 @@ local tools = assize.tools(assize.source('files.wasm'), assize.source('unpack.wa
 }
 ";
 
-/// Checks the fields that SLSA requires in provenance v1. The models of in-toto-attestation do not
-/// check them, because they are protocol buffers, in which all fields are optional. However, the
-/// models reject unknown fields.
+/// Checks the fields that SLSA requires in provenance v1. The in-toto-attestation models do not
+/// enforce them, because all protocol buffer fields are optional. However, the models reject
+/// unknown fields.
 const CHECK_STATEMENT: &str = r#"
 import json, sys, urllib.parse
 from google.protobuf import json_format
@@ -50,7 +50,7 @@ fn script(text: &str) -> Command {
     command
 }
 
-/// Runs the script from the manual on an envelope.
+/// Verifies an envelope using the script from the manual.
 fn verify(key: &str, envelope: &Value) -> CommandOutput {
     let manual = fs::read_to_string(repository().join("docs/trust.md")).expect("the manual");
     let text = manual.split("```python\n").nth(1).and_then(|rest| rest.split("```").next());

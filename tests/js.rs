@@ -1,7 +1,7 @@
 //! Tests that a node works with an independent implementation of its protocols (SPEC §17).
-//! js-libp2p connects to the node as a peer, and receives its gossip.
+//! js-libp2p connects to the node as a peer, and receives the node's gossip.
 //!
-//! `interop/peer.mjs` is the source code of this peer.
+//! `interop/peer.mjs` implements this peer.
 
 use std::{
     io::{BufRead as _, BufReader},
@@ -22,7 +22,8 @@ use tests::{
     npm::Script,
 };
 
-/// A running `interop/peer.mjs`. It exits when this value is dropped, because its stdin is closed.
+/// A running `interop/peer.mjs`. Dropping this value closes the script's stdin, which causes the
+/// script to exit.
 struct Peer {
     child: Child,
     lines: mpsc::Receiver<String>,
@@ -44,7 +45,7 @@ impl Peer {
         Self { child, lines, _script: script }
     }
 
-    /// Waits for the next event of the peer, which must be `event`.
+    /// Waits for the peer's next event, which must be `event`.
     fn expect_event(&self, event: &str) -> Value {
         let line = self.lines.recv_timeout(STEP_TIMEOUT);
         let line = line.unwrap_or_else(|error| panic!("no `{event}`: {error}"));
@@ -61,7 +62,7 @@ impl Peer {
     }
 }
 
-/// The peer can identify the node, and receives gossip with the signature of the node's owner.
+/// The peer can identify the node, and receives gossip signed by the node's owner.
 #[test]
 fn js_libp2p_peer_receives_new_attestation() {
     let machine = Machine::new(env!("CARGO_BIN_EXE_assize"));

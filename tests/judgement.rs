@@ -9,8 +9,8 @@
 //! * For a policy, the case contains the field `policy`, the roster that the policy refers to, and
 //!   the current time.
 //! * For a verdict, the case also contains the signed statements about one action with the output
-//!   `out`. The secret key of attester `n` consists of 32 bytes with the value `n`, starting with
-//!   1.
+//!   `out`. The secret key of attester `n` consists of 32 bytes with the value `n`. Attesters are
+//!   numbered from 1.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -48,7 +48,7 @@ fn check_roster(text: &str) -> String {
     }
 }
 
-/// Parses the roster of a case and compiles its policy.
+/// Parses a case's roster and compiles its policy.
 fn compile_policy(case: &Value) -> Result<(Roster, Policy), String> {
     let roster = Roster::parse(&case["roster"].to_string()).unwrap();
     let policy = Policy::compile(&case["policy"], &roster, case["now"].as_u64().unwrap());
@@ -183,7 +183,7 @@ fn evidence(case: &Value, statements: &[Signed]) -> Vec<Evidence> {
     evidence
 }
 
-/// Returns the results of earlier checks of execution proofs. Each check is about a different
+/// Returns the results of earlier execution proof checks. Each check covers a different
 /// action, which this machine has also executed.
 fn earlier_checks(case: &Value, voters: &Voters) -> CheckedProofs {
     let mut checked = CheckedProofs::default();

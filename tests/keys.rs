@@ -1,4 +1,5 @@
-//! Keys that are restored, cloned, stolen, encrypted or in ssh-agent, and news that is withheld.
+//! Tests for restored, cloned, stolen and encrypted keys, keys held in ssh-agent, and withheld
+//! news.
 
 use std::{
     fs,
@@ -23,7 +24,7 @@ fn machine() -> Machine {
     machine
 }
 
-/// Returns a shell command with the environment of a machine. `$0` is the program `assize`.
+/// Returns a shell command that runs in the machine's environment. `$0` is the `assize` binary.
 fn shell(machine: &Machine, script: &str) -> Command {
     let assize = machine.sandbox.command([""]);
     let mut shell = Command::new("sh");
@@ -52,7 +53,7 @@ fn send_feed(from: &Machine, to: &Machine) -> String {
     to.sandbox.ok(["attest", "import", &path(from, "feed")])
 }
 
-/// Returns Alice, whose node does not run, and Bob, who trusts her and is her peer.
+/// Returns Alice, whose node is not running, and Bob, who trusts her and is her peer.
 fn alice_and_bob() -> (Machine, Machine) {
     let alice = machine();
     let bob = machine();
@@ -106,7 +107,7 @@ fn copy_of_store_continues_its_feed() {
     assert_accepted(&bob, &["c", "b", "a"]);
 }
 
-/// Rolls a store back to the state before the build of `b`, but leaves the key file untouched.
+/// Rolls a store back to its state before `b` was built, but leaves the key file untouched.
 fn roll_back(alice: &Machine, bob: &Machine) {
     sh(alice, "$0 build a; cp -a $ASSIZE_HOME copy; $0 build b");
     send_feed(alice, bob);
@@ -162,7 +163,7 @@ fn original_stops_signing_when_clone_has_signed() {
     assert_accepted(&bob, &["a", "b"]);
 }
 
-/// The thief has the key from the beginning, and signs a feed of their own from entry 0 on.
+/// The thief has the key from the beginning, and signs a feed of their own starting at entry 0.
 #[test]
 fn revocation_keeps_only_entries_of_owner() {
     let [alice, thief, early, late, deceived] = [(); 5].map(|()| machine());
@@ -173,14 +174,14 @@ fn revocation_keeps_only_entries_of_owner() {
     send_feed(&alice, &early);
     assert!(send_feed(&thief, &early).contains("equivocated"));
     early.wait_for_verdict("a", 10);
-    // This user has only the proof of the equivocation, and no entries.
+    // This user has the equivocation proof, but no feed entries.
     early.sandbox.ok(["attest", "export", "alice", "--from", "9", "-o", "proof"]);
     late.sandbox.ok(["attest", "import", &path(&early, "proof")]);
     send_feed(&thief, &deceived);
     assert_accepted(&deceived, &["c"]);
 
     alice.sandbox.fails(&["key", "revoke", "--now", "--since", "3"], 2, &["does not exist"]);
-    // The owner finds out that the theft was earlier than they thought.
+    // The owner finds out that the theft happened earlier than they thought.
     sh(&alice, "$0 key revoke --now --since 2; $0 key revoke --now --since 1");
     let alice = alice.start();
     let [early, late, deceived] = [early, late, deceived].map(|user| {
@@ -197,7 +198,7 @@ fn revocation_keeps_only_entries_of_owner() {
     early.sandbox.ok(["store", "verify"]);
 }
 
-/// Signs the result of `a` with a time that is three days ago.
+/// Signs the result of `a` with a timestamp three days in the past.
 fn build_in_the_past(alice: &Machine) {
     alice.sandbox.configure("{ attest: false }");
     sh(
@@ -280,7 +281,8 @@ impl Drop for Agent {
     }
 }
 
-/// Runs a command without a terminal, so that it cannot ask for a passphrase. It must fail.
+/// Runs a command without a terminal, so that it cannot ask for a passphrase. Asserts that the
+/// command fails.
 #[track_caller]
 fn assert_locked(machine: &Machine, command: &str, message: &str) {
     let output = run_command(shell(machine, &format!("setsid -w env {command}")));
@@ -298,7 +300,7 @@ fn encrypted_key_signs_with_passphrase_or_agent() {
     assert_locked(&alice, "$0 build a", "ASSIZE_PASSPHRASE_FILE");
     assert_locked(&alice, "$0 node start --watch", "ssh-add");
     assert_locked(&alice, "ASSIZE_PASSPHRASE_FILE=wrong $0 build a", "wrong passphrase");
-    // The node needs no secret.
+    // The node does not need a secret.
     let alice = alice.start();
     sh(&alice, "ASSIZE_PASSPHRASE_FILE=right $0 build a");
     sh(

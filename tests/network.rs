@@ -1,5 +1,5 @@
 //! Tests of network access for programs. The programs are servers that use WASI preview 1, and
-//! their clients are real.
+//! clients connect to them over real sockets.
 
 use std::{
     io::{BufRead as _, BufReader, Read as _, Write as _},
@@ -14,9 +14,9 @@ use tests::{Sandbox, run_command};
 /// Timeout for a step that normally takes less than a second.
 const STEP_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Functions that all test servers use. If a check fails, the program exits with the number of the
-/// step. Memory from address 1024 upwards contains data. Lower addresses are used for I/O vectors
-/// and the results of calls.
+/// Functions that all test servers use. If a check fails, the program exits with the step number.
+/// Memory from address 1024 upwards contains data. Lower addresses are used for I/O vectors and the
+/// results of calls.
 const PRELUDE: &str = r#"
   (import "wasi_snapshot_preview1" "environ_get" (func $environ (param i32 i32) (result i32)))
   (import "wasi_snapshot_preview1" "environ_sizes_get" (func $environ_sizes (param i32 i32) (result i32)))

@@ -15,7 +15,7 @@ use tests::{
 
 const ASSIZE: &str = env!("CARGO_BIN_EXE_assize");
 
-/// Two machines build the same package. A third one receives both attestations, and accepts the
+/// Two machines build the same package. A third machine receives both attestations, and accepts the
 /// output because both of the required votes agree.
 #[test]
 fn third_node_accepts_matching_builds() {
@@ -60,8 +60,7 @@ fn third_node_accepts_matching_builds() {
 fn equivocation_is_detected_by_all_nodes() {
     let (alice, bob, carol) = (Machine::new(ASSIZE), Machine::new(ASSIZE), Machine::new(ASSIZE));
     let mallory = Machine::new(ASSIZE);
-    // Restore the key in a second store. From then on, each store continues the feed in its own
-    // way.
+    // Restore the key in a second store. From then on, each store extends the feed independently.
     mallory.sandbox.build("a");
     let twin = Machine::new(ASSIZE);
     mallory.sandbox.ok(["key", "backup", "backup"]);
@@ -124,7 +123,7 @@ fn node_is_exclusive_and_restarts_after_kill() {
         machine.running.as_mut().expect("the node was started").wait().expect("a process");
     assert_eq!(exit_status.code(), Some(0));
     machine.sandbox.ok(["store", "verify"]);
-    // The sockets of a killed node still exist, but they do not prevent a restart.
+    // A killed node does not remove its sockets, but they do not prevent a restart.
     let mut machine = machine.start();
     machine.kill();
     machine.sandbox.fails(&["node", "status"], 20, &["no node is running"]);
@@ -210,15 +209,15 @@ fn manual_contains_only_tested_commands() {
     assert!(node::net::LISTEN.iter().all(|address| address.contains("/4720")));
 }
 
-/// A node notifies its supervisor when it is ready, while it is alive, and when it stops. It serves
-/// metrics over HTTP.
+/// A node notifies its supervisor when it is ready, periodically while running, and when it stops.
+/// The node also serves metrics over HTTP.
 #[test]
 fn node_notifies_supervisor_and_serves_metrics() {
     let machine = Machine::new(ASSIZE);
     let socket = machine.sandbox.project().join("notify");
     let notifications = std::os::unix::net::UnixDatagram::bind(&socket).expect("a socket");
     notifications.set_read_timeout(Some(STEP_TIMEOUT)).expect("a timeout");
-    // Choose a free port. It is unlikely that another program takes it before the node starts.
+    // Choose a free port. Another program is unlikely to take it before the node starts.
     let metrics =
         std::net::TcpListener::bind("127.0.0.1:0").and_then(|l| l.local_addr()).expect("a port");
     let metrics = metrics.to_string();
@@ -249,7 +248,7 @@ fn node_notifies_supervisor_and_serves_metrics() {
         stream.read_to_string(&mut answer).expect("the node responds");
         answer
     };
-    // Another site cannot read the metrics by letting its name resolve to this address.
+    // Another site cannot read the metrics by pointing its DNS name at this address.
     assert!(get_from("evil.example", "/metrics").starts_with("HTTP/1.1 421 "));
     let get = |path: &str| get_from(&metrics, path);
     let exposition = get("/metrics");
@@ -278,7 +277,7 @@ fn node_notifies_supervisor_and_serves_metrics() {
     for socket in ["node.sock", "store.sock"] {
         assert!(!machine.sandbox.home().join(socket).exists(), "{socket} still exists");
     }
-    // The systemd unit uses only existing commands and flags.
+    // The systemd unit uses only commands and flags that exist.
     let unit = std::fs::read_to_string(repository().join("docs/assize.service")).expect("the unit");
     for line in unit.lines().filter(|line| line.starts_with("Exec")) {
         let words =
@@ -287,7 +286,8 @@ fn node_notifies_supervisor_and_serves_metrics() {
     }
 }
 
-/// If too many commands wait for statements, one more gets the answer that some may be missing.
+/// If too many commands are already waiting for statements, the next command reports that some
+/// statements may be missing.
 #[test]
 fn too_many_sync_waiters_are_refused() {
     let machine = Machine::new(ASSIZE);

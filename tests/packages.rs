@@ -2,8 +2,8 @@
 //! WebAssembly.
 //!
 //! clang is downloaded and compiled to machine code only once, and kept in a persistent directory.
-//! So are jq, xz and QuickJS, which are built again only after a change to their inputs.
-//! Everything else is built again in every test run.
+//! jq, xz and QuickJS are also kept there, and are rebuilt only when their inputs change.
+//! Everything else is rebuilt on every test run.
 
 use std::{
     fs,
@@ -17,8 +17,8 @@ use tests::{
     repository, run_with_stdin,
 };
 
-/// Returns a store that contains clang. It persists between runs, because clang takes a long time
-/// to download and compile.
+/// Returns a store that contains clang. The store persists between runs, because clang takes a long
+/// time to download and compile.
 fn store_with_clang() -> &'static Path {
     static WARM: OnceLock<PathBuf> = OnceLock::new();
     WARM.get_or_init(|| {
@@ -47,9 +47,9 @@ fn store_with_clang() -> &'static Path {
     })
 }
 
-/// Returns a store in which this test run has built the whole package set. The outputs must be
-/// identical to those in `outputs.txt`, which were built on another machine, because they depend
-/// only on their sources.
+/// Returns a store in which this test run has built the whole package set. The outputs depend only
+/// on their sources, so they must match those in `outputs.txt`, which were built on another
+/// machine.
 fn store_with_packages() -> &'static Path {
     static BUILT: OnceLock<PathBuf> = OnceLock::new();
     BUILT.get_or_init(|| {
@@ -170,8 +170,8 @@ fn python_builds() {
     assert_eq!(index.as_object().map(serde_json::Map::len), Some(3));
 }
 
-/// Builds a program from two source files and a header. It is in a separate project, which uses
-/// clang from the package set.
+/// Builds a program from two source files and a header. The program is in a separate project, which
+/// uses clang from the package set.
 #[test]
 fn changed_file_is_compiled_alone() {
     let sandbox = sandbox();
@@ -199,16 +199,16 @@ fn changed_file_is_compiled_alone() {
     sandbox.write("src/add.c", "#include \"add.h\"\nint add(int a, int b) { return a + b; }\n");
     assert_eq!(sandbox.executed("sum"), ["sum", "sum-add", "sum-files", "sum-main"]);
     assert_eq!(sandbox.run(["run", "-q", "sum"]).code, 42);
-    // After a new comment, the file is compiled again. The object file stays the same, so the
-    // program is not linked again.
+    // Adding a comment recompiles the file. The object file stays the same, so the
+    // program is not relinked.
     sandbox
         .write("src/add.c", "#include \"add.h\"\nint add(int a, int b) { return a + b; } // sum\n");
     assert_eq!(sandbox.executed("sum"), ["sum-add", "sum-files"]);
-    // After a change to the code, the file is compiled again, and so the program is linked again.
+    // Changing the code recompiles the file and relinks the program.
     sandbox.write("src/add.c", "#include \"add.h\"\nint add(int a, int b) { return a - b; }\n");
     assert_eq!(sandbox.executed("sum"), ["sum", "sum-add", "sum-files"]);
     assert_eq!(sandbox.run(["run", "-q", "sum"]).code, 38);
-    // After a syntax error, the output contains the compiler's message and its position.
+    // On a syntax error, the output contains the compiler's message and the source location.
     sandbox.write("src/add.c", "int add(int a, int b) { return a }\n");
     sandbox.fails(&["build", "sum"], 100, &["exited with code 1", "add.c:1:", "expected ';'"]);
 }
@@ -217,7 +217,7 @@ fn changed_file_is_compiled_alone() {
 fn compiled_programs_start_in_cwd() {
     let sandbox = sandbox();
     copy_dir(&repository().join("packages"), &sandbox.project().join("packages"));
-    // In C++, with the flags from packages/README.md.
+    // Build a C++ program with the flags from packages/README.md.
     let program = r#"#include <stdio.h>
         #include <sys/stat.h>
         #include <unistd.h>
@@ -290,7 +290,7 @@ fn readme_commands_have_documented_output() {
     let sandbox = sandbox();
     let mut subcommands = Vec::new();
     for command in commands(&readme, &[""]) {
-        // Skip the other command, which runs all tests, including this one.
+        // Skip the other command, which would run the whole test suite, including this test.
         let Some(line) = command.line.strip_prefix("cargo run -q -p cli -- ") else { continue };
         let args = words(line);
         let mut process = sandbox.command(&args);
@@ -303,7 +303,7 @@ fn readme_commands_have_documented_output() {
     assert_eq!(subcommands, ["run", "demo", "build"]);
 }
 
-/// Splits a command line in the same way as a shell, but supports only single quotes.
+/// Splits a command line as a shell would, but supports only single quotes.
 fn words(line: &str) -> Vec<String> {
     let parts = line.split('\'').enumerate();
     let words = parts.flat_map(|(n, part)| match n % 2 {

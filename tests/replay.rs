@@ -1,5 +1,5 @@
-//! Runs every target of `tests/src/fuzz.rs` on all of its seeds, and on a fixed number of corrupted
-//! ones.
+//! Runs every target in `tests/src/fuzz.rs` on all of its seeds, and on a fixed number of corrupted
+//! copies.
 //!
 //! The corrupted inputs depend only on the seeds, so every failure can be reproduced on any
 //! machine. A failure prints its input. Save this input in `fuzz/seeds/<target>/`, and every later
@@ -39,7 +39,7 @@ fn seeds(target: &Target) -> Vec<(String, Vec<u8>)> {
     seeds
 }
 
-/// The seeds for facts and journals contain the evidence of the test vectors. With
+/// The seeds for facts and journals contain the evidence from the test vectors. With
 /// `ASSIZE_BLESS=1`, the test writes missing seeds.
 #[test]
 fn seeds_contain_evidence_of_vectors() {

@@ -1,5 +1,4 @@
-//! Tests that the committed seeds of stage 0 are identical to the results of compiling their source
-//! code.
+//! Tests that the committed stage 0 seeds can be reproduced exactly from source.
 //!
 //! `packages/stage0/REBUILD.md` explains why this matters, and `packages/stage0/rebuild` compiles
 //! the seeds.

@@ -1,6 +1,6 @@
-//! Tests that `SPEC.md` matches the program. Its grammar must describe all test vectors, and its
-//! worked example and the vectors for executions must match real executions. An independent reader,
-//! written from the text, must agree with all vectors.
+//! Tests that `SPEC.md` matches the program. The specification's grammar must describe all test
+//! vectors, and its worked example and the execution vectors must match real executions. An
+//! independent reader, written from the text, must agree with all vectors.
 
 use std::{collections::BTreeMap, fs, path::Path, process::Command, sync::Arc};
 
@@ -97,7 +97,7 @@ fn expected_trace(calls: &str, action: &ActionId) -> Trace {
     Trace::from_bytes(&bytes).expect("a trace")
 }
 
-/// The transcripts were computed from the text of the specification, without an execution.
+/// The transcripts were computed from the specification alone, without executing anything.
 #[tokio::test]
 async fn executions_have_expected_transcripts() {
     let vectors = repository().join("tests/vectors");
@@ -136,8 +136,9 @@ async fn executions_have_expected_transcripts() {
     assert!(executed >= 9, "only {executed} vectors were found");
 }
 
-/// The reader is a separate program, written from `SPEC.md`. It also makes mistakes on purpose, one
-/// at a time. Each must change the result of at least one vector.
+/// The reader is a separate program, written from `SPEC.md`. It can also deliberately misread the
+/// specification, one mistake at a time. Each mistake must change the result of at least one
+/// vector.
 #[test]
 fn vectors_expose_misreadings() {
     let mut command = Command::new(python());

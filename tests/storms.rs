@@ -1,4 +1,4 @@
-//! Tests of nodes in difficult conditions: the network splits and heals, and nodes are killed at
+//! Tests of nodes under adverse conditions: the network splits and heals, and nodes are killed at
 //! arbitrary times.
 
 use std::{
@@ -20,7 +20,7 @@ fn spread(n: u64) -> u64 {
     n.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 32
 }
 
-/// A node is killed at arbitrary times while it downloads an archive and receives statements. It
+/// A node is killed at arbitrary times while downloading an archive and receiving statements. It
 /// loses no data and needs no manual repair.
 #[test]
 fn repeated_kills_lose_no_data() {
@@ -81,8 +81,8 @@ struct Hosts {
 }
 
 impl Hosts {
-    /// Creates a network. Returns `None` if this machine does not allow it, for example because the
-    /// test does not run as root.
+    /// Creates a virtual network. Returns `None` if that is not permitted on this machine, for
+    /// example because the test is not running as root.
     fn new(count: usize) -> Option<Self> {
         static NETWORKS: AtomicUsize = AtomicUsize::new(0);
         let id = format!("az{}n{}", std::process::id(), NETWORKS.fetch_add(1, Ordering::Relaxed));
@@ -139,9 +139,9 @@ impl Drop for PrivateHost {
 }
 
 impl Hosts {
-    /// Adds a host to the private network of host `n`, which becomes its router. Outgoing packets
-    /// have the address of the router, and only responses can enter the private network. Returns
-    /// `None` if the kernel or the machine does not support address translation.
+    /// Adds a host to the private network of host `n`, which acts as the new host's router.
+    /// Outgoing packets carry the router's address, and only responses can enter the private
+    /// network. Returns `None` if the kernel or the machine does not support address translation.
     fn add_private_host(&self, n: usize) -> Option<PrivateHost> {
         let router = &self.names[n - 1];
         let private_host = PrivateHost(format!("{router}h"));
@@ -174,8 +174,8 @@ impl Hosts {
             "add chain ip router out { type nat hook postrouting priority 100 ; }",
         ])?;
         on_router(&["nft", "add rule ip router out oifname eth0 masquerade"])?;
-        // Drop packets of new connections instead of rejecting them, because a rejection would end
-        // the attempt to establish a direct connection.
+        // Drop packets for new connections instead of rejecting them, because a rejection would
+        // abort the attempt to establish a direct connection.
         for hook in ["input", "forward"] {
             let chain =
                 format!("add chain ip router {hook} {{ type filter hook {hook} priority 0 ; }}");
@@ -199,8 +199,8 @@ fn ip(args: &[&str]) -> Option<()> {
     done.success().then_some(())
 }
 
-/// The network splits into two halves, and statements are signed in both of them. After the network
-/// heals, all nodes have all statements. Without network namespaces, the nodes of one half are
+/// The network splits into two halves, and statements are signed in each half. After the network
+/// heals, all nodes have all statements. Without network namespaces, the nodes in one half are
 /// suspended instead.
 #[test]
 fn healed_network_delivers_all_statements() {
@@ -300,8 +300,8 @@ fn unreachable_node_is_reached_through_relay() {
 }
 
 /// Two nodes, each behind a router that blocks new connections, connect directly with the help of a
-/// third node. They exchange an archive that is too large for a relayed connection. The test needs
-/// network namespaces and address translation in the kernel.
+/// third node. The two nodes then exchange an archive that is too large for a relayed connection.
+/// The test needs network namespaces and address translation in the kernel.
 #[test]
 fn nodes_behind_routers_connect_directly() {
     let Some(hosts) = Hosts::new(3) else {

@@ -1,5 +1,5 @@
 //! Runs the commands in `docs/trust.md` for three people, each with their own store, and tests
-//! other commands for keys and trust.
+//! the other key and trust commands.
 
 use std::{collections::BTreeMap, fs, path::PathBuf, process::Command};
 
@@ -97,7 +97,7 @@ impl Workspace {
         .unwrap();
     }
 
-    /// Attests that an action produced an invented output. The statement is added to the feed in
+    /// Attests that an action produced a fabricated output. The statement is added to the feed in
     /// `file`, or replaces its last entry if `replace_last` is set.
     fn forge(&self, person: &str, action: ActionId, file: &str, replace_last: bool) {
         let mut feed = self.statements(file);
@@ -108,7 +108,7 @@ impl Workspace {
         self.forge_output(person, action, file, feed, (Name::out(), &lie));
     }
 
-    /// Attests that an action produced `output`, which consists of a name and an invented archive.
+    /// Attests that an action produced `output`, which consists of a name and a fabricated archive.
     /// Writes the feed with the new statement to `file`.
     fn forge_output(
         &self,
@@ -230,15 +230,14 @@ fn attested_graph_is_resolved_without_builds() {
     assert_eq!(workspace.ok("carol", "assize why --all b"), known);
 }
 
-/// Returns the action of an attribute, as a person sees it.
+/// Returns an attribute's action, as seen by `person`.
 fn action_of(workspace: &Workspace, person: &str, attribute: &str) -> ActionId {
     let why = workspace.shell(person, &format!("assize why {attribute} --json"));
     let why: serde_json::Value = serde_json::from_str(&why.out).unwrap();
     why["data"]["action"].as_str().unwrap().parse().unwrap()
 }
 
-/// A statement about an output that the action does not have is neither a vote nor a reason to
-/// stop.
+/// A statement about an undeclared output neither counts as a vote nor stops the build.
 #[test]
 fn statement_about_other_output_does_not_stop_build() {
     let workspace = Workspace::new(PROJECT);
@@ -313,7 +312,8 @@ fn tested_policy_gives_verdict_of_active_policy() {
     assert_eq!(workspace.shell("carol", "assize why a").code, 0);
 }
 
-/// The makers of programs that builds execute are listed, because all builders trust them.
+/// Checks that the report lists who made each program that a build runs, because every builder
+/// implicitly trusts those parties.
 #[test]
 fn makers_of_executed_programs_can_deceive() {
     let workspace = Workspace::new(PROJECT);
@@ -413,7 +413,7 @@ fn preset_does_not_replace_edited_configuration() {
     assert!(refused.err.contains("was written by hand"), "{}", refused.err);
 }
 
-/// Builds can be unsigned because of a crash or the configuration. They can be signed later, but
+/// A crash or a configuration setting can leave builds unsigned. They can be signed later, but
 /// only once.
 #[test]
 fn unsigned_builds_are_signed_once_later() {

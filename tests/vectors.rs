@@ -102,7 +102,7 @@ fn id(kind: &str, bytes: &[u8]) -> Option<String> {
 }
 
 /// Returns an error if an item in an evidence file is invalid. The error contains the number of
-/// valid items before it.
+/// valid items that precede the invalid one.
 fn check_evidence(bytes: &[u8]) -> Result<(), String> {
     let items = protocol::evidence::read(bytes).map_err(|e| error_chain(&e))?;
     for (n, item) in items.enumerate() {
@@ -112,7 +112,7 @@ fn check_evidence(bytes: &[u8]) -> Result<(), String> {
     Ok(())
 }
 
-/// The digest in a head is the digest of the proofs in the corresponding response (SPEC §17.1).
+/// Checks that the digest in a head matches the proofs in the corresponding response (SPEC §17.1).
 #[test]
 fn head_contains_digest_of_proofs() {
     let read_response = |name: &str| {

@@ -36,8 +36,8 @@ fn action_of(machine: &Machine, attribute: &str) -> String {
 }
 
 /// A node that needs more votes requests a rebuild. A rebuilder that trusts this node's key
-/// executes all builds, starting with the leaves. It obtains the actions from the node that has
-/// built them.
+/// executes all builds, starting with the leaves. The rebuilder obtains the actions from the node
+/// that has built them.
 #[test]
 fn rebuild_request_gets_missing_votes() {
     let alice = machine(&[]).start();
@@ -56,7 +56,7 @@ fn rebuild_request_gets_missing_votes() {
     assert!(output.err.contains("asking rebuilders to build"), "{}", output.err);
     let names: Vec<_> = (0..2).map(|_| bob.wait_for_event("rebuilt")["name"].clone()).collect();
     assert_eq!(names, ["large", "small"]);
-    // Rebuild requests by unknown keys are ignored.
+    // Rebuild requests from unknown keys are ignored.
     let erin = machine(&[("alice", &alice)]).start();
     erin.sandbox.ok(["peer", "add", &bob.address]);
     erin.sandbox.configure("{ policy: { rule: { atLeast: 2, of: ['alice', 'self'] } } }");
@@ -67,7 +67,7 @@ fn rebuild_request_gets_missing_votes() {
     assert_eq!(list.lines().count(), 2, "{list}");
 }
 
-/// A single command adds the vote of this machine. Actions that have already been executed are not
+/// A single command adds this machine's vote. Actions that have already been executed are not
 /// executed again.
 #[test]
 fn rebuild_command_adds_vote() {
@@ -144,8 +144,8 @@ fn single_output(nar: NarHash, size: u64) -> Outputs {
     [(Name::out(), Output { nar, size })].into()
 }
 
-/// Invented and copied results are detected. Failures are attested, but never accepted. Executions
-/// that exceed the limits are not attested.
+/// Fabricated and copied results are detected. Failures are attested, but never accepted.
+/// Executions that exceed the limits are not attested.
 #[test]
 fn false_attestations_are_detected() {
     let alice = machine(&[]).start();
@@ -154,7 +154,7 @@ fn false_attestations_are_detected() {
     let (a, b) = (action_of(&alice, "a"), action_of(&alice, "b"));
     let mallory = machine(&[]);
     let parse_action = |text: &str| text.parse::<ActionId>().expect("an action");
-    // The first result is invented, the second one is copied.
+    // The first result is fabricated, and the second is copied.
     mallory.attest(parse_action(&a), single_output(NarHash::from_archive(b"a lie"), 9), None);
     let copied =
         alice.store().realisation(&parse_action(&b)).expect("known").expect("built").outputs;
@@ -210,18 +210,19 @@ fn false_attestations_are_detected() {
     assert_message(&format!(
         "✘ {uncaught_action} fails: step 1 (`program`) trapped: uncaught exception (signed)"
     ));
-    // The memory of the engine holds the exceptions, so this limit belongs to the machine.
+    // Exceptions are stored in the engine's memory, so this limit is machine-specific.
     assert_message(&format!(
         "! {exceptions_action} is refused: step 1 (`program`) reached the memory limit of"
     ));
-    // The maximum depth of the stack depends on the engine, so a stack overflow does not prove that
+    // The maximum stack depth depends on the engine, so a stack overflow does not prove that
     // the action always fails.
     assert_message(&format!("! {recursing_action} is refused: step 1 (`program`) trapped: "));
     let own = bob.sandbox.ok(["attest", "list", "self"]);
     assert_eq!(own.lines().count(), 5, "{own}");
     assert!(own.contains(&format!("{failing_action} failed in step 1 with exit code 7")), "{own}");
     assert!(own.contains(&format!("{trapping_action} failed in step 1 with a trap")), "{own}");
-    // A second run signs nothing new. The attested failure does not make the action accepted.
+    // A second run signs nothing new. The attested failure does not cause the action to be
+    // accepted.
     bob.sandbox.ok(["watch", "--once", "--seconds", "1", "--memory", "64"]);
     assert_eq!(bob.sandbox.ok(["attest", "list", "self"]).lines().count(), 5);
     assert_eq!(bob.sandbox.run(["why", &failing_action.to_string()]).code, 10);
@@ -249,7 +250,7 @@ fn false_attestations_are_detected() {
         &["no connected node has a log"],
     );
 
-    // The name of an attester and the package patterns limit which actions are rebuilt.
+    // The attester name and the package patterns limit which actions are rebuilt.
     let carol = machine(&[("alice", &alice), ("mallory", &mallory)]);
     let filtered =
         carol.sandbox.run(["watch", "alice", "--package", "[!b]", "--package", "a*", "--once"]);
@@ -271,7 +272,7 @@ fn false_attestations_are_detected() {
     dan.sandbox.fails(&["watch", "--hours", "7"], 2, &["expected two different UTC hours"]);
 }
 
-/// Adds an input to an action. `is_source` says that no action produced it.
+/// Adds an input to an action. `is_source` indicates that no action produced the input.
 fn with_input(action: Action, name: &str, nar: NarHash, is_source: bool) -> Action {
     let Action::Build(mut build) = action else { panic!("not a build") };
     let name = Name::new(name).expect("a name");
@@ -283,7 +284,7 @@ fn with_input(action: Action, name: &str, nar: NarHash, is_source: bool) -> Acti
 }
 
 /// Mallory knows the hash of a private archive on Bob's machine. She cannot make him execute an
-/// action that tells its content.
+/// action that reveals the archive's contents.
 #[test]
 fn action_with_private_input_is_refused() {
     let (bob, mallory) = (machine(&[]), machine(&[]));
@@ -309,8 +310,9 @@ fn action_with_private_input_is_refused() {
     assert_eq!(bob.sandbox.ok(["attest", "list", "self"]).lines().count(), 1);
 }
 
-/// Mallory names endless actions as the origin of an input. Bob tries the action again later, when
-/// others may have said more. Inputs are executed only while the configuration allows it.
+/// Mallory claims that non-terminating actions produced an action's input. Bob retries the action
+/// later, when more statements may have arrived. Inputs are built only within the configured
+/// budget.
 #[test]
 fn false_origins_only_delay_an_action() {
     let (alice, mallory) = (machine(&[]), machine(&[]));
@@ -334,8 +336,8 @@ fn false_origins_only_delay_an_action() {
     assert_eq!(bob.sandbox.ok(["attest", "list", "self"]), "");
 }
 
-/// A fetch accepts only the file with the hash in its derivation, no matter how many attesters
-/// agree on a different file.
+/// A fetch accepts only the file that matches the hash in its derivation, no matter how many
+/// attesters agree on a different file.
 #[test]
 fn fetch_refuses_wrong_file_despite_votes() {
     let hash = blake3::hash(b"the expected file");
@@ -358,7 +360,7 @@ fn fetch_refuses_wrong_file_despite_votes() {
     };
     let [mallory, alice] = [(); 2].map(|()| machine(&[]));
     let right = attest_content(&alice, b"the expected file");
-    // Candidates are tried in the order of their hashes, so the wrong one comes first.
+    // Candidates are tried in hash order, so the wrong one comes first.
     let wrong = (0_u32..).map(|n| n.to_le_bytes()).find(|content| {
         let archive = nar::dump_file(Vec::new(), false, 4, &content[..]).expect("an archive");
         NarHash::from_archive(&archive) < right
@@ -392,7 +394,7 @@ fn fetch_refuses_wrong_file_despite_votes() {
     // attests it.
     let own = dave.sandbox.ok(["attest", "list", "self"]);
     assert!(own.contains(&format!("{} gave out", fetch.id())), "{own}");
-    // A rebuilder downloads nothing that only unknown keys name.
+    // A rebuilder never downloads an archive that is attested only by unknown keys.
     let erin = machine(&[]);
     erin.sandbox.ok(["peer", "add", &mallory.address]);
     let fetch_action = fetch.id().to_string();
@@ -402,7 +404,8 @@ fn fetch_refuses_wrong_file_despite_votes() {
         &["no attester in the roster has the file"],
     );
     assert!(!erin.store().contains(&wrong));
-    // It also downloads the file from a peer that has the correct one, and removes wrong files.
+    // A rebuilder also downloads the correct file from a peer that has it, and discards incorrect
+    // files.
     let bob = machine(&[("mallory", &mallory), ("alice", &alice)]);
     let output = bob.sandbox.run(["attest", "rebuild", &fetch_action]);
     assert_eq!(

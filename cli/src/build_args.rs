@@ -1,4 +1,4 @@
-//! The options of commands that build packages.
+//! Options for commands that build packages.
 
 use std::{
     path::{Path, PathBuf},
@@ -45,7 +45,7 @@ pub(crate) struct BuildArgs {
 
     /// Let other nodes download the package with its sources and dependencies, and sign the build
     ///
-    /// This cannot be undone. Without this option, packages are private, unless the setting `share`
+    /// This cannot be undone. Without this option, packages are private, unless the `share` setting
     /// names a directory that contains the project.
     #[arg(long)]
     pub(crate) share: bool,
@@ -66,7 +66,8 @@ impl BuildArgs {
         let share = self.share || root.is_some_and(|root| config.shares(root));
         let key = match config.attests() {
             true if share => Some(context.unlocked_key()?),
-            // A private build is signed only if others have built it, which is worth no question.
+            // A private build is signed only if others have built it too. That possibility alone
+            // does not justify prompting for a passphrase.
             true => Some(signing::unlock_silently(context.key()?)?),
             false => None,
         };

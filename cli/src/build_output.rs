@@ -32,7 +32,7 @@ pub(crate) struct OutputArgs {
 }
 
 impl OutputArgs {
-    /// Returns an error if the directory for the output already exists. Called before the build,
+    /// Returns an error if the output directory already exists. Called before the build,
     /// which can take a long time.
     pub(crate) fn check(&self) -> Result<(), CliError> {
         match self.output.as_ref().filter(|to| to.symlink_metadata().is_ok()) {

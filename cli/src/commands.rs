@@ -51,7 +51,7 @@ const EXAMPLES: &str = examples!("assize demo", "assize build lua");
 /// A build system and package manager that only executes WebAssembly
 ///
 /// Packages are written in Jsonnet. Compilers and programs are wasm modules.
-/// A build sees only its inputs, so it gives the same bytes on every machine.
+/// A build sees only its inputs, so it produces the same bytes on every machine.
 #[derive(clap::Parser, Debug)]
 #[command(
     name = "assize",
@@ -77,7 +77,7 @@ pub(crate) struct Cli {
     #[arg(long, global = true, value_enum, default_value_t = Colour::Auto, value_name = "WHEN")]
     color: Colour,
 
-    /// Directory of the store [default: $ASSIZE_HOME, or `assize` in the user's data directory]
+    /// Store directory [default: $ASSIZE_HOME, or `assize` in the user's data directory]
     #[arg(long, global = true, value_name = "DIR")]
     home: Option<PathBuf>,
 }
@@ -138,7 +138,8 @@ impl Cli {
         let matches = command.try_get_matches_from_mut(std::env::args_os());
         match matches.and_then(|matches| Ok((Self::from_arg_matches(&matches)?, matches))) {
             Ok((cli, matches)) => cli.run(&Hints::new(&command, &matches)),
-            // Help is an error, too. Its layout is not computed for other commands.
+            // Clap reports `--help` as an error, too. Lay out the help only here, so that ordinary
+            // commands avoid the cost.
             Err(error) => {
                 report_clap_error(&manual::help_command().try_get_matches().err().unwrap_or(error))
             }
@@ -163,9 +164,9 @@ impl Cli {
     }
 }
 
-/// Prints the requested help, or reports an error in the command line.
+/// Prints the requested help, or reports a usage error.
 fn report_clap_error(error: &clap::Error) -> ExitCode {
-    // Ignore any `--json` after `--`, because it is an argument of the program to run.
+    // Ignore any `--json` after `--`, because it belongs to the program being run.
     let json = std::env::args_os().take_while(|arg| arg != "--").any(|arg| arg == "--json");
     if !(json && error.use_stderr()) {
         error.exit();

@@ -39,10 +39,11 @@ pub(crate) struct Context {
 
 impl Context {
     pub(crate) fn new(home: Option<PathBuf>, json: bool, quiet: bool) -> Result<Self, CliError> {
-        // The user may have no home directory. Then, the store needs a name.
+        // The user may have no home directory, in which case the store path must be given
+        // explicitly.
         let strategy = etcetera::choose_base_strategy();
-        // Read the variable here, because clap would list `--home` as required in the usage line if
-        // it read the variable itself.
+        // Read `ASSIZE_HOME` manually. If clap handled this variable, the usage line would list
+        // `--home` as required.
         let named = || std::env::var_os("ASSIZE_HOME").filter(|h| !h.is_empty()).map(PathBuf::from);
         let home = match (home.or_else(named), &strategy) {
             (Some(home), _) => std::path::absolute(home)?,
@@ -52,8 +53,8 @@ impl Context {
                     .hint("choose a directory for the store with `--home DIR`"));
             }
         };
-        // A configuration file in the store's directory replaces the user's, so that each store can
-        // have its own settings.
+        // A configuration file in the store's directory replaces the per-user file, so that each
+        // store can have its own settings.
         let own = home.join("config.jsonnet");
         let config_file = match strategy {
             Ok(strategy) if !own.exists() => strategy.config_dir().join("assize/config.jsonnet"),
@@ -69,7 +70,7 @@ impl Context {
         })
     }
 
-    /// Opens the store, side by side with other commands.
+    /// Opens the store, which other commands can use concurrently.
     pub(crate) fn store(&self) -> Result<Arc<Store>, CliError> {
         let context = self.clone();
         let store = Store::join(&self.home, move |event| context.tell_store_event(&event));
@@ -92,7 +93,8 @@ impl Context {
 
     /// Prints the problems that were found and repaired in the store.
     pub(crate) fn tell_repairs(&self, notices: &[Notice]) {
-        // After an update that changes the format of actions, there can be thousands of these.
+        // After an update that changes the format of actions, there can be thousands of
+        // unknown-fact notices.
         let (unknown, others): (Vec<_>, Vec<_>) =
             notices.iter().partition(|notice| matches!(notice, Notice::UnknownFact { .. }));
         if !unknown.is_empty() {
@@ -127,12 +129,13 @@ impl Context {
         }
     }
 
-    /// Creates the directory of the store, and checks that no other user can change it.
+    /// Creates the store directory and checks that no other user can modify it.
     pub(crate) fn create_home(&self) -> Result<(), CliError> {
         store::create_home(&self.home).map_err(|e| self.open_error(&e))
     }
 
-    /// Opens the store for a node, which serves it to all commands. Fails if a node is running.
+    /// Opens the store for a node, which serves it to all commands. Fails if a node is already
+    /// running.
     pub(crate) fn serve_store(&self) -> Result<(Arc<Store>, store::Service), CliError> {
         let store = Store::take_over(&self.home, |event| self.tell_store_event(&event));
         let store = Arc::new(store.map_err(|e| self.open_error(&e))?);
@@ -349,7 +352,7 @@ impl Context {
     }
 }
 
-/// Returns the name of a root for messages: its attribute, or the name of the derivation if the
+/// Returns a root's display name: its attribute, or the name of the derivation if the
 /// root is the top-level value of the file.
 pub(crate) fn label(root: &Root, evaluation: &Evaluation) -> String {
     if !root.attribute.is_empty() {

@@ -1,4 +1,4 @@
-//! The dashboard: pages about the node, for a browser on the same machine.
+//! The dashboard: a web interface to the node, served to browsers on the same machine.
 //!
 //! ```text
 //! browser ─▶ guard.rs (host, origin, token) ─▶ dashboard.rs ─▶ views/* ─▶ page.rs, plot.rs
@@ -8,9 +8,9 @@
 //!
 //! The dashboard listens only on the loopback interface. It answers only requests that contain the
 //! token, which the owner obtains through the control socket. The dashboard and the commands
-//! describe verdicts and disagreements with the same code. All pages work without JavaScript, which
-//! is only used to refresh them. Only one kind of request has a side effect: it downloads outputs
-//! for a comparison.
+//! share the code that describes verdicts and disagreements. All pages work without JavaScript,
+//! which is only used to refresh them. Only one kind of request has a side effect: it downloads
+//! outputs for a comparison.
 
 mod guard;
 mod listener;
@@ -63,7 +63,7 @@ use crate::{
 /// Maximum number of open connections.
 const CONNECTIONS_MAX: usize = 64;
 
-/// Maximum number of pages that are rendered at the same time. Additional requests wait.
+/// Maximum number of pages rendered concurrently. Additional requests wait.
 const PAGES_RENDERED_MAX: usize = 4;
 
 /// Timeout for a request. Downloads are exempt.
@@ -90,7 +90,8 @@ struct DashboardState {
 type SharedState = State<Arc<DashboardState>>;
 
 impl Dashboard {
-    /// Binds the dashboard to a loopback address, or to a random one if `address` is `None`.
+    /// Binds the dashboard to the given loopback address, or to a random loopback address if
+    /// `address` is `None`.
     pub(crate) async fn bind(address: Option<SocketAddr>) -> Result<Self, CliError> {
         if let Some(address) = address.filter(|address| !address.ip().is_loopback()) {
             return Err(CliError::new(
@@ -159,7 +160,7 @@ impl Dashboard {
 
 /// Listens on a free port of a random loopback address.
 ///
-/// Browsers send the cookies of an address to all of its ports. At 127.0.0.1, every other local
+/// Browsers send a host's cookies to all of its ports. On 127.0.0.1, every other local
 /// server that the user visits would receive the token.
 async fn bind_to_random_address() -> io::Result<TcpListener> {
     let mut octets = [0; 3];
@@ -336,7 +337,7 @@ async fn show_disagreement(State(shown): SharedState, Path(action): Path<String>
     shown.page(make).await
 }
 
-/// Downloads the outputs of a disagreement, then shows their differences.
+/// Downloads the disputed outputs, then shows their differences.
 async fn download(State(shown): SharedState, Path(action): Path<String>) -> Response {
     let downloaded = async {
         let action = page::parse(&action)?;

@@ -64,7 +64,7 @@ pub(crate) fn equivocations(
     Ok(found)
 }
 
-/// Returns the name of a severity, as accepted by `--severity`.
+/// Returns the name of a severity level, as accepted by `--severity`.
 pub(crate) fn severity_name(severity: Severity) -> &'static str {
     match severity {
         Severity::Dissent => "dissent",

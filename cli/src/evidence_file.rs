@@ -42,7 +42,8 @@ pub(crate) fn export_feeds(
     Ok(count)
 }
 
-/// Returns the statements about `actions`, and the evidence against their keys and against `keys`.
+/// Returns the statements about `actions`, and the evidence against the keys that signed them and
+/// against `keys`.
 pub(crate) fn collect(
     store: &Store,
     actions: impl IntoIterator<Item = ActionId>,

@@ -59,8 +59,8 @@ impl From<Code> for ExitCode {
     }
 }
 
-/// Runs `main`, and returns [`Code::Internal`] if it panics. By default, the exit code would be
-/// 101, which also means that a build timed out. The panic has already printed its message.
+/// Runs `main`, and returns [`Code::Internal`] if it panics. Rust's default exit code for a panic,
+/// 101, is already used for build timeouts. The panic has already printed its message.
 pub(crate) fn catch_panic(main: fn() -> ExitCode) -> ExitCode {
     std::panic::catch_unwind(main).unwrap_or_else(|_| Code::Internal.into())
 }
@@ -129,8 +129,8 @@ impl CliError {
         self
     }
 
-    /// Completes the commands in the hint. A full disk replaces the hint, because it can make any
-    /// step fail.
+    /// Adds the missing arguments to the commands in the hint. If the disk is full, replaces the
+    /// hint instead, because a full disk can make any step fail.
     pub(crate) fn complete_hint(mut self, hints: &Hints) -> Self {
         // Errors from other processes arrive as text.
         let (text, _) = self.summary();
@@ -210,7 +210,7 @@ impl From<store::LookupError> for CliError {
     }
 }
 
-/// Converts an error from a lookup in the store.
+/// Converts an error from a store lookup.
 fn lookup_error(error: &store::LookupError) -> CliError {
     match error {
         // This error already says what to do, so it needs no hint.
@@ -391,7 +391,7 @@ impl From<trust::resolve::ResolveError<store::LookupError>> for CliError {
 /// Maximum length of a log line in the error message of a failed build, in characters.
 const LOG_LINE_CHARS_MAX: usize = 240;
 
-/// Converts the error from a failed build or fetch.
+/// Converts a build or fetch failure into a `CliError`.
 pub(crate) fn execution_error(failed: &node::realise::Failed) -> CliError {
     use node::{
         build::{BuildError, Failure},

@@ -1,11 +1,12 @@
-//! Completes the commands in hints with the project and the packages from the command line, so that
-//! they work when they are pasted.
+//! Adds the project and packages from the command line to the commands that hints suggest, so that
+//! the user can paste those commands unchanged.
 
 use clap::{Arg, ArgMatches, Args as _, Command, parser::ValueSource};
 
 use crate::context::Project;
 
-/// The commands in hints that evaluate a project, and the maximum number of packages for each.
+/// The suggested commands that evaluate a project, each with the maximum number of packages to pass
+/// to it.
 const COMMANDS: [(&str, usize); 7] = [
     ("assize audit show", 1),
     ("assize build", usize::MAX),
@@ -16,7 +17,8 @@ const COMMANDS: [(&str, usize); 7] = [
     ("assize why", 1),
 ];
 
-/// The parts of the command line that hints repeat. Each word is quoted, and begins with a space.
+/// The parts of the command line that are copied into hints. Each word is quoted, and begins with a
+/// space.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Hints {
     project: String,
@@ -53,7 +55,7 @@ impl Hints {
         hints
     }
 
-    /// Completes each command between backticks.
+    /// Adds the missing arguments to each command enclosed in backticks.
     pub(crate) fn complete(&self, hint: &str) -> String {
         let parts = hint.split('`').map(|part| self.command(part).unwrap_or_else(|| part.into()));
         parts.collect::<Vec<_>>().join("`")
@@ -69,17 +71,18 @@ impl Hints {
         let is_usable = |package: &&String| name != "assize build" || !package.starts_with(" act:");
         let packages =
             self.packages.iter().filter(is_usable).take(if has_package { 0 } else { max });
-        // An option such as `--wait` would take a package after it as its value.
+        // Put the packages first. Otherwise, an option such as `--wait` would consume a package
+        // name as its value.
         Some(format!("{name}{}{}{rest}", self.project, packages.cloned().collect::<String>()))
     }
 }
 
-/// Returns the placeholder for the value of an argument, such as `ATTR`.
+/// Returns the placeholder for an argument's value, such as `ATTR`.
 pub(crate) fn value_name(arg: &Arg) -> &str {
     arg.get_value_names().and_then(<[_]>::first).map_or("", |name| name.as_str())
 }
 
-/// Quotes a word if it contains characters that have a meaning for the shell.
+/// Quotes a word if it contains shell metacharacters.
 pub(crate) fn quote(word: &str) -> String {
     let is_plain = |c: char| c.is_ascii_alphanumeric() || "_-+./:".contains(c);
     match !word.is_empty() && word.chars().all(is_plain) {

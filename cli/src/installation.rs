@@ -1,4 +1,4 @@
-//! The steps that the commands for installed programs share: evaluating packages, asking for
+//! Steps shared by the commands that manage installed programs: evaluating packages, asking for
 //! permissions, building, and reporting the changes.
 
 use std::{
@@ -24,13 +24,13 @@ use crate::{
     output, program, target,
 };
 
-/// Maximum length of the description of an installed program, in characters.
+/// Maximum length of an installed program's description, in characters.
 const DESCRIPTION_CHARS_MAX: usize = 200;
 
-/// The options of commands that install programs.
+/// Options for commands that install programs.
 #[derive(clap::Args, Debug)]
 pub(crate) struct InstallArgs {
-    /// Agree to all access that the packages declare, without asking
+    /// Grant all access that the packages declare, without asking
     #[arg(short, long)]
     yes: bool,
 
@@ -47,7 +47,7 @@ pub(crate) struct Candidate {
     evaluation: Evaluation,
 }
 
-/// Packages, by the names of their commands.
+/// Packages, keyed by command name.
 pub(crate) type Candidates = BTreeMap<Name, Candidate>;
 
 impl Candidate {
@@ -68,7 +68,8 @@ impl Candidate {
         &self.evaluation.roots[0]
     }
 
-    /// Returns the default name of the command: that of the chosen program, or of the derivation.
+    /// Returns the default command name, which is the name of the chosen program or, failing that,
+    /// the derivation name.
     pub(crate) fn name(&self) -> Name {
         let stem =
             self.from.program.as_ref().and_then(|path| Path::new(path).file_stem()?.to_str());
@@ -92,8 +93,9 @@ impl Candidate {
 }
 
 impl InstallArgs {
-    /// Builds and compiles programs, after the user has agreed to the access that the `installed`
-    /// versions do not have. The returned store protects the archives while it is open.
+    /// Builds and compiles programs, once the user has approved any access beyond what the
+    /// `installed` versions already have. The archives are protected from garbage collection while
+    /// the returned store is open.
     pub(crate) fn build(
         &self,
         context: &Context,
@@ -127,7 +129,7 @@ impl InstallArgs {
         Ok((store, programs))
     }
 
-    /// Fails unless the user agrees to the new permissions of a package.
+    /// Fails unless the user approves a package's new permissions.
     fn ask(
         &self,
         context: &Context,
@@ -165,12 +167,12 @@ impl Context {
     }
 }
 
-/// Returns the directories in the variable `PATH`.
+/// Returns the directories listed in `PATH`.
 pub(crate) fn search_path() -> Vec<PathBuf> {
     env::var_os("PATH").map(|path| env::split_paths(&path).collect()).unwrap_or_default()
 }
 
-/// Returns the beginning of a hash.
+/// Returns the first few characters of a hash.
 pub(crate) fn short(nar: &NarHash) -> String {
     nar.to_string()[..16].to_owned()
 }

@@ -1,4 +1,5 @@
-//! Starts an installed program for its launcher. All arguments of the user belong to the program.
+//! Starts an installed program on behalf of its launcher. All user-supplied arguments are passed to
+//! the program.
 
 use std::{
     env,
@@ -66,7 +67,8 @@ fn run(
             context.tell(&format!("compiling `{name}` to machine code, which is needed only once"));
         }
     };
-    // Unlike `Context::block_on`, this lets Ctrl-C kill the process. Shells stop a loop only then.
+    // Unlike `Context::block_on`, this lets Ctrl-C kill the process. A shell breaks out of a loop
+    // only if the process was killed by the signal.
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let code = runtime.block_on(profile.code(&program, compiling)).map_err(cannot_start)?;
     let ended = runtime.block_on(node::run::run(&code, grants, || {}));
@@ -85,7 +87,7 @@ fn run(
     code
 }
 
-/// Returns the paths with which a program could steal the key or take control of Assize.
+/// Returns the paths that a program could use to steal the key or take control of Assize.
 fn own_files(context: &Context) -> Vec<PathBuf> {
     let mut paths = vec![context.home.clone(), context.config_file().into()];
     paths.extend(env::current_exe());

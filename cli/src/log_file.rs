@@ -6,7 +6,8 @@ use std::{
     path::{Path, PathBuf},
 };
 
-/// Maximum size of the file, in bytes. A larger file is renamed to `FILE.1`, and a new one begins.
+/// Maximum size of the file, in bytes. A larger file is renamed to `FILE.1`, and a new one is
+/// started.
 const LOG_BYTES_MAX: u64 = 8 << 20;
 
 pub(crate) struct LogFile {

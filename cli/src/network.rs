@@ -24,7 +24,7 @@ use crate::{
     output,
 };
 
-/// Capacity of the channel for commands to a node.
+/// Capacity of a node's command channel.
 pub(crate) const COMMAND_CAPACITY: usize = 64;
 
 /// Maximum time for a temporary node to shut down.
@@ -34,10 +34,11 @@ const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);
 /// statements in the store.
 const SYNC_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The temporary node of this process. A second one would have the same peer id.
+/// This process's temporary node. There is at most one, because a second node would have the same
+/// peer id.
 static LOCAL_NODE: Mutex<Option<mpsc::WeakSender<Command>>> = Mutex::new(None);
 
-/// Signs a rebuild request for these actions. The number of the request is the current time, so
+/// Signs a rebuild request for these actions. The current time serves as the request number, so
 /// that later requests have higher numbers.
 pub(crate) fn rebuild_request(
     context: &Context,
@@ -91,7 +92,7 @@ impl LocalNode {
         Ok(Self { commands, runtime: Some(runtime), running: Some(running) })
     }
 
-    /// Returns a client for the temporary node of this process, if it is running.
+    /// Returns a client for this process's temporary node, if one is running.
     fn running() -> Option<NodeClient> {
         let commands =
             LOCAL_NODE.lock().unwrap_or_else(PoisonError::into_inner).as_ref()?.upgrade()?;
@@ -131,9 +132,10 @@ impl Context {
         Ok((Substituter::new(self.judgement(store, None)?, node), local))
     }
 
-    /// Returns a function that formats a peer id, with the roster's name for the key in its ticket.
+    /// Returns a function that formats a peer id. If the key from the peer's ticket is in the
+    /// roster, the attester's name is included.
     pub(crate) fn peer_labels(&self) -> impl Fn(&str) -> String + use<> {
-        // An invalid file only costs the names. The node reports it.
+        // If a file is invalid, just omit the names. The node reports the error.
         let owners = PeersFile::new(&self.home).read().unwrap_or_default().owners;
         let roster = self.roster().read().unwrap_or_default();
         move |id| match owners.get(id).and_then(|key| roster.name_of(&key.parse().ok()?)) {
@@ -142,7 +144,7 @@ impl Context {
         }
     }
 
-    /// Describes for users what other nodes can see of this store.
+    /// Returns a human-readable summary of what this store exposes to other nodes.
     pub(crate) fn shared(&self) -> Result<String, CliError> {
         let count = store::count_shared_actions(&self.home).map_err(store::LookupError::from)?;
         let directories = self.config()?.share;
@@ -252,7 +254,7 @@ impl Log {
     }
 }
 
-/// Describes for users how other nodes can reach this one.
+/// Returns a human-readable description of how other nodes can reach this one.
 pub(crate) fn reachable(reachable: &Reachable) -> String {
     let list = |addresses: &BTreeSet<_>| {
         let texts: Vec<_> = addresses.iter().map(ToString::to_string).collect();

@@ -20,14 +20,14 @@ use crate::{
 /// Maximum size of a policy file, in bytes.
 const POLICY_BYTES_MAX: u64 = 1 << 20;
 
-/// Parses a rule such as `2 of alice,bob,carol`, and returns its policy.
+/// Parses a rule such as `2 of alice,bob,carol`, and returns the corresponding policy.
 pub(crate) fn parse_threshold(text: &str) -> Option<Value> {
     let (count, names) = text.split_once(" of ")?;
     let names: Vec<_> = names.split(',').map(str::trim).collect();
     Some(json!({ "rule": { "atLeast": count.trim().parse::<u32>().ok()?, "of": names } }))
 }
 
-/// Reads a policy, which is given as the name of a preset, a threshold or the path of a file.
+/// Reads a policy, which is given as a preset name, a threshold rule or a file path.
 pub(crate) fn read_policy(text: &str) -> Result<Value, CliError> {
     if Preset::from_name(text).is_some() {
         return Ok(Value::from(text));

@@ -1,4 +1,4 @@
-//! Builds and compiles the program of a package, and reports how it ended.
+//! Builds and compiles a package's program, and reports how the program exited.
 
 use std::{
     io,
@@ -31,18 +31,18 @@ const ABORTED: u8 = 134;
 
 /// An output that should contain a program.
 pub(crate) struct Package {
-    /// The name for messages.
+    /// The name to show in messages.
     pub(crate) label: String,
     /// The name of the derivation.
     pub(crate) name: Name,
     pub(crate) nar: NarHash,
-    /// The author's `mainProgram`.
+    /// The `mainProgram` set by the package author.
     pub(crate) main: Option<String>,
 }
 
 /// A program that is ready to run.
 pub(crate) struct Compiled {
-    /// The file with the machine code.
+    /// The file containing the machine code.
     pub(crate) code: PathBuf,
     /// The path of the module in the output.
     pub(crate) path: String,
@@ -72,7 +72,7 @@ pub(crate) fn realise(
     Ok(Package { label, name: name(root, evaluation), nar, main: root.main.clone() })
 }
 
-/// Returns the name of the derivation of a root.
+/// Returns the name of a root's derivation.
 pub(crate) fn name(root: &Root, evaluation: &Evaluation) -> Name {
     evaluation.derivations.get(&root.derivation).map_or_else(Name::unknown, |d| d.name().clone())
 }
@@ -123,7 +123,7 @@ fn program_hint(archive: &Archive) -> String {
     }
 }
 
-/// Returns the exit code of a program that has ended. Reports traps.
+/// Returns the exit code of a program that has terminated. Reports traps.
 pub(crate) fn exit_code(
     label: &str,
     ended: Result<i32, RunError>,
@@ -147,17 +147,17 @@ pub(crate) fn exit_code(
     Ok(ABORTED.into())
 }
 
-/// Returns `true` if a program has exited with an error of its own.
+/// Returns `true` if a program exited with a non-zero code. Traps and closed pipes do not count.
 pub(crate) fn has_failed(ended: &Result<i32, RunError>) -> bool {
     !matches!(ended, Ok(0 | node::run::CLOSED_PIPE) | Err(_))
 }
 
-/// Formats a hint that does not belong to an error.
+/// Formats a hint that is not attached to an error.
 pub(crate) fn hint(text: &str) -> String {
     format!("{}: {}", Style::Hint.paint("hint"), output::plain(text))
 }
 
-/// Converts the error for an address that a program cannot listen on.
+/// Converts a failure to listen on an address into a `CliError`.
 pub(crate) fn unavailable(error: ListenError) -> CliError {
     let hint = match error.source.kind() {
         io::ErrorKind::AddrInUse => "choose another port, or use port 0 for a free one",

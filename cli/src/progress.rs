@@ -36,7 +36,7 @@ use crate::output::{Style, print_error};
 /// Interval at which the tree is repainted.
 const REPAINT_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Shows progress until it is dropped.
+/// A progress display, which stays active until it is dropped.
 pub(crate) struct Display {
     shared: Arc<Shared>,
     painter: Option<JoinHandle<()>>,

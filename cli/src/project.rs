@@ -16,7 +16,7 @@ use crate::{
 /// The name of the file that is evaluated in a directory.
 pub(crate) const BUILD_FILE: &str = "build.jsonnet";
 
-/// The directory `packages/` of the repository.
+/// The repository's `packages/` directory.
 pub(crate) const BUILTIN: Files = Files(include!(concat!(env!("OUT_DIR"), "/packages.rs")));
 
 /// The project that a command evaluates.
@@ -42,7 +42,7 @@ impl Project {
     }
 
     /// Returns the file or directory to evaluate. `is_everything` is `true` for a request to build
-    /// all packages, which never refers to the built-in ones by default.
+    /// all packages. Such a request never falls back to the built-in packages.
     pub(crate) fn path(&self, context: &Context, is_everything: bool) -> Result<PathBuf, CliError> {
         if let Some(file) = &self.file {
             return Ok(file.clone());
@@ -57,8 +57,8 @@ impl Project {
         })
     }
 
-    /// Returns the project for running `attribute`. Built-in programs also run in the directory of
-    /// a project, and the project cannot replace one of them unnoticed.
+    /// Returns the project for running `attribute`. Built-in programs remain available inside a
+    /// project directory, and the project cannot shadow them without a warning.
     pub(crate) fn for_program(&self, context: &Context, attribute: &str) -> Result<Self, CliError> {
         if self.file.is_some() || self.root.is_some() || self.builtin || !has_build_file()? {
             return Ok(self.clone());
@@ -78,8 +78,8 @@ impl Project {
     }
 }
 
-/// Returns `true` if the current directory has a build file. Fails if another user has put it
-/// there, as anyone can in `/tmp`.
+/// Returns `true` if the current directory has a build file. Fails if another user created the
+/// file, which anyone can do in `/tmp`.
 fn has_build_file() -> Result<bool, CliError> {
     let Ok(metadata) = Path::new(BUILD_FILE).symlink_metadata() else { return Ok(false) };
     if [0, rustix::process::geteuid().as_raw()].contains(&metadata.uid()) {

@@ -1,6 +1,6 @@
-//! Judges actions that are given by their ids, and lists the sources and fetched files that they
-//! were built from. Votes only confirm what was built from these, so users must check them on their
-//! own.
+//! Judges actions specified by id, and lists the sources and fetched files that they
+//! were built from. Votes confirm only the build results, so users must review these inputs
+//! themselves.
 
 use std::collections::{BTreeMap, BTreeSet, btree_map::Entry};
 

@@ -24,7 +24,7 @@ use crate::{
 };
 
 /// Creates a rebuilder that signs with this machine's key. Fails if this system cannot confine
-/// worker processes, because a rebuilder executes the code of others.
+/// worker processes, because a rebuilder executes untrusted code.
 pub(crate) fn rebuilder(
     context: &Context,
     store: &Arc<Store>,
@@ -183,7 +183,7 @@ pub(crate) fn log_line(event: &Event<'_>, json: bool, quiet: bool) -> Option<Str
     describe_event(event).filter(|_| matters || !quiet).map(|line| line.paint())
 }
 
-/// Describes an event for users.
+/// Returns a human-readable description of an event.
 pub(crate) fn describe_event(event: &Event<'_>) -> Option<Line> {
     Some(match event {
         Event::Rebuilt { action, rebuilt, others } => describe_result(action, rebuilt, others),

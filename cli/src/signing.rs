@@ -24,22 +24,22 @@ use crate::{
     network::Reach,
 };
 
-/// The environment variable that names a file with the passphrase.
+/// The environment variable that names a file containing the passphrase.
 pub(crate) const PASSPHRASE_FILE: &str = "ASSIZE_PASSPHRASE_FILE";
 
-/// Maximum length of a passphrase in bytes. A terminal accepts no longer lines.
+/// Maximum length of a passphrase in bytes. This is the longest line a terminal accepts.
 const PASSPHRASE_BYTES_MAX: usize = 4096;
 
-/// Maximum time to wait for peers before a signature.
+/// Maximum time to wait for peers before signing.
 const SYNC_TIMEOUT: Duration = Duration::from_secs(35);
 
-/// Minimum time between two questions to the peers.
+/// Minimum interval between queries to peers.
 const SYNC_INTERVAL: Duration = Duration::from_secs(60);
 
 /// The hint for a key that cannot sign without its passphrase or ssh-agent.
 pub(crate) const UNLOCK_HINT: &str = "add the key to ssh-agent with `ssh-add FILE`; for an encrypted key, you can also set `ASSIZE_PASSPHRASE_FILE`";
 
-/// The last passphrase that was read, so that a command asks only once. The file may be a pipe.
+/// Caches the passphrase so that a command reads it only once. The passphrase file may be a pipe.
 static PASSPHRASE: Mutex<Option<Vec<u8>>> = Mutex::new(None);
 
 impl Context {
@@ -65,7 +65,7 @@ pub(crate) fn unlock(key: KeyFile) -> Result<KeyFile, CliError> {
     }
 }
 
-/// Decrypts a key if that is possible without a question to the user.
+/// Decrypts a key if that is possible without prompting the user.
 pub(crate) fn unlock_silently(key: KeyFile) -> Result<KeyFile, CliError> {
     match key {
         KeyFile::Encrypted { .. } if has_passphrase_file() => unlock(key),
@@ -77,7 +77,7 @@ pub(crate) fn has_passphrase_file() -> bool {
     std::env::var_os(PASSPHRASE_FILE).is_some()
 }
 
-/// Reads the passphrase from its file or from the terminal. A new one must be typed twice.
+/// Reads the passphrase from its file or from the terminal. A new passphrase must be typed twice.
 pub(crate) fn passphrase(is_new: bool) -> Result<Vec<u8>, CliError> {
     let mut known = PASSPHRASE.lock().unwrap_or_else(PoisonError::into_inner);
     if let Some(known) = &*known {
@@ -104,12 +104,12 @@ pub(crate) fn passphrase(is_new: bool) -> Result<Vec<u8>, CliError> {
     Ok(known.insert(line).clone())
 }
 
-/// Reads a line from the terminal without showing it.
+/// Reads a line from the terminal without echoing it.
 fn ask(prompt: &str) -> io::Result<Vec<u8>> {
     let mut terminal = File::options().read(true).write(true).open("/dev/tty")?;
     let before = tcgetattr(&terminal)?;
     let mut hidden = before.clone();
-    // Ctrl-C ends the line instead of the process, so that the echo is always turned on again.
+    // Make Ctrl-C end the input instead of killing the process, so that echo is always restored.
     hidden.local_modes.remove(LocalModes::ECHO | LocalModes::ISIG);
     hidden.local_modes.insert(LocalModes::ICANON);
     hidden.special_codes[SpecialCodeIndex::VEOL] = before.special_codes[SpecialCodeIndex::VINTR];
@@ -122,7 +122,7 @@ fn ask(prompt: &str) -> io::Result<Vec<u8>> {
     if line.ends_with(b"\n") { Ok(line) } else { Err(io::ErrorKind::Interrupted.into()) }
 }
 
-/// Returns the next step after a statement could not be signed.
+/// Returns a hint for resolving a signing error.
 pub(crate) fn hint(error: &AttestError) -> &'static str {
     match error {
         AttestError::LaterHead => {
@@ -160,7 +160,8 @@ impl AskPeers {
             }
             Ok(())
         };
-        // `Context::block_on` would take over Ctrl-C, which a node handles itself.
+        // `Context::block_on` cannot be used here: it intercepts Ctrl-C, and a node has its own
+        // handler for that signal.
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let result = runtime.block_on(async { tokio::time::timeout(SYNC_TIMEOUT, synced).await });
         result.unwrap_or_else(|_| {

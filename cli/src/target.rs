@@ -1,5 +1,5 @@
-//! Finds the action that a command-line argument refers to. The argument is an attribute or the id
-//! of an action. Also finds the package name of an action, and whether the action was executed on
+//! Finds the action that a command-line argument refers to. The argument is an attribute or an
+//! action id. Also looks up an action's package name, and checks whether the action was executed on
 //! this machine.
 
 pub(crate) use node::judgement::{displayed_name, package_name};
@@ -15,7 +15,7 @@ use crate::{
     progress::Display,
 };
 
-/// The action that a command works on, with its name for messages.
+/// The action that a command works on, with its display name.
 pub(crate) struct Target {
     pub(crate) label: String,
     /// `None` if an input has not been built yet, because the id of an action depends on the hashes
@@ -23,8 +23,7 @@ pub(crate) struct Target {
     pub(crate) action: Option<ActionId>,
 }
 
-/// Resolves `text` to an action. `text` is the id of an action, an unambiguous prefix of such an
-/// id, or an attribute.
+/// Resolves `text` to an action. `text` is an action id, an unambiguous id prefix, or an attribute.
 pub(crate) fn find(
     context: &Context,
     store: &std::sync::Arc<Store>,

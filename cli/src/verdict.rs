@@ -18,7 +18,7 @@ use crate::{
     statements::describe_invalidation,
 };
 
-/// Returns the exit code of a verdict.
+/// Returns the exit code for a verdict.
 pub(crate) fn exit_code(outcome: &Outcome) -> ExitCode {
     match outcome {
         Outcome::Accepted { .. } => ExitCode::SUCCESS,
@@ -37,7 +37,8 @@ pub(crate) fn mark(outcome: &Outcome) -> (Style, &'static str, &'static str) {
     }
 }
 
-/// Describes a verdict in one line: the style and the text of its symbol, and the rest of the line.
+/// Describes a verdict in one line. Returns the symbol's style, the symbol itself and the rest of
+/// the line.
 pub(crate) fn summary(name: &str, verdict: &Verdict) -> (Style, &'static str, String) {
     let (style, sign, _) = mark(&verdict.outcome);
     (style, sign, format!(" {name}: {verdict}"))

@@ -1,4 +1,4 @@
-//! Access that a package declares for its installed program, and that the user must agree to.
+//! Access that a package declares for its installed program, and that the user must approve.
 
 use std::{
     collections::BTreeSet,
@@ -10,16 +10,16 @@ use std::{
 use protocol::plain::is_plain;
 use serde::{Deserialize, Serialize};
 
-/// Maximum number of permissions of a package. The user must be able to see all of them at once.
+/// Maximum number of permissions per package. The user must be able to see all of them at once.
 pub(crate) const PERMISSIONS_MAX: usize = 16;
 
-/// Maximum length of a path or of the name of a variable, in bytes.
+/// Maximum length of a path or a variable name, in bytes.
 const VALUE_BYTES_MAX: usize = 128;
 
 /// The fields of `access` in a derivation.
 pub(crate) const KINDS: &[&str] = &["read", "write", "env", "listen"];
 
-/// All permissions of a package.
+/// The set of permissions that a package declares.
 pub type Access = BTreeSet<Permission>;
 
 /// A permission. Paths are absolute, or begin with `~/`.
@@ -47,7 +47,8 @@ impl TryFrom<Unchecked> for Permission {
 }
 
 impl Permission {
-    /// Parses an element of the field `kind`. Refuses values that could mislead the user.
+    /// Parses an element of the `access` field named by `kind`. Rejects values that could mislead
+    /// the user.
     pub(crate) fn new(kind: &str, value: String) -> Result<Self, String> {
         if value.is_empty() || value.len() > VALUE_BYTES_MAX || !value.chars().all(is_plain) {
             return Err(format!(
@@ -82,7 +83,7 @@ impl fmt::Display for Permission {
     }
 }
 
-/// Replaces the `~` at the beginning of a path. Returns `None` if the user has no home directory.
+/// Expands a leading `~` in a path. Returns `None` if the user has no home directory.
 pub(crate) fn expand(path: &str, user_home: Option<&Path>) -> Option<PathBuf> {
     match path.strip_prefix("~/") {
         Some(inside) => Some(user_home?.join(inside)),

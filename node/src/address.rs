@@ -1,9 +1,9 @@
-//! Recognizes addresses in private networks. Build files and peers must not make this machine
-//! connect to them.
+//! Recognizes addresses in private networks. Build files and peers must not be able to make this
+//! machine connect to them.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
-/// Networks that are not part of the public internet, each with the length of its prefix.
+/// Networks that are not part of the public internet, each with its prefix length.
 const PRIVATE_NETWORKS: [(IpAddr, u32); 10] = [
     (IpAddr::V4(Ipv4Addr::new(0, 0, 0, 0)), 8),
     (IpAddr::V4(Ipv4Addr::new(10, 0, 0, 0)), 8),

@@ -1,5 +1,5 @@
-//! Signs the results of local executions in the feed of this machine's key. Private results are not
-//! signed ([`sharing`]).
+//! Signs the results of local executions and appends them to this machine's feed. Private results
+//! are not signed ([`sharing`]).
 //!
 //! A result is recorded before the statement about it is signed. If the process crashes in between,
 //! only the signature is missing, and [`unsigned_builds`] finds the result.
@@ -31,13 +31,13 @@ pub const ENGINE: &str = "wasmtime-48.0.11";
 /// Interval at which the head of an unchanged feed is signed again.
 const HEAD_INTERVAL: Duration = Duration::from_hours(1);
 
-/// Gets the entries of this machine's feed that only its peers have.
+/// Asks peers for any entries of this machine's feed that are missing from the store.
 pub trait FeedSync: std::fmt::Debug + Send + Sync {
-    /// Blocks until the store has these entries, or returns the reason why it does not.
+    /// Blocks until the missing entries are in the store. On failure, returns the reason.
     fn sync(&self, store: &Arc<Store>, own: &AttesterKey) -> Result<(), String>;
 }
 
-/// The key of this machine. It signs only if the store has its whole feed (SPEC §10.7).
+/// This machine's signing key. It signs only if its entire feed is in the store (SPEC §10.7).
 #[derive(Debug, Clone)]
 pub struct Attester {
     pub key: KeyFile,
@@ -69,7 +69,7 @@ impl Attester {
         Ok(store.append_signed(&self.key, now(), [body])?.remove(0))
     }
 
-    /// Signs the head of the feed, unless the feed has a recent time.
+    /// Signs the head of the feed, unless the feed already has a recent timestamp.
     pub fn refresh_head(&self, store: &Arc<Store>) -> Result<(), AttestError> {
         if is_head_due(store, &self.public())? {
             self.check(store)?;
@@ -95,7 +95,7 @@ pub fn is_head_due(store: &Store, own: &AttesterKey) -> Result<bool, LookupError
     Ok(as_of.is_none_or(|time| now().saturating_sub(time) >= HEAD_INTERVAL.as_secs()))
 }
 
-/// Reads the evidence about some keys.
+/// Reads the evidence about the given keys.
 pub fn key_statuses(
     store: &Store,
     keys: impl IntoIterator<Item = AttesterKey>,
@@ -132,7 +132,7 @@ pub enum Attested {
     },
 }
 
-/// The error type for attestations.
+/// An error that can occur while signing a statement.
 #[derive(Debug, thiserror::Error)]
 pub enum AttestError {
     #[error("cannot read earlier statements")]
@@ -180,7 +180,8 @@ pub fn attestation(built: &Realisation, attester: &AttesterKey) -> Attestation {
     }
 }
 
-/// Returns the reason why the next statement by a key would not count, or `None` if it would.
+/// Returns the reason why the next statement by a key would not count, or `None` if the statement
+/// would count.
 pub fn invalidation_of_next(
     store: &Store,
     attester: &AttesterKey,
@@ -188,7 +189,8 @@ pub fn invalidation_of_next(
     Ok(key_status(store, attester)?.invalidation(store.head(attester)?.len()))
 }
 
-/// Signs an attestation for a local execution, unless one already exists or the build is private.
+/// Signs an attestation for a local execution, unless it has already been attested or the build is
+/// private.
 pub fn attest(
     store: &Arc<Store>,
     key: &Attester,
@@ -247,7 +249,7 @@ pub fn was_retracted(
 pub struct Retractions(Option<(AttesterKey, KeyStatus)>);
 
 impl Retractions {
-    /// Reads the retractions of `key`, which must be the key of this machine.
+    /// Reads the retractions of `key`, which must be this machine's key.
     pub fn load(store: &Store, key: Option<&AttesterKey>) -> Result<Self, LookupError> {
         let Some(key) = key else { return Ok(Self(None)) };
         let status = key_status(store, key)?;

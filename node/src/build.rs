@@ -9,7 +9,8 @@
 //! ```
 //!
 //! A build either completes or is aborted. If it completes, its outputs depend only on its action.
-//! Limits, crashes and timeouts can only abort a build, so they may differ between machines.
+//! Limits, crashes and timeouts can abort a build but cannot change its outputs, so they are
+//! allowed to vary between machines.
 
 mod aot;
 mod content;
@@ -77,10 +78,10 @@ use job::{Answer, Done, Frame, Job};
 use limits::TimeLeft;
 use recorder::Tracing;
 
-/// Maximum number of log lines that the error for a failed build includes.
+/// Maximum number of log lines included in a build error.
 const TAIL_LINES_MAX: usize = 25;
 
-/// Maximum number of log bytes that the error for a failed build includes.
+/// Maximum number of log bytes included in a build error.
 const TAIL_BYTES_MAX: usize = 16 << 10;
 
 /// An event during a build.
@@ -146,7 +147,7 @@ pub enum BuildError {
         /// The last lines of the log.
         tail: String,
     },
-    /// The module of a step cannot be compiled.
+    /// A step's module cannot be compiled.
     #[error("step {step}: `{module}` cannot be used")]
     Module {
         /// The step number, starting at 1.
@@ -196,7 +197,7 @@ fn io(operation: &'static str) -> impl FnOnce(io::Error) -> BuildError {
     move |source| BuildError::Io { operation, source }
 }
 
-/// Executes builds whose inputs and outputs are in one store.
+/// Executes builds, reading inputs from a store and adding outputs to the same store.
 pub struct Builder {
     store: Arc<Store>,
     modules: Modules,
@@ -333,8 +334,8 @@ impl Builder {
         Ok((scratch, result))
     }
 
-    /// Compiles the steps' modules that are in inputs, and subtracts the time from `time_left`.
-    /// Returns the paths of the compiled files, keyed by guest path.
+    /// Compiles each step's module if it comes from an input, and subtracts the elapsed time from
+    /// `time_left`. Returns the paths of the compiled files, keyed by guest path.
     async fn compile(
         &self,
         build: &BuildAction,
@@ -411,8 +412,8 @@ impl Builder {
         let mut output = tokio::io::BufReader::new(output);
         match listen(&mut output, steps, log, progress).await {
             Ok(answer) => {
-                // A worker that runs foreign code could still change its files while they are being
-                // stored. An error means that the worker has already ended.
+                // Left running, a worker that executes untrusted code could modify its files while
+                // they are being stored. An error means that the worker has already exited.
                 let _ = child.kill().await;
                 Ok(answer)
             }
@@ -448,7 +449,7 @@ impl Builder {
     }
 }
 
-/// The reason why a worker process ended without an answer.
+/// The reason why a worker process exited without responding.
 enum WorkerExit {
     Crashed(ExitStatus),
     Error(BuildError),

@@ -1,4 +1,4 @@
-//! Writes the packages that are part of the program to the disk, where the evaluator can read them.
+//! Writes the packages embedded in this program to disk, where the evaluator can read them.
 
 use std::{
     fs,
@@ -7,13 +7,14 @@ use std::{
     path::{Path, PathBuf},
 };
 
-/// The files of a project, each with its relative path and its content. None is executable.
+/// The files of a project, each with its relative path and its content. None of the files is
+/// executable.
 #[derive(Debug, Clone, Copy)]
 pub struct Files(pub &'static [(&'static str, &'static [u8])]);
 
 impl Files {
-    /// Returns a directory with these files in the store `home`. Each version of the files has its
-    /// own directory, so that several versions of the program can share a store.
+    /// Returns a directory containing these files, inside the store at `home`. Each version of the
+    /// files has its own directory, so that several versions of the program can share a store.
     pub fn in_store(self, home: &Path) -> io::Result<PathBuf> {
         let mut hasher = blake3::Hasher::new();
         for part in self.0.iter().flat_map(|(path, content)| [path.as_bytes(), content]) {
@@ -34,7 +35,8 @@ impl Files {
                 continue;
             }
             fs::create_dir_all(path.parent().unwrap_or(directory))?;
-            // A temporary file in a subdirectory would change the hash of a source.
+            // Create the temporary file at the top level. In a subdirectory, it would change a
+            // source's hash.
             let mode = fs::Permissions::from_mode(0o666);
             let mut file = tempfile::Builder::new().permissions(mode).tempfile_in(directory)?;
             file.write_all(content)?;

@@ -14,7 +14,7 @@ use crate::{
 #[derive(Debug, Clone, Default, PartialEq, Deserialize)]
 #[serde(default, deny_unknown_fields, rename_all = "camelCase")]
 pub struct Config {
-    /// Maximum number of concurrent executions. By default, the number of processors.
+    /// Maximum number of concurrent executions. Defaults to the number of processors.
     pub jobs: Option<usize>,
     /// Limits for each build.
     pub limits: Limits,
@@ -22,14 +22,14 @@ pub struct Config {
     pub fetch: fetch::Config,
     /// Enables signing of builds. The default is `true`.
     pub attest: Option<bool>,
-    /// Absolute paths of directories. Projects in them are shared with other nodes. All other
+    /// Absolute paths of directories whose projects are shared with other nodes. All other
     /// projects are private.
     pub share: Vec<PathBuf>,
     /// Network settings, such as the addresses to listen on.
     pub network: crate::net::Config,
     /// Settings for the rebuilder (`assize watch`).
     pub watch: crate::watch::Config,
-    /// The policy, in the format that [`trust::policy::Policy::compile`] reads. Without it, the
+    /// The policy, in the format that [`trust::policy::Policy::compile`] reads. If unset, the
     /// default policy applies.
     pub policy: Option<serde_json::Value>,
 }
@@ -70,8 +70,8 @@ impl Config {
             Request { root: root.into(), file: file.into(), attribute: None, mode: Mode::Json };
         let evaluation = eval::evaluate(executable, &request, &EvalLimits::default(), |_| {});
         let json = evaluation.map_err(ConfigError::Eval)?.json.unwrap_or_default();
-        // Parse the text into a `Value` first. Otherwise, errors would contain line numbers of the
-        // evaluated JSON, which the author of the file never sees.
+        // Parse the text into a `Value` first. Otherwise, errors would refer to line numbers in the
+        // evaluated JSON, which the file's author never sees.
         let value: serde_json::Value = serde_json::from_str(&json).map_err(ConfigError::Content)?;
         let fields: serde_json::Map<_, _> =
             serde_json::from_value(value).map_err(ConfigError::Content)?;
@@ -91,7 +91,8 @@ impl Config {
         self.attest.unwrap_or(true)
     }
 
-    /// Returns `true` if the project in `root`, a path without symlinks, is shared by default.
+    /// Returns `true` if the project in `root` is shared by default. The path must not contain
+    /// symlinks.
     pub fn shares(&self, root: &Path) -> bool {
         let contains =
             |shared: &PathBuf| shared.canonicalize().is_ok_and(|at| root.starts_with(at));

@@ -1,8 +1,8 @@
-//! The control socket, through which other processes of the same user talk to a running node.
+//! The control socket, which lets the same user's other processes talk to a running node.
 //!
 //! The protocol is HTTP with JSON over a Unix socket in the store's directory. Only the user who
-//! owns the store can connect. `/v1/` is the version of the interface. The version changes whenever
-//! an older program could misunderstand a message.
+//! owns the store can connect. `/v1/` is the API version. The version changes whenever an older
+//! release could misinterpret a message.
 //!
 //! | Method | Path | Effect and response |
 //! |---|---|---|
@@ -17,7 +17,7 @@
 //! | `POST` | `/v1/stop` | stops the node |
 //! | `GET` | `/metrics`, `/health`, `/ready` | for monitoring |
 //!
-//! The paths for monitoring can also be served on a TCP address.
+//! The monitoring endpoints can also be served on a TCP address.
 //!
 //! If no node is running, a command can start a temporary one in its own process. [`NodeClient`]
 //! works with both kinds of nodes.
@@ -70,7 +70,7 @@ const LINE_BYTES_MAX: usize = 4096;
 /// of it.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Interval at which the state of a download is sent again if it has not changed.
+/// Interval at which a download's state is resent if it has not changed.
 const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(5);
 
 const STATUS: &str = "/v1/status";
@@ -83,7 +83,7 @@ const REBUILD_REQUESTS: &str = "/v1/rebuild-requests";
 const DASHBOARD: &str = "/v1/dashboard";
 const STOP: &str = "/v1/stop";
 
-/// The error type for the control socket.
+/// An error that can occur while creating or using the control socket.
 #[derive(Debug, thiserror::Error)]
 pub enum ControlError {
     #[error("cannot create the control socket of the node")]
@@ -96,7 +96,7 @@ pub enum ControlError {
     },
     #[error("no node is running in `{home}`")]
     NotRunning {
-        /// Directory of the store.
+        /// The store directory.
         home: PathBuf,
         #[source]
         source: io::Error,
@@ -126,19 +126,19 @@ fn socket_path(home: &Path) -> PathBuf {
     home.join("node.sock")
 }
 
-/// The source of the parts of `/health` and `/metrics` that the event loop does not know.
+/// Supplies the `/health` and `/metrics` data that is not available to the event loop.
 pub trait Monitor: Send + Sync + 'static {
     /// Returns the problems that keep the node from doing its work. May block.
     fn problems(&self) -> Vec<String>;
 
-    /// Returns further metrics in the text format of OpenMetrics, without the final line.
+    /// Returns additional metrics in the OpenMetrics text format, without the final line.
     fn metrics(self: Arc<Self>) -> impl Future<Output = String> + Send;
 }
 
-/// The control socket of a node, and the listener for metrics.
+/// A node's control socket and metrics listener.
 pub struct Control {
     listener: UnixListener,
-    /// Serves only the paths for monitoring.
+    /// Serves only the monitoring endpoints.
     metrics: Option<TcpListener>,
     name: SocketName,
 }
@@ -203,7 +203,7 @@ impl Control {
         let is_local = metrics.local_addr().is_ok_and(|address| address.ip().is_loopback());
         let monitoring = match is_local {
             true => monitoring.layer(middleware::from_fn(check_host)),
-            // Other machines may use any name for this one.
+            // Remote clients may reach this machine under any host name.
             false => monitoring,
         };
         let machines = axum::serve(metrics, monitoring)
@@ -282,7 +282,7 @@ async fn stop(State(commands): Commands) -> StatusCode {
 }
 
 /// Rejects requests for hosts other than this one. Otherwise, a web page could read the metrics by
-/// letting its own name resolve to a loopback address.
+/// making its own host name resolve to a loopback address.
 async fn check_host(request: Request<Body>, next: Next) -> Result<HttpResponse, StatusCode> {
     let host = request.headers().get(header::HOST).and_then(|host| host.to_str().ok());
     let host = host.and_then(|host| host.parse::<Authority>().ok());
@@ -305,7 +305,7 @@ async fn metrics_text(
     Ok(([(header::CONTENT_TYPE, kind)], text).into_response())
 }
 
-/// Succeeds if the event loop of the node responds, and the monitor finds no problems.
+/// Succeeds if the node's event loop responds, and the monitor finds no problems.
 async fn health(
     State(commands): Commands,
     monitor: Arc<impl Monitor>,
@@ -355,10 +355,10 @@ async fn fetch(
     Ok(([(header::CONTENT_TYPE, "application/x-ndjson")], Body::from_stream(lines)).into_response())
 }
 
-/// A client of a running node.
+/// A client for a running node.
 #[derive(Debug, Clone)]
 pub enum NodeClient {
-    /// A node in another process. Contains the directory of the node's store.
+    /// A node in another process. Contains the node's store directory.
     Socket(PathBuf),
     /// A node in this process.
     InProcess(mpsc::Sender<Command>),
@@ -508,7 +508,7 @@ impl NodeClient {
         }
     }
 
-    /// Returns the requested actions of each attester.
+    /// Returns the actions requested by each attester.
     pub async fn rebuild_requests(
         &self,
     ) -> Result<BTreeMap<AttesterKey, Vec<ActionId>>, ControlError> {
@@ -556,7 +556,7 @@ fn failed(error: impl std::fmt::Display) -> ControlError {
     ControlError::Response(error.to_string())
 }
 
-/// Sends a request, and returns the body of the response as soon as the headers have arrived.
+/// Sends a request, and returns the response body as soon as the headers have arrived.
 async fn send(
     home: &Path,
     method: Method,

@@ -18,9 +18,9 @@ pub(crate) fn read(path: &Path, limit: u64) -> io::Result<Option<String>> {
     }
 }
 
-/// Replaces a file with the text that `change` returns, atomically and durably. In the meantime, a
-/// lock on the file `lock` in the same directory keeps other processes from changing the file.
-/// `failed` creates an error from a verb such as "write" and the I/O error.
+/// Replaces a file with the text that `change` returns, atomically and durably. A lock file named
+/// by `lock`, in the same directory, prevents concurrent changes by other processes. `failed`
+/// creates an error from a verb such as "write" and the I/O error.
 pub(crate) fn change<T, E>(
     path: &Path,
     lock: &str,

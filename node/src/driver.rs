@@ -7,11 +7,11 @@
 //!
 //! * `kept.rs`: gives the replicator access to the store.
 //! * `unknown.rs`: stores the feeds of unknown keys.
-//! * `own_feed.rs`: compares the feed of this machine with the copies of its peers.
+//! * `own_feed.rs`: compares this machine's feed with its peers' copies.
 //! * `blobs.rs`: downloads and uploads archives.
 //! * `dials.rs`: dials the configured peers.
-//! * `reach.rs`: finds the addresses of this node and the providers of archives.
-//! * `metrics.rs`: collects the metrics of the node.
+//! * `reach.rs`: discovers this node's addresses and the providers of archives.
+//! * `metrics.rs`: collects the node's metrics.
 //!
 //! Slow operations run as tasks, which report their results as events. The number of tasks is
 //! limited. The replicator limits the requests that this node sends. There are [`REQUESTS_MAX`]
@@ -87,7 +87,7 @@ use crate::{
     },
 };
 
-/// Maximum number of events in the queue of the event loop. While the queue is full, tasks wait
+/// Maximum number of events in the event loop's queue. While the queue is full, tasks wait
 /// before they report their results.
 const EVENTS_MAX: usize = 256;
 
@@ -102,7 +102,7 @@ const UPLOADS_MAX: usize = 64;
 /// previous one has arrived.
 const UPLOADS_PER_PEER_MAX: usize = 16;
 
-/// Maximum number of concurrent responses that only say that this node is busy.
+/// Maximum number of concurrent "busy" responses.
 const REFUSALS_MAX: usize = 64;
 
 /// Timeout for reading a request from a peer, and for writing a response.
@@ -116,7 +116,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(200);
 const SYNC_WAITERS_MAX: usize = 64;
 const LOOKUP_WAITERS_MAX: usize = 16;
 
-/// The error type for starting a node.
+/// An error that can occur while starting a node.
 #[derive(Debug, thiserror::Error)]
 pub enum DriverError {
     #[error(transparent)]
@@ -138,7 +138,7 @@ pub enum DriverError {
 pub enum Command {
     /// Returns the status of the node.
     Status(oneshot::Sender<NodeStatus>),
-    /// Returns the metrics in the text format of OpenMetrics.
+    /// Returns the metrics in the OpenMetrics text format.
     Metrics(oneshot::Sender<String>),
     /// Waits until all configured peers have been dialled, and all statements that connected peers
     /// have announced are in the store. Returns `false` if too many callers are waiting.
@@ -154,7 +154,7 @@ pub enum Command {
     },
     /// Publishes a rebuild request.
     PublishRebuildRequest(RebuildRequest),
-    /// Returns the latest rebuild request of each attester, including this node's own.
+    /// Returns the latest rebuild request from each attester, including this node's own.
     RebuildRequests(oneshot::Sender<Vec<RebuildRequest>>),
     /// Asks the connected peers about an action.
     Lookup {
@@ -187,7 +187,7 @@ pub struct NodeStatus {
     pub neighbours: BTreeMap<String, Multiaddr>,
     /// State of the feeds and downloads.
     pub feeds: Status,
-    /// The key of this machine, once the store has all its entries that reachable peers have.
+    /// This machine's key, set once its feed has caught up with the copies held by reachable peers.
     pub synced_key: Option<String>,
 }
 
@@ -218,12 +218,12 @@ pub enum Reachable {
 #[derive(Debug, Clone, Serialize)]
 #[serde(rename_all = "camelCase", tag = "event", rename_all_fields = "camelCase")]
 pub enum NodeEvent {
-    /// The node listens on an address.
+    /// The node is listening on an address.
     Listening {
         /// The address, ending with the node's peer id.
         address: Multiaddr,
     },
-    /// The reachability of the node has changed.
+    /// The node's reachability has changed.
     Reachable { reachable: Reachable },
     /// A peer has connected.
     Connected {
@@ -353,7 +353,7 @@ impl Driver {
         let (roster, peers) = (RosterFile::new(&home), PeersFile::new(&home));
         let mut follow = kept::follow(&store, &roster, own)?;
         for attester in unknown.among(&follow) {
-            // If this fails, peers send the feed again.
+            // If this fails, peers will resend the feed.
             let _ = unknown.move_to_store(&store, &attester);
             follow = kept::follow(&store, &roster, own)?;
         }
@@ -410,7 +410,7 @@ impl Driver {
         Ok(driver)
     }
 
-    /// Returns the peer id of the node.
+    /// Returns the node's peer id.
     pub fn id(&self) -> PeerId {
         *self.swarm.local_peer_id()
     }
@@ -623,7 +623,8 @@ impl Driver {
             let Ok(Ok(bytes)) = received else { return };
             let Ok(request) = Request::from_bytes(&bytes) else { return };
             if let Some(answer) = respond(events, node, request).await {
-                // While a slow peer reads, only the encoded response takes up memory.
+                // Keep only the encoded response in memory, because the peer may be slow to read
+                // it.
                 let bytes = answer.to_bytes();
                 drop(answer);
                 let written = async {
@@ -664,7 +665,7 @@ impl Driver {
     fn event(&mut self, event: Event) {
         match event {
             Event::RequestReceived { node, request, reply } => {
-                // A peer that connects right after a build must learn about its statement.
+                // A peer that connects right after a build must learn about that build's statement.
                 if let Request::Heads { .. } = request {
                     self.read_changed_feeds();
                 }
@@ -939,7 +940,7 @@ impl Driver {
         if self.keys.has_changed() {
             self.read_own_key();
         }
-        // Evidence may arrive while its attester is added to the roster.
+        // Evidence may arrive while its attester is being added to the roster.
         let is_misplaced = !self.unknown.among(self.replicator.followed()).is_empty();
         if self.roster.has_changed() || is_misplaced {
             self.follow();
@@ -949,7 +950,8 @@ impl Driver {
         {
             self.warn(&error);
         }
-        // Peers took this node for the temporary one, and have not sent their subscriptions again.
+        // Peers mistook this node for the temporary node that has just exited. Disconnect them, so
+        // that they resend their subscriptions when they reconnect.
         if !self.store.is_client() && self.unknown.inherit_lock() {
             self.connected.keys().for_each(|peer| _ = self.swarm.disconnect_peer_id(*peer));
         }
@@ -966,11 +968,12 @@ impl Driver {
         self.notify_sync_waiters();
     }
 
-    /// Handles the evidence that was added to the store, by this process or through it.
+    /// Handles evidence that this process or one of its store clients has added to the store.
     fn read_changed_feeds(&mut self) {
         for attester in self.store.take_changed_feeds() {
             let before = self.replicator.head(&attester).map_or(0, |head| head.len);
-            // The store may now have entries that the file does not continue. Peers send the rest again.
+            // The key's file in `unknown` may no longer line up with the feed in the store. Peers
+            // will resend the remaining entries.
             if let Err(error) = self.unknown.remove(&attester) {
                 self.warn(&error);
             }
@@ -984,7 +987,7 @@ impl Driver {
             }
             let evidence = self.store.key_evidence(&attester).unwrap_or_default();
             self.read_anchor(attester, &evidence);
-            // If the key has a successor, the feed of the successor must be followed, too.
+            // If the key has a successor, the successor's feed must be followed, too.
             let affects_keys = evidence.iter().any(|item| !matches!(item, Evidence::Head(_)));
             if self.replicator.followed().contains(&attester) && affects_keys {
                 self.follow();
@@ -1003,7 +1006,8 @@ impl Driver {
         }
     }
 
-    /// Dials a peer that the owner or mDNS has named, even if its address is private.
+    /// Dials a peer configured by the owner or discovered through mDNS, even if its address is
+    /// private.
     fn dial_named(&mut self, peer: PeerId, addresses: Vec<Multiaddr>) {
         self.swarm.behaviour().gate.allow(peer, &addresses);
         // A failed dial is retried later.
@@ -1023,7 +1027,7 @@ impl Driver {
         }
     }
 
-    /// Moves the feeds of attesters that are followed now to the store. Then calls [`Self::follow`]
+    /// Moves the feeds of newly followed attesters into the store. Then calls [`Self::follow`]
     /// again, because these feeds may name successors.
     fn move_feeds(&mut self, attesters: BTreeSet<AttesterKey>) {
         if std::mem::replace(&mut self.is_moving_feeds, true) {
@@ -1071,8 +1075,9 @@ impl Driver {
     }
 }
 
-/// Returns the key of a node. Peers accept only two connections for each key, so further temporary
-/// nodes of a store get random keys. A closed group would refuse those.
+/// Returns the node's key. Peers accept only two connections per key, so additional temporary nodes
+/// for the same store get random keys. Nodes in a closed group always use the store's node key,
+/// because the group would refuse a random one.
 fn identity(
     store: &Store,
     unknown: &UnknownFeeds,

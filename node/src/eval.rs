@@ -7,8 +7,8 @@
 //! ```
 //!
 //! The evaluator runs in its own process, because Jsonnet has no limits: its parser is recursive,
-//! its programs may never end, and a failed memory allocation aborts the process. Whatever the
-//! input is, the caller gets an [`Evaluation`] or an [`EvalError`] in bounded time.
+//! its programs may never terminate, and a failed memory allocation aborts the process. For any
+//! input, the caller gets an [`Evaluation`] or an [`EvalError`] in bounded time.
 //!
 //! The result depends only on the files in the project's root directory. There are no external
 //! variables, no environment variables and no search path, and absolute paths are never exposed.
@@ -79,7 +79,7 @@ pub enum Mode {
 /// The limits of an evaluation.
 #[derive(Debug, Clone)]
 pub struct EvalLimits {
-    /// Maximum wall-clock time, which is also the maximum processor time.
+    /// Maximum wall-clock time, which is also the maximum CPU time.
     pub time: Duration,
     /// Maximum memory in bytes.
     pub memory: u64,
@@ -118,17 +118,17 @@ pub struct Root {
     pub output: Option<Name>,
     /// The author's `mainProgram`, which `assize run` executes.
     pub main: Option<String>,
-    /// The access that the program needs when it is installed.
+    /// The access that the program needs once installed.
     pub access: crate::access::Access,
     pub description: Option<String>,
 }
 
-/// A file or directory of the project that is an input of a derivation.
+/// A project file or directory used as an input to a derivation.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SourceUse {
     /// The path relative to the root. Empty for the root itself.
     pub path: PathBuf,
-    /// Patterns of excluded files, relative to `path`.
+    /// Patterns for files to exclude, relative to `path`.
     pub exclude: Vec<String>,
     /// The NAR hash.
     pub hash: NarHash,
@@ -139,7 +139,7 @@ pub struct SourceUse {
 pub struct Attribute {
     /// The attribute path.
     pub path: String,
-    /// The kind of the value: `derivation`, `output`, `source`, a type of Jsonnet, or `error`.
+    /// The kind of the value: `derivation`, `output`, `source`, a Jsonnet type, or `error`.
     pub kind: String,
     /// The author's description of a derivation. `None` for all other values.
     pub description: Option<String>,
@@ -149,7 +149,7 @@ pub struct Attribute {
 /// excluded.
 pub type Pack = fn(&Path, &[Glob]) -> Result<NarHash, PackFailed>;
 
-/// The error for a source that cannot be archived.
+/// The error returned when a source cannot be archived.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PackFailed {
     /// The file that cannot be archived.

@@ -8,8 +8,8 @@
 //! ```
 //!
 //! Only the hash (SPEC §5.3) is trusted. Servers, mirrors, registries and package managers may all
-//! be dishonest. A wrong file only costs one attempt, because the next location is tried
-//! afterwards. This module never executes, unpacks or parses a fetched file.
+//! be dishonest. Receiving the wrong file only wastes one attempt: the fetch moves on to the next
+//! location. This module never executes, unpacks or parses a fetched file.
 //!
 //! The code is deliberately blocking, because a fetch is a single thread that mostly waits.
 //! Registry addresses are not built in. They come from the package managers' configuration.
@@ -58,17 +58,18 @@ pub const STALL_BYTES_MIN: usize = 1024;
 pub enum Progress {
     /// A location, or its mirror, is about to be tried.
     Trying {
-        /// The location for display. URLs are shown without credentials and query.
+        /// The location, formatted for display. URLs are shown without credentials or query
+        /// strings.
         location: String,
     },
     /// Bytes have arrived. Reported at most ten times a second, and at the end.
     Bytes {
-        /// Bytes received so far, including those of earlier attempts.
+        /// Bytes received so far, including bytes from earlier attempts.
         done: u64,
         /// Length of the file, or `None` if the server did not declare it.
         total: Option<u64>,
     },
-    /// The download continues where an earlier attempt ended.
+    /// The download is resuming where an earlier attempt left off.
     Resuming {
         /// Number of bytes that are already on disk.
         at: u64,
@@ -81,22 +82,22 @@ pub enum Progress {
 
 /// Fetches a file and checks it against its hash (SPEC §5.3).
 ///
-/// Tries copies on this machine first, then each location in order. The mirror of a location is
+/// Tries local copies first, then each location in order. The mirror of a location is
 /// tried before the location itself.
 ///
-/// The caller provides the directory `work`, which keeps incomplete files for the next call. Only
-/// one fetch of the same hash runs at a time, even across processes. `progress` is only called on
-/// the calling thread. `cancel` is checked several times a second.
+/// The caller provides the directory `work`, where incomplete files are kept between calls. Only
+/// one fetch per hash runs at a time, even across processes. `progress` is only called on the
+/// calling thread. `cancel` is checked several times a second.
 ///
-/// Returns the path of the verified file, which is in `work` and named by its hash. The caller must
-/// store the file and then remove it from `work`.
+/// Returns the path of the verified file, which is in `work` and is named after its hash. The
+/// caller must store the file and then remove it from `work`.
 ///
 /// # Errors
 ///
-/// Returns the [`FetchError`] of the location if there is only one, and [`FetchError::AllFailed`]
-/// otherwise. Hostile servers cannot exhaust this machine: [`Config::limit`] limits the size of
-/// files, and timeouts limit the time spent waiting. Constants limit redirects, headers, index
-/// pages and the output of package managers.
+/// Returns the location's own [`FetchError`] if there is only one location, and
+/// [`FetchError::AllFailed`] otherwise. Hostile servers cannot exhaust this machine's resources:
+/// [`Config::limit`] caps the file size, and timeouts bound the time spent waiting. Fixed limits
+/// apply to redirects, headers, index pages and package manager output.
 pub fn fetch(
     fetch: &Fetch,
     config: &Config,
@@ -115,7 +116,7 @@ pub fn fetch(
 }
 
 /// Returns `true` if `archive` is a valid output of `action`: a single file with the right hash and
-/// executable bit (SPEC §5.3). Outputs from other builders are trusted no more than files from a
+/// executable bit (SPEC §5.3). Outputs from other builders are untrusted, just like files from a
 /// server.
 pub fn output_matches(action: &FetchAction, archive: &store::Archive) -> bool {
     let Node::File { executable, .. } = archive.index().node_of(NodeId::ROOT) else { return false };
@@ -322,7 +323,7 @@ impl Fetching<'_> {
     }
 }
 
-/// Returns the path of the file, or an error that ends the fetch. Adds any other error to
+/// Returns the path of the file, or an error that is fatal to the fetch. Adds any other error to
 /// `attempts`.
 fn record_attempt(
     tried: Option<(String, Result<PathBuf, FetchError>)>,
@@ -339,7 +340,7 @@ fn record_attempt(
     }
 }
 
-/// Returns a URL for display, without its secrets.
+/// Returns a URL for display, with any secrets removed.
 fn redacted(url: &str) -> String {
     http::parse(url).map_or_else(|error| error.to_string(), |url| http::redacted(&url))
 }

@@ -1,10 +1,10 @@
-//! The files that an in-toto statement names (SPEC §12.1).
+//! The files listed in an in-toto statement (SPEC §12.1).
 
 use protocol::{intoto::OutputFile, nar::Node, output::Outputs};
 use sha2::{Digest as _, Sha256};
 use store::{GetError, Store};
 
-/// Hashes the regular files in outputs, which must be in the store.
+/// Hashes the regular files in the given outputs. The outputs must be in the store.
 pub fn output_files(store: &Store, outputs: &Outputs) -> Result<Vec<OutputFile>, GetError> {
     let mut files = Vec::new();
     for (name, output) in outputs {

@@ -1,5 +1,5 @@
-//! Combines the roster, the policy and the store into the input of [`trust::verdict::judge`], which
-//! makes the decisions.
+//! Combines the roster, the policy and the store into the input for [`trust::verdict::judge`],
+//! which makes the decisions.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -32,10 +32,10 @@ use crate::{
 };
 
 /// Maximum number of bytes that are read from `trust.json`. [`Roster::parse`] has a lower limit, so
-/// it refuses a file that was cut off here.
+/// it rejects any file that was truncated here.
 const ROSTER_BYTES_MAX: u64 = 64 << 20;
 
-/// The error type for the roster and the policy.
+/// An error that can occur while working with the roster or the policy.
 #[derive(Debug, thiserror::Error)]
 pub enum TrustStateError {
     #[error("cannot {what} `{path}`")]
@@ -61,14 +61,14 @@ pub enum TrustStateError {
     Lookup(#[from] LookupError),
 }
 
-/// The file `trust.json`.
+/// The `trust.json` file.
 #[derive(Debug, Clone)]
 pub struct RosterFile {
     path: PathBuf,
 }
 
 impl RosterFile {
-    /// Returns the `trust.json` of the store in `home`.
+    /// Returns the `trust.json` file for the store in `home`.
     pub fn new(home: &Path) -> Self {
         Self { path: home.join("trust.json") }
     }
@@ -86,7 +86,7 @@ impl RosterFile {
             .map_err(|source| TrustStateError::Roster { path: self.path.clone(), source })
     }
 
-    /// Changes the file atomically. Only one process at a time can do so.
+    /// Updates the file atomically. Only one process at a time can do so.
     ///
     /// # Errors
     ///
@@ -122,8 +122,8 @@ pub struct TrustState {
 }
 
 impl TrustState {
-    /// Combines a roster, a policy and the evidence against keys from the store. If `policy` is
-    /// `None`, the default policy applies. `own` is the key of this machine.
+    /// Combines a roster and a policy with the store's evidence against keys. If `policy` is
+    /// `None`, the default policy applies. `own` is this machine's key.
     pub fn new(
         store: Arc<Store>,
         roster: Roster,
@@ -165,13 +165,13 @@ impl TrustState {
         &self.policy
     }
 
-    /// Returns the key of this machine.
+    /// Returns this machine's key.
     pub fn own(&self) -> Option<&AttesterKey> {
         self.own.as_ref()
     }
 
-    /// Returns the claims about an action, by voter. Claims about outputs that the action does not
-    /// have do not count, provided that the action itself is in the store.
+    /// Returns the claims about an action, by voter. If the action is in the store, claims about
+    /// outputs that the action does not declare are ignored.
     pub fn claims(&self, action: &ActionId) -> Result<Claims, LookupError> {
         let outputs = match self.store.realisation(action)? {
             Some(built) => Some(built.outputs.into_keys().collect()),
@@ -204,7 +204,8 @@ impl TrustState {
     }
 
     /// Returns the outputs of an action if this machine has executed it, or if the policy for
-    /// `package` accepts them. Also returns the verdict. `action` is the definition, if it is known.
+    /// `package` accepts them. Also returns the verdict. `action` is the action's definition, if
+    /// known.
     pub fn outputs(
         &self,
         id: &ActionId,
@@ -229,8 +230,8 @@ impl TrustState {
         ))
     }
 
-    /// Determines the outputs of a graph from hashes alone, and the downloads and executions that
-    /// are needed to obtain them.
+    /// Determines the outputs of a graph from hashes alone. Also determines the downloads and
+    /// executions needed to obtain those outputs.
     pub fn resolve(
         &self,
         derivations: &BTreeMap<DerivationId, Derivation>,
@@ -246,8 +247,9 @@ impl TrustState {
     }
 }
 
-/// Returns the name of an action's package, which selects a part of the policy. The name is known
-/// only if the package was built here for a project, because peers could claim any name.
+/// Returns the name of an action's package, which determines the part of the policy that applies.
+/// The name is known only if the package was built locally for a project. Names from peers are
+/// ignored, because a peer could claim any name.
 pub fn package_name(store: &Store, action: &ActionId) -> Result<Name, LookupError> {
     let own = store.realisation(action)?.filter(|built| built.derivation.is_some());
     Ok(own.map_or_else(Name::unknown, |built| built.name))

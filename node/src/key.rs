@@ -9,8 +9,8 @@
 //! ```
 //!
 //! The keys are in the store's directory, because a key must not be used without its feed. Without
-//! the feed, it could sign a second statement with the same sequence number, and would lose all its
-//! votes (SPEC §10.6).
+//! the feed, the key could sign a second statement with the same sequence number, and would lose
+//! all its votes (SPEC §10.6).
 
 mod agent;
 mod doubt;
@@ -36,7 +36,7 @@ use crate::document;
 /// Maximum size of a key file in bytes.
 pub const FILE_BYTES_MAX: u64 = 16 << 10;
 
-/// The error type for key files.
+/// An error that can occur while working with a key file.
 #[derive(Debug, thiserror::Error)]
 pub enum KeyFileError {
     #[error("cannot {what} `{path}`")]
@@ -68,7 +68,7 @@ pub enum KeyFileError {
     Random(getrandom::Error),
 }
 
-/// The directory with the secret keys.
+/// The directory that holds the secret keys.
 #[derive(Debug, Clone)]
 pub struct Keys {
     dir: PathBuf,
@@ -103,7 +103,7 @@ impl Keys {
         Ok(self.load()?.map(|key| key.attester()))
     }
 
-    /// Returns the attester's key, and creates it if it does not exist. The second value is `true`
+    /// Returns the attester's key, creating it if it does not exist. The second value is `true`
     /// if the key was created.
     pub fn load_or_create(&self) -> Result<(KeyFile, bool), KeyFileError> {
         if let Some(key) = self.load()? {
@@ -147,8 +147,8 @@ impl Keys {
         self.write_doubt(doubt)
     }
 
-    /// Encrypts the attester's key. Also encrypts its earlier keys, with which a thief could end
-    /// the vote of the current one.
+    /// Encrypts the attester's key. Also encrypts the attester's earlier keys, because an attacker
+    /// who stole them could invalidate the current key's vote.
     pub fn encrypt(&self, passphrase: &[u8]) -> Result<(), KeyFileError> {
         for path in self.retired() {
             if let Some(key @ KeyFile::Plain(_)) = read(&path)? {
@@ -183,13 +183,13 @@ impl Keys {
         self.node_path().exists()
     }
 
-    /// Returns the node's key, and creates it if it does not exist. The key identifies the node in
+    /// Returns the node's key, creating it if it does not exist. The key identifies the node in
     /// the network, and does not sign statements.
     pub fn node(&self) -> Result<SigningKey, KeyFileError> {
         let path = self.node_path();
         let _lock = self.lock()?;
         if !path.exists() {
-            // Reboots before the first use of the network are no reason for doubt.
+            // A reboot before the network is first used casts no doubt on the feed.
             self.write_doubt(self.read_doubt()?)?;
             write(&path, &KeyFile::generate()?.to_text())?;
         }
@@ -199,8 +199,9 @@ impl Keys {
         }
     }
 
-    /// Stores the attester's next key, separately from the current one. Replaces the next key of an
-    /// earlier attempt, so no succession must have been signed yet.
+    /// Stores the attester's next key, separately from the current one. This overwrites any next
+    /// key left by an earlier attempt, so this function must not be called once a succession has
+    /// been signed.
     pub fn prepare_successor(&self, key: &KeyFile) -> Result<(), KeyFileError> {
         write(&self.successor_path(), &key.to_text())
     }
@@ -210,7 +211,7 @@ impl Keys {
         read(&self.successor_path())
     }
 
-    /// Keeps other processes from rotating the key until the file is dropped.
+    /// Keeps other processes from rotating the key until the returned file is dropped.
     pub fn lock_rotation(&self) -> Result<File, KeyFileError> {
         let path = self.dir.join("rotation.lock");
         File::create(&path).and_then(|file| file.lock().map(|()| file)).map_err(io("lock", &path))
@@ -234,7 +235,8 @@ impl Keys {
         self.write_doubt(None)
     }
 
-    /// Creates the directory, and keeps other processes from changing it until the file is dropped.
+    /// Creates the directory, and keeps other processes from changing it until the returned file is
+    /// dropped.
     fn lock(&self) -> Result<File, KeyFileError> {
         directory(&self.dir)?;
         File::open(&self.dir)
@@ -330,7 +332,7 @@ mod tests {
         assert!(matches!(keys.load(), Err(KeyFileError::Foreign { .. })));
     }
 
-    /// A succession that was interrupted after any of its steps can be continued.
+    /// Checks that a succession can be resumed after an interruption at any step.
     #[test]
     fn interrupted_succession_is_completed() {
         let home = tempfile::tempdir().unwrap();
@@ -338,7 +340,7 @@ mod tests {
         let (old, _) = keys.load_or_create().unwrap();
         let new = KeyFile::generate().unwrap();
         keys.prepare_successor(&new).unwrap();
-        // This is the state between the two writes of `succeed`.
+        // This is the state between the two writes in `succeed`.
         let retired = home.path().join("keys/retired");
         directory(&retired).unwrap();
         let name = data_encoding::HEXLOWER.encode(old.attester().as_bytes());

@@ -1,7 +1,7 @@
 //! Evaluates derivations, fetches files, runs builds and programs, and connects to other nodes.
 //!
-//! This crate contains the asynchronous code and the heavy dependencies. Decisions about trust are
-//! made in the crate `trust`.
+//! This crate contains the asynchronous code and the heavy dependencies. Trust decisions are made
+//! in the `trust` crate.
 //!
 //! ```text
 //! eval.rs ─▶ derivations ─▶ schedule.rs ─▶ realise.rs ─┬▶ build.rs   runs WebAssembly in a worker process
@@ -10,7 +10,7 @@
 //! ```
 //!
 //! * [`eval`]: evaluates Jsonnet files to derivations, in a separate process.
-//! * [`builtin`]: unpacks the packages that are part of the program.
+//! * [`builtin`]: unpacks the packages that are embedded in the executable.
 //! * [`template`]: creates a new project.
 //! * [`source`]: packs the source files of a project.
 //! * [`build`]: executes an action in a separate process.
@@ -20,7 +20,7 @@
 //! * [`sharing`]: decides what other nodes may see.
 //! * [`judgement`]: applies the policy to the roster and the store.
 //! * [`schedule`]: decides what to build next, without doing any I/O.
-//! * [`realise`]: executes the tasks of the schedule.
+//! * [`realise`]: executes the scheduled tasks.
 //! * [`substitute`]: downloads outputs that enough trusted builders agree on.
 //! * [`provenance`]: judges an action together with everything that it was built from.
 //! * [`rebuild`]: executes actions from other attesters to check their results; [`watch`] does so
@@ -28,7 +28,7 @@
 //! * [`sandbox`]: confines the worker processes of [`eval`] and [`build`].
 //! * [`program`]: finds the program in an output.
 //! * [`run`]: runs a built program with the access that its user grants.
-//! * [`profile`]: keeps the installed programs, and the [`access`] that the user has agreed to.
+//! * [`profile`]: manages the installed programs and the [`access`] that the user has granted them.
 //! * [`config`]: reads the configuration.
 //! * [`net`]: configures libp2p and its limits.
 //! * [`driver`]: the event loop, which connects the state machine in `replication` to the network

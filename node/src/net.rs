@@ -7,8 +7,8 @@
 //! * `behaviour.rs`: the network protocols and their settings.
 //! * `node_id.rs`: converts between node keys and peer ids.
 //! * `addresses.rs`: limits the connections from each address.
-//! * `gate.rs`: refuses private addresses that peers name.
-//! * `memory.rs`: refuses connections when memory is short.
+//! * `gate.rs`: refuses private addresses advertised by peers.
+//! * `memory.rs`: refuses connections when memory is low.
 //! * `streams.rs`: streams for Assize's own protocols.
 //! * `frame.rs`: length-prefixed messages with a maximum length.
 //! * `blob.rs`: pieces of archives with their proofs.
@@ -63,11 +63,11 @@ const NEGOTIATING_STREAMS_MAX: usize = 16;
 
 /// Timeout for establishing a connection.
 ///
-/// An autonat server tests whether its client is reachable by dialling it. The client waits 10
+/// An autonat server dials its client to test whether the client is reachable. The client waits 10
 /// seconds for the result, so a failing dial must time out earlier. Otherwise, a node behind a
 /// router that drops unsolicited packets would never learn that it is unreachable.
 ///
-/// A short timeout also frees the places of connections that never say anything.
+/// A short timeout also frees the slots held by connections that never send anything.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Time after which a connection without streams is closed. Connections to active peers stay open,
@@ -85,8 +85,8 @@ pub struct Config {
     /// Addresses at which this node is known to be reachable, for example through a forwarded port
     /// or a host name. Other addresses are tested automatically.
     pub external: Vec<Multiaddr>,
-    /// Relays connections to nodes that cannot be reached directly. Relayed connections are short
-    /// and carry little data. This node must itself be reachable. Default: `true`.
+    /// Relays connections to nodes that cannot be reached directly. Relayed connections are
+    /// short-lived and carry little data. This node must itself be reachable. Default: `true`.
     pub relay: Option<bool>,
     /// Connects only to the configured peers, and refuses all others.
     pub peers_only: bool,
@@ -104,7 +104,7 @@ impl Config {
     }
 }
 
-/// The error type for setting up the network.
+/// An error that can occur while setting up the network.
 #[derive(Debug, thiserror::Error)]
 pub enum NetError {
     #[error("cannot set up the network: {0}")]

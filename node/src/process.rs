@@ -1,5 +1,5 @@
-//! The start of worker processes, and the limits that they set for themselves before they handle
-//! untrusted data. `sandbox.rs` takes away their other rights.
+//! Spawns worker processes, and provides the limits that they impose on themselves before handling
+//! untrusted data. `sandbox.rs` drops their remaining privileges.
 
 use std::{path::Path, process::Command};
 
@@ -31,11 +31,11 @@ pub(crate) fn limit_self(memory: u64) {
     lower(Resource::Core, 0);
 }
 
-/// Raises the limit on open descriptors to its maximum, because each large file in a build needs
-/// one.
+/// Raises the limit on open descriptors to its maximum, because each large file in a build needs a
+/// descriptor.
 pub(crate) fn raise_descriptors() {
     let Rlimit { maximum, .. } = getrlimit(Resource::Nofile);
-    // If this fails, the build can have fewer large files.
+    // If this fails, the build simply cannot have as many large files.
     let _ = setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum });
 }
 

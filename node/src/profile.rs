@@ -11,7 +11,7 @@
 //! profile/shell-…              the programs of a shell, which holds a lock on the directory
 //! ```
 //!
-//! A generation never changes, so readers need no lock. Nothing here opens the store.
+//! Generations are immutable, so readers do not need a lock. This module never opens the store.
 
 mod launch;
 
@@ -31,8 +31,8 @@ pub use launch::LaunchError;
 
 use crate::{access::Access, attest, document, shell::quote};
 
-/// The first argument with which a launcher starts this program. It is followed by the store, the
-/// name of a generation, the name of a command, and the arguments of the user.
+/// The first argument that a launcher passes to `assize`. It is followed by the store path, the
+/// generation name, the command name and the user's arguments.
 pub const LAUNCH: &str = "--launch";
 
 /// The name of the symlink to the current generation.
@@ -41,16 +41,16 @@ const CURRENT: &str = "current";
 /// The name of the file that describes a generation.
 const MANIFEST: &str = "generation.json";
 
-/// Maximum length of that file, in bytes.
+/// Maximum size of the manifest file, in bytes.
 const MANIFEST_BYTES_MAX: u64 = 16 << 20;
 
-/// The beginning of the names of temporary files.
+/// The name prefix for temporary files.
 const TEMPORARY: &str = "tmp-";
 
-/// The beginning of the names of generations that belong to shells.
+/// The name prefix for generations that belong to shells.
 const SHELL: &str = "shell-";
 
-/// The place where an upgrade finds the new version of a program.
+/// The location that a program was installed from. Upgrades look there for a new version.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Selection {
     /// The absolute path of the project, or `None` for the built-in packages.
@@ -74,26 +74,27 @@ pub struct Installed {
     /// The hash of the module.
     #[serde(with = "text")]
     pub module: blake3::Hash,
-    /// The permissions that the user has agreed to.
+    /// The permissions that the user has granted.
     pub access: Access,
-    /// The memory limit in bytes. It is copied here, because the configuration needs an evaluation.
+    /// The memory limit in bytes. It is copied from the configuration, which would otherwise have
+    /// to be evaluated on every launch.
     pub memory: u64,
 }
 
-/// Programs, by the names of their commands.
+/// Programs, keyed by command name.
 pub type Programs = BTreeMap<Name, Installed>;
 
 /// The installed programs at one point in time.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub struct Generation {
-    /// The generation that this one has replaced.
+    /// The generation that this one replaced.
     pub parent: Option<u32>,
-    /// The time of creation, in seconds since 1970.
+    /// The creation time, in seconds since the Unix epoch.
     pub created: u64,
     pub programs: Programs,
 }
 
-/// A change of the current generation.
+/// A switch from one generation to another.
 #[derive(Debug)]
 pub struct Switch {
     /// The current generation after the change. `None` if nothing was ever installed.
@@ -134,12 +135,13 @@ pub struct Profile {
 }
 
 impl Profile {
-    /// Returns the profile of the store `home`. `executable` is the path of this program.
+    /// Returns the profile for the store in `home`. `executable` is the path to the `assize`
+    /// binary.
     pub fn new(home: &Path, executable: &Path) -> Self {
         Self { home: home.into(), directory: roots::directory(home), executable: executable.into() }
     }
 
-    /// Returns the directory with the commands.
+    /// Returns the directory that contains the launchers.
     pub fn bin(&self) -> PathBuf {
         self.home.join("bin")
     }
@@ -154,7 +156,7 @@ impl Profile {
         number.map(Some).map_err(|e| ProfileError::Damaged(link, io::Error::other(e)))
     }
 
-    /// Returns the programs of the current generation.
+    /// Returns the programs in the current generation.
     pub fn programs(&self) -> Result<Programs, ProfileError> {
         self.current()?.map_or(Ok(Programs::new()), |_| Ok(self.read(CURRENT)?.programs))
     }
@@ -166,7 +168,7 @@ impl Profile {
         Ok(numbers)
     }
 
-    /// Reads a generation. `name` is its number, or the name that a launcher has passed.
+    /// Reads a generation. `name` is its number, or the name passed by a launcher.
     pub fn read(&self, name: &str) -> Result<Generation, ProfileError> {
         let path = self.directory.join(name).join(MANIFEST);
         let read = || -> io::Result<Generation> {
@@ -176,8 +178,9 @@ impl Profile {
         read().map_err(|e| ProfileError::Damaged(path, e))
     }
 
-    /// Adds or replaces programs. Fails if one of them has changed since the caller has `seen` it.
-    /// The caller must have the store open, so that garbage collection cannot remove the archives.
+    /// Adds or replaces programs. Fails if any of them has changed since the caller took the `seen`
+    /// snapshot. The caller must have the store open, so that garbage collection cannot remove the
+    /// archives.
     pub fn install(&self, seen: &Programs, new: Programs) -> Result<Switch, ProfileError> {
         self.change(|programs| {
             for (name, program) in new {
@@ -190,7 +193,7 @@ impl Profile {
         })
     }
 
-    /// Removes programs. Removes none if one of them is not installed.
+    /// Removes programs. If any of them is not installed, fails without removing anything.
     pub fn remove(&self, names: &[Name]) -> Result<Switch, ProfileError> {
         self.change(|programs| {
             if let Some(name) = names.iter().find(|name| !programs.contains_key(*name)) {
@@ -201,7 +204,7 @@ impl Profile {
         })
     }
 
-    /// Switches to the generation `to`, or to the one that the current generation has replaced.
+    /// Switches to generation `to`. If `to` is `None`, switches to the current generation's parent.
     pub fn rollback(&self, to: Option<u32>) -> Result<Switch, ProfileError> {
         let _lock = self.lock()?;
         let to = match to {
@@ -212,15 +215,15 @@ impl Profile {
         if !self.numbers()?.contains(&to) {
             return Err(ProfileError::NoGeneration(to));
         }
-        // A rollback is also the way out of a damaged generation.
+        // Ignore read errors, so that the user can roll back from a damaged generation.
         let before = self.programs().unwrap_or_default();
         let after = self.read(&to.to_string())?.programs;
         self.switch(to)?;
         Ok(Switch { generation: Some(to), before, after })
     }
 
-    /// Deletes all generations except the current one and the `keep` newest others. Returns the
-    /// number of deleted generations.
+    /// Deletes old generations, retaining the current one plus the `keep` most recent of the rest.
+    /// Returns the number of generations deleted.
     pub fn prune(&self, keep: usize) -> Result<usize, ProfileError> {
         let _lock = self.lock()?;
         let current = self.current()?;
@@ -237,8 +240,9 @@ impl Profile {
         Ok(old.len())
     }
 
-    /// Creates commands without installing them. Returns their directory, and a file that keeps
-    /// them while it is open. After that, the next change to the profile deletes them.
+    /// Creates temporary launchers without installing the programs. Returns the launchers'
+    /// directory and a file that holds a lock. Once the file is closed, the next change to the
+    /// profile deletes the launchers.
     pub fn lend(&self, programs: Programs) -> Result<(PathBuf, File), ProfileError> {
         let _lock = self.lock()?;
         self.link_executable()?;
@@ -274,12 +278,14 @@ impl Profile {
                 .map_err(failed(&staged))?;
             generation = Some(number);
         }
-        // Even without a change, because a killed command may not have synced its switch.
+        // Switch even if nothing changed: an earlier command may have been killed before it synced
+        // its switch to disk.
         generation.map(|number| self.switch(number)).transpose()?;
         Ok(Switch { generation, before, after })
     }
 
-    /// Writes a generation to a directory, durably. Its launchers refer to it as `name`.
+    /// Writes a generation to `directory` and syncs it to disk. The launchers refer to the
+    /// generation as `name`.
     fn write(&self, directory: &Path, name: &str, generation: &Generation) -> io::Result<()> {
         let manifest = serde_json::to_string_pretty(generation)?;
         if manifest.len() as u64 > MANIFEST_BYTES_MAX {
@@ -308,12 +314,12 @@ impl Profile {
         let current = self.directory.join(CURRENT);
         let relative = current.strip_prefix(&self.home).unwrap_or(&current);
         self.link(&self.bin(), &relative.join("bin"))?;
-        // This also makes the name of the generation durable, before `current` refers to it.
+        // This also syncs the generation's directory entry to disk before `current` points to it.
         self.link_executable()?;
         self.link(&current, Path::new(&number.to_string()))
     }
 
-    /// Lets the launchers of all generations use this version of the program.
+    /// Points every generation's launchers at the running `assize` binary.
     fn link_executable(&self) -> Result<(), ProfileError> {
         self.link(&self.directory.join("assize"), &self.executable)
     }
@@ -327,7 +333,8 @@ impl Profile {
             .map_err(failed(path))
     }
 
-    /// Waits for other changes to end, and removes the remains of killed commands.
+    /// Locks the profile, waiting for any other change to finish. Then removes files left by
+    /// killed commands.
     fn lock(&self) -> Result<File, ProfileError> {
         let lock = roots::lock(&self.home)?;
         self.remove_temporary()?;
@@ -365,7 +372,7 @@ fn sync(directory: &Path) -> io::Result<()> {
     File::open(directory)?.sync_all()
 }
 
-/// Stores a hash as its text.
+/// Serializes a hash as a string.
 mod text {
     use std::{fmt::Display, str::FromStr};
 

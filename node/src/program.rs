@@ -1,9 +1,9 @@
-//! Finds the program in the output of a package.
+//! Finds the program in a package's output.
 
 use protocol::nar::Node;
 use store::Archive;
 
-/// Returns the content of the file at `path`. The empty path is the output itself.
+/// Returns the content of the file at `path`. An empty path refers to the output itself.
 pub fn read<'a>(archive: &'a Archive, path: &str) -> Option<&'a [u8]> {
     let found = archive.index().lookup(path.as_bytes(), archive.bytes())?;
     match archive.index().node_of(found) {
@@ -12,8 +12,9 @@ pub fn read<'a>(archive: &'a Archive, path: &str) -> Option<&'a [u8]> {
     }
 }
 
-/// Returns the path of the program in a package that names none. Tries these in order: the output
-/// itself if it is a file, `bin/<name>.wasm`, `<name>.wasm`, and the only executable.
+/// Guesses the program's path when the package does not specify one. Tries the following, in order:
+/// the output itself if it is a file, `bin/<name>.wasm`, `<name>.wasm`, and the output's sole
+/// executable.
 pub fn guess(archive: &Archive, name: &str) -> Option<String> {
     let usual = [String::new(), format!("bin/{name}.wasm"), format!("{name}.wasm")];
     let only = || <[String; 1]>::try_from(executables(archive)).ok().map(|[only]| only);

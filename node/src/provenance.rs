@@ -1,4 +1,4 @@
-//! Finds out what an action was built from, and judges all of it (SPEC §16.1).
+//! Determines an action's provenance and judges every action in it (SPEC §16.1).
 //!
 //! ```text
 //! feeds ─▶ Producers: archive ─▶ actions ─ peers ─▶ definitions ─ TrustState ─▶ verdicts
@@ -40,16 +40,16 @@ use crate::{
     judgement::{TrustState, package_name},
 };
 
-/// Maximum number of actions for which peers are asked at the same time.
+/// Maximum number of actions that are requested from peers concurrently.
 const LOOKUPS_MAX: usize = 8;
 
-/// Maximum number of actions that are recorded together. Each takes up to 1 MiB of memory.
+/// Maximum number of actions that are recorded in one batch. Each takes up to 1 MiB of memory.
 const RECORDED_MAX: usize = 64;
 
-/// Time after which peers are asked again about an action that was unknown to all of them.
+/// Time after which peers are asked again about an action that none of them knew.
 const UNKNOWN_INTERVAL: Duration = Duration::from_secs(10);
 
-/// The error type for provenances.
+/// An error that can occur while checking provenance.
 #[derive(Debug, thiserror::Error)]
 pub enum ProvenanceError {
     #[error("{action} was built from too many actions")]
@@ -62,24 +62,24 @@ pub enum ProvenanceError {
     Record(#[from] RecordError),
 }
 
-/// Number of voters that name an action, and its lowest position among the actions that one of them
-/// names for the same archive.
+/// The number of voters that name an action, and the action's earliest position in any one voter's
+/// list of producers for the same archive.
 type Rank = (Reverse<usize>, usize);
 
-/// The actions that produced each archive, according to the statements in some feeds.
+/// The actions that produced each archive, according to the statements in a set of feeds.
 #[derive(Debug, Default)]
 pub(crate) struct Producers {
-    /// Each archive with an action and the number of a voter that names it as the producer. Unknown
-    /// keys have no number.
+    /// Triples of an archive, an action, and the index of a voter that names the action as the
+    /// archive's producer. Unknown keys have no index.
     found: BTreeSet<(NarHash, ActionId, Option<usize>)>,
-    /// The numbers of the voters.
+    /// The index of each voter.
     voters: BTreeMap<Name, usize>,
     /// Number of entries that have been read from each feed.
     read: BTreeMap<AttesterKey, u64>,
 }
 
 impl Producers {
-    /// Adds the statements of `attesters` that have not been read yet.
+    /// Adds any unread statements from `attesters`.
     pub(crate) fn read(
         &mut self,
         store: &Store,
@@ -103,8 +103,8 @@ impl Producers {
         Ok(())
     }
 
-    /// Returns the actions that produced an archive, according to the statements. There are at most
-    /// [`PRODUCERS_MAX`]. Those with the lowest rank come first.
+    /// Returns the actions that produced an archive, according to the statements. At most
+    /// [`PRODUCERS_MAX`] actions are returned, lowest rank first.
     pub(crate) fn of(&self, nar: &NarHash) -> Vec<ActionId> {
         self.ranked(nar).into_iter().map(|(_, action)| action).collect()
     }
@@ -119,9 +119,9 @@ impl Producers {
 
     /// Ranks the actions that produced an archive.
     ///
-    /// The more voters name an action, the lower its rank. Among those with equally many, the first
-    /// one of each voter comes before all second ones, and so on. So a voter that names many actions
-    /// displaces no action of another voter.
+    /// The more voters name an action, the lower its rank. Ties are broken round-robin: every
+    /// voter's first action comes before any voter's second, and so on. A voter therefore cannot
+    /// crowd out other voters' actions by naming many of its own.
     fn ranked(&self, nar: &NarHash) -> Vec<(Rank, ActionId)> {
         let first = (*nar, ActionId::from_bytes([0; 32]), None);
         let last = (*nar, ActionId::from_bytes([0xff; 32]), Some(usize::MAX));
@@ -141,8 +141,8 @@ impl Producers {
     }
 }
 
-/// Looks up actions in the store, and asks the connected peers for the others. Returns `None` for
-/// an action that is unknown to all of them.
+/// Looks up actions in the store, and asks the connected peers for any that are missing. Returns
+/// `None` for an action that no peer knows either.
 pub(crate) fn definitions<'s>(
     store: &'s Store,
     node: Option<&'s NodeClient>,
@@ -169,14 +169,15 @@ pub struct JudgedProvenance {
     pub verdicts: BTreeMap<ActionId, Verdict>,
     /// The actions whose outputs are not accepted.
     pub refused: BTreeSet<ActionId>,
-    /// The actions whose outputs are used, each after those that produced its inputs. Empty if an
+    /// The actions whose outputs are used, with dependencies listed first. Empty if an
     /// input has no accepted origin.
     pub actions: Vec<ActionId>,
     /// The sources and the fetched files, by hash.
     pub sources: BTreeMap<String, Source>,
     /// The inputs that no accepted action produces, with their names.
     pub missing: BTreeMap<NarHash, Name>,
-    /// Accepted actions, and the requested one, that are unknown to all connected peers.
+    /// Actions that are unknown to all connected peers. Only accepted actions and the requested
+    /// action are listed.
     pub unknown: BTreeSet<ActionId>,
 }
 
@@ -190,7 +191,7 @@ pub struct ProvenanceJudge {
 }
 
 impl ProvenanceJudge {
-    /// Creates a judge that asks peers through `node` for unknown actions.
+    /// Creates a judge that uses `node` to ask peers about unknown actions.
     pub fn new(store: Arc<Store>, node: Option<NodeClient>) -> Self {
         Self { store, node, producers: Producers::default(), unknown: BTreeMap::new() }
     }
@@ -226,7 +227,7 @@ impl ProvenanceJudge {
         Ok(judged)
     }
 
-    /// Judges `actions`, and adds those that are known to the provenance.
+    /// Judges `actions`, and extends the provenance with those whose definitions are known.
     async fn judge_actions(
         &mut self,
         trust: &TrustState,
@@ -250,8 +251,8 @@ impl ProvenanceJudge {
                 }
                 continue;
             };
-            // Refused actions are no origin. They must not use up the limit, because a single voter
-            // can name any number of them.
+            // A refused action cannot be an origin. Such actions must not count towards the limit,
+            // because a single voter can name any number of them.
             if id != judged.root && outputs.is_none() {
                 continue;
             }
@@ -274,8 +275,8 @@ impl ProvenanceJudge {
         Ok(self.store.record_all(&accepted)?)
     }
 
-    /// Returns the actions that may have produced an input without an origin, and that have not
-    /// been judged yet.
+    /// Returns possible producers of the inputs that still lack an origin. Skips actions that have
+    /// already been judged.
     fn candidates(
         &mut self,
         trust: &TrustState,
@@ -283,7 +284,7 @@ impl ProvenanceJudge {
         judged: &JudgedProvenance,
     ) -> Result<BTreeSet<ActionId>, ProvenanceError> {
         let Err(missing) = provenance.resolve() else { return Ok(BTreeSet::new()) };
-        // Only the first call reads more than the latest statements.
+        // After the first call, only new statements are read.
         let voters = trust.voters();
         self.producers.read(&self.store, voters, voters.keys().map(|(key, _)| *key))?;
         let mut candidates = BTreeSet::new();
@@ -304,7 +305,7 @@ impl ProvenanceJudge {
 
 impl JudgedProvenance {
     /// Returns the verdict on the action. If its outputs are not accepted, also returns the verdicts
-    /// on the actions that prevent this.
+    /// on the actions that prevent acceptance.
     pub fn open_verdicts(&self) -> BTreeMap<ActionId, &Verdict> {
         let refused = self.refused.iter().filter(|_| self.outputs.is_none());
         let open = refused.chain([&self.root]);
@@ -331,7 +332,8 @@ impl JudgedProvenance {
 mod tests {
     use super::*;
 
-    /// One voter names many actions for an archive. This does not displace those of other voters.
+    /// Checks that a voter cannot crowd out other voters' actions by naming many producers for one
+    /// archive.
     #[test]
     fn producers_are_ranked_by_voters() {
         let nar = NarHash::from_bytes([1; 32]);

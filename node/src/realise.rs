@@ -45,7 +45,8 @@ use crate::{
     substitute::{self, SubstituteError, Substituter},
 };
 
-/// Receives events while derivations are realised. The methods are called from several threads.
+/// Receives events while derivations are being realised. The methods are called from several
+/// threads.
 pub trait Observer: Send + Sync {
     /// Handles an event that concerns a derivation.
     fn on_event(&self, derivation: &DerivationId, event: Event<'_>);
@@ -61,14 +62,14 @@ pub enum Event<'e> {
         /// Name of the derivation.
         name: &'e Name,
         action: ActionId,
-        /// `true` if a file is fetched or outputs are downloaded, `false` if a build is executed.
+        /// `true` for a fetch or a download of outputs, `false` for a build.
         fetches: bool,
     },
     /// Another process is executing the same action.
     Waiting {
         pid: u32,
     },
-    /// Another process has produced the outputs. This one has waited for the given time.
+    /// Another process has produced the outputs. Contains the time that this process spent waiting.
     Reused(Duration),
     /// The progress of a build.
     Building(build::Progress<'e>),
@@ -76,23 +77,23 @@ pub enum Event<'e> {
     Fetching(fetch::Progress),
     /// The progress of a download from peers.
     Substituting {
-        /// Number of downloaded bytes.
+        /// Number of bytes downloaded.
         done: u64,
         /// Total number of bytes.
         total: u64,
     },
-    /// The outputs were downloaded in the given time.
+    /// The outputs were downloaded. Contains the elapsed time.
     Substituted(Duration),
     /// The outputs could not be downloaded. The action is executed instead.
     NotSubstituted(&'e SubstituteError),
-    /// The outputs are accepted although voters got different ones, and the policy asks for an
-    /// alarm.
+    /// The outputs are accepted even though some voters got different outputs, and the policy calls
+    /// for an alarm.
     Alarm {
         /// Name of the derivation.
         name: &'e Name,
         verdict: &'e Verdict,
     },
-    /// The execution succeeded after the given time.
+    /// The execution succeeded. Contains the elapsed time.
     Ended(Duration),
     Failed(&'e RealiseError),
     /// The outputs are attested, or contradict an earlier attestation.
@@ -101,7 +102,7 @@ pub enum Event<'e> {
     NotAttested(&'e AttestError),
 }
 
-/// The error type for the execution of a derivation.
+/// An error that can occur while executing a derivation.
 #[derive(Debug, thiserror::Error)]
 pub enum RealiseError {
     #[error(transparent)]
@@ -320,9 +321,9 @@ impl Realiser {
         Ok(realised)
     }
 
-    /// Signs all results on record that may be signed by now. Earlier results may have been shared
-    /// since, or others may have signed statements about them. Returns the number of `executed`
-    /// actions that are private.
+    /// Signs all recorded results that are now eligible for signing. An earlier result can become
+    /// eligible when it is shared, or when another attester signs a statement about it. Returns the
+    /// number of `executed` actions that are private.
     fn sign_all(
         &self,
         schedule: &Schedule<'_>,
@@ -400,8 +401,8 @@ impl Realiser {
                         let outputs = outputs.clone();
                         return (task, Ok(outputs));
                     }
-                    // A downloaded file gives the same result as a fetch from its origin, so this
-                    // counts as an execution.
+                    // Downloading the file from a peer is equivalent to fetching it from its
+                    // origin, so this counts as an execution.
                     (Ok(()), Action::Fetch(_)) => fetched(builder.store(), outputs.clone()),
                 }
             } else {
@@ -439,7 +440,8 @@ impl Realiser {
     }
 }
 
-/// Locks the action of a task. Ends the task if another process has produced the outputs by then.
+/// Locks a task's action. Finishes the task early if another process has produced the outputs in
+/// the meantime.
 async fn claim(
     store: &Store,
     options: &RealiseOptions,
@@ -487,7 +489,7 @@ async fn download(
     downloaded
 }
 
-/// Shares a result if that is requested, and signs it unless it is private. Returns `None` if there
+/// Shares a result if requested, and signs it unless it is private. Returns `None` if there
 /// is no key.
 fn sign(
     store: &Arc<Store>,
@@ -508,7 +510,7 @@ pub(crate) struct Executed {
     pub(crate) transcript: TranscriptHash,
 }
 
-/// Returns the result of a fetch. Its file must be in the store, and must already have been
+/// Returns the result of a fetch. The fetched file must be in the store, and must already have been
 /// checked.
 pub(crate) fn fetched(store: &Store, outputs: Outputs) -> Result<Executed, RealiseError> {
     let Some(output) = outputs.get(&Name::out()) else { return Err(RealiseError::NoFile) };

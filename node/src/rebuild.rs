@@ -76,7 +76,7 @@ impl Rebuilt {
     }
 }
 
-/// The error type for rebuilds.
+/// An error that can occur during a rebuild.
 #[derive(Debug, thiserror::Error)]
 pub enum RebuildError {
     #[error("{action} is unknown to all connected peers")]
@@ -94,20 +94,20 @@ pub enum RebuildError {
     NoOrigin {
         /// The inputs with their names. They may belong to an action that produced another input.
         inputs: BTreeMap<NarHash, Name>,
-        /// The last error of an action that was executed to produce an input.
+        /// The last error from an action that was executed to produce an input.
         #[source]
         cause: Option<Box<Self>>,
     },
     #[error("the executed actions do not produce the inputs of {action}")]
     WrongProducers {
         action: ActionId,
-        /// The last error of such an action.
+        /// The last error from any of the executed actions.
         #[source]
         cause: Option<Box<Self>>,
     },
     #[error("rebuilding the inputs of {action} took more than {} hours", PROVENANCE_TIME_MAX.as_secs() / 3600)]
     InputsTimedOut { action: ActionId },
-    /// The caller of [`Rebuilder::rebuild_inputs`] allows no further execution for now.
+    /// The caller of [`Rebuilder::rebuild_inputs`] has paused further executions.
     #[error("the rebuild of the inputs was paused")]
     Paused,
     /// The result could reveal the content of the input ([`sharing`]).
@@ -174,8 +174,8 @@ impl RebuildError {
     }
 }
 
-/// Number of bytes of machine code above which the least recently used modules are removed before a
-/// rebuild. Otherwise, the actions of others could fill the disk.
+/// Maximum size of cached machine code, in bytes. Above this size, the least recently used modules
+/// are evicted before a rebuild. Otherwise, actions from peers could fill the disk.
 const MODULES_BYTES_MAX: u64 = 8 << 30;
 
 /// Maximum number of inputs in an error message.
@@ -218,8 +218,8 @@ enum Execution {
 pub struct Subject {
     id: ActionId,
     known: KnownAction,
-    /// The action belongs to a project of this machine's owner. All others come from peers. They must
-    /// not use private inputs, and are shared.
+    /// `true` if the action belongs to one of the owner's projects. All other actions come from
+    /// peers, are shared, and must not use private inputs.
     is_own: bool,
 }
 
@@ -233,7 +233,7 @@ impl Subject {
         self.known.name.clone().unwrap_or_else(Name::unknown)
     }
 
-    /// Marks the action as part of a project of this machine's owner, so that it may use private
+    /// Marks the action as part of one of the owner's projects, so that it may use private
     /// inputs.
     #[must_use]
     pub fn into_own(self) -> Self {
@@ -260,7 +260,7 @@ impl Rebuilder {
         self.node.as_ref()
     }
 
-    /// Reads the current roster and the current evidence against keys.
+    /// Reloads the roster and the evidence against keys.
     pub(crate) fn trust_state(&self) -> Result<TrustState, TrustStateError> {
         let roster = RosterFile::new(self.store().home()).read()?;
         TrustState::new(self.store().clone(), roster, None, Some(self.attester()))
@@ -276,8 +276,8 @@ impl Rebuilder {
         let known = self.store().action(&id)?;
         let is_own = self.own_build(&id)?.is_some();
         let whole = |action: &Action| action.inputs().all(|nar| self.store().contains(nar));
-        // If inputs are missing, peers are asked even if the action is known, because their
-        // response contains the sizes of the inputs.
+        // If inputs are missing, ask peers even about a known action, in order to learn the input
+        // sizes.
         if let Some(action) = known.filter(|action| whole(action) || self.node.is_none()) {
             let name = self.store().realisation(&id)?.map(|built| built.name);
             let sizes = vec![0; action.inputs().count()];
@@ -297,7 +297,7 @@ impl Rebuilder {
         Ok(self.store().realisation(id)?.filter(|built| built.derivation.is_some()))
     }
 
-    /// Fails if the action of a peer has a private input.
+    /// Fails if an action from a peer has a private input.
     fn check_inputs(&self, subject: &Subject) -> Result<(), RebuildError> {
         match sharing::private_input(self.store(), &subject.known.action) {
             Some(nar) if !subject.is_own => {
@@ -309,7 +309,7 @@ impl Rebuilder {
 
     /// Executes an action, and signs the result. `progress` receives the progress of the build.
     /// Call [`Rebuilder::rebuild_inputs`] first. Otherwise, missing inputs are downloaded, and the
-    /// result is only as good as these.
+    /// result is only as trustworthy as those inputs.
     ///
     /// If the action has been executed here before, the recorded result is signed instead.
     ///
@@ -416,7 +416,8 @@ impl Rebuilder {
         let build = match &known.action {
             Action::Fetch(fetch) => {
                 let fetched = self.download_fetched_file(id, fetch, allowance).await?;
-                // A peer that knows only hashes could name a private archive that has the file.
+                // A peer that knows only hashes could name a private archive that contains the
+                // file.
                 let is_shared = |output: &Output| self.store().is_shared_nar(&output.nar);
                 if !is_own && fetched.outputs.values().all(is_shared) {
                     self.share(&known.action)?;
@@ -519,12 +520,12 @@ impl Rebuilder {
         Ok(substitute::download(self.node.as_ref(), missing, |_, _| ()).await?)
     }
 
-    /// Executes a fetch by downloading its file from peers, because actions contain no locations.
-    /// Attestations name the possible archives. The hash in the action shows which of them contains
-    /// the right file.
+    /// Executes a fetch by downloading its file from peers. The origin cannot be used, because an
+    /// action does not record the file's locations. Attestations list the candidate archives. The
+    /// hash in the action shows which candidate contains the right file.
     ///
-    /// Unknown keys could name any number of large archives, so only attesters in the roster are asked
-    /// for candidates, except for archives that an action needs anyway.
+    /// Unknown keys could name any number of large archives, so candidates are taken only from
+    /// attesters in the roster. Archives that an action needs anyway are exempt.
     async fn download_fetched_file(
         &self,
         id: &ActionId,

@@ -2,7 +2,7 @@
 //!
 //! Unlike a build, such a program need not be deterministic, so it uses wasmtime-wasi, the standard
 //! implementation of WASI. The program always gets stdin, stdout, stderr and its arguments.
-//! Directories, variables and listening sockets must be granted one by one.
+//! Directories, variables and listening sockets must be granted individually.
 
 mod net;
 mod view;
@@ -22,7 +22,7 @@ pub use view::{Ambiguous, View};
 
 use crate::build::{Abort, End, Limiter, engine, load_compiled, stack_bytes, trap_message};
 
-/// The exit code that shells report for a program that was ended by `SIGPIPE`.
+/// The exit code that shells report for a program that was killed by `SIGPIPE`.
 pub const CLOSED_PIPE: i32 = 141;
 
 /// A directory that a program may use.
@@ -35,7 +35,7 @@ pub struct Grant {
     pub read_only: bool,
 }
 
-/// The arguments of a program, and everything that it may access.
+/// A program's arguments, and everything that it may access.
 #[derive(Debug, Default)]
 pub struct Grants {
     /// Arguments, beginning with the program's own name.
@@ -44,7 +44,7 @@ pub struct Grants {
     /// they are set here.
     pub env: Vec<(String, String)>,
     pub directories: Vec<Grant>,
-    /// The files of an installed program. A view replaces `directories`.
+    /// The files that an installed program may access. If this is set, `directories` is ignored.
     pub view: Option<Arc<View>>,
     /// Listening sockets. The program sees them as descriptors 3, 4 and so on.
     pub listeners: Vec<Listener>,
@@ -53,7 +53,8 @@ pub struct Grants {
 }
 
 impl Grants {
-    /// Returns the directories to open. For a view, these are the program's `/` and the bases.
+    /// Returns the directories to open. If there is a view, these are the program's `/` and the
+    /// view's base directories.
     fn preopened(&self) -> Vec<Grant> {
         let Some(view) = &self.view else { return self.directories.clone() };
         let bases = view.bases().iter().take(1).chain(view.bases());
@@ -81,8 +82,8 @@ impl Grants {
         }
     }
 
-    /// Returns an argument that names a file outside all granted directories, and the directory
-    /// that is needed for it.
+    /// Returns an argument that names a file outside all granted directories, along with the
+    /// directory that would have to be granted.
     pub fn missing_directory(&self) -> Option<(String, String)> {
         let granted: Vec<_> = self.directories.iter().flat_map(|d| d.host.canonicalize()).collect();
         let is_missing = |path: PathBuf| !granted.iter().any(|host| path.starts_with(host));
@@ -94,8 +95,8 @@ impl Grants {
     }
 }
 
-/// Returns the arguments that may be paths, including the values in `--name=value`. Leaves out the
-/// name of the program, and words such as `/` and `..`, which are often separators or filters.
+/// Returns the arguments that may be paths, including the values in `--name=value`. Skips the
+/// program name and arguments such as `/` and `..`, which are often separators or filters.
 fn paths_in(args: &[String]) -> impl Iterator<Item = &str> {
     let words = args.iter().skip(1).map(|arg| match arg.split_once('=') {
         Some((option, value)) if option.starts_with('-') => value,
@@ -124,9 +125,9 @@ pub enum RunError {
 }
 
 /// Runs compiled code to completion, and returns its exit code. Only one program can run at a time,
-/// because it uses the stdin of this process.
+/// because it uses this process's stdin.
 ///
-/// The program runs on its own thread, which stops only when the program or this process ends. A
+/// The program runs on its own thread, which stops only when the program or this process exits. A
 /// caller that drops the future must therefore exit. `refused` is called on that thread, at most
 /// once, if the program tries to accept a connection but has no listener.
 pub async fn run(
@@ -192,7 +193,7 @@ fn run_on_thread(
     .map_err(|e| start(e.into()))?;
     let mut store = Store::new(engine, guest);
     store.limiter(|guest| &mut guest.limiter);
-    // The module's start function may already end the program.
+    // The program may exit as early as the module's start function.
     let ended = match linker.instantiate_pre(&module).map_err(start)?.instantiate(&mut store) {
         Ok(instance) => {
             let main = instance.get_typed_func::<(), ()>(&mut store, "_start").map_err(start)?;

@@ -1,6 +1,6 @@
-//! The executions that are running in a store, in any process.
+//! Tracks a store's running executions across all processes.
 //!
-//! Each one holds a lock on its action. A second command that needs the action waits for the
+//! Each execution holds a lock on its action. A second command that needs the action waits for the
 //! result, instead of executing the action again and writing to the same log.
 
 use std::{path::Path, sync::Arc, time::Duration};
@@ -19,15 +19,15 @@ const LOCK_INTERVAL: Duration = Duration::from_millis(50);
 pub struct Running {
     pub name: String,
     pub action: String,
-    /// The id of the command or node.
+    /// The process id of the command or node.
     pub pid: u32,
-    /// The time of the start, in seconds since the Unix epoch.
+    /// The start time, in seconds since the Unix epoch.
     pub began: u64,
     #[serde(flatten)]
     pub activity: Activity,
 }
 
-/// The current part of an execution.
+/// The current phase of an execution.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", tag = "activity")]
 pub enum Activity {
@@ -37,7 +37,8 @@ pub enum Activity {
     Executing { step: usize, steps: usize },
 }
 
-/// Returns the running executions of the store in `home`, oldest first. The store need not be open.
+/// Returns the running executions for the store in `home`, oldest first. The store need not be
+/// open.
 pub fn list(home: &Path) -> Result<Vec<Running>, LookupError> {
     let notes = store::work_notes(home)?;
     let mut all: Vec<Running> =
@@ -59,7 +60,7 @@ pub(crate) struct ActionLock {
 }
 
 impl ActionLock {
-    /// Waits for the lock. Calls `waiting` with the id of a process that holds it.
+    /// Waits for the lock. Calls `waiting` with the id of the process that holds the lock.
     pub(crate) async fn acquire(
         store: &Store,
         action: &ActionId,
@@ -91,13 +92,13 @@ impl ActionLock {
         Ok(this)
     }
 
-    /// Shows an activity to other processes.
+    /// Publishes the current activity so that other processes can see it.
     pub(crate) fn show(&self, activity: Activity) {
         let note = serde_json::to_string(&Running { activity, ..self.running.clone() });
         self.lock.set_note(&note.expect("plain fields can be serialized"));
     }
 
-    /// Returns a function that shows the progress of a build, and passes it on to `next`.
+    /// Returns a callback that publishes each build progress update and forwards it to `next`.
     pub(crate) fn showing(
         &self,
         next: impl Fn(Progress<'_>) + Send + Sync,

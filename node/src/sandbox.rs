@@ -1,8 +1,8 @@
-//! The second wall around untrusted code.
+//! The process sandbox, which is the second of two walls around untrusted code.
 //!
-//! The first wall is the engine: WebAssembly and Jsonnet can only call our functions. If the engine
-//! has a bug, native code may run in the worker process. A worker therefore gives up its rights
-//! before it handles untrusted data:
+//! The first wall is the engine: WebAssembly and Jsonnet can only call our functions. If
+//! the engine has a bug, native code may run in the worker process. A worker therefore drops its
+//! privileges before it handles untrusted data:
 //!
 //! ```text
 //!                    files that it can use
@@ -11,8 +11,8 @@
 //! worker build       reads the inputs and the compiled modules; writes to its scratch directory
 //! ```
 //!
-//! Landlock restricts files, and seccomp restricts system calls. No worker can use the network,
-//! start a process, or send a signal to another process.
+//! Landlock restricts file access, and seccomp restricts system calls. No worker can use the
+//! network, start a process, or send a signal to another process.
 
 use std::path::Path;
 
@@ -23,12 +23,12 @@ use landlock::{
 use seccompiler::{BpfProgram, TargetArch};
 use serde_json::{Value, json};
 
-/// The error for systems that cannot confine worker processes.
+/// An error returned when the system cannot confine worker processes.
 #[derive(Debug, thiserror::Error)]
 #[error("the kernel does not provide Landlock")]
 pub struct Unsupported(#[source] RulesetError);
 
-/// An error while a worker process confines itself.
+/// An error returned when a worker process fails to confine itself.
 #[derive(Debug, thiserror::Error)]
 pub enum ConfineError {
     #[error("cannot restrict access to files: {0}")]
@@ -38,12 +38,13 @@ pub enum ConfineError {
 }
 
 /// The version of Landlock whose restrictions are used: files, TCP, signals and abstract sockets.
-/// Older kernels apply those that they know. The filter for system calls covers the others.
+/// Older kernels enforce the restrictions that they support. The seccomp filter covers the rest.
 const LANDLOCK: ABI = ABI::V6;
 
 /// Checks that this system can confine worker processes.
 ///
-/// If it cannot, local builds run without the second wall. Builds for others must not run.
+/// If it cannot, local builds run without this sandbox. Builds on behalf of other nodes must not
+/// run at all on such a system.
 pub fn check() -> Result<(), Unsupported> {
     let rules = Ruleset::default()
         .set_compatibility(CompatLevel::HardRequirement)
@@ -52,10 +53,11 @@ pub fn check() -> Result<(), Unsupported> {
     rules.map(drop).map_err(Unsupported)
 }
 
-/// Confines this process for the rest of its life. It keeps its open files, can read everything in
-/// `readable`, and can create and change files in `scratch`. Does nothing if [`check`] fails.
+/// Confines this process for the rest of its lifetime. It keeps its open files, can read everything
+/// in `readable`, and can create and change files in `scratch`. Does nothing if [`check`] fails.
 ///
-/// Only this thread and threads that it starts later are confined, so it must be the only one.
+/// Only this thread and threads that it starts later are confined, so the process must still be
+/// single-threaded.
 pub fn confine<P: AsRef<Path>>(
     readable: impl IntoIterator<Item = P>,
     scratch: Option<&Path>,
@@ -80,14 +82,14 @@ pub fn confine<P: AsRef<Path>>(
         .restrict_self()?;
     let processor =
         TargetArch::try_from(std::env::consts::ARCH).map_err(seccompiler::Error::from)?;
-    // The second filter forbids further filters.
+    // The second filter prevents any more filters from being installed.
     for filter in filters(processor)? {
         seccompiler::apply_filter(&filter)?;
     }
     Ok(())
 }
 
-/// System calls that workers may use with any arguments. Landlock restricts those with paths.
+/// System calls that workers may use with any arguments. Landlock restricts those that take paths.
 const CALLS: &[&str] = &[
     // Files.
     "close",
@@ -140,7 +142,7 @@ const CALLS: &[&str] = &[
     "sched_yield",
     "set_robust_list",
     "sigaltstack",
-    // Time, randomness and the size of this machine.
+    // Time, randomness and information about this machine's resources.
     "clock_getres",
     "clock_gettime",
     "clock_nanosleep",
@@ -153,7 +155,7 @@ const CALLS: &[&str] = &[
     "uname",
 ];
 
-/// Returns the system calls that exist only on some processors, and that workers may use there.
+/// Returns the system calls that exist only on some architectures, and that workers may use there.
 fn processor_calls(processor: TargetArch) -> &'static [&'static str] {
     match processor {
         TargetArch::x86_64 => {
@@ -164,7 +166,7 @@ fn processor_calls(processor: TargetArch) -> &'static [&'static str] {
     }
 }
 
-/// Returns the filters for system calls. Each call must pass both.
+/// Returns the seccomp filters. Each call must pass both.
 fn filters(processor: TargetArch) -> Result<[BpfProgram; 2], seccompiler::Error> {
     const ENOSYS: u32 = 38;
     const CLONE_THREAD: u32 = 0x1_0000;
@@ -183,8 +185,8 @@ fn filters(processor: TargetArch) -> Result<[BpfProgram; 2], seccompiler::Error>
     let equal = |call: &str, index: u8, value: u32| with(call, index, "eq".into(), value);
     let calls = CALLS.iter().chain(processor_calls(processor));
     let mut allowed: Vec<Value> = calls.map(|call| json!({ "syscall": call })).collect();
-    // Threads, but no processes: a process could outlive this one, and change the files that the
-    // parent reads.
+    // Allow threads, but not processes: a child process could outlive this one, and change the
+    // files that the parent reads.
     allowed.push(with("clone", 0, json!({ "masked_eq": CLONE_THREAD }), CLONE_THREAD));
     // A process that aborts sends a signal to itself.
     allowed.push(equal("tgkill", 0, std::process::id()));
@@ -194,12 +196,13 @@ fn filters(processor: TargetArch) -> Result<[BpfProgram; 2], seccompiler::Error>
     allowed.extend(
         [F_GETFD, F_SETFD, F_GETFL, F_DUPFD_CLOEXEC, F_ADD_SEALS].map(|c| equal("fcntl", 1, c)),
     );
-    // The arguments of `clone3` are in memory, where a filter cannot check them. If the call does
-    // not exist, the C library uses `clone`.
+    // The arguments of `clone3` are in memory, where a filter cannot check them. Reporting the call
+    // as unimplemented makes the C library fall back to `clone`.
     allowed.push(json!({ "syscall": "clone3" }));
     let absent = json!({ "errno": ENOSYS });
-    // In tests, a call that is missing above must not go unnoticed. In a release, a newer C library
-    // may try calls that are unknown here, and can do without them.
+    // In tests, a call that is missing from the list above must not go unnoticed. In release
+    // builds, a newer C library may try calls that are not listed here, and will fall back if they
+    // are unavailable.
     let other = if cfg!(debug_assertions) { json!("kill_process") } else { absent.clone() };
     let filters = json!({
         "absent": {

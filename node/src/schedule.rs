@@ -7,11 +7,11 @@
 //! ```
 //!
 //! The hash of an output is enough to resolve the actions that depend on it. The contents are
-//! needed only by actions that are executed. A graph without changes therefore costs one lookup for
-//! each derivation, and accesses no files. If an output stays the same after a change, the actions
-//! that depend on it are not executed again.
+//! needed only by actions that are executed. An unchanged graph therefore costs one lookup per
+//! derivation, and accesses no files. If an output stays the same after a change, the actions that
+//! depend on it are not executed again.
 //!
-//! The algorithms are not recursive, because chains of derivations can be long.
+//! The algorithms avoid recursion, because a long chain of derivations could overflow the stack.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -39,7 +39,7 @@ pub trait Known {
     fn has(&self, nar: &NarHash) -> bool;
 }
 
-/// The error type for schedules.
+/// An error that can occur while scheduling.
 #[derive(Debug, thiserror::Error)]
 pub enum ScheduleError<E> {
     #[error(transparent)]
@@ -117,7 +117,7 @@ struct DerivationState {
     /// Number of dependencies whose outputs are missing from the store. They must be executed or
     /// downloaded first.
     awaiting: usize,
-    /// Derivations that wait for the outputs of this one.
+    /// Derivations that are waiting for the outputs of this one.
     awaited_by: Vec<usize>,
     done: bool,
 }
@@ -183,7 +183,8 @@ impl<'d> Schedule<'d> {
                 Some(node.outputs.as_ref()?.get(name)?.nar)
             })?;
             let outputs = known.outputs(&action, node).map_err(ScheduleError::Known)?;
-            // Outputs with other names cannot be the result of this action.
+            // Ignore outputs whose names differ from the declared ones. This action cannot have
+            // produced them.
             let outputs = outputs.filter(|outputs| action.outputs().iter().eq(outputs.keys()));
             self.nodes[index].action = Some(action);
             self.resolved += 1;
@@ -289,7 +290,7 @@ impl<'d> Schedule<'d> {
     /// # Errors
     ///
     /// Returns [`ScheduleError::NotDeterministic`] if an earlier execution produced different
-    /// outputs. Also returns the errors of [`Schedule::begin`].
+    /// outputs. Can also return the same errors as [`Schedule::begin`].
     pub fn finished<K: Known>(
         &mut self,
         index: usize,
@@ -560,8 +561,8 @@ mod tests {
         assert!(matches!(error, Err(ScheduleError::NotDeterministic { .. })));
     }
 
-    /// Known outputs are downloaded without their inputs. If the download fails, the action and its
-    /// missing inputs are executed.
+    /// Checks that known outputs are downloaded without their inputs. If the download fails, the
+    /// action and its missing inputs are executed.
     #[test]
     fn failed_download_is_replaced_by_execution() {
         for available in [true, false] {
@@ -600,7 +601,8 @@ mod tests {
         }
     }
 
-    /// Outputs with other names than those of the action cannot be inputs of other actions.
+    /// Checks that outputs are not used as inputs unless their names match the action's
+    /// declaration.
     #[test]
     fn outputs_with_other_names_are_ignored() {
         let a = derivation("a", &[], "");

@@ -6,20 +6,20 @@
 //! | private build that others have signed, too | yes | no |
 //! | private build | no | no |
 //!
-//! Archives from peers are shared, too. For everything else, peers get the same responses as if it
-//! did not exist. An action from a peer is not executed if one of its inputs is private here, because
-//! the signed result could reveal the content of that input.
+//! Archives from peers are shared, too. If a peer asks for anything else, the node responds as if
+//! the data did not exist. An action from a peer is not executed if one of its inputs is private
+//! here, because the signed result could reveal the content of that input.
 
 use protocol::{action::Action, id::NarHash, output::Outputs};
 use store::{DiskError, LookupError, Realisation, Store};
 
-/// Shares an action with its inputs and outputs.
+/// Shares an action, along with its inputs and outputs.
 pub fn share(store: &Store, action: &Action, outputs: &Outputs) -> Result<(), DiskError> {
     store.share(Some(&action.id()), action.inputs().chain(nars(outputs)))
 }
 
-/// Returns an input of an action that other nodes may not see, if there is one. A missing input does
-/// not count, because it can only come from other nodes.
+/// Returns one of an action's private inputs, if it has any. A missing input does not count,
+/// because it can only come from other nodes.
 pub fn private_input(store: &Store, action: &Action) -> Option<NarHash> {
     action.inputs().find(|nar| store.contains(nar) && !store.is_shared_nar(nar)).copied()
 }
@@ -39,9 +39,10 @@ pub fn share_from_peer(store: &Store, action: &Action) -> Result<(), DiskError> 
 /// Returns `true` if this machine may sign the result of a build. Shares the outputs if the action
 /// is shared.
 ///
-/// A statement reveals the hashes of the outputs. If another attester has already signed one about
-/// the same action, this vote is worth more than the little that it reveals. The outputs stay private
-/// even if that attester proves to have them, because other nodes would get them as well.
+/// A statement reveals the hashes of the outputs. If another attester has already signed a
+/// statement about the same action, the value of the extra vote outweighs this small disclosure.
+/// The outputs stay private even if that attester proves that it has them, because sharing would
+/// expose them to other nodes as well.
 pub fn may_sign(store: &Store, built: &Realisation) -> Result<bool, LookupError> {
     if store.is_shared_action(&built.action) {
         store.share(None, nars(&built.outputs))?;

@@ -1,4 +1,4 @@
-//! Archives the files of a project and adds them to the store.
+//! Archives a project's files and adds them to the store.
 
 use std::{
     io,
@@ -42,8 +42,8 @@ pub enum SourceError {
     Temp(#[source] io::Error),
 }
 
-/// Archives a file or directory and adds it to the store. Fails if the archive does not have the
-/// hash from the evaluation.
+/// Archives a file or directory and adds it to the store. Fails if the archive does not match the
+/// hash computed during evaluation.
 pub fn add(
     store: &Store,
     path: &Path,
@@ -60,8 +60,8 @@ pub fn add(
     admitted.map(drop).map_err(|source| SourceError::AddArchive { path: path.into(), source })
 }
 
-/// Returns the hash of the archive that [`add`] would store. The evaluation uses it to identify a
-/// source.
+/// Returns the hash of the archive that [`add`] would store. The evaluator uses this hash to
+/// identify a source.
 pub fn hash(path: &Path, exclude: &[Glob]) -> Result<NarHash, PackFailed> {
     let mut hasher = store::HashingWriter::sink();
     match store::pack(path, exclude, &mut hasher) {

@@ -5,7 +5,7 @@
 //! ```
 //!
 //! Only statements determine which outputs are accepted. It does not matter which peer sends the
-//! archives, because they are checked against the accepted hashes.
+//! archives, because each archive is checked against the accepted hashes.
 
 use std::{
     collections::BTreeMap,
@@ -37,7 +37,7 @@ use crate::{
 /// Maximum number of concurrent downloads in one call to [`download`].
 const CONCURRENT_DOWNLOADS_MAX: usize = 8;
 
-/// The error type for downloads from peers.
+/// An error that can occur while downloading from peers.
 #[derive(Debug, thiserror::Error)]
 pub enum SubstituteError {
     #[error(transparent)]
@@ -117,8 +117,8 @@ impl Substituter {
         self.judgement.judge(action, package)
     }
 
-    /// Downloads the missing outputs of an action. `progress` receives the number of downloaded
-    /// bytes and their total number.
+    /// Downloads the missing outputs of an action. `progress` receives the number of bytes
+    /// downloaded so far and the total size.
     ///
     /// # Errors
     ///
@@ -152,13 +152,13 @@ impl Substituter {
     }
 }
 
-/// Returns the sum of the sizes, or `u64::MAX` if it overflows. Attesters can state any size.
+/// Returns the sum of the sizes, or `u64::MAX` if it overflows. Attesters can claim any size.
 pub fn total(sizes: &BTreeMap<NarHash, u64>) -> u64 {
     sizes.values().fold(0, |sum, size| sum.saturating_add(*size))
 }
 
-/// Downloads archives of the given sizes through `node`. `progress` receives the number of
-/// downloaded bytes and their total number.
+/// Downloads archives of the given sizes through `node`. `progress` receives the number of bytes
+/// downloaded so far and the total size.
 ///
 /// # Errors
 ///

@@ -1,4 +1,4 @@
-//! Creates the files of a new project.
+//! Creates the files for a new project.
 
 use std::{
     fs::{self, File},
@@ -34,7 +34,7 @@ int main(void) {
 }
 "#;
 
-/// The reason why a project was not created.
+/// The reason why a project could not be created.
 #[derive(Debug, thiserror::Error)]
 pub enum TemplateError {
     #[error("`{0}` already exists")]
@@ -43,7 +43,7 @@ pub enum TemplateError {
     Io(#[from] io::Error),
 }
 
-/// Creates a project with a C program and a copy of `packages`. Replaces no file.
+/// Creates a project with a C program and a copy of `packages`. Never overwrites an existing file.
 pub fn create(directory: &Path, name: &Name, packages: Files) -> Result<(), TemplateError> {
     let build = directory.join("build.jsonnet");
     let copy = directory.join("assize");

@@ -49,7 +49,8 @@ const SECONDS_PER_DAY: u64 = 86_400;
 #[derive(Debug, Clone, PartialEq, Deserialize)]
 #[serde(default, deny_unknown_fields, rename_all = "camelCase")]
 pub struct Config {
-    /// Attesters whose attestations are rebuilt, as names or groups in the roster. Default: all.
+    /// Attesters whose attested actions are rebuilt, given as names or groups from the roster.
+    /// Default: all.
     pub attesters: Vec<Name>,
     /// Patterns that match the names of the packages to rebuild. Default: all packages.
     pub packages: Vec<Glob>,
@@ -63,7 +64,7 @@ pub struct Config {
     pub limits: Limits,
     /// Hours during which executions may begin. Default: always.
     pub hours: Option<Hours>,
-    /// Maximum total execution time per day, in seconds. Once it has been reached, no execution
+    /// Maximum total execution time per day, in seconds. Once this limit is reached, no execution
     /// begins until the next day. Default: no limit.
     pub seconds_per_day: Option<u64>,
 }
@@ -97,8 +98,8 @@ pub enum RequestSource {
     Anybody,
 }
 
-/// A daily time window, in UTC hours. It includes the first hour, but not the last. If the last
-/// hour is less than the first, the window spans midnight.
+/// A daily time window, in UTC hours. The start is inclusive and the end is exclusive. If the end
+/// is earlier than the start, the window spans midnight.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
 #[serde(try_from = "String")]
 pub struct Hours {
@@ -106,7 +107,7 @@ pub struct Hours {
     to: u64,
 }
 
-/// The error type for parsing [`Hours`].
+/// An error returned when parsing [`Hours`].
 #[derive(Debug, thiserror::Error)]
 #[error("expected two different UTC hours from 0 to 24, such as `22-6`, found `{found}`")]
 pub struct HoursError {
@@ -190,7 +191,7 @@ pub enum Event<'e> {
         /// Time until the next attempt.
         wait: Duration,
     },
-    /// The configuration allows no execution for now. The action will be continued later.
+    /// The configuration does not currently allow executions. The action will be resumed later.
     Paused {
         action: ActionId,
     },
@@ -231,8 +232,8 @@ impl Schedule {
         Self { hours, seconds_per_day, spent: Mutex::default() }
     }
 
-    /// Adds an execution time, and returns `true` if the configuration allows another execution to
-    /// begin now.
+    /// Records time spent executing, and returns `true` if the configuration allows another
+    /// execution to begin now.
     fn spend(&self, took: Duration) -> bool {
         let now = attest::now();
         let mut spent = self.spent.lock().unwrap_or_else(PoisonError::into_inner);
@@ -413,7 +414,7 @@ impl Watch {
         Ok(())
     }
 
-    /// Skips an action until this process ends.
+    /// Skips an action until this process exits.
     fn refuse(&mut self, action: ActionId) {
         self.queue.done(&action);
         if self.refused.len() < REBUILD_QUEUE_MAX {
@@ -422,8 +423,8 @@ impl Watch {
     }
 }
 
-/// Finds an action, and executes it with everything that it was built from, if the configuration
-/// includes its package. Checks `schedule` before each execution.
+/// Looks up an action. If the configuration includes the action's package, executes the action and
+/// everything that it was built from. Checks `schedule` before each execution.
 async fn execute(
     rebuilder: Arc<Rebuilder>,
     config: Arc<Config>,
@@ -441,7 +442,7 @@ async fn execute(
     let _protected = crate::running::inhibit_gc(rebuilder.store()).await?;
     observe(Event::Began { action, name: &name });
     let counted = Mutex::new(Instant::now());
-    // Adds the time since the last call.
+    // Charges the time elapsed since the last call to the daily budget.
     let spend = || {
         let mut counted = counted.lock().unwrap_or_else(PoisonError::into_inner);
         schedule.spend(std::mem::replace(&mut *counted, Instant::now()).elapsed())

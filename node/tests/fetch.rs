@@ -1,7 +1,7 @@
-//! Tests of fetches, with misbehaving servers and with the real registries.
+//! Tests fetching from misbehaving servers and from the real registries.
 //!
 //! Tests that depend on environment variables run the fetch in a child process. The child is this
-//! test binary, and an environment variable contains its task.
+//! test binary, and receives its task through an environment variable.
 
 use std::{
     collections::BTreeMap,
@@ -118,7 +118,7 @@ fn weak_etag_prevents_range_request() {
 }
 
 /// The server sends the first half of one file and the second half of another, both with the same
-/// tag.
+/// `ETag`.
 #[test]
 fn mismatched_halves_are_downloaded_again() {
     let server = serve(|n, request, out| match n {
@@ -318,8 +318,8 @@ fn mirrors_are_tried_first_and_verified() {
     assert_eq!((tried.len(), origin.requests().len()), (2, 1));
 }
 
-/// Build files and redirects cannot send requests to this machine. Configured hosts and mirrors can
-/// still be used.
+/// Checks that build files and redirects cannot send requests to this machine. Configured hosts and
+/// mirrors can still be used.
 #[test]
 fn private_hosts_need_permission() {
     let private = serve(|_, request, out| write_file(request, out, "1", &body()));
@@ -347,7 +347,8 @@ fn private_hosts_need_permission() {
     mirrored.run().unwrap();
 }
 
-/// The length of a resumed download is the sum of two numbers, one of which the server chooses.
+/// The length of a resumed download is the resume offset plus a length that the server controls, so
+/// the sum could overflow.
 #[test]
 fn extreme_length_of_resumed_download_is_refused() {
     let server = serve(|n, request, out| match n {
@@ -406,7 +407,7 @@ fn environment_proxies_are_used() {
     assert!(error.contains("CONNECT proxy failed") && !error.contains("pass"), "{error}");
 }
 
-/// The trusted certificates are those of the operating system. On Unix, `SSL_CERT_FILE` replaces
+/// The operating system's root certificates are trusted. On Unix, `SSL_CERT_FILE` replaces
 /// them.
 #[test]
 fn untrusted_certificate_and_downgrade_are_refused() {
@@ -504,8 +505,8 @@ fn pypi_location_gives_matching_file() {
     assert!(error.to_string().contains("six-1.16.0.tar.gz"), "{error}");
 }
 
-/// pip can be configured to use another index. This one serves HTML, requires credentials, and
-/// links to files on another host.
+/// Checks that the index in pip's configuration is used. The test index serves HTML, requires
+/// credentials, and links to files on another host.
 #[test]
 fn pip_configuration_is_used() {
     require_program("pip", "install Python's pip");
@@ -559,7 +560,7 @@ fn yanked_crate_is_fetched() {
     assert!(error.contains("could not find `itoa@0.0.99`"), "{error}");
 }
 
-/// Creates a cargo home with an empty cache and the configuration of the real one.
+/// Creates a cargo home with an empty cache and the same configuration as the real cargo home.
 fn cargo_home() -> TempDir {
     let home = tempfile::tempdir().unwrap();
     let real = std::env::var_os("CARGO_HOME").map(PathBuf::from);
@@ -671,7 +672,7 @@ fn child() {
     }
 }
 
-/// Starts a server that breaks the first connection after `left` bytes.
+/// Starts a server that drops the first connection after `left` bytes.
 fn breaking_once(
     left: usize,
     answer: impl Fn(&server::Request, &mut dyn std::io::Write, &str, &[u8]) -> std::io::Result<()>

@@ -1,4 +1,4 @@
-//! Tests with hostile Jsonnet. Whatever the input is, the caller must get a clean error in bounded
+//! Tests with hostile Jsonnet. Whatever the input, the caller must get a clean error in bounded
 //! time, without using much memory.
 //!
 //! The evaluations run in real worker processes. This test program is its own worker, so it cannot
@@ -16,8 +16,8 @@ use node::eval::{
 };
 use protocol::{glob::Glob, id::NarHash};
 
-/// Returns the limits for each case. The time limit is short, because endless evaluations use all
-/// of it.
+/// Returns the limits for each case. The time limit is short, because non-terminating evaluations
+/// run until it expires.
 fn limits() -> EvalLimits {
     EvalLimits { time: Duration::from_secs(5), memory: 1 << 30, answer: 8 << 20 }
 }
@@ -64,7 +64,7 @@ struct Case {
     text: String,
     /// Returns `true` if the fault is the expected one.
     expected: fn(&Fault) -> bool,
-    /// If `true`, the error must name a line.
+    /// If `true`, the error must include a line number.
     has_line: bool,
 }
 
@@ -72,8 +72,8 @@ fn case(name: &'static str, text: impl Into<String>, expected: fn(&Fault) -> boo
     Case { name, text: text.into(), expected, has_line: true }
 }
 
-/// Creates a case whose error names no line, because the worker dies or because the error concerns
-/// the whole value.
+/// Creates a case whose error has no line number, because the worker dies or because the error
+/// concerns the whole value.
 fn case_without_line(
     name: &'static str,
     text: impl Into<String>,
@@ -157,7 +157,7 @@ fn cases() -> Vec<Case> {
         case("hidden by text block", format!("||| /**/\n  '\n||| + {}", "[".repeat(n)), syntax),
         case("hidden by comment", format!("/* [ */ {}", "[".repeat(n)), too_deep),
         case("hidden by string", format!("@'\\' + {}", "[".repeat(n)), too_deep),
-        // The error names a line only if the parser is fast enough.
+        // The error includes a line number only if the parser is fast enough.
         case_without_line("most brackets allowed", nested("[", "1 1", "]", 12), |f| {
             syntax(f) || slow(f)
         }),
@@ -417,7 +417,7 @@ fn missing_worker_is_an_error() {
     }
 }
 
-/// Input just within the limits is parsed and evaluated without overflowing the stack.
+/// Checks that input just within the limits is parsed and evaluated without overflowing the stack.
 fn input_within_limits_is_evaluated() {
     let nested = |open: &str, close: &str| format!("{}1{}", open.repeat(490), close.repeat(490));
     for text in [
@@ -429,7 +429,7 @@ fn input_within_limits_is_evaluated() {
         nested("(", ")"),
         format!("{}.a", nested("{a:", "}")),
         nested("std.abs(", ")"),
-        // This is close to the maximum depth of brackets, and to that of expressions.
+        // This is close to both the bracket depth limit and the expression depth limit.
         format!("{}{}", "(".repeat(480), ")+1".repeat(480)).replacen(')', "1)", 1),
     ] {
         let root = project(&format!("std.length(std.toString({text})) > 0 || true"));

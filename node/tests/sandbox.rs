@@ -1,5 +1,5 @@
-//! Native code in a worker process, as after an escape from WebAssembly. It tries to leave the
-//! sandbox of each kind of worker, and must fail every time.
+//! Runs native code in a worker process to simulate an escape from WebAssembly. The code tries to
+//! break out of each kind of worker sandbox, and must fail every time.
 //!
 //! This test program is its own worker, so it cannot use the standard test harness.
 
@@ -15,9 +15,9 @@ use std::{
 use node::sandbox::confine;
 use rustix::process::{Pid, Signal, getppid, kill_process};
 
-/// The surroundings of a worker.
+/// The environment in which a worker runs.
 struct World {
-    /// The directory that contains all files of the test.
+    /// The directory that contains all of the test's files.
     directory: PathBuf,
     parent: Pid,
 }
@@ -38,7 +38,8 @@ impl World {
 
 type Attempt = fn(&World) -> io::Result<()>;
 
-/// Attacks on files, which succeed without a sandbox. In each sandbox, Landlock refuses them.
+/// File system attacks that would succeed without a sandbox. Landlock blocks them in every kind of
+/// worker.
 const FILE_ATTACKS: &[(&str, Attempt)] = &[
     ("read the signing key", |world| read(&world.key())),
     ("list a directory", |world| fs::read_dir(&world.directory).map(drop)),
@@ -61,7 +62,7 @@ const CALL_ATTACKS: &[(&str, Attempt)] = &[
     ("send a signal to the parent", |world| Ok(kill_process(world.parent, Signal::CONT)?)),
 ];
 
-/// The kinds of workers, each with an action that it needs.
+/// The kinds of workers, each with an operation that it must be able to perform.
 const WORKERS: &[(&str, Attempt, Attempt)] = &[
     (
         "evaluate",
@@ -120,7 +121,7 @@ fn main() -> ExitCode {
         }
         println!("test {attack} ... ok");
     };
-    // The process must get an error. If a filter ended it, the attack was not even tried.
+    // The process must get an error. If a filter killed it, the attack was never attempted.
     FILE_ATTACKS.iter().for_each(|(attack, _)| test(attack, |status| status.code() == Some(1)));
     CALL_ATTACKS.iter().for_each(|(attack, _)| test(attack, |status| !status.success()));
     for (worker, ..) in WORKERS {
@@ -131,9 +132,9 @@ fn main() -> ExitCode {
     ExitCode::SUCCESS
 }
 
-/// Runs one attack in a new process, because the first forbidden system call may end the process.
-/// An empty worker means no sandbox, and an empty attack means the work of the worker. Returns the
-/// exit status and the error message.
+/// Runs one attack in a new process, because the first forbidden system call may kill the process.
+/// An empty `worker` disables the sandbox, and an empty `attack` runs the worker's legitimate
+/// operation. Returns the exit status and the error message.
 fn run(worker: &str, attack: &str) -> (ExitStatus, String) {
     let directory = tempfile::tempdir().expect("a temporary directory");
     let directory = directory.path();
@@ -154,7 +155,7 @@ fn attempt(world: &World, worker: &str, attack: &str) -> io::Result<()> {
     if let Some((_, enter, _)) = worker
         && let Err(error) = enter(world)
     {
-        // Only a refused attack may look like a failure.
+        // Exit successfully, so that this error is not mistaken for a blocked attack.
         eprintln!("{error}");
         return Ok(());
     }

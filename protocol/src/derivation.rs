@@ -6,7 +6,7 @@
 //! ```
 //!
 //! The action omits everything that cannot affect an output: the name, the limits and the
-//! locations. Derivations that differ only in these resolve to the same action.
+//! locations. Derivations that differ only in these fields resolve to the same action.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -43,7 +43,7 @@ pub enum Input {
     },
 }
 
-/// Resource limits of a build. If a limit is `None`, the node chooses it. A build that exceeds a
+/// Resource limits for a build. If a limit is `None`, the node chooses it. A build that exceeds a
 /// limit is aborted, so a limit can never change an output.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Limits {
@@ -73,7 +73,8 @@ pub struct Build {
 pub struct Fetch {
     /// The package name. It is not part of the action.
     pub name: Name,
-    /// URLs or packages (`npm:…`, `pypi:…`, `crate:…`), which are tried in order. At least one.
+    /// URLs or packages (`npm:…`, `pypi:…`, `crate:…`), which are tried in order. Must not be
+    /// empty.
     pub locations: Vec<String>,
     /// The expected hash of the file.
     pub sri: Sri,
@@ -161,7 +162,7 @@ impl Derivation {
 
     /// Resolves the derivation to an action by replacing every input with its hash.
     ///
-    /// `output` returns the hash of an output of another derivation, or `None` if that output has
+    /// `output` returns the hash of another derivation's output, or `None` if that output has
     /// not been built or accepted yet.
     ///
     /// # Errors

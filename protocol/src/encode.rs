@@ -4,14 +4,14 @@
 //! or unknown fields.
 //!
 //! Each value has exactly one valid encoding. The minicbor decoder also accepts non-canonical
-//! encodings, so [`from_bytes`] encodes each decoded value again and compares the result with the
+//! encodings, so [`from_bytes`] re-encodes each decoded value and compares the result with the
 //! input. The comparison is incremental and needs no second copy in memory.
 
 use std::convert::Infallible;
 
 use minicbor::{Decode, Encode, encode::Write};
 
-/// An error while decoding a value.
+/// An error returned when decoding a value.
 #[derive(Debug, thiserror::Error)]
 pub enum DecodeError {
     /// The input exceeds the limit for its type. Nothing was parsed.
@@ -82,7 +82,7 @@ pub fn from_bytes<'b, T: Decode<'b, ()> + Encode<()>>(
 }
 
 /// Unwraps the result of encoding to memory. This cannot fail, because neither the writers nor the
-/// types of this crate return errors.
+/// types in this crate return errors.
 fn expect_infallible(result: Result<(), minicbor::encode::Error<Infallible>>) {
     if let Err(never) = result {
         unreachable!("encoding to memory failed: {never}");
@@ -159,7 +159,7 @@ pub fn refuse(at: usize, message: impl std::fmt::Display) -> minicbor::decode::E
 }
 
 /// Implements encoding and decoding of a newtype over a byte array, as a CBOR byte string. `$what`
-/// is the error message for a wrong length.
+/// is the error message to use if the length is wrong.
 macro_rules! bytes {
     ($type:ident, $what:literal) => {
         impl<C> minicbor::Encode<C> for $type {
@@ -274,7 +274,7 @@ mod tests {
         }
     }
 
-    /// Encoding the value again must reproduce exactly the bytes that were read.
+    /// Re-encoding the value must reproduce exactly the bytes that were read.
     #[test]
     fn different_length_after_encoding_is_refused() {
         let refused = |error: DecodeError| error.to_string();

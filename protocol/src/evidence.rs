@@ -1,8 +1,8 @@
 //! Proofs against keys, and the file format for statements and proofs (SPEC §10.5 to §10.8, §12).
 //!
-//! An evidence file contains statements, revocations, equivocations and signed heads by any number
-//! of attesters, in any order. Each item carries its own signatures, so the file itself need not be
-//! trusted.
+//! An evidence file contains statements, revocations, equivocations and signed heads from any
+//! number of attesters, in any order. Each item carries its own signatures, so the file itself need
+//! not be trusted.
 
 use minicbor::{
     Decoder, Encode, Encoder,
@@ -48,9 +48,9 @@ impl Revocation {
         Self::try_sign(key, since, None).expect("a key in memory can always sign")
     }
 
-    /// Like [`Revocation::sign`], for a key that may be unavailable. `anchor` is the id of the entry
-    /// before `since`, and protects the entries up to it from equivocations. It is ignored if
-    /// `since` is 0.
+    /// Like [`Revocation::sign`], but for a key that may be unavailable. `anchor` is the id of the
+    /// entry before `since`, and ensures that the entries up to that point count even if the key
+    /// equivocates. The anchor is ignored if `since` is 0.
     pub fn try_sign(
         key: &dyn Signer,
         since: u64,
@@ -97,7 +97,7 @@ impl Revocation {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Equivocation(Box<[Signed; 2]>);
 
-/// The reason why two statements are not an equivocation.
+/// The reason why two statements do not constitute an equivocation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum EquivocationError {
     /// The statements are from different attesters.
@@ -148,7 +148,7 @@ impl Equivocation {
     }
 }
 
-/// A verified item of an evidence file.
+/// A verified item from an evidence file.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Evidence {
     /// A signed statement.
@@ -161,22 +161,22 @@ pub enum Evidence {
     Head(SignedHead),
 }
 
-/// The combined effect of the evidence about one key that is not part of its feed. The order of the
-/// items does not matter, and neither do duplicates.
+/// The combined effect of all evidence about one key, other than the entries in its feed. The order
+/// of the items does not matter, and neither do duplicates.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct KeyProofs {
     /// Sequence number of the first revoked entry.
     pub revoked_since: Option<u64>,
     /// The last entry that the owner stands by: its sequence number and its id.
     pub anchor: Option<(u64, StatementId)>,
-    /// `true` if there is an equivocation.
+    /// `true` if the key has equivocated.
     pub has_equivocated: bool,
     /// The latest signed head.
     pub head: Option<SignedHead>,
 }
 
 impl KeyProofs {
-    /// Adds an item, and returns `true` if it has any effect. Statements have none.
+    /// Adds an item, and returns `true` if it changed anything. Adding a statement has no effect.
     pub fn add(&mut self, item: &Evidence) -> bool {
         let before = *self;
         match item {
@@ -186,7 +186,8 @@ impl KeyProofs {
             Evidence::Revocation(revocation) => {
                 let anchor = revocation.anchor.map(|id| (revocation.since - 1, id));
                 let since = match (self.anchor, anchor) {
-                    // One of the two may be a thief's, and there is no way to tell which.
+                    // One of the two revocations may have been signed with a stolen key, and there
+                    // is no way to tell which.
                     (Some(known), Some(new)) if known != new => 0,
                     _ => revocation.since.min(self.revoked_since.unwrap_or(u64::MAX)),
                 };
@@ -219,7 +220,7 @@ pub enum UnverifiedEvidence {
     Head(SignedHead),
 }
 
-/// An error while reading or verifying evidence.
+/// An error returned when reading or verifying evidence.
 #[derive(Debug, thiserror::Error)]
 pub enum EvidenceError {
     /// The file does not begin with [`MAGIC`].
@@ -243,7 +244,7 @@ pub enum EvidenceError {
     /// A signature is invalid.
     #[error(transparent)]
     Signature(#[from] SignatureError),
-    /// Two statements are not an equivocation.
+    /// The two statements do not constitute an equivocation.
     #[error(transparent)]
     Equivocation(#[from] EquivocationError),
 }
@@ -269,7 +270,7 @@ impl UnverifiedEvidence {
         }
     }
 
-    /// Skips the verification of signatures. Use this only for items that were verified before they
+    /// Skips signature verification. Use this only for items that were verified before they
     /// were stored on the local disk.
     ///
     /// Still returns an error if the two statements of an equivocation do not contradict each
@@ -609,7 +610,7 @@ mod tests {
         assert!(matches!(item((512 << 10) + 257), DecodeError::TooLong { .. }));
     }
 
-    /// Two statements of maximum length fit into one proof.
+    /// Checks that two statements of maximum length fit into one proof.
     #[test]
     fn longest_statements_fit_into_proof() {
         let longest = |digit| {
@@ -641,7 +642,7 @@ mod tests {
         }
     }
 
-    /// SPEC §17.1: a node that keeps only the items with an effect knows as much as any other.
+    /// SPEC §17.1: a node loses no information by discarding the items that had no effect.
     #[test]
     fn order_of_proofs_does_not_matter() {
         let [one, other] = [1, 2].map(|digit| attest(1, None, outputs(digit)));

@@ -18,7 +18,7 @@ const TRANSCRIPT_CONTEXT: &str = "assize 2026-11 transcript";
 const FETCH_CONTEXT: &str = "assize 2026-11 fetched";
 const PROOF_CONTEXT: &str = "assize 2026-11 witness";
 
-/// Marks the end of the memory regions of a call. It cannot be confused with the length of a
+/// Marks the end of a call's memory regions. It cannot be confused with the length of a
 /// region, because no region is that long.
 const END: [u8; 8] = [0xff; 8];
 
@@ -41,14 +41,14 @@ impl TranscriptHash {
         &self.0
     }
 
-    /// Returns the hash that replaces the transcript hash for a fetch, which executes nothing. It
+    /// Returns a stand-in transcript hash for a fetch, since a fetch executes no code. This hash
     /// cannot be derived from the public NAR hash, so only someone who has the archive can compute
     /// it.
     pub fn from_fetched_archive(archive: &[u8]) -> Self {
         Self(blake3::derive_key(FETCH_CONTEXT, archive))
     }
 
-    /// Returns the execution proof of `attester` for `action`.
+    /// Returns `attester`'s execution proof for `action`.
     pub fn execution_proof(&self, attester: &AttesterKey, action: &ActionId) -> ExecutionProof {
         let mut hasher = blake3::Hasher::new_derive_key(PROOF_CONTEXT);
         hasher.update(&self.0).update(attester.as_bytes()).update(action.as_bytes());
@@ -63,7 +63,7 @@ impl fmt::Debug for TranscriptHash {
     }
 }
 
-/// A hash that proves that an attester knows the transcript of an action.
+/// A hash proving that an attester knows the transcript of an action.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ExecutionProof([u8; 32]);
 
@@ -85,7 +85,7 @@ impl fmt::Debug for ExecutionProof {
     }
 }
 
-/// A running hash of the host calls of a guest (SPEC §11.1).
+/// A running hash of a guest's host calls (SPEC §11.1).
 #[derive(Debug, Clone)]
 pub struct Transcript(blake3::Hasher);
 
@@ -97,14 +97,14 @@ impl Transcript {
         Self(hasher)
     }
 
-    /// Adds the start of a step. Steps are numbered from 0.
+    /// Records the start of a step. Steps are numbered from 0.
     pub fn step(&mut self, number: u32) {
         self.0.update(&[STEP]).update(&number.to_le_bytes());
     }
 
-    /// Adds a host call. `function` is the number of the called function, which must be less than
-    /// 255, and `errno` is the result. `regions` are the parts of the guest's memory that the call
-    /// read or wrote, with their contents after the call (see the table in SPEC §11.1).
+    /// Records a host call. `function` is the number of the called function, which must be less
+    /// than 255, and `errno` is the result. `regions` are the parts of the guest's memory that the
+    /// call read or wrote, with their contents after the call (see the table in SPEC §11.1).
     pub fn call<'m>(
         &mut self,
         function: u8,
@@ -174,7 +174,7 @@ mod tests {
         assert_ne!(Transcript::new(&action(1)).finish(), Transcript::new(&action(2)).finish());
     }
 
-    /// SPEC §11.2: an execution proof is valid for one attester and one action.
+    /// SPEC §11.2: an execution proof is valid for only one attester and one action.
     #[test]
     fn execution_proof_depends_on_attester_and_action() {
         let transcript = Transcript::new(&action(1)).finish();

@@ -18,8 +18,8 @@ pub struct Head {
 
 /// An attester's declaration that its feed had a certain head at a certain time (SPEC §10.8).
 ///
-/// It is not an entry of the feed, so it can never be part of an equivocation. A head with more
-/// entries, or with the same number and a later time, is greater and replaces the other.
+/// A signed head is not a feed entry, so it can never be part of an equivocation. Heads are ordered
+/// by number of entries, then by time, and a greater head supersedes a lesser one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct SignedHead {
     pub(crate) attester: AttesterKey,
@@ -30,7 +30,7 @@ pub struct SignedHead {
 }
 
 impl SignedHead {
-    /// Signs the head of the feed of `key`. `time` is in seconds since the Unix epoch.
+    /// Signs the head of `key`'s feed. `time` is in seconds since the Unix epoch.
     pub fn sign(key: &dyn Signer, head: &Head, time: u64) -> Result<Self, SignerError> {
         let unsigned = Self {
             attester: key.attester(),
@@ -42,12 +42,12 @@ impl SignedHead {
         Ok(Self { signature: key.try_sign(Context::Head, &unsigned.message())?, ..unsigned })
     }
 
-    /// Returns the attester of the feed.
+    /// Returns the feed's attester.
     pub fn attester(&self) -> AttesterKey {
         self.attester
     }
 
-    /// Returns the number of entries that the feed had.
+    /// Returns the number of entries that the feed had at the time of signing.
     pub fn entries(&self) -> u64 {
         self.len
     }
@@ -79,13 +79,13 @@ pub enum FeedError {
     /// The statement and the feed have different attesters.
     #[error("a statement from `{found}` cannot be in the feed of `{expected}`")]
     Attester {
-        /// The attester of the feed.
+        /// The feed's attester.
         expected: AttesterKey,
-        /// The attester of the statement.
+        /// The statement's attester.
         found: AttesterKey,
     },
     /// The feed already has an entry with this sequence number. If that entry is a different
-    /// statement, the two statements are an equivocation.
+    /// statement, the two statements constitute an equivocation.
     #[error("entry {seq} already exists: the feed has {len} entries")]
     Taken {
         /// The sequence number of the statement.
@@ -144,7 +144,7 @@ impl Head {
         }
     }
 
-    /// Returns the attester of the feed.
+    /// Returns the feed's attester.
     pub fn attester(&self) -> AttesterKey {
         self.attester
     }
@@ -164,7 +164,7 @@ impl Head {
         self.last
     }
 
-    /// Returns the time of the last entry, or `None` if there is none.
+    /// Returns the last entry's timestamp, or `None` if the feed is empty.
     pub fn time(&self) -> Option<u64> {
         self.time
     }

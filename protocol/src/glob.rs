@@ -1,6 +1,6 @@
 //! Glob patterns (SPEC §5.4) for excluded source files and executable output files.
 //!
-//! The pattern and the path are split at `/`. A component `**` matches zero or more components.
+//! The pattern and the path are split at `/`. A `**` component matches zero or more components.
 //! Within a component, `*` matches any number of bytes and `?` matches one byte. All other
 //! characters are literal. There are no character classes, braces or escapes, so all
 //! implementations interpret a pattern in the same way.
@@ -55,10 +55,9 @@ impl Glob {
         &self.0
     }
 
-    /// Returns `true` if the pattern matches all of `path`, which is a relative path with the
-    /// separator `/`.
+    /// Returns `true` if the pattern matches all of `path`, which is a `/`-separated relative path.
     ///
-    /// The running time is at most proportional to the product of the lengths of pattern and path,
+    /// The running time is at most proportional to the product of the pattern and path lengths,
     /// even for malicious patterns.
     pub fn matches(&self, path: &[u8]) -> bool {
         let pattern: Vec<&[u8]> = self.0.as_bytes().split(|b| *b == b'/').collect();
@@ -71,12 +70,12 @@ impl Glob {
         )
     }
 
-    /// Returns `true` if a package name can match both patterns. A package name has no `/`.
+    /// Returns `true` if a package name can match both patterns. A package name never contains `/`.
     pub fn overlaps(&self, other: &Self) -> bool {
         let (Some(first), Some(second)) = (self.component(), other.component()) else {
             return false;
         };
-        // `common[n]` is `true` if a text matches both the part of `first` that has been read, and
+        // `common[n]` is `true` if some string matches both the part of `first` read so far and
         // the first `n` bytes of `second`.
         let leading_wildcards = second.iter().take_while(|b| **b == b'*').count();
         let mut common: Vec<bool> = (0..=second.len()).map(|n| n <= leading_wildcards).collect();
@@ -92,7 +91,7 @@ impl Glob {
         common[second.len()]
     }
 
-    /// Returns `true` if each package name that matches `other` also matches this pattern.
+    /// Returns `true` if every package name that matches `other` also matches this pattern.
     pub fn covers(&self, other: &Self) -> bool {
         let (Some(pattern), Some(other)) = (self.component(), other.component()) else {
             return false;
@@ -101,7 +100,7 @@ impl Glob {
         wildcard(pattern, other, |b| *b == b'*', |p, c| *c != b'*' && (*p == b'?' || p == c))
     }
 
-    /// Returns the part of the pattern that a path of one component must match. Returns `None` if
+    /// Returns the part of the pattern that a single-component path must match. Returns `None` if
     /// the pattern matches no such path.
     fn component(&self) -> Option<&[u8]> {
         let mut components = self.0.split('/').filter(|component| *component != "**");
@@ -116,9 +115,9 @@ impl Glob {
 /// Returns `true` if `pattern` matches all of `text`. Elements of `pattern` for which `is_wildcard`
 /// returns `true` match zero or more elements.
 ///
-/// This is the usual two-pointer algorithm. After a mismatch, only the match of the latest wildcard
-/// is extended by one element. Extending the match of an earlier wildcard would not help, because
-/// it would only leave fewer elements for the latest one.
+/// This is the usual two-pointer algorithm. After a mismatch, only the latest wildcard's match is
+/// extended, by one element. Extending an earlier wildcard's match would not help, because it would
+/// only leave fewer elements for the latest one.
 fn wildcard<T>(
     pattern: &[T],
     text: &[T],
@@ -179,7 +178,8 @@ mod tests {
 
     #[test]
     fn patterns_for_names_are_compared() {
-        // The second pattern overlaps the first one, or is covered by it as well.
+        // Each case states whether the patterns overlap, and whether the first also covers the
+        // second.
         for (first, second, overlaps, covers) in [
             ("fonts-*", "fonts-noto", true, true),
             ("fonts-noto", "fonts-*", true, false),
@@ -201,7 +201,7 @@ mod tests {
         }
     }
 
-    /// Compares both functions with all short names.
+    /// Checks `overlaps` and `covers` against `matches` for all short names.
     #[test]
     fn comparison_agrees_with_matches() {
         let texts = |alphabet: &str, length: usize| {

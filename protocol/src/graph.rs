@@ -17,7 +17,7 @@ pub struct Graph<'d> {
     indices: BTreeMap<DerivationId, usize>,
 }
 
-/// A derivation and its neighbours in the graph. The neighbours are indices in [`Graph::nodes`].
+/// A derivation and its neighbours in the graph. The neighbours are indices into [`Graph::nodes`].
 #[derive(Debug, Clone)]
 pub struct GraphNode<'d> {
     /// The id of the derivation.
@@ -153,7 +153,7 @@ impl<'d> Graph<'d> {
     }
 }
 
-/// Returns the inputs of a derivation that are outputs of other derivations.
+/// Returns those of a derivation's inputs that come from other derivations.
 pub fn inputs(derivation: &Derivation) -> impl Iterator<Item = (&DerivationId, &Name)> {
     let inputs = match derivation.kind() {
         Kind::Build(build) => Some(build.inputs.values()),

@@ -1,12 +1,12 @@
 //! Typed hashes (SPEC §3).
 //!
-//! An id is a BLAKE3 hash of 32 bytes. Its text form is `kind:` followed by 52 characters of base32
+//! An id is a 32-byte BLAKE3 hash. Its text form is `kind:` followed by 52 characters of base32
 //! (RFC 4648, lower case, no padding). The prefix prevents ids of different kinds from being
 //! confused.
 
 use std::{fmt, str::FromStr};
 
-/// An error in the text form of an id.
+/// An error returned when parsing an id.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum IdError {
     /// The text is an id of a different kind, or not an id at all (SPEC §3).
@@ -14,10 +14,10 @@ pub enum IdError {
     Kind {
         /// The expected kind.
         expected: &'static str,
-        /// The beginning of the text, at most 16 characters.
+        /// The input text, truncated to 16 characters.
         found: String,
     },
-    /// The text does not have 52 characters after the colon (SPEC §3).
+    /// The text after the colon is not exactly 52 characters long (SPEC §3).
     #[error("expected 52 characters after `{kind}:`, found {found}")]
     Length {
         /// The expected kind.
@@ -33,7 +33,7 @@ pub enum IdError {
     Alphabet {
         /// The expected kind.
         kind: &'static str,
-        /// The zero-based position of the character after the colon.
+        /// The zero-based position of the character within the text after the colon.
         at: usize,
     },
 }
@@ -53,8 +53,7 @@ fn parse(kind: &'static str, text: &str) -> Result<[u8; 32], IdError> {
     }
 }
 
-/// Base32 (RFC 4648) in lower case and without padding. Decoding rejects trailing bits that are not
-/// zero.
+/// Lower-case, unpadded base32 (RFC 4648). Decoding rejects non-zero trailing bits.
 pub(crate) static BASE32: std::sync::LazyLock<data_encoding::Encoding> =
     std::sync::LazyLock::new(|| {
         let mut spec = data_encoding::Specification::new();

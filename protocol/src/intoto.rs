@@ -1,9 +1,9 @@
-//! Attestations in the in-toto format (SPEC §12.1), for other tools. Each one is an in-toto
+//! Attestations in the in-toto format (SPEC §12.1), for use by other tools. Each one is an in-toto
 //! statement with SLSA provenance in a DSSE envelope.
 //!
-//! An envelope makes no claims beyond those of the attestation. It is signed with the attester's
-//! key, so only the attester can create it. The signature has its own context, so it is never valid
-//! for a statement.
+//! An envelope makes no claims beyond what the attestation says. It is signed with the attester's
+//! key, so only the attester can create it. The signature has its own context, so it can never pass
+//! as the signature of a feed entry.
 
 use serde_json::{Value, json};
 
@@ -18,10 +18,12 @@ use crate::{
 /// The media type of the payload. It is part of the signed bytes.
 const PAYLOAD_TYPE: &str = "application/vnd.in-toto+json";
 
-/// A file in an output. It is a subject of its own, so that common tools can check it.
+/// A file in an output. Each file is listed as a separate in-toto subject, so that common tools can
+/// check it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct OutputFile {
-    /// The name of the output, a slash, and the path in it. The path is empty if the output is a file.
+    /// The output name, followed by a slash and the file's path within the output. The path is
+    /// empty if the output is a single file.
     pub name: String,
     /// The SHA-256 hash of the content.
     pub sha256: [u8; 32],
@@ -78,7 +80,7 @@ fn statement(signed: &Signed, action: Option<&Action>, files: &[OutputFile]) -> 
 }
 
 /// Returns the DSSE envelope of an attestation as JSON. `key` must be the key of the attester who
-/// signed it.
+/// signed the attestation.
 pub fn envelope(
     signed: &Signed,
     action: Option<&Action>,

@@ -1,7 +1,7 @@
 //! Keys, signatures and signing contexts (SPEC §10.1).
 //!
 //! All signed bytes begin with a context, so a signature for one kind of object is never valid for
-//! another. Verification is as strict as `verify_strict` of ed25519-dalek: it uses the cofactorless
+//! another. Verification is as strict as ed25519-dalek's `verify_strict`: it uses the cofactorless
 //! equation from RFC 8032, and rejects non-canonical points and keys of small order.
 
 use std::{fmt, str::FromStr};
@@ -15,14 +15,14 @@ pub use ed25519_dalek::SigningKey;
 const CHECK_CONTEXT: &str = "assize 2026-11 key check";
 const SECRET_CHECK_CONTEXT: &str = "assize 2026-11 secret key check";
 
-/// Number of characters after `key:` in the text form of a key. They encode 32 bytes and a checksum
-/// of 3 bytes.
+/// Number of characters after `key:` in the text form of a key. They encode 32 bytes and a 3-byte
+/// checksum.
 const TEXT_LEN: usize = 56;
 
 /// The kind of a signed object. It determines the prefix of the signed bytes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Context {
-    /// An entry of a feed (SPEC §10.2).
+    /// A feed entry (SPEC §10.2).
     Statement,
     /// A successor's consent to replace another key (SPEC §10.5).
     Succession,
@@ -49,19 +49,19 @@ impl Context {
         }
     }
 
-    /// Returns the bytes that a signature of `bytes` covers.
+    /// Returns the bytes that a signature over `bytes` covers.
     pub fn message(self, bytes: &[u8]) -> Vec<u8> {
         [self.prefix(), bytes].concat()
     }
 }
 
-/// An error in the text form of a public key.
+/// An error returned when parsing a public key.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum KeyError {
     /// The text is not `key:` followed by 56 characters.
     #[error("expected `key:` and 56 characters, found `{start}…` with {found} characters")]
     Shape {
-        /// The beginning of the text, at most 16 characters.
+        /// The input text, truncated to 16 characters.
         start: String,
         /// The number of characters in the text.
         found: usize,
@@ -69,7 +69,7 @@ pub enum KeyError {
     /// A character is not in `a-z2-7`.
     #[error("character {at} after `key:` is not one of a-z and 2-7")]
     Alphabet {
-        /// The zero-based position of the character after the colon.
+        /// The zero-based position of the character within the text after the colon.
         at: usize,
     },
     /// The checksum does not match, usually because of a typo.
@@ -80,7 +80,7 @@ pub enum KeyError {
     Weak,
 }
 
-/// An error while verifying a signature.
+/// An error returned when verifying a signature.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum SignatureError {
     /// The key is not a point on the curve, is not in canonical form, or has small order.
@@ -116,7 +116,7 @@ impl AttesterKey {
         &self.0
     }
 
-    /// Returns the checksum of the text form: the first three bytes of a hash of the key.
+    /// Returns the checksum used in the text form: the first three bytes of a hash of the key.
     fn check(&self) -> [u8; 3] {
         let hash = blake3::derive_key(CHECK_CONTEXT, &self.0);
         [hash[0], hash[1], hash[2]]
@@ -171,7 +171,7 @@ impl serde::Serialize for AttesterKey {
 
 encode::bytes!(AttesterKey, "a key has 32 bytes");
 
-/// An error in the text form of a secret key.
+/// An error returned when parsing a secret key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum SecretError {
     /// The text is not `secret:` followed by 56 characters from `a-z2-7`.
@@ -183,7 +183,7 @@ pub enum SecretError {
 }
 
 /// Returns the text form of a secret key, which is `secret:` followed by 56 characters. It is used
-/// in key files and for backups on paper.
+/// in key files and for paper backups.
 pub fn secret_text(key: &SigningKey) -> String {
     let mut bytes = [0; 35];
     bytes[..32].copy_from_slice(key.as_bytes());
@@ -235,7 +235,7 @@ impl Signature {
     }
 }
 
-/// A secret key that can sign. It may be outside of this process.
+/// A secret key that can sign. The key may be held outside this process.
 pub trait Signer {
     /// Returns the public key.
     fn attester(&self) -> AttesterKey;

@@ -1,4 +1,4 @@
-//! The data formats of Assize, in the order in which a build uses them.
+//! Assize's data formats, in the order in which a build uses them.
 //!
 //! ```text
 //! derivation ── resolve ──▶ action ── execute ──▶ NAR ── hash ──▶ NarHash
@@ -13,7 +13,7 @@
 //! * [`name`]: validated names and guest paths.
 //! * [`glob`]: patterns for excluded and executable files.
 //! * [`sri`]: the expected hash of a fetched file.
-//! * [`location`]: the sources of a fetched file: URLs and packages.
+//! * [`location`]: the URLs and packages from which a file can be fetched.
 //! * [`derivation`]: a build as its author wrote it. Its inputs may be outputs of other
 //!   derivations.
 //! * [`graph`]: the dependency graph of derivations.
@@ -21,12 +21,11 @@
 //! * [`output`]: the outputs of an execution.
 //! * [`nar`]: the archive format of inputs and outputs.
 //! * [`execution_proof`]: transcripts and execution proofs.
-//! * [`trace`]: the host calls of an execution, to find the first call that differs in another
-//!   execution.
+//! * [`trace`]: an execution's host calls, used to find where two executions diverge.
 //! * [`key`]: keys, signatures and signing contexts.
-//! * [`statement`]: signed statements by attesters.
+//! * [`statement`]: statements signed by attesters.
 //! * [`feed`]: the append-only log of one attester's statements.
-//! * [`intoto`]: attestations in the in-toto format, for other tools.
+//! * [`intoto`]: attestations in the in-toto format, for use by other tools.
 //! * [`evidence`]: proofs against keys, and the file format for statements and proofs.
 //! * [`message`]: requests, responses and gossip between nodes.
 //! * [`rebuild_request`]: signed requests to execute actions.

@@ -11,13 +11,13 @@ const HASH_BYTES: usize = 34;
 /// with 10,000 object files.
 pub const DERIVATION_BYTES_MAX: usize = 4 << 20;
 
-/// Maximum number of steps of a derivation.
+/// Maximum number of steps per derivation.
 pub const STEPS_MAX: usize = 4096;
 
-/// Maximum number of inputs of a derivation.
+/// Maximum number of inputs per derivation.
 pub const INPUTS_MAX: usize = 16_384;
 
-/// Maximum number of outputs of a derivation. Each output is a directory in the root of the guest's
+/// Maximum number of outputs per derivation. Each output is a directory in the root of the guest's
 /// file system.
 pub const OUTPUTS_MAX: usize = 1024;
 
@@ -37,15 +37,14 @@ pub const LOCATION_BYTES_MAX: usize = 4096;
 /// protects other tools that read archives recursively (CVE-2026-44028).
 pub const NAR_DEPTH_MAX: usize = 64;
 
-/// Maximum length of the name of a directory entry, in bytes (`NAME_MAX` on Linux, and the limit of
-/// Nix).
+/// Maximum length of a directory entry name, in bytes (`NAME_MAX` on Linux, and also Nix's limit).
 pub const NAR_NAME_BYTES_MAX: usize = 255;
 
-/// Maximum length of a symlink target, in bytes (`PATH_MAX` on Linux without the NUL, and the limit
-/// of Nix).
+/// Maximum length of a symlink target, in bytes (`PATH_MAX` on Linux without the NUL, and also
+/// Nix's limit).
 pub const NAR_TARGET_BYTES_MAX: usize = 4095;
 
-/// Maximum number of nodes in an archive. The index takes 48 bytes for each node.
+/// Maximum number of nodes in an archive. The index takes 48 bytes per node.
 pub const NAR_NODES_MAX: usize = 1 << 22;
 
 /// Maximum length of an encoded statement, in bytes. Large enough for an attestation of
@@ -60,11 +59,11 @@ const _: () = assert!(
 /// typical length of 300 bytes.
 pub const EVIDENCE_BYTES_MAX: u64 = 1 << 30;
 
-/// Latest time that a statement can have, in seconds since the Unix epoch. This is the end of the
-/// year 9999, so that every time can be displayed with a four-digit year.
+/// Latest timestamp that a statement can have, in seconds since the Unix epoch. This is the end of
+/// the year 9999, so that every timestamp can be displayed with a four-digit year.
 pub const LATEST_TIME: u64 = 253_402_300_799;
 
-/// Maximum length of a request, in bytes. Large enough for a request for [`REQUEST_ARCHIVES_MAX`]
+/// Maximum length of a request, in bytes. Large enough to request [`REQUEST_ARCHIVES_MAX`]
 /// archives.
 pub const REQUEST_BYTES_MAX: usize = 9 << 10;
 
@@ -81,12 +80,13 @@ const _: () = assert!(
 pub const GROUP_BYTES: u64 = 16 << 10;
 
 /// Size of a piece in bytes. Peers request and send archives in pieces. A dishonest peer can waste
-/// the transfer of at most one piece. A piece that does not arrive is requested from another peer.
+/// at most one piece's worth of bandwidth. A piece that does not arrive is requested from another
+/// peer.
 pub const PIECE_BYTES: u64 = 1 << 20;
 
 /// Maximum length of a piece in transit, in bytes, whether compressed or not. The piece consists of
 /// 64 groups and the hash tree nodes that prove them. There are 63 nodes between the groups and at
-/// most 44 nodes above them, with 64 bytes each.
+/// most 44 nodes above them, each 64 bytes long.
 pub const PIECE_BODY_BYTES_MAX: u64 = PIECE_BYTES + (16 << 10);
 const _: () = {
     let nodes_between = PIECE_BYTES / GROUP_BYTES - 1;
@@ -95,11 +95,11 @@ const _: () = {
     assert!(body <= PIECE_BODY_BYTES_MAX, "a piece of the largest archive fits");
 };
 
-/// Maximum length of a request for a piece, and of the response that precedes the piece, in bytes.
+/// Maximum length of a piece request, and of the response that precedes the piece, in bytes.
 pub const PIECE_MESSAGE_BYTES_MAX: usize = 64;
 
-/// Maximum length of a response, in bytes. Large enough for an equivocation of two statements of
-/// maximum length.
+/// Maximum length of a response, in bytes. Large enough for an equivocation that consists of two
+/// maximum-length statements.
 pub const RESPONSE_BYTES_MAX: usize = 1 << 20;
 const _: () =
     assert!(2 * STATEMENT_BYTES_MAX + 512 <= RESPONSE_BYTES_MAX, "an equivocation must fit");
@@ -109,15 +109,15 @@ const _: () =
 pub const RESPONSE_LOG_BYTES_MAX: usize = 64 << 10;
 const _: () = assert!(RESPONSE_LOG_BYTES_MAX + 64 <= RESPONSE_BYTES_MAX, "a log excerpt fits");
 
-/// Maximum number of steps and calls in a trace. Each one takes 8 bytes. For comparison, a run of a
-/// compiler makes about ten thousand calls.
+/// Maximum number of steps and calls in a trace. Each one takes 8 bytes. For comparison, a compiler
+/// invocation makes about ten thousand calls.
 pub const TRACE_MARKS_MAX: usize = 1 << 23;
 
 /// Maximum length of a gossip message, in bytes. Larger items are not published, because gossip
 /// sends every message several times. Peers must request them instead.
 pub const GOSSIP_BYTES_MAX: usize = 32 << 10;
 
-/// Maximum number of heads in one response. Each has three hashes and a number.
+/// Maximum number of heads in one response. Each head consists of three hashes and a number.
 pub const RESPONSE_HEADS_MAX: usize = 4096;
 const _: () = assert!(
     RESPONSE_HEADS_MAX * (3 * HASH_BYTES + 10) + 64 <= RESPONSE_BYTES_MAX,

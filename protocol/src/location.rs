@@ -1,4 +1,4 @@
-//! The sources of a fetched file (SPEC §5.3): URLs, and packages in a registry.
+//! Locations from which a file can be fetched (SPEC §5.3): URLs and registry packages.
 //!
 //! ```text
 //! https://example.org/a.tar.gz              any http or https URL, without user name or fragment
@@ -19,7 +19,7 @@ use std::{fmt, str::FromStr};
 
 use crate::limits;
 
-/// A source of a fetched file.
+/// A location from which a file can be fetched.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Location {
     /// An `http://` or `https://` URL.
@@ -31,7 +31,7 @@ pub enum Location {
         /// A full semantic version.
         version: LocationPart,
     },
-    /// A file of a Python package: a wheel, or a source distribution.
+    /// A file from a Python package: a wheel, or a source distribution.
     Pypi {
         /// The package name as its author writes it. Registries also accept the normalised form.
         name: LocationPart,
@@ -65,15 +65,15 @@ pub enum LocationError {
     /// The location does not begin with a known prefix.
     #[error("`{start}` must begin with `https://`, `http://`, `npm:`, `pypi:` or `crate:`")]
     Kind {
-        /// The beginning of the location, escaped.
+        /// The first few characters of the location, escaped.
         start: String,
     },
-    /// The package is not followed by `@` and a version.
+    /// The package name is not followed by `@` and a version.
     #[error("`{start}` must name an exact version: `{kind}:NAME@VERSION`")]
     NoVersion {
         /// The prefix of the location, for example `npm`.
         kind: &'static str,
-        /// The beginning of the package, escaped.
+        /// The first few characters of the package name, escaped.
         start: String,
     },
     /// A part of the location is invalid.
@@ -81,7 +81,7 @@ pub enum LocationError {
     Part {
         /// The name of the part, for example `version` or `host`.
         part: &'static str,
-        /// The beginning of the part, escaped.
+        /// The first few characters of the invalid part, escaped.
         start: String,
         /// A description of valid values.
         rule: &'static str,
@@ -93,8 +93,8 @@ impl FromStr for Location {
 
     /// Parses a location of at most [`limits::LOCATION_BYTES_MAX`] bytes.
     ///
-    /// Returns an error for the first rule that the text violates. The text can come from an
-    /// untrusted source.
+    /// Returns an error for the first rule that the text violates. It is safe to pass untrusted
+    /// text.
     ///
     /// URLs follow RFC 3986. They must have a host, and special characters must be percent-encoded.
     /// Names follow the rules of `validate-npm-package-name`, PEP 508 and cargo, but must not begin
@@ -200,7 +200,7 @@ const PACKAGE_BYTES_MAX: usize = 214;
 /// Maximum length of a version, in bytes. This is npm's limit.
 const VERSION_BYTES_MAX: usize = 256;
 
-/// Returns the beginning of invalid text, escaped for display in a terminal.
+/// Returns the beginning of an invalid string, escaped for display in a terminal.
 fn start(text: &str) -> String {
     text.chars().take(64).flat_map(char::escape_debug).collect()
 }
@@ -219,8 +219,8 @@ fn check_part(
     }
 }
 
-/// Splits a package into its name and version. An `@` at the start of the package belongs to the
-/// scope of its name.
+/// Splits a package specifier into name and version. A leading `@` introduces a scope and is part
+/// of the name.
 fn split_version<'a>(
     kind: &'static str,
     package: &'a str,
@@ -285,8 +285,8 @@ fn file_name(name: &str) -> Result<LocationPart, LocationError> {
     )
 }
 
-/// Checks a semantic version: `1.2.3`, `1.2.3-rc.1` or `1.2.3+build`. A version with fewer numbers
-/// would be a range, and a word such as `latest` would be a tag.
+/// Checks a semantic version: `1.2.3`, `1.2.3-rc.1` or `1.2.3+build`. A version with fewer
+/// components would be a range, and a word such as `latest` would be a tag.
 fn semantic(version: &str) -> Result<LocationPart, LocationError> {
     let (rest, build) = version.split_once('+').map_or((version, None), |(v, b)| (v, Some(b)));
     let (numbers, pre) = rest.split_once('-').map_or((rest, None), |(n, p)| (n, Some(p)));

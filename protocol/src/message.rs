@@ -9,7 +9,7 @@
 //!
 //! Messages are not signed, and their senders are not trusted. Statements, revocations,
 //! equivocations, pieces and actions can be verified. Everything else, such as heads, available
-//! archives and input sizes, is only a hint. A wrong hint costs a single exchange.
+//! archives and input sizes, is only a hint. An incorrect hint wastes only a single exchange.
 
 use minicbor::{
     Decode, Decoder, Encode, Encoder,
@@ -87,7 +87,7 @@ pub enum Response {
         /// `true` if the peer has more feeds than fit into this response.
         more: bool,
     },
-    /// The requested statements or proofs. Statements are in the order of their sequence numbers,
+    /// The requested statements or proofs. Statements are ordered by sequence number,
     /// without gaps. The list contains as many items as fit, up to [`limits::MESSAGE_ITEMS_MAX`].
     /// It is empty if the peer has none.
     Items(Vec<UnverifiedEvidence>),
@@ -116,12 +116,13 @@ pub struct KnownAction {
     /// The package name, as a hint.
     pub name: Option<Name>,
     /// The size of each input in bytes, in the order of the input names, or 0 if unknown. The sizes
-    /// are needed to request the inputs. With a wrong size, no piece can be verified (SPEC §18.1).
+    /// are needed to request the inputs. If a size is wrong, no piece of that input can be verified
+    /// (SPEC §18.1).
     pub sizes: Vec<u64>,
 }
 
-/// The last known entry of a feed, as reported by a peer. Heads are not signed, but a wrong one
-/// costs only a single exchange.
+/// The last known entry of a feed, as reported by a peer. Heads are not signed, but an incorrect
+/// head wastes only a single exchange.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct FeedHead {
     /// The attester of the feed.
@@ -130,7 +131,7 @@ pub struct FeedHead {
     pub len: u64,
     /// The id of the last entry, or zeros if none is known.
     pub last: StatementId,
-    /// The digest of all known proofs against the key, and of its latest signed head.
+    /// A digest that covers the key's latest signed head and all known proofs against the key.
     pub proofs: ProofsDigest,
 }
 
@@ -145,14 +146,14 @@ pub struct ProofsDigest([u8; 32]);
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Gossip(pub Vec<UnverifiedEvidence>);
 
-/// A request for one piece of an archive, on a stream of [`BLOB_PROTOCOL`].
+/// A request for one piece of an archive, sent on a [`BLOB_PROTOCOL`] stream.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct PieceRequest {
     /// The hash of the archive.
     pub nar: NarHash,
-    /// The size of the archive, in bytes. With a wrong size, no piece can be verified.
+    /// The size of the archive, in bytes. If the size is wrong, no piece can be verified.
     pub size: u64,
-    /// The zero-based index of the piece. Every piece has [`limits::PIECE_BYTES`] bytes, except
+    /// The zero-based index of the piece. Every piece is [`limits::PIECE_BYTES`] bytes long, except
     /// that the last one may be shorter.
     pub piece: u64,
     /// `true` if the peer may compress the piece with Zstandard.
@@ -175,7 +176,7 @@ pub enum PieceResponse {
     Busy,
 }
 
-/// Returns the number of pieces of an archive with `size` bytes.
+/// Returns the number of pieces in an archive of `size` bytes.
 pub fn piece_count(size: u64) -> u64 {
     size.div_ceil(limits::PIECE_BYTES)
 }
@@ -214,8 +215,8 @@ impl ProofsDigest {
     /// Returns the digest of a set of proofs. Their order does not matter, and statements are
     /// ignored.
     ///
-    /// The digest depends only on their effect. If redundant proofs were included, nodes that
-    /// received the same proofs in a different order could have different digests.
+    /// The digest depends only on the proofs' combined effect. If redundant proofs were included,
+    /// nodes that received the same proofs in a different order could have different digests.
     pub fn from_proofs<'e>(proofs: impl IntoIterator<Item = &'e Evidence>) -> Self {
         let KeyProofs { revoked_since, anchor, has_equivocated, head } =
             proofs.into_iter().collect();
@@ -273,7 +274,7 @@ impl Gossip {
 /// Returns how many items from the start of `items` fit into one message of `limit` bytes. The
 /// result is at least 1.
 pub fn count_fitting(items: &[UnverifiedEvidence], limit: usize) -> usize {
-    // The framing of a message takes at most 64 bytes.
+    // Message framing takes at most 64 bytes.
     let mut left = limit - 64;
     let mut fits = |item: &UnverifiedEvidence| {
         let len = encode::encoded_len(item);
@@ -697,7 +698,7 @@ mod tests {
         assert_eq!(range(u64::MAX, piece_count(u64::MAX) - 1).end, u64::MAX);
     }
 
-    /// The longest possible messages are within their limits.
+    /// Checks that the longest possible messages stay within their size limits.
     #[test]
     fn longest_messages_are_within_limits() {
         let heads = (0..limits::RESPONSE_HEADS_MAX as u32).map(|n| {

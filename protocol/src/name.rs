@@ -13,7 +13,7 @@ pub enum NameError {
     /// The name or path is too long.
     #[error("`{start}…` has {found} bytes; at most {limit} are allowed")]
     TooLong {
-        /// The first characters of the text.
+        /// The first few characters of the text.
         start: String,
         /// The length of the text, in bytes.
         found: usize,

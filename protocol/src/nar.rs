@@ -6,9 +6,9 @@
 //! wire.rs    the tokens of the format
 //! ```
 //!
-//! Each directory tree has exactly one archive, which is the same one that `nix-store --dump`
-//! writes. The hash of the archive therefore identifies the tree. The reader accepts only archives
-//! that the writer could have written.
+//! Each directory tree has exactly one archive, which is identical to the output of
+//! `nix-store --dump`. The hash of the archive therefore identifies the tree. The reader accepts
+//! only archives that the writer could have written.
 
 mod read;
 mod wire;

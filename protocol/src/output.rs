@@ -44,7 +44,7 @@ pub fn encode<W: Write>(
 /// # Errors
 ///
 /// Returns an error if there are no outputs, if there are more than [`limits::OUTPUTS_MAX`], or if
-/// the structure is wrong. The order is not checked here, but in [`crate::encode::from_bytes`].
+/// the structure is wrong. Checking the sort order is left to [`crate::encode::from_bytes`].
 pub fn decode(d: &mut Decoder<'_>) -> Result<Outputs, Malformed> {
     let at = d.position();
     let count = match d.array()? {

@@ -1,7 +1,7 @@
 //! Escaping of untrusted text for display.
 //!
-//! Builders choose the names and contents in their archives. Without escaping, these could move the
-//! cursor of a terminal, change the direction of the surrounding text, or imitate other names.
+//! Builders control the file names and contents in their archives. Unescaped, such text could move
+//! the terminal cursor, change the direction of the surrounding text, or imitate other names.
 //! Characters are escaped, for example as `\u{202e}`, if they are invisible or affect how other
 //! characters are displayed. Bytes that are not valid UTF-8 are escaped, for example as `\xff`.
 
@@ -24,7 +24,7 @@ fn is_invisible(c: char) -> bool {
 /// Escapes a name, so that it contains only plain characters. Each `\` is doubled, so that two
 /// different names never look the same.
 ///
-/// If the name has more than `max_len` bytes, the middle is replaced by the number of omitted
+/// If the name is longer than `max_len` bytes, the middle is replaced by the number of omitted
 /// bytes.
 pub fn escape_name(bytes: &[u8], max_len: usize) -> String {
     if bytes.len() <= max_len {

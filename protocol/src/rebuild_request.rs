@@ -1,8 +1,8 @@
 //! Rebuild requests (SPEC §20): lists of actions that an attester asks others to execute.
 //!
-//! A rebuild request is signed, so that a rebuilder can accept the requests of known attesters even
-//! if they are not connected to it. The request is not a statement and not part of a feed. Only the
-//! latest request of each attester counts, and only for a limited time.
+//! A rebuild request is signed, so that a rebuilder can accept requests from known attesters
+//! without being directly connected to them. The request is neither a statement nor part of a feed.
+//! Only the latest request from each attester counts, and only for a limited time.
 
 use minicbor::{
     Decode, Decoder, Encode, Encoder,
@@ -51,7 +51,7 @@ impl RebuildRequest {
         Self::try_sign(key, number, actions).expect("a key in memory can always sign")
     }
 
-    /// Like [`RebuildRequest::sign`], for a key that may be unavailable.
+    /// Like [`RebuildRequest::sign`], but for a key that may be unavailable.
     pub fn try_sign(
         key: &dyn Signer,
         number: u64,
@@ -86,7 +86,7 @@ impl RebuildRequest {
     }
 }
 
-/// Returns the priority of an action for an attester. The attesters with the highest priority
+/// Returns an attester's priority for executing an action. The attesters with the highest priority
 /// execute the action first (rendezvous hashing). This spreads the work over rebuilders without any
 /// communication. It also prevents a rebuilder from choosing the actions on which it votes.
 pub fn turn(attester: &AttesterKey, action: &ActionId) -> [u8; 32] {

@@ -29,8 +29,8 @@ pub struct Step {
     pub run: GuestPath,
     /// The command-line arguments, including the program name.
     pub args: Vec<String>,
-    /// The file to use as stdin. If `None`, the step reads the JSON document of SPEC §6.2 from
-    /// stdin.
+    /// The file to use as stdin. If `None`, the step reads the JSON document defined in SPEC §6.2
+    /// from stdin.
     pub stdin: Option<GuestPath>,
     /// The file that receives stdout. If `None`, stdout goes to the log.
     pub stdout: Option<GuestPath>,
@@ -133,7 +133,7 @@ pub(crate) fn at_most(
     Ok(())
 }
 
-/// The directories in which steps can create files, for error messages.
+/// The directories in which steps can create files, as shown in error messages.
 const WRITABLE: &str = "`/build/`, `/tmp/` or an output";
 
 impl Recipe {
@@ -164,7 +164,7 @@ impl Recipe {
         check_stdin(&self.stdin)
     }
 
-    /// Checks that `inputs` contains every input from which a step runs a module or reads stdin.
+    /// Checks that `inputs` contains every input referenced by a step's module path or stdin path.
     pub(crate) fn check_inputs<V>(
         &self,
         inputs: &BTreeMap<Name, V>,
@@ -209,8 +209,8 @@ impl Recipe {
 }
 
 /// Checks the author's fields for the JSON document that a step reads from stdin (SPEC §5.2). The
-/// text must be exactly one object, because it is merged into that document. It must not contain
-/// the two fields that the build system adds.
+/// text must be exactly one object, because it is merged into that document. The object must not
+/// contain either of the two fields that the build system adds.
 fn check_stdin(text: &str) -> Result<(), DerivationError> {
     if !(text.starts_with('{') && text.ends_with('}')) {
         return Err(DerivationError::Stdin(None));
@@ -245,7 +245,7 @@ impl<'b, C> minicbor::Decode<'b, C> for Step {
 }
 
 impl Recipe {
-    /// Writes the fields before the inputs: `steps, env, stdin`.
+    /// Writes the fields that precede the inputs: `steps, env, stdin`.
     pub(crate) fn encode_head<W: Write>(
         &self,
         e: &mut Encoder<W>,
@@ -255,7 +255,7 @@ impl Recipe {
         e.str(&self.stdin)?.ok()
     }
 
-    /// Writes the fields after the inputs: `outputs, executable`.
+    /// Writes the fields that follow the inputs: `outputs, executable`.
     pub(crate) fn encode_tail<W: Write>(
         &self,
         e: &mut Encoder<W>,

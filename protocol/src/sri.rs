@@ -6,11 +6,11 @@ use std::{fmt, str::FromStr};
 /// A hash function for fetched files.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Algorithm {
-    /// SHA-256, which is published by the registries of Rust and Python.
+    /// SHA-256, used by the Rust and Python registries.
     Sha256,
-    /// SHA-512, which is published by the npm registry.
+    /// SHA-512, used by the npm registry.
     Sha512,
-    /// BLAKE3 with a digest of 32 bytes.
+    /// BLAKE3 with a 32-byte digest.
     Blake3,
 }
 
@@ -51,7 +51,7 @@ pub enum SriError {
     /// The name before the dash is not one of the three hash functions.
     #[error("expected `sha256-`, `sha512-` or `blake3-` and base64, found `{found}`")]
     Algorithm {
-        /// The beginning of the text.
+        /// The first few characters of the text.
         found: String,
     },
     /// The digest is not padded base64, or is not in canonical form.
@@ -90,7 +90,7 @@ impl Sri {
         self.algorithm
     }
 
-    /// Returns the digest, which has [`Algorithm::digest_bytes`] bytes.
+    /// Returns the digest, which is [`Algorithm::digest_bytes`] bytes long.
     pub fn digest(&self) -> &[u8] {
         &self.digest
     }
@@ -103,8 +103,8 @@ impl FromStr for Sri {
         let unknown = || SriError::Algorithm { found: text.chars().take(16).collect() };
         let (name, body) = text.split_once('-').ok_or_else(unknown)?;
         let algorithm = Algorithm::from_name(name).ok_or_else(unknown)?;
-        // The decoder also accepts several padded strings in a row. Encoding the digest again
-        // ensures that each hash has only one valid text form.
+        // The decoder also accepts several padded strings in a row. Re-encoding the digest ensures
+        // that each hash has only one valid text form.
         let digest = data_encoding::BASE64
             .decode(body.as_bytes())
             .ok()

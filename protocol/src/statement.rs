@@ -1,4 +1,4 @@
-//! Signed statements by attesters (SPEC §10).
+//! Statements signed by attesters (SPEC §10).
 //!
 //! A signed attestation means: "I executed this action, on this platform, and got these outputs."
 //! It does not mean that the outputs are good, useful or harmless.
@@ -45,7 +45,8 @@ pub struct Statement {
     /// The id of the previous entry, or zeros for entry 0.
     pub prev: StatementId,
     /// The time of signing according to the attester, in seconds since the Unix epoch. At most
-    /// [`limits::LATEST_TIME`]. It shows only how old a copy of the feed is (SPEC §15.7).
+    /// [`limits::LATEST_TIME`]. The timestamp is used only to tell how old a copy of the feed is
+    /// (SPEC §15.7).
     pub time: u64,
     /// The content of the statement.
     pub body: Body,
@@ -58,15 +59,14 @@ pub enum Body {
     Built(Attestation),
     /// The attester executed an action, and it failed.
     Failed(Failure),
-    /// The attester withdraws its earlier statements with the sequence numbers from `first` to
-    /// `last`.
+    /// The attester withdraws its earlier statements with sequence numbers `first` through `last`.
     Retract {
         /// The first sequence number.
         first: u64,
         /// The last sequence number, which must be less than that of this statement.
         last: u64,
     },
-    /// The attester continues with another key. The feed ends with this entry.
+    /// The attester switches to a new key. The feed ends with this entry.
     Succeed {
         /// The successor's key.
         successor: AttesterKey,
@@ -89,7 +89,7 @@ pub struct Attestation {
     pub platform: Platform,
 }
 
-/// A claim that executing an action failed. It never leads to an accepted output.
+/// A claim that executing an action failed. Such a claim never causes an output to be accepted.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Failure {
     /// The input hash of the action.
@@ -102,7 +102,7 @@ pub struct Failure {
     pub platform: Platform,
 }
 
-/// The kinds of failure. Exceeded limits and timeouts are not included, because they say nothing
+/// The kinds of failure. Timeouts and exceeded limits are not included, because they say nothing
 /// about the action.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, serde::Serialize)]
 #[serde(rename_all = "lowercase")]
@@ -118,12 +118,13 @@ pub enum FailureKind {
     Unstable,
 }
 
-/// The platform of an execution, as stated by the attester. It cannot be verified.
+/// The platform on which an execution ran, according to the attester. This information cannot be
+/// verified.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, serde::Serialize)]
 pub struct Platform {
     /// The WebAssembly engine and its version, for example `wasmtime-48.0.8`.
     pub engine: Name,
-    /// The architecture of the processor, for example `x86_64`.
+    /// The CPU architecture, for example `x86_64`.
     pub arch: Name,
     /// The operating system, for example `linux`.
     pub os: Name,
@@ -157,7 +158,7 @@ impl Statement {
     ///
     /// # Errors
     ///
-    /// Returns an error if the key is not that of the attester, or if [`Statement::from_bytes`]
+    /// Returns an error if the key does not belong to the attester, or if [`Statement::from_bytes`]
     /// would reject the statement.
     pub fn sign(self, key: &dyn Signer) -> Result<Signed, SignError> {
         if self.attester != key.attester() {
@@ -188,15 +189,15 @@ impl Statement {
     }
 }
 
-/// An error while signing a statement.
+/// An error that can occur while signing a statement.
 #[derive(Debug, thiserror::Error)]
 pub enum SignError {
-    /// The signing key does not belong to the attester of the statement.
+    /// The signing key does not belong to the statement's attester.
     #[error("a statement of `{attester}` cannot be signed with the key `{key}`")]
     Attester {
         /// The attester of the statement.
         attester: AttesterKey,
-        /// The public key that belongs to the signing key.
+        /// The public key that corresponds to the signing key.
         key: AttesterKey,
     },
     /// The statement is invalid, so readers would reject it.
@@ -212,7 +213,7 @@ pub enum SignError {
 pub struct Unverified(Signed);
 
 impl Unverified {
-    /// Decodes a signature of 64 bytes, followed by a statement of at most
+    /// Decodes a 64-byte signature, followed by a statement of at most
     /// [`limits::STATEMENT_BYTES_MAX`] bytes.
     ///
     /// Offsets in errors are relative to the start of the statement.
@@ -247,9 +248,9 @@ impl Unverified {
     }
 
     /// Verifies the statement in the same way as [`Unverified::verify`], but with a prepared key.
-    /// This is faster for many statements by one attester.
+    /// This is faster when verifying many statements from the same attester.
     ///
-    /// Returns an error if `verifier` has the key of a different attester.
+    /// Returns an error if `verifier` holds a different attester's key.
     pub fn verify_by(self, verifier: &Verifier) -> Result<Signed, SignatureError> {
         let Statement { attester, body, .. } = &self.0.statement;
         if *attester != verifier.key() {
@@ -263,7 +264,7 @@ impl Unverified {
         Ok(self.0)
     }
 
-    /// Skips the verification of the signature. Use this only for statements that were verified
+    /// Skips signature verification. Use this only for statements that were verified
     /// before they were stored on the local disk.
     pub fn assume_verified(self) -> Signed {
         self.0
@@ -296,8 +297,8 @@ impl Signed {
         &self.bytes
     }
 
-    /// Returns the id of the statement. It does not depend on the signature, because the same
-    /// statement can have several valid signatures.
+    /// Returns the id of the statement. A statement can have several valid signatures, so the
+    /// signature is excluded from the id.
     pub fn id(&self) -> StatementId {
         StatementId::from_bytes(blake3::derive_key(ID_CONTEXT, self.unsigned()))
     }
@@ -510,7 +511,7 @@ mod tests {
         Body::Succeed { successor: attester(successor), consent }
     }
 
-    /// SPEC §10.2: a signed statement can be read and verified, and remains unchanged.
+    /// SPEC §10.2: decoding and verifying a signed statement yields the original statement.
     #[test]
     fn signed_statement_round_trips() {
         let endings = [

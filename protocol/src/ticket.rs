@@ -4,8 +4,8 @@
 //! "peer:" base32(encoding, checksum of 4 bytes)
 //! ```
 //!
-//! A ticket is not secret and grants no rights. It contains the addresses of a node and the key
-//! that its owner claims to have. Connecting to a node does not mean trusting it.
+//! A ticket is not secret and grants no rights. It contains a node's addresses and the key that the
+//! node's owner claims to hold. Connecting to a node does not mean trusting it.
 
 use std::{fmt, str::FromStr};
 
@@ -25,20 +25,20 @@ use crate::{
 /// The prefix of every ticket.
 const KIND: &str = "peer:";
 
-/// Length of the checksum, in bytes. It detects typos and truncated tickets.
+/// Length of the checksum, in bytes. The checksum detects typos and truncated tickets.
 const CHECK_BYTES: usize = 4;
 
 const CHECK_CONTEXT: &str = "assize 2026-11 ticket check";
 
-/// The addresses of a node, and the key of its owner.
+/// A node's addresses and its owner's key.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Ticket {
     /// The public key of the node.
     pub node: [u8; 32],
     /// The key with which the owner signs attestations, or `None` if the owner builds nothing.
     pub attester: Option<AttesterKey>,
-    /// The addresses of the node, in order of preference. They are multiaddresses without the id of
-    /// the node. There must be 1 to [`limits::TICKET_ADDRESSES_MAX`] addresses, each with at most
+    /// The addresses of the node, in order of preference. They are multiaddresses without the node
+    /// id. There must be 1 to [`limits::TICKET_ADDRESSES_MAX`] addresses, each with at most
     /// [`limits::ADDRESS_BYTES_MAX`] visible ASCII characters. Their syntax is not checked here.
     pub addresses: Vec<String>,
 }

@@ -1,4 +1,5 @@
-//! Timestamps for state machines. They have no clock, so the caller passes in the current time.
+//! Timestamps for state machines. A state machine has no clock, so the caller passes in the current
+//! time.
 
 use std::time::Duration;
 

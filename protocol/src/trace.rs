@@ -18,11 +18,11 @@ use crate::{
 /// The first line of a trace file.
 pub const MAGIC: &[u8] = b"assize trace 1\n";
 
-/// Length of a mark, in bytes. It consists of the number of the function, or [`STEP`], and the
-/// first bytes of the transcript's hash.
+/// Length of a mark, in bytes. A mark consists of the function number (or [`STEP`]) followed by the
+/// first seven bytes of the transcript's hash.
 const MARK_BYTES: usize = 8;
 
-/// Length of the header, in bytes. The header consists of the first line and the id of the action.
+/// Length of the header, in bytes. The header consists of the first line and the action id.
 const HEAD_BYTES: usize = MAGIC.len() + 32;
 
 /// Number of WASI functions.
@@ -55,7 +55,7 @@ pub struct Divergence {
     pub call: usize,
     /// The event in the first execution, or `None` if that execution has already ended.
     pub own_event: Option<Event>,
-    /// The event in the second execution, or `None` if that execution has already ended. If both
+    /// The event in the second execution, or `None` if that execution has already ended. If the two
     /// events are equal, their arguments, results or contents differ.
     pub other_event: Option<Event>,
 }
@@ -83,7 +83,7 @@ pub enum TraceError {
     Function {
         /// The index of the mark.
         mark: usize,
-        /// The unknown number.
+        /// The unknown function number.
         function: u8,
     },
 }
@@ -190,8 +190,8 @@ fn event(mark: &[u8; MARK_BYTES]) -> Event {
 mod tests {
     use super::*;
 
-    /// Returns the trace of an execution. `None` starts a step, and a pair contains the number of
-    /// the called function and its only argument.
+    /// Returns the trace of an execution. In `events`, `None` starts a step, and a pair represents
+    /// a call as a function number and a single argument.
     fn trace(events: &[Option<(u8, u64)>]) -> Trace {
         let action = ActionId::from_bytes([1; 32]);
         let (mut transcript, mut trace) = (Transcript::new(&action), Trace::new(action));
@@ -252,7 +252,7 @@ mod tests {
         assert_eq!(one.first_difference(&trace(&[])), Some(parting));
     }
 
-    /// A trace does not reveal enough of the transcript to create an execution proof.
+    /// Checks that a trace does not reveal enough of the transcript to create an execution proof.
     #[test]
     fn trace_does_not_reveal_transcript() {
         let events = [None, Some((1, 1))];

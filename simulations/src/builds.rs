@@ -2,9 +2,9 @@
 //! without a fault.
 //!
 //! As in a real build, the result of a simulated execution depends only on its action. A fault
-//! changes the result of one action. The actions that depend on it then have different inputs, so
-//! they are different actions. For this reason, a builder with a fault no longer attests the same
-//! actions as the others.
+//! changes the result of one action. The actions that depend on that result then have different
+//! inputs, so they are different actions. For this reason, a builder with a fault no longer attests
+//! the same actions as the others.
 
 use std::collections::BTreeMap;
 
@@ -127,13 +127,13 @@ fn commitment_name() -> Name {
     Name::new("commitment").expect("`commitment` is a valid name")
 }
 
-/// Returns the only archive in the outputs of a simulated action.
+/// Returns the single archive that a simulated action produces.
 pub(crate) fn archive(outputs: &Outputs) -> NarHash {
     outputs.values().next().expect("simulated actions have one output").nar
 }
 
 /// Returns the groups of builders that agree on an action, largest first. `faults[n]` is the fault
-/// of builder `n`.
+/// injected into builder `n`.
 pub fn sides(graph: &Graph, faults: &[Option<usize>], index: usize) -> Vec<Vec<usize>> {
     let result = |fault: &Option<usize>| {
         let archive = archive(&graph.execute(*fault)[index].outputs);
@@ -172,8 +172,8 @@ mod tests {
         }
     }
 
-    /// A fault makes one output wrong. The actions that depend on this output become different
-    /// actions with correct results.
+    /// Checks that a fault corrupts only one output. The actions that depend on this output become
+    /// different actions with correct results.
     #[test]
     fn fault_makes_one_output_wrong() {
         let graph = Graph::random(20, &mut Seed(7));

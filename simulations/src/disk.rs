@@ -93,7 +93,7 @@ impl Disk {
         }
     }
 
-    /// Adds verified evidence in the same way as a real store.
+    /// Adds verified evidence, as a real store would.
     pub(crate) fn ingest(&mut self, good: VerifiedEvidence) -> IngestResult {
         match good {
             VerifiedEvidence::Proof(proof) => self.ingest_proof(proof),
@@ -147,7 +147,7 @@ impl Disk {
         self.entries(attester).iter().map(|entry| entry.signed.bytes().len() as u64).sum()
     }
 
-    /// Removes everything about an attester.
+    /// Removes all data about an attester.
     pub(crate) fn forget(&mut self, attester: &AttesterKey) {
         self.proofs.remove(attester);
         for lost in self.feeds.remove(attester).into_iter().flat_map(|feed| feed.entries) {

@@ -30,15 +30,15 @@ pub(crate) enum FaultEvent {
     Start { node: usize },
     /// A node leaves permanently.
     Leave { node: usize },
-    /// The disk of a node becomes slow.
+    /// A node's disk becomes slow.
     SlowDisk { node: usize },
-    /// The disk of a node returns to its normal speed.
+    /// A node's disk returns to normal speed.
     NormalDisk { node: usize },
     /// A statement or an archive on a disk is corrupted.
     DamageDisk { node: usize },
 }
 
-/// Returns all fault events with their times, in the order of the scenario.
+/// Returns all fault events with their times, in the order in which the scenario lists them.
 pub(crate) fn plan(scenario: &Scenario, seed: &mut Seed) -> Vec<(u64, FaultEvent)> {
     let trouble = scenario.trouble * 1000;
     let mut events = Vec::new();
@@ -101,12 +101,13 @@ pub(crate) fn plan(scenario: &Scenario, seed: &mut Seed) -> Vec<(u64, FaultEvent
             Fault::Eclipse => {}
         }
     }
-    // Drop events after the fault phase, because `World::end_faults` ends all remaining faults.
+    // Drop events that are scheduled after the fault phase, because `World::end_faults` ends all
+    // remaining faults.
     events.retain(|(at, _)| *at < trouble);
     events
 }
 
-/// Returns `count` random nodes without a builder.
+/// Returns `count` random nodes that do not run a builder.
 fn random_readers(scenario: &Scenario, count: usize, seed: &mut Seed) -> Vec<usize> {
     let mut readers: Vec<usize> = (scenario.attesters()..scenario.nodes).collect();
     seed.shuffle(&mut readers);
@@ -131,8 +132,8 @@ fn schedule_restart(
     events.extend([(from, FaultEvent::Stop { node, empty }), (to, FaultEvent::Start { node })]);
 }
 
-/// Splits the network `times` times. The partitions do not overlap, because each has its own part
-/// of the fault phase.
+/// Splits the network `times` times. The partitions do not overlap, because each gets a separate
+/// time slot within the fault phase.
 fn partition(
     scenario: &Scenario,
     times: usize,

@@ -1,10 +1,10 @@
 //! Figures, which plot the measurements of many simulated worlds.
 //!
-//! * `judged.rs`: verdicts when attesters lie or share a bug. These figures do not simulate a
-//!   network, because the network does not affect the verdict of a node that has all statements.
-//! * `measured.rs`: times and traffic in complete worlds.
+//! * `judged.rs`: verdicts when attesters lie or share a bug. No network is simulated for these
+//!   figures, because the network does not affect the verdict of a node that has all statements.
+//! * `measured.rs`: latency and traffic in fully simulated worlds.
 //!
-//! Drawing a figure again always gives the same bytes. The tests draw small versions. The complete
+//! Figures are reproducible byte for byte. The tests draw small versions. The complete
 //! figures are in `docs/figures/`.
 
 mod judged;
@@ -16,10 +16,10 @@ use crate::{plot::Plot, world::Failure};
 pub enum Figure {
     /// The verdicts for different proportions of liars, under several policies.
     Liars,
-    /// The benefit of using different engines when one of them is wrong.
+    /// The benefit of using different engines when one of them produces wrong results.
     Diversity,
     /// The time until acceptance, by number of nodes, by proportion of lost messages, and by
-    /// proportion of nodes that arrive or leave.
+    /// proportion of nodes that join or leave.
     Acceptance,
     /// The time from the end of a partition until acceptance.
     Healing,
@@ -28,7 +28,7 @@ pub enum Figure {
     Traffic,
     /// The number of bytes and messages per attestation, for up to a million attestations.
     Attestations,
-    /// The time until copies are detected.
+    /// The time it takes to detect copied attestations.
     Copycats,
     /// The benefit and the cost of requiring commitments before results are published.
     Commitments,
@@ -55,7 +55,7 @@ impl Figure {
         Self::Commitments,
     ];
 
-    /// Returns the name of the figure on the command line.
+    /// Returns the figure's command-line name.
     pub const fn name(self) -> &'static str {
         match self {
             Self::Liars => "liars",

@@ -30,14 +30,14 @@ use crate::{
 /// A violation of an invariant.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Violation {
-    /// The state machine of a node panics, or one of its own invariants does not hold.
+    /// A node's state machine panics, or one of its own invariants does not hold.
     #[error("the state machine of n{node} panics: {message}")]
     Panic { node: usize, message: String },
-    /// An invariant of `trust`'s own ledger does not hold. The panic message that is printed before
-    /// this error says which one.
+    /// An internal invariant of the `trust` ledger does not hold. The panic message that precedes
+    /// this error identifies the invariant.
     #[error("the ledger of n{node} breaks an invariant for {action}")]
     Ledger { node: usize, action: ActionId },
-    /// A node accepts wrong outputs, although there are too few liars to make it do so.
+    /// A node accepts wrong outputs, even though there are too few liars to satisfy its policy.
     #[error("n{node} accepts wrong outputs of {action}")]
     Wrong { node: usize, action: ActionId },
     /// A node accepts outputs, although too few voters have attested them.
@@ -52,12 +52,12 @@ pub enum Violation {
         /// Number of voters that the policy requires.
         need: usize,
     },
-    /// The vote of a key counts, although the node has a proof that the key equivocated.
+    /// A key's vote is counted even though the node has a proof that the key equivocated.
     #[error(
         "n{node} counts the vote of {attester} about {action}, although it has a proof of equivocation"
     )]
     Equivocator { node: usize, action: ActionId, attester: AttesterKey },
-    /// The vote of a key counts, although the node knows that the key was revoked before the vote.
+    /// A key's vote is counted even though the node knows that the key was revoked before the vote.
     #[error(
         "n{node} counts the vote of {attester} about {action}, although the key is revoked from entry {since} on"
     )]
@@ -74,10 +74,10 @@ pub enum Violation {
     /// An honest builder has signed two contradictory statements.
     #[error("{attester} equivocated, although its builder is honest")]
     HonestEquivocator { attester: AttesterKey },
-    /// A node has passed on gossip that is forged or cannot be decoded.
+    /// A node has relayed gossip that is forged or cannot be decoded.
     #[error("n{node} passes on forged or invalid gossip")]
     Relayed { node: usize },
-    /// A node publishes gossip at shorter intervals than gossipsub accepts.
+    /// A node publishes gossip more often than gossipsub allows.
     #[error("n{node} publishes gossip twice within {millis} ms")]
     Hasty {
         node: usize,
@@ -135,14 +135,14 @@ pub enum Violation {
         /// Number of actions whose outputs should be accepted.
         expected: usize,
     },
-    /// At the end, a node has not downloaded all archives that it accepted.
+    /// At the end, a node is still missing some of the archives that it accepted.
     #[error("n{node} lacks {lacking} archives that it has accepted")]
     Unfetched {
         node: usize,
         /// Number of missing archives.
         lacking: usize,
     },
-    /// At the end, too many copied votes count.
+    /// At the end, too many copied votes are still being counted.
     #[error("{share} thousandths of all copied votes count, but at most {most} may")]
     Copies {
         /// The share of copied votes that count, in thousandths.
@@ -150,8 +150,8 @@ pub enum Violation {
         /// The maximum share that is allowed, in thousandths.
         most: u64,
     },
-    /// At the end, no node has accepted wrong outputs, although there are enough liars to make it
-    /// do so.
+    /// At the end, no node has accepted wrong outputs, although there are enough liars to fool a
+    /// node.
     #[error("no node accepted wrong outputs, although there are enough liars")]
     NotFooled,
 }
@@ -217,7 +217,7 @@ fn check_votes(
 }
 
 /// Returns the number of voters that attested these outputs, according to the data on the node's
-/// disk. Keys that succeed each other are a single voter. If the policy requires different
+/// disk. Keys linked by succession count as a single voter. If the policy requires different
 /// operators or architectures, voters with the same operator or architecture are counted only once.
 fn count_voters(node: &Node, action: &ActionId, outputs: &Outputs) -> usize {
     let rules = node.judge.rules();
@@ -295,7 +295,7 @@ fn has_required_proof(node: &Node, attester: &AttesterKey, built: &Attestation) 
     }
 }
 
-/// Checks that a gossip message may be passed on.
+/// Checks that a gossip message may be relayed.
 pub(crate) fn relayed(
     node: usize,
     message: &GossipMessage,
@@ -315,9 +315,9 @@ pub(crate) fn relayed(
     }
 }
 
-/// Checks the limits on data from other nodes: unfollowed feeds, rebuild requests, and the queue of
-/// a rebuilder. `Replicator::check` does not include these limits, because the owner of a node may
-/// exceed them.
+/// Checks the limits on data from other nodes: unfollowed feeds, rebuild requests, and a
+/// rebuilder's queue. `Replicator::check` does not enforce these limits, because a node's owner is
+/// allowed to exceed them.
 pub(crate) fn check_limits(
     node: usize,
     status: &Status,
@@ -409,8 +409,8 @@ fn check_same_feeds(nodes: &[Node], other: usize, node: usize) -> Result<(), Vio
     Ok(())
 }
 
-/// Checks the limit on copied votes that count. `counting` is their number, and `all` is the number
-/// of all copied votes.
+/// Checks that the share of copied votes being counted is within the limit. Out of `all` copied
+/// votes, `counting` are counted.
 pub(crate) fn check_copies(counting: u64, all: u64, expect: &Expect) -> Result<(), Violation> {
     let (share, most) = (counting * 1000 / all.max(1), expect.copies.unwrap_or(1000));
     if share > most { Err(Violation::Copies { share, most }) } else { Ok(()) }

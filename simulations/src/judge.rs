@@ -202,7 +202,7 @@ impl Judge {
         verified: &Arc<VerifiedStatement>,
     ) -> Option<ActionId> {
         self.voters.name_of(&claim.attester)?;
-        // Statements of keys that the node does not follow are not in its store.
+        // Statements from keys that the node does not follow are not in its store.
         let is_followed = self.rules.variant != Some(Variant::FollowsNobodyNew)
             || self.rules.attesters.contains_key(&claim.attester);
         if !is_followed {
@@ -266,7 +266,7 @@ impl Judge {
     }
 
     /// Returns the information that determines how urgently a rebuilder should execute an action.
-    /// `own` is the key of the rebuilder, and `requesters` are the attesters that have requested
+    /// `own` is the rebuilder's key, and `requesters` are the attesters that have requested
     /// the action. Returns `None` if the rebuilder has already signed a statement about the action.
     pub(crate) fn rebuild_candidate(
         &self,
@@ -288,8 +288,8 @@ impl Judge {
         )
     }
 
-    /// Returns the attesters that have copied their result for an action, as far as this node can
-    /// tell.
+    /// Returns the attesters that have copied another attester's result for an action, as far as
+    /// this node can tell.
     pub(crate) fn copycats(&self, action: &ActionId) -> Vec<AttesterKey> {
         let excluded = self.claims(action).excluded;
         let copied =
@@ -297,7 +297,7 @@ impl Judge {
         copied.filter_map(|claim| claim.key).collect()
     }
 
-    /// Panics if an invariant of the ledger does not hold.
+    /// Panics if a ledger invariant is violated.
     pub(crate) fn check_ledger(&self, action: &ActionId) {
         self.voters.check();
         self.claims(action).check();

@@ -13,7 +13,7 @@
 //! * [`variant`]: deliberate bugs that the scenarios must detect.
 //! * [`trace`]: a log of all events.
 //! * [`builds`]: simulated actions, and the results of executing them with and without a fault.
-//! * [`figures`]: plots of the measurements of many worlds.
+//! * [`figures`]: plots of measurements from many worlds.
 //! * [`measures`]: the measurements taken in one world.
 //! * [`plot`]: line charts, as SVG and as tables.
 //! * [`seed`]: random numbers that are the same on every machine.

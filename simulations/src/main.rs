@@ -47,7 +47,7 @@ enum Command {
         /// Number of seeds to run in parallel
         #[arg(long, default_value_t = 1)]
         jobs: usize,
-        /// Give all nodes this deliberate bug
+        /// Inject this deliberate bug into all nodes
         #[arg(long, value_parser = parse_variant)]
         variant: Option<Variant>,
     },
@@ -65,7 +65,7 @@ enum Command {
     },
     /// Run one seed and print its events
     ///
-    /// Each line contains the number of the event, the time in seconds, the node, and a
+    /// Each line contains the event number, the time in seconds, the node, and a
     /// description.
     Replay {
         /// The scenario file
@@ -78,7 +78,7 @@ enum Command {
         /// Stop after this event, and print the state of every node
         #[arg(long, value_name = "N")]
         until: Option<u64>,
-        /// Give all nodes this deliberate bug
+        /// Inject this deliberate bug into all nodes
         #[arg(long, value_parser = parse_variant)]
         variant: Option<Variant>,
     },
@@ -207,7 +207,7 @@ fn run(
     Ok(if failures.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 
-/// Runs a range of seeds in parallel, and returns the results in the order of the seeds.
+/// Runs a range of seeds in parallel, and returns the results in seed order.
 fn run_all(
     scenario: &Scenario,
     seeds: Range<u64>,

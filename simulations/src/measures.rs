@@ -1,4 +1,4 @@
-//! The measurements of a world, which are used to draw figures.
+//! Measurements taken in a simulated world and used to draw figures.
 
 use std::collections::BTreeMap;
 
@@ -23,19 +23,20 @@ pub struct Measures {
     pub copies: [u64; 2],
     /// The votes of honest builders, counted in the same way as `copies`.
     pub executed_votes: [u64; 2],
-    /// Number of messages received, over all nodes.
+    /// Number of messages received, across all nodes.
     pub messages: u64,
     /// Number of received gossip messages that were new to the node.
     pub gossip: u64,
-    /// Number of requests received, over all nodes.
+    /// Number of requests received, across all nodes.
     pub requests: u64,
-    /// Total size of all messages in bytes, without transport overhead.
+    /// Total size of all messages in bytes, excluding transport overhead.
     pub bytes: u64,
 }
 
 impl Measures {
     /// Returns how long each node took to accept each action after `enough` attesters had signed,
-    /// shortest first. If a node started later, its delay is measured from its start.
+    /// shortest first. If a node started after that point, the delay is measured from the node's
+    /// start time.
     pub fn delays(&self, enough: usize) -> Vec<u64> {
         self.delays_from(|action| self.attested.get(action)?.get(enough - 1).copied())
     }
@@ -55,8 +56,8 @@ impl Measures {
         delays
     }
 
-    /// Returns how long each detected copy existed before a rebuilder recognised it, shortest
-    /// first.
+    /// Returns how long it took a rebuilder to detect each copied attestation, shortest first.
+    /// Undetected copies are omitted.
     pub fn recognitions(&self) -> Vec<u64> {
         let delay = |(copy, at): (_, &u64)| Some(at.saturating_sub(*self.copied.get(copy)?));
         let mut all: Vec<u64> = self.recognised.iter().filter_map(delay).collect();

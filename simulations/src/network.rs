@@ -12,7 +12,7 @@ const SLOW_MESSAGE_SHARE: u64 = 10;
 pub(crate) struct Network {
     model: Model,
     seed: Seed,
-    /// For each node, the number of current faults that cut it off.
+    /// For each node, the number of active faults that cut it off.
     cuts: Vec<u32>,
     /// For each node, the half of the network to which it belongs during a partition.
     half: Vec<bool>,

@@ -97,7 +97,7 @@ pub(crate) struct Node {
     /// Number of times that the node has started.
     pub(crate) starts: u32,
     pub(crate) started_at: u64,
-    /// Difference between the speed of the node's clock and the correct speed, in thousandths.
+    /// The node's clock drift, in thousandths.
     drift: i64,
     /// Time of the next tick.
     pub(crate) next_tick: Option<u64>,
@@ -105,7 +105,7 @@ pub(crate) struct Node {
     /// pending dial.
     pub(crate) wanted_peers: BTreeSet<usize>,
     pub(crate) dialling: BTreeSet<usize>,
-    /// The connected peers, each with the id of the connection.
+    /// The connected peers, each with its connection id.
     pub(crate) links: BTreeMap<usize, u64>,
     seen: BTreeSet<MessageId>,
     seen_at: VecDeque<(u64, MessageId)>,
@@ -124,7 +124,7 @@ pub(crate) struct Node {
     pub(crate) has_slow_disk: bool,
     /// Time at which the node last published gossip, according to its own clock.
     pub(crate) published_at: Option<u64>,
-    /// All requests that were sent. Only recorded for
+    /// All requests that this node has sent. They are recorded only for
     /// [`Variant::NeverAsksAgain`](crate::variant::Variant::NeverAsksAgain).
     pub(crate) sent_requests: BTreeSet<(usize, Vec<u8>)>,
 }
@@ -211,8 +211,8 @@ impl Node {
         }
     }
 
-    /// Starts the node with the data on its disk. Returns the actions for which there may now be a
-    /// verdict.
+    /// Starts the node, restoring its state from disk. Returns the actions for which there may now
+    /// be a verdict.
     pub(crate) fn start(&mut self, now: u64) -> BTreeSet<ActionId> {
         self.disk.scrub();
         (self.up, self.started_at, self.starts) = (true, now, self.starts + 1);

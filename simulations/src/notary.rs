@@ -15,7 +15,7 @@ use protocol::{
 };
 use trust::ledger::ActionClaim;
 
-/// A statement with a valid signature, and data that is derived from it and shared by all nodes.
+/// A statement with a valid signature, along with derived data that all nodes share.
 #[derive(Debug)]
 pub(crate) struct VerifiedStatement {
     pub(crate) signed: Signed,
@@ -46,7 +46,7 @@ impl VerifiedStatement {
         Arc::new(Self { signed, id, claim: record })
     }
 
-    /// Returns the statement as nodes send it.
+    /// Returns the statement in the form in which nodes send it.
     pub(crate) fn to_item(&self) -> UnverifiedEvidence {
         Evidence::Statement(self.signed.clone()).into()
     }
@@ -104,8 +104,8 @@ impl SignatureCache {
         *self.rebuild_requests.entry(request.to_bytes().into()).or_insert_with(check)
     }
 
-    /// Returns evidence as if nodes did not verify signatures: even a forged statement counts as
-    /// valid.
+    /// Accepts evidence as a node that skips signature verification would, so even a forged
+    /// statement counts as valid.
     pub(crate) fn accept_unverified(
         &mut self,
         item: &UnverifiedEvidence,

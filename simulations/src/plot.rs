@@ -1,6 +1,6 @@
 //! Line charts, as SVG and as tables.
 //!
-//! All calculations use integers, so that a plot has the same bytes on every machine. The colours
+//! All calculations use integers, so that a plot is byte-identical on every machine. The colours
 //! adapt to the light or dark mode of the reader's system. In addition to its colour, each line has
 //! its own marker.
 
@@ -16,7 +16,7 @@ const SPACE_ABOVE: u64 = 30;
 const SPACE_BELOW: u64 = 46;
 const LEGEND_LINE_HEIGHT: u64 = 18;
 
-/// Possible distances between the ticks of an axis. They are multiplied by a power of ten.
+/// Possible tick spacings, before scaling by a power of ten.
 const TICK_STEPS: [u64; 3] = [1, 2, 5];
 
 /// Maximum number of intervals between the ticks on the vertical axis.
@@ -32,7 +32,7 @@ const COLOURS: [(&str, &str); 6] = [
     ("#444c56", "#b6bec9"),
 ];
 
-/// A plot that consists of several panels, one below the other. Each panel has a legend.
+/// A plot that consists of several vertically stacked panels. Each panel has a legend.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Plot {
     pub title: &'static str,

@@ -1,8 +1,8 @@
 //! Scenarios, which are TOML files. Each one describes nodes, liars and faults, and states the
 //! claim that it demonstrates.
 //!
-//! The parser is strict, so unknown keys and meaningless numbers are errors. All numbers are
-//! integers. Times are in seconds unless the name of the field or its documentation says otherwise.
+//! The parser is strict, so unknown keys and nonsensical values are errors. All numbers are
+//! integers. Times are in seconds unless the field's name or documentation says otherwise.
 //! Shares are in thousandths.
 
 use std::collections::BTreeSet;
@@ -16,17 +16,18 @@ use trust::limits;
 pub struct Scenario {
     /// The claim that the scenario demonstrates, in one sentence.
     pub claim: String,
-    /// Number of nodes that are not hostile. The first nodes run one builder each.
+    /// Number of nodes that are not hostile. Builders run on the lowest-numbered nodes, one per
+    /// node.
     pub nodes: usize,
-    /// Number of random peers that each node dials. Each node also dials the next one, so that all
-    /// nodes form a ring.
+    /// Number of random peers that each node dials. Each node also dials the node with the next
+    /// index, so that all nodes form a ring.
     pub links: usize,
-    /// Number of nodes that execute attested and requested actions, and sign the results. They come
-    /// after the builders, and are also in the roster.
+    /// Number of nodes that execute attested and requested actions, and sign the results. These
+    /// nodes are numbered after the builders, and are also in the roster.
     #[serde(default)]
     pub rebuilders: usize,
-    /// Number of votes that each action should have. Rebuilders execute an action with at least
-    /// this many votes only if it is disputed or requested.
+    /// Number of votes that each action should have. Once an action has this many votes, rebuilders
+    /// execute it only if it is disputed or requested.
     #[serde(default = "three")]
     pub votes: usize,
     /// Minimum and maximum time that a rebuilder needs to execute one action.
@@ -72,7 +73,7 @@ pub struct Network {
     pub loss: u64,
     /// Minimum and maximum duration of a disk operation, in milliseconds.
     pub disk: [u64; 2],
-    /// Maximum difference between the speed of a clock and the correct speed, in thousandths.
+    /// Maximum clock drift, in thousandths.
     pub drift: u64,
     /// Number of bytes that a node can send per millisecond.
     pub upload: u64,
@@ -171,12 +172,12 @@ fn seconds() -> [u64; 2] {
 pub enum BuilderKind {
     /// Executes actions, and attests the results.
     Honest,
-    /// Attests the wrong outputs on which all colluding builders have agreed.
+    /// Attests the same wrong outputs as all other colluding builders.
     Collude,
     /// Signs two contradictory statements for each entry in its feed, and sends each one to half of
     /// its peers.
     Equivocate,
-    /// Copies the attestations of other builders as soon as they arrive, without an execution
+    /// Copies other builders' attestations as soon as they arrive. The copies carry no execution
     /// proof.
     Copy,
     /// Copies attestations, and adds a made-up execution proof.
@@ -186,12 +187,12 @@ pub enum BuilderKind {
     Miscompile,
     /// Loses its disk halfway through the fault phase, but continues to use its key.
     Restored,
-    /// Is honest, and switches to a new key halfway through the fault phase.
+    /// Behaves honestly, and switches to a new key halfway through the fault phase.
     Succeed,
-    /// Is honest until its key is stolen, halfway through the fault phase. The thief attests the
-    /// same wrong outputs as colluding builders. Near the end of the phase, the owner and the thief
-    /// both revoke the key. The owner's revocation covers everything since the theft. The thief's
-    /// revocation covers only later statements, so it has no effect.
+    /// Behaves honestly until its key is stolen, halfway through the fault phase. The thief attests
+    /// the same wrong outputs as colluding builders. Near the end of the phase, the owner and the
+    /// thief both revoke the key. The owner's revocation covers everything since the theft. The
+    /// thief's revocation covers only later statements, so it has no effect.
     Stolen,
     /// Executes nothing. Once a minute, requests rebuilds of all actions that it has not accepted.
     Request,
@@ -247,9 +248,9 @@ pub enum HostileKind {
     /// Publishes rebuild requests for thousands of actions that do not exist. The requests are
     /// signed with many unknown keys.
     FloodRequests,
-    /// Signs statements with many unknown keys. All of them attest the same wrong outputs.
+    /// Signs statements with many unknown keys. All of these keys attest the same wrong outputs.
     Sybil,
-    /// Repeats old gossip, and announces outdated heads.
+    /// Replays old gossip, and announces outdated heads.
     Replay,
     /// Downloads from other nodes, but always claims to be busy when it receives a request.
     FreeRide,
@@ -293,8 +294,8 @@ pub enum Fault {
         /// Number of nodes.
         times: usize,
     },
-    /// A node without a builder leaves permanently. Nodes that want to be connected to it choose
-    /// another peer.
+    /// A node without a builder leaves permanently. Nodes that had chosen it as a peer pick a
+    /// replacement.
     Leave {
         /// Number of nodes.
         times: usize,
@@ -305,8 +306,8 @@ pub enum Fault {
         /// Minimum and maximum duration.
         seconds: [u64; 2],
     },
-    /// A statement or an archive on a disk is corrupted. The node notices this when it reads the
-    /// data.
+    /// A statement or an archive on a disk is corrupted. The node notices the corruption when it
+    /// reads the data.
     Rot { times: usize },
     /// One node has only hostile peers ([`HostileKind::Eclipse`]). The victim is the last node that
     /// is not hostile.
@@ -326,7 +327,7 @@ pub struct Expect {
     pub fetched: bool,
     /// Number of builders that have equivocated. Every node must have a proof against each of them.
     pub equivocators: usize,
-    /// Maximum share of copied votes that may count, in thousandths, over all nodes.
+    /// Maximum share of copied votes that may count, in thousandths, across all nodes.
     pub copies: Option<u64>,
 }
 
@@ -397,7 +398,7 @@ pub enum Contradiction {
         /// Number of builders and rebuilders.
         attesters: usize,
     },
-    /// The policy requires more different operators than there are.
+    /// The policy requires more distinct operators than exist.
     #[error("the policy requires {at_least} different operators, but there are only {operators}")]
     Operators {
         /// The threshold in the policy.
@@ -419,7 +420,7 @@ pub enum Contradiction {
     /// A share is 1000 thousandths or more.
     #[error("a share must be below 1000 thousandths, not {share}")]
     Share { share: u64 },
-    /// A value is 0, although it must be positive.
+    /// A value that must be positive is 0.
     #[error("`{field}` must not be 0")]
     Zero { field: &'static str },
     /// A fault would cut off more nodes than the network has.
@@ -439,7 +440,7 @@ pub enum Contradiction {
         /// Number of nodes without a builder.
         readers: usize,
     },
-    /// The scenario has an eclipse but no hostile nodes for it, or the other way round.
+    /// The scenario has an eclipse but no hostile nodes to carry it out, or vice versa.
     #[error("the fault `eclipse` and hostile nodes with `as = \"eclipse\"` require each other")]
     Eclipse,
 }

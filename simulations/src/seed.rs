@@ -5,8 +5,8 @@
 pub struct Seed(pub u64);
 
 impl Seed {
-    /// Returns an independent generator for one purpose. Its numbers do not depend on how many
-    /// numbers are drawn for other purposes.
+    /// Returns an independent generator for one purpose. The generator's output does not depend on
+    /// how many numbers are drawn for other purposes.
     pub fn for_purpose(&self, purpose: u64) -> Self {
         let mut seed = Self(self.0 ^ purpose.wrapping_mul(0xd6e8_feb8_6659_fd93));
         seed.draw();

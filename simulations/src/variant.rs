@@ -4,7 +4,7 @@
 //! [`replication::Replicator`], so that the node behaves as if `trust`, the store or the driver had
 //! the bug.
 
-/// A deliberate bug that all honest nodes in a world have.
+/// A deliberate bug that is injected into every honest node in a world.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, serde::Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Variant {
@@ -18,7 +18,7 @@ pub enum Variant {
     FollowsNobodyNew,
     /// The driver drops a request if it has already sent the same request to the same peer.
     NeverAsksAgain,
-    /// The node passes on all gossip, including messages that it must ignore or reject.
+    /// The node relays all gossip, including messages that it must ignore or reject.
     RelaysEverything,
     /// The node publishes its own statements before they are on disk.
     SpeaksBeforeDisk,
@@ -38,7 +38,7 @@ impl Variant {
         Self::BelievesForgeries,
     ];
 
-    /// Returns the name of the variant on the command line.
+    /// Returns the variant's command-line name.
     pub const fn name(self) -> &'static str {
         match self {
             Self::ThresholdOffByOne => "threshold-off-by-one",

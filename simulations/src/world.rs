@@ -6,17 +6,16 @@
 //!                                                           └─▶ invariants
 //! ```
 //!
-//! * `deeds.rs`: carries out the effects that each node's state machine requests, as the driver of
-//!   a real node does.
+//! * `deeds.rs`: carries out the effects that each node's state machine requests, as a real node's
+//!   driver does.
 //! * `builders.rs`: builds and attestations, both honest and wrong.
 //! * `rebuilders.rs`: rebuilds of attested and requested actions.
 //! * `hostile.rs`: the behaviour of hostile nodes.
 //! * `troubles.rs`: connections, restarts and other faults.
 //!
-//! There is one thread and one queue of events. Events are ordered by time, and events with the
-//! same time by the order in which they were created. The seed is the only source of randomness.
-//! The simulation never reads a real clock, and never depends on the iteration order of a hash
-//! table.
+//! There is one thread and one event queue. Events are ordered by time, with ties broken by
+//! creation order. The seed is the only source of randomness. The simulation never reads a real
+//! clock, and never depends on the iteration order of a hash table.
 
 mod builders;
 mod deeds;
@@ -58,7 +57,7 @@ use crate::{
     variant::Variant,
 };
 
-/// Interval between two checks of the limits of all nodes, in milliseconds.
+/// Interval at which every node's limits are checked, in milliseconds.
 const LIMITS_CHECK_INTERVAL: u64 = 5_000;
 
 /// Counters that describe what happened in one or more worlds.
@@ -79,7 +78,7 @@ pub struct Report {
     pub signatures: u64,
     /// Number of actions that rebuilders executed.
     pub rebuilt: u64,
-    /// Number of copies that rebuilders detected.
+    /// Number of copied attestations that rebuilders detected.
     pub copies: u64,
 }
 
@@ -96,7 +95,7 @@ impl std::ops::AddAssign for Report {
     }
 }
 
-/// A violation of an invariant, with its time.
+/// An invariant violation and the time at which it occurred.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("event {event}, at {seconds}.{millis:03} s", seconds = at / 1000, millis = at % 1000)]
 pub struct Failure {
@@ -111,13 +110,13 @@ pub struct Failure {
 /// An event in a world.
 #[derive(Debug)]
 enum Event {
-    /// The timer of a state machine expires.
+    /// A state machine's timer expires.
     Tick { node: usize },
     /// A message arrives, if its connection still exists.
     Message { node: usize, from: usize, connection: u64, message: Message },
-    /// A disk has finished a write operation.
+    /// A disk write has completed.
     Written { node: usize, life: u32, write: Write },
-    /// A search for an archive has ended.
+    /// A search for an archive has finished.
     SearchEnded { node: usize, life: u32, nar: NarHash },
     /// A node dials another node.
     Dial { node: usize, other: usize, life: u32, wait: u64 },
@@ -127,7 +126,7 @@ enum Event {
     Build { builder: usize, index: usize },
     /// A builder switches to a new key.
     Succeed { builder: usize },
-    /// The owner or the thief of a builder's key revokes it on a node.
+    /// A builder's key is revoked on a node, either by its owner or by a thief.
     Revoke { builder: usize, node: usize, owner: bool },
     /// A builder reveals the outputs to which it has committed.
     Reveal { builder: usize, action: ActionId },
@@ -137,9 +136,9 @@ enum Event {
     Rebuilt { node: usize, life: u32, action: ActionId },
     /// A builder requests rebuilds of the actions that it has not accepted.
     RequestRebuilds { node: usize },
-    /// A hostile node acts on its own.
+    /// A hostile node acts unprompted.
     HostileAction { node: usize },
-    /// A node retries the download of an archive.
+    /// A node retries an archive download.
     Download { node: usize, action: ActionId },
     /// A fault begins or ends.
     Fault(FaultEvent),
@@ -161,7 +160,7 @@ enum Message {
         response: Response,
     },
     Gossip(Arc<GossipMessage>),
-    /// A piece of an archive, or the failure of the request for it.
+    /// A piece of an archive, or a notice that the request for it failed.
     Piece {
         task: u64,
         piece: PieceResult,
@@ -207,7 +206,7 @@ impl Ord for ScheduledEvent {
     }
 }
 
-/// A simulated world. See the documentation of this module.
+/// A simulated world. See the module documentation.
 #[derive(Debug)]
 pub struct World<'w> {
     scenario: &'w Scenario,
@@ -221,8 +220,8 @@ pub struct World<'w> {
     builders: Vec<Builder>,
     network: Network,
     signatures: SignatureCache,
-    /// The results of all actions with a correct engine. `faulty` contains the results with a
-    /// faulty engine.
+    /// The result that a correct engine produces for each action. `faulty` contains the results
+    /// that a faulty engine produces.
     correct: Vec<Execution>,
     faulty: Vec<Execution>,
     /// All actions, with their correct results.
@@ -231,7 +230,8 @@ pub struct World<'w> {
     /// Attestations that rebuilders have recognised as copies.
     copies: BTreeSet<(AttesterKey, ActionId)>,
     seed: Seed,
-    /// Inputs that were caused by the current one, and will be handled after it.
+    /// Follow-up inputs triggered by the current input. They are handled once that input has been
+    /// processed.
     next_inputs: VecDeque<(usize, Input)>,
     handling: bool,
     connections: u64,
@@ -308,7 +308,7 @@ impl<'w> World<'w> {
         world
     }
 
-    /// Runs the world up to event number `until`, or to its end. At the end, also checks the
+    /// Runs the world up to event number `until`, or to completion. At the end, also checks the
     /// expected result.
     pub fn run(&mut self, until: Option<u64>) -> Result<Report, Failure> {
         let end = (self.scenario.trouble + self.scenario.calm) * 1000;
@@ -339,7 +339,7 @@ impl<'w> World<'w> {
         Ok(self.report)
     }
 
-    /// Runs the world to its end, and returns the measurements.
+    /// Runs the world to completion, and returns the measurements.
     pub fn measure(mut self) -> Result<Measures, Failure> {
         self.measures = Some(Measures::default());
         self.run(None)?;
@@ -537,7 +537,7 @@ impl<'w> World<'w> {
         self.nodes[node].up && self.nodes[node].starts == life
     }
 
-    /// Passes an input to the state machine of a node. Then carries out the resulting effects, and
+    /// Passes an input to a node's state machine. Then carries out the resulting effects, and
     /// handles all inputs that they cause.
     fn input(&mut self, node: usize, input: Input) {
         self.next_inputs.push_back((node, input));
@@ -615,7 +615,7 @@ impl<'w> World<'w> {
         }
     }
 
-    /// Starts the download of an accepted archive, unless the node already has it.
+    /// Starts downloading an accepted archive, unless the node already has it.
     fn download(&mut self, n: usize, action: &ActionId) {
         let node = &self.nodes[n];
         if !self.scenario.fetch || !node.up || node.hostile.is_some() {
@@ -693,7 +693,7 @@ impl World<'_> {
     }
 }
 
-/// Returns the message of a panic.
+/// Extracts the message from a panic payload.
 fn panic_message(panic: &(dyn Any + Send)) -> String {
     let text = panic.downcast_ref::<&str>().copied();
     text.or_else(|| panic.downcast_ref::<String>().map(String::as_str)).unwrap_or_default().into()
@@ -704,7 +704,7 @@ fn short(id: &impl std::fmt::Display) -> String {
     id.to_string().chars().take(10).collect()
 }
 
-/// Returns `true` if nodes of this kind pass on gossip. `None` stands for honest nodes.
+/// Returns `true` if nodes of this kind relay gossip. `None` stands for honest nodes.
 fn relays(kind: Option<HostileKind>) -> bool {
     match kind {
         None

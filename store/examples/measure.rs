@@ -1,8 +1,8 @@
 //! Measures the speed of the store on this machine: `cargo run -p store --example measure -- HOME
 //! [TREE]`.
 //!
-//! HOME is created and filled if it does not exist. If TREE is given, only the packing and hashing
-//! of TREE is measured.
+//! HOME is created and filled if it does not exist. If TREE is given, only the time to pack and
+//! hash TREE is measured.
 
 use std::{
     collections::BTreeMap,

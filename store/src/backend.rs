@@ -26,7 +26,7 @@ use crate::{
 const CHUNK_BYTES_MAX: usize = 16 << 20;
 
 // Each client appends at most one chunk at a time. The factor leaves room for the headers of short
-// facts, and for the threads of the owner.
+// facts, and for the owner's threads.
 const _: () = assert!(
     SEGMENT_FULL_BYTES as usize + 2 * CLIENTS_MAX * CHUNK_BYTES_MAX <= u32::MAX as usize,
     "offsets fit into 32 bits, even if all clients append to a segment at once"
@@ -46,7 +46,7 @@ pub(crate) struct LocalBackend {
     /// `None` only while the index is being replaced, or if the replacement failed.
     pub(crate) index: RwLock<Option<BufferedIndex>>,
     pub(crate) journal: Journal,
-    /// A cache of feed heads. Locked while evidence is added to any feed.
+    /// A cache of feed heads. Locked while evidence is being added to any feed.
     pub(crate) heads: Mutex<BTreeMap<AttesterKey, Head>>,
     /// Attesters whose feeds or proofs have changed since the last call to
     /// [`crate::Store::take_changed_feeds`].
@@ -119,7 +119,7 @@ impl LocalBackend {
         self.read_index(|index| index.action(id)).map(|at| at.is_some())
     }
 
-    /// Returns the location of the latest realisation of every action, most recent first.
+    /// Returns the location of each action's latest realisation, most recent first.
     pub(crate) fn latest_realisations(&self) -> Result<Vec<Location>, IndexError> {
         self.read_index(Index::latest_builds)
     }

@@ -1,14 +1,14 @@
-//! Bundles: the export and import of archives and actions (SPEC §9.6).
+//! Bundles, which are used to export and import archives and actions (SPEC §9.6).
 //!
-//! A bundle is itself an archive, so it needs no format of its own, and any tool that reads NAR
+//! A bundle is itself an archive, so it needs no separate format, and any tool that reads NAR
 //! archives can open it. It has two directories:
 //!
 //! * `actions/<action id in hexadecimal>` is the canonical encoding of an action.
 //! * `nars/<NAR hash in hexadecimal>.nar` is an archive.
 //!
-//! Everything in a bundle is named by its hash, so its creator need not be trusted. A bundle
-//! contains no realisations, because a result from another machine is only a claim, and an import
-//! cannot check claims.
+//! Everything in a bundle is named by its hash, so the bundle's creator need not be trusted. A
+//! bundle contains no realisations, because a result from another machine is only a claim, and an
+//! import cannot check claims.
 
 use std::{
     collections::BTreeSet,
@@ -37,7 +37,7 @@ const NARS: &[u8] = b"nars";
 /// Size of the write buffer.
 const WRITE_BUFFER_BYTES: usize = 256 << 10;
 
-/// The error type for exporting a bundle.
+/// An error that can occur while exporting a bundle.
 #[derive(Debug, thiserror::Error)]
 pub enum ExportError {
     /// An archive is missing. Nothing was written.
@@ -75,8 +75,8 @@ pub struct ExportSummary {
     pub nar_bytes: u64,
 }
 
-/// The error type for importing a bundle. Entries before the faulty one have already been added to
-/// the store.
+/// An error that can occur while importing a bundle. Entries before the faulty one have already
+/// been added to the store.
 #[derive(Debug, thiserror::Error)]
 pub enum ImportError {
     /// The data is incomplete, too long, or not an archive. Nothing was added to the store.
@@ -123,7 +123,7 @@ pub struct ImportSummary {
     pub plain: bool,
     /// The ids of the actions, in ascending order.
     pub actions: Vec<ActionId>,
-    /// The archives, in ascending order of their hashes.
+    /// The archives, sorted by hash in ascending order.
     pub nars: Vec<AddedArchive>,
 }
 
@@ -131,7 +131,7 @@ impl Store {
     /// Writes a bundle of archives and actions to `to`, using constant memory.
     ///
     /// The same archives and actions always produce the same bytes. Every archive is verified
-    /// against its hash while it is written.
+    /// against its hash as it is written.
     pub fn export(
         &self,
         nars: &BTreeSet<NarHash>,
@@ -195,11 +195,12 @@ impl Store {
     /// actions to the store. An entry that does not match the hash in its name is refused.
     ///
     /// The data is a bundle if its root is a directory with exactly two entries, `actions` and
-    /// `nars`. It is first written to `tmp/`, so an import temporarily needs twice the space.
+    /// `nars`. The data is first written to `tmp/`, so an import temporarily needs twice the space.
     ///
     /// # Errors
     ///
-    /// Returns the first error. Entries before it have already been added to the store.
+    /// Returns the first error. Any entries that precede the failing entry have already been added
+    /// to the store.
     pub fn import(&self, mut from: impl Read, limit: u64) -> Result<ImportSummary, ImportError> {
         let mut file = self
             .temp()
@@ -275,8 +276,8 @@ fn parts(index: &Index, bytes: &[u8]) -> Option<[NodeId; 2]> {
 
 type Entry<'b> = (String, &'b str, &'b [u8]);
 
-/// Returns the path, the name and the content of each file in one of the two directories of a
-/// bundle. The paths are used in error messages.
+/// Returns the path, name and contents of each file in one of a bundle's two directories. The paths
+/// are used in error messages.
 fn entries<'b>(
     index: &'b Index,
     part: NodeId,
@@ -311,7 +312,7 @@ fn read_action((path, name, content): Entry<'_>) -> Result<(ActionId, Action), I
     }
 }
 
-/// A reader that hashes the bytes that it passes on.
+/// A reader that hashes bytes as they are read.
 struct HashingReader {
     content: Content,
     hasher: blake3::Hasher,

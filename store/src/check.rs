@@ -16,7 +16,7 @@ impl Store {
     /// number that is already in use.
     ///
     /// Tests call this function after every step. It reads the whole journal, but it does not apply
-    /// buffered records, so it has no effect on the following steps.
+    /// buffered records, so it has no effect on subsequent steps.
     ///
     /// # Panics
     ///
@@ -74,8 +74,8 @@ impl LocalBackend {
                 Some((_, at)) => Head::after(&self.statement_at(*at).expect("it was just read")),
                 None => Head::empty(*attester),
             };
-            // A repair of the journal may have removed the last statements. Their sequence numbers
-            // are not used again.
+            // A journal repair may have removed the last statements. Their sequence numbers
+            // are not reused.
             assert!(recorded == *head || recorded.len() < head.len(), "{head:?}, not {recorded:?}");
         }
     }

@@ -39,7 +39,7 @@ pub(crate) struct Client {
     changed_feeds: Mutex<BTreeSet<AttesterKey>>,
 }
 
-/// The error for a response of the wrong kind.
+/// The error returned when the owner sends the wrong kind of response.
 struct UnexpectedResponse;
 
 impl Client {
@@ -206,7 +206,8 @@ impl Client {
     }
 
     pub(crate) fn record_all(&self, facts: &[Fact]) -> Result<(), RecordError> {
-        // Check all facts before sending the first, so that none is recorded if one is refused.
+        // Check all facts before sending the first, so that nothing is recorded if any fact is
+        // refused.
         let entries = new_entries(facts, |id| Ok(self.request_bool(&Request::HasAction(*id))?))?;
         in_chunks(entries, FACT_BYTES_MAX, ITEMS_MAX, |chunk| {
             let payloads = chunk.into_iter().map(|entry| entry.payload).collect();
@@ -215,7 +216,8 @@ impl Client {
     }
 
     pub(crate) fn unpin(&self, name: &str) -> Result<bool, ServedError> {
-        // If the request is carried out twice, its response says that there is no such pin.
+        // Look up the pin first. If the request is carried out twice, the second response reports
+        // that the pin does not exist.
         let existed = self.pins().is_ok_and(|pins| pins.contains_key(name));
         Ok(self.request_bool(&Request::Unpin(name.to_owned()))? || existed)
     }
@@ -287,7 +289,8 @@ impl Client {
         let mut tried = None;
         while appended.len() < bodies.len() {
             let head = self.head(&attester).map_err(IngestError::from)?;
-            // The owner refuses to use a sequence number again that a repair has removed.
+            // The owner refuses to reuse the sequence number of a statement that was removed during
+            // a repair.
             if tried.replace(head) == Some(head) {
                 return Err(IngestError::from(RecordError::from(ServedError::FeedShortened)).into());
             }
@@ -308,7 +311,8 @@ impl Client {
         Ok(appended)
     }
 
-    /// Returns the number of statements at the start of the list that are in their feed afterwards.
+    /// Asks the owner to append the statements. Returns how many of them, counting from the start
+    /// of `list`, are now in the feed.
     fn append_statements(&self, list: &[Signed]) -> Result<usize, ServedError> {
         let payloads = list.iter().map(|signed| Evidence::Statement(signed.clone()).to_bytes());
         let mut kept = 0;

@@ -1,12 +1,12 @@
-//! The errors of clients: the owner cannot be reached, or has not carried out a request.
+//! Client errors: the owner cannot be reached, or has not carried out a request.
 
 use std::error::Error;
 
-/// The error type for requests to the owner of the store.
+/// An error that can occur during a request to the store's owner.
 #[derive(Debug, thiserror::Error)]
 pub enum ServedError {
-    /// Many connections in a row have ended without a response. The request may or may not have been
-    /// carried out.
+    /// The connection was repeatedly closed before a response arrived. The request may or may not
+    /// have been carried out.
     #[error("the process that has the store open keeps disconnecting; run the command again")]
     Disconnected,
     /// The response is invalid, or does not match the request.
@@ -25,7 +25,7 @@ pub enum ServedError {
     Failed(#[from] RemoteError),
 }
 
-/// An error reported by the owner, as text, with its causes.
+/// The text of an error reported by the owner, along with the error's causes.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{text}")]
 pub struct RemoteError {
@@ -47,7 +47,7 @@ pub enum Fault {
     Full,
 }
 
-/// The error type for connecting to the owner of the store.
+/// An error that can occur while connecting to the store's owner.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum ConnectError {
     /// The owner uses a different version of the protocol.
@@ -71,7 +71,7 @@ pub enum ConnectError {
     User,
 }
 
-/// Maximum number of messages in one error: its own and those of its causes.
+/// Maximum number of messages in an error chain, including the top-level message.
 pub(crate) const ERROR_TEXTS_MAX: usize = 16;
 
 /// Maximum length of each message, in bytes. Longer messages are truncated.
@@ -90,8 +90,8 @@ impl RemoteError {
         Self::from_texts(fault, texts).unwrap_or(Self { fault, text: String::new(), source: None })
     }
 
-    /// Creates an error from its own message, followed by those of its causes. Returns `None` if
-    /// `texts` is empty.
+    /// Creates an error from a list that holds the top-level message followed by one message per
+    /// cause. Returns `None` if `texts` is empty.
     pub(crate) fn from_texts(fault: Fault, texts: Vec<String>) -> Option<Self> {
         let nest =
             |source: Option<Self>, text| Some(Self { fault, text, source: source.map(Box::new) });
@@ -104,7 +104,7 @@ impl RemoteError {
             .collect()
     }
 
-    /// Returns the kind of the error.
+    /// Returns the error kind.
     pub fn fault(&self) -> Fault {
         self.fault
     }

@@ -19,17 +19,17 @@ pub(crate) struct Connections(Mutex<State>);
 #[derive(Default)]
 struct State {
     serving: bool,
-    /// `true` if the owner closes the store when a node asks for it.
+    /// `true` if the owner closes the store when a node asks to take over.
     can_release: bool,
     is_release_requested: bool,
     open_requests: usize,
-    /// The time since which no request has been seen.
+    /// The start of the current idle period.
     idle_since: Option<Instant>,
     next_id: u64,
     streams: BTreeMap<u64, UnixStream>,
 }
 
-/// Counts as an open request until it is dropped.
+/// A guard that marks a request as in progress until the guard is dropped.
 pub(crate) struct RequestGuard<'c>(&'c Connections);
 
 impl Connections {
@@ -37,7 +37,7 @@ impl Connections {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Returns `false` if the store is already being served.
+    /// Marks the store as being served. Returns `false` if it was already being served.
     pub(crate) fn begin_serving(&self, can_release: bool) -> bool {
         let mut state = self.lock();
         state.can_release = can_release;
@@ -55,15 +55,15 @@ impl Connections {
         RequestGuard(self)
     }
 
-    /// Returns `true` if the owner is going to close the store.
+    /// Asks the owner to close the store. Returns `true` if the owner will do so.
     pub(crate) fn request_release(&self) -> bool {
         let mut state = self.lock();
         state.is_release_requested = true;
         state.can_release
     }
 
-    /// Returns `true` if a node has asked for the store, or if no request has been open since a call
-    /// at least `idle_time` ago.
+    /// Returns `true` if a node has asked to take over, or if the store has been idle for at least
+    /// `idle_time`. Idle time is measured from the first call that finds no request in progress.
     pub(crate) fn should_release(&self, idle_time: Duration) -> bool {
         let mut state = self.lock();
         state.is_release_requested

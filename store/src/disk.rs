@@ -44,7 +44,7 @@ impl<T> IoContext<T> for io::Result<T> {
     }
 }
 
-/// Syncs a directory, which makes the names in it durable.
+/// Syncs a directory, which makes its entries durable.
 pub(crate) fn sync_dir(path: &Path) -> Result<(), DiskError> {
     #[cfg(test)]
     crate::power::on_directory_sync(path, false);
@@ -54,7 +54,7 @@ pub(crate) fn sync_dir(path: &Path) -> Result<(), DiskError> {
     Ok(())
 }
 
-/// Makes the content and the metadata of a file durable.
+/// Makes a file's contents and metadata durable.
 ///
 /// The store syncs files only through [`sync_dir`], [`sync_file`] and [`sync_content`], so that
 /// `power.rs` can observe every sync.
@@ -67,7 +67,7 @@ pub(crate) fn sync_file(file: &File) -> io::Result<()> {
     Ok(())
 }
 
-/// Makes the content and the length of a file durable.
+/// Makes a file's contents and length durable.
 pub(crate) fn sync_content(file: &File) -> io::Result<()> {
     #[cfg(test)]
     crate::power::on_file_sync(file, false);
@@ -92,7 +92,7 @@ pub(crate) fn create_dir(path: &Path, mode: u32) -> Result<(), DiskError> {
     new.iter().map(parent).try_for_each(|parent| sync_dir(&parent))
 }
 
-/// Returns the entries of a directory, or none if the directory does not exist.
+/// Returns the entries of a directory, or an empty list if the directory does not exist.
 pub(crate) fn list(path: &Path) -> Result<Vec<fs::DirEntry>, DiskError> {
     let entries = match fs::read_dir(path) {
         Err(e) if e.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),

@@ -45,7 +45,7 @@ pub(crate) fn new_entries(
 }
 
 /// Passes the entries to `give` in order, in chunks of at most `bytes` bytes and `count` entries.
-/// The limit on bytes is raised to [`FACT_BYTES_MAX`] if necessary, so that every fact fits into a
+/// The byte limit is raised to [`FACT_BYTES_MAX`] if necessary, so that every fact fits into a
 /// chunk.
 pub(crate) fn in_chunks(
     entries: Vec<Entry>,

@@ -1,4 +1,4 @@
-//! The errors of functions that need the journal and the index. Both the owner and its clients
+//! Error types for functions that need the journal and the index. Both the owner and its clients
 //! return them.
 
 use std::path::PathBuf;
@@ -13,19 +13,19 @@ use crate::{
     journal::{AppendError, RecordReadError},
 };
 
-/// The error type for opening and repairing a store.
+/// An error that can occur while opening or repairing a store.
 #[derive(Debug, thiserror::Error)]
 pub enum OpenError {
     /// Another process has the store open, and the caller chose not to wait.
     #[error("the store is in use{}", pid.map(|pid| format!(" by process {pid}")).unwrap_or_default())]
     Busy {
-        /// The id of that process, if known.
+        /// The id of the process that has the store open, if known.
         pid: Option<u32>,
     },
     #[error("the store `{}` belongs to {owner}", path.display())]
     Foreign {
         path: PathBuf,
-        /// The name of the owner.
+        /// The name of the user who owns the directory.
         owner: String,
     },
     /// Other users could write to the directory, so its content cannot be trusted.
@@ -36,7 +36,7 @@ pub enum OpenError {
     /// Neither the existing index nor a new one can be opened.
     #[error("cannot open the index")]
     Index(#[from] IndexError),
-    /// The owner serves other processes, but has refused this one.
+    /// The owner accepts clients, but refused the connection from this process.
     #[error("cannot connect to the process that has the store open")]
     Connect(#[from] ConnectError),
     /// The owner did not carry out a request, or did not confirm that it had done so.
@@ -44,10 +44,10 @@ pub enum OpenError {
     Served(#[from] ServedError),
 }
 
-/// The error type for recording facts.
+/// An error that can occur while recording facts.
 #[derive(Debug, thiserror::Error)]
 pub enum RecordError {
-    /// The action of a realisation has not been recorded.
+    /// The realisation's action has not been recorded.
     #[error("{action} must be recorded before its result")]
     ActionMissing { action: ActionId },
     /// The fact is invalid: for example, it exceeds a limit or has no outputs.
@@ -74,7 +74,7 @@ pub enum RecordError {
     Served(#[from] ServedError),
 }
 
-/// The error type for reading from the store.
+/// An error that can occur while reading from the store.
 #[derive(Debug, thiserror::Error)]
 pub enum LookupError {
     /// The index failed, either during this lookup or while applying earlier facts. No facts are
@@ -95,7 +95,7 @@ pub enum LookupError {
     InUse,
 }
 
-/// The error type for adding evidence.
+/// An error that can occur while adding evidence.
 #[derive(Debug, thiserror::Error)]
 pub enum IngestError {
     #[error(transparent)]
@@ -104,7 +104,7 @@ pub enum IngestError {
     Record(#[from] RecordError),
 }
 
-/// The error type for appending statements that this machine signs.
+/// An error that can occur while signing and appending this machine's statements.
 #[derive(Debug, thiserror::Error)]
 pub enum AppendSignedError {
     /// The feed has ended, so no more statements can be appended.

@@ -41,7 +41,7 @@ pub enum Fact {
     Built(Realisation),
     /// The definition of an action, which cannot be derived from its [`ActionId`].
     Action(Action),
-    /// A pin was created or replaced. Garbage collection keeps its archives.
+    /// A pin was created or replaced. The pinned archives are protected from garbage collection.
     Pinned {
         /// A name that [`check_pin`] accepts.
         name: String,
@@ -68,8 +68,8 @@ pub struct Realisation {
     pub name: Name,
     /// The outputs: at least one, and at most [`limits::OUTPUTS_MAX`].
     pub outputs: Outputs,
-    /// Time at which the execution finished, in seconds since the Unix epoch, according to the
-    /// clock of this machine.
+    /// Time at which the execution finished, in seconds since the Unix epoch, according to this
+    /// machine's clock.
     pub finished: u64,
     /// Duration of the execution. It is recorded in milliseconds.
     pub duration: Duration,
@@ -78,7 +78,7 @@ pub struct Realisation {
     pub transcript: Option<TranscriptHash>,
 }
 
-/// The error type for invalid pins.
+/// The reason why a pin is invalid.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum PinError {
     #[error("the name of a pin must not be empty")]
@@ -121,7 +121,7 @@ const BUILT: u8 = 0;
 const ACTION: u8 = 1;
 const PINNED: u8 = 2;
 const UNPINNED: u8 = 3;
-// The number 4 is reserved for the header of a segment.
+// The number 4 is reserved for segment headers.
 const EVIDENCE: u8 = 5;
 
 impl Encode<()> for Fact {
@@ -181,7 +181,7 @@ impl<'b> Decode<'b, ()> for Fact {
 }
 
 impl Realisation {
-    /// Encodes all elements of the array except the first, which is the kind of the fact.
+    /// Encodes all elements of the array except the first, which identifies the kind of fact.
     fn encode<W: Write>(
         &self,
         e: &mut Encoder<W>,

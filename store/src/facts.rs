@@ -29,7 +29,7 @@ impl Store {
     ///
     /// # Errors
     ///
-    /// If one of the facts is refused, none is recorded. If the disk fails or the process is
+    /// If any fact is refused, nothing is recorded. If the disk fails or the process is
     /// killed, the first few facts may have been recorded.
     pub fn record_all(&self, facts: &[Fact]) -> Result<(), RecordError> {
         match &self.backend {
@@ -53,7 +53,7 @@ impl Store {
         }
     }
 
-    /// Returns the result of the latest execution of an action on this machine.
+    /// Returns the result of an action's latest execution on this machine.
     pub fn realisation(&self, id: &ActionId) -> Result<Option<Realisation>, LookupError> {
         let local = match &self.backend {
             Backend::Local(local) => local,
@@ -83,8 +83,8 @@ impl Store {
         Ok(found)
     }
 
-    /// Returns the actions that have produced this archive on this machine, in their latest or in
-    /// an earlier execution.
+    /// Returns the actions that have ever produced this archive on this machine, even if their
+    /// latest execution did not.
     pub fn producers(&self, nar: &NarHash) -> Result<Vec<ActionId>, LookupError> {
         let local = match &self.backend {
             Backend::Local(local) => local,
@@ -180,14 +180,14 @@ impl Store {
 }
 
 /// Parses the name of an archive file in `cas/`. `first` is the first byte of the hash, which is
-/// the name of the file's directory. Returns `None` if the name is not that of an archive.
+/// the name of the file's directory. Returns `None` if `name` is not a valid archive name.
 pub(crate) fn nar_name(first: u8, name: &std::ffi::OsStr) -> Option<NarHash> {
     let rest = name.to_str()?.strip_suffix(".nar")?;
     NarHash::from_hex(&format!("{first:02x}{rest}"))
 }
 
-/// Returns the smallest and the largest hash whose text begins with `body`, or `None` if there is
-/// no such hash.
+/// Returns the smallest and the largest hash whose text form begins with `body`, or `None` if there
+/// is no such hash.
 fn prefix_range(body: &str) -> Option<([u8; 32], [u8; 32])> {
     let mut low = [0_u8; 32];
     let mut high = [0xff_u8; 32];

@@ -28,15 +28,15 @@ use crate::{
 /// Maximum number of statements that [`Store::statements`] reads at once.
 const STATEMENTS_PER_READ: usize = 1024;
 
-/// New evidence that has not been recorded yet. All feed heads stay locked until it has been
-/// recorded.
+/// New evidence that has not been recorded yet. All feed heads stay locked until the evidence has
+/// been recorded.
 struct Batch<'s> {
     local: &'s LocalBackend,
     heads: MutexGuard<'s, BTreeMap<AttesterKey, Head>>,
     additions: BTreeMap<AttesterKey, FeedAdditions>,
-    /// The effect of the old and the new proofs, for each key that was looked up.
+    /// The combined effect of existing and new proofs, for each key that was looked up.
     proofs: BTreeMap<AttesterKey, KeyProofs>,
-    /// The index in `facts` of each key's new revocation without an anchor.
+    /// The index in `facts` of each key's new unanchored revocation.
     revocations: BTreeMap<AttesterKey, usize>,
     signed_heads: BTreeMap<AttesterKey, SignedHead>,
     facts: Vec<Fact>,
@@ -45,7 +45,7 @@ struct Batch<'s> {
 /// The new statements in one feed.
 struct FeedAdditions {
     head: Head,
-    /// Indices of the new statements in `facts`, in the order of their sequence numbers.
+    /// Indices of the new statements in `facts`, ordered by sequence number.
     statements: Vec<usize>,
 }
 
@@ -75,7 +75,7 @@ impl Store {
     ///
     /// # Errors
     ///
-    /// Usually, nothing was appended if this function fails. If the disk failed or the owner
+    /// An error usually means that nothing was appended. If the disk failed or the owner
     /// exited, some statements may have been appended. In that case, read the feed to find out
     /// which.
     pub fn append_signed(
@@ -90,7 +90,7 @@ impl Store {
         };
         let attester = key.attester();
         let bodies: Vec<_> = bodies.into_iter().collect();
-        // Sign without holding the lock, because ssh-agent may wait for its user.
+        // Sign without holding the lock, because ssh-agent may block while prompting the user.
         let mut appended = Vec::new();
         while appended.len() < bodies.len() {
             let head = self.head(&attester).map_err(IngestError::from)?;
@@ -218,9 +218,10 @@ impl LocalBackend {
         locations.into_iter().map(|at| self.evidence_at(at)).chain(head.map(Ok)).collect()
     }
 
-    /// Appends signed statements until one does not follow the head of its feed, and returns their
-    /// number. Statements that are already in the feed count, too: an earlier owner may have ended
-    /// before it could confirm them.
+    /// Appends signed statements, stopping at the first that does not follow its feed's head.
+    /// Returns the number of statements accepted. The count includes statements that were already
+    /// in the feed, because a previous owner may have appended them and exited before acknowledging
+    /// them.
     pub(crate) fn append_if_next(&self, statements: Vec<Signed>) -> Result<u32, IngestError> {
         let mut batch = self.batch();
         let mut kept = 0;
@@ -340,8 +341,8 @@ impl Batch<'_> {
             }
             Err(refused) => refused,
         };
-        // A repeated statement is usually the last one in its feed. Checking this first avoids a
-        // read from the index.
+        // A duplicate statement is usually the last one in its feed. Checking for this case first
+        // avoids a read from the index.
         if !head.is_empty() && head.last() == signed.id() {
             return Ok(Kept::Known);
         }
@@ -367,8 +368,8 @@ impl Batch<'_> {
         }
     }
 
-    /// Adds a proof or a signed head, unless it has no effect. Otherwise, an attacker could fill the
-    /// disk with them.
+    /// Adds a proof or a signed head, unless it has no effect. Without this check, an attacker
+    /// could fill the disk with redundant evidence.
     fn add_proof(&mut self, proof: Evidence) -> Result<Kept, LookupError> {
         let attester = proof.attester();
         let known = match self.proofs.entry(attester) {

@@ -15,18 +15,18 @@ use crate::{
 };
 
 impl Store {
-    /// Removes the feed of an attester and all proofs against its key, and gives the disk space
-    /// back. Takes time proportional to the length of the journal. Nothing can be recorded in the
+    /// Removes an attester's feed and all proofs against its key, and reclaims the disk space.
+    /// Takes time proportional to the length of the journal. Nothing can be recorded in the
     /// meantime.
     ///
-    /// The caller must not follow the attester any more, and must never remove its own feed: a feed
-    /// that begins again is an equivocation.
+    /// The caller must have stopped following the attester, and must never remove its own feed:
+    /// restarting a feed is an equivocation.
     ///
-    /// Returns the problems in the journal that were found and repaired.
+    /// Returns any journal problems that were found and repaired.
     ///
     /// # Errors
     ///
-    /// If this fails, the store must be opened again. The evidence may then still be there.
+    /// If this fails, the store must be reopened, and the evidence may still be present.
     pub fn forget(&self, attester: &AttesterKey) -> Result<Vec<Notice>, OpenError> {
         match &self.backend {
             Backend::Local(local) => local.forget(attester),
@@ -50,7 +50,8 @@ impl LocalBackend {
                 *index = Some(new);
             }
             Err(e) => {
-                // The last segment may have been replaced, so nothing may be written to the old file.
+                // The last segment may have been replaced, so prevent any more writes to the old
+                // file.
                 journal.refuse_writes(io::Error::other("evidence could not be removed"));
                 return Err(e);
             }
@@ -58,7 +59,7 @@ impl LocalBackend {
         heads.remove(attester);
         let mut changed = self.changed_feeds.lock().unwrap_or_else(PoisonError::into_inner);
         changed.insert(*attester);
-        // The index is always rebuilt here.
+        // This operation always rebuilds the index, so the rebuild is not worth reporting.
         notices.retain(|notice| !matches!(notice, Notice::IndexRebuilt { .. }));
         Ok(notices)
     }

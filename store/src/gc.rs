@@ -41,9 +41,9 @@ impl Store {
     /// Archives that are added during garbage collection are kept. A removed archive remains
     /// readable by processes that have it open.
     ///
-    /// Other processes may need archives that are not pinned. So garbage collection is refused while
-    /// another client has the store open, or while it is [inhibited](Self::inhibit_gc). A dry run
-    /// is never refused.
+    /// Other processes may need archives that are not pinned. Garbage collection is therefore
+    /// refused while another client has the store open, or while collection is
+    /// [inhibited](Self::inhibit_gc). A dry run is never refused.
     ///
     /// New clients have to wait until garbage collection has finished. Other threads of this
     /// process are not taken into account, so the caller must make sure that they do not need
@@ -57,8 +57,9 @@ impl Store {
         self.gc_or_wait(options, || false)
     }
 
-    /// Like [`Self::gc`], but calls `waiting` if the store is in use. If it returns `true`, waits
-    /// until the store is unused. Other processes can still open the store in the meantime.
+    /// Like [`Self::gc`], but calls `waiting` if the store is in use. If `waiting` returns `true`,
+    /// blocks until the store is no longer in use. Other processes can still open the store in the
+    /// meantime.
     pub fn gc_or_wait(
         &self,
         options: &GcOptions,
@@ -80,10 +81,11 @@ impl Store {
         }
     }
 
-    /// Prevents garbage collection until the returned value is dropped. Waits if it is running.
+    /// Prevents garbage collection until the returned value is dropped. If a collection is already
+    /// running, blocks until it finishes.
     ///
-    /// An owner must call this function before it builds or downloads, because it then uses archives
-    /// that are not pinned. Clients are always protected.
+    /// An owner must call this function before it builds or downloads, because both operations use
+    /// archives that are not pinned. Clients are always protected.
     pub fn inhibit_gc(&self) -> Result<FileLock, DiskError> {
         FileLock::acquire(self.home.clients_lock(), Access::Shared)
     }
@@ -100,7 +102,8 @@ impl Store {
             }
             in_use.lock(Access::Exclusive)?;
         }
-        // No process is at work, so these locks belong to processes that were killed.
+        // No other process is using the store, so any remaining lock files were left by
+        // killed processes.
         sweep_files(&self.home.running, false, |_, _| true)?;
         *self.added_during_gc.lock().unwrap_or_else(PoisonError::into_inner) =
             Some(BTreeSet::new());
@@ -158,11 +161,11 @@ impl Store {
         Ok(report)
     }
 
-    /// Removes an archive that turned out to be useless. Keeps it if a pin or an execution on this
-    /// machine refers to it. Returns `true` if the archive was removed.
+    /// Removes an archive that turned out to be useless. The archive is kept if a pin or a local
+    /// execution refers to it. Returns `true` if the archive was removed.
     ///
-    /// The caller must have added the archive itself, because the store does not know which
-    /// archives other callers are about to use.
+    /// Callers must discard only archives that they added themselves, because the store does not
+    /// know which archives other callers are about to use.
     pub fn discard(&self, hash: &NarHash) -> Result<bool, LookupError> {
         Ok(self.producers(hash)?.is_empty()
             && !self.roots()?.contains(hash)
@@ -274,8 +277,8 @@ fn modified(metadata: &Metadata) -> SystemTime {
     metadata.modified().unwrap_or(SystemTime::UNIX_EPOCH)
 }
 
-/// Returns the time at which a file was last written or read. Most file systems update the time of
-/// the last read at most once a day.
+/// Returns the time at which a file was last written or read. Most file systems update the access
+/// time at most once a day.
 fn last_use(metadata: &Metadata) -> SystemTime {
     modified(metadata).max(metadata.accessed().unwrap_or(SystemTime::UNIX_EPOCH))
 }
@@ -296,8 +299,8 @@ mod tests {
         assert!(store.discard(&hash).unwrap() && !store.contains(&hash));
     }
 
-    /// An archive is kept if it is added after garbage collection has listed the archives, but
-    /// before it removes them.
+    /// Checks that an archive survives if it is added between the listing and removal phases of
+    /// garbage collection.
     #[test]
     fn archive_added_during_gc_is_kept() {
         let home = tempfile::tempdir().unwrap();

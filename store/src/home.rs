@@ -42,8 +42,8 @@ impl Home {
         }
     }
 
-    /// Returns the path of the copy of the index's progress marker. The copy is written when the
-    /// index is synced and closed.
+    /// Returns the path at which a copy of the index's progress marker is stored. The copy is
+    /// written when the index is synced and closed.
     pub(crate) fn synced_mark(&self) -> PathBuf {
         self.root.join("index.synced")
     }
@@ -54,7 +54,7 @@ impl Home {
     }
 
     /// Discards an index that failed, so that it is rebuilt when the store is next opened. After a
-    /// failure, sled may have written the progress marker of a batch without the rest of the batch.
+    /// failure, sled may have written a batch's progress marker without the rest of the batch.
     /// The directory is renamed, because that works even on a full disk and does not disturb a
     /// process that has the index open.
     pub(crate) fn discard_failed_index(&self) {
@@ -77,8 +77,8 @@ impl Home {
         self.root.join("takeover.lock")
     }
 
-    /// Returns the path of a lock file. A process holds a shared lock on it while it may need
-    /// archives without a pin, or files in `tmp/`.
+    /// Returns the path of the lock file that marks the store as in use. A process holds a shared
+    /// lock on this file for as long as the process may need unpinned archives or files in `tmp/`.
     pub(crate) fn clients_lock(&self) -> PathBuf {
         self.root.join("clients.lock")
     }

@@ -1,5 +1,5 @@
-//! The index, which contains the location of each fact in the journal. It can be deleted at any
-//! time (docs/internals.md).
+//! The index, which contains the location of each fact in the journal. The index can safely be
+//! deleted at any time (docs/internals.md).
 //!
 //! The index is a single sled tree. Its progress marker, which records how much of the journal has
 //! been applied, is always written last.
@@ -18,10 +18,10 @@
 //!
 //! * Its `flush` does not call `fsync`. For this reason, the index is used only if the machine
 //!   cannot have lost power since the index was last synced.
-//! * It can panic on corrupted files. For this reason, every call runs under `catch_unwind`.
-//! * It can permanently leak the space of values above 4 KiB. For this reason, all values are
+//! * It can panic on corrupted files, so every call runs under `catch_unwind`.
+//! * It can permanently leak the space used by values larger than 4 KiB, so all values are kept
 //!   shorter.
-//! * It deadlocks when seven writes to its log are pending. For this reason, each batch is small,
+//! * It deadlocks when seven writes to its log are pending. Each batch is therefore small,
 //!   and is flushed before the next one is written ([`changes::BATCH_ENTRIES_MAX`]).
 
 pub(crate) mod buffer;
@@ -170,7 +170,7 @@ impl Index {
         self.db.get(key)?.map(|location| read_location(&location)).transpose()
     }
 
-    /// Returns the location of the latest `Built` of every action, most recent first. If a new
+    /// Returns the location of each action's latest `Built`, most recent first. If a new
     /// `Built` is recorded during the call, the previous one may be returned.
     pub(crate) fn latest_builds(&self) -> Result<Vec<Location>, IndexError> {
         let mut seen = HashSet::new();
@@ -214,7 +214,7 @@ impl Index {
         slot.filter(|slot| !is_empty_slot(slot)).map(read_location).transpose()
     }
 
-    /// Returns the location of the last statement of a feed.
+    /// Returns the location of a feed's last statement.
     pub(crate) fn last_statement(
         &self,
         attester: &AttesterKey,
@@ -227,7 +227,7 @@ impl Index {
         last.map(|(_, locations)| last_slot(&locations)).transpose()
     }
 
-    /// Returns the locations of at most `limit` statements of a feed, starting at the sequence
+    /// Returns the locations of at most `limit` statements in a feed, starting at sequence
     /// number `from`.
     pub(crate) fn statements(
         &self,
@@ -355,7 +355,7 @@ impl Index {
         Ok(found)
     }
 
-    /// Returns the location of the earliest revocation without an anchor.
+    /// Returns the location of the earliest revocation that has no anchor.
     pub(crate) fn revocation(
         &self,
         attester: &AttesterKey,
@@ -376,8 +376,8 @@ impl Index {
         found.iter().map(|key| id_at(key, 1).map(ActionId::from_bytes)).collect()
     }
 
-    /// Returns the first `limit` archives with hashes from `low` to `high` that are outputs of
-    /// recorded builds.
+    /// Returns the first `limit` recorded build outputs whose hashes lie in the range from `low` to
+    /// `high`.
     pub(crate) fn nars_between(
         &self,
         low: &[u8; 32],
@@ -409,9 +409,8 @@ impl Index {
             })
     }
 
-    /// Panics if the index does not have exactly the content that follows from the journal, up to
-    /// the progress marker. `records` are all records of the journal. Returns those that have not
-    /// been applied yet.
+    /// Panics unless the index exactly matches the journal up to the progress marker. `records`
+    /// holds every record in the journal. Returns the records that have not been applied yet.
     pub(crate) fn check<'r>(
         &self,
         journal: [u8; 16],
@@ -432,7 +431,7 @@ impl Index {
         rest
     }
 
-    /// Returns the first key from `from` up to, but not including, `end`.
+    /// Returns the first key in the range `from..end`.
     fn next_key(&self, from: &[u8], end: &[u8]) -> Result<Option<sled::IVec>, IndexError> {
         self.db.with(|db| db.range(from..end).keys().next().transpose())
     }
@@ -477,7 +476,7 @@ mod tests {
     use super::{changes::BATCH_ENTRIES_MAX, *};
     use crate::index_update::{IndexUpdate, Outcome};
 
-    /// After a reboot, the progress marker is trusted only if it was synced before.
+    /// Checks that the progress marker is trusted after a reboot only if it was synced beforehand.
     #[test]
     fn unsynced_mark_is_ignored_after_reboot() {
         let dir = tempfile::tempdir().unwrap();
@@ -535,7 +534,8 @@ mod tests {
         }
     }
 
-    /// Adds claims to a block during a read. This splits the block before the next one is read.
+    /// Checks that a read misses no claims when new claims split the current block before the next
+    /// block is read.
     #[test]
     fn claims_are_complete_during_split() {
         let dir = tempfile::tempdir().unwrap();
@@ -580,7 +580,7 @@ mod tests {
         }
     }
 
-    /// Measures writes in a separate process, because the other tests also write.
+    /// Measures writes in a separate process, so that writes by other tests are not counted.
     #[cfg(target_os = "linux")]
     #[test]
     fn child_writes() {
@@ -614,7 +614,7 @@ mod tests {
         println!("\nmost: {most}");
     }
 
-    /// A batch is small enough to leave some of sled's seven threads idle.
+    /// Checks that a batch is small enough to leave some of sled's seven threads idle.
     #[cfg(target_os = "linux")]
     #[test]
     fn batch_fits_into_two_segments() {

@@ -1,4 +1,4 @@
-//! The parts of a fact that the index stores. The journal passes them on with each record.
+//! The parts of a fact that the index stores. The journal forwards them with each record.
 
 use minicbor::Encoder;
 use protocol::{
@@ -27,7 +27,8 @@ pub(crate) enum IndexUpdate {
         is_key_evidence: bool,
     },
     KeyEvidence(AttesterKey),
-    /// The earliest revocation without an anchor. It replaces the previous one of the same key.
+    /// The earliest revocation without an anchor. It replaces the previously indexed revocation of
+    /// the same key.
     Revocation(AttesterKey),
 }
 
@@ -93,8 +94,8 @@ const OUTCOME_BUFFER_BYTES: usize = 128;
 pub(crate) struct Outcome(pub(crate) [u8; Outcome::BYTES]);
 
 impl Outcome {
-    /// Length of the hash, in bytes. Long enough that an attacker cannot create an outcome with the
-    /// same hash as another one.
+    /// Length of the hash, in bytes. Long enough that an attacker cannot craft an outcome whose
+    /// hash matches another outcome's.
     pub(crate) const BYTES: usize = 16;
 
     /// Returns the action that a statement is about, and the claimed outcome. Returns `None` if the

@@ -8,10 +8,11 @@
 //! journal.rs   appending with shared syncs, and reading single records
 //! ```
 //!
-//! A record is acknowledged only after `fdatasync`. Calls that arrive during a sync share the next
-//! one. If a write fails, the journal is truncated after its last good record, so it stays valid.
+//! A record is acknowledged only after `fdatasync`. Appends that arrive during a sync are batched
+//! into the next sync. If a write fails, the journal is truncated after its last good record, so it
+//! stays valid.
 //!
-//! After a failed `fdatasync`, the content of the disk is unknown, and the kernel reports such a
+//! After a failed `fdatasync`, the on-disk state is unknown, and the kernel reports such a
 //! failure only once. For this reason, nothing more is written until the store is reopened.
 
 pub(crate) mod frame;
@@ -48,18 +49,18 @@ pub(crate) struct JournalRecord {
     pub(crate) update: IndexUpdate,
 }
 
-/// The error type for appending to the journal.
+/// An error that can occur while appending to the journal.
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum AppendError {
-    /// The write failed. A partly written record has been removed.
+    /// The write failed. Any partially written record has been removed.
     #[error("cannot write to the journal")]
     Disk(#[source] DiskError),
-    /// The content of the disk is unknown after a failed write or sync. The store must be reopened.
+    /// The on-disk state is unknown after a failed write or sync. The store must be reopened.
     #[error("the journal is closed after a failed write; reopen the store")]
     Closed(#[source] DiskError),
 }
 
-/// The error type for reading from the journal.
+/// An error that can occur while reading from the journal.
 #[derive(Debug, thiserror::Error)]
 pub enum RecordReadError {
     #[error("cannot read the journal")]
@@ -109,7 +110,7 @@ struct State {
     queue: Vec<Entry>,
     /// The shared result for all entries in `queue`.
     batch: Arc<Batch>,
-    /// `None` while one caller writes to the journal or has exclusive access to it.
+    /// `None` while a caller is writing to the journal or has exclusive access to it.
     tail: Option<Tail>,
 }
 
@@ -124,7 +125,7 @@ pub(crate) struct Tail {
     pub(crate) segment: u32,
     /// The number of durable bytes. Between appends, this is the length of the segment.
     pub(crate) len: u32,
-    /// Set after a failure that leaves the content of the disk unknown.
+    /// Set after a failure that leaves the on-disk state unknown.
     failure: Option<DiskError>,
 }
 
@@ -161,7 +162,7 @@ impl Journal {
     /// Appends `entries` in the given order. Returns after they have become durable and
     /// `on_appended` has run.
     ///
-    /// While the disk is busy, the entries of all calls are collected. One caller then writes them
+    /// While the disk is busy, entries from all callers are queued. One caller then writes them
     /// all, and passes them all to its `on_appended`. Each record is therefore handled once, in
     /// journal order.
     pub(crate) fn append(
@@ -180,12 +181,13 @@ impl Journal {
                 state = self.tail_returned.wait(state).unwrap_or_else(PoisonError::into_inner);
                 continue;
             };
-            // The queue still contains the entries of this call. If another caller had taken them,
+            // The queue still contains this call's entries. If another caller had taken them,
             // the outcome would already be set.
             let queue = std::mem::take(&mut state.queue);
             state.batch = Arc::default();
             drop(state);
-            // The tail is returned when this value is dropped, even after a panic.
+            // The tail is handed back to the journal when this value is dropped, even after a
+            // panic.
             let mut exclusive = Exclusive { journal: self, tail: Some(tail) };
             let outcome = exclusive.write(queue).map(on_appended);
             let _ = batch.outcome.set(outcome.clone());
@@ -377,7 +379,7 @@ mod tests {
         }
     }
 
-    /// After a failure that leaves the content of the disk unknown, every write is refused.
+    /// Checks that every write is refused after a failure that leaves the on-disk state unknown.
     #[test]
     fn writes_are_refused_after_unrecoverable_failure() {
         let dir = tempfile::tempdir().unwrap();

@@ -1,4 +1,4 @@
-//! The store of a node, which contains archives and facts about builds. Decisions about trust
+//! A node's store, which contains archives and facts about builds. Decisions about trust
 //! belong to the `trust` crate.
 //!
 //! ```text
@@ -18,12 +18,12 @@
 //! ```
 //!
 //! Only one process at a time has the journal and the index open. This process is the *owner*. If
-//! the owner serves the store ([`Store::serve`]), other processes of the same user can open it as
-//! *clients*. Clients have the same functions as the owner. They access archives, logs and modules
-//! directly, as files, and request facts from the owner over a socket. If the owner ends, one of its
-//! clients takes its place ([`Store::join`]).
+//! the owner serves the store ([`Store::serve`]), other processes running as the same user can open
+//! it as *clients*. Clients have the same API as the owner. They access archives, logs and
+//! modules directly, as files, and request facts from the owner over a socket. If the owner exits,
+//! one of the clients takes over ([`Store::join`]).
 //!
-//! Acknowledged data survives if the process is killed at any time. It also survives a power
+//! Acknowledged data survives no matter when the process is killed. It also survives a power
 //! failure, provided that the disk really stores what it reports as synced. Opening a store makes
 //! all necessary repairs automatically, and reports them in [`Store::notices`].
 //!
@@ -116,7 +116,7 @@ pub struct Store {
     home: Home,
     notices: Vec<Notice>,
     backend: backend::Backend,
-    /// Locked while an archive is added or removed. During garbage collection, contains the
+    /// Locked while an archive is being added or removed. During garbage collection, contains the
     /// archives added since the collection started, which must be kept.
     added_during_gc: Mutex<Option<BTreeSet<NarHash>>>,
     /// Held during garbage collection.
@@ -131,12 +131,12 @@ impl Store {
         &self.notices
     }
 
-    /// Returns `true` if this process does not own the store permanently.
+    /// Returns `true` if this process is a client rather than the store's permanent owner.
     pub fn is_client(&self) -> bool {
         matches!(self.backend, backend::Backend::Remote(_))
     }
 
-    /// Returns the directory of the store.
+    /// Returns the store's directory.
     pub fn home(&self) -> &Path {
         &self.home.root
     }
@@ -157,12 +157,13 @@ impl Store {
         &self.home.modules
     }
 
-    /// Returns the directory in which a node keeps the feeds of unknown keys. Only the node uses it.
+    /// Returns the directory in which a node keeps the feeds of unknown keys. No other process uses
+    /// this directory.
     pub fn unknown_feeds_dir(&self) -> &Path {
         &self.home.unknown_feeds
     }
 
-    /// Returns the path of the log of an action's latest execution. The file may not exist.
+    /// Returns the log path for an action's latest execution. The file may not exist.
     pub fn log_path(&self, id: &ActionId) -> PathBuf {
         self.home.log(id)
     }

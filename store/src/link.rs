@@ -1,4 +1,4 @@
-//! The link from a client to the owner of the store, which can change at any time.
+//! The link from a client to the store's owner. Ownership can change at any time.
 //!
 //! ```text
 //!              ┌─ the lock is taken ─▶ connected ─ the owner has ended ──────────┐
@@ -7,8 +7,8 @@
 //! ```
 //!
 //! A client that finds no owner *hosts* the store: it opens the journal and the index, and serves
-//! them to the other clients. A request without a response is sent again, so every request must be
-//! safe to repeat.
+//! them to the other clients. A request that receives no response is resent, so every request must
+//! be safe to repeat.
 
 use std::{
     os::unix::net::UnixStream,
@@ -37,17 +37,18 @@ const WAIT_GRACE: Duration = Duration::from_secs(1);
 /// Timeout for receiving the rest of a greeting after its first bytes have arrived.
 const GREETING_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Maximum number of connections over which one request is sent.
+/// Maximum number of attempts to send a request. Each retry uses a new connection.
 const ATTEMPTS_MAX: usize = 256;
 
-/// Minimum time without requests after which a host closes the store. A command that is suspended
-/// after that, for example with Ctrl-Z, delays no other command.
+/// Minimum idle time before a host closes the store. Once the store is closed, suspending the
+/// command, for example with Ctrl-Z, does not block other commands.
 const IDLE_TIME_MIN: Duration = Duration::from_millis(200);
 
-/// Minimum idle time as a multiple of the time for opening. It limits the cost of opening again.
+/// Minimum idle time, as a multiple of the time it took to open the store. This bounds the overhead
+/// of reopening the store.
 const IDLE_FACTOR: u32 = 10;
 
-/// Interval at which a host checks if it should close the store.
+/// Interval at which a host checks whether it should close the store.
 const RELEASE_INTERVAL: Duration = Duration::from_millis(25);
 
 /// An event that the user of a store should know about.
@@ -55,7 +56,7 @@ const RELEASE_INTERVAL: Duration = Duration::from_millis(25);
 pub enum StoreEvent<'e> {
     /// The owner has not responded for a second.
     Waiting { pid: Option<u32> },
-    /// The owner is suspended. The store cannot be used until it continues or ends.
+    /// The owner is suspended. The store cannot be used until the owner resumes or exits.
     Suspended { pid: u32 },
     /// The store cannot be used until another process has finished collecting garbage.
     CollectingGarbage,
@@ -64,7 +65,7 @@ pub enum StoreEvent<'e> {
 }
 
 impl StoreEvent<'_> {
-    /// Returns the event for an owner that does not respond.
+    /// Returns the event to report when the owner is unresponsive.
     pub(crate) fn from_delay(pid: Option<u32>) -> Self {
         let is_suspended = |pid: &u32| {
             let status = std::fs::read_to_string(format!("/proc/{pid}/status"));
@@ -89,7 +90,7 @@ enum Route {
 
 struct Host {
     /// `None` if the socket cannot be created, for example on a full disk. Other processes then wait
-    /// until this one is idle.
+    /// until this process is idle.
     service: OnceLock<Option<Service>>,
     store: Arc<Store>,
 }
@@ -118,7 +119,8 @@ impl Link {
             match found.map_err(|e| RemoteError::new(serve::open_fault(&e), &e))? {
                 Route::Hosting(host) => {
                     *route = Some(Route::Hosting(host.clone()));
-                    // Facts from several threads can share one sync.
+                    // Release the lock, so that facts recorded by several threads can be synced
+                    // together.
                     drop(route);
                     return Ok(serve::respond(&host.store, request.clone(), Origin::ThisProcess));
                 }
@@ -137,7 +139,7 @@ impl Link {
 
     fn exchange(&self, to: &UnixStream, request: &Request) -> Result<Vec<Response>, ServedError> {
         send(to, request)?;
-        // Some requests take long, so only a suspended owner is reported.
+        // Some requests are expected to be slow, so report a delay only if the owner is suspended.
         while !is_readable(to, WAIT_GRACE) {
             let event = StoreEvent::from_delay(owner_pid(&self.home));
             if matches!(event, StoreEvent::Suspended { .. }) {
@@ -172,7 +174,7 @@ impl Link {
 }
 
 impl Drop for Link {
-    /// Closes a hosted store in this thread, because the process may exit next.
+    /// Closes a hosted store on the current thread, because the process may be about to exit.
     fn drop(&mut self) {
         *lock(&self.route) = None;
     }
@@ -182,8 +184,8 @@ fn lock(route: &Mutex<Option<Route>>) -> MutexGuard<'_, Option<Route>> {
     route.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Serves a hosted store, and closes it as soon as it is idle, or a node has asked for it. Many
-/// commands end before the first check, and need no socket.
+/// Serves a hosted store, and closes it as soon as it is idle or a node asks to take over. Many
+/// commands finish before the first check, so they never need to create a socket.
 fn serve_until_released(route: &Weak<Mutex<Option<Route>>>, idle_time: Duration) {
     loop {
         std::thread::sleep(RELEASE_INTERVAL);
@@ -218,7 +220,8 @@ fn receive(from: &UnixStream) -> Result<Vec<Response>, ServedError> {
     }
 }
 
-/// Waits for data, or for the end of the connection. Returns `false` if neither has come.
+/// Waits until data arrives or the connection is closed. Returns `false` if neither happens within
+/// `timeout`.
 fn is_readable(stream: &UnixStream, timeout: Duration) -> bool {
     let timeout = Timespec::try_from(timeout).ok();
     let ready = poll(&mut [PollFd::new(stream, PollFlags::IN)], timeout.as_ref());
@@ -234,11 +237,11 @@ pub(crate) enum Entered {
     Client(UnixStream),
 }
 
-/// The search for the owner of a store.
+/// The state of a search for the store's owner.
 pub(crate) struct Search<'h, W> {
     home: &'h Home,
     begun: Instant,
-    /// Called once after [`WAIT_GRACE`]. The search continues if it returns `true`.
+    /// Called once after [`WAIT_GRACE`]. The search continues if the callback returns `true`.
     waiting: Option<W>,
 }
 
@@ -261,9 +264,10 @@ impl<'h, W: FnOnce(Option<u32>) -> bool> Search<'h, W> {
         }
     }
 
-    /// Acquires the lock. Asks a host to release it.
+    /// Acquires the lock. If a host holds the lock, asks that host to release it.
     pub(crate) fn take_over(mut self) -> Result<FileLock, OpenError> {
-        // Without this lock, the clients of the host could take turns forever.
+        // Without this lock, the host's clients could keep taking over from one another and starve
+        // this process.
         let takeover = FileLock::open(self.home.takeover_lock())?;
         while !takeover.try_lock(Access::Exclusive)? {
             self.pause()?;
@@ -291,7 +295,8 @@ impl<'h, W: FnOnce(Option<u32>) -> bool> Search<'h, W> {
         Ok(Some(lock))
     }
 
-    /// Returns `None` if no process serves the store, or if the owner has too many clients.
+    /// Connects to the owner. Returns `None` if no process is serving the store, or if the owner
+    /// has too many clients.
     fn connect(&mut self) -> Result<Option<UnixStream>, OpenError> {
         let Ok(stream) = crate::socket::connect(&self.home.socket()) else { return Ok(None) };
         let hello = wire::frame(&Hello { version: VERSION }).expect("a greeting is short");

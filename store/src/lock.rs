@@ -1,5 +1,5 @@
-//! Locks between processes. The kernel releases them when their process ends, so they never have to
-//! be repaired, and they do not depend on the owner of the store.
+//! Inter-process locks. The kernel releases a lock when the process holding it exits, so stale
+//! locks never need to be cleaned up. The locks work independently of the store's owner.
 
 use std::{
     fs::{self, File, OpenOptions, TryLockError},
@@ -14,7 +14,7 @@ use crate::{
     home::Home,
 };
 
-/// Maximum length of the note of a [`WorkLock`], in bytes.
+/// Maximum length of the note attached to a [`WorkLock`], in bytes.
 const NOTE_BYTES_MAX: usize = 1024;
 
 /// A file that can be locked. Dropping this value releases the lock.
@@ -38,14 +38,15 @@ impl FileLock {
         Ok(Self { file: file.context("open", &path)?, path })
     }
 
-    /// Opens the file, and waits for the lock.
+    /// Opens the file and blocks until the lock is acquired.
     pub(crate) fn acquire(path: PathBuf, access: Access) -> Result<Self, DiskError> {
         let lock = Self::open(path)?;
         lock.lock(access)?;
         Ok(lock)
     }
 
-    /// Waits for the lock. A lock of the other kind is released first.
+    /// Blocks until the lock is acquired. When switching between shared and exclusive access, the
+    /// existing lock is released first.
     pub(crate) fn lock(&self, access: Access) -> Result<(), DiskError> {
         loop {
             let locked = match access {
@@ -71,8 +72,9 @@ impl FileLock {
         }
     }
 
-    /// Replaces the first line of the file. The line is only informative, so a full disk is not an
-    /// error. The file is not truncated, because some file systems would flush it, which is slow.
+    /// Replaces the first line of the file. The line is purely informational, so a full disk is not
+    /// an error. The file is not truncated, because truncation triggers a slow flush on some file
+    /// systems.
     pub(crate) fn set_note(&self, line: &str) {
         let _ = self.file.write_all_at(format!("{line}\n").as_bytes(), 0);
     }
@@ -86,18 +88,20 @@ impl FileLock {
 }
 
 impl Drop for FileLock {
-    /// Closing the file is not enough: a new child process has a copy of it for a moment.
+    /// Unlocks the file explicitly. Closing it is not enough, because a newly spawned child process
+    /// briefly holds a copy of the file descriptor.
     fn drop(&mut self) {
         let _ = self.file.unlock();
     }
 }
 
-/// The exclusive right to do a piece of work, such as the execution of an action.
+/// The exclusive right to do a piece of work, such as executing an action.
 #[derive(Debug)]
 pub struct WorkLock(FileLock);
 
 impl WorkLock {
-    /// Describes the work for other processes, in one line of at most 1,024 bytes.
+    /// Sets a description of the work that other processes can read. The description is a single
+    /// line of at most 1,024 bytes.
     pub fn set_note(&self, line: &str) {
         self.0.set_note(line);
     }
@@ -105,34 +109,38 @@ impl WorkLock {
 
 impl Drop for WorkLock {
     fn drop(&mut self) {
-        // A file without a lock means nothing, and garbage collection removes it.
+        // Ignore errors: a leftover file is harmless once unlocked, and garbage collection will
+        // remove it.
         let _ = fs::remove_file(&self.0.path);
     }
 }
 
 impl Store {
-    /// Locks the work with this file name. Returns `None` if another thread or process is doing it.
+    /// Tries to acquire the work lock whose file is called `name`. Returns `None` if another thread
+    /// or process is already doing the work.
     pub fn try_lock_work(&self, name: &str) -> Result<Option<WorkLock>, DiskError> {
         loop {
             let lock = FileLock::open(self.home.running.join(name))?;
             if !lock.try_lock(Access::Exclusive)? {
                 return Ok(None);
             }
-            // The previous holder may have removed the file after it was opened here.
+            // The previous holder may have removed the file after this call opened it.
             if lock.file.metadata().context("read the metadata of", &lock.path)?.nlink() > 0 {
                 return Ok(Some(WorkLock(lock)));
             }
         }
     }
 
-    /// Waits until no other thread or process decides what to sign. Without this lock, two of them
-    /// could find that a statement is missing, and both would sign it.
+    /// Acquires the signing lock, blocking while another thread or process is deciding what to
+    /// sign. Without this lock, two callers could each find that a statement is missing, and both
+    /// would sign it.
     pub fn lock_signing(&self) -> Result<FileLock, DiskError> {
         FileLock::acquire(self.home.root.join("signing.lock"), Access::Exclusive)
     }
 }
 
-/// Returns the notes of all [`WorkLock`]s of the store in `home`, which need not be open.
+/// Returns the note attached to each [`WorkLock`] in the store at `home`. The store does not need
+/// to be open.
 pub fn work_notes(home: &Path) -> Result<Vec<String>, DiskError> {
     let mut notes = Vec::new();
     for entry in disk::list(&Home::new(home).running)? {

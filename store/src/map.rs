@@ -1,4 +1,4 @@
-//! Memory-mapped files. This is the only module of the crate with `unsafe` code.
+//! Memory-mapped files. This is the only module in the crate with `unsafe` code.
 //!
 //! A mapping is sound only as long as nothing modifies or truncates the file. Three kinds of files
 //! are mapped:
@@ -11,7 +11,7 @@
 //! * Files that are opened with [`Archive::open`](crate::Archive::open). The caller guarantees that
 //!   nothing writes to them.
 //!
-//! A program that writes to the store's directory from outside can crash this process (SIGBUS), or
+//! An external program that writes to the store's directory can crash this process (SIGBUS), or
 //! change bytes between two reads. Anyone who controls the disk can do the same.
 #![allow(unsafe_code)]
 
@@ -21,11 +21,11 @@ use std::{fs::File, io, ops::Deref};
 #[derive(Debug)]
 pub(crate) struct Map(memmap2::Mmap);
 
-/// Maps the whole `file`, which must be of one of the kinds listed in the documentation of this
-/// module.
+/// Maps the whole `file`, which must be one of the kinds of file listed in the module
+/// documentation.
 pub(crate) fn map(file: &File) -> io::Result<Map> {
-    // SAFETY: nothing modifies or truncates the file, for the reasons given in the documentation of
-    // this module.
+    // SAFETY: nothing modifies or truncates the file, for the reasons given in the module
+    // documentation.
     unsafe { memmap2::Mmap::map(file) }.map(Map)
 }
 

@@ -4,8 +4,8 @@
 //! set its mode to 0444, fsync it, rename it, and fsync the directory. As a result, files in `cas/`
 //! are always complete, and an archive that was added survives a power failure.
 //!
-//! Reading an archive maps its file into memory. `verify` compares the content with the hash again,
-//! and so does `check_nar` if the file was changed.
+//! Reading an archive maps its file into memory. `verify` always rechecks the content against the
+//! hash, whereas `check_nar` does so only if the file has changed.
 
 use std::{
     fs::{self, File, Metadata, Permissions},
@@ -29,14 +29,14 @@ use crate::{
 /// Size of the read buffer, in bytes. Large enough for BLAKE3 to use SIMD instructions effectively.
 const READ_BUFFER_BYTES: usize = 256 << 10;
 
-/// Minimum length of an archive that is hashed on all cores, in bytes.
+/// Minimum length at which an archive is hashed on all cores, in bytes.
 const PARALLEL_HASH_BYTES_MIN: usize = 1 << 20;
 
-/// Minimum length of a file that is synced while it is being hashed, in bytes. For shorter files,
+/// Minimum length at which a file is synced while it is being hashed, in bytes. For shorter files,
 /// the additional thread and the second sync cost more than they save.
 const CONCURRENT_SYNC_BYTES_MIN: usize = 16 << 20;
 
-/// Number of values that the last digits of a modification time can have.
+/// Number of possible values for the last six digits of a modification time, which hold the seal.
 const SEALS: u64 = 1_000_000;
 
 /// An archive that was added, or was already in the store.
@@ -47,8 +47,8 @@ pub struct AddedArchive {
     pub size: u64,
 }
 
-/// The error type for adding archives. If adding an archive fails, the store does not contain any
-/// part of it.
+/// An error that can occur while adding an archive. A failed attempt leaves no part of the archive
+/// in the store.
 #[derive(Debug, thiserror::Error)]
 pub enum AddArchiveError {
     /// The data is not an archive (SPEC §8).
@@ -86,12 +86,12 @@ impl AddArchiveError {
     }
 }
 
-/// The error type for opening archives in the store.
+/// An error that can occur while opening a stored archive.
 #[derive(Debug, thiserror::Error)]
 pub enum GetError {
     #[error("{hash} is not in the store")]
     Missing { hash: NarHash },
-    /// The file is no longer the archive.
+    /// The file no longer contains the expected archive.
     #[error("{hash} is corrupted on disk")]
     Damaged {
         hash: NarHash,
@@ -102,7 +102,7 @@ pub enum GetError {
     Disk(#[from] DiskError),
 }
 
-/// The error type for opening a file as an archive.
+/// An error that can occur while opening a file as an archive.
 #[derive(Debug, thiserror::Error)]
 pub enum ArchiveError {
     /// The file is not an archive.
@@ -306,11 +306,11 @@ impl Store {
         Ok(true)
     }
 
-    /// Checks that an archive is in the store and still has its hash. The archive is only hashed if
-    /// its file was changed after it was added or last checked.
+    /// Checks that an archive is in the store and still matches its hash. The archive is only
+    /// hashed if its file was changed after it was added or last checked.
     ///
     /// This detects accidents and careless programs. It does not detect a failing disk, or a program
-    /// that also forges the modification time. [`Store::verify`] does.
+    /// that also forges the modification time. Use [`Store::verify`] to detect those.
     pub fn check_nar(&self, hash: &NarHash) -> Result<(), GetError> {
         let path = self.nar_path(hash);
         let file = match File::open(&path) {
@@ -327,7 +327,7 @@ impl Store {
             NarFault::Disk(error) => error.into(),
             source => GetError::Damaged { hash: *hash, source },
         })?;
-        // Without a seal, the archive is hashed again next time.
+        // If the seal cannot be set, the archive is simply hashed again next time.
         let modified = metadata.modified().context("read the metadata of", &path)?;
         if file.metadata().and_then(|now| now.modified()).is_ok_and(|now| now == modified) {
             let _ = seal(&file, hash, modified);
@@ -353,26 +353,27 @@ impl Store {
     }
 }
 
-/// Sets the modification time of an archive to `time`, except for the last six digits, which become
-/// its seal. The next program that writes to the file replaces them.
+/// Sets the modification time of an archive to `time`, except for the last six digits, which are
+/// replaced with the archive's seal. Any later write to the file overwrites the seal.
 fn seal(file: &File, hash: &NarHash, time: SystemTime) -> io::Result<()> {
     let since = time.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
-    // One millisecond less, because the result must not be in the future.
+    // Subtract one millisecond, because the result must not be in the future.
     let millis = u64::try_from(since.as_millis()).unwrap_or(0).saturating_sub(1);
     let time = Duration::from_millis(millis) + Duration::from_nanos(seal_digits(hash));
     file.set_modified(SystemTime::UNIX_EPOCH + time)
 }
 
-/// Returns `true` if no program has written to the archive since [`seal`]. A changed archive passes
-/// by accident once in a million times. On file systems that do not store nanoseconds, the result is
-/// always `false`.
+/// Returns `true` if no program has written to the archive since [`seal`]. A changed archive has a
+/// one-in-a-million chance of passing by accident. On file systems that do not store nanoseconds,
+/// the result is always `false`.
 fn is_sealed(metadata: &Metadata, hash: &NarHash) -> bool {
     metadata.mtime_nsec().unsigned_abs() % SEALS == seal_digits(hash)
 }
 
 fn seal_digits(hash: &NarHash) -> u64 {
     let bytes = hash.as_bytes().first_chunk().expect("a hash has 32 bytes");
-    // Zero is the seal of no archive, because it is the value on a file system without nanoseconds.
+    // Zero is never a valid seal, because file systems without nanosecond timestamps always report
+    // zero.
     1 + u64::from_le_bytes(*bytes) % (SEALS - 1)
 }
 
@@ -491,7 +492,7 @@ mod tests {
         let write = |bytes: &[u8]| {
             fs::remove_file(&path).unwrap();
             fs::write(&path, bytes).unwrap();
-            // The last digits of this time are not a seal.
+            // This timestamp does not end in a valid seal.
             File::open(&path).unwrap().set_modified(SystemTime::UNIX_EPOCH).unwrap();
         };
 

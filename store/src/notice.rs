@@ -24,7 +24,7 @@ pub enum Notice {
         segment: u32,
         /// The offset of the first corrupted byte.
         from: u32,
-        /// The offset of the first byte after the corrupted ones.
+        /// The offset of the first byte after the corrupted range.
         to: u32,
     },
     /// A corrupted segment was rewritten from its intact records.
@@ -33,7 +33,7 @@ pub enum Notice {
         /// A copy of the original segment.
         saved: PathBuf,
     },
-    /// A segment of the journal is missing. The facts that were recorded in it are lost.
+    /// A journal segment is missing. The facts that were recorded in it are lost.
     SegmentMissing { segment: u32 },
     /// An intact record contains a fact that this version does not recognise. The record remains in
     /// the journal.
@@ -53,7 +53,7 @@ pub enum Notice {
         /// The new path of the index.
         saved: PathBuf,
     },
-    /// An entry in `tmp/` could not be removed. It does no harm.
+    /// An entry in `tmp/` could not be removed. The leftover entry is harmless.
     TempLeft { path: PathBuf },
 }
 
@@ -70,7 +70,7 @@ pub enum RebuildReason {
     /// The index belongs to a different journal, or refers to records that are no longer in the
     /// journal.
     Mismatch,
-    /// A repair of the journal changed the locations of facts.
+    /// A journal repair changed the locations of facts.
     JournalRepaired,
     /// The caller requested the rebuild.
     Requested,

@@ -1,4 +1,5 @@
-//! Opening a store. Only one process at a time can own it, and opening it repairs any corruption.
+//! Opening a store. Only one process can own a store at a time. Any corruption is repaired when the
+//! store is opened.
 //!
 //! ```text
 //! lock ─ taken ─▶ does the owner serve? ─ yes ─▶ become its client
@@ -34,15 +35,17 @@ use crate::{
 };
 
 impl Store {
-    /// Opens the store in the directory `home`, side by side with other processes. Creates the store
+    /// Opens the store in the directory `home`, sharing it with other processes. Creates the store
     /// if it does not exist, and repairs any corruption.
     ///
-    /// This process is the owner only while it needs the store and finds no other owner. A change of
-    /// the owner causes no errors. Other processes cannot collect garbage until the store is dropped.
+    /// This process becomes the owner only if there is no other owner, and only for as long as it
+    /// needs the store. Changes of ownership are transparent to the caller. Other processes cannot
+    /// collect garbage until the store is dropped.
     ///
     /// # Errors
     ///
-    /// Returns an error if the store cannot be read or written, or if the owner runs another version.
+    /// Returns an error if the store cannot be read or written, or if the owner is running a
+    /// different version.
     pub fn join(
         home: &Path,
         observer: impl Fn(StoreEvent<'_>) + Send + Sync + 'static,
@@ -54,8 +57,9 @@ impl Store {
         Self::from_link(home, link)
     }
 
-    /// Opens the store, and owns it until it is dropped. A process that has joined the store gives
-    /// it up, and waits until the caller [serves](Self::serve) it.
+    /// Opens the store, making this process its owner until the returned value is dropped. If the
+    /// current owner has merely joined the store, it gives up ownership and waits until the caller
+    /// [serves](Self::serve) the store.
     ///
     /// # Errors
     ///
@@ -71,11 +75,12 @@ impl Store {
         Self::own(home, lock)
     }
 
-    /// Opens the store, and owns it until it is dropped. If another process serves the store,
-    /// [joins](Self::join) it instead.
+    /// Opens the store, making this process its owner until the returned value is dropped. If
+    /// another process is already serving the store, this process [joins](Self::join) as a client
+    /// instead.
     ///
-    /// If the owner does not respond, `waiting` is called with its process id. If it returns `true`,
-    /// this function waits until the store is available.
+    /// If the owner does not respond, `waiting` is called with the owner's process id. If `waiting`
+    /// returns `true`, this function waits until the store is available.
     ///
     /// # Errors
     ///
@@ -130,13 +135,14 @@ impl Store {
     }
 }
 
-/// Creates the directory of a store if it does not exist. No other user has access to it. An
-/// existing directory loses its permissions for other users.
+/// Creates the store directory, accessible only to the current user. If the directory already
+/// exists, removes any permissions granted to other users.
 ///
 /// # Errors
 ///
 /// Returns an error if the directory belongs to another user. Also returns an error if other users
-/// could have added its files, because they may have replaced machine code that builds execute.
+/// could have written the files in it. Those users may have tampered with the machine code that
+/// runs during builds.
 pub fn create_home(root: &Path) -> Result<(), OpenError> {
     create_dir(root, 0o700)?;
     let metadata = fs::metadata(root).context("read the metadata of", root)?;
@@ -154,7 +160,7 @@ pub fn create_home(root: &Path) -> Result<(), OpenError> {
     Ok(())
 }
 
-/// Returns the name of a user for messages, or the number if the name is unknown.
+/// Returns a user's name for use in messages, or the numeric id if the name is unknown.
 fn user_name(uid: u32) -> String {
     let users = fs::read_to_string("/etc/passwd").unwrap_or_default();
     let mut users = users.lines().map(|line| line.split(':').collect::<Vec<_>>());
@@ -165,7 +171,8 @@ fn user_name(uid: u32) -> String {
 /// Empties `tmp/`, unless clients may have files in it.
 fn empty_temp(home: &Home) -> Result<Vec<Notice>, DiskError> {
     let lock = FileLock::open(home.clients_lock())?;
-    // Clients that find the lock taken report a garbage collection, so take it only if necessary.
+    // Take the lock only if necessary. While it is held, clients report that garbage collection is
+    // running.
     match !disk::list(&home.tmp)?.is_empty() && lock.try_lock(Access::Exclusive)? {
         true => remove_contents(&home.tmp),
         false => Ok(Vec::new()),
@@ -261,7 +268,8 @@ pub(crate) fn recover(
     Ok((Journal::new(home.journal.clone(), id, tail), index))
 }
 
-/// Opens the index. If sled cannot open it, moves it to the quarantine and creates a new one.
+/// Opens the index. An index that sled cannot open is moved to the quarantine and replaced with a
+/// new one.
 fn open_index(
     home: &Home,
     notices: &mut Vec<Notice>,
@@ -288,7 +296,7 @@ fn fresh_index(index: Index, home: &Home) -> Result<Index, OpenError> {
     Ok(Index::open(&home.index, home.synced_mark())?)
 }
 
-/// Removes the files of the index. sled must not have them open.
+/// Removes the index files. sled must not have them open.
 pub(crate) fn discard_index(home: &Home) -> Result<(), DiskError> {
     let discarded = home.discarded_index();
     let ignore_missing = |done: io::Result<()>| match done {
@@ -299,7 +307,8 @@ pub(crate) fn discard_index(home: &Home) -> Result<(), DiskError> {
     // Rename the index first, because it must never be opened after some of its files have been
     // removed.
     ignore_missing(fs::rename(&home.index, &discarded)).context("move", &home.index)?;
-    // The caller changes the journal next. After a power failure, the old index must not be back.
+    // The caller is about to modify the journal, so the old index must not reappear after a power
+    // failure.
     sync_dir(&home.root)?;
     ignore_missing(fs::remove_dir_all(&discarded)).context("remove", &discarded)
 }

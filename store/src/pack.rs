@@ -1,5 +1,5 @@
-//! Packing, which turns a file, a symlink or a directory into an archive. The archive has exactly
-//! the same bytes as the output of `nix-store --dump` (SPEC §8).
+//! Packing, which turns a file, a symlink or a directory into an archive. The archive is
+//! byte-for-byte identical to the output of `nix-store --dump` (SPEC §8).
 //!
 //! One directory is open for each level of the tree. Each entry is opened by name relative to its
 //! directory, without following symlinks. For this reason, nothing outside the root is read, even
@@ -46,7 +46,7 @@ pub struct PackStats {
     pub bytes: u64,
 }
 
-/// The error type for packing.
+/// An error that can occur during packing.
 #[derive(Debug, thiserror::Error)]
 pub enum PackError {
     #[error(transparent)]
@@ -55,7 +55,7 @@ pub enum PackError {
     #[error("{} is a {kind}; only files, directories and symlinks can be packed", path.display())]
     Special {
         path: PathBuf,
-        /// The kind of the entry.
+        /// The kind of entry.
         kind: &'static str,
     },
     /// The length of a file changed while it was being read.
@@ -194,7 +194,7 @@ impl<W: Write> Pack<'_, W> {
             dir.entries()?.map(entry).collect()
         };
         let mut entries = list().context("list", &self.full_path(path))?;
-        // Sort by the bytes of the names, which is how `OsString` is ordered on Unix.
+        // Sort the names bytewise, which is how `OsString` is ordered on Unix.
         entries.sort_unstable_by(|(a, _), (b, _)| a.cmp(b));
         Ok(Level { dir, path_len: path.len(), entries: entries.into_iter() })
     }
@@ -270,7 +270,7 @@ impl Read for Content {
     }
 }
 
-/// Opens an entry of a directory for reading. Fails if the entry is a symlink.
+/// Opens a directory entry for reading. Fails if the entry is a symlink.
 pub(crate) fn open_in(dir: &Dir, name: impl AsRef<Path>, flags: OFlags) -> io::Result<File> {
     use cap_std::fs::OpenOptionsExt as _;
     let mut options = OpenOptions::new();
@@ -302,7 +302,7 @@ fn special_file_name(file_type: fs::FileType) -> &'static str {
     }
 }
 
-/// A writer that hashes and counts the bytes that it passes on. If only the hash is needed, `W` is
+/// A writer that hashes and counts the bytes written through it. If only the hash is needed, `W` is
 /// [`io::Sink`].
 #[derive(Debug)]
 pub struct HashingWriter<W = io::Sink> {
@@ -312,12 +312,12 @@ pub struct HashingWriter<W = io::Sink> {
 }
 
 impl<W: Write> HashingWriter<W> {
-    /// Creates a writer that passes on all bytes to `to`.
+    /// Creates a writer that forwards all bytes to `to`.
     pub fn new(to: W) -> Self {
         Self { to, hasher: blake3::Hasher::new(), size: 0 }
     }
 
-    /// Returns the inner writer, the hash of the written bytes, and their number.
+    /// Returns the inner writer, the hash of the data, and the number of bytes written.
     pub fn finish(self) -> (W, NarHash, u64) {
         (self.to, NarHash::from_bytes(*self.hasher.finalize().as_bytes()), self.size)
     }

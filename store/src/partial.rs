@@ -44,7 +44,7 @@ const SYNC_BYTES: u64 = 64 << 20;
 /// Length of the hash that follows the bitmap, in bytes.
 const HASH_BYTES: usize = 32;
 
-/// An incomplete archive. Only one `Partial` can exist for each archive at a time, but any number
+/// An incomplete archive. At any time, at most one `Partial` exists per archive, but any number
 /// of threads can write to it.
 #[derive(Debug)]
 pub struct Partial {
@@ -139,7 +139,7 @@ impl Store {
         let path = TempPath::try_from_path(part.clone()).context("find", &part)?;
         let admitted = self.add_archive_file(NamedTempFile::from_parts(file, path), Some(nar));
         // Remove the bitmap only now. If the process is killed during hashing, the bitmap is still
-        // needed. If it remains after the archive was moved, it is ignored.
+        // needed. A bitmap that remains after the archive has been moved is ignored.
         let _ = remove(&bits_path(&part));
         drop(lock);
         admitted
@@ -157,7 +157,7 @@ impl Partial {
         self.size
     }
 
-    /// Returns the numbers of the missing pieces.
+    /// Returns the indices of the missing pieces.
     pub fn missing(&self) -> BTreeSet<u64> {
         let pieces = self.lock();
         (0..message::piece_count(self.size)).filter(|piece| !pieces.contains(*piece)).collect()
@@ -168,7 +168,7 @@ impl Partial {
         self.lock().missing_count
     }
 
-    /// Writes a verified piece. Returns `true` if so much data has been written that the caller
+    /// Writes a verified piece. Returns `true` if enough data has been written that the caller
     /// should call [`Partial::sync`].
     ///
     /// # Errors
@@ -245,8 +245,9 @@ impl Pieces {
     }
 }
 
-/// Opens a file as soon as no other thread or process has it open. Otherwise, the file could be
-/// truncated while another thread hashes its mapping, which would kill the process (mmap(2)).
+/// Opens a file, waiting until no other thread or process has it open. Without exclusive access,
+/// the file could be truncated while another thread is hashing the mapped contents, which would
+/// kill the process (mmap(2)).
 fn open_exclusive(part: &Path) -> Result<File, DiskError> {
     loop {
         let mut options = OpenOptions::new();
@@ -260,7 +261,7 @@ fn open_exclusive(part: &Path) -> Result<File, DiskError> {
     }
 }
 
-/// Returns `true` if the open file can still be found under the path `name`.
+/// Returns `true` if the path `name` still refers to the open file.
 fn is_named(file: &File, name: &Path) -> Result<bool, DiskError> {
     let file = file.metadata().context("read the metadata of", name)?;
     Ok(fs::metadata(name).is_ok_and(|named| (named.dev(), named.ino()) == (file.dev(), file.ino())))
@@ -361,7 +362,8 @@ mod tests {
         store.add_partial_archive(partial).unwrap();
     }
 
-    /// Truncating the file during hashing would kill this process, which has mapped the file.
+    /// Checks that an archive cannot be reopened while it is being hashed. The file is
+    /// memory-mapped, so truncating it would kill this process.
     #[test]
     fn archive_cannot_be_reopened_while_hashed() {
         let home = tempfile::tempdir().unwrap();
@@ -387,8 +389,8 @@ mod tests {
         assert_eq!(files(&store), 0);
     }
 
-    /// Garbage collection does not remove an open file. Otherwise, its name could refer to a
-    /// different file by the time the archive is added.
+    /// Checks that garbage collection does not remove an open file. If it did, the file's name
+    /// could refer to a different file by the time the archive is added.
     #[test]
     fn open_partial_archive_survives_gc() {
         let home = tempfile::tempdir().unwrap();
@@ -416,7 +418,8 @@ mod tests {
         assert_eq!(files(&store), 0);
     }
 
-    /// The kernel discards data that it could not write, and reports this only once.
+    /// Checks that unsynced pieces count as missing after a failed sync. The kernel discards data
+    /// that it could not write, and reports the failure only once.
     #[test]
     fn pieces_after_failed_sync_are_missing() {
         let home = tempfile::tempdir().unwrap();
@@ -436,7 +439,7 @@ mod tests {
         assert_eq!(open(&store, &bytes).missing(), BTreeSet::from([1, 2]));
     }
 
-    /// Lost data is detected before the archive is added.
+    /// Checks that data loss is detected before the archive is added.
     #[test]
     fn damaged_partial_archive_is_refused() {
         let home = tempfile::tempdir().unwrap();

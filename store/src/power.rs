@@ -1,15 +1,16 @@
 //! Simulated power failures. The disk keeps everything that was synced, and an arbitrary part of
 //! everything else.
 //!
-//! Every sync by the store goes through `disk.rs`, which calls this module before and after it.
-//! This module therefore knows which bytes in each file and which names in each directory are
-//! durable. A file survives only if both its content and all directories above it have been synced.
+//! Every sync that the store performs goes through `disk.rs`, which calls this module before and
+//! after syncing. This module therefore knows which bytes in each file and which names in each
+//! directory are durable. A file survives only if both its content and all directories above it
+//! have been synced.
 //!
 //! A power failure is simulated before and after every sync. The durable data is copied to another
 //! directory. Data that was written but not synced is lost, truncated or replaced with zeros. Then
 //! the machine reboots, and the store must open with all acknowledged data intact.
 //!
-//! File removals that were not synced are undone. This module does not observe the syncs of sled.
+//! File removals that were not synced are undone. This module does not observe sled's syncs.
 //! Instead, it simulates three states of the index after a power failure: complete, missing, or
 //! with some pages reverted to an earlier version.
 
@@ -74,8 +75,8 @@ pub(crate) fn on_directory_sync(path: &Path, synced: bool) {
     });
 }
 
-/// Calls `then` with the simulated disk. Meanwhile, the disk is not in `DISK`, so the syncs of the
-/// rebooted store do not cause further power failures.
+/// Calls `then` with the simulated disk. The disk is taken out of `DISK` during the call, so the
+/// rebooted store's syncs do not cause additional power failures.
 fn with_disk(then: impl FnOnce(&mut Disk)) {
     let Some(mut disk) = DISK.take() else { return };
     then(&mut disk);
@@ -98,7 +99,7 @@ struct Disk {
     home: PathBuf,
     files: HashMap<u64, Vec<u8>>,
     directories: HashMap<u64, Names>,
-    /// The files of the index at the time when it was last closed, and therefore synced.
+    /// The index files as they were when the index was last closed, and therefore synced.
     index: HashMap<PathBuf, Vec<u8>>,
     acknowledged: Vec<u32>,
     random: u64,

@@ -1,5 +1,5 @@
-//! The results of the store's functions, and the options of garbage collection. The owner returns
-//! them, and sends them to its clients.
+//! Result types for store operations, and garbage collection options. The owner returns these
+//! results to local callers and sends them to its clients.
 
 use std::{
     collections::BTreeSet,
@@ -57,19 +57,19 @@ pub struct GcOptions {
 pub struct GcReport {
     /// The removed archives, oldest first.
     pub nars: Vec<ArchiveInfo>,
-    /// Total length of these archives, in bytes.
+    /// Total length of the removed archives, in bytes.
     pub nar_bytes: u64,
-    /// Removed logs of actions that have no outputs left in the store.
+    /// The logs that were removed because their actions have no outputs left in the store.
     pub logs: Area,
-    /// Removed compiled modules, which had not been used for some time.
+    /// The compiled modules that were removed because they had not been used for some time.
     pub modules: Area,
-    /// Removed temporary files and incomplete archives.
+    /// The temporary files and incomplete archives that were removed.
     pub temp: Area,
     /// The remaining archives.
     pub kept: Area,
 }
 
-/// The hash, the length and the age of a stored archive.
+/// The hash, length and age of a stored archive.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ArchiveInfo {
     pub hash: NarHash,

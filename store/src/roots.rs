@@ -1,12 +1,13 @@
-//! Directories that protect archives from garbage collection while they exist.
+//! Directories that protect archives from garbage collection. The protection lasts for as long as
+//! the directory exists.
 //!
 //! ```text
 //! profile/lock           locked while the directories are changed or listed
 //! profile/NAME/nar:…     an empty file for each protected archive
 //! ```
 //!
-//! Unlike a pin, such a directory can be created without opening the store, and in one atomic step
-//! with the other files in it.
+//! Unlike a pin, such a directory can be created without opening the store. The directory can also
+//! be created atomically, together with any other files it contains.
 
 use std::{
     collections::BTreeSet,
@@ -23,12 +24,13 @@ use crate::{
     home::Home,
 };
 
-/// Returns the directory that contains the protecting directories of the store `home`.
+/// Returns the parent of all directories that protect archives in the store at `home`.
 pub fn directory(home: &Path) -> PathBuf {
     home.join("profile")
 }
 
-/// Waits for the lock on [`directory`]. The caller must not wait for the store while it has the lock.
+/// Locks [`directory`], blocking until the lock is available. The caller must not wait for the
+/// store while holding this lock.
 pub fn lock(home: &Path) -> Result<File, DiskError> {
     disk::create_dir(&directory(home), 0o700)?;
     let path = directory(home).join("lock");
@@ -37,7 +39,8 @@ pub fn lock(home: &Path) -> Result<File, DiskError> {
     Ok(file)
 }
 
-/// Lets a directory protect an archive. The caller must sync the directory.
+/// Protects an archive from garbage collection by creating a marker file in `directory`. The caller
+/// must sync the directory afterwards.
 pub fn protect(directory: &Path, nar: &NarHash) -> io::Result<()> {
     File::create(directory.join(nar.to_string())).map(drop)
 }
@@ -47,7 +50,7 @@ pub fn archive_path(home: &Path, nar: &NarHash) -> PathBuf {
     Home::new(home).nar(nar)
 }
 
-/// Returns the directory of the compiled modules.
+/// Returns the directory that holds compiled modules.
 pub fn modules_path(home: &Path) -> PathBuf {
     Home::new(home).modules
 }

@@ -1,11 +1,12 @@
-//! Serves the journal and the index to other processes of the same user (docs/internals.md).
+//! Serves the journal and the index to other processes running as the same user
+//! (docs/internals.md).
 //!
 //! ```text
 //! accept ─▶ thread ─▶ check user ─▶ Hello ─▶ Greeting ─▶ requests
 //! ```
 //!
-//! A response is complete before its first byte is sent, so no lock is held while a slow client
-//! reads it. Requests are decoded strictly, and signatures are verified again. A client that
+//! Each response is fully assembled before its first byte is sent, so no lock is held while a slow
+//! client reads it. Requests are decoded strictly, and signatures are verified again. A client that
 //! violates the protocol is disconnected. If a well-formed request cannot be carried out, the
 //! response is an error.
 //!
@@ -50,7 +51,7 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(2);
 /// before accepting connections again after running out of file descriptors or threads.
 const RETRY_INTERVAL: Duration = Duration::from_millis(5);
 
-/// The error type for serving a store.
+/// An error that can occur while serving a store.
 #[derive(Debug, thiserror::Error)]
 pub enum ServeError {
     /// This process is itself a client of the store.
@@ -74,19 +75,20 @@ pub struct Service {
 }
 
 impl Store {
-    /// Serves this store to other processes of the same user until the returned [`Service`] is
-    /// dropped. These processes become clients when they open the store.
+    /// Serves this store to other processes running as the same user until the returned [`Service`]
+    /// is dropped. These processes become clients when they open the store.
     ///
     /// # Errors
     ///
     /// Returns an error if this process is itself a client, if it already serves the store, or if
-    /// the socket cannot be created. Other processes then have to wait until this one closes the
-    /// store.
+    /// the socket cannot be created. Other processes then have to wait until this process closes
+    /// the store.
     pub fn serve(self: &Arc<Self>) -> Result<Service, ServeError> {
         self.serve_as(false)
     }
 
-    /// Serves the store. If `can_release` is set, the caller must close it when a node asks for it.
+    /// Serves the store. If `can_release` is set, the caller must close the store when a node asks
+    /// to take over.
     pub(crate) fn serve_as(self: &Arc<Self>, can_release: bool) -> Result<Service, ServeError> {
         let Backend::Local(local) = &self.backend else { return Err(ServeError::Client) };
         if !local.connections.begin_serving(can_release) {
@@ -101,8 +103,8 @@ impl Store {
 
     fn start(self: &Arc<Self>) -> Result<Service, ServeError> {
         let socket = self.home.socket();
-        // If a socket already exists, it belongs to a dead process, because this process holds the
-        // lock.
+        // The current process holds the lock, so any existing socket must have been left by
+        // a dead process.
         let (listener, name) = socket::listen(&socket)?;
         let (wake, stop_signal) = UnixStream::pair().context("create a socket next to", &socket)?;
         let store = self.clone();
@@ -122,7 +124,7 @@ impl Store {
 impl Drop for Service {
     fn drop(&mut self) {
         let Backend::Local(local) = &self.store.backend else { return };
-        // Remove the name first, so that no new clients can connect.
+        // Unlink the socket first, so that no new clients can connect.
         drop(self.name.take());
         drop(self.wake.take());
         let threads =
@@ -132,8 +134,8 @@ impl Drop for Service {
         while threads.iter().any(|thread| !thread.is_finished()) && Instant::now() < end {
             std::thread::sleep(RETRY_INTERVAL);
         }
-        // Threads that have not finished are rebuilding the index or verifying the store. They end
-        // when they are done, or when the process exits.
+        // Threads that have not finished are rebuilding the index or verifying the store. They keep
+        // running until they finish or the process exits.
         threads.into_iter().filter(JoinHandle::is_finished).for_each(|thread| _ = thread.join());
         local.connections.end_serving();
     }
@@ -166,8 +168,8 @@ fn accept(
     }
 }
 
-/// Starts a thread for a connection. Closes the connection if there are too many, or if the thread
-/// cannot be started.
+/// Starts a thread for a connection. Closes the connection if the client limit has been reached, or
+/// if the thread cannot be started.
 fn start_client(store: &Arc<Store>, stream: UnixStream) -> Option<JoinHandle<()>> {
     let Backend::Local(local) = &store.backend else { return None };
     let Some(id) = local.connections.add(&stream).ok()? else {
@@ -182,7 +184,7 @@ fn start_client(store: &Arc<Store>, stream: UnixStream) -> Option<JoinHandle<()>
     std::thread::Builder::new().name("store client".into()).spawn(client).ok()
 }
 
-/// Removes a connection from the list when its thread ends, even after a panic.
+/// Removes a connection from the list when the connection's thread exits, even after a panic.
 struct ConnectionGuard {
     store: Arc<Store>,
     id: u64,
@@ -196,7 +198,7 @@ impl Drop for ConnectionGuard {
     }
 }
 
-/// Serves a client. Returns `None` when the connection ends.
+/// Serves a client. Returns `None` when the connection is closed.
 fn serve(store: &Store, stream: &UnixStream) -> Option<()> {
     if !is_ours(stream) {
         return greet(stream, Err(ConnectError::User));
@@ -392,7 +394,7 @@ fn signed(payload: &[u8], origin: Origin) -> Result<Signed, ErrorResponse> {
     }
 }
 
-/// The error for evidence that is not a statement although a statement is required.
+/// The error returned when a statement is required but other evidence is supplied.
 #[derive(Debug, thiserror::Error)]
 #[error("not a statement")]
 struct NotAStatement;

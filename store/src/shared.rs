@@ -1,8 +1,9 @@
-//! Marks for the actions and archives that other nodes may see. Everything else is private.
+//! The marks that record which actions and archives other nodes may see. Everything else is
+//! private.
 //!
-//! The directory `shared/` contains an empty file for each of them, named by its id. The marks are
-//! files, and not facts, because a node checks one for every piece that it sends. They are never
-//! removed: data that others already have cannot become private again.
+//! The directory `shared/` contains an empty file for each shared item, named by its id. The marks
+//! are files rather than facts, because a node has to check a mark for every piece that it sends.
+//! Marks are never removed: data that others already have cannot become private again.
 
 use std::{
     fs::{File, OpenOptions},
@@ -27,7 +28,7 @@ impl Store {
     ) -> Result<(), DiskError> {
         let dir = &self.home.shared;
         let mut is_changed = false;
-        // The mark of the action comes last, so that its archives are shared if the action is.
+        // Mark the action last, so that it is never shared without its archives.
         for id in nars.into_iter().map(NarHash::to_string).chain(action.map(ActionId::to_string)) {
             let path = dir.join(id);
             match OpenOptions::new().write(true).create_new(true).open(&path) {
@@ -43,13 +44,14 @@ impl Store {
         self.home.shared.join(id.to_string()).exists()
     }
 
-    /// Returns `true` if other nodes may download an archive. The archive may be missing.
+    /// Returns `true` if other nodes may download an archive. This does not imply that the archive
+    /// is in the store.
     pub fn is_shared_nar(&self, hash: &NarHash) -> bool {
         self.home.shared.join(hash.to_string()).exists()
     }
 }
 
-/// Returns the number of shared actions of the store in `home`, which need not be open.
+/// Returns the number of shared actions in the store at `home`. The store does not need to be open.
 pub fn count_shared_actions(home: &Path) -> Result<usize, DiskError> {
     let marks = disk::list(&Home::new(home).shared)?;
     let is_action = |mark: &std::fs::DirEntry| {

@@ -1,6 +1,6 @@
 //! The latest signed head of each feed (SPEC §10.8).
 //!
-//! A head is replaced every hour, so it has a file of its own instead of a record in the journal.
+//! A head is replaced every hour, so it is stored in a separate file rather than in the journal.
 //! The file contains the evidence item, followed by its CRC-32C.
 
 use std::{
@@ -20,7 +20,7 @@ use crate::{
     home::Home,
 };
 
-/// Maximum size of a file in bytes.
+/// Maximum size of a signed head's file, in bytes.
 const FILE_BYTES_MAX: u64 = 256;
 
 fn path(home: &Home, attester: &AttesterKey) -> PathBuf {

@@ -1,4 +1,4 @@
-//! Unix sockets that only one user can access, at paths of any length.
+//! Unix sockets that only one user can access. Socket paths can be of any length.
 
 use std::{
     fs::{self, File, Permissions},
@@ -25,7 +25,7 @@ pub struct SocketName(PathBuf);
 
 impl Drop for SocketName {
     fn drop(&mut self) {
-        // Ignore errors. If the name remains, connections to it fail.
+        // Ignore errors. If the socket file remains, attempts to connect to it simply fail.
         let _ = fs::remove_file(&self.0);
     }
 }
@@ -65,7 +65,7 @@ pub fn connect(path: &Path) -> io::Result<UnixStream> {
 }
 
 /// Returns a path to the socket that is short enough for `bind` and `connect`. If the original path
-/// is too long, the result goes through a file descriptor of the parent directory. The returned
+/// is too long, the result goes through a file descriptor for the parent directory. The returned
 /// directory must stay open while the path is in use.
 fn short_path(socket: &Path) -> io::Result<(PathBuf, Option<File>)> {
     if socket.as_os_str().len() < SOCKET_PATH_BYTES_MAX {

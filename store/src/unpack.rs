@@ -1,9 +1,9 @@
 //! Unpacking, which turns an archive into a file, a symlink or a directory.
 //!
-//! Every entry is created in a directory that was itself just created and is held open. Its name
-//! was checked when the archive was read. Existing entries are never replaced, and symlinks are not
-//! followed. For this reason, nothing outside the target is changed. This prevents bugs such as
-//! CVE-2024-45593 in Nix.
+//! Every entry is created in a directory that was itself just created and is held open. The entry's
+//! name was checked when the archive was read. Existing entries are never replaced, and symlinks
+//! are not followed. As a result, nothing outside the target is changed. This prevents bugs
+//! such as CVE-2024-45593 in Nix.
 
 use std::{
     ffi::OsStr,
@@ -35,13 +35,14 @@ pub struct UnpackStats {
     pub bytes: u64,
 }
 
-/// The error type for unpacking. Entries that were created before the error are not removed.
+/// An error that can occur during unpacking. Entries that were created before the error are not
+/// removed.
 #[derive(Debug, thiserror::Error)]
 pub enum UnpackError {
     /// The target already exists.
     #[error("{} already exists", path.display())]
     Exists { path: PathBuf },
-    /// The path of the target does not end in a file name.
+    /// The target path does not end in a file name.
     #[error("the path {} does not end in a file name", path.display())]
     NoName { path: PathBuf },
     /// The archive contains two names that this file system treats as equal, for example because it
@@ -67,7 +68,7 @@ impl Archive {
 /// `index` is the index of `bytes`. Executable files get mode 0755, other files 0644 and
 /// directories 0755, as restricted by the umask. Nothing is synced.
 pub fn unpack(bytes: &[u8], index: &Index, to: &Path) -> Result<UnpackStats, UnpackError> {
-    // `Path` ignores a dot at the end, but `o/.` is not a name for a new file.
+    // `Path` ignores a trailing `.` component, but `o/.` is not a valid name for a new file.
     let mut parts = to.as_os_str().as_bytes().rsplit(|byte| *byte == b'/');
     let ends_in_dot = parts.find(|part| !part.is_empty()) == Some(b".");
     let name = to.file_name().filter(|_| !ends_in_dot);

@@ -15,7 +15,7 @@ pub struct Usage {
     pub temp: Area,
     /// Incomplete archives.
     pub partial: Area,
-    /// Feeds of unknown keys, which a node passes on.
+    /// Feeds of unknown keys, which a node relays.
     pub unknown_feeds: Area,
     /// Corrupted files that were moved aside for inspection.
     pub quarantine: Area,

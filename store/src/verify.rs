@@ -1,5 +1,5 @@
-//! Verification, which reads the whole store again, compares its parts with each other, and repairs
-//! them on request.
+//! Verification, which rereads the whole store, cross-checks its parts, and repairs them on
+//! request.
 //!
 //! ```text
 //! cas/       every archive is hashed and decoded again
@@ -40,7 +40,7 @@ impl Store {
     /// far and the total length of all archives.
     ///
     /// If `repair` is set, corrupted archives and foreign files are moved to the quarantine.
-    /// Corrupted segments of the journal are rewritten from their intact records, and an index that
+    /// Corrupted journal segments are rewritten from their intact records, and an index that
     /// does not match the journal is rebuilt. No facts can be recorded while the journal is being
     /// verified.
     ///
@@ -139,8 +139,8 @@ impl LocalBackend {
                 Ok(())
             }
             Err(e) => {
-                // The last segment may have been replaced with a repaired one, so nothing may be
-                // written to the old file.
+                // The last segment may have been replaced with a repaired one, so prevent any more
+                // writes to the old file.
                 journal.refuse_writes(io::Error::other("a repair of the journal failed"));
                 Err(e)
             }
@@ -252,7 +252,7 @@ fn is_indexed(index: &Index, record: &JournalRecord) -> Result<bool, IndexError>
             let mut found = index.statement(attester, *seq)? == Some(record.at);
             if let Some((action, outcome)) = *claim {
                 // Detects disputed actions that are missing from the index. Actions that are
-                // wrongly marked as disputed are detected when the entries of the index are
+                // wrongly marked as disputed are detected when the index entries are
                 // checked.
                 let before = index.claim_and_previous(&Claim { action, at: record.at, outcome })?;
                 found &= before.is_some();
@@ -274,7 +274,7 @@ fn contradict(claims: &[Claim]) -> bool {
 }
 
 /// Reads and checks an archive. The file is read rather than mapped for hashing, so that a bad
-/// sector causes an error and not a crash.
+/// sector causes an error instead of a crash.
 pub(crate) fn check_archive(
     hash: &NarHash,
     path: &Path,

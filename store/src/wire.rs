@@ -6,10 +6,10 @@
 //! owner     Greeting, then for each request frames of [more, Response]; `more` is false in the last one
 //! ```
 //!
-//! Both processes belong to the same user. Nevertheless, all input is limited in length and decoded
-//! strictly, because the other process may run a different version, or may be crashing. Signed data
-//! is sent as bytes, and the receiver decides whether to verify the signatures. Secret keys are
-//! never sent.
+//! Both processes run as the same user. Nevertheless, all input is limited in length and decoded
+//! strictly, because the other process may be running a different version, or may be crashing.
+//! Signed data is sent as bytes, and the receiver decides whether to verify the signatures. Secret
+//! keys are never sent.
 
 use std::{
     ffi::OsStr,
@@ -38,7 +38,7 @@ use crate::{
     journal::Location,
 };
 
-/// Version of the protocol. It must be increased whenever the messages below or the encoding of
+/// Version of the protocol. It must be incremented whenever the messages below or the encoding of
 /// facts change.
 pub(crate) const VERSION: u32 = 3;
 
@@ -46,8 +46,8 @@ pub(crate) const VERSION: u32 = 3;
 /// shorter items.
 pub(crate) const FRAME_BYTES_MAX: usize = (2 << 20) + FACT_BYTES_MAX;
 
-/// Length at which a frame counts as full, in bytes. The item that reaches this length is still
-/// added to the frame.
+/// Length at which a frame counts as full, in bytes. The item that brings the frame to or past this
+/// length is still included.
 pub(crate) const FRAME_FULL_BYTES: usize = 1 << 20;
 
 /// Size of the buffer that is allocated before the content of a frame arrives, in bytes.
@@ -98,7 +98,8 @@ pub(crate) enum Request {
     Unpin(String),
     /// Encoded evidence.
     Ingest(Vec<Payload>),
-    /// Encoded statements, which are appended as far as they continue their feed.
+    /// Encoded statements, which are appended in order. Appending stops at the first statement that
+    /// does not continue its feed.
     AppendStatements(Vec<Payload>),
     /// The last statement of a feed.
     LastStatement(AttesterKey),
@@ -110,7 +111,7 @@ pub(crate) enum Request {
     AttestedActions,
     DisputedActions,
     KeyEvidence(AttesterKey),
-    /// Asks the owner to close the store. The response is `false` if it will not.
+    /// Asks the owner to close the store. The response is `false` if the owner declines.
     Release,
     Verify {
         repair: bool,
@@ -143,7 +144,7 @@ pub(crate) struct Part {
     pub(crate) response: Response,
 }
 
-/// The error type for receiving frames.
+/// An error that can occur while receiving a frame.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum FrameError {
     #[error("the connection failed")]
@@ -166,8 +167,8 @@ pub(crate) fn send(mut to: impl io::Write, frame: &[u8]) -> io::Result<()> {
     to.write_all(frame)
 }
 
-/// Receives a frame of at most `limit` bytes. Memory is allocated as the bytes arrive, and not
-/// according to the declared length.
+/// Receives a frame of at most `limit` bytes. Memory is allocated as the bytes arrive, not up front
+/// from the declared length.
 pub(crate) fn receive<T>(mut from: impl Read, limit: usize) -> Result<T, FrameError>
 where
     T: for<'b> Decode<'b, ()> + Encode<()>,

@@ -1,4 +1,4 @@
-//! Tests that bundles are either imported completely, or rejected with an error.
+//! Tests that bundles are imported, and that damaged ones cause an error.
 
 mod support;
 
@@ -77,7 +77,7 @@ fn empty_bundle_and_single_archive_are_imported() {
     assert!(store.contains(&NarHash::from_archive(&plain)));
 }
 
-/// No matter which bit is flipped, nothing is added that does not match its hash.
+/// Checks that all imported data matches its hash, no matter which bit in the bundle is flipped.
 #[test]
 fn damaged_bundle_adds_no_wrong_data() {
     let (bytes, nars, actions) = bundle();
@@ -101,7 +101,7 @@ fn damaged_bundle_adds_no_wrong_data() {
 
 type Files<'a> = &'a [(&'a str, &'a [u8])];
 
-/// Creates a bundle from directories, each of which has a name and files.
+/// Creates a bundle from directories, each given as a name and a list of files.
 fn handmade(parts: &[(&str, Files<'_>)]) -> Vec<u8> {
     let mut writer = Writer::new(Vec::new());
     writer.directory().unwrap();

@@ -1,5 +1,5 @@
-//! Tests with killed processes and full disks. Acknowledged data survives, and no manual repair is
-//! needed.
+//! Tests that acknowledged data survives killed processes and full disks, and that no manual repair
+//! is needed.
 
 mod support;
 
@@ -106,8 +106,8 @@ fn acknowledged_data_survives_kills() {
 #[test]
 fn child_with_a_full_disk() {
     let Some(home) = home() else { return };
-    // Reserve some disk space, which is freed later by removing these files. It must be large
-    // enough for sled, which allocates 512 KiB at a time.
+    // Reserve some disk space, which is freed later by removing these files. The reserve must be
+    // large enough for sled, which allocates 512 KiB at a time.
     let ballast = home.join("ballast");
     fs::create_dir(&ballast).unwrap();
     for n in 0..4 {
@@ -116,7 +116,7 @@ fn child_with_a_full_disk() {
     let store = Store::open(&home.join("store"), |_| false).unwrap();
     let mut done = Vec::new();
     let mut full = [0, 0];
-    // Add archives until the disk is full. Then record facts until no more of them fit.
+    // Add archives until the disk is full. Then record facts until no more fit.
     for n in 0..BUILDS_PER_CHILD_MAX {
         let bytes = archive(&n.to_le_bytes().repeat(5000));
         match store.add_archive(&bytes[..], None, u64::MAX) {
@@ -143,8 +143,8 @@ fn child_with_a_full_disk() {
                 assert!(e.is_full() && e.path.ends_with("journal/00000001.log"), "{e:?}");
                 break;
             }
-            // The fact was written to the journal, but sled failed. It will be found after the
-            // store is reopened.
+            // The fact was written to the journal, but sled failed. The fact will be found after
+            // the store is reopened.
             Err(RecordError::Unindexed(_)) => {
                 done.push(n);
                 full[1] += 1;

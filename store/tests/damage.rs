@@ -30,7 +30,7 @@ fn filled() -> tempfile::TempDir {
     }
     store.pin("all", &BTreeSet::from([NarHash::from_bytes([1; 32])])).unwrap();
     drop(store);
-    // sled writes a snapshot when it opens a database that has grown since the last one.
+    // sled writes a snapshot when it opens a database that has grown since the last snapshot.
     drop(open(&home));
     home
 }
@@ -85,8 +85,8 @@ fn frames(bytes: &[u8]) -> Vec<usize> {
     starts
 }
 
-/// The journal ends in the middle of a record. Every possible length within the last three records
-/// is tested.
+/// Checks recovery from a journal that ends in the middle of a record. Every possible length within
+/// the last three records is tested.
 #[test]
 fn incomplete_record_is_cut_off() {
     let home = filled();
@@ -99,7 +99,7 @@ fn incomplete_record_is_cut_off() {
         fs::create_dir(home.path().join("journal")).unwrap();
         fs::write(segment(home.path()), &bytes[..cut]).unwrap();
         let whole = frames.iter().rposition(|start| *start <= cut).unwrap();
-        // The first frame is the header of the segment.
+        // The first frame is the segment header.
         let actions = (whole as u32) / 2;
         let builds = (whole as u32 - 1) / 2;
         let store = reopen(home.path());
@@ -119,7 +119,7 @@ fn incomplete_record_is_cut_off() {
     }
 }
 
-/// The journal has lost acknowledged records, so the index refers to records that no longer exist.
+/// Checks that the index is rebuilt if it refers to acknowledged records that the journal has lost.
 #[test]
 fn index_ahead_of_journal_is_rebuilt() {
     let home = filled();
@@ -137,7 +137,7 @@ fn index_ahead_of_journal_is_rebuilt() {
     }
 }
 
-/// A bit is flipped somewhere in the journal, and there is no index. Only one record is lost, and
+/// Flips a bit in a journal that has no index. Checks that only one record is lost, and that
 /// the corrupted segment is copied to the quarantine.
 #[test]
 fn flipped_bit_without_index_loses_one_record() {
@@ -172,8 +172,8 @@ fn flipped_bit_without_index_loses_one_record() {
     }
 }
 
-/// The journal is damaged while the store is open. Forgetting an attester rewrites the journal, and
-/// reports the damage.
+/// Damages the journal while the store is open. Checks that forgetting an attester rewrites the
+/// journal and reports the damage.
 #[test]
 fn forgetting_reports_damage() {
     let home = filled();
@@ -190,8 +190,8 @@ fn forgetting_reports_damage() {
     assert_eq!(store.forget(&attester).unwrap(), []);
 }
 
-/// A bit is flipped somewhere in the journal, and the index is intact. Lookups never return wrong
-/// facts. Verification detects the corruption and repairs it on request.
+/// Flips a bit in the journal, leaving the index intact. Checks that lookups never return wrong
+/// facts, and that verification detects the corruption and repairs it on request.
 #[test]
 fn flipped_bit_with_index_is_repaired() {
     let home = filled();
@@ -230,7 +230,7 @@ fn flipped_bit_with_index_is_repaired() {
     }
 }
 
-/// Any corruption of the index is repaired automatically, and no facts are lost.
+/// Checks that any index corruption is repaired automatically, and that no facts are lost.
 #[test]
 fn damaged_index_is_rebuilt() {
     let home = filled();
@@ -284,7 +284,7 @@ fn damaged_index_is_rebuilt() {
     }
 }
 
-/// Files of the index are corrupted at random.
+/// Checks that the store recovers from random corruption of the index files.
 #[test]
 fn randomly_damaged_index_is_repaired() {
     let home = filled();
@@ -419,7 +419,7 @@ fn progress_reaches_the_total() {
     assert_eq!(seen[5].0, seen[5].1);
 }
 
-/// A killed process has left files in `tmp/`.
+/// Checks that any files a killed process leaves in `tmp/` are removed.
 #[test]
 fn leftover_temporary_files_are_removed() {
     let home = tempfile::tempdir().unwrap();
@@ -433,7 +433,8 @@ fn leftover_temporary_files_are_removed() {
     assert!(Path::new("/etc/passwd").exists());
 }
 
-/// The journal spans several segments. All facts are found, with and without the index.
+/// Checks that all facts in a multi-segment journal can be found, with or without an existing
+/// index.
 #[test]
 fn facts_in_all_segments_are_found() {
     let home = tempfile::tempdir().unwrap();

@@ -1,4 +1,4 @@
-//! Tests that recorded facts are found, even after the store has been reopened.
+//! Checks that facts can be looked up once recorded, even after the store has been reopened.
 
 mod support;
 
@@ -107,7 +107,7 @@ fn second_owner_has_to_wait() {
     waiter.join().unwrap().unwrap();
 }
 
-/// Several threads record facts at the same time, and all facts are found.
+/// Checks that no facts are lost when several threads record them concurrently.
 #[test]
 fn concurrently_recorded_facts_are_found() {
     let home = tempfile::tempdir().unwrap();

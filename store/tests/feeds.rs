@@ -49,7 +49,8 @@ fn read_feed(store: &Store, n: u8) -> Vec<Signed> {
     store.statements(&attester(n), 0).collect::<Result<_, _>>().unwrap()
 }
 
-/// Statements are found by feed and by action, even after the index was rebuilt.
+/// Checks that statements can be looked up by feed and by action, even after the index has been
+/// rebuilt.
 #[test]
 fn appended_statements_are_found() {
     let home = tempfile::tempdir().unwrap();
@@ -88,7 +89,7 @@ fn appended_statements_are_found() {
 }
 
 /// Claims contradict each other if they name different outputs or failures, whether they are added
-/// in one batch or in several. Different execution proofs do not matter.
+/// in one batch or in several. Differing execution proofs are not a contradiction.
 #[test]
 fn contradicting_claims_are_disputes() {
     let home = tempfile::tempdir().unwrap();
@@ -124,7 +125,8 @@ fn contradicting_claims_are_disputes() {
     check(&Store::open(home.path(), |_| false).unwrap());
 }
 
-/// All claims are found, regardless of how many there are and in which order they were added.
+/// Checks that all claims can be found, regardless of how many there are and in which order they
+/// were added.
 #[test]
 fn many_claims_are_found() {
     let home = tempfile::tempdir().unwrap();
@@ -175,15 +177,15 @@ fn statements_after_gap_are_refused() {
     assert_eq!(keep(0), Kept::New);
     assert_eq!(keep(0), Kept::Known);
     assert_eq!(keep(3), Kept::Refused(FeedError::Gap { seq: 3, len: 1 }));
-    // If they are added in one batch and in order, all of them are accepted.
+    // The same statements are all accepted when they are added in order, in a single batch.
     let all = store.ingest(statements.iter().cloned().map(Evidence::Statement)).unwrap();
     assert_eq!(all, [Kept::Known, Kept::New, Kept::New, Kept::New, Kept::New]);
     assert_eq!(read_feed(&store, 1), statements);
     assert_eq!(store.statements(&attester(1), 3).count(), 2);
 }
 
-/// Two statements with the same sequence number are stored as a proof. The feed keeps the first
-/// one.
+/// Two statements with the same sequence number are stored as a proof of equivocation. The feed
+/// keeps the first statement.
 #[test]
 fn contradicting_statements_are_kept_as_proof() {
     let home = tempfile::tempdir().unwrap();
@@ -220,7 +222,7 @@ fn contradicting_statements_are_kept_as_proof() {
     assert!(store.verify(false, |_, _| {}).unwrap().is_clean());
 }
 
-/// A revocation is added only if it takes effect earlier than the known one.
+/// A revocation is added only if it takes effect earlier than the revocation already in the store.
 #[test]
 fn only_earlier_revocation_is_added() {
     let home = tempfile::tempdir().unwrap();
@@ -257,7 +259,8 @@ fn one_revocation_per_key_is_kept() {
     assert!(store.verify(false, |_, _| {}).unwrap().is_clean());
 }
 
-/// Forgetting an attester frees its disk space, and keeps everything else.
+/// Checks that forgetting an attester frees the disk space used by its feed and leaves all other
+/// data intact.
 #[test]
 fn forgotten_feed_frees_its_space() {
     let home = tempfile::tempdir().unwrap();
@@ -283,7 +286,7 @@ fn forgotten_feed_frees_its_space() {
     assert!(store.verify(false, |_, _| {}).unwrap().is_clean());
 }
 
-/// Several threads append to one feed. No sequence number is used twice.
+/// Checks that no sequence number is used twice when several threads append to the same feed.
 #[test]
 fn concurrent_appends_keep_feed_valid() {
     let home = tempfile::tempdir().unwrap();

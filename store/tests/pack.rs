@@ -61,7 +61,7 @@ fn odd_tree(root: &Path) {
     fs::create_dir(root).unwrap();
     for (n, name) in names.iter().enumerate() {
         let path = root.join(OsStr::from_bytes(name));
-        // The lengths of the files are chosen so that every amount of padding occurs.
+        // The file lengths are chosen so that every amount of padding occurs.
         fs::write(&path, vec![n as u8; n * 3]).unwrap();
     }
     fs::write(root.join("empty"), b"").unwrap();
@@ -190,8 +190,8 @@ fn packing_errors_name_the_path() {
     assert!(matches!(error_of(&root), PackError::Rule { path, .. } if path == deep.join("x")));
 }
 
-/// Files in `/proc` have length 0 but are not empty, so they behave like files that grow while they
-/// are read.
+/// Files in `/proc` report a length of 0 but are not empty, so they behave like files that grow
+/// while being read.
 #[test]
 fn changed_file_is_refused() {
     let path = Path::new("/proc/self/status");

@@ -104,7 +104,7 @@ fn unused_logs_and_modules_are_removed() {
     let report = store.gc(&GcOptions::default()).unwrap();
     assert_eq!((report.logs.files, report.modules.files), (2, 1));
     assert_eq!(report.bytes(), report.nar_bytes + 12 + 5);
-    // The logs of the removed output and of the failed build are removed.
+    // The logs for the collected output and for the failed build are deleted.
     assert_eq!(actions.map(|a| store.log_path(&a.id()).exists()), [true, false, false, true]);
     assert!(store.modules_dir().join("used").exists());
     assert!(!store.modules_dir().join("unused").exists());

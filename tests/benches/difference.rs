@@ -1,5 +1,5 @@
-//! Measures how long it takes to compare two outputs, and how much memory this needs in addition to
-//! the outputs themselves.
+//! Measures how long it takes to compare two outputs, and how much memory the comparison needs
+//! beyond the outputs themselves.
 //!
 //! ```text
 //! cargo bench --workspace --profile dev --bench difference [-- NAME...]
@@ -58,7 +58,8 @@ fn main() {
     }
 }
 
-/// Returns the difference, and the duration and additional peak memory (in MiB) of the comparison.
+/// Compares two archives. Returns the difference, the time taken, and the increase in peak memory
+/// usage in MiB.
 fn measured(left: &[u8], right: &[u8]) -> (Difference, Duration, u64) {
     // Reset the peak memory that the kernel reports.
     fs::write("/proc/self/clear_refs", "5").unwrap();
@@ -68,7 +69,7 @@ fn measured(left: &[u8], right: &[u8]) -> (Difference, Duration, u64) {
     (found, start.elapsed(), peak() - before)
 }
 
-/// Returns the peak memory of this process in MiB.
+/// Returns this process's peak memory usage in MiB.
 fn peak() -> u64 {
     let status = fs::read_to_string("/proc/self/status").unwrap();
     let line = status.lines().find_map(|line| line.strip_prefix("VmHWM:")).unwrap();
@@ -82,7 +83,7 @@ fn archive(content: &[u8]) -> Vec<u8> {
 const NAMED: bool = true;
 const UNNAMED: bool = false;
 
-/// Number of functions in a module of 100 MB. The size of each function is 2 kB.
+/// Number of functions in a 100 MB module, at 2 kB per function.
 const FUNCTIONS: u32 = 50_000;
 const LAST: u32 = FUNCTIONS - 1;
 

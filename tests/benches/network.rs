@@ -1,4 +1,4 @@
-//! Measurements of the network: `cargo bench --workspace --profile dev --bench network`.
+//! Network benchmarks: `cargo bench --workspace --profile dev --bench network`.
 //!
 //! All nodes run in this process and use the loopback interface, so CPU times include both ends of
 //! each connection.
@@ -142,7 +142,7 @@ async fn transfer() {
     drop(archive);
     let slow = start_slow_proxy(&providers[0].address, 10 << 20).await;
     // Measure the first transfers separately. They take longer, because a node must first compute
-    // the hash tree of the archive.
+    // the archive's hash tree.
     let first = [1, 2, 4].map(|count| ("for the first time", count, None, 1));
     let cases = [(1, None), (2, None), (4, None), (2, Some(&slow)), (4, Some(&slow))];
     let again = cases.map(|(count, slow)| ("again", count, slow, 5));
@@ -170,7 +170,7 @@ async fn transfer() {
     }
 }
 
-/// Sends bytes over plain TCP, and writes them to a file that is synced to disk.
+/// Sends bytes over plain TCP and writes them to a file that is synced to disk.
 fn transfer_by_tcp(bytes: Arc<Vec<u8>>) {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = listener.local_addr().unwrap();
@@ -217,7 +217,7 @@ fn transfer_by_nginx(bytes: &[u8]) -> Option<f64> {
 }
 
 /// Starts a proxy that forwards at most `rate` bytes per second in each direction. Returns the
-/// address of the proxy.
+/// proxy's address.
 async fn start_slow_proxy(address: &Multiaddr, rate: u64) -> Multiaddr {
     let text = address.to_string();
     let parts: Vec<&str> = text.split('/').collect();
@@ -249,7 +249,7 @@ async fn forward(mut from: OwnedReadHalf, mut to: OwnedWriteHalf, rate: u64) {
     }
 }
 
-/// Measures how long a new statement takes to reach all of 200 nodes. Each node initially connects
+/// Measures how long a new statement takes to reach all 200 nodes. Each node initially connects
 /// to up to three earlier ones.
 async fn spread() {
     const NODES: usize = 200;
@@ -262,7 +262,7 @@ async fn spread() {
         let peers: Vec<_> = peers.into_iter().map(|n| nodes[n].address.clone()).collect();
         nodes.push(LocalNode::start(&[attester], &peers).await);
     }
-    // Wait until the nodes are idle. At first, they open more connections, to maintain the
+    // Wait until the nodes are idle. At first, they open additional connections to maintain the
     // distributed hash table.
     let idle = loop {
         let used = cpu();

@@ -28,13 +28,13 @@ const QUIET_SECONDS: u64 = 60;
 /// The values to compare. Counts are totals over all nodes, and times are in milliseconds.
 struct Measurement {
     /// For each node and action, the time from the last builder's attestation until the node has
-    /// received the attestations of all builders.
+    /// received every builder's attestation.
     delays: Vec<u64>,
     /// The number of gossip messages that were new to the node that received them.
     gossip: u64,
     requests: u64,
     bytes: u64,
-    /// The number of requests in a minute without new statements.
+    /// The number of requests sent during one minute in which no statements are signed.
     idle_requests: u64,
     idle_bytes: u64,
 }
@@ -73,8 +73,7 @@ fn measure_simulation(seed: u64) -> Measurement {
     }
 }
 
-/// Returns the number of bytes that the loopback interface has transferred, including the overhead
-/// of TCP.
+/// Returns the number of bytes that the loopback interface has transferred, including TCP overhead.
 fn loopback_bytes() -> u64 {
     let text = std::fs::read_to_string("/proc/net/dev").expect("Linux");
     let line =

@@ -1,12 +1,12 @@
-//! Measures the verification and storage of statements, verdicts, the resolution of derivations,
-//! and a store with many statements.
+//! Benchmarks for verifying and storing statements, computing verdicts, resolving derivations, and
+//! using a store with many statements.
 //!
 //! ```text
 //! cargo bench --workspace --profile dev --bench trust [-- NAME...]
 //! ```
 //!
-//! Times are CPU times of all threads of this process, unless stated otherwise. docs/performance.md
-//! has more details.
+//! Unless stated otherwise, all figures are CPU time, summed over this process's threads.
+//! docs/performance.md has more details.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -40,8 +40,8 @@ use trust::{
     verdict::{decide, judge},
 };
 
-/// Number of statements in a batch, which is synced to disk once. A response from a peer can
-/// contain the same number.
+/// Number of statements per batch. Each batch is synced to disk once. A single response from a peer
+/// can contain this many statements.
 const BATCH_LEN: usize = 1024;
 
 type Bench = fn();
@@ -62,7 +62,7 @@ fn main() {
     }
 }
 
-/// Measures how fast the statements of one attester are verified and stored, compared with only
+/// Measures how fast one attester's statements are verified and stored, compared with only
 /// checking their signatures.
 fn keep() {
     let wire: Vec<Vec<u8>> =
@@ -94,7 +94,7 @@ fn keep() {
             });
             (kept, wall) = (kept + time, wall + clock);
         }
-        // Dropping the store writes the remaining entries of the index.
+        // Dropping the store flushes the remaining index entries.
         let (time, clock) = cpu(|| drop(store));
         (kept, wall) = (kept + time, wall + clock);
         let rate = |time: Duration| wire.len() as f64 / time.as_secs_f64();
@@ -111,7 +111,7 @@ fn keep() {
     }
 }
 
-/// Measures the verdict for an action with claims by a thousand attesters.
+/// Benchmarks computing the verdict for an action with claims from a thousand attesters.
 fn verdict() {
     let attesters: Vec<_> = (0..1000).collect();
     let (roster, voters) = trust_attesters(&attesters);
@@ -170,8 +170,8 @@ fn resolution() {
     println!("resolve: {times} s for {} derivations", derivations.len());
 }
 
-/// Measures a store with a million statements by ten attesters. Another process writes the store,
-/// so that the memory usage of this process includes only reading.
+/// Benchmarks a store with a million statements from ten attesters. Another process writes the
+/// store, so that this process's memory usage reflects only reads.
 fn million() {
     let dir = tempfile::tempdir().unwrap();
     let mut writer = std::process::Command::new(std::env::current_exe().unwrap());
@@ -232,7 +232,7 @@ fn write_million(home: &Path) {
     println!("million: closed in {:.2} s", close.as_secs_f64());
 }
 
-/// Runs `work`, and returns its CPU time over all threads and its wall time.
+/// Runs `work`, and returns the CPU time (summed over all threads) and the wall time that it took.
 fn cpu(work: impl FnOnce()) -> (Duration, Duration) {
     let used = || {
         let time = clock_gettime(ClockId::ProcessCPUTime);
@@ -333,7 +333,7 @@ fn trust_attesters(attesters: &[u64]) -> (Roster, Voters) {
     (roster, voters)
 }
 
-/// Returns a graph of `count` builds and its root. Each build depends on the two before it.
+/// Returns a graph of `count` builds, along with its root. Each build depends on the two before it.
 fn graph(count: usize) -> (BTreeMap<DerivationId, Derivation>, DerivationId) {
     let mut derivations = BTreeMap::new();
     let mut earlier: Vec<DerivationId> = Vec::new();

@@ -7,9 +7,9 @@
 //! tests/fuzz/seeds/<name>/       initial inputs, and every input that once broke a property
 //! ```
 //!
-//! A decoder may reject any input, but must never panic. Accepted data must stay the same when it
-//! is encoded and decoded again. Each function returns `true` if the decoder accepts the input.
-//! This makes it possible to notice a target that rejects all of its seeds, and so tests nothing.
+//! A decoder may reject any input, but must never panic. Accepted data must round-trip through
+//! encoding and decoding. Each function returns `true` if the decoder accepts the input. This makes
+//! it possible to detect a target that rejects all of its seeds, and so tests nothing.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -58,9 +58,9 @@ pub struct Target {
     pub name: &'static str,
     /// Returns `true` if the decoder accepts the input. Panics if a property does not hold.
     pub check: fn(&[u8]) -> bool,
-    /// Directories below `tests/` with initial inputs.
+    /// Directories under `tests/` that contain initial inputs.
     pub seeds: &'static [&'static str],
-    /// Number of corrupted inputs in every test run.
+    /// Number of corrupted inputs per test run.
     pub mutations: u32,
 }
 
@@ -232,7 +232,7 @@ pub fn range(data: &[u8]) -> bool {
     !written.is_empty()
 }
 
-/// Asserts that the body of a response is accepted only if it contains the requested piece. The
+/// Asserts that a response body is accepted only if it contains the requested piece. The
 /// archive is the one in `vectors/blob/ok_one_piece`.
 pub fn body(data: &[u8]) -> bool {
     let archive: Vec<u8> = (0..3_u32 * 4096 + 7).flat_map(u32::to_le_bytes).collect();
@@ -267,7 +267,7 @@ fn write(index: &Index, id: NodeId, data: &[u8], to: &mut Writer<Vec<u8>>) {
 }
 
 /// Asserts that a path lookup finds the same node as a walk over the whole archive. The input
-/// consists of one byte with the length of the path, the path, and the archive.
+/// consists of a one-byte path length, the path, and the archive.
 pub fn nar_lookup(data: &[u8]) -> bool {
     let Some((path, archive)) = split(data) else { return false };
     let Ok(index) = Index::read(archive) else { return false };
@@ -299,8 +299,8 @@ pub fn derivation(data: &[u8]) -> bool {
     action(&resolved.expect("every output is known").to_bytes())
 }
 
-/// The document on stdin, without the author's fields. Their numbers and nesting depth have no
-/// limit, so they do not fit into a [`Value`].
+/// The document on stdin, without the author's fields. Those fields can hold arbitrarily large
+/// numbers and nest to any depth, so they do not fit in a [`Value`].
 #[derive(Deserialize)]
 struct Document {
     inputs: BTreeMap<String, String>,
@@ -361,8 +361,8 @@ pub fn glob(data: &[u8]) -> bool {
 }
 
 /// Returns `true` if the pattern matches all of `text`. The function tracks the positions that each
-/// element of the pattern can reach. It does not backtrack, so it shares no logic with the tested
-/// matcher.
+/// element of the pattern can reach. It does not backtrack, so it shares no logic with the matcher
+/// under test.
 fn matches_by_definition<T>(
     pattern: &[T],
     text: &[T],
@@ -439,7 +439,7 @@ pub fn id(data: &[u8]) -> bool {
     hex.is_some() || read.iter().any(Option::is_some)
 }
 
-/// Asserts that a valid fact of the journal has only one encoding.
+/// Asserts that a valid journal fact has only one encoding.
 pub fn fact(data: &[u8]) -> bool {
     let Ok(fact) = Fact::from_bytes(data) else { return false };
     assert_eq!(fact.to_bytes(), data);
@@ -500,7 +500,8 @@ pub fn rebuild_request(data: &[u8]) -> bool {
     })
 }
 
-/// Asserts that a valid trace has only one encoding, and does not differ from itself.
+/// Asserts that a valid trace has only one encoding, and that comparing it with itself finds no
+/// difference.
 pub fn trace(data: &[u8]) -> bool {
     let trace = Trace::from_bytes(data);
     trace.is_ok_and(|trace| {
@@ -509,8 +510,7 @@ pub fn trace(data: &[u8]) -> bool {
     })
 }
 
-/// Asserts that a valid ticket has only one text form, except that letters can be upper or lower
-/// case.
+/// Asserts that a valid ticket has only one text form, except for letter case.
 pub fn ticket(data: &[u8]) -> bool {
     let Ok(text) = std::str::from_utf8(data) else { return false };
     let ticket = text.parse::<Ticket>();
@@ -525,7 +525,7 @@ pub fn key(data: &[u8]) -> bool {
     again.inspect(|again| assert_eq!(again, text)).count() > 0
 }
 
-/// Asserts that a valid roster stays the same when it is written and read again.
+/// Asserts that a valid roster round-trips through serialisation and parsing.
 pub fn roster(data: &[u8]) -> bool {
     let Ok(text) = std::str::from_utf8(data) else { return false };
     let Ok(roster) = Roster::parse(text) else { return false };
@@ -533,7 +533,7 @@ pub fn roster(data: &[u8]) -> bool {
     true
 }
 
-/// The roster of a test vector, and the time at which its policy is compiled.
+/// The roster from a test vector, and the time at which that vector's policy is compiled.
 static ROSTER: LazyLock<(Roster, u64)> = LazyLock::new(|| {
     let case: Value =
         serde_json::from_str(include_str!("../vectors/policy/ok_everything.json")).expect("JSON");
@@ -541,8 +541,8 @@ static ROSTER: LazyLock<(Roster, u64)> = LazyLock::new(|| {
     (roster, case["now"].as_u64().expect("a time"))
 });
 
-/// Asserts that a valid policy never accepts an action without claims, and that all of its voters
-/// are in the roster, except for `self`.
+/// Asserts that a valid policy never accepts an action that has no claims, and that every voter
+/// other than `self` is in the roster.
 pub fn policy(data: &[u8]) -> bool {
     let Ok(value) = serde_json::from_slice::<Value>(data) else { return false };
     let (roster, now) = &*ROSTER;
@@ -570,7 +570,7 @@ pub fn policy(data: &[u8]) -> bool {
     true
 }
 
-/// The keys of eight attesters. The first one is this machine.
+/// The keys of eight attesters. The first key belongs to this machine.
 static ATTESTERS: LazyLock<[(SigningKey, AttesterKey); 8]> = LazyLock::new(|| {
     let secret_keys = std::array::from_fn(|n| SigningKey::from_bytes(&[n as u8 + 1; 32]));
     secret_keys.map(|key| (key.clone(), AttesterKey::from_signing_key(&key)))
@@ -589,8 +589,8 @@ static FRIENDS: LazyLock<Roster> = LazyLock::new(|| {
 
 const TRANSCRIPT: TranscriptHash = TranscriptHash::from_bytes([9; 32]);
 
-/// Asserts that the ledger keeps its invariants for any evidence, and that the order of the
-/// evidence does not matter. The input consists of items of four digits each, which
+/// Asserts that the ledger upholds its invariants for any evidence, and that the order of the
+/// evidence does not matter. The input consists of four-digit items, which
 /// [`evidence_from_digits`] reads.
 pub fn ledger(data: &[u8]) -> bool {
     let items = data.as_chunks::<4>().0.iter().take(64);
@@ -621,7 +621,7 @@ pub fn ledger(data: &[u8]) -> bool {
 }
 
 /// Creates an item of evidence from four digits: its kind, its attester, its sequence number, and
-/// an argument. Only the last three bits of each byte are used, so the digits 0 to 7 can be written
+/// an argument. Only the low three bits of each byte are used, so the digits 0 to 7 can be written
 /// as text. Returns `None` if no reader would accept the item.
 fn evidence_from_digits(digits: &[u8; 4]) -> Option<Evidence> {
     let [kind, attester, seq, argument] = digits.map(|digit| digit & 7);
@@ -659,7 +659,7 @@ fn evidence_from_digits(digits: &[u8; 4]) -> Option<Evidence> {
     statement.map(Evidence::Statement)
 }
 
-/// Creates a statement as if its signature had been verified, which saves most of the time.
+/// Creates a statement as if its signature had been verified, which skips the most expensive step.
 fn sign(attester: AttesterKey, seq: u64, body: statement::Body) -> Option<Signed> {
     let prev = StatementId::from_bytes([u8::from(seq > 0); 32]);
     let statement = Statement { attester, seq, prev, time: 0, body };
@@ -671,7 +671,7 @@ fn outputs(digit: u8) -> Outputs {
     Outputs::from([(Name::out(), Output { nar: NarHash::from_bytes([digit; 32]), size: 96 })])
 }
 
-/// Asserts that the store can be opened even if the only segment of its journal contains arbitrary
+/// Asserts that the store can be opened even if its only journal segment contains arbitrary
 /// bytes. The store then contains all facts before the first corrupted one, and needs no further
 /// repair when it is opened again.
 pub fn journal(data: &[u8]) -> bool {
@@ -696,8 +696,8 @@ pub fn journal(data: &[u8]) -> bool {
             }
             Fact::Pinned { name, nars } => drop(pins.insert(name, nars)),
             Fact::Unpinned { name } => drop(pins.remove(&name)),
-            // The statement may not be in its feed, because the journal can contain statements in
-            // any order.
+            // The statement may be missing from its feed, because the journal can contain
+            // statements in any order.
             Fact::Evidence(Evidence::Statement(signed)) => {
                 let attester = signed.statement().attester;
                 assert!(store.attesters().expect("the index is readable").contains(&attester));
@@ -749,8 +749,8 @@ fn intact(mut bytes: &[u8]) -> Vec<Fact> {
 
 /// Asserts that the archives and actions in an imported bundle match their hashes.
 pub fn bundle(data: &[u8]) -> bool {
-    // Reject anything that is not an archive here, because the store would write it to disk before
-    // rejecting it.
+    // Reject invalid archives early, because the store would write them to disk before rejecting
+    // them.
     if Index::read(data).is_err() {
         return false;
     }
@@ -796,17 +796,16 @@ pub fn frames(data: &[u8]) -> bool {
     !again.is_empty()
 }
 
-/// Asserts that a valid result of an evaluation stays the same when it is encoded and decoded
-/// again.
+/// Asserts that a valid evaluation result round-trips through encoding and decoding.
 pub fn answer(data: &[u8]) -> bool {
     let Ok(again) = eval::probe::answer(data) else { return false };
     assert_eq!(eval::probe::answer(&again).ok().as_ref(), Some(&again));
     true
 }
 
-/// Asserts that a path never leads out of its base directory, whatever symlinks the archive
-/// contains. The input consists of one byte that selects the directory, one byte with the length of
-/// the path, the path, and the archive.
+/// Asserts that a path never escapes its base directory, whatever symlinks the archive
+/// contains. The input consists of one byte that selects the directory, a one-byte path length, the
+/// path, and the archive.
 pub fn paths(data: &[u8]) -> bool {
     let Some((choice, rest)) = data.split_first() else { return false };
     let Some((path, archive)) = split(rest) else { return false };
@@ -868,8 +867,8 @@ pub fn jsonnet(data: &[u8]) -> bool {
     next_offset > 0
 }
 
-/// Asserts that files are downloaded only over HTTP or HTTPS, whatever the index page contains. The
-/// credentials for the index must be sent only to its own origin.
+/// Asserts that files are downloaded only over HTTP or HTTPS, whatever the index page contains.
+/// Credentials for the index must be sent only to the index's own origin.
 pub fn index_page(data: &[u8]) -> bool {
     // The page itself may contain the same credentials by chance. They are then allowed in any URL.
     let may_contain_secret = data.contains(&b'\\') || data.windows(6).any(|w| w == b"secret");
@@ -894,7 +893,8 @@ pub fn module(data: &[u8]) -> bool {
     accepted
 }
 
-/// Returns a temporary directory, in memory if possible, because stores sync their files.
+/// Returns a temporary directory. It is in memory if possible, because stores sync their files,
+/// which is slow on disk.
 fn scratch() -> tempfile::TempDir {
     let memory = PathBuf::from("/dev/shm");
     let base = if memory.is_dir() { memory } else { std::env::temp_dir() };

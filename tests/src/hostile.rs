@@ -34,10 +34,10 @@ use tokio::{
 /// Time after which a connection without streams is closed.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(120);
 
-/// Timeout for connecting and for one request.
+/// Timeout for connecting, and for each request.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Interval between two attempts to publish.
+/// Interval between attempts to publish.
 const RETRY_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Stream protocol for requests.
@@ -102,7 +102,7 @@ pub async fn send(stream: &mut Stream, bytes: &[u8]) -> std::io::Result<()> {
     stream.flush().await
 }
 
-/// The responses of a [`HostilePeer`]. `None` means that it does not respond.
+/// The responses of a [`HostilePeer`]. `None` means that the peer does not respond.
 pub type Responses = Arc<dyn Fn(Request) -> Option<Response> + Send + Sync>;
 
 /// A connected peer that runs until this value is dropped.
@@ -110,7 +110,7 @@ pub struct HostilePeer {
     node: PeerId,
     control: libp2p_stream::Control,
     gossip: mpsc::Sender<Vec<u8>>,
-    /// Number of bytes that the peer has sent, without the framing of libp2p.
+    /// Number of bytes that the peer has sent, excluding libp2p framing.
     sent: Arc<AtomicU64>,
     running: JoinHandle<()>,
 }
@@ -121,7 +121,7 @@ impl HostilePeer {
         Self::connect_with_key(to, ip, Keypair::generate_ed25519(), responses).await
     }
 
-    /// Does the same with a known node key.
+    /// Like `connect`, but uses the given node key.
     pub async fn connect_with_key(
         to: &Multiaddr,
         ip: &str,
@@ -148,7 +148,7 @@ impl HostilePeer {
         peer.request(&Request::Heads { after: None }).await.map(|_| peer)
     }
 
-    /// Sends a request and returns the response, if there is any.
+    /// Sends a request and returns the response, if any.
     pub async fn request(&self, request: &Request) -> Option<Response> {
         let mut control = self.control.clone();
         let bytes = request.to_bytes();
@@ -178,8 +178,8 @@ impl Drop for HostilePeer {
     }
 }
 
-/// Forwards one connection to a node, so that it comes from the loopback address `ip`. libp2p cannot
-/// choose the address. Returns the address to dial.
+/// Forwards one connection to a node, so that the connection appears to come from the loopback
+/// address `ip`. libp2p cannot choose the source address. Returns the address to dial.
 async fn forward(to: &Multiaddr, ip: &str) -> std::io::Result<Multiaddr> {
     let mut parts = to.iter();
     let (Some(Protocol::Ip4(host)), Some(Protocol::Tcp(port))) = (parts.next(), parts.next())

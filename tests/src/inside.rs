@@ -1,4 +1,4 @@
-//! Nodes in this process, on the loopback interface. They are cheap, so a test can run many of
+//! In-process nodes on the loopback interface. They are cheap, so a test can run many of
 //! them.
 
 use std::{
@@ -25,12 +25,12 @@ use tokio::sync::{mpsc, oneshot, watch};
 /// Timeout for a new node to start listening.
 const START_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// A node in this process. It runs until this value is dropped.
+/// An in-process node. It runs until this value is dropped.
 pub struct LocalNode {
     pub store: Arc<Store>,
     /// The client that sends commands to the node.
     pub client: NodeClient,
-    /// The listening address, with the id of the node at the end.
+    /// The listening address, ending in the node id.
     pub address: Multiaddr,
     /// The ids of all peers that the node has banned.
     pub banned: Arc<Mutex<BTreeSet<String>>>,
@@ -39,7 +39,7 @@ pub struct LocalNode {
 }
 
 impl LocalNode {
-    /// Starts a node with an empty store. `attesters` are in its roster, and it connects to
+    /// Starts a node with an empty store. The node has `attesters` in its roster and connects to
     /// `peers`.
     pub async fn start(attesters: &[AttesterKey], peers: &[Multiaddr]) -> Self {
         let home = tempfile::tempdir().expect("a temporary directory");
@@ -50,8 +50,8 @@ impl LocalNode {
         Self::start_in(home, peers, Config::default()).await
     }
 
-    /// Starts a node with the store in `home`. It always listens on the loopback interface and
-    /// never uses mDNS, whatever `config` says.
+    /// Starts a node with the store in `home`. The node always listens on the loopback interface
+    /// and never uses mDNS, whatever `config` says.
     pub async fn start_in(home: tempfile::TempDir, peers: &[Multiaddr], config: Config) -> Self {
         let store = Arc::new(Store::open(home.path(), |_| false).expect("a store"));
         let listen = Some(vec!["/ip4/127.0.0.1/tcp/0".parse().expect("an address")]);
@@ -79,7 +79,7 @@ impl LocalNode {
         Self { store, client, address, banned, commands, _home: home }
     }
 
-    /// Returns the current value of a metric of the node, summed over all labels.
+    /// Returns the current value of one of the node's metrics, summed over all labels.
     pub async fn metric(&self, name: &str) -> u64 {
         let (reply, text) = oneshot::channel();
         self.commands.send(Command::Metrics(reply)).await.expect("the node runs");
@@ -107,7 +107,7 @@ pub fn attestation(n: u64) -> Body {
     })
 }
 
-/// Returns an archive that contains one file of `len` bytes. The content cannot be compressed.
+/// Returns an archive that contains one file of `len` bytes. The content is incompressible.
 pub fn archive(len: usize) -> Vec<u8> {
     let mut content = vec![0; len];
     blake3::Hasher::new().finalize_xof().fill(&mut content);

@@ -1,14 +1,14 @@
-//! Support code for the tests of the program: isolated stores and projects, and the output of
-//! commands. All helpers panic if something fails.
+//! Support code for the program's tests: isolated stores and projects, and command output. All
+//! helpers panic if something fails.
 //!
 //! * [`fuzz`]: properties that hold for every decoder, whatever the input.
 //! * [`hostile`]: peers that send whatever a test wants.
-//! * [`inside`]: nodes in this process.
+//! * [`inside`]: in-process nodes.
 //! * [`machine`]: stores with nodes in separate processes.
 //! * [`manual`]: commands in the manuals and their expected output.
 //! * [`miscompiler`]: a compiler, and a variant with one wrong instruction.
-//! * [`npm`]: scripts for Node.js.
-//! * [`python`]: packages for Python.
+//! * [`npm`]: Node.js scripts.
+//! * [`python`]: Python packages.
 //! * [`mutation`]: reproducible corruption of inputs.
 #![forbid(unsafe_code)]
 
@@ -34,7 +34,7 @@ use std::{
 
 use serde_json::Value;
 
-/// The program, with its own store and project.
+/// An isolated store and project in which to run `assize`.
 pub struct Sandbox {
     executable: PathBuf,
     directory: tempfile::TempDir,
@@ -45,7 +45,7 @@ pub struct Sandbox {
 /// The output of a command.
 #[derive(Debug)]
 pub struct CommandOutput {
-    /// The exit code, or 128 plus the signal that killed the command.
+    /// The exit code, or 128 plus the number of the signal that killed the command.
     pub code: i32,
     pub out: String,
     pub err: String,
@@ -53,7 +53,7 @@ pub struct CommandOutput {
 
 impl Sandbox {
     /// Creates an empty project, which is shared with other nodes. `executable` must be
-    /// `env!("CARGO_BIN_EXE_assize")`, which Cargo defines for the tests of the package `cli`.
+    /// `env!("CARGO_BIN_EXE_assize")`, which Cargo defines for the `cli` package's tests.
     pub fn new(executable: &str) -> Self {
         let directory = tempfile::tempdir().expect("a temporary directory");
         let home = directory.path().join("home");
@@ -69,12 +69,12 @@ impl Sandbox {
         self
     }
 
-    /// Returns the directory of the store.
+    /// Returns the store directory.
     pub fn home(&self) -> &Path {
         &self.home
     }
 
-    /// Returns the directory of the project.
+    /// Returns the project directory.
     pub fn project(&self) -> PathBuf {
         self.directory.path().join("project")
     }
@@ -116,7 +116,7 @@ impl Sandbox {
         self
     }
 
-    /// Creates a command that runs in the directory of the project.
+    /// Creates a command that runs in the project directory.
     pub fn command<S: AsRef<OsStr>>(&self, args: impl IntoIterator<Item = S>) -> Command {
         let mut command = Command::new(&self.executable);
         command
@@ -172,7 +172,7 @@ impl Sandbox {
         output
     }
 
-    /// Builds `attribute`, which must have one output, and returns the hash of the output.
+    /// Builds `attribute`, which must have one output, and returns that output's hash.
     #[track_caller]
     pub fn build(&self, attribute: &str) -> String {
         let data = self.json(&["build", attribute]);
@@ -252,7 +252,7 @@ pub fn copy_dir(from: &Path, to: &Path) {
             copy_dir(&source, &target);
             continue;
         }
-        // A killed command leaves its socket.
+        // A killed command does not remove its socket file.
         if !source.is_file() {
             continue;
         }
@@ -263,8 +263,8 @@ pub fn copy_dir(from: &Path, to: &Path) {
     }
 }
 
-/// Runs an external program that a test needs. `needed` describes the requirement for the error
-/// message.
+/// Runs an external program that a test needs. `needed` describes the requirement and is used in
+/// the error message.
 pub fn run_required(mut command: Command, needed: &str) {
     let output = command.stdin(Stdio::null()).output();
     let output = output.unwrap_or_else(|error| panic!("{error}: this test needs {needed}"));
@@ -272,7 +272,7 @@ pub fn run_required(mut command: Command, needed: &str) {
     assert!(output.status.success(), "this test needs {needed}:\n{text}");
 }
 
-/// Returns an error and its causes in one line.
+/// Returns an error and its causes on one line.
 pub fn error_chain(error: &dyn Error) -> String {
     let mut text = error.to_string();
     let mut source = error.source();
@@ -305,8 +305,8 @@ fn read_vector(path: &Path) -> (String, Vec<u8>) {
     }
 }
 
-/// Expands a line of a `.parts` file: a number of repetitions, and hexadecimal digits. Each `#`
-/// stands for the number of the repetition, in five decimal digits of ASCII.
+/// Expands a line of a `.parts` file: a repeat count followed by hexadecimal digits. Each `#`
+/// stands for the repetition's index, written as five ASCII decimal digits.
 fn expand_part(line: &str) -> Vec<u8> {
     let (times, pattern) = line.split_once(' ').expect("a number and a pattern");
     let times: usize = times.parse().expect("a number");
@@ -318,8 +318,8 @@ fn expand_part(line: &str) -> Vec<u8> {
 }
 
 /// Compares the result of `read` for each file in `vectors/` with the `.expect` file of the same
-/// name. The arguments of `read` are the path, the type and the content. If `ASSIZE_BLESS` is set,
-/// writes missing `.expect` files. Returns the number of compared files.
+/// name. The arguments to `read` are the path, the type and the content. If `ASSIZE_BLESS` is set,
+/// writes missing `.expect` files. Returns the number of files compared.
 pub fn check_vectors(read: impl Fn(&Path, &str, Vec<u8>) -> Option<String>) -> usize {
     let mut checked = 0;
     let list = |path: &Path| {

@@ -28,23 +28,23 @@ pub const STEP_TIMEOUT: Duration = Duration::from_secs(60);
 pub struct Machine {
     /// The store and the project.
     pub sandbox: Sandbox,
-    /// The process of the node, if it is running.
+    /// The node's process, if it is running.
     pub running: Option<Child>,
     log: Option<mpsc::Receiver<String>>,
     /// Additional flags for the node.
     flags: Vec<String>,
-    /// The network namespace of the node.
+    /// The node's network namespace.
     namespace: Option<String>,
-    /// Maximum memory of the node in MiB.
+    /// The node's memory limit, in MiB.
     memory_limit: Option<u64>,
-    /// The address of the node, with its id at the end. Before the first start, it is the address
-    /// to listen on, or empty.
+    /// The node's address, ending in its id. Until the node is first started, this field is empty
+    /// or holds the address to listen on.
     pub address: String,
 }
 
 impl Machine {
     /// Creates a machine with a project of five packages: three small ones, `a`, `b` and `c`;
-    /// `large`, with 5 MiB; and `small`, which is built from `large`.
+    /// `large`, which is 5 MiB; and `small`, which is built from `large`.
     pub fn new(executable: &str) -> Self {
         let sandbox = Sandbox::new(executable);
         let seed = repository().join("packages/stage0/seeds/files.wasm");
@@ -95,7 +95,7 @@ impl Machine {
         self.with_address(listen)
     }
 
-    /// Limits the memory of the node.
+    /// Limits the node's memory.
     pub fn with_memory_limit(mut self, mib: u64) -> Self {
         self.memory_limit = Some(mib);
         self
@@ -115,7 +115,7 @@ impl Machine {
             command = wrap(&["ip", "netns", "exec", namespace], &command);
         }
         if let Some(mib) = self.memory_limit {
-            // Only the soft limit: the processes that the node starts set their own.
+            // Set only the soft limit, because the node's child processes set their own limits.
             command = wrap(&["prlimit", &format!("--data={}:", mib << 20)], &command);
         }
         let mut child = command.stdout(Stdio::null()).spawn().expect("the program starts");
@@ -128,7 +128,7 @@ impl Machine {
         self
     }
 
-    /// Waits for an event in the log of the node, and returns its data.
+    /// Waits for an event in the node's log, and returns its data.
     pub fn wait_for_event(&self, event: &str) -> Value {
         let log = self.log.as_ref().expect("the node was started");
         let end = Instant::now() + STEP_TIMEOUT;
@@ -142,7 +142,7 @@ impl Machine {
         }
     }
 
-    /// Returns the attester key of this machine.
+    /// Returns this machine's attester key.
     pub fn key(&self) -> String {
         self.sandbox.ok(["key", "show"]).trim().to_owned()
     }
@@ -152,7 +152,7 @@ impl Machine {
         self.sandbox.ok(["trust", "add", name, &other.key()]);
     }
 
-    /// Opens the store in the same way as a command does.
+    /// Opens the store the same way a command does.
     pub fn store(&self) -> Store {
         Store::open(self.sandbox.home(), |_| true).expect("the store")
     }
@@ -178,7 +178,7 @@ impl Machine {
             .expect("the statement was signed");
     }
 
-    /// Signs a second version of the first statement of this machine.
+    /// Signs a conflicting version of this machine's first statement.
     pub fn equivocate(&self) {
         let own = self.key().parse().expect("a key");
         let store = self.store();
@@ -222,7 +222,7 @@ impl Machine {
     }
 }
 
-/// Returns a command that runs the given one through another program.
+/// Returns a command that runs `command` under the wrapper `program`.
 fn wrap(program: &[&str], command: &Command) -> Command {
     let mut wrapped = Command::new(program[0]);
     wrapped.args(&program[1..]).arg(command.get_program()).args(command.get_args());

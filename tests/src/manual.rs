@@ -10,7 +10,7 @@ pub struct Command<'m> {
     /// The expected output. `…` matches any text within a line; a line with only `…` matches any
     /// number of lines.
     pub expected: Vec<&'m str>,
-    /// The expected exit code, from `[exit code N]` in the last line.
+    /// The expected exit code, from `[exit code N]` on the last line.
     pub code: i32,
 }
 
@@ -28,7 +28,7 @@ pub fn blocks<'m>(manual: &'m str, kind: &str) -> Vec<&'m str> {
     manual.split(&open).skip(1).map(|rest| rest.split("```").next().unwrap_or_default()).collect()
 }
 
-/// Returns the commands that `people` run in the console blocks of a manual.
+/// Returns the commands that `people` run in a manual's console blocks.
 pub fn commands<'m>(manual: &'m str, people: &[&str]) -> Vec<Command<'m>> {
     let mut commands = Vec::new();
     for block in blocks(manual, "console") {

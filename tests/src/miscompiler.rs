@@ -3,8 +3,8 @@
 
 use crate::Sandbox;
 
-/// Returns a compiler that writes a module with two functions. It uses `operator` to compute a
-/// constant in one of them.
+/// Returns a compiler that writes a module with two functions. The compiler uses `operator` to
+/// compute a constant in one of the functions.
 pub fn compiler(operator: &str) -> Vec<u8> {
     let module = wat::parse_str(
         r#"(module

@@ -1,4 +1,4 @@
-//! Reproducible corruption of valid inputs, for tests of decoders.
+//! Reproducible corruption of valid inputs, for testing decoders.
 
 /// Maximum length of a corrupted input, in bytes.
 const INPUT_BYTES_MAX: usize = 64 << 10;
@@ -7,7 +7,7 @@ const INPUT_BYTES_MAX: usize = 64 << 10;
 const BOUNDARY_VALUES: [u64; 10] =
     [0, 1, 7, 8, 0x7f, 0xff, 0x7fff_ffff, 0xffff_ffff, i64::MAX as u64, u64::MAX];
 
-/// A pseudorandom generator (xorshift64*). Its numbers depend only on the seed.
+/// A pseudorandom generator (xorshift64*). Its output depends only on the seed.
 #[derive(Debug, Clone)]
 pub struct Random(u64);
 
@@ -73,8 +73,8 @@ fn damage(bytes: &mut Vec<u8>, other: &[u8], random: &mut Random) {
     }
 }
 
-/// Changes the bytes at `at` as if they were a number, such as a length. The number has 1, 2, 4 or
-/// 8 bytes, in either byte order.
+/// Mutates the bytes at `at` as an integer, such as a length. The integer is 1, 2, 4 or 8 bytes
+/// wide, in either byte order.
 fn edit_number(bytes: &mut [u8], at: usize, random: &mut Random) {
     let width = 1 << random.below(4);
     // Lengths in archives are aligned to 8 bytes.

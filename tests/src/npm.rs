@@ -1,5 +1,5 @@
-//! Node.js scripts that tests run. Their packages are pinned by a `package-lock.json`. npm installs
-//! them into a directory that persists between test runs.
+//! Node.js scripts used by tests. Their packages are pinned by a `package-lock.json`. npm installs
+//! the packages into a directory that persists between test runs.
 
 use std::{
     fs,
@@ -17,7 +17,8 @@ use crate::{cache, repository, run_required};
 const VERSION_CHECK: &str =
     "if (parseInt(process.versions.node) < 20) throw new Error(process.version)";
 
-/// A copy of a script from `tests/`, next to a link to its packages, where Node.js finds them.
+/// A copy of a script from `tests/`, placed next to a symlink to its packages so that Node.js can
+/// find them.
 pub struct Script {
     directory: tempfile::TempDir,
     name: String,
@@ -49,13 +50,13 @@ impl Script {
 fn install_packages(from: &Path) -> PathBuf {
     let lock = fs::read(from.join("package-lock.json")).expect("the lock file");
     // The lock file is not an archive. `NarHash` is used only to compute its BLAKE3 hash, which
-    // `b3sum` prints as well.
+    // matches the output of `b3sum`.
     let home = cache().join(format!("js-{}", NarHash::from_archive(&lock).to_hex()));
     let packages = home.join("node_modules");
     if packages.is_dir() {
         return packages;
     }
-    // Another test run may install the same packages at the same time. Until the installation is
+    // Another test run may be installing the same packages concurrently. Until the installation is
     // complete, the directory has a temporary name.
     let part = tempfile::tempdir_in(cache()).expect("a directory of the cache");
     for file in ["package.json", "package-lock.json"] {

@@ -18,8 +18,8 @@ pub fn python() -> &'static Path {
         let home = cache().join("python");
         let python = home.join("bin/python");
         let requirements = repository().join("tests/requirements.txt");
-        // This file is copied last, so its existence shows that the installation is complete. The
-        // interpreter must also work, because a system update may have replaced it.
+        // This file is copied last, so its existence shows that the installation is complete. Also
+        // check that the interpreter still works, because a system update may have replaced it.
         let installed_requirements = home.join("requirements.txt");
         let works = Command::new(&python)
             .arg("--version")

@@ -16,9 +16,9 @@ pub type OutputHashes = BTreeMap<Name, NarHash>;
 pub struct Difference {
     /// Name of the output.
     pub output: Name,
-    /// Hash in the first execution, or `None` if it has no such output.
+    /// The output's hash in the first execution, or `None` if that execution has no such output.
     pub first: Option<NarHash>,
-    /// Hash in the second execution, or `None` if it has no such output.
+    /// The output's hash in the second execution, or `None` if that execution has no such output.
     pub second: Option<NarHash>,
 }
 

@@ -4,7 +4,7 @@
 //! statements about an action, own execution ── examine ──▶ Dispute (sides, claimants, severity)
 //! ```
 //!
-//! This module makes no decisions. It shows all claims, including those of unknown keys and those
+//! This module makes no decisions. It shows all claims, including those from unknown keys and those
 //! that are no longer valid. [`crate::verdict`] decides whether outputs are accepted.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -32,9 +32,9 @@ pub enum Severity {
     Dissent,
     /// Several valid statements by one voter claim different outputs.
     Contradiction,
-    /// An execution proof by a voter is wrong, so the voter has not executed the action.
+    /// A voter's execution proof is wrong, so the voter has not executed the action.
     WrongProof,
-    /// One voter claims that the action failed, but another one claims outputs.
+    /// One voter claims that the action failed, but another claims that it produced outputs.
     Failure,
     /// An unknown key claims different outputs, or has a wrong execution proof.
     UnknownKeys,
@@ -91,7 +91,7 @@ pub struct Claimant {
     /// Time of the statement in seconds since the Unix epoch, according to the attester's clock.
     /// `None` for this machine's own execution.
     pub time: Option<u64>,
-    /// Platform of the execution, according to the attester. `None` for a failure.
+    /// Execution platform, according to the attester. `None` for a failure.
     pub platform: Option<Platform>,
     /// Status of the execution proof.
     pub execution_proof: ProofStatus,
@@ -131,7 +131,8 @@ pub enum Support {
     Proven,
     /// The results are the same, but the execution proof is missing or could not be checked.
     Supported,
-    /// The results are the same, but the execution proof is wrong, so the attester copied them.
+    /// The results are the same, but the execution proof is wrong, which shows that the attester
+    /// copied the result.
     Copied,
     /// The results differ.
     Refuted,
@@ -176,7 +177,8 @@ impl Dispute {
     }
 }
 
-/// The status of a claim, compared with the claims of others and with an execution on this machine.
+/// The status of a claim, compared with other attesters' claims and with an execution on this
+/// machine.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub enum ClaimStatus {
@@ -232,8 +234,8 @@ impl Dispute {
     }
 }
 
-/// Groups all claims about one action by their results, including this machine's own execution, and
-/// determines the severity of each disagreement. All `statements` must be about the same action.
+/// Groups all claims about one action by result, and determines the severity of each disagreement.
+/// This machine's own execution counts as a claim. All `statements` must be about the same action.
 ///
 /// Invalid statements are listed, but do not count as disagreement.
 pub fn examine<'s>(
@@ -309,8 +311,8 @@ fn severities(claims: &[(Claimant, ActionResult)]) -> BTreeSet<Severity> {
     }
     let outputs = outputs_of(&known);
     let contradiction = by_name.values().any(|group| outputs_of(group).len() > 1);
-    // Count only voters that claim a single result. A voter that contradicts itself does not
-    // dissent from other voters.
+    // Count only voters that claim a single result. A voter that contradicts itself is not treated
+    // as dissenting from the others.
     let sides: BTreeSet<_> =
         by_name.values().map(|group| outputs_of(group)).filter(|said| said.len() == 1).collect();
     let fails = known.iter().any(|(_, found)| matches!(found, ActionResult::Failed { .. }));

@@ -1,8 +1,8 @@
 //! Coalitions (SPEC §15.5): operators that together could make this machine accept wrong outputs.
 //!
-//! The smallest coalition depends only on the rule of a policy. If its members all claimed the same
-//! wrong outputs, and no other voter had voted, the outputs would be accepted. An operator controls
-//! all keys that the roster assigns to it.
+//! The smallest coalition depends only on the policy's rule. If the coalition's members all claimed
+//! the same wrong outputs, and no other voter had voted, the outputs would be accepted. An operator
+//! controls all keys that the roster assigns to it.
 //!
 //! Voters report their own architecture, engine and operating system, so a liar can report
 //! anything. Rules that require different platforms therefore protect against bugs on one platform,
@@ -30,10 +30,11 @@ use crate::{
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase", rename_all_fields = "camelCase")]
 pub enum Exposure {
-    /// No coalition is large enough because this machine accepts only the results of its own
+    /// No coalition is large enough, because this machine accepts only the results of its own
     /// executions.
     Nobody,
-    /// These operators could do so together. There may be other coalitions of the same size.
+    /// These operators could deceive this machine by colluding. There may be other coalitions of
+    /// the same size.
     Coalition {
         /// The operators.
         operators: BTreeSet<Name>,
@@ -65,8 +66,8 @@ pub fn who_can_fool(
     ineligible: &BTreeMap<Name, Ineligible>,
 ) -> Exposure {
     if package_policy.execution_proof() == ProofRule::Verified {
-        // This machine can verify a proof only after executing the action itself, so it cannot be
-        // deceived.
+        // This machine can verify a proof only by executing the action, and then it knows the
+        // correct outputs and cannot be deceived.
         return Exposure::Nobody;
     }
     let mut search = Search::new(package_policy.rule(), package_policy.voters(), ineligible);
@@ -82,10 +83,10 @@ pub fn who_can_fool(
     Exposure::Coalition { operators, voters, smallest }
 }
 
-/// Returns the package with the smallest coalition, or the first one if there are several. Returns
-/// `None` if there are no packages, or if no coalition is large enough for any of them.
+/// Returns the package with the smallest coalition, or the first such package in case of a tie.
+/// Returns `None` if there are no packages, or if no coalition is large enough for any of them.
 ///
-/// `packages` should contain all packages of a closure, because wrong outputs of one package can
+/// `packages` should contain every package in a closure, because wrong outputs from one package can
 /// affect everything that is built from it.
 pub fn weakest_package<'n>(
     policy: &Policy,
@@ -111,12 +112,12 @@ pub fn weakest_package<'n>(
     weakest
 }
 
-/// Returns the fetched files from which the executed programs come, sorted by location. These are
-/// the programs in the steps of `derivations`, such as compilers and interpreters. A file can be
-/// the program itself, or an archive or source code from which the program was made.
+/// Returns the fetched files that the executed programs come from, sorted by location. This covers
+/// every program that a step in `derivations` runs, such as a compiler or an interpreter. A file
+/// can be the program itself, or an archive or source code from which the program was built.
 ///
 /// All builders execute the same programs, so their agreement does not protect against a malicious
-/// one. No policy changes that.
+/// program. No policy can remove this risk.
 pub fn executed_files(derivations: &BTreeMap<DerivationId, Derivation>) -> Vec<&Fetch> {
     let mut left = Vec::new();
     for derivation in derivations.values() {
@@ -126,7 +127,7 @@ pub fn executed_files(derivations: &BTreeMap<DerivationId, Derivation>) -> Vec<&
             match input {
                 Some(Input::Output { derivation, .. }) => left.push(*derivation),
                 Some(Input::Nar(_)) => {}
-                // An earlier step wrote the program, and may have used any input for it.
+                // An earlier step wrote the program, and may have used any input to do so.
                 None => left.extend(derivation.dependencies()),
             }
         }
@@ -193,10 +194,10 @@ pub fn voter_impacts<'a>(
     impacts
 }
 
-/// Returns outputs that have the same names as `like`, but no votes.
+/// Returns outputs that have the same names as `like`, but that no voter has voted for.
 fn unclaimed_outputs(claims: &Claims, like: &Outputs) -> Outputs {
     let mut outputs = like.clone();
-    // The loop tries more hashes than there are votes, so at least one of them has no vote.
+    // The loop tries more hashes than there are votes, so at least one hash has no vote.
     for n in 0..=claims.votes().len() as u64 {
         if claims.votes().all(|(_, claim)| claim.outputs != outputs) {
             break;
@@ -213,7 +214,7 @@ fn unclaimed_outputs(claims: &Claims, like: &Outputs) -> Outputs {
 /// The search for the smallest coalition.
 ///
 /// Operators whose voters appear in the same positions in the rule are interchangeable and form a
-/// class. The search only decides how many operators of each class take part.
+/// class. The search only decides how many operators from each class take part.
 struct Search<'a> {
     rule: &'a Rule,
     voters: &'a VoterTable,
@@ -274,8 +275,8 @@ impl<'a> Search<'a> {
         self.classes.iter().zip(chosen).flat_map(|(class, n)| class[..*n].iter().copied()).collect()
     }
 
-    /// Returns `true` if a coalition with this number of operators from each class is large enough.
-    /// Its members report whatever platform the rule requires.
+    /// Returns `true` if a coalition with the given number of operators from each class is large
+    /// enough. Its members report whatever platform the rule requires.
     fn met(&mut self, chosen: &[usize]) -> bool {
         self.steps += self.rule_size;
         let operators = self.chosen_operators(chosen);
@@ -310,8 +311,8 @@ impl<'a> Search<'a> {
         (counts, true)
     }
 
-    /// Searches for a coalition that consists of `chosen` and `remaining` other operators. Takes
-    /// them from the classes after those of `chosen`.
+    /// Searches for a coalition that extends `chosen` by `remaining` additional operators. These
+    /// operators come from the classes that `chosen` does not cover yet.
     fn find_coalition(&mut self, chosen: &mut Vec<usize>, remaining: usize) -> SearchResult {
         if self.steps >= limits::COALITION_STEPS_MAX {
             return SearchResult::TooLong;

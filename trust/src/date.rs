@@ -32,7 +32,7 @@ impl Day {
         Some(Self(years + lengths[..month].iter().sum::<u64>() + day - 1))
     }
 
-    /// Returns the day that contains `time`, in seconds since the Unix epoch.
+    /// Returns the day that contains `time`, which is given in seconds since the Unix epoch.
     pub fn from_time(time: u64) -> Self {
         Self(time / 86_400)
     }
@@ -42,7 +42,7 @@ impl Day {
         (self.0 + 1) * 86_400
     }
 
-    /// Returns `true` if the day is over at `now`, in seconds since the Unix epoch.
+    /// Returns `true` if the day is over at `now`, which is given in seconds since the Unix epoch.
     pub fn is_over(self, now: u64) -> bool {
         now / 86_400 > self.0
     }
@@ -51,7 +51,7 @@ impl Day {
 impl fmt::Display for Day {
     /// Formats the day as `YYYY-MM-DD`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        // Count days from 0000-03-01 in eras of 400 years, so that a leap day is the last day of
+        // Count days from 0000-03-01 in 400-year eras, so that a leap day is the last day of
         // its year.
         let days = self.0 + 719_468;
         let (era, day) = (days / 146_097, days % 146_097);

@@ -20,11 +20,11 @@ use serde::Serialize;
 
 use crate::limits::CLOCK_SKEW_MAX;
 
-/// The status of one key. Its size is linear in the number of retractions that the key signed.
+/// The status of one key. Memory usage is linear in the number of retractions that the key signed.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct KeyStatus {
     proofs: KeyProofs,
-    /// `true` if the local copy of the feed contains the anchor of the revocation.
+    /// `true` if the local copy of the feed contains the revocation's anchor.
     has_anchor: bool,
     /// The retractions. Each tuple contains the sequence number of the retraction, followed by the
     /// first and the last sequence number that it withdraws.
@@ -32,16 +32,16 @@ pub struct KeyStatus {
     succession: Option<Succession>,
 }
 
-/// A succession, which ends the feed of a key.
+/// A succession, which ends a key's feed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct Succession {
     /// The sequence number of the succession, or the lowest one if there are several.
     seq: u64,
-    /// The next key of the attester, or `None` if the successions name different keys.
+    /// The attester's next key, or `None` if the successions name different keys.
     successor: Option<AttesterKey>,
 }
 
-/// The reason why a statement of a key does not count.
+/// The reason why a key's statement does not count.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
 #[serde(rename_all = "camelCase", rename_all_fields = "camelCase")]
 pub enum Invalidation {
@@ -53,8 +53,8 @@ pub enum Invalidation {
         /// Sequence number of the first statement that does not count.
         since: u64,
     },
-    /// The key was revoked, and the local copy of the feed does not lead to the anchor of the
-    /// revocation. The copy is incomplete, or a thief has signed it.
+    /// The key was revoked, and the local copy of the feed does not lead to the revocation's
+    /// anchor. Either the copy is incomplete, or it was signed with a stolen key.
     AnchorMissing {
         /// Sequence number of the anchor.
         seq: u64,
@@ -75,7 +75,8 @@ impl KeyStatus {
     fn apply(&mut self, evidence: &Evidence) {
         match evidence {
             Evidence::Statement(statement) => self.apply_statement(statement),
-            // The statements in an equivocation have no effect, because one may be a thief's.
+            // The statements in an equivocation have no effect, because one of them may have been
+            // signed with a stolen key.
             proof => _ = self.proofs.add(proof),
         }
     }
@@ -103,13 +104,14 @@ impl KeyStatus {
     /// it counts.
     pub fn invalidation(&self, seq: u64) -> Option<Invalidation> {
         self.key_invalidation().or_else(|| self.entry_invalidation(seq)).or_else(|| {
-            // A retraction has no effect if it has been invalidated itself.
+            // A retraction has no effect if it has itself been invalidated.
             let by = self.retraction(seq).filter(|by| self.entry_invalidation(*by).is_none())?;
             Some(Invalidation::Retracted { by })
         })
     }
 
-    /// Returns the sequence number of the first retraction of an entry, whether or not it counts.
+    /// Returns the sequence number of the first retraction of an entry, whether or not that
+    /// retraction counts.
     pub fn retraction(&self, seq: u64) -> Option<u64> {
         let covers = |(_, first, last): &&(u64, u64, u64)| (*first..=*last).contains(&seq);
         self.retractions.iter().find(covers).map(|(by, ..)| *by)
@@ -120,7 +122,7 @@ impl KeyStatus {
         !self.retractions.is_empty()
     }
 
-    /// Returns the reason why no statement of the key counts, or `None` if some may count.
+    /// Returns the reason why none of the key's statements count, or `None` if some may count.
     pub fn key_invalidation(&self) -> Option<Invalidation> {
         match self.proofs {
             KeyProofs { anchor: Some(_), .. } if self.has_anchor => None,
@@ -134,13 +136,13 @@ impl KeyStatus {
     /// Returns the latest time at which the local copy of the feed is known to have been complete
     /// (SPEC §15.7). `head` is the head of that copy.
     pub fn as_of(&self, head: &Head, now: u64) -> Option<u64> {
-        // A thief may have signed the times.
+        // The key may have been stolen, so its timestamps cannot be trusted.
         if self.proofs.revoked_since.is_some() || self.proofs.has_equivocated {
             return None;
         }
         let signed = self.proofs.head.filter(|signed| signed.matches(head) && !head.has_ended());
         let times = head.time().into_iter().chain(signed.map(|signed| signed.time()));
-        // A time in the future would keep an old copy fresh.
+        // A timestamp in the future would make a stale copy look fresh.
         times.filter(|time| time.saturating_sub(now) <= CLOCK_SKEW_MAX.as_secs()).max()
     }
 
@@ -148,13 +150,13 @@ impl KeyStatus {
         if let Some(since) = self.proofs.revoked_since.filter(|since| *since <= seq) {
             return Some(Invalidation::Revoked { since });
         }
-        // The comparison includes the entry of the succession itself. Any other statement with its
+        // The comparison includes the succession's own entry. Any other statement with the same
         // sequence number would be a fork.
         let succession = self.succession.filter(|ended| ended.seq <= seq)?;
         Some(Invalidation::Ended { at: succession.seq })
     }
 
-    /// Returns the next key of the attester. Returns `None` if there is none, if successions name
+    /// Returns the attester's next key. Returns `None` if there is none, if successions name
     /// different keys, or if the succession is not valid.
     pub fn successor(&self) -> Option<AttesterKey> {
         let succession = self.succession?;
@@ -185,9 +187,9 @@ impl KeyStatuses {
         self.0.entry(evidence.attester()).or_default().apply(evidence);
     }
 
-    /// Compares the anchors of revocations with the local copies of the feeds. `entry` returns the
+    /// Compares revocation anchors with the local copies of the feeds. `entry` returns the
     /// id of an entry, or `None` if it is missing. Call this after all evidence has been applied.
-    /// Until then, no statement of a key with an anchor counts.
+    /// Until then, statements by a key with an anchor do not count.
     pub fn check_anchors<E>(
         &mut self,
         mut entry: impl FnMut(&AttesterKey, u64) -> Result<Option<StatementId>, E>,

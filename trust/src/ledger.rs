@@ -1,4 +1,4 @@
-//! The ledger (SPEC §15.2): turns all claims about an action into at most one vote for each voter.
+//! The ledger (SPEC §15.2): turns all claims about an action into at most one vote per voter.
 //!
 //! ```text
 //! roster, key statuses ──▶ Voters ── claims, own execution ──▶ Claims ──▶ verdict.rs
@@ -103,7 +103,7 @@ pub struct Execution {
     pub outputs: Outputs,
     /// Platform of the execution.
     pub platform: Platform,
-    /// Hash of the transcript, which is needed to check the execution proofs of other attesters.
+    /// Hash of the transcript, which is needed to check other attesters' execution proofs.
     /// `None` if the transcript was not stored.
     pub transcript: Option<TranscriptHash>,
 }
@@ -121,12 +121,12 @@ pub enum ProofStatus {
     Known,
     /// The proof matches this machine's own execution.
     Verified,
-    /// The proof does not match, although the outputs are the same, so the attester copied them.
+    /// The outputs match but the proof does not, which shows that the attester copied the outputs.
     Wrong,
 }
 
 impl ProofStatus {
-    /// Checks the execution proof of a claim against this machine's own execution of the action.
+    /// Checks a claim's execution proof against this machine's own execution of the action.
     /// Never returns [`ProofStatus::Known`], which depends on other proofs by the voter.
     ///
     /// A proof can be checked only if this machine got the same outputs, because different outputs
@@ -152,7 +152,7 @@ pub struct CountedVote {
     pub outputs: Outputs,
     /// Status of the execution proof.
     pub execution_proof: ProofStatus,
-    /// Platform of the execution, according to the voter.
+    /// Execution platform, according to the voter.
     pub platform: Platform,
     /// The key that signed the statement, or `None` for this machine's own execution.
     pub key: Option<AttesterKey>,
@@ -186,9 +186,9 @@ pub enum ExclusionReason {
     /// The voter claims different outputs in several statements. None of these claims counts until
     /// retractions have resolved the contradiction.
     Contradiction,
-    /// The execution proof is wrong, so the voter copied the outputs.
+    /// The execution proof is wrong, which shows that the voter copied the outputs.
     WrongProof,
-    /// The names of the claimed outputs differ from those of the action's outputs.
+    /// The claimed output names differ from the action's output names.
     OtherOutputs,
     /// The voter claims that the action failed, which never counts as a vote.
     Failed {
@@ -208,15 +208,15 @@ pub enum Ineligible {
         /// Time from which the voter cannot vote, in seconds since the Unix epoch.
         until: u64,
     },
-    /// This voter has the same current key as another one. They share one vote, under the name of
-    /// the other voter.
+    /// This voter has the same current key as another voter. They share one vote, under the other
+    /// voter's name.
     SameAs {
         /// Name of the other voter.
         other: Name,
     },
-    /// The key of the voter has more than [`limits::SUCCESSIONS_MAX`] successors.
+    /// The voter's key has more than [`limits::SUCCESSIONS_MAX`] successors.
     TooManySuccessors,
-    /// No statement of the voter's current key counts.
+    /// All statements signed by the voter's current key have been invalidated.
     Invalidated(Invalidation),
 }
 
@@ -226,7 +226,7 @@ pub struct Claims {
     pub(crate) voter_index: VoterIndex,
     /// One entry for each vote, sorted by voter.
     pub(crate) compact_votes: Vec<CompactVote>,
-    /// The details of each vote, in the order of `compact_votes`.
+    /// The details of each vote, in the same order as `compact_votes`.
     votes: Vec<CountedVote>,
     /// All distinct sets of outputs that have votes, in ascending order.
     pub(crate) sides: Vec<Outputs>,
@@ -237,7 +237,7 @@ pub struct Claims {
     pub ineligible: BTreeMap<Name, Ineligible>,
     /// Number of unknown keys with claims about the action. They do not influence the verdict.
     pub unknown_keys: usize,
-    /// The time at which the feed of each voter was last known to be complete.
+    /// The time at which each voter's feed was last known to be complete.
     pub(crate) as_of: Arc<BTreeMap<Name, u64>>,
 }
 
@@ -296,7 +296,7 @@ struct Owner {
     name: Name,
     position: usize,
     status: KeyStatus,
-    /// Number of earlier keys of the voter.
+    /// Number of keys that the voter used before this one.
     predecessors: usize,
     /// The reason why the voter cannot vote, if it has too many successors or votes under another
     /// name.
@@ -312,7 +312,7 @@ struct Chain {
 /// The end of a chain of keys.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 enum ChainEnd {
-    /// The last key. If the keys succeed each other in a cycle, this is the smallest key of the
+    /// The last key. If the keys succeed each other in a cycle, this is the smallest key in the
     /// cycle.
     Key(AttesterKey),
     /// The chain is longer than the limit.
@@ -320,10 +320,10 @@ enum ChainEnd {
 }
 
 impl Voters {
-    /// Determines the keys of each voter, and finds the voters that cannot vote. `now` is in
+    /// Determines each voter's keys and finds the voters that cannot vote. `now` is in
     /// seconds since the Unix epoch.
     ///
-    /// `own` is the key of this node, or `None` if it has none.
+    /// `own` is this node's key, or `None` if it has none.
     pub fn new(
         roster: &Roster,
         own: Option<AttesterKey>,
@@ -400,7 +400,7 @@ impl Voters {
         Self { as_of: Arc::new(as_of), ..self }
     }
 
-    /// Adds the results of earlier checks of execution proofs. From then on, the status of an
+    /// Adds the results of earlier execution proof checks. From then on, the status of an
     /// unchecked proof is [`ProofStatus::Known`] if its voter is [known](CheckedProofs::is_known).
     #[must_use]
     pub fn with_checked_proofs(self, checked_proofs: CheckedProofs) -> Self {
@@ -412,7 +412,7 @@ impl Voters {
         self.keys.get(key).map(|owner| &owner.name)
     }
 
-    /// Returns the keys of all voters, with the names of the voters. A node follows the feeds of
+    /// Returns all voter keys, each paired with its voter's name. A node follows the feeds of
     /// these keys.
     pub fn keys(&self) -> impl Iterator<Item = (&AttesterKey, &Name)> {
         self.keys.iter().map(|(key, owner)| (key, &owner.name))
@@ -425,8 +425,8 @@ impl Voters {
 
     /// Returns the votes on an action, and the claims that do not count.
     ///
-    /// * `outputs`: the names of the action's outputs. `None` only if nothing but the id of the
-    ///   action is known, so that no build can use its outputs as inputs.
+    /// * `outputs`: the names of the action's outputs. `None` only if the action is known by its id
+    ///   alone, in which case no build can use its outputs as inputs.
     /// * `claims`: claims in any order, with or without duplicates. Claims about other actions are
     ///   ignored.
     /// * `own`: this machine's own execution of the action.
@@ -547,7 +547,7 @@ impl Claims {
         Self { voter_index, compact_votes, votes, sides, excluded, ineligible, unknown_keys, as_of }
     }
 
-    /// Returns all votes, sorted by the name of the voter.
+    /// Returns all votes, sorted by voter name.
     pub fn votes(&self) -> impl ExactSizeIterator<Item = (&Name, &CountedVote)> {
         self.compact_votes
             .iter()
@@ -555,7 +555,7 @@ impl Claims {
             .map(|(compact, vote)| (self.voter_index.name(compact.position), vote))
     }
 
-    /// Returns the vote of a voter.
+    /// Returns a voter's vote.
     pub fn vote(&self, voter: &Name) -> Option<&CountedVote> {
         let position = self.voter_index.position(voter)?;
         self.compact_votes
@@ -615,9 +615,9 @@ impl Chain {
     }
 }
 
-/// Returns the names that share the vote of another name, each with that other name. Names share
-/// one vote if their chains of keys have the same end. The vote belongs to `self` if it is one of
-/// them, otherwise to the name with the shortest chain. Among equally short chains, the
+/// Returns the names that share another name's vote, each paired with that other name. Names share
+/// one vote if their key chains have the same end. The vote belongs to `self` if `self` is among
+/// those names, otherwise to the name with the shortest chain. Among equally short chains, the
 /// alphabetically first name has the vote.
 fn duplicate_names(chains: &BTreeMap<Name, Chain>) -> Vec<(Name, Name)> {
     let mut ends: BTreeMap<&ChainEnd, Vec<(bool, usize, &Name)>> = BTreeMap::new();
@@ -634,7 +634,7 @@ fn duplicate_names(chains: &BTreeMap<Name, Chain>) -> Vec<(Name, Name)> {
     duplicates
 }
 
-/// The position of a claim among the claims of its voter: the number of earlier keys, then the
+/// The position of a claim among its voter's claims: the number of earlier keys, then the
 /// sequence number.
 type ClaimOrder = (usize, u64);
 
@@ -661,7 +661,7 @@ impl<'r> VoterClaims<'r> {
         *latest = (*latest).max((order, vote));
     }
 
-    /// Returns the vote of the voter, if it has one. Adds claims that do not count to `excluded`.
+    /// Returns the voter's vote, if any. Adds claims that do not count to `excluded`.
     fn into_vote(mut self, name: &Name, excluded: &mut Vec<ExcludedClaim>) -> Option<CountedVote> {
         let mut vote = None;
         let contradiction = self.votes.len() > 1;

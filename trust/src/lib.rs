@@ -11,14 +11,14 @@
 //! * [`roster`]: the attesters that this machine knows by name.
 //! * [`key_status`]: the status of each key, which depends on revocations, equivocations,
 //!   retractions and successions.
-//! * [`ledger`]: turns claims about an action into at most one vote for each voter.
-//! * [`policy`]: the rules that decide how many voters, and which, must agree.
+//! * [`ledger`]: turns claims about an action into at most one vote per voter.
+//! * [`policy`]: the rules that decide which voters, and how many, must agree.
 //! * [`verdict`]: decides whether outputs are accepted. No other module makes this decision.
-//! * [`resolve`]: finds the outputs of a whole graph of derivations, using only hashes.
+//! * [`resolve`]: finds the outputs of a whole derivation graph, using only hashes.
 //! * [`provenance`]: finds the sources from which an action was built.
 //! * [`coalition`]: finds the fewest operators that could make this machine accept wrong outputs.
 //! * [`rebuild`]: decides which action a rebuilder executes next.
-//! * [`audit`]: finds disagreements about an action, and how severe they are.
+//! * [`audit`]: finds disagreements about an action, and rates their severity.
 //! * [`agreement`]: compares executions of one action.
 //!
 //! This crate has no I/O, no async code, no clock and no randomness. It compiles for

@@ -1,4 +1,4 @@
-//! All limits of trust decisions (SPEC §13 to §16), and the reasons for them.
+//! All limits on trust decisions (SPEC §13 to §16), and the reasons for them.
 
 use std::time::Duration;
 
@@ -6,8 +6,8 @@ use std::time::Duration;
 /// maximum length.
 pub const ROSTER_BYTES_MAX: usize = 8 << 20;
 
-/// Maximum number of attesters in a roster. One person knows far fewer, and a public list of
-/// rebuilders has a few dozen.
+/// Maximum number of attesters in a roster. A personal roster contains far fewer, and a public list
+/// of rebuilders has a few dozen.
 pub const ATTESTERS_MAX: usize = 1024;
 
 /// Maximum number of groups that an attester can be in.
@@ -31,26 +31,26 @@ pub const RULE_DEPTH_MAX: usize = 16;
 /// rules over `everyone`.
 pub const RULE_NODES_MAX: usize = 65_536;
 
-/// Maximum number of rules that the search for the smallest coalition visits, which takes about a
-/// second. At the limit, the search stops and returns its best result so far, which is an upper
-/// bound.
+/// Maximum number of rules visited while searching for the smallest coalition. Visiting this many
+/// takes about a second. At the limit, the search stops and returns its best result so far, which
+/// is an upper bound.
 pub const COALITION_STEPS_MAX: usize = 10_000_000;
 
-/// Maximum size of a provenance: the number of its actions and of all their inputs. An input takes
+/// Maximum size of a provenance: the total number of actions and inputs. An input takes
 /// up about 100 bytes of memory. Ten thousand actions with 25 inputs each are within this limit.
 pub const PROVENANCE_SIZE_MAX: usize = 1 << 18;
 
-/// Maximum number of actions that are considered as the producer of one archive.
+/// Maximum number of candidate actions considered as producers of one archive.
 pub const PRODUCERS_MAX: usize = 8;
 
-/// Maximum number of actions that a rebuilder executes although they turn out not to produce the
-/// archive for which they were considered.
+/// Maximum number of candidate actions that a rebuilder executes only to find that they do not
+/// produce the expected archive.
 pub const WRONG_PRODUCERS_MAX: usize = 8;
 
 /// Maximum time for rebuilding the inputs of one action.
 pub const PROVENANCE_TIME_MAX: Duration = Duration::from_secs(86_400);
 
-/// Maximum number of actions in the queue of a rebuilder.
+/// Maximum number of actions in a rebuilder's queue.
 pub const REBUILD_QUEUE_MAX: usize = 1 << 16;
 
 /// Time that a rebuilder waits for each rebuilder that is ahead of it.
@@ -67,5 +67,5 @@ pub const REBUILD_RETRY_DELAY_MAX: Duration = Duration::from_secs(86_400);
 /// Number of failures after which an action is no longer retried.
 pub const REBUILD_FAILURES_MAX: u32 = 8;
 
-/// Maximum time by which a signed time may be in the future (SPEC §15.7).
+/// Maximum amount by which a signed timestamp may be ahead of the local clock (SPEC §15.7).
 pub const CLOCK_SKEW_MAX: std::time::Duration = std::time::Duration::from_secs(3600);

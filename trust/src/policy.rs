@@ -1,4 +1,4 @@
-//! Policies (SPEC §14): the rules that decide how many voters, and which, must agree.
+//! Policies (SPEC §14): the rules that decide which voters, and how many, must agree.
 //!
 //! ```text
 //! `policy` of the configuration (JSON), Roster, now ── compile ──▶ Policy
@@ -6,7 +6,7 @@
 //! ```
 //!
 //! A rule is a name, or a threshold over several rules. It may contain the names of voters, groups
-//! and other rules. The compiler replaces groups and named rules, so [`crate::verdict::judge`]
+//! and other rules. The compiler expands groups and named rules, so [`crate::verdict::judge`]
 //! receives a tree whose leaves are voters. In this tree, every threshold can be reached, and no
 //! voter is accidentally counted twice.
 //!
@@ -117,7 +117,7 @@ struct Exemption {
 pub struct Policy {
     terms: Terms,
     overrides: Vec<Override>,
-    /// Exemptions that have not ended yet.
+    /// Exemptions that have not expired yet.
     exemptions: Vec<Exemption>,
     voters: VoterTable,
     notes: Vec<Note>,
@@ -126,7 +126,7 @@ pub struct Policy {
     now: u64,
 }
 
-/// A note for the owner of a policy about something that may be unintended, but is not an error.
+/// A note for the policy's owner about something that may be unintended, but is not an error.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase", rename_all_fields = "camelCase")]
 pub enum Note {
@@ -151,7 +151,7 @@ pub enum Note {
         /// The expired voters that the rule names.
         expired: Vec<Name>,
     },
-    /// An exemption has ended, and no longer applies.
+    /// An exemption has expired and no longer applies.
     ExemptionOver {
         /// Location in the policy.
         at: String,
@@ -213,7 +213,7 @@ pub struct PolicyError {
 /// The kind of error in a policy.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum PolicyFault {
-    /// A value has the wrong type, or is not one of the allowed words.
+    /// A value has the wrong type, or is not one of the allowed keywords.
     #[error("expected {expected}, found {found}")]
     Expected {
         /// The expected value.
@@ -251,7 +251,7 @@ pub enum PolicyFault {
         /// The most similar name, if any.
         meant: Option<String>,
     },
-    /// A rule has a name that already has another meaning.
+    /// A rule's name already has another meaning.
     #[error("the rule `{name}` has the same name as {other}")]
     Ambiguous {
         /// Name of the rule.
@@ -259,10 +259,10 @@ pub enum PolicyFault {
         /// Description of the other meaning.
         other: &'static str,
     },
-    /// A rule contains the name of a preset.
+    /// A preset name is used inside a rule.
     #[error("`{0}` is a preset and cannot be part of a rule")]
     PresetInRule(Preset),
-    /// `everyone` is used as a rule of its own, but needs a threshold.
+    /// `everyone` is used as a standalone rule, but needs a threshold.
     #[error("`everyone` must be used with `atLeast`, as in {{ atLeast: 1, of: 'everyone' }}")]
     EveryoneWithoutThreshold,
     /// The name in `of` is not the name of a group.
@@ -282,15 +282,15 @@ pub enum PolicyFault {
         /// Number of elements.
         of: usize,
     },
-    /// The rule requires more operators than its voters have.
+    /// The rule requires more distinct operators than there are among its voters.
     #[error("needs at least {need} operators, but its voters have only {of}")]
     TooFewOperators {
         /// Number of required operators.
         need: usize,
-        /// Number of operators that the voters have.
+        /// Number of distinct operators among the voters.
         of: usize,
     },
-    /// A voter is in two elements and would count twice.
+    /// A voter appears in two elements and would be counted twice.
     #[error(
         "`{voter}` is in elements {first} and {second}, and would be counted twice; use \
          `atLeast: 'all'` to require each element separately"
@@ -324,7 +324,7 @@ pub enum PolicyFault {
     /// The name of a rule is invalid.
     #[error(transparent)]
     InvalidName(protocol::name::NameError),
-    /// A pattern for packages is invalid.
+    /// A package pattern is invalid.
     #[error(transparent)]
     InvalidPattern(protocol::glob::GlobError),
     /// A date is invalid.
@@ -406,13 +406,13 @@ impl Policy {
     }
 
     /// Returns `true` if any part of the policy requires [`ProofRule::Known`]. The verdict then
-    /// depends on earlier checks of execution proofs ([`crate::ledger::CheckedProofs`]).
+    /// depends on earlier execution proof checks ([`crate::ledger::CheckedProofs`]).
     pub fn needs_checked_proofs(&self) -> bool {
         let terms = std::iter::once(&self.terms).chain(self.overrides.iter().map(|o| &o.terms));
         terms.map(|terms| terms.execution_proof).any(|proof| proof == ProofRule::Known)
     }
 
-    /// Returns the notes for the owner of the policy.
+    /// Returns the notes for the policy's owner.
     pub fn notes(&self) -> &[Note] {
         &self.notes
     }
@@ -474,12 +474,13 @@ impl<'p> PackagePolicy<'p> {
         self.terms().execution_proof
     }
 
-    /// Returns the maximum age of a voter's feed, if the policy has one.
+    /// Returns the maximum age of a voter's feed, if the policy sets such a limit.
     pub fn fresh(&self) -> Option<Duration> {
         self.policy.fresh
     }
 
-    /// Returns the earliest time at which a voter's feed must be known to have been complete.
+    /// Returns the freshness cutoff. A voter's feed must be known to have been complete at or after
+    /// this time.
     pub(crate) fn fresh_since(&self) -> Option<u64> {
         self.fresh().map(|age| self.policy.now.saturating_sub(age.as_secs()))
     }
@@ -504,8 +505,8 @@ impl<'p> PackagePolicy<'p> {
         }
     }
 
-    /// Returns the pattern of the override that applies, if any. Together with an exemption, it sets
-    /// only the effect of dissent and the requirement for execution proofs.
+    /// Returns the pattern of the override that applies, if any. If an exemption also applies, the
+    /// override sets only the effect of dissent and the requirement for execution proofs.
     pub fn overriding(&self) -> Option<&'p str> {
         self.section.overriding.map(|n| self.policy.overrides[n].package.as_str())
     }
@@ -514,8 +515,8 @@ impl<'p> PackagePolicy<'p> {
         &self.policy.voters
     }
 
-    /// Returns an identifier of this part of the policy. Packages with the same identifier have the
-    /// same rules.
+    /// Returns an identifier for this part of the policy. Packages with the same identifier have
+    /// the same rules.
     pub(crate) fn section(&self) -> PolicySection {
         self.section
     }

@@ -15,11 +15,11 @@ pub enum Preset {
     Solo,
     /// Accepts what any single voter has built.
     One,
-    /// Requires the agreement of more than half of all voters, and of at least two.
+    /// Requires more than half of all voters to agree, with a minimum of two.
     Majority,
-    /// Requires the agreement of two thirds of all voters, and of at least two.
+    /// Requires two thirds of all voters to agree, with a minimum of two.
     TwoThirds,
-    /// Like [`Preset::TwoThirds`]. Also requires three operators, two architectures and two
+    /// Like [`Preset::TwoThirds`], but also requires three operators, two architectures and two
     /// engines.
     Strict,
 }
@@ -85,7 +85,7 @@ pub enum Dissent {
     Ignore,
 }
 
-/// The requirement for the execution proof of a vote. A vote whose proof is known to be wrong never
+/// The requirement for a vote's execution proof. A vote whose proof is known to be wrong never
 /// counts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "camelCase")]
@@ -95,7 +95,7 @@ pub enum ProofRule {
     /// A proof is required.
     Present,
     /// A proof is required, and the voter must be known. This means that this machine has verified
-    /// another proof by the voter, and has not found a wrong one.
+    /// another proof by the voter, and has found none of the voter's proofs to be wrong.
     Known,
     /// A proof is required, and this machine must have verified it.
     Verified,

@@ -1,16 +1,17 @@
-//! Provenance (SPEC §16.1): the actions that produced the inputs of an action, down to sources.
+//! Provenance (SPEC §16.1): the actions that produced an action's inputs, all the way back to the
+//! sources.
 //!
 //! ```text
 //! root ── inputs ──▶ their producers ── inputs ──▶ … ──▶ sources and fetched files
 //! ```
 //!
-//! An action names its inputs by their hashes, but not the actions that produced them. The caller
-//! collects candidates, which may come from false statements. This module finds the ones that lead
-//! to sources.
+//! An action identifies its inputs by hash, but does not say which actions produced them. The
+//! caller collects candidates, which may come from false statements. This module finds the
+//! candidates that can be traced back to sources.
 //!
-//! An archive has an *origin* if an action produces it whose own inputs all are sources or have an
-//! origin. Actions that only produce each other's inputs therefore have none, however many there
-//! are.
+//! An archive has an *origin* if an action produces it, and each of that action's inputs either is
+//! a source or has an origin. A cycle of actions that only produce each other's inputs therefore
+//! establishes no origin, however long the cycle is.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -39,13 +40,13 @@ pub struct Producer {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Source {
-    /// The names under which actions use it.
+    /// The names under which actions use this source.
     pub names: BTreeSet<Name>,
-    /// The actions that use it as an input.
+    /// The actions that use this source as an input.
     pub used_by: BTreeSet<ActionId>,
 }
 
-/// An action, and the candidates for the producers of its inputs.
+/// An action, and the candidate producers of its inputs.
 #[derive(Debug, Clone)]
 pub struct Provenance {
     root: ActionId,
@@ -55,8 +56,8 @@ pub struct Provenance {
 impl Producer {
     /// Describes an action that produced `outputs`.
     ///
-    /// `executed` says that this machine got these outputs itself. Such an action is preferred over
-    /// others with the same output.
+    /// `executed` indicates that this machine produced these outputs itself. Such an action is
+    /// preferred over others with the same output.
     pub fn new(
         action: &Action,
         outputs: impl IntoIterator<Item = NarHash>,
@@ -100,8 +101,8 @@ impl Provenance {
         self.producers.insert(action, producer);
     }
 
-    /// Replaces the outputs of an action with those that this machine got. They are empty if the
-    /// action could not be executed.
+    /// Replaces an action's outputs with those that this machine produced. `outputs` is empty if
+    /// the action could not be executed.
     pub fn set_executed(&mut self, action: &ActionId, outputs: BTreeSet<NarHash>) {
         if let Some(producer) = self.producers.get_mut(action) {
             producer.outputs = outputs;
@@ -109,28 +110,29 @@ impl Provenance {
         }
     }
 
-    /// Returns the action whose provenance this is.
+    /// Returns the action that this provenance describes.
     pub fn root(&self) -> &ActionId {
         &self.root
     }
 
-    /// Returns an action that has been added.
+    /// Returns a previously added action.
     pub fn get(&self, action: &ActionId) -> Option<&Producer> {
         self.producers.get(action)
     }
 
-    /// Returns the number of actions and their inputs, which [`crate::limits::PROVENANCE_SIZE_MAX`]
-    /// limits.
+    /// Returns the total number of actions and inputs, which is limited by
+    /// [`crate::limits::PROVENANCE_SIZE_MAX`].
     pub fn size(&self) -> usize {
         self.producers.values().map(|producer| 1 + producer.inputs.len()).sum()
     }
 
-    /// Returns all actions that the root was built from, and the root. Each action comes after
+    /// Returns the root and all actions that it was built from. Each action comes after
     /// those that produced its inputs.
     ///
     /// # Errors
     ///
-    /// If an input of the root has no origin, returns all archives whose origin could help.
+    /// If an input of the root has no origin, returns all archives for which finding an origin
+    /// could help resolve that input.
     pub fn resolve(&self) -> Result<Vec<ActionId>, BTreeSet<NarHash>> {
         let (order, origins) = self.origins();
         if !order.contains(&self.root) {
@@ -155,8 +157,8 @@ impl Provenance {
         let mut order = Vec::new();
         let mut waiting: BTreeMap<NarHash, Vec<ActionId>> = BTreeMap::new();
         let mut missing_inputs = BTreeMap::new();
-        // Actions that this machine has executed come first, so that no others are used if these
-        // are enough.
+        // Actions that this machine has executed come first, so that other actions are used only
+        // when necessary.
         let mut ready = BTreeSet::new();
         for (action, producer) in &self.producers {
             let inputs = producer.built_inputs();
@@ -182,7 +184,8 @@ impl Provenance {
         (order, origins)
     }
 
-    /// Returns the archives without an origin on all paths from the root.
+    /// Returns the root's built inputs that have no origin. Recursively includes any such inputs of
+    /// their candidate producers.
     fn missing(&self, origins: &Origins) -> BTreeSet<NarHash> {
         let mut producers: BTreeMap<NarHash, Vec<ActionId>> = BTreeMap::new();
         for (action, producer) in &self.producers {
@@ -203,9 +206,9 @@ impl Provenance {
         missing
     }
 
-    /// Returns those of the `missing` archives that no known action produces, with the names under
-    /// which actions use them. If there are none, because actions only produce each other's inputs,
-    /// returns all.
+    /// Returns the archives in `missing` that no known action produces, with the names under
+    /// which actions use them. Returns all of `missing` if there are no such archives, which
+    /// happens when actions only produce each other's inputs.
     pub fn unexplained(&self, missing: &BTreeSet<NarHash>) -> BTreeMap<NarHash, Name> {
         let produced: BTreeSet<_> =
             self.producers.values().flat_map(|producer| &producer.outputs).collect();
@@ -257,8 +260,8 @@ mod tests {
         NarHash::from_bytes([n; 32])
     }
 
-    /// Returns an action with inputs that are sources, and others that are not. The input with the
-    /// hash `n` has the name `in-n`.
+    /// Returns an action with both source inputs and built inputs. The input with the hash `n` has
+    /// the name `in-n`.
     fn build(sources: &[u8], built: &[u8]) -> Action {
         let name = |n: &u8| Name::new(format!("in-{n}")).unwrap();
         let recipe = Recipe {
@@ -308,7 +311,8 @@ mod tests {
         assert_eq!(used_by(&sri.to_string()), [object.id()].into());
     }
 
-    /// An archive that no known action produces is missing, unless it is a source.
+    /// Checks that an archive without a known producer is reported as missing, unless it is a
+    /// source.
     #[test]
     fn unknown_producer_is_missing() {
         let library = build(&[], &[1]);

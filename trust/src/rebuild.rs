@@ -7,8 +7,8 @@
 //! Disputed actions come first, then requested actions, then actions with few votes. Rebuilders
 //! that know each other's keys share the work without exchanging messages. For each missing vote,
 //! one rebuilder begins immediately, starting with those that have the highest scores for the
-//! action ([`turn`]). The others follow later, in case the first ones are offline. This only
-//! affects the order of work, never a verdict.
+//! action ([`turn`]). The others follow later, in case the higher-scoring rebuilders are offline.
+//! This scheme affects only the order of work, never a verdict.
 
 use std::{
     cmp::Reverse,
@@ -32,9 +32,10 @@ pub struct RebuildCandidate {
     pub votes: usize,
     /// `true` if there are votes for different outputs.
     pub disputed: bool,
-    /// `true` if an attester has requested the action, and this rebuilder accepts its requests.
+    /// `true` if an attester has requested the action, and this rebuilder accepts requests from
+    /// that attester.
     pub requested: bool,
-    /// Number of rebuilders that should execute the action before this one.
+    /// Number of rebuilders that are ahead of this rebuilder in line for the action.
     pub rebuilders_ahead: usize,
 }
 
@@ -79,7 +80,7 @@ pub struct Queue {
 #[derive(Debug, Clone, Copy)]
 struct Entry {
     candidate: RebuildCandidate,
-    /// Score of this rebuilder for the action. The rebuilder with the highest score begins.
+    /// This rebuilder's score for the action. The rebuilder with the highest score goes first.
     score: [u8; 32],
     since: Time,
     /// Earliest time of the next attempt.
@@ -95,7 +96,7 @@ impl Queue {
         Self { own, votes_wanted, actions: BTreeMap::new() }
     }
 
-    /// Adds an action, or updates it. Returns `true` if the action is now in the queue. Returns
+    /// Adds or updates an action. Returns `true` if the action is now in the queue. Returns
     /// `false` if the action does not need to be executed, or if the queue is full.
     pub fn offer(&mut self, action: ActionId, candidate: RebuildCandidate, now: Time) -> bool {
         let full = self.is_full();
@@ -159,9 +160,9 @@ impl Queue {
         self.actions.remove(action);
     }
 
-    /// Schedules another attempt for an action that could not be executed for a temporary reason.
-    /// Returns the time of the attempt. After [`REBUILD_FAILURES_MAX`] failures, removes the action
-    /// and returns `None`.
+    /// Schedules another attempt for an action that could not be executed because of a transient
+    /// error. Returns the time of the attempt. After [`REBUILD_FAILURES_MAX`] failures, removes the
+    /// action and returns `None`.
     pub fn retry(&mut self, action: &ActionId, now: Time) -> Option<Time> {
         let entry = self.actions.get_mut(action)?;
         entry.failures += 1;
@@ -175,7 +176,8 @@ impl Queue {
         Some(entry.retry_at)
     }
 
-    /// Returns a running action to the queue. Unlike [`Queue::retry`], this counts as no failure.
+    /// Puts a running action back in the queue. Unlike [`Queue::retry`], this does not count as a
+    /// failure.
     pub fn pause(&mut self, action: &ActionId) {
         if let Some(entry) = self.actions.get_mut(action) {
             entry.running = false;

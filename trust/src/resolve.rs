@@ -1,14 +1,14 @@
-//! Resolution (SPEC §16): finds the outputs of a whole graph of derivations, using only hashes.
+//! Resolution (SPEC §16): finds the outputs of a whole derivation graph, using only hashes.
 //!
 //! ```text
 //! derivations, leaves first ─▶ action ─▶ claims ─▶ verdict ─▶ accepted outputs ─▶ next action ─▶ …
 //! ```
 //!
-//! To find the outputs of a derivation, only the hashes of its inputs are needed, so nothing has to
-//! be downloaded along the way. Accepted outputs become inputs of the next action. Archives are
-//! needed only for the roots, and for the inputs of actions that must be executed on this machine.
+//! Finding a derivation's outputs requires only its input hashes, so nothing has to be downloaded
+//! along the way. Accepted outputs become inputs of the next action. Archives are needed only for
+//! the roots, and for the inputs of actions that must be executed on this machine.
 //!
-//! The outputs of every derivation must be accepted. Agreement about the last one alone is not
+//! The outputs of every derivation must be accepted. Agreement on the final derivation alone is not
 //! enough, because the voters might disagree about its inputs.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -72,7 +72,7 @@ pub struct ResolvedNode {
     pub root: bool,
     /// `true` if the derivation is a fetch, not a build.
     pub fetch: bool,
-    /// The state of the derivation.
+    /// The derivation's resolution state.
     pub state: NodeState,
 }
 
@@ -132,7 +132,7 @@ pub enum ResolveError<E> {
 ///
 /// Each derivation is visited once. Each action is looked up and judged once for each part of the
 /// policy that applies to it. Memory use is linear in the size of the graph. The running time is
-/// also linear, apart from a logarithmic factor.
+/// also linear, up to a logarithmic factor.
 ///
 /// # Errors
 ///
@@ -224,11 +224,12 @@ impl<K: OutputLookup> Resolver<'_, K> {
     }
 }
 
-/// The outputs of an action with their source, or `None` if they are not known.
+/// An action's outputs and their source, or `None` if the outputs are not known.
 pub type KnownOutputs = Option<(Outputs, OutputSource)>;
 
-/// Returns the outputs of an action if this machine has executed it, or if the policy accepts them.
-/// Also returns the verdict. `names` contains the names of the action's outputs, if they are known.
+/// Returns an action's outputs if this machine has executed the action, or if the policy accepts
+/// the outputs. Also returns the verdict. `names` contains the names of the action's outputs, if
+/// they are known.
 ///
 /// # Errors
 ///
@@ -241,7 +242,7 @@ pub fn outputs<K: OutputLookup>(
     package_policy: &PackagePolicy<'_>,
 ) -> Result<(KnownOutputs, Verdict), K::Error> {
     let known_claims = lookup.claims(action)?;
-    // Ignore an execution whose output names differ from those of the action.
+    // Ignore an execution whose output names differ from the action's.
     let has_names = |own: &Execution| names.is_none_or(|names| names.iter().eq(own.outputs.keys()));
     let own = lookup.execution(action)?.filter(has_names);
     let claims = voters.claims(action, names, &known_claims, own.as_ref());

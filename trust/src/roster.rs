@@ -6,7 +6,7 @@
 //!                └─────── to_json ◀── add, remove, regroup
 //! ```
 //!
-//! The owner of this machine chooses the names, so data from outside cannot add or change names.
+//! The owner of this machine chooses the names, so external data cannot add or change them.
 //! This machine is called `self`, and is not in the file.
 //!
 //! Two features are deliberately left out: weights and transitive trust. Groups and nested
@@ -49,7 +49,7 @@ pub(crate) fn self_name() -> Name {
 /// An attester, as described by the owner of this machine.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Attester {
-    /// The key of the attester. If the attester has replaced its key, this is the original one.
+    /// The attester's key. This remains the original key even after the attester has replaced it.
     pub key: AttesterKey,
     /// The groups that the attester is in, at most [`limits::GROUPS_MAX`].
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
@@ -59,10 +59,10 @@ pub struct Attester {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub operator: Option<Name>,
     /// Time from which the attester can no longer vote, in seconds since the Unix epoch. The
-    /// attester still counts in thresholds such as a majority.
+    /// attester is still included when computing thresholds such as a majority.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub until: Option<u64>,
-    /// A note for human readers, with at most [`limits::NOTE_BYTES_MAX`] bytes.
+    /// A human-readable note of at most [`limits::NOTE_BYTES_MAX`] bytes.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub note: Option<String>,
 }
@@ -73,7 +73,8 @@ impl Attester {
         Self { key, groups: BTreeSet::new(), operator: None, until: None, note: None }
     }
 
-    /// Returns `true` if the attester can no longer vote at `now`, in seconds since the Unix epoch.
+    /// Returns `true` if the attester can no longer vote at `now`, which is given in seconds since
+    /// the Unix epoch.
     pub fn expired(&self, now: u64) -> bool {
         self.until.is_some_and(|until| until <= now)
     }
@@ -95,7 +96,7 @@ pub enum RosterError {
     /// The file is not valid JSON, or does not have the expected fields.
     #[error("invalid format")]
     Json(#[source] serde_json::Error),
-    /// The version of the file is not supported.
+    /// The file version is not supported.
     #[error("unsupported version {found}, expected {VERSION}")]
     UnsupportedVersion {
         /// Version of the file.
@@ -116,7 +117,7 @@ pub enum RosterError {
         /// The reserved name.
         name: Name,
     },
-    /// The text of a key is invalid, or the key is weak.
+    /// A key is malformed or weak.
     #[error("invalid key of `{name}`")]
     InvalidKey {
         /// Name of the attester.
@@ -181,7 +182,7 @@ pub enum RosterError {
         /// Name of the group.
         group: Name,
     },
-    /// The time is too late to be formatted as a date.
+    /// The time is too far in the future to be formatted as a date.
     #[error("`{name}` is trusted until {until}, which is after the year 9999 ({LATEST_TIME})")]
     UntilTooLate {
         /// Name of the attester.
@@ -215,7 +216,7 @@ pub enum RosterError {
     },
 }
 
-/// Formats a suggestion for the end of a message about an unknown name.
+/// Formats a suggestion to append to a message about an unknown name.
 pub(crate) fn did_you_mean(meant: &Option<String>) -> String {
     meant.as_ref().map_or_else(String::new, |meant| format!("; did you mean `{meant}`?"))
 }
@@ -240,7 +241,7 @@ struct Entry {
     note: Option<String>,
 }
 
-/// The fields of an object, in the order of the file. A map would silently drop one of two fields
+/// The fields of an object, in file order. A map would silently drop one of two fields
 /// with the same name.
 #[derive(Default)]
 struct Pairs(Vec<(String, Entry)>);
@@ -274,7 +275,7 @@ impl Roster {
     ///
     /// # Errors
     ///
-    /// Returns the first violation of SPEC §13, in the order of the file.
+    /// Returns the first violation of SPEC §13, in file order.
     pub fn parse(json: &str) -> Result<Self, RosterError> {
         if json.len() > limits::ROSTER_BYTES_MAX {
             return Err(RosterError::TooLong { found: json.len() });
@@ -291,7 +292,7 @@ impl Roster {
         Ok(roster)
     }
 
-    /// Formats the roster as the contents of `trust.json`, including a newline at the end. Equal
+    /// Formats the roster as the contents of `trust.json`, including a trailing newline. Equal
     /// rosters produce equal text.
     pub fn to_json(&self) -> String {
         #[derive(Serialize)]
@@ -353,7 +354,7 @@ impl Roster {
         self.0.remove(name).ok_or_else(|| self.unknown(name))
     }
 
-    /// Replaces all groups of an attester.
+    /// Replaces all of an attester's groups.
     ///
     /// # Errors
     ///
@@ -436,8 +437,8 @@ impl Roster {
 }
 
 impl Entry {
-    /// Validates this entry on its own, without comparing it with other entries. `name` is the name
-    /// of the entry.
+    /// Validates this entry in isolation, without comparing it with other entries. `name` is the
+    /// entry's name.
     fn check(self, name: &Name) -> Result<Attester, RosterError> {
         let key = self
             .key
@@ -502,7 +503,7 @@ mod tests {
         assert_eq!(roster.group(&name("g")).map(Name::as_str).collect::<Vec<_>>(), ["a", "c"]);
     }
 
-    /// SPEC §13: the key of a name cannot be replaced, and a key has only one name.
+    /// SPEC §13: the key bound to a name cannot be replaced, and a key has only one name.
     #[test]
     fn existing_name_or_key_is_refused() {
         let mut roster = roster();

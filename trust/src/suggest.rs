@@ -1,8 +1,8 @@
 //! Suggestions for misspelt names.
 
-/// Returns the name in `known` that is most similar to `text`, if it is similar enough. Up to a
-/// third of the characters may be wrong, missing or extra, but no more than three. One error is
-/// always allowed.
+/// Returns the name in `known` that is most similar to `text`, if it is similar enough. A third of
+/// the characters may be wrong, missing or extra, up to a maximum of three characters. One error is
+/// always allowed, however short `text` is.
 pub(crate) fn nearest<'a>(text: &str, known: impl IntoIterator<Item = &'a str>) -> Option<String> {
     let max_distance = (text.chars().count() / 3).clamp(1, 3);
     let distances = known.into_iter().map(|name| (distance(text, name), name));
@@ -10,7 +10,8 @@ pub(crate) fn nearest<'a>(text: &str, known: impl IntoIterator<Item = &'a str>) 
     (distance <= max_distance).then(|| name.to_owned())
 }
 
-/// Returns the number of characters that must be inserted, removed or replaced.
+/// Returns the edit distance: the number of characters that must be inserted, removed or replaced
+/// to turn `text` into `name`.
 fn distance(text: &str, name: &str) -> usize {
     let name: Vec<char> = name.chars().collect();
     let mut row: Vec<usize> = (0..=name.len()).collect();

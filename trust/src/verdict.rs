@@ -6,8 +6,8 @@
 //! ```
 //!
 //! [`decide`] is the only function that decides whether outputs are accepted. [`judge`] returns the
-//! same outcome, together with the reasons. Both receive verified claims with at most one vote for
-//! each voter, so they need no signatures, clock or network. Equal claims produce equal verdicts on
+//! same outcome, together with the reasons. Both receive verified claims with at most one vote per
+//! voter, so they need no signatures, clock or network. Equal claims produce equal verdicts on
 //! every machine.
 
 use std::{
@@ -49,7 +49,7 @@ pub enum Outcome {
     Pending,
     /// Voters claim different outputs, and additional votes cannot settle the dispute.
     Disputed,
-    /// No voter that the rule names has voted.
+    /// No voter named in the rule has voted.
     Untrusted,
 }
 
@@ -69,7 +69,8 @@ pub struct Reasoning {
     pub sides: Vec<Side>,
     /// Status of the rule for the first side.
     pub rule: RuleStatus,
-    /// Voters that have not voted, but could help the leading side. Empty if accepted.
+    /// Voters that have not voted, but could help the leading side. Empty if the outputs are
+    /// accepted.
     pub missing: Vec<Name>,
     /// `true` if the outputs are accepted despite dissent, and the policy asks for an alarm.
     pub alarm: bool,
@@ -87,7 +88,7 @@ pub struct Side {
     pub outputs: Outputs,
     /// `true` if the votes satisfy the rule.
     pub met: bool,
-    /// Votes for these outputs, sorted by the name of the voter.
+    /// Votes for these outputs, sorted by voter name.
     pub votes: Vec<Vote>,
 }
 
@@ -97,12 +98,12 @@ pub struct Side {
 pub struct Vote {
     /// Name of the voter.
     pub voter: Name,
-    /// Platform of the execution, according to the voter.
+    /// Execution platform, according to the voter.
     pub platform: Platform,
     /// Status of the execution proof.
     pub execution_proof: ProofStatus,
     /// `true` if the execution proof is sufficient and the feed is fresh, so that the vote counts
-    /// for this side. Any vote counts as dissent from all other sides.
+    /// for this side. Regardless of this flag, the vote counts as dissent from all other sides.
     pub counts: bool,
     /// `true` if the voter's feed is older than the policy allows.
     pub stale: bool,
@@ -116,7 +117,7 @@ pub struct Vote {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct RuleStatus {
-    /// The rule in one line.
+    /// The rule, formatted as a single line.
     pub rule: String,
     /// `true` if the rule is satisfied.
     pub met: bool,
@@ -133,7 +134,7 @@ pub enum RuleDetails {
         /// Status of the voter.
         status: VoterStatus,
         /// The time at which the voter's feed was last known to be complete, in seconds since the
-        /// Unix epoch. `None` for this machine, and if no such time is known.
+        /// Unix epoch. `None` for this machine, or if no such time is known.
         as_of: Option<u64>,
     },
     /// A threshold over several rules.
@@ -178,7 +179,7 @@ pub fn decide(claims: &Claims, package_policy: &PackagePolicy<'_>) -> Outcome {
     evaluation.outcome(&evaluation.sides())
 }
 
-/// Decides like [`decide`], and also returns the reasons.
+/// Like [`decide`], but also returns the reasons.
 pub fn judge(claims: &Claims, package_policy: &PackagePolicy<'_>) -> Verdict {
     let evaluation = Evaluation::new(claims, package_policy);
     let sides = evaluation.sides();
@@ -204,11 +205,11 @@ pub fn judge(claims: &Claims, package_policy: &PackagePolicy<'_>) -> Verdict {
     Verdict { outcome, reasoning }
 }
 
-/// The votes on an action, and the policy that applies to it.
+/// The votes on an action, and the policy that applies to that action.
 struct Evaluation<'a> {
     claims: &'a Claims,
     package_policy: &'a PackagePolicy<'a>,
-    /// The vote of each voter that rules may name, indexed by the position of the voter.
+    /// The vote of each voter that rules may name, indexed by voter position.
     votes: Vec<VoteState>,
 }
 
@@ -277,7 +278,7 @@ impl<'a> Evaluation<'a> {
     }
 
     /// Returns all sides that have votes. Sides that satisfy the rule come first, then sides with
-    /// more votes. Ties are sorted by the outputs.
+    /// more votes. Ties are broken by comparing the outputs.
     fn sides(&self) -> Vec<SideTally> {
         let mut votes: Vec<Option<usize>> = vec![None; self.claims.sides.len()];
         for state in &self.votes {
@@ -303,7 +304,7 @@ impl<'a> Evaluation<'a> {
 
     fn outcome(&self, sides: &[SideTally]) -> Outcome {
         let winners = sides.iter().filter(|tally| tally.met).count();
-        // Otherwise, an attacker could settle a dispute by withholding the news of one side.
+        // Otherwise, an attacker could settle a dispute by withholding one side's news.
         let would_win = |tally: &&SideTally| {
             let agrees = |voter: &Voter| self.agrees_if_fresh(voter, tally.side);
             self.package_policy.rule().met(self.package_policy.voters(), &agrees)
@@ -343,8 +344,8 @@ impl<'a> Evaluation<'a> {
         }
     }
 
-    /// Returns `true` if `side` would win against the other sides, provided that all voters that
-    /// can still vote agree with it, and that all feeds become fresh.
+    /// Returns `true` if `side` would win against the other sides, assuming that every voter still
+    /// able to vote agrees with `side` and that all feeds become fresh.
     fn could_be_accepted(&self, side: usize) -> bool {
         let can_still_vote = |voter: &Voter| {
             self.votes[voter.position()] == VoteState::NoVote
@@ -366,7 +367,7 @@ impl<'a> Evaluation<'a> {
             .any(|voter| matches!(self.votes[voter.position()], VoteState::For { .. }))
     }
 
-    /// Returns the sides with all votes, for [`Reasoning::sides`].
+    /// Returns each side along with all of its votes, for [`Reasoning::sides`].
     fn describe_sides(&self, sides: &[SideTally]) -> Vec<Side> {
         let mut votes: Vec<Vec<Vote>> = vec![Vec::new(); self.claims.sides.len()];
         for ((name, _), state) in self.package_policy.voters().iter().zip(&self.votes) {
@@ -455,7 +456,7 @@ impl Verdict {
         }
     }
 
-    /// Returns the voters of the leading side whose feeds are older than the policy allows.
+    /// Returns the voters on the leading side whose feeds are older than the policy allows.
     pub fn stale_voters(&self) -> impl Iterator<Item = &Name> {
         let votes = self.reasoning.sides.iter().take(1).flat_map(|side| &side.votes);
         votes.filter(|vote| vote.stale).map(|vote| &vote.voter)

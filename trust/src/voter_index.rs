@@ -15,8 +15,8 @@ use crate::roster::{self, Roster};
 #[derive(Debug, Clone, Eq)]
 pub(crate) struct VoterIndex(Arc<[Name]>);
 
-/// Compares addresses before text, which is faster because equal names from one roster share their
-/// memory.
+/// Compares pointers before contents as a fast path, because equal names from the same roster share
+/// an allocation.
 impl PartialEq for VoterIndex {
     fn eq(&self, other: &Self) -> bool {
         let same = |(a, b): (&Name, &Name)| std::ptr::eq(a.as_str(), b.as_str()) || a == b;

@@ -71,7 +71,7 @@ impl Build {
         Ok(ExitCode::SUCCESS)
     }
 
-    /// Builds the packages as often as requested, and returns their outputs.
+    /// Builds the packages the requested number of times, and returns their outputs.
     fn build(
         &self,
         context: &Context,
@@ -140,7 +140,7 @@ impl Build {
         words.join(" ")
     }
 
-    /// Prints for each package whether it is in the store or would be built.
+    /// Prints whether each package is in the store or would be built.
     fn print_plan(
         &self,
         context: &Context,
@@ -184,7 +184,7 @@ impl Build {
     }
 }
 
-/// Returns the title of the progress display: the names of the first packages.
+/// Returns the title of the progress display: the names of the first few packages.
 fn title(evaluation: &Evaluation) -> String {
     let names: Vec<_> = evaluation.roots.iter().map(|root| label(root, evaluation)).collect();
     match names.as_slice() {

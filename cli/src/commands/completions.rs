@@ -1,4 +1,4 @@
-//! `assize completions`: scripts for shells, and the candidates that these scripts request.
+//! `assize completions`: shell completion scripts, and the candidates that these scripts request.
 
 use std::process::ExitCode;
 
@@ -49,7 +49,7 @@ complete -c assize -f -a '(__assize_complete)'
 
 /// Print completions for a shell
 ///
-/// In bash, fish and zsh, they include packages, attesters, presets, pins and peers.
+/// In bash, fish and zsh, the completions include packages, attesters, presets, pins and peers.
 #[derive(clap::Args, Debug)]
 #[command(after_help = examples!("assize completions bash >> ~/.bash_completion"))]
 pub(crate) struct Completions {
@@ -74,7 +74,7 @@ impl Completions {
 /// Print the candidates for the last word, or fail if the shell should offer files
 #[derive(clap::Args, Debug)]
 pub(crate) struct Complete {
-    /// The command line up to the cursor, without the name of the program
+    /// The command line up to the cursor, without the program name
     #[arg(last = true)]
     words: Vec<String>,
 }
@@ -100,7 +100,7 @@ impl Complete {
     }
 }
 
-/// The complete words of a command line.
+/// A parsed command line, excluding the word being completed.
 struct Line<'c> {
     command: &'c Command,
     /// The long name and the value of each option.
@@ -150,7 +150,7 @@ impl<'c> Line<'c> {
         }
     }
 
-    /// Returns the argument that the next word is a value of.
+    /// Returns the argument that takes the next word as its value.
     fn argument(&self) -> Option<&'c Arg> {
         let repeats = |arg: &&Arg| matches!(arg.get_action(), clap::ArgAction::Append);
         let next = self.command.get_positionals().nth(self.positionals);
@@ -165,7 +165,7 @@ impl<'c> Line<'c> {
             let options = self.command.get_arguments().filter(|arg| !arg.is_hide_set());
             return options.filter_map(Arg::get_long).map(|long| format!("--{long}")).collect();
         }
-        // A broken project or store is reported when the command runs.
+        // Ignore errors here. A broken project or store will be reported when the command runs.
         if let Some(argument) = self.argument() {
             return self.values(argument, word).unwrap_or_default();
         }

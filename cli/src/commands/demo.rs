@@ -31,7 +31,7 @@ use crate::{
     output::{self, Style, duration},
 };
 
-/// The project files of the demonstration. Building these packages requires no downloads.
+/// The demo's project files. Building these packages requires no downloads.
 const PROJECT_FILES: [(&str, &[u8]); 4] = [
     (
         "build.jsonnet",
@@ -177,7 +177,8 @@ impl Story {
             self.dave.ok(&["trust", "add", machine.name, &machine.key()?.to_string()])?;
             self.dave.ok(&["peer", "add", &machine.address])?;
         }
-        // Statements of unknown attesters are not in the store, where Bob needs them.
+        // Bob needs Alice's and Carol's statements. Add both to his roster, because his store does
+        // not keep statements from unknown keys.
         for machine in [&self.alice, &self.carol] {
             self.bob.ok(&["trust", "add", machine.name, &machine.key()?.to_string()])?;
         }

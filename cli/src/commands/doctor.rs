@@ -219,7 +219,7 @@ fn store(context: &Context) -> Vec<Check> {
     checks
 }
 
-/// Checks for the package managers that fetch `npm:`, `pypi:` and `crate:` locations.
+/// Looks for the package managers needed to fetch `npm:`, `pypi:` and `crate:` locations.
 fn clients() -> Vec<Check> {
     let clients =
         [("npm", "npm:", "Node.js"), ("pip", "pypi:", "Python"), ("cargo", "crate:", "Rust")];

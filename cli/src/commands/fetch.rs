@@ -59,7 +59,7 @@ const VERDICTS_SHOWN_MAX: usize = 8;
 /// node, or a temporary one. To build what is missing, use `assize build`.
 ///
 /// The builders must also agree on everything that went into an output. For an action (`act:…`),
-/// the command also lists the sources. Check them, because votes do not show that a source is
+/// the command also lists the sources. Review them, because votes do not prove that a source is
 /// harmless.
 #[derive(clap::Args, Debug)]
 #[command(after_help = examples!("assize fetch lua", "assize fetch lua --wait 600"))]
@@ -114,7 +114,7 @@ struct Plan {
 /// while.
 struct RebuildRequester<'s> {
     node: Option<&'s NodeClient>,
-    /// The actions in the last request, and the time when it was sent.
+    /// The actions in the last request, and the time it was sent.
     last: Option<(BTreeSet<ActionId>, Instant)>,
     pause: Duration,
 }
@@ -304,7 +304,7 @@ impl Plan {
         Ok(())
     }
 
-    /// Prints the verdicts. If some outputs are not accepted yet, leaves out those that are.
+    /// Prints the verdicts. If any output is not accepted yet, the accepted outputs are omitted.
     fn explain(&self, context: &Context) {
         let needed = |verdict: &Option<Verdict>| {
             self.outputs.is_some()

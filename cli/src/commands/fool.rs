@@ -30,9 +30,9 @@ const PACKAGES_SHOWN_MAX: usize = 6;
 
 /// Show how few of the people you trust could deceive you by lying together
 ///
-/// For an attribute, also considers its dependencies, and lists the fetched files from which
-/// compilers and other programs in the build come. With --attester, shows which verdicts depend on
-/// one attester.
+/// For an attribute, also considers its dependencies, and lists the fetched files that provide the
+/// build's compilers and other programs. With --attester, shows which verdicts depend on one
+/// attester.
 #[derive(clap::Args, Debug)]
 #[command(after_help = examples!("assize who-can-fool-me", "assize who-can-fool-me lua"))]
 pub(crate) struct WhoCanFoolMe {
@@ -97,7 +97,7 @@ impl WhoCanFoolMe {
 struct Answer {
     of: String,
     exposure: Exposure,
-    /// The fetched files from which the programs in the build come.
+    /// The fetched files that provide the programs used in the build.
     executed_files: Vec<ExecutedFile>,
 }
 

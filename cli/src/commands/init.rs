@@ -19,7 +19,7 @@ use crate::{
 #[derive(clap::Args, Debug)]
 #[command(after_help = examples!("assize init greet"))]
 pub(crate) struct Init {
-    /// Directory of the project, which is created if necessary and gives the program its name
+    /// Project directory, created if necessary; the program is named after it
     #[arg(value_name = "DIR", default_value = ".")]
     directory: PathBuf,
 }
@@ -28,7 +28,7 @@ impl Init {
     pub(crate) fn run(self, context: &Context) -> Result<ExitCode, CliError> {
         let absolute = std::path::absolute(&self.directory)?;
         let name = absolute.file_name().unwrap_or_default().to_string_lossy();
-        // A dot would need quotes in the attribute.
+        // An attribute name that contains a dot would have to be quoted.
         let name = name.replace(|c: char| !c.is_ascii_alphanumeric() && c != '_', "-");
         let name =
             Name::new(name.trim_matches('-')).or(Name::new("main")).expect("`main` is a name");

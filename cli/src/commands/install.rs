@@ -1,4 +1,4 @@
-//! `assize install` and `assize upgrade`: put the programs of packages on the `PATH`.
+//! `assize install` and `assize upgrade`: put packaged programs on the `PATH`.
 
 use std::{
     path::{Path, PathBuf},
@@ -19,13 +19,13 @@ use crate::{
     project::BUILD_FILE,
 };
 
-/// Install programs, so that they run from any directory
+/// Install programs, so that you can run them from any directory
 ///
 /// Each package is downloaded if enough trusted builders agree on it, and built otherwise. Its
-/// command appears in the directory `bin` of the store, which must be on your PATH.
+/// command appears in the store's `bin` directory, which must be on your PATH.
 ///
-/// An installed program can use the current directory and the files in its arguments. It gets
-/// further access only if the package declares it and you agree.
+/// An installed program can access the current directory and any files named in its arguments. Any
+/// additional access must be declared by the package and approved by you.
 #[derive(clap::Args, Debug)]
 #[command(after_help = examples!("assize install numbers.numbers", "assize install -f . lua"))]
 pub(crate) struct Install {
@@ -92,7 +92,7 @@ impl Install {
         })
     }
 
-    /// Returns the name of the command. A project cannot take over another command, such as `sudo`,
+    /// Returns the command name. A project cannot shadow another command, such as `sudo`,
     /// unless the user has typed that name.
     fn command_name(&self, candidate: &Candidate, installed: &Programs) -> Result<Name, CliError> {
         let from = &candidate.from;
@@ -124,7 +124,7 @@ fn find_command(name: &Name) -> Option<PathBuf> {
     search_path().iter().map(|directory| directory.join(name.as_str())).find(|path| path.is_file())
 }
 
-/// Prints a hint if a shell would not run one of the installed commands.
+/// Prints a hint if an installed command is not on the `PATH`, or is shadowed by another command.
 fn check_path(context: &Context, bin: &Path, names: &[Name]) {
     let problem = names.iter().find_map(|name| match find_command(name) {
         Some(found) if found.canonicalize().ok() == bin.join(name.as_str()).canonicalize().ok() => {
@@ -144,7 +144,7 @@ fn check_path(context: &Context, bin: &Path, names: &[Name]) {
 /// Replace installed programs with the current versions of their packages
 ///
 /// Evaluates each project again. New versions of the built-in packages come with new versions of
-/// Assize. If one program cannot be upgraded, nothing changes.
+/// Assize. If any program cannot be upgraded, nothing changes.
 #[derive(clap::Args, Debug)]
 #[command(after_help = examples!("assize upgrade", "assize upgrade lua"))]
 pub(crate) struct Upgrade {

@@ -13,7 +13,7 @@ use crate::{
     output,
 };
 
-/// List the installed programs, and the access that you have agreed to
+/// List the installed programs, and the access that you have granted them
 #[derive(clap::Args, Debug)]
 #[command(after_help = examples!("assize list"))]
 pub(crate) struct List {}
@@ -85,7 +85,7 @@ impl Rollback {
 #[derive(clap::Args, Debug)]
 #[command(after_help = examples!("assize generations", "assize generations --keep 3"))]
 pub(crate) struct Generations {
-    /// Delete all but N generations: the current one, and the newest others
+    /// Delete all but N generations, keeping the current one and the newest of the rest
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..))]
     keep: Option<u16>,
 }
@@ -98,7 +98,7 @@ impl Generations {
             context
                 .tell(&format!("deleted {deleted}; run `assize store gc` to free the disk space"));
         }
-        // Damage must not hide the generations that the user can return to.
+        // Even if the profile is damaged, list the generations that the user can roll back to.
         let current = profile.current().unwrap_or_default();
         let mut all = Vec::new();
         for number in profile.numbers()? {

@@ -1,4 +1,4 @@
-//! `assize key`: manages the key that signs the builds of this machine.
+//! `assize key`: manages the key that signs this machine's builds.
 
 use std::{
     fs,
@@ -38,23 +38,23 @@ const SECRET_FILE: &str = "attester.secret";
 /// File name of the feed in a backup.
 const FEED_FILE: &str = "feed.evidence";
 
-/// Maximum size of each other file in a backup, in bytes.
+/// Maximum size of any other file in a backup, in bytes.
 const SETTINGS_BYTES_MAX: u64 = 64 << 20;
 
 /// Manage the key that signs your builds: show, encrypt, back up, restore, rotate, revoke
 ///
-/// The key is created on first use. It is stored in the store's directory, where only you can read
+/// The key is created on first use. It is kept in the store directory, where only you can read
 /// it.
 #[derive(clap::Subcommand, Debug)]
 #[command(after_help = examples!("assize key show"))]
 pub(crate) enum KeyCommand {
-    /// Print the public key, which others need to trust your builds
+    /// Print the public key, which others need in order to trust your builds
     #[command(after_help = examples!("assize key show"))]
     Show,
     /// Encrypt the secret key with a passphrase
     ///
-    /// Commands that sign then ask for the passphrase, unless ssh-agent has the key, or the variable
-    /// ASSIZE_PASSPHRASE_FILE names a file that contains the passphrase.
+    /// Signing will then prompt for the passphrase, unless ssh-agent holds the key or
+    /// ASSIZE_PASSPHRASE_FILE points to a file containing the passphrase.
     #[command(after_help = examples!("assize key encrypt"))]
     Encrypt,
     /// Remove the passphrase from the secret key
@@ -62,7 +62,7 @@ pub(crate) enum KeyCommand {
     Decrypt,
     /// Back up the key, its feed and the settings to a new directory
     ///
-    /// The settings are the roster, the peers, the configuration and the key of the node. Only you
+    /// The settings are the roster, the peers, the configuration and the node's key. Only you
     /// can read the directory. An encrypted key stays encrypted.
     #[command(after_help = examples!("assize key backup key-backup"))]
     Backup {
@@ -71,11 +71,11 @@ pub(crate) enum KeyCommand {
     },
     /// Restore the key, its feed and the settings from a backup
     ///
-    /// Existing files are kept. The key signs again when a peer has sent the entries that the
-    /// backup lacks, or has confirmed that there are none.
+    /// Existing files are kept. Signing resumes once a peer has sent the entries missing from the
+    /// backup, or has confirmed that there are none.
     #[command(after_help = examples!("assize key restore key-backup"))]
     Restore {
-        /// Directory that `assize key backup` created
+        /// Directory created by `assize key backup`
         dir: PathBuf,
     },
     /// Replace the key with a new one
@@ -93,9 +93,10 @@ pub(crate) enum KeyCommand {
     /// You can create a certificate in advance and keep it in a safe place. The key no longer
     /// counts for anyone who imports the certificate with `assize attest import`.
     ///
-    /// After a theft, find the first entry that is not yours with `assize attest list self`, or take
-    /// the number of entries. Revoke the key with `--now --since SEQ`: earlier entries then still
-    /// count. Then run `assize key rotate` and `assize attest publish`.
+    /// If the key is stolen, run `assize attest list self` to find SEQ, the first entry you did not
+    /// sign. If you signed them all, SEQ is the number of entries. Revoke the key with
+    /// `--now --since SEQ`, so that earlier entries still count. Then run `assize key rotate` and
+    /// `assize attest publish`.
     #[command(after_help = examples!("assize key revoke -o revocation.evidence"))]
     Revoke {
         /// First entry that no longer counts [default: 0, the whole feed]
@@ -175,8 +176,8 @@ fn encrypt(context: &Context, is_encrypted: bool) -> Result<(), CliError> {
     Ok(())
 }
 
-/// Returns the files that a restored node needs to find its peers and to judge as before: the name
-/// in a backup, and the path on this machine.
+/// Returns the files that a restored node needs to find its peers and reach the same verdicts. Each
+/// entry pairs a name in the backup with a local path.
 fn settings(context: &Context) -> [(&'static str, PathBuf); 4] {
     let config = Some(context.config_file().to_owned()).filter(|path| path.exists());
     [
@@ -231,7 +232,7 @@ fn restore(context: &Context, dir: &Path) -> Result<(), CliError> {
         .map_err(|e| e.hint("choose a directory that `assize key backup` created"))?;
     context.keys().check_absent()?;
     let store = context.store()?;
-    // The key comes last, so that an interrupted restore can be repeated.
+    // The key comes last, so that an interrupted restore can be retried.
     import_file(context, &store, &dir.join(FEED_FILE))?;
     for (name, path) in settings(context).into_iter().filter(|(name, _)| dir.join(name).exists()) {
         match path.exists() {
@@ -310,7 +311,7 @@ fn name_successor(
         attester.key = unlock(attester.key)?;
     }
     let consent = new.try_sign(Signed::Succession, &succession(&from, &successor))?;
-    // The new key is protected if the old one was.
+    // If the old key was protected, protect the new key too.
     let new = match new {
         KeyFile::Plain(_) if !is_plain => new.encrypt(&passphrase(true)?)?,
         _ => new,
@@ -364,7 +365,7 @@ fn revoke(context: &Context, since: u64, output: Option<&Path>, now: bool) -> Re
 }
 
 /// Returns the id of the last entry that a revocation keeps. Returns `None` if this feed already
-/// contains another anchor, because a second one would revoke everything.
+/// contains a different anchor, because a second anchor would revoke everything.
 fn find_anchor(
     context: &Context,
     own: &AttesterKey,

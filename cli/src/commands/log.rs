@@ -26,7 +26,7 @@ use crate::{
 #[derive(clap::Args, Debug)]
 #[command(after_help = examples!("assize log lua"))]
 pub(crate) struct Log {
-    /// Attribute, or action (`act:…`, or its first characters) [default: the top-level value of the
+    /// Attribute, or action (`act:…`, or a prefix of it) [default: the top-level value of the
     /// file]
     #[arg(value_name = "ATTR|act:…", default_value = "", hide_default_value = true)]
     target: String,
@@ -42,7 +42,7 @@ pub(crate) struct Log {
     #[arg(long)]
     ask: bool,
 
-    /// If the build is running, keep printing its log until it ends
+    /// If the build is running, keep printing its log until the build finishes
     #[arg(long)]
     follow: bool,
 }
@@ -69,7 +69,7 @@ impl Log {
             }
             Err(e) => return Err(e.into()),
         };
-        // A pager may keep this process alive for a long time.
+        // Close the store now, because a pager may keep this process alive for a long time.
         drop(store);
         match self.follow {
             true => self.print(context, &action, Followed { log, home: &context.home, action }),
@@ -83,7 +83,7 @@ impl Log {
         action: &ActionId,
         mut log: impl Read,
     ) -> Result<ExitCode, CliError> {
-        // Copy the log in pieces, because the configured maximum length of a log can exceed the
+        // Copy the log in pieces, because the configured maximum log size can exceed the
         // available memory.
         let mut to = output::Stdout;
         if context.json {
@@ -109,7 +109,7 @@ impl Log {
 /// Interval between checks for new lines in the log of a running build.
 const FOLLOW_INTERVAL: Duration = Duration::from_millis(100);
 
-/// A log that ends only when its build has ended.
+/// A log reader that does not report end-of-file until the build has finished.
 struct Followed<'h> {
     log: File,
     home: &'h Path,

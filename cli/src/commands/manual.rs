@@ -16,7 +16,8 @@ use crate::{
     output,
 };
 
-/// The groups in the list of commands. The first has all commands that are not named here.
+/// The groups in the list of commands. The first group contains all commands that are not named
+/// here.
 const GROUPS: [(&str, &[&str]); 4] = [
     ("Package", &[]),
     ("Trust", &["why", "who-can-fool-me", "trust", "policy", "attest", "audit", "watch", "key"]),
@@ -40,8 +41,8 @@ build.jsonnet                      packages of a project
 ~/.config/assize/config.jsonnet    settings, unless the store has some
 ~/.local/share/assize/             store, keys, roster and log";
 
-/// Returns the command line for help texts. It has groups of commands, and describes the global
-/// options only once.
+/// Returns the command definition used to render help. It lists the subcommands in groups, and
+/// describes the global options only once.
 pub(super) fn help_command() -> Command {
     let root = Cli::command();
     let header = *root.get_styles().get_header();
@@ -65,12 +66,12 @@ fn shorten(command: Command) -> Command {
     command.after_help(end).mut_subcommands(shorten)
 }
 
-/// Returns the name of the manual page of a command, such as `assize-store-gc`.
+/// Returns the name of a command's manual page, such as `assize-store-gc`.
 fn page_name(command: &Command) -> &str {
     command.get_display_name().unwrap_or(command.get_name())
 }
 
-/// Writes a section whose lines are kept as they are.
+/// Writes a section without reflowing its lines.
 fn write_section(to: &mut dyn Write, title: &str, text: &str) -> io::Result<()> {
     let mut roff = Roff::new();
     roff.control("SH", [title]).control("nf", []).text([roman(text)]).control("fi", []);

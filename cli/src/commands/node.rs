@@ -35,13 +35,13 @@ use crate::{
     signing,
 };
 
-/// Maximum time for open requests to finish when the node stops.
+/// Maximum time for in-flight requests to finish when the node stops.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Timeout for the start of a node, which may have to rebuild its index.
+/// Startup timeout for a node, which may have to rebuild its index.
 const START_TIMEOUT: Duration = Duration::from_secs(300);
 
-/// Interval at which a node checks if it should sign the head of its feed.
+/// Interval at which a node checks whether it should sign the head of its feed.
 const HEAD_CHECK_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Run a node, show its status, or stop it
@@ -51,7 +51,7 @@ const HEAD_CHECK_INTERVAL: Duration = Duration::from_secs(60);
 #[derive(clap::Subcommand, Debug)]
 #[command(after_help = examples!("assize node start", "assize node status"))]
 pub(crate) enum NodeCommand {
-    /// Run a node in the foreground, with its log on stderr
+    /// Run a node in the foreground, logging to stderr
     ///
     /// Prints its addresses, which others can pass to `assize peer add`. Listens on port 4720 by
     /// default. Press Ctrl-C to stop it.
@@ -62,7 +62,7 @@ pub(crate) enum NodeCommand {
     /// The node writes its log to `node.log` in the store's directory.
     #[command(after_help = examples!("assize node start", "assize node start --watch"))]
     Start(Run),
-    /// Show the addresses, the peers and the feeds of the running node
+    /// Show the running node's addresses, peers and feeds
     #[command(after_help = examples!("assize node status"))]
     Status,
     /// Stop the running node
@@ -70,7 +70,7 @@ pub(crate) enum NodeCommand {
     Stop,
 }
 
-/// The options of a node.
+/// Options for running a node.
 #[derive(clap::Args, Debug)]
 pub(crate) struct Run {
     /// Listen on this address instead of the default ones, for example /ip4/127.0.0.1/tcp/0; can be
@@ -179,7 +179,8 @@ impl Run {
             // This has no effect without systemd.
             let _ = sd_notify::notify(&[NotifyState::Ready]);
             driver.run(received).await;
-            // The next node can start from now on. It waits for the store instead of failing.
+            // From this point on, another node can start. That node will wait for the store instead
+            // of failing.
             drop(service);
             let _ = sd_notify::notify(&[NotifyState::Stopping]);
             // Wait until all requests have been answered or dropped, and the socket has been
@@ -214,7 +215,7 @@ impl Run {
         }
         let log = self.log.clone().unwrap_or_else(|| context.home.join("node.log"));
         context.create_home()?;
-        // A process in the background cannot ask for a passphrase.
+        // A background process cannot prompt for a passphrase.
         if self.watch && !signing::has_passphrase_file() && !context.key()?.is_available() {
             return Err(CliError::new(
                 Code::Key,
@@ -278,7 +279,8 @@ impl Run {
     }
 }
 
-/// Returns the error of a node that has ended. `before` is the earlier length of its log.
+/// Returns the error that made a node exit during startup. `before` is the length of the log before
+/// the node was started.
 fn start_error(log: &Path, before: u64) -> CliError {
     let error = CliError::new(Code::Failed, "the node failed to start");
     let words = std::fs::read(log).unwrap_or_default();
@@ -287,7 +289,7 @@ fn start_error(log: &Path, before: u64) -> CliError {
         let error = String::from_utf8_lossy(words).lines().fold(error, CliError::detail);
         return error.hint(format!("see the log in `{}`", log.display()));
     }
-    // The node could not write its error. Find out why.
+    // The node could not write its error to the log. Find out why.
     let written = File::options().append(true).open(log).and_then(|mut log| log.write_all(b"\n"));
     let cause = written.err();
     error.caused_by(cause.as_ref().map(|e| e as _)).hint("run `assize node run` to see the error")
@@ -311,7 +313,7 @@ fn stop_on_signal(commands: mpsc::Sender<Command>) -> std::io::Result<()> {
     Ok(())
 }
 
-/// Keeps the votes of this machine fresh for as long as the node runs (SPEC §10.8).
+/// Keeps this machine's votes fresh for as long as the node runs (SPEC §10.8).
 async fn sign_heads(context: Context, store: Arc<store::Store>, log: Arc<Mutex<Log>>) {
     let sign = move || {
         if let Some(key) = context.keys().load()?

@@ -31,7 +31,7 @@ pub(crate) enum PolicyCommand {
     },
     /// Explain the verdict that another policy would give
     ///
-    /// The output and the exit codes are those of `assize why`.
+    /// The output and exit codes are the same as for `assize why`.
     #[command(after_help = examples!("assize policy test lua --policy one"))]
     Test {
         #[command(flatten)]

@@ -24,7 +24,7 @@ use crate::{
     verdict::summary,
 };
 
-/// Run a program from a package, which is built if necessary
+/// Run a program from a package, building it if necessary
 ///
 /// The program uses this terminal's stdin, stdout and stderr. `assize run` exits with the program's
 /// exit code, or with 134 after a trap and 130 after Ctrl-C. The program has no access to files,
@@ -53,14 +53,14 @@ pub(crate) struct Run {
     #[arg(long, value_name = "PATH[=NAME][:ro]")]
     dir: Vec<String>,
 
-    /// Set an environment variable: NAME=VALUE, or NAME to pass on the current value
+    /// Set an environment variable: NAME=VALUE, or NAME to inherit the current value
     #[arg(long, value_name = "NAME[=VALUE]")]
     env: Vec<String>,
 
     /// Accept TCP connections on an address, such as 127.0.0.1:8080; port 0 chooses a free port
     ///
     /// The first address is file descriptor 3, the second is 4, and so on. The descriptors of
-    /// granted directories come after these. The variable LISTEN_FDS contains the number of
+    /// granted directories come after these. The LISTEN_FDS variable contains the number of
     /// addresses. Programs cannot open connections themselves, and cannot use UDP.
     #[arg(long, value_name = "ADDRESS:PORT", value_parser = tcp_address)]
     net: Vec<SocketAddr>,
@@ -121,7 +121,7 @@ impl Run {
     }
 
     /// Returns the output of an action, which must be accepted and in the store. Downloading is
-    /// left to `assize fetch`, because the user must check the sources that it lists.
+    /// left to `assize fetch`, because the user must check the sources listed by that command.
     fn accepted_output(&self, context: &Context, store: &Arc<Store>) -> Result<Package, CliError> {
         let action =
             target::find(context, store, &self.project, &self.attribute)?.require_action()?;

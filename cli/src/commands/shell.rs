@@ -1,4 +1,4 @@
-//! `assize shell`: starts a shell with the programs of packages on its `PATH`.
+//! `assize shell`: starts a shell with packaged programs on its `PATH`.
 
 use std::{
     env,
@@ -23,7 +23,8 @@ use crate::{
     installation::{Candidate, Candidates, InstallArgs, search_path},
 };
 
-/// Minimum number of the descriptor that the shell inherits. Scripts use the lower ones.
+/// Lowest number to use for the file descriptor that the shell inherits. Lower numbers are left
+/// free for scripts.
 const DESCRIPTOR_MIN: i32 = 64;
 
 /// Start a shell with programs on its PATH, without installing them
@@ -63,7 +64,7 @@ impl Shell {
             .hint("name an existing command after `--`"))
     }
 
-    /// Creates the commands, and closes the store again.
+    /// Creates the commands. Closes the store before returning.
     fn prepare(&self, context: &Context) -> Result<(PathBuf, File), CliError> {
         let mut candidates = Candidates::new();
         for attribute in &self.attributes {

@@ -16,7 +16,7 @@ use crate::{
 #[derive(clap::Args, Debug)]
 #[command(after_help = examples!("assize show lua"))]
 pub(crate) struct Show {
-    /// Attribute, or action (`act:…`, or its first characters) [default: the top-level value of the
+    /// Attribute, or action (`act:…`, or a prefix of it) [default: the top-level value of the
     /// file]
     #[arg(value_name = "ATTR|act:…", default_value = "", hide_default_value = true)]
     target: String,

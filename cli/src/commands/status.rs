@@ -11,7 +11,7 @@ use crate::{context::Context, exit::CliError, output};
 
 /// List the builds that are running, in any terminal or in the node
 ///
-/// To read along with one of them, run `assize log --follow` with its action.
+/// To follow a build's log, pass its action to `assize log --follow`.
 #[derive(clap::Args, Debug)]
 #[command(after_help = examples!("assize status"))]
 pub(crate) struct Status;

@@ -33,14 +33,14 @@ pub(crate) enum StoreCommand {
     /// Check the whole store for corruption
     #[command(after_help = examples!("assize store verify"))]
     Verify {
-        /// Move corrupted archives to the quarantine, remove corrupted code, and repair the index
+        /// Quarantine corrupted archives, remove corrupted code, and repair the index
         #[arg(long)]
         repair: bool,
     },
     /// Remove archives that are not pinned or installed, and old logs and compiled code
     ///
-    /// Compiled code is kept until it has been unused for 30 days. Waits until no other command uses
-    /// the store.
+    /// Compiled code is kept until it has been unused for 30 days. Waits until no other command is
+    /// using the store.
     #[command(after_help = examples!("assize store gc --dry-run", "assize store gc --older-than 30"))]
     Gc {
         /// Only show what would be removed

@@ -69,7 +69,7 @@ pub(crate) enum TrustCommand {
     Group {
         /// Your name for the attester
         name: Name,
-        /// All groups of the attester
+        /// Complete list of the attester's groups
         groups: Vec<Name>,
     },
     /// Print the roster, for others to import
@@ -79,7 +79,7 @@ pub(crate) enum TrustCommand {
         #[arg(long = "as", value_name = "NAME")]
         own_name: Option<Name>,
     },
-    /// Add the attesters from a roster that `export` printed
+    /// Add the attesters from a roster printed by `export`
     ///
     /// Fails if a name or a key is already used by a different entry in your roster.
     #[command(after_help = examples!("assize trust import roster.json"))]
@@ -97,8 +97,8 @@ fn key_or_ticket(text: &str) -> Result<AttesterKey, String> {
     let key = ticket
         .attester
         .ok_or("the ticket contains no key; ask its owner to run `assize peer invite` again")?;
-    // Convert the key to text and parse it again, because a ticket is untrusted input. This applies
-    // the same checks as to a key that the user types.
+    // Convert the key to text and parse it again, because a ticket is untrusted input. The key then
+    // goes through the same checks as one typed by the user.
     key.to_string().parse().map_err(|e: protocol::key::KeyError| e.to_string())
 }
 

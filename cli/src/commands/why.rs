@@ -28,7 +28,7 @@ use crate::{
 /// if votes are missing, and with 11 if builders disagree.
 ///
 /// For an action (`act:…`), also judges everything that it was built from, and lists the sources.
-/// If a node is running, it asks its peers for unknown actions.
+/// If a node is running, unknown actions are requested from its peers.
 #[derive(clap::Args, Debug)]
 #[command(after_help = examples!("assize why lua", "assize why lua --all"))]
 pub(crate) struct Why {
@@ -166,7 +166,7 @@ fn explain_action(
         print_next_step(context, store, &root, verdict)?;
     }
     Ok(match (&judged.outputs, &verdict.outcome) {
-        // The votes on the action suffice, but not those on its inputs.
+        // The action has enough votes, but its inputs do not.
         (None, Outcome::Accepted { .. }) => Code::Pending.into(),
         (_, outcome) => exit_code(outcome),
     })

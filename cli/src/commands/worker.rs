@@ -1,15 +1,15 @@
-//! `assize worker`: the worker processes of this program. Users do not need this command.
+//! `assize worker`: the entry point for worker processes. Users do not need this command.
 
 use std::process::ExitCode;
 
 /// Run a worker process
 #[derive(clap::Subcommand, Debug)]
 pub(crate) enum Worker {
-    /// Evaluate the request on stdin
+    /// Evaluate a request read from stdin
     Evaluate,
-    /// Execute the build on stdin
+    /// Execute a build read from stdin
     Build,
-    /// Compile the module on stdin
+    /// Compile a module read from stdin
     Compile {
         /// Memory limit in bytes
         memory: u64,

@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 
 use axum::http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, Uri, header};
 
-/// The headers of every response. They prevent pages from loading anything from other sites,
+/// Headers added to every response. They prevent pages from loading anything from other sites,
 /// running inline scripts, being cached or framed, and sending a referrer to other sites.
 pub(super) const HEADERS: [(HeaderName, &str); 6] = [
     (
@@ -13,7 +13,7 @@ pub(super) const HEADERS: [(HeaderName, &str); 6] = [
          form-action 'self'; base-uri 'none'; frame-ancestors 'none'",
     ),
     (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
-    // With `no-referrer`, browsers would send `Origin: null` when a form of the dashboard is
+    // With `no-referrer`, browsers would send `Origin: null` when a dashboard form is
     // submitted.
     (header::REFERRER_POLICY, "same-origin"),
     (header::CACHE_CONTROL, "no-store"),
@@ -24,12 +24,12 @@ pub(super) const HEADERS: [(HeaderName, &str); 6] = [
 /// Length of the token, in bytes.
 const TOKEN_BYTES: usize = 16;
 
-/// The decision about a request.
+/// The access decision for a request.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Admission {
     /// Answer the request.
     Allow,
-    /// The request contains the token. Store it in this cookie, and redirect to the first page.
+    /// The request contains the token. Store it in this cookie, and redirect to the home page.
     SetCookie(String),
     /// Reject the request with this status code.
     Reject(StatusCode),
@@ -60,7 +60,7 @@ impl Guard {
             let mut all = headers.get_all(name).iter();
             all.next().filter(|_| all.next().is_none()).and_then(|value| value.to_str().ok())
         };
-        // Prevents DNS rebinding, where the name of another site resolves to this address.
+        // Prevents DNS rebinding, where another site's host name resolves to this address.
         let port = self.address.port();
         let ours = [self.address.to_string(), format!("localhost:{port}")];
         let Some(host) = one(header::HOST).filter(|host| ours.iter().any(|ours| ours == host))
@@ -93,7 +93,7 @@ impl Guard {
         }
     }
 
-    /// Compares the hashes of the tokens, so that the timing reveals nothing about the token.
+    /// Compares the tokens by hash, so that timing reveals nothing about the real token.
     fn matches_token(&self, token: &str) -> bool {
         blake3::hash(token.as_bytes()) == blake3::hash(self.token.as_bytes())
     }
@@ -147,7 +147,7 @@ mod tests {
             get("/", &[host.clone(), (HOST, "127.0.0.1:80"), cookie.clone()]),
             out(StatusCode::MISDIRECTED_REQUEST)
         );
-        // Requests with side effects that come from another site, or have no `Origin` header.
+        // State-changing requests that come from another site, or have no `Origin` header.
         for origin in [Some("http://evil.example"), Some("null"), Some("http://localhost:80"), None]
         {
             let mut headers = vec![host.clone(), cookie.clone()];

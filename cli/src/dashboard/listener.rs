@@ -1,5 +1,5 @@
-//! A listener with a limited number of connections. A new connection replaces the oldest one, so
-//! idle connections cannot keep new clients out.
+//! A listener that limits the number of open connections. At the limit, a new connection evicts the
+//! oldest one, so idle connections cannot keep new clients out.
 
 use std::{
     collections::VecDeque,
@@ -31,7 +31,7 @@ pub(super) struct LimitedConnection {
 }
 
 impl LimitedListener {
-    /// Accepts at most `limit` connections at once.
+    /// Creates a listener that keeps at most `limit` connections open.
     pub(super) fn new(listener: TcpListener, limit: usize) -> Self {
         Self { listener, limit, open: VecDeque::new() }
     }

@@ -28,18 +28,18 @@ pub(super) struct Execution {
     pub(super) log: Vec<u8>,
 }
 
-/// The recent activity of the rebuilder.
+/// The rebuilder's recent activity.
 #[derive(Default)]
 pub(super) struct Activity {
     /// The running executions. The rebuilder limits their number.
     pub(super) executions: BTreeMap<ActionId, Execution>,
     /// The number of waiting actions.
     pub(super) waiting: usize,
-    /// The latest events, newest first, each with its time in seconds since the Unix epoch.
+    /// The latest events, newest first, each with a timestamp in seconds since the Unix epoch.
     pub(super) events: VecDeque<(u64, Line)>,
 }
 
-/// Collects the events of the rebuilder.
+/// Collects events from the rebuilder.
 #[derive(Default)]
 pub(crate) struct Live(Mutex<Activity>);
 

@@ -19,7 +19,8 @@ use crate::{
     verdict::mark,
 };
 
-/// Free disk space below which the disk counts as full, in bytes. It is one segment of the journal.
+/// Free disk space below which the disk counts as full, in bytes. This is the size of one journal
+/// segment.
 const DISK_FULL_BYTES: u64 = 64 << 20;
 
 /// The name, the description and the value of a gauge. A gauge without a value is left out.
@@ -38,7 +39,7 @@ impl Monitor {
         Arc::new(Self { context, store, surveyor, live: Live::default() })
     }
 
-    /// Returns the reason why new statements of this machine do not count.
+    /// Returns the reason why this machine's new statements do not count, if there is one.
     fn own_invalidation(&self) -> Result<Option<Invalidation>, CliError> {
         if !self.context.keys().path().exists() {
             return Ok(None);
@@ -89,7 +90,8 @@ impl control::Monitor for Monitor {
             Ok(why) => {
                 why.map(|why| format!("this machine cannot vote: {}", describe_invalidation(why)))
             }
-            // The error may contain paths, and other machines may be able to read this text.
+            // Omit the underlying error: it may contain paths, and other machines may be able to
+            // read this text.
             Err(_) => Some("the key or the store cannot be read; run `assize doctor`".into()),
         };
         let free = free_space(self.store.home()).filter(|free| *free < DISK_FULL_BYTES);

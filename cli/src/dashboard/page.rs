@@ -117,7 +117,7 @@ fn class(style: Style) -> &'static str {
     }
 }
 
-/// Renders text in a style.
+/// Renders text in the given style.
 pub(super) fn styled(style: Style, text: &str) -> Markup {
     html! { span class=(class(style)) { (Plain(text)) } }
 }
@@ -133,7 +133,7 @@ fn line(line: &Line) -> Markup {
     }
 }
 
-/// Renders lines in the same way as on a terminal.
+/// Renders lines as they would appear on a terminal.
 pub(crate) fn lines<'l>(all: impl IntoIterator<Item = &'l Line>) -> Markup {
     html! {
         ul.lines {
@@ -147,13 +147,13 @@ pub(super) fn package(name: &Name) -> Markup {
     html! { @if *name == Name::unknown() { span.dim { "unnamed" } } @else { (Plain(name.as_str())) } }
 }
 
-/// Renders a link to the page of an action.
+/// Renders a link to an action's page.
 pub(super) fn action(action: &str) -> Markup {
     let short = action.get(..16).unwrap_or(action);
     html! { a href={ "/packages/" (action) } title=(action) { code { (short) "…" } } }
 }
 
-/// Parses the id of an action in a URL.
+/// Parses an action id from a URL.
 pub(super) fn parse(text: &str) -> Result<ActionId, CliError> {
     text.parse().map_err(|e: protocol::id::IdError| {
         CliError::from_error(crate::exit::Code::NotFound, &e).hint("go back and follow a link")

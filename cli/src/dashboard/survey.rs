@@ -59,7 +59,7 @@ pub(super) struct Package {
     pub(super) verdict: String,
 }
 
-/// The statement counts of an attester, by status.
+/// An attester's statement counts, by status.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Tally {
     /// The counts for each [`ClaimStatus`], in the order of [`ClaimStatus::ALL`].
@@ -107,7 +107,7 @@ pub(super) struct Survey {
     pub(super) records: BTreeMap<Name, BTreeMap<String, Tally>>,
     /// The number of pending actions that each voter has not voted on.
     pub(super) missing_votes: BTreeMap<Name, usize>,
-    /// The disk usage of the store.
+    /// The store's disk usage.
     pub(super) usage: Option<Usage>,
     /// The number of known actions beyond [`ACTIONS_MAX`], which are not in the survey.
     pub(super) omitted_actions: usize,
@@ -177,7 +177,7 @@ impl Survey {
     }
 }
 
-/// Counts the statements about an action in the records of their attesters.
+/// Adds each statement about an action to its attester's track record.
 fn add_to_records(
     records: &mut BTreeMap<Name, BTreeMap<String, Tally>>,
     dispute: &Dispute,
@@ -201,14 +201,14 @@ fn add_to_records(
 /// The latest survey, or the error that prevented it. `None` before the first survey.
 type Latest = Option<Arc<Result<Survey, CliError>>>;
 
-/// Conducts surveys on request.
+/// Runs surveys on demand.
 pub(super) struct Surveyor {
     wanted: Arc<Notify>,
     latest: watch::Receiver<Latest>,
 }
 
 impl Surveyor {
-    /// Starts a task that conducts surveys until the returned value is dropped.
+    /// Starts a task that runs surveys until the returned value is dropped.
     pub(super) fn start(context: Context, store: Arc<Store>) -> Self {
         let wanted = Arc::new(Notify::new());
         let (to, latest) = watch::channel(None);

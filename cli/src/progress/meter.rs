@@ -23,7 +23,7 @@ pub(super) fn compiling_begins(name: &str, size: usize) -> String {
 
 /// Describes a compilation that has taken `time` so far.
 pub(super) fn compiling(name: &str, percent: u8, time: Duration) -> String {
-    // At both ends, the estimate says little about the remaining time.
+    // Near the start and the end of a compilation, the remaining time cannot be estimated reliably.
     let left = match u32::from(percent) {
         done @ 5..90 => format!(", {} left", duration(time * (100 - done) / done)),
         _ => String::new(),
@@ -62,7 +62,7 @@ impl Meter {
         });
     }
 
-    /// Returns a function that shows the progress of compiling a module with `size` bytes.
+    /// Returns a function that shows the progress of compiling a module of `size` bytes.
     pub(crate) fn compiling(context: &Context, name: &str, size: usize) -> impl FnMut(u8) {
         let meter = Self::new("compiling", size as u64, context.quiet, context.json);
         move |percent| match percent {

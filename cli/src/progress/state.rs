@@ -40,8 +40,8 @@ pub(super) struct State {
     pub(super) failed: usize,
     pub(super) needed: usize,
     pub(super) done: usize,
-    /// The number of derivations that may turn out not to be needed, because their inputs are not
-    /// known yet.
+    /// The number of derivations whose inputs are not known yet. They may turn out to be
+    /// unnecessary.
     pub(super) undecided: usize,
     /// The names of the executions that will start next, where known.
     pub(super) next: Vec<String>,
@@ -59,20 +59,22 @@ pub(super) struct Running {
     /// The unfinished last line of the log.
     line: Vec<u8>,
     reminded: Instant,
-    /// The start of the first step. The time before it was spent on the compiler or on waiting.
+    /// The time at which the first step started. Until then, the build was preparing the compiler
+    /// or waiting.
     first_step: Option<Instant>,
 }
 
 /// A message for the user.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Message {
-    /// The start of an execution. It is not printed if there is a live tree, which shows it anyway.
+    /// The start of an execution. This message is not printed if there is a live tree, because the
+    /// tree already shows the execution.
     Started(Line),
     /// Any other message.
     Notable(Line),
 }
 
-/// Returns the warning for a result that contradicts an earlier statement of this machine.
+/// Returns the warning for a result that contradicts an earlier statement by this machine.
 pub(super) fn contradiction(seq: u64) -> String {
     format!("not signed: entry {seq} of this machine's feed has a different result")
 }
@@ -215,8 +217,8 @@ impl Running {
         Message::Started(Line::default().plain(format!("  {}: {}", self.name, self.doing)))
     }
 
-    /// Applies the progress of a build. Returns a message if a module is being compiled to machine
-    /// code, because this takes a long time and happens only once.
+    /// Applies a progress update from a build. Returns a message if a module is being compiled to
+    /// machine code, because this takes a long time and happens only once.
     fn build(&mut self, progress: Building<'_>, now: Instant) -> Option<Message> {
         match progress {
             Building::Compiling { module, bytes: size, percent } => {

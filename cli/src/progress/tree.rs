@@ -29,8 +29,8 @@ const NEXT_MAX: usize = 5;
 /// Number of terminal lines reserved for messages above the tree.
 const MESSAGE_LINES: usize = 4;
 
-/// Returns the lines to paint, or none if nothing is running. There are fewer than `height` lines
-/// of at most `width` columns, so that the next tree can replace them.
+/// Returns the lines to paint, or none if nothing is running. There are fewer than `height` lines,
+/// each at most `width` columns wide, so that the next tree can replace them.
 pub(super) fn lines(state: &State, now: Instant, width: usize, height: usize) -> Vec<Line> {
     if state.running.is_empty() {
         return Vec::new();
@@ -124,7 +124,7 @@ fn totals(state: &State, now: Instant) -> Line {
     line.styled(Style::Dim, format!(" {}", duration(now - state.begun)))
 }
 
-/// Adds lines with tree branches in front of them.
+/// Adds lines prefixed with tree branches.
 struct Branches<'l> {
     lines: &'l mut Vec<Line>,
     /// The number of branches still to be added.

@@ -1,4 +1,4 @@
-//! Compares `ar` archives, that is, static libraries, member by member.
+//! Compares `ar` archives (static libraries) member by member.
 //!
 //! ```text
 //! !<arch>\n [name 16, time 12, owner 6, group 6, mode 8, size 10, `\n; bytes; padding to 2] …
@@ -18,7 +18,7 @@ const MAGIC: &[u8] = b"!<arch>\n";
 const HEADER_BYTES: usize = 60;
 
 /// Maximum length of a name, in bytes. Without this limit, a hostile archive could have many
-/// members that refer to the same very long name, which would take too long to compare.
+/// members that refer to the same very long name. Comparing those members would take too long.
 const NAME_BYTES_MAX: usize = 4096;
 
 /// The differences between two `ar` archives.
@@ -30,7 +30,7 @@ pub struct Members {
     pub members: Vec<Member>,
     /// Number of additional members that differ but are not listed.
     pub omitted: u64,
-    /// `true` if the members that both archives contain are in a different order.
+    /// `true` if the two archives list their common members in a different order.
     pub reordered: bool,
 }
 
@@ -235,7 +235,7 @@ fn name_and_content<'a>(
     }
     match field {
         // These are the actual names of special members: the symbol tables and the table of long
-        // names. Any other name that starts with `/` refers to that table.
+        // names. Any other name that starts with `/` refers to the table of long names.
         b"/" | b"//" | b"/SYM64/" => Some((field, content)),
         [b'/', place @ ..] => {
             let name = names.get(parse_number(place)?..)?;

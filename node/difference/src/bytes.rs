@@ -1,4 +1,4 @@
-//! Compares bytes, for files whose format is not supported.
+//! Compares files byte by byte when their format is not supported.
 
 use serde::Serialize;
 

@@ -16,7 +16,7 @@ pub enum Content {
     Text(Text),
     /// Both files are WebAssembly modules.
     Wasm(Wasm),
-    /// Both files are `ar` archives, that is, static libraries.
+    /// Both files are `ar` archives (static libraries).
     Members(Members),
     /// Both files are NARs.
     Tree(Difference),

@@ -10,11 +10,10 @@
 //!
 //! This crate does no I/O. The archives come from builders that disagree, so at least one of them
 //! may be hostile. All text from the archives is escaped by [`protocol::plain`] before it is shown.
-//! `limits.rs` bounds the work and the size of the result. File contents are never copied as a
-//! whole.
+//! `limits.rs` bounds the work and the size of the result. File contents are never copied in full.
 //!
-//! A difference is always reported if two archives are not identical. If the comparison by format
-//! finds none, the bytes are shown.
+//! A difference is always reported if two archives are not identical. If the format-aware
+//! comparison finds none, the raw bytes are shown.
 //!
 //! Compressed archives are shown as bytes. Decompressing them is deliberately not supported.
 

@@ -15,8 +15,8 @@ pub(super) const COMPARED_FILES_MAX: usize = 32;
 /// archive.
 pub(super) const DEPTH_MAX: usize = 4;
 
-/// Maximum size of a nested archive, in bytes. The index of an archive may take up a third of the
-/// archive's size in memory.
+/// Maximum size of a nested archive, in bytes. An archive's in-memory index can be up to a third as
+/// large as the archive.
 pub(super) const NESTED_BYTES_MAX: usize = 128 << 20;
 
 /// Maximum length of a displayed path, in bytes.
@@ -25,8 +25,8 @@ pub(super) const PATH_BYTES_MAX: usize = 1024;
 /// Maximum length of any other displayed name, in bytes.
 pub(super) const NAME_BYTES_MAX: usize = 256;
 
-/// Maximum number of lines compared on each side, not counting the common lines at the beginning
-/// and at the end. Comparing this many lines takes a second at worst.
+/// Maximum number of lines compared on each side, excluding common leading and trailing lines.
+/// Comparing this many lines takes a second at worst.
 pub(super) const COMPARED_LINES_MAX: usize = 100_000;
 
 /// Maximum number of changed lines shown for a text file.
@@ -55,12 +55,12 @@ pub(super) const FUNCTIONS_MAX: usize = 1_000_000;
 ///
 /// With this limit, a comparison stays within the 512 MiB that [`super::compare`] documents, even
 /// if the modules have a million functions and the archives have the maximum number of entries.
-/// This was calculated, not measured.
+/// This bound was calculated, not measured.
 pub(super) const ITEMS_MAX: usize = 1 << 16;
 
 /// Maximum size of a module, in bytes. While an expression is being read, each open block takes one
-/// byte of memory. A block is at least two bytes long, so this can add up to half the size of the
-/// module.
+/// byte of memory. A block is at least two bytes long, so this overhead can reach half the module's
+/// size.
 pub(super) const MODULE_BYTES_MAX: usize = 512 << 20;
 
 /// Maximum size of a section, in bytes. This limit does not apply to code, data and custom

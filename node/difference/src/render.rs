@@ -1,4 +1,4 @@
-//! Formats a difference as rows for display, and the rows as text.
+//! Formats a difference as rows for display, and renders the rows as text.
 //!
 //! A [`Difference`] contains only escaped text from the archives, and this module adds only fixed
 //! text. The rows are therefore safe to print on a terminal.

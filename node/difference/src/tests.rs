@@ -1,4 +1,4 @@
-//! Tests of differences between whole archives, as they are shown to the user.
+//! Tests for how differences between whole archives are shown to the user.
 
 mod laws;
 mod wasm;
@@ -53,7 +53,7 @@ fn module(wat: &str) -> Vec<u8> {
     wat::parse_str(wat).unwrap()
 }
 
-/// Creates an `ar` archive in the format of GNU tools.
+/// Creates an `ar` archive in GNU format.
 fn library(members: &[(&str, &str, &[u8])]) -> Vec<u8> {
     let mut bytes = b"!<arch>\n".to_vec();
     for (name, time, content) in members {

@@ -1,9 +1,9 @@
 //! Compares text files line by line. A file is treated as text if it is valid UTF-8 without NUL
 //! characters.
 //!
-//! The common lines at the beginning and at the end are skipped without being stored. Comparing two
-//! long files with a single difference therefore takes no longer than reading them. `lines.rs`
-//! finds the changes in between.
+//! Common leading and trailing lines are skipped without being stored. Comparing two long files
+//! with a single difference therefore takes no longer than reading them. `lines.rs` finds the
+//! changes in between.
 
 mod lines;
 
@@ -83,8 +83,8 @@ pub(super) fn compare(left: &[u8], right: &[u8]) -> Option<Text> {
     let mut page =
         HunkWriter { left, between: &between, compared: &compared, shown: 0, text: Text::new() };
     page.text.uncompared = Sides { left: rest_left as u64, right: rest_right as u64 };
-    // Lines that were not compared may contain more differences. In that case, the common lines at
-    // the end do not directly follow the last compared line and cannot be shown as its context.
+    // Lines that were not compared may contain more differences. In that case, the common trailing
+    // lines do not directly follow the last compared line and cannot be shown as its context.
     page.hunks(&changes, rest_left + rest_right == 0);
     Some(page.text)
 }
@@ -96,8 +96,7 @@ impl Text {
     }
 }
 
-/// The part of two files that remains after removing their common lines at the beginning and at the
-/// end.
+/// The part of two files that remains after removing their common leading and trailing lines.
 struct DifferingPart {
     /// Offset at which the part begins. It is the same in both files.
     from: usize,
@@ -115,7 +114,7 @@ impl DifferingPart {
         let lines = bytes[..from].iter().filter(|b| **b == b'\n').count() as u64;
         let (a, b) = (&bytes[from..], &right.as_bytes()[from..]);
         let same = a.iter().rev().zip(b.iter().rev()).take_while(|(a, b)| a == b).count();
-        // The common part at the end must start after a newline that both files have.
+        // The common suffix must start after a newline that both files have.
         let tail = &a[a.len() - same..];
         let same = tail.iter().position(|b| *b == b'\n').map_or(0, |at| same - at - 1);
         let to = Sides { left: left.len() - same, right: right.len() - same };
@@ -168,7 +167,7 @@ impl HunkWriter<'_> {
     }
 
     /// Begins a hunk. If the first change is near the beginning of the compared lines, the hunk
-    /// starts with some of the common lines before them.
+    /// starts with some of the common leading lines that were skipped.
     fn begin_hunk(&mut self, before: &Range<usize>, after: &Range<usize>, context: usize) {
         let wanted = if context == before.start { limits::CONTEXT_LINES - context } else { 0 };
         let above: Vec<&str> =
@@ -205,8 +204,8 @@ impl HunkWriter<'_> {
         }
     }
 
-    /// Adds changed lines to a hunk, up to the limit. Long lines are cut to the part around their
-    /// first difference.
+    /// Adds changed lines to a hunk, up to the limit. Long lines are trimmed to the part around
+    /// their first difference.
     fn push_changed(&mut self, before: Range<usize>, after: Range<usize>) {
         let (left, right) = (&self.compared.left[before], &self.compared.right[after]);
         let lines_left = limits::SHOWN_LINES_MAX - self.shown;
@@ -229,8 +228,8 @@ fn whole_line(kind: LineKind, line: &str) -> Line {
     cut_line(kind, line, None)
 }
 
-/// Creates a line of at most [`limits::LINE_BYTES_MAX`] bytes. A longer line is cut, and begins
-/// shortly before its first difference from `other`.
+/// Creates a line of at most [`limits::LINE_BYTES_MAX`] bytes. A longer line is trimmed so that it
+/// begins shortly before its first difference from `other`.
 fn cut_line(kind: LineKind, line: &str, other: Option<&&str>) -> Line {
     let text = line.strip_suffix('\n');
     let ended = text.is_some();

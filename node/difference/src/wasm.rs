@@ -57,7 +57,7 @@ pub struct Section {
     /// `true` if both sides have the same parts in the section, and only their indices or positions
     /// differ.
     pub renumbered: bool,
-    /// The difference between the bytes, unless `items` describes it.
+    /// The byte-level difference, or `None` if `items` already describes the change.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub bytes: Option<Bytes>,
 }
@@ -108,7 +108,7 @@ pub enum Detail {
     Length(Sides<u64>),
 }
 
-/// The number of parts of one kind that differ.
+/// The number of differing parts of one kind.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Tally {

@@ -9,7 +9,7 @@ use wasmtime::{Engine, Module};
 #[allow(unsafe_code)]
 pub(crate) fn load(engine: &Engine, path: &Path) -> wasmtime::Result<Module> {
     // SAFETY: the file contains the output of our own compiler for this module. `modules.rs`
-    // verifies this before it returns a path, with a secret that no worker process can read. Worker
+    // verifies this before returning a path, using a secret that no worker process can read. Worker
     // processes cannot write to the directory either, and data from peers is never stored there.
     // Wasmtime itself checks the version, the target and the configuration.
     unsafe { Module::deserialize_file(engine, path) }

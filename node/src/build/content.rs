@@ -1,4 +1,4 @@
-//! The contents of files that a build writes. They are stored in memory at first, and on disk as
+//! The contents of files that a build writes. They start out in memory and spill to disk as
 //! they grow.
 //!
 //! ```text
@@ -23,8 +23,8 @@ use std::{
 /// hundred files of that size fit within the disk limit, so they need few descriptors.
 const ARENA_FILE_BYTES_MAX: u64 = 64 << 20;
 
-/// Maximum total size of the files in memory, in bytes. This keeps the memory usage of the worker
-/// itself small compared with the guest's.
+/// Maximum total size of the files in memory, in bytes. This keeps the worker's own memory usage
+/// small compared with the guest's.
 const MEMORY_BYTES_MAX: u64 = 512 << 20;
 
 /// Size of the smallest piece of the arena, in bytes. Every piece size is this value times a power
@@ -80,7 +80,7 @@ impl Spill {
 ///
 /// This is a buddy allocator: when both halves of a piece are free, they are merged, so freed space
 /// can be used for pieces of any size. The disk limit applies to the contents, not to the pieces.
-/// Unless a piece has the minimum size, it is less than twice as large as its content.
+/// Every piece above the minimum size is less than twice as large as its content.
 struct Arena {
     file: Option<Arc<File>>,
     end: u64,
@@ -332,8 +332,8 @@ mod tests {
     proptest! {
         #![proptest_config(ProptestConfig::with_cases(64))]
 
-        /// The contents do not depend on where they are stored. Memory usage stays within its
-        /// limit, and pieces of the arena do not overlap.
+        /// Checks that contents read back the same wherever they are stored, that memory usage
+        /// stays within the limit, and that arena pieces do not overlap.
         #[test]
         fn random_writes_read_back_unchanged(ops in prop::collection::vec(op(), 1..150)) {
             let scratch = tempfile::tempdir().unwrap();
@@ -381,8 +381,9 @@ mod tests {
         }
     }
 
-    /// Many small files need only a limited amount of memory and a single descriptor. In the arena,
-    /// they take up no more than their rounded-up sizes, and freed pieces are reused.
+    /// Checks that storing many small files takes only a bounded amount of memory and a single
+    /// descriptor. In the arena, they take up no more than their rounded-up sizes, and freed pieces
+    /// are reused.
     #[test]
     fn many_small_files_share_one_descriptor() {
         let scratch = tempfile::tempdir().unwrap();

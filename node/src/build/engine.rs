@@ -1,4 +1,4 @@
-//! The configuration of wasmtime, and the validation of modules before they run (SPEC §7.1).
+//! Configures wasmtime and validates modules before they run (SPEC §7.1).
 //!
 //! Every setting that affects what a guest can observe is set explicitly rather than left at its
 //! default. These settings are part of the ABI, so changing one of them defines a new ABI.
@@ -17,14 +17,15 @@ const WASM_STACK_BYTES: usize = 64 << 20;
 /// Stack size of the thread on which a guest runs.
 pub(crate) const THREAD_STACK_BYTES: usize = 256 << 20;
 
-/// Maximum size of a module, in bytes. Clang has 75 MB.
+/// Maximum size of a module, in bytes. Clang is 75 MB.
 pub(crate) const MODULE_BYTES_MAX: u64 = 256 << 20;
 
 static ENGINE: LazyLock<Result<Engine, String>> = LazyLock::new(|| {
     let mut config = Config::new();
     config
         .cranelift_nan_canonicalization(true)
-        // On x86-64 without FMA, wasmtime does not make the NaNs of `relaxed_madd` canonical.
+        // On x86-64 without FMA, wasmtime does not canonicalize the NaNs that `relaxed_madd`
+        // produces.
         .wasm_relaxed_simd(false)
         .wasm_simd(true)
         .wasm_bulk_memory(true)
@@ -46,15 +47,14 @@ static ENGINE: LazyLock<Result<Engine, String>> = LazyLock::new(|| {
     Engine::new(&config).map_err(|e| format!("{e:#}"))
 });
 
-/// Returns the engine that this process shares, or an error message if wasmtime does not support
+/// Returns the process-wide engine, or an error message if wasmtime does not support
 /// this machine.
 pub fn engine() -> Result<&'static Engine, String> {
     ENGINE.as_ref().map_err(String::clone)
 }
 
-/// Returns a hash of everything that compiled code depends on apart from the module itself: the
-/// version and configuration of wasmtime, and the processor of this machine. The hash has 16
-/// hexadecimal digits.
+/// Returns a hash of everything that compiled code depends on apart from the module itself:
+/// wasmtime's version and configuration, and the host CPU. The hash is 16 hexadecimal digits long.
 pub fn fingerprint(engine: &Engine) -> String {
     use std::hash::{Hash, Hasher};
 
@@ -81,13 +81,13 @@ pub enum Refused {
     /// The file is not a WebAssembly module.
     #[error("not a wasm module: it begins with `{start}`")]
     NotWasm {
-        /// The first bytes, escaped.
+        /// The first few bytes of the file, escaped.
         start: String,
     },
     /// The file is a component, not a core module.
     #[error("it is a component, not a core module; compile it with `--target wasm32-wasip1`")]
     Component,
-    /// An import that is not a function of WASI preview 1.
+    /// An import that is not a WASI preview 1 function.
     #[error(
         "it imports `{module}` `{name}`; only functions of `wasi_snapshot_preview1` are available, so compile it with `--target wasm32-wasip1`"
     )]
@@ -125,10 +125,10 @@ pub enum Refused {
 }
 
 impl Refused {
-    /// Converts an error of the compiler.
+    /// Converts a compiler error.
     fn from_compiler(error: &wasmtime::Error) -> Self {
         let text = format!("{error:#}");
-        // The error has no code, so only its text shows the missing feature.
+        // There is no error code, so only the message identifies the missing feature.
         if text.contains("relaxed SIMD support is not enabled") {
             Self::RelaxedSimd
         } else if text.contains("legacy_exceptions") || text.contains("legacy exceptions") {
@@ -167,7 +167,8 @@ pub fn check(wasm: &[u8]) -> Result<(), Refused> {
     for payload in Parser::new(0).parse_all(wasm) {
         match payload.map_err(invalid)? {
             Payload::ImportSection(imports) => {
-                // Threads come first, because they also explain the other unknown imports.
+                // Check for threads first. If a module uses threads, that is also the cause of its
+                // other unknown imports.
                 for import in imports.clone().into_imports() {
                     if matches!(import.map_err(invalid)?.ty, TypeRef::Memory(ty) if ty.shared) {
                         return Err(Refused::SharedMemory);
@@ -210,7 +211,7 @@ pub fn check(wasm: &[u8]) -> Result<(), Refused> {
     }
 }
 
-/// Refuses a module that is too large to be compiled.
+/// Rejects a module that is too large to compile.
 pub(crate) fn check_size(bytes: u64) -> Result<(), Refused> {
     if bytes > MODULE_BYTES_MAX { Err(Refused::TooLarge { bytes }) } else { Ok(()) }
 }

@@ -1,6 +1,6 @@
-//! The errors of WASI preview 1, and errors that abort a build.
+//! WASI preview 1 error codes, and errors that abort a build.
 
-/// The type `errno` of `wasi_snapshot_preview1`, with the numbers that the standard defines.
+/// The `errno` type from `wasi_snapshot_preview1`, with the numbers that the standard defines.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(u16)]
 #[allow(missing_docs, reason = "the names come from POSIX")]
@@ -83,7 +83,7 @@ pub enum Abort {
         /// The limit in bytes.
         limit: u64,
     },
-    /// The files of the build exceed the disk limit.
+    /// The build's files exceed the disk limit.
     #[error("reached the disk limit of {limit} bytes")]
     Disk {
         /// The limit in bytes.

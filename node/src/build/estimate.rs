@@ -1,7 +1,7 @@
-//! Estimates the progress of a compiler process, because wasmtime reports none.
+//! Estimates the progress of a compiler process, because wasmtime does not report progress.
 //!
-//! The estimate compares the CPU time of the process with the length of the code. So it depends
-//! neither on the number of cores nor on the load of the machine.
+//! The estimate compares the process's CPU time with the code size, so it is independent of core
+//! count and system load.
 
 use std::{convert::Infallible, time::Duration};
 
@@ -10,11 +10,11 @@ use wasmparser::{Parser, Payload};
 /// Interval between estimates.
 const ESTIMATE_INTERVAL: Duration = Duration::from_millis(250);
 
-/// Typical number of bytes of code that are compiled in one tick of the kernel's clock, which is
-/// 10 ms of CPU time. The 66 MB of clang take 60 to 110 s.
+/// Typical number of code bytes compiled per kernel clock tick (10 ms of CPU time). Compiling
+/// clang's 66 MB of code takes 60 to 110 s.
 const BYTES_PER_TICK: u64 = 7000;
 
-/// Calls `progress` whenever the estimated percentage has grown.
+/// Calls `progress` whenever the estimated percentage increases.
 pub(super) async fn report(
     pid: Option<u32>,
     wasm: &[u8],
@@ -37,14 +37,15 @@ pub(super) async fn report(
     }
 }
 
-/// Returns the sum of `utime` and `stime` of a process (proc_pid_stat(5)).
+/// Returns the sum of a process's `utime` and `stime` (proc_pid_stat(5)).
 fn cpu_ticks(pid: u32) -> Option<u64> {
     let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
     let fields = stat.rsplit_once(')')?.1.split_whitespace();
     fields.skip(11).take(2).map(|field| field.parse::<u64>().ok()).sum()
 }
 
-/// Returns a percentage below 100. It grows more slowly after 70, because the machine may be slow.
+/// Returns a percentage below 100. Above 70, the value rises more slowly, in case this machine
+/// takes longer than expected.
 fn percent(used: u64, expected: u64) -> u8 {
     match used.saturating_mul(100) / expected {
         linear @ ..=70 => linear as u8,

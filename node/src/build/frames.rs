@@ -10,7 +10,7 @@ use super::job::{FRAME_BYTES_MAX, Frame};
 /// An error in the output of a worker process.
 #[derive(Debug, thiserror::Error)]
 pub enum FrameError {
-    /// The process ended without an answer.
+    /// The process exited without responding.
     #[error("the process ended without an answer")]
     Closed,
     /// Reading from the process failed.

@@ -1,4 +1,4 @@
-//! The messages between the parent and its worker processes.
+//! Messages exchanged between the parent and its worker processes.
 //!
 //! The worker reads its job as JSON from stdin. It writes a sequence of frames to stdout. Each
 //! frame consists of a kind byte, a length (4 bytes, little-endian), and that many bytes of
@@ -18,10 +18,10 @@ pub(crate) struct Job {
     pub(crate) action: Vec<u8>,
     /// The archive file of each input, keyed by mount name.
     pub(crate) inputs: BTreeMap<String, PathBuf>,
-    /// The compiled file of each module, keyed by the guest path that a step runs.
+    /// The compiled file for each step's module, keyed by the module's guest path.
     pub(crate) modules: BTreeMap<String, PathBuf>,
     pub(crate) limits: Limits,
-    /// A private directory for temporary files and for the archives of the outputs.
+    /// A private directory for temporary files and output archives.
     pub(crate) scratch: PathBuf,
     /// If `true`, the outputs, `/build` and `/tmp` of a failed build are archived in `scratch`.
     pub(crate) keep_failed: bool,
@@ -56,7 +56,7 @@ pub struct Usage {
 /// A build failure, as reported by the worker.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error, Serialize, Deserialize)]
 pub enum Failure {
-    /// A step exited with a code other than 0.
+    /// A step exited with a non-zero code.
     #[error("step {step} (`{program}`) exited with code {code}")]
     Exit {
         /// The step number, starting at 1.
@@ -99,7 +99,7 @@ pub enum Failure {
         program: String,
         abort: Abort,
     },
-    /// The module of a step does not exist.
+    /// A step's module does not exist.
     #[error("step {step}: `{path}` does not exist")]
     NoModule {
         /// The step number, starting at 1.
@@ -107,7 +107,7 @@ pub enum Failure {
         /// The guest path of the module.
         path: String,
     },
-    /// The module of a step cannot be run.
+    /// A step's module cannot be run.
     #[error("step {step}: `{path}` cannot be used: {refused}")]
     Refused {
         /// The step number, starting at 1.
@@ -116,7 +116,7 @@ pub enum Failure {
         path: String,
         refused: Refused,
     },
-    /// The stdin file, the stdout file or the working directory of a step cannot be used.
+    /// A step's stdin file, stdout file or working directory cannot be used.
     #[error("step {step}: {role} `{path}` cannot be used: {why}")]
     Place {
         /// The step number, starting at 1.
@@ -166,7 +166,7 @@ pub(crate) enum Frame {
     Answer = b'A',
 }
 
-/// Maximum length of the content of a frame, in bytes. The parent never allocates more than this
+/// Maximum length of a frame's payload, in bytes. The parent never allocates more than this
 /// for a frame.
 pub(crate) const FRAME_BYTES_MAX: usize = 1 << 20;
 

@@ -13,7 +13,7 @@ use super::errno::Abort;
 pub struct Limits {
     /// Maximum total size of linear memory and tables, in bytes.
     pub memory: u64,
-    /// Maximum duration in seconds, including the compilation of modules.
+    /// Maximum duration in seconds, including module compilation.
     pub seconds: u64,
     /// Maximum total size of the files that the build writes, in bytes.
     pub disk: u64,
@@ -47,32 +47,33 @@ impl Limits {
         self.memory.saturating_add(HOST_BYTES)
     }
 
-    /// Returns the maximum total size of the machine code of all modules, in bytes.
+    /// Returns the maximum total size of the machine code for all modules, in bytes.
     pub fn code(self) -> u64 {
         self.disk.max(CODE_BYTES_MIN)
     }
 }
 
-/// Memory limit of each process of a build, in addition to the limit for WebAssembly memory. It
-/// covers the engine, the index of the inputs, and files that have not been moved to disk yet. The
-/// compiler takes 1.9 GB for clang on two cores, and more on more cores.
+/// Memory allowance for each build process, on top of the WebAssembly memory limit. It
+/// covers the engine, the index of the inputs, and files that have not been moved to disk yet.
+/// Compiling clang takes 1.9 GB on two cores, and usage grows with the core count.
 const HOST_BYTES: u64 = 4 << 30;
 
-/// Lower limit on [`Limits::code`]. A derivation that writes few files can still use large programs.
-/// Clang has 0.3 GB of machine code.
+/// Lower bound on [`Limits::code`]. A derivation that writes few files can still use large
+/// programs. Clang compiles to 0.3 GB of machine code.
 const CODE_BYTES_MIN: u64 = 1 << 30;
 
-/// Size of a module for which the compiler has one additional second. Clang, which is 750 times as
-/// large, takes two minutes on two busy cores.
+/// Number of module bytes per additional second of compile time. Clang is 750 times this size and
+/// takes two minutes to compile on two busy cores.
 const BYTES_PER_ADDITIONAL_SECOND: u64 = 100_000;
 
-/// Maximum additional time for the compiler in one build.
+/// Maximum additional compile time per build.
 const ADDITIONAL_TIME_MAX: Duration = Duration::from_secs(900);
 
 /// The time that a build has left for compiling and executing modules.
 ///
 /// A machine compiles each module only once. Without additional time for large modules, a build
-/// with a short time limit would fail on every machine that has not compiled its programs yet.
+/// with a short time limit would fail on every machine that has not compiled the build's programs
+/// yet.
 pub(crate) struct TimeLeft {
     left: Duration,
     additional: Duration,
@@ -93,7 +94,7 @@ impl TimeLeft {
         self.left.saturating_add(self.additional(bytes))
     }
 
-    /// Subtracts the time that was spent on compiling a module of this size.
+    /// Subtracts the time spent compiling a module of this size.
     pub(crate) fn compiled(&mut self, bytes: usize, took: Duration) {
         let additional = self.additional(bytes).min(took);
         self.additional -= additional;
@@ -108,9 +109,9 @@ impl TimeLeft {
 /// Size of a table element in bytes.
 const TABLE_ELEMENT_BYTES: u64 = 8;
 
-/// Counts the bytes in linear memory and tables. Growth beyond the maximum that a module declares
-/// fails, as the WebAssembly standard requires. Growth beyond the limit, or beyond the memory of
-/// this machine, aborts the build.
+/// Counts the bytes in linear memory and tables. Growth beyond a module's declared maximum fails,
+/// as the WebAssembly standard requires. Growth beyond the limit, or beyond the host's memory,
+/// aborts the build.
 pub(crate) struct Limiter {
     limit: u64,
     used: u64,
@@ -122,8 +123,8 @@ impl Limiter {
         Self { limit, used: 0, peak: 0 }
     }
 
-    /// Returns the reason for aborting if `error` means that the engine has no memory for another
-    /// exception. The engine hides the error of [`Self::grow`] in this case.
+    /// Returns the reason for aborting if `error` means that the engine ran out of memory while
+    /// allocating an exception. The engine swallows the error from [`Self::grow`] in this case.
     pub(crate) fn failed_allocation(&self, error: &wasmtime::Error) -> Option<Abort> {
         let trap =
             error.downcast_ref::<Trap>().filter(|trap| **trap == Trap::AllocationTooLarge)?;

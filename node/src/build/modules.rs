@@ -1,7 +1,7 @@
 //! The cache of compiled modules.
 //!
 //! Compiling clang takes one to two minutes, but mapping its compiled code into memory takes only
-//! 15 ms. Compiled modules contain machine code for this machine and never come from another one.
+//! 15 ms. Compiled modules contain machine code for this machine and are always produced locally.
 //!
 //! ```text
 //! modules/<module>-<engine>.cwasm    machine code, compiled by a worker process and written by us
@@ -9,8 +9,8 @@
 //! modules/key                        the secret; worker processes cannot read it
 //! ```
 //!
-//! Without the secret, code cannot be replaced unnoticed. The digest of a file is verified before a
-//! process first uses the file, and again when the file has changed.
+//! Without the secret, an attacker cannot replace the code without being detected. Each process
+//! verifies a file's digest before first use, and again whenever the file changes.
 
 use std::{
     collections::HashMap,
@@ -36,7 +36,7 @@ use super::{
 };
 use crate::process;
 
-/// Number of bytes of machine code that are received at once.
+/// Number of bytes of machine code to receive at a time.
 const RECEIVE_BYTES: usize = 1 << 20;
 
 /// The error type of [`Modules::compiled`].
@@ -45,7 +45,7 @@ pub enum ModuleError {
     /// The module cannot be run.
     #[error("{0}")]
     Refused(Refused),
-    /// The machine code of the module is too long.
+    /// The module's machine code is too large.
     #[error("the machine code of the module exceeds the remaining limit of {max} bytes")]
     TooLong { max: u64 },
     /// The compiler process died, either because it ran out of memory or because the engine has a
@@ -55,7 +55,7 @@ pub enum ModuleError {
     /// Communication with the compiler process failed.
     #[error("cannot communicate with the compiler process")]
     Communication(#[source] FrameError),
-    /// A file or directory of the cache cannot be used.
+    /// A file or directory in the cache cannot be used.
     #[error("cannot use `{path}`")]
     Io {
         path: PathBuf,
@@ -71,7 +71,7 @@ pub enum ModuleError {
 pub struct Modules {
     directory: PathBuf,
     executable: PathBuf,
-    /// The verified version of each module in use. The inner lock is held while a module is
+    /// The verified version of each module in use. The inner lock is held while a module is being
     /// compiled, so that each is compiled only once.
     verified: Mutex<HashMap<String, Arc<tokio::sync::Mutex<Option<Version>>>>>,
 }
@@ -93,7 +93,7 @@ fn failed(path: &Path) -> impl FnOnce(io::Error) -> ModuleError {
     move |source| ModuleError::Io { path: path.to_owned(), source }
 }
 
-/// Returns the name of the files of a module, without their extensions.
+/// Returns the file stem shared by a module's cache files.
 fn file_stem(hash: &blake3::Hash) -> Result<String, ModuleError> {
     let engine = engine::engine().map_err(ModuleError::Engine)?;
     Ok(format!("{hash}-{}", engine::fingerprint(engine)))
@@ -107,12 +107,12 @@ impl Modules {
         Self { directory: directory.into(), executable: executable.into(), verified }
     }
 
-    /// Returns the path of the compiled code of `wasm`. If the module is not in the cache, or if its
-    /// code has been replaced, compiles it. `compiling` is then called with 0, and again whenever
-    /// the estimated percentage has grown.
+    /// Returns the path to the compiled code for `wasm`. Compiles the module if it is not in the
+    /// cache, or if its code has been replaced. `compiling` is then called with 0, and again
+    /// whenever the estimated percentage increases.
     ///
-    /// The compiler may use `memory` bytes of memory, and the code may have `code` bytes. To stop the
-    /// compiler, drop the future.
+    /// The compiler may use up to `memory` bytes of memory and emit up to `code` bytes of code. To
+    /// stop the compiler, drop the future.
     ///
     /// [`ModuleError::Refused`] and [`ModuleError::TooLong`] mean that the module is at fault. All
     /// other errors are problems with this machine.
@@ -133,7 +133,8 @@ impl Modules {
         if verified.is_none() || *verified != version(&path) {
             *verified = self.obtain(&path, wasm, memory, code, compiling).await?;
         }
-        // The build must not depend on the cache.
+        // The limit also applies to cached code, because a build's outcome must not depend on the
+        // cache.
         if fs::metadata(&path).map_err(failed(&path))?.len() > code {
             return Err(ModuleError::TooLong { max: code });
         }
@@ -147,7 +148,8 @@ impl Modules {
         blake3::Hasher::new().update_rayon(wasm).finalize()
     }
 
-    /// Returns the path of the code of the module with this hash, if it exists and is intact.
+    /// Returns the path to the compiled code for the module with this hash, if that code exists and
+    /// is intact.
     pub(crate) fn cached(&self, hash: &blake3::Hash) -> Option<PathBuf> {
         let path = self.directory.join(file_stem(hash).ok()?).with_extension("cwasm");
         for file in [&path, &path.with_extension("b3"), &self.key_path()] {
@@ -156,8 +158,7 @@ impl Modules {
         is_intact(&self.key().ok()?, &path).then_some(path)
     }
 
-    /// Removes the modules that have not been used for the longest time, until the others take up at
-    /// most `max` bytes.
+    /// Evicts the least recently used modules until the rest take up at most `max` bytes.
     pub fn remove_oldest(&self, max: u64) -> io::Result<()> {
         let mut modules = Vec::new();
         for entry in fs::read_dir(&self.directory)? {
@@ -254,7 +255,7 @@ impl Modules {
             if receive(output.take(code.saturating_add(1)), to).await? > code {
                 return Err(ModuleError::TooLong { max: code });
             }
-            // The code is complete only if the worker says so by its exit status.
+            // The code is complete only if the worker exits successfully.
             match child.wait().await {
                 Ok(status) if status.success() => Ok(()),
                 _ => Err(closed()),
@@ -274,8 +275,8 @@ impl Modules {
     }
 
     /// Returns the compiled modules whose code is not the output of our compiler. If `remove` is
-    /// set, removes them, so that they are compiled again. Skips the modules of other versions of
-    /// this program, because this one never executes them.
+    /// set, removes them, so that they are compiled again. Skips modules compiled by other versions
+    /// of Assize, because this version never executes them.
     pub fn verify(&self, remove: bool) -> Result<Vec<PathBuf>, ModuleError> {
         let entries = match fs::read_dir(&self.directory) {
             Err(e) if e.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
@@ -302,7 +303,8 @@ impl Modules {
         self.directory.join("key")
     }
 
-    /// Returns the secret. If there is none, creates one, and all modules are compiled again.
+    /// Returns the secret, creating it if necessary. A new secret forces all modules to be
+    /// recompiled.
     fn key(&self) -> Result<[u8; 32], ModuleError> {
         let path = self.key_path();
         let read = || -> Option<[u8; 32]> { fs::read(&path).ok()?.try_into().ok() };
@@ -311,7 +313,7 @@ impl Modules {
         }
         let mut key = [0; 32];
         getrandom::fill(&mut key).map_err(|e| failed(&path)(e.into()))?;
-        // Only the owner can read a temporary file.
+        // Temporary files are readable only by their owner, so the secret stays private.
         let mut new = tempfile::NamedTempFile::new_in(&self.directory).map_err(failed(&path))?;
         new.write_all(&key).map_err(failed(&path))?;
         let Err(refused) = new.persist_noclobber(&path) else { return Ok(key) };
@@ -324,7 +326,7 @@ impl Modules {
     }
 }
 
-/// Copies the output of a worker process to a file. Returns the number of bytes.
+/// Copies the output of a worker process to a file. Returns the number of bytes copied.
 async fn receive(
     mut from: impl tokio::io::AsyncRead + Unpin,
     to: &mut tempfile::NamedTempFile,
@@ -349,8 +351,8 @@ fn is_intact(key: &[u8; 32], path: &Path) -> bool {
     expected.is_some_and(|expected| keyed_digest(key, path, path).is_ok_and(|d| d == expected))
 }
 
-/// Returns the digest of the code in `file` for the module at `path`. The digest includes the name
-/// of the module, so that code cannot be moved to another module together with its digest.
+/// Returns the digest of the code in `file` for the module at `path`. The digest covers the
+/// module's name, so that one module's code and digest cannot be passed off as another's.
 fn keyed_digest(key: &[u8; 32], path: &Path, file: &Path) -> io::Result<blake3::Hash> {
     let name = path.file_name().unwrap_or_default().as_encoded_bytes();
     let mut hasher = blake3::Hasher::new_keyed(key);

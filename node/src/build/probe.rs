@@ -1,4 +1,5 @@
-//! Exposes private functions to tests with hostile input. Programs must not use this module.
+//! Exposes private functions to tests that feed them hostile input. Production code must not use
+//! this module.
 
 use std::{
     io,

@@ -35,7 +35,7 @@ pub struct Call {
     /// memory.
     pub arguments: Vec<u64>,
     pub errno: u16,
-    /// The first memory regions that the call read or wrote (SPEC §11.1).
+    /// The first few memory regions that the call read or wrote (SPEC §11.1).
     pub regions: Vec<Region>,
 }
 
@@ -44,7 +44,7 @@ pub struct Call {
 pub struct Region {
     /// Length in bytes.
     pub len: usize,
-    /// The first bytes of the region. All characters except printable ASCII are escaped.
+    /// The first few bytes of the region. All characters except printable ASCII are escaped.
     pub start: String,
 }
 
@@ -75,8 +75,8 @@ impl Recorder {
         }
     }
 
-    /// Records a call that has returned or has ended the guest. The parameters are those of
-    /// [`Transcript::call`].
+    /// Records a call that has returned or has terminated the guest. The parameters are the same as
+    /// for [`Transcript::call`].
     pub(crate) fn call<'m>(
         &mut self,
         function: u8,
@@ -102,7 +102,7 @@ impl Recorder {
         self.transcript.finish()
     }
 
-    /// Writes the trace to the directory `scratch` if one was requested.
+    /// Writes the trace to the `scratch` directory if tracing was requested.
     pub(crate) fn write_trace(&self, scratch: &Path) -> io::Result<()> {
         let Some(Traced { trace, call, .. }) = &self.traced else { return Ok(()) };
         std::fs::write(scratch.join("trace"), trace.to_bytes())?;

@@ -1,5 +1,5 @@
-//! The file system of a build (SPEC §7.2). Input archives are mounted read-only without copying
-//! them. Files that the build writes are stored separately.
+//! The file system of a build (SPEC §7.2). Input archives are mounted read-only without being
+//! copied. Files that the build writes are stored separately.
 //!
 //! ```text
 //! /                          fixed
@@ -10,7 +10,8 @@
 //! Everything that a guest can observe here depends only on the action. Directory entries are in
 //! byte order. Inode numbers follow the order in which archives are mounted and files are created.
 //! Timestamps come from the virtual clock. Operations behave like the POSIX functions that take a
-//! directory descriptor, such as `openat`. Paths are bytes and never leave their base directory.
+//! directory descriptor, such as `openat`. Paths are byte strings and cannot escape their base
+//! directory.
 //!
 //! Permissions, owners, devices and access time updates are intentionally not supported.
 
@@ -24,12 +25,12 @@ use super::{
     errno::{Abort, CallError, Errno},
 };
 
-/// Maximum number of symlinks that are followed while one path is resolved, as on Linux. A longer
-/// chain is treated as a loop.
+/// Maximum number of symlinks followed when resolving a path, as on Linux. A longer chain is
+/// treated as a loop.
 const SYMLINKS_MAX: usize = 40;
 
-/// Disk usage counted for each node in addition to its content, in bytes. Without it, a million
-/// empty files would not count towards the limit.
+/// Disk usage counted for each node in addition to its content, in bytes. Without this overhead, a
+/// million empty files would not count towards the limit.
 const NODE_BYTES: u64 = 256;
 
 type Result<T, E = CallError> = std::result::Result<T, E>;
@@ -191,7 +192,7 @@ impl Vfs {
         id
     }
 
-    /// Mounts an archive under `name` in the directory `at`, which [`Vfs::fixture`] has created.
+    /// Mounts an archive under `name` in the directory `at`, which must come from [`Vfs::fixture`].
     pub(crate) fn mount(&mut self, at: Id, name: &str, archive: Archive) {
         let inode = self.next_inode;
         self.next_inode += archive.index().len() as u64;
@@ -203,7 +204,7 @@ impl Vfs {
         );
     }
 
-    /// Creates an unnamed file for the stdin of a step. It has one open descriptor, as if
+    /// Creates an unnamed file for a step's stdin. It has one open descriptor, as if
     /// [`Vfs::hold`] had been called.
     pub(crate) fn anonymous(&mut self, content: Vec<u8>) -> Result<Id> {
         let mut body = Content::empty();
@@ -395,7 +396,7 @@ impl Vfs {
     /// Resolves `path` relative to the directory `base`. If `follow` is `true`, follows a symlink
     /// in the last component.
     ///
-    /// A path never leaves its base directory. [`Errno::Notcapable`] is returned for `..` in the
+    /// A path cannot escape its base directory. [`Errno::Notcapable`] is returned for `..` in the
     /// base directory, and for an absolute symlink unless the base directory is the root.
     pub(crate) fn resolve(&self, base: Id, path: &[u8], follow: bool) -> Result<Place, Errno> {
         self.walk(base, path, follow, true)
@@ -641,7 +642,7 @@ impl Vfs {
         self.free.push(slot);
     }
 
-    /// Moves the node at `from` to `to`, replacing an existing node.
+    /// Moves the node at `from` to `to`, replacing any existing node.
     pub(crate) fn rename(&mut self, from: &Place, to: &Place, now: u64) -> Result<()> {
         let Some(id) = from.node else { return Err(Errno::Noent.into()) };
         if from.name.is_empty() || to.name.is_empty() {
@@ -813,10 +814,10 @@ impl Vfs {
     // ---- Archives ----
 
     /// Writes an archive of a directory that the build has created. A file is executable if it
-    /// begins with the magic number of WebAssembly, or if `executable` returns `true` for its path
+    /// begins with the WebAssembly magic number, or if `executable` returns `true` for its path
     /// below `top` (SPEC §7.5).
     ///
-    /// Fails if the tree exceeds a limit for archives, or if writing to `to` fails.
+    /// Fails if the tree exceeds an archive limit, or if writing to `to` fails.
     pub(crate) fn pack(
         &self,
         top: Id,
@@ -883,7 +884,7 @@ impl Vfs {
     }
 }
 
-/// Checks a path that a guest passes.
+/// Validates a guest-supplied path.
 fn check_path(path: &[u8]) -> Result<(), Errno> {
     match path {
         [] => Err(Errno::Noent),

@@ -2,8 +2,8 @@
 //! that advances only when it is read, and random numbers derived from the action.
 //!
 //! All functions are synchronous. Their results depend only on their arguments and on earlier calls
-//! by the guest. Each call is added to the transcript (SPEC §11.1), for which [`Mem`] records the
-//! regions that the function reads and writes.
+//! by the guest. Each call is added to the transcript (SPEC §11.1). For this purpose, [`Mem`]
+//! records the regions that the function reads and writes.
 
 #[allow(clippy::too_many_arguments, reason = "the standard defines the signatures")]
 mod calls;
@@ -30,7 +30,7 @@ pub(crate) const EPOCH: u64 = 1_000_000_000_000_000_000;
 /// Number of nanoseconds by which the clock advances each time it is read.
 const TICK: u64 = 1000;
 
-/// The highest value of the clock. The clock stops there, after 146 years, instead of overflowing.
+/// Maximum clock value. The clock saturates after 146 years instead of overflowing.
 const CLOCK_MAX: u64 = 1 << 62;
 
 /// Maximum number of open descriptors.
@@ -52,7 +52,7 @@ const FLAGS: u16 = 0b1_1111;
 
 type Result<T, E = CallError> = std::result::Result<T, E>;
 
-/// The reason why a guest ended: an exit, a signal or an abort. Host functions return it as an
+/// The reason why a guest terminated: an exit, a signal or an abort. Host functions return it as an
 /// error, which ends the execution.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum End {
@@ -139,7 +139,7 @@ pub(crate) struct Start {
     pub(crate) preopens: Vec<(Id, String)>,
 }
 
-/// The state of a guest. Each step has its own.
+/// The state of a guest. Each step runs in a new guest.
 pub(crate) struct Guest {
     pub(crate) world: World,
     pub(crate) limiter: Limiter,
@@ -208,8 +208,8 @@ impl Guest {
         }
     }
 
-    /// Returns the file of a descriptor and the descriptor's offset. Fails if the descriptor lacks
-    /// `right`, or refers to the log or a directory.
+    /// Returns a descriptor's file and offset. Fails if the descriptor lacks `right`, or refers to
+    /// the log or a directory.
     fn file(&mut self, fd: u32, right: u64) -> Result<(Id, u64), Errno> {
         let descriptor = self.descriptor(fd)?;
         let Target::Node { id, at } = descriptor.target else { return Err(Errno::Spipe) };
@@ -254,7 +254,7 @@ impl Guest {
     }
 }
 
-/// The memory of a guest. Access outside its bounds fails with [`Errno::Fault`].
+/// The memory of a guest. Out-of-bounds access fails with [`Errno::Fault`].
 pub(crate) struct Mem<'m> {
     bytes: &'m mut [u8],
     /// The regions that the call has read or written, for the transcript.
@@ -355,7 +355,7 @@ fn number(name: &str) -> u8 {
     FUNCTIONS.iter().filter(|other| **other < name).count() as u8
 }
 
-/// Returns the name of the function with this number in transcripts (SPEC §11.1).
+/// Returns the name of the function that `number` identifies in transcripts (SPEC §11.1).
 pub fn function_name(number: u8) -> Option<&'static str> {
     let mut names = FUNCTIONS.to_vec();
     names.sort_unstable();
@@ -489,7 +489,7 @@ define! { linker:
     sock_shutdown(fd: u32, how: u32);
 }
 
-/// Returns the preopened directories of a step and their names (SPEC §7.2).
+/// Returns a step's preopened directories and their names (SPEC §7.2).
 ///
 /// For a step without `cwd`, only the root is preopened. For a step with `cwd`, each directory in
 /// the root is preopened under its own path, so that absolute paths work. The last preopened

@@ -65,7 +65,7 @@ pub fn main() -> ExitCode {
     })
 }
 
-/// Sends the last frame. Returns the exit code of this process.
+/// Sends the final frame and returns the process exit code.
 fn answer(answer: &impl serde::Serialize) -> ExitCode {
     let bytes = serde_json::to_vec(answer).map_err(io::Error::other);
     match bytes.and_then(|bytes| send(&mut io::stdout(), Frame::Answer, &bytes)) {
@@ -176,9 +176,9 @@ fn keep_files(vfs: &Vfs, scratch: &Path, limits: &Limits) -> io::Result<()> {
     Ok(())
 }
 
-/// Returns the maximum size of an archive. The file system stores a file with several hard links
-/// once, but an archive stores it once for each link. Without a limit, an archive could become much
-/// larger than the files. Twice the disk limit leaves room for the archive's own structure.
+/// Returns the maximum size of an archive. A hard-linked file is stored once in the file system,
+/// but once per link in an archive. Without a limit, an archive could become much larger than the
+/// files. Twice the disk limit leaves room for the archive's own structure.
 fn archive_bytes_max(limits: &Limits) -> u64 {
     limits.disk.saturating_mul(2).saturating_add(1 << 20)
 }
@@ -271,8 +271,8 @@ impl Run<'_> {
         (guest.into_world(), result)
     }
 
-    /// Returns the step's module. The parent has already compiled the modules in inputs. A module
-    /// that an earlier step has written is compiled here.
+    /// Returns the step's module. The parent has already compiled the modules that come from
+    /// inputs. A module that an earlier step has written is compiled here.
     fn module(&self, vfs: &Vfs, loaded: &mut BTreeMap<GuestPath, Module>) -> Result<Module> {
         let path = &self.step.run;
         if let Some(module) = loaded.get(path) {
@@ -352,7 +352,7 @@ impl Run<'_> {
     }
 }
 
-/// Returns `true` if every execution ends with this error. All other errors may be due to the
+/// Returns `true` if every execution would end with this error. All other errors may be due to the
 /// engine or to this machine.
 fn is_deterministic(error: &wasmtime::Error) -> bool {
     match error.downcast_ref::<Trap>() {
@@ -373,7 +373,7 @@ fn is_deterministic(error: &wasmtime::Error) -> bool {
     }
 }
 
-/// Creates the file for a step's stdout, or truncates it. Creates missing parent directories. The
+/// Creates or truncates a step's stdout file, creating any missing parent directories. The
 /// file stays open until the step ends.
 fn create_stdout(
     world: &mut World,
@@ -436,10 +436,10 @@ pub(crate) fn backtrace_frames(backtrace: &WasmBacktrace) -> Vec<String> {
     backtrace.frames().iter().take(BACKTRACE_FRAMES_MAX).map(frame).collect()
 }
 
-/// Reads a module from stdin and compiles it, with at most `memory` bytes of memory. This function
-/// implements `assize worker compile`. It writes its answer, a `Result<(), Refused>`, to stdout as a
-/// [`Frame::Answer`]. The machine code follows, up to the end of the output, so that this process
-/// needs no access to files.
+/// Reads a module from stdin and compiles it using at most `memory` bytes of memory. This function
+/// implements `assize worker compile`. It writes the answer, a `Result<(), Refused>`, to stdout as
+/// a [`Frame::Answer`]. The rest of the output is the machine code, so this process needs no file
+/// system access.
 pub fn compile(memory: u64) -> ExitCode {
     process::die_with_parent();
     process::limit_self(memory);

@@ -30,14 +30,14 @@ use crate::net::{
     frame,
 };
 
-/// Timeout for the response to a request for a piece. The peer may have to create the hash tree of
+/// Timeout for the response to a piece request. The peer may have to create the hash tree of
 /// a large archive first.
 const PIECE_RESPONSE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Timeout for the transfer of [`STEP_BYTES`].
 const STALL_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// Number of bytes of a piece that are read or written at once.
+/// Chunk size for reading and writing a piece, in bytes.
 const STEP_BYTES: usize = 64 << 10;
 
 /// Limits the upload rate. Capacity that is not used within a second is lost.
@@ -65,7 +65,8 @@ impl UploadLimit {
         let passed = i64::try_from(now.duration_since(self.at).as_micros()).unwrap_or(i64::MAX);
         let new =
             i64::try_from(i128::from(rate) * i128::from(passed) / 1_000_000).unwrap_or(i64::MAX);
-        // If the interval is too short for a single byte, it is added to the next one.
+        // If too little time has passed to add even one byte of capacity, the elapsed time carries
+        // over to the next call.
         if new > 0 {
             (self.left, self.at) = (self.left.saturating_add(new).min(rate), now);
         }
@@ -136,8 +137,8 @@ impl PartialFile {
         Ok(store.partial(nar, size)?.map(|partial| Self { partial, busy }))
     }
 
-    /// Moves the complete archive into the store, and shares it, because a peer has sent it. This
-    /// function blocks.
+    /// Moves the complete archive into the store, and marks it as shared because it came from a
+    /// peer. This function blocks.
     fn add_to_store(self, store: &Store) -> Result<(), AddArchiveError> {
         let Self { partial, busy } = self;
         let added = store.add_partial_archive(partial)?;
@@ -206,7 +207,7 @@ impl Downloads {
     pub(super) fn end(&mut self, nar: &NarHash, state: DownloadState) {
         if let Some(fetching) = self.archives.remove(nar) {
             fetching.state.send_replace(state);
-            // Sync the partial file, so that a later download can continue with the pieces in it.
+            // Sync the partial file, so that a later download can resume from it.
             spawn_blocking(move || sync(&fetching.partial));
         }
     }
@@ -217,7 +218,7 @@ impl Downloads {
         self.archives.iter().filter(unwatched).map(|(nar, _)| *nar).collect()
     }
 
-    /// Syncs all partial files, so that a later process can continue the downloads. This function
+    /// Syncs all partial files, so that a later process can resume the downloads. This function
     /// blocks.
     pub(super) fn sync(&self) {
         self.archives.values().for_each(|fetching| sync(&fetching.partial));
@@ -391,7 +392,7 @@ mod tests {
         assert_eq!((0..100).filter(|_| upload.reserve(later)).count(), 2);
     }
 
-    /// A download can end before its partial file has been opened.
+    /// Covers the case where a download ends before its partial file has been opened.
     #[test]
     fn late_file_is_not_used_for_another_download() {
         let home = tempfile::tempdir().unwrap();

@@ -1,4 +1,4 @@
-//! Dials the configured peers. Failed dials are repeated, with increasing pauses, until the peer is
+//! Dials the configured peers. Failed dials are retried with exponential backoff until the peer is
 //! connected.
 
 use std::{
@@ -10,15 +10,15 @@ use libp2p::{Multiaddr, PeerId};
 
 use crate::net::peers::Peers;
 
-/// Pause before a peer is dialled for the second time. The pause then doubles each time, up to
+/// Delay before the first redial of a peer. The delay then doubles each time, up to
 /// [`REDIAL_PAUSE_MAX`].
 const REDIAL_PAUSE_MIN: Duration = Duration::from_secs(1);
-/// Maximum pause between two dials of the same peer while at most [`REDIAL_GROUP`] peers are
+/// Maximum delay between dials of the same peer while at most [`REDIAL_GROUP`] peers are
 /// absent. After a network failure, connections are restored within this time.
 const REDIAL_PAUSE_MAX: Duration = Duration::from_secs(5);
 
 /// Maximum number of absent peers for which [`REDIAL_PAUSE_MAX`] applies. If more peers are absent,
-/// the pauses are longer, which limits the number of dials per second.
+/// the delays are longer, which limits the number of dials per second.
 const REDIAL_GROUP: u32 = 16;
 
 /// The configured peers and the state of their dials.
@@ -86,7 +86,7 @@ impl Dials {
         self.dials.keys()
     }
 
-    /// Records the end of a dial.
+    /// Records that a dial attempt has finished.
     pub(super) fn dial_ended(&mut self, peer: &PeerId, connected: bool) {
         if let Some(dial) = self.dials.get_mut(peer) {
             dial.tried = true;

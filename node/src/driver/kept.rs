@@ -1,5 +1,5 @@
-//! Gives the replicator access to the store. These functions block, so they run on threads for
-//! blocking work.
+//! Gives the replicator access to the store. These functions block, so they run on the blocking
+//! thread pool.
 
 use std::{
     collections::BTreeSet,
@@ -30,7 +30,7 @@ use crate::judgement::{RosterFile, TrustState, TrustStateError};
 /// request the rest.
 const PUBLISHED_STATEMENTS_MAX: usize = 1024;
 
-/// Returns the attesters whose feeds are replicated completely: those in the roster, their
+/// Returns the attesters whose feeds are replicated in full: those in the roster, their
 /// successors, and `own`.
 pub(super) fn follow(
     store: &Arc<Store>,
@@ -104,10 +104,11 @@ fn known_action(store: &Store, id: &ActionId) -> Result<Response, LookupError> {
     })
 }
 
-/// Returns the end of the log of a shared action, or [`Response::Absent`] if `own` has not signed a
+/// Returns the tail of a shared action's log, or [`Response::Absent`] if `own` has not signed a
 /// statement about that action.
 fn log(store: &Store, own: Option<&AttesterKey>, id: &ActionId) -> Result<Response, LookupError> {
-    // Most requests are about actions without a log. They need not read any claims.
+    // Most requests are about actions that have no log, and can be answered without reading any
+    // claims.
     if own.is_none() || !store.is_shared_action(id) || !store.log_path(id).exists() {
         return Ok(Response::Absent);
     }
@@ -124,16 +125,16 @@ fn log(store: &Store, own: Option<&AttesterKey>, id: &ActionId) -> Result<Respon
         file.take(limits::RESPONSE_LOG_BYTES_MAX as u64).read_to_end(&mut end)?;
         Ok(Response::Log { end, before })
     };
-    // Fetches have no log, and garbage collection may have removed the log of a build.
+    // Fetches have no log, and garbage collection may have removed a build's log.
     Ok(read().unwrap_or(Response::Absent))
 }
 
-/// Returns `true` if this node sends an archive to its peers.
+/// Returns `true` if this node serves the given archive to its peers.
 pub(super) fn serves(store: &Store, nar: &NarHash) -> bool {
     store.is_shared_nar(nar) && store.contains(nar)
 }
 
-/// Looks up the response to a request. `own` is the key of this node.
+/// Looks up the response to a request. `own` is this node's key.
 pub(super) fn look_up(
     store: &Store,
     unknown: &UnknownFeeds,
@@ -159,7 +160,8 @@ pub(super) fn look_up(
     Ok(Response::Items(items.into_iter().take(n).collect()))
 }
 
-/// Returns as many statements of a feed as fit into one response. Reads at most one statement more.
+/// Returns as many statements of a feed as fit into one response. Reads at most one extra
+/// statement.
 fn statements(
     store: &Store,
     unknown: &UnknownFeeds,
@@ -177,7 +179,7 @@ fn statements(
             None => return Ok(items),
         }
     }
-    // The feed of an unknown key may continue outside of the store.
+    // Later entries of an unknown key's feed may be kept outside the store.
     items.extend(unknown.statements(attester, from + items.len() as u64, left)?);
     Ok(items)
 }

@@ -1,4 +1,4 @@
-//! The metrics of a node, including those of libp2p, in the text format of OpenMetrics.
+//! Node and libp2p metrics in the OpenMetrics text format.
 
 use libp2p::{
     metrics::{Metrics as Libp2p, Recorder as _},
@@ -30,7 +30,7 @@ pub(super) struct Metrics {
     gauges: Vec<(Gauge, Value)>,
 }
 
-/// A gauge whose value is read from the status of the node: its name, its description, and the
+/// A gauge whose value is read from the node's status: its name, its description, and the
 /// function that reads the value.
 type GaugeSource = (&'static str, &'static str, Value);
 type Value = fn(&NodeStatus) -> u64;
@@ -75,7 +75,7 @@ struct ResultLabel {
     result: Outcome,
 }
 
-/// The values of the label `result`.
+/// The values of the `result` label.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, EncodeLabelValue)]
 #[allow(non_camel_case_types, reason = "the names of the variants are the values of the label")]
 enum Outcome {

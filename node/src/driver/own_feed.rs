@@ -1,7 +1,7 @@
-//! Compares the feed of this machine with the copies of its peers (SPEC §10.7).
+//! Compares this machine's feed with its peers' copies (SPEC §10.7).
 //!
-//! The replicator downloads missing entries, as for every followed feed. This module finds out when
-//! none are missing any more.
+//! The replicator downloads missing entries, as it does for any followed feed. This module detects
+//! when the feed is complete.
 
 use std::time::Duration;
 
@@ -17,10 +17,10 @@ use store::Store;
 use super::Driver;
 use crate::key::{Doubt, Keys};
 
-/// Time for other nodes to connect again to a node that has no peers of its own.
+/// Grace period for other nodes to reconnect to a node that has no configured peers.
 const RECONNECT_TIME: Duration = Duration::from_secs(10);
 
-/// The answer of a peer about the feed of this machine.
+/// A peer's report on this machine's feed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Report {
     /// The peer did not send its heads.
@@ -68,7 +68,7 @@ impl Driver {
         }
     }
 
-    /// Follows the feed of a key that was created, restored or rotated while the node runs.
+    /// Follows the feed of a key that was created, restored or rotated while the node was running.
     pub(super) fn read_own_key(&mut self) {
         match self.keys.file.attester() {
             Ok(own) if own == self.own => {}
@@ -82,8 +82,8 @@ impl Driver {
         }
     }
 
-    /// Returns the key of this machine if there is no peer left to wait for. If one of the peers has
-    /// answered, also ends the doubt after a restore or a reboot.
+    /// Returns this machine's key if there is no peer left to wait for. If one of the peers has
+    /// answered, also clears any `Doubt` caused by a restore or reboot.
     pub(super) fn confirm_own_feed(&self) -> Option<AttesterKey> {
         let own = self.own?;
         let len = self.replicator.head(&own).map_or(0, |head| head.len);
@@ -102,7 +102,8 @@ impl Driver {
         let vouches =
             |report| is_complete(report) && (len == 0 || report != Some(Report::Entries(0)));
         let is_confirmed = match doubt {
-            // Most reboots are no restores, so a node without peers may rely on those that call it.
+            // Most reboots do not involve a restore, so a node with no configured peers may rely on
+            // inbound peers.
             Some(Doubt::Rebooted) if self.dials.all().next().is_none() => {
                 if self.began.elapsed() < RECONNECT_TIME {
                     return None;
@@ -122,7 +123,8 @@ impl Driver {
 }
 
 /// Returns a warning if a batch from a peer contains a statement by this machine's key that the store
-/// lacks. If the feed was complete, the key is in use elsewhere, and is stopped from signing.
+/// lacks. If the feed was complete, the key must be in use elsewhere, so this machine stops signing
+/// with it.
 ///
 /// Call this before the batch is stored, so that no command can sign in between.
 pub(super) fn check_batch(

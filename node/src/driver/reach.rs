@@ -1,5 +1,5 @@
-//! Finds the addresses of this node and the providers of archives, with the help of autonat,
-//! relays, mDNS and the hash table. Their reports need not be trusted, because connections are
+//! Discovers this node's addresses and the providers of archives, using autonat, relays, mDNS and
+//! the distributed hash table (DHT). Their reports need not be trusted, because connections are
 //! authenticated and archives are verified.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet, VecDeque};
@@ -14,7 +14,7 @@ use replication::Input;
 use super::{Driver, NodeEvent, Reachable, kept::serves};
 use crate::net::{self, BehaviourEvent};
 
-/// Maximum number of archives that this node announces in the hash table.
+/// Maximum number of archives that this node announces in the DHT.
 pub(super) const ANNOUNCED_ARCHIVES_MAX: usize = net::PROVIDED_MAX / 2;
 
 /// Maximum number of archives that are announced in one call to [`Driver::announce`].
@@ -23,7 +23,7 @@ const ANNOUNCEMENTS_AT_ONCE_MAX: usize = 4;
 /// Maximum number of providers that are dialled in one search.
 const PROVIDER_DIALS_MAX: usize = 8;
 
-/// Maximum number of nodes on the local network that are remembered.
+/// Maximum number of local-network nodes to remember.
 const NEIGHBOURS_MAX: usize = 256;
 
 /// Maximum number of addresses that one peer may announce.
@@ -37,7 +37,7 @@ const RELAYS_MAX: usize = 2;
 pub(super) struct Reach {
     /// Addresses at which other nodes have reached this node, and configured addresses.
     confirmed: BTreeSet<Multiaddr>,
-    /// Addresses at which other nodes have tried to reach this node, without success.
+    /// Addresses at which other nodes have failed to reach this node.
     failed: BTreeSet<Multiaddr>,
     relays: BTreeSet<PeerId>,
     neighbours: BTreeMap<PeerId, Multiaddr>,
@@ -171,7 +171,7 @@ impl Driver {
         }
     }
 
-    /// Searches the hash table for providers of an archive.
+    /// Searches the DHT for providers of an archive.
     pub(super) fn search(&mut self, nar: NarHash) {
         let query = self.swarm.behaviour_mut().kad.get_providers(net::provider_key(&nar));
         self.reach.searches.insert(query, (nar, HashSet::new()));
@@ -181,7 +181,7 @@ impl Driver {
         match event {
             kad::Event::InboundRequest {
                 request: kad::InboundRequest::AddProvider { record: Some(record) },
-                // Accept only keys that are as long as the hash of an archive, so that peers cannot
+                // Accept only keys of the same length as an archive hash, so that peers cannot
                 // store arbitrary data here.
             } if record.key.as_ref().len() == blake3::OUT_LEN => {
                 let _ = self.swarm.behaviour_mut().kad.store_mut().add_provider(record);
@@ -210,7 +210,7 @@ impl Driver {
         let Some((_, dialled)) = self.reach.searches.get_mut(&query) else { return };
         for peer in providers {
             if peer != own && dialled.len() < PROVIDER_DIALS_MAX && dialled.insert(peer) {
-                // No addresses are needed here, because the hash table supplies them while the
+                // No addresses are needed here, because the DHT supplies them while the
                 // search is running.
                 let _ = self.swarm.dial(peer);
             }

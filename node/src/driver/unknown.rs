@@ -1,8 +1,8 @@
-//! The feeds of unknown keys (docs/internals.md), which this node only passes on. They are kept apart
-//! from the journal, so no verdict reads them, and removing one gives its disk space back.
+//! The feeds of unknown keys (docs/internals.md), which this node only relays. They are stored
+//! outside the journal, so they never affect a verdict, and removing a feed frees its disk space.
 //!
-//! Each key has an evidence file of its own (SPEC §12). The files need not be synced: peers send lost
-//! statements again. The replicator decides which keys to keep, and how many bytes they may take up.
+//! Each key has its own evidence file (SPEC §12). The files need not be synced: peers resend any
+//! lost statements. The replicator decides which keys to keep, and how many bytes they may take up.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -30,14 +30,15 @@ use store::Store;
 
 type Error = Box<dyn std::error::Error + Send + Sync>;
 
-/// Maximum length of a file. The last response may exceed the limit for a key, and the first line
-/// and the framing do not count.
+/// Maximum length of a file. The margin above the per-key quota allows for a final response that
+/// overshoots it, plus the header line and framing.
 const FILE_BYTES_MAX: u64 = UNKNOWN_FEED_BYTES_MAX + 2 * RESPONSE_BYTES_MAX as u64;
 
 /// The feeds of unknown keys in one store.
 pub(super) struct UnknownFeeds {
     dir: PathBuf,
-    /// The lock on the directory. Without it, this process keeps no such feeds.
+    /// The lock on the directory. This process stores feeds of unknown keys only if it holds the
+    /// lock.
     lock: File,
     has_lock: AtomicBool,
     feeds: Mutex<BTreeMap<AttesterKey, Feed>>,
@@ -46,14 +47,14 @@ pub(super) struct UnknownFeeds {
 /// The content of one file.
 struct Feed {
     path: PathBuf,
-    /// Length of the known items, with the first line of the file. 0 if there is no file.
+    /// Length of the known items plus the file's header line, or 0 if there is no file.
     len: u64,
-    /// Length of the file. While the file is being read, it is longer than `len`.
+    /// Length of the file. While the file is being loaded, this value exceeds `len`.
     stored: u64,
     head: Head,
     /// The latest entries of the feed. Earlier ones may be in the store.
     entries: Vec<(StatementId, Slot)>,
-    /// The proofs that matter. Later proofs can replace earlier ones.
+    /// The proofs that are still relevant. Later proofs can supersede earlier ones.
     proofs: Vec<Slot>,
     digest: ProofsDigest,
     has_equivocated: bool,
@@ -91,12 +92,13 @@ impl UnknownFeeds {
         Ok(Self { dir, lock, has_lock: has_lock.into(), feeds: Mutex::new(feeds) })
     }
 
-    /// Returns `false` if another node of this store has started earlier.
+    /// Returns `false` if another node for this store took the lock first.
     pub(super) fn has_lock(&self) -> bool {
         self.has_lock.load(Relaxed)
     }
 
-    /// Takes the lock if the other node has just ended. Removes its feeds, which peers send again.
+    /// Takes the lock if the node that held it has exited. Removes that node's feeds, which peers
+    /// will resend.
     pub(super) fn inherit_lock(&self) -> bool {
         if self.has_lock() || self.lock.try_lock().is_err() {
             return false;
@@ -118,7 +120,7 @@ impl UnknownFeeds {
         self.lock().iter().map(|(attester, feed)| (*attester, feed.len)).collect()
     }
 
-    /// Returns those of `attesters` that have a file here.
+    /// Returns the keys in `attesters` that have a file here.
     pub(super) fn among(&self, attesters: &BTreeSet<AttesterKey>) -> Vec<AttesterKey> {
         self.lock().keys().filter(|attester| attesters.contains(attester)).copied().collect()
     }
@@ -148,7 +150,7 @@ impl UnknownFeeds {
             return result;
         }
         if result.is_err() || feed.len > FILE_BYTES_MAX {
-            // After an error, the file may end with half an item.
+            // After an error, the file may end with a partially written item.
             fs::remove_file(&feed.path)?;
         } else {
             feeds.insert(attester, feed);
@@ -156,7 +158,7 @@ impl UnknownFeeds {
         result
     }
 
-    /// Returns the statements of a feed from entry `from` on, as many as have `bytes` bytes.
+    /// Returns as many of a feed's statements as fit in `bytes` bytes, starting at entry `from`.
     pub(super) fn statements(
         &self,
         attester: &AttesterKey,
@@ -184,7 +186,7 @@ impl UnknownFeeds {
         feed.read(feed.proofs.iter().copied())
     }
 
-    /// Removes everything about a key.
+    /// Removes all evidence about a key.
     pub(super) fn remove(&self, attester: &AttesterKey) -> io::Result<()> {
         match self.lock().remove(attester) {
             Some(_) => fs::remove_file(file_path(&self.dir, attester)),
@@ -192,8 +194,8 @@ impl UnknownFeeds {
         }
     }
 
-    /// Moves everything about a key to the store, because the key is followed now. If that fails, it
-    /// is lost, and peers send it again.
+    /// Moves all evidence about a newly followed key into the store. On failure, the evidence is
+    /// discarded, and peers will resend it.
     pub(super) fn move_to_store(&self, store: &Store, attester: &AttesterKey) -> Result<(), Error> {
         let statements = self.statements(attester, self.first(attester), usize::MAX);
         let proofs = self.proofs(attester);
@@ -210,7 +212,7 @@ impl UnknownFeeds {
 }
 
 impl Feed {
-    /// Creates an empty feed. It continues the one in the store, if there is any.
+    /// Creates an empty feed that continues from the key's last entry in the store, if any.
     fn new(store: &Store, path: PathBuf, attester: &AttesterKey) -> Result<Self, Error> {
         let known = store.key_evidence(attester)?;
         Ok(Self {
@@ -283,7 +285,7 @@ impl Feed {
         if digest == self.digest {
             return Ok(IngestResult::Known);
         }
-        // Keep only the earlier proofs that add something to the new one.
+        // Keep only the earlier proofs that the new one does not make redundant.
         let mut effect = KeyProofs::from_iter([proof]);
         let mut earlier = known[in_store..].iter();
         self.proofs.retain(|_| earlier.next().is_some_and(|item| effect.add(item)));
@@ -301,7 +303,8 @@ impl Feed {
         bytes.extend(item.to_bytes());
         let end = self.len + bytes.len() as u64;
         if end > self.stored {
-            // After an earlier error, the file of an empty feed may contain half an item.
+            // After an earlier error, the file of an empty feed may contain a partially written
+            // item.
             let is_empty = self.len == 0;
             let mut options = OpenOptions::new();
             options.create(true).write(true).truncate(is_empty).append(!is_empty);
@@ -348,7 +351,7 @@ fn file_path(dir: &Path, attester: &AttesterKey) -> PathBuf {
     dir.join(hex).with_extension("evidence")
 }
 
-/// Reads a file, and cuts off an item that was not written completely. Returns `None` if the file
+/// Reads a file, discarding any partially written item at the end. Returns `None` if the file
 /// has no items, or does not continue the feed in the store.
 fn load(store: &Store, path: &Path) -> Result<Option<(AttesterKey, Feed)>, Error> {
     if fs::metadata(path)?.len() > FILE_BYTES_MAX {
@@ -426,8 +429,8 @@ mod tests {
         feeds.ingest(store, Evidence::Statement(signed.clone())).unwrap()
     }
 
-    /// Feeds are found again after a restart, even if the last write was interrupted. They are moved
-    /// to the store when their key is followed.
+    /// Checks that feeds survive a restart, even after an interrupted write, and are moved to the
+    /// store once their key is followed.
     #[test]
     fn feeds_survive_restart_and_move_to_store() {
         let home = tempfile::tempdir().unwrap();
@@ -461,8 +464,8 @@ mod tests {
         assert!(!path.exists() && feeds.head(&attester).is_none());
     }
 
-    /// Only proofs that change what is known about the key are kept, and an equivocation ends its
-    /// feed.
+    /// Checks that a proof is kept only if it adds information about the key, and that an
+    /// equivocation ends the key's feed.
     #[test]
     fn redundant_proofs_are_not_kept() {
         let home = tempfile::tempdir().unwrap();
@@ -486,7 +489,7 @@ mod tests {
         assert_eq!(feeds.proofs(&attester).unwrap().len(), 2);
     }
 
-    /// Only one process keeps the feeds of a store.
+    /// Checks that only one process per store keeps the feeds of unknown keys.
     #[test]
     fn second_process_keeps_no_feeds() {
         let home = tempfile::tempdir().unwrap();

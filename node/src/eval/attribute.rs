@@ -5,8 +5,8 @@ use std::fmt;
 
 use super::error::Fault;
 
-/// The names that lead from the value of a file to a nested value. Empty for the value of the file
-/// itself.
+/// The names that lead from a file's top-level value to a nested value. Empty for the top-level
+/// value itself.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct Path(pub(super) Vec<String>);
 

@@ -2,20 +2,20 @@
 //! have a location in the author's files.
 //!
 //! Most errors are created in the worker and sent to the parent as JSON. Only a few are created in
-//! the parent, such as those for a timeout or a crash of the worker.
+//! the parent, such as those for a timeout or a worker crash.
 
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-/// A location in a file of the project.
+/// A location in a project file.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SourceLocation {
     /// The file, relative to the project's root.
     pub file: String,
-    /// The line, counted from 1, or 0 for the whole file.
+    /// The one-based line number, or 0 for the whole file.
     pub line: u32,
-    /// The column in characters, counted from 1, or 0 for the whole file.
+    /// The one-based column, in characters, or 0 for the whole file.
     pub column: u32,
 }
 
@@ -200,7 +200,7 @@ pub enum Fault {
     /// A field is unknown, most likely because of a spelling mistake.
     #[error("{object}: unknown field `{field}`")]
     UnknownField {
-        /// The description of the object with the field.
+        /// A description of the object containing the field.
         object: String,
         field: String,
         /// The most similar known field.
@@ -218,7 +218,7 @@ pub enum Fault {
     /// A value has the wrong type.
     #[error("{object}: `{field}` must be {expected}, but is {found}")]
     Value {
-        /// The description of the object with the field.
+        /// A description of the object containing the field.
         object: String,
         /// The field, with its path inside the object.
         field: String,
@@ -230,7 +230,7 @@ pub enum Fault {
     /// A value has the right type but breaks a rule.
     #[error("{object}: `{field}`: {rule}")]
     Rule {
-        /// The description of the object with the field.
+        /// A description of the object containing the field.
         object: String,
         /// The field, with its path inside the object.
         field: String,
@@ -297,13 +297,13 @@ pub enum Fault {
         /// The last activity that the worker reported.
         doing: Option<String>,
     },
-    /// The stack of the worker overflowed.
+    /// The worker overflowed its stack.
     #[error("values are nested too deeply to be evaluated{}", during(.doing))]
     StackOverflow {
         /// The last activity that the worker reported.
         doing: Option<String>,
     },
-    /// The worker was killed by a signal, and the reason is unknown.
+    /// The worker was killed by a signal for an unknown reason.
     #[error("the evaluator was killed by signal {signal}{}", during(.doing))]
     Crashed {
         signal: i32,
@@ -400,7 +400,7 @@ pub(super) fn nearest<'a>(word: &str, known: impl IntoIterator<Item = &'a str>) 
     scored.filter(|(d, _)| *d <= allowed).min().map(|(_, k)| k.to_owned())
 }
 
-/// Returns the number of insertions, deletions, replacements and swaps of adjacent characters that
+/// Returns the number of insertions, deletions, substitutions and adjacent transpositions needed to
 /// turn `a` into `b`.
 fn distance(a: &str, b: &str) -> usize {
     let (a, b): (Vec<char>, Vec<char>) =

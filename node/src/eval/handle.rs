@@ -12,8 +12,8 @@
 //! create them, so a derivation cannot be forged.
 //!
 //! Derivations are resolved with an explicit stack instead of recursion, so a long chain of
-//! derivations does not overflow the call stack. Shared inputs are resolved only once. The error
-//! for a cycle lists the derivations in it.
+//! derivations does not overflow the call stack. Shared inputs are resolved only once. If there is
+//! a cycle, the error lists the derivations involved.
 
 use std::{
     cell::Cell,
@@ -48,8 +48,8 @@ use crate::access::{self, Access, PERMISSIONS_MAX, Permission};
 /// The hidden field that makes an object a handle.
 const TOKEN: &str = "$assize";
 
-/// The only visible field of a handle. Any attempt to convert the handle to a string evaluates this
-/// field, which fails.
+/// The only visible field of a handle. Evaluating it always fails, which prevents the handle from
+/// being converted to a string.
 const NO_TEXT: &str = "$text";
 
 /// Fields of a handle. These names cannot be used for outputs.
@@ -80,7 +80,7 @@ const LIMITS: &[&str] = &["memory", "seconds", "disk"];
 const FETCH: &[&str] =
     &["name", "url", "urls", "npm", "pypi", "crate", "file", "hash", "executable", "description"];
 
-/// Maximum length of a chain of derivations. A longer chain is assumed to be an infinite recursion.
+/// Maximum length of a chain of derivations. A longer chain is treated as infinite recursion.
 const CHAIN_MAX: usize = 50_000;
 
 /// The identity of a handle.
@@ -89,11 +89,11 @@ pub(super) enum Token {
     Derivation(Rc<LazyDerivation>),
     /// One output of a derivation.
     Output(Rc<LazyDerivation>, Name),
-    /// A file or directory of the project.
+    /// A file or directory in the project.
     Source(Rc<Source>),
 }
 
-/// A derivation that is resolved when it is needed.
+/// A derivation that is resolved on demand.
 pub(super) struct LazyDerivation {
     kind: Kind,
     args: ObjValue,
@@ -126,7 +126,7 @@ enum State {
     Done(DerivationId),
 }
 
-/// A file or directory of the project that is hashed when it is needed.
+/// A project file or directory that is hashed on demand.
 pub(super) struct Source {
     /// The canonical path, relative to the root.
     pub(super) path: PathBuf,
@@ -158,7 +158,7 @@ pub(super) fn is_public(field: &str) -> bool {
 }
 
 impl Token {
-    /// Describes the handle for messages.
+    /// Describes the handle for use in messages.
     pub(super) fn described(&self) -> String {
         match self {
             Self::Derivation(node) => format!("the derivation `{}`", node.display_name()),
@@ -208,7 +208,7 @@ impl LazyDerivation {
         self.fields(session).optional_text(field)
     }
 
-    /// Returns the permissions in the field `access`, which is not part of the derivation.
+    /// Returns the permissions in the `access` field, which is not part of the derivation.
     pub(super) fn access(&self, session: &Session) -> Result<Access> {
         let mut all = Access::new();
         let Some(fields) = self.fields(session).object("access", access::KINDS)? else {
@@ -231,7 +231,7 @@ impl LazyDerivation {
         Fields::checked(session, function, self.args.clone(), known)
     }
 
-    /// Adds the derivation to the trace of an error.
+    /// Adds the derivation to an error's stack trace.
     fn with_trace<T>(&self, result: Result<T>) -> Result<T> {
         let description = || format!("derivation `{}`", self.display_name());
         match &self.at {
@@ -291,7 +291,7 @@ fn base(session: &Rc<Session>, outputs: &BTreeSet<Name>) -> Base {
     for output in outputs {
         let name = output.clone();
         let make = move |session: &Rc<Session>, node: Rc<LazyDerivation>| {
-            // The token may have been copied from a handle with other outputs.
+            // The token may have been copied from a handle with different outputs.
             if !node.outputs.contains(&name) {
                 let (attribute, found) =
                     (format!("{name}"), format!("an unknown output of `{}`", node.display_name()));
@@ -318,7 +318,7 @@ fn base(session: &Rc<Session>, outputs: &BTreeSet<Name>) -> Base {
 
 type OfNode = dyn Fn(&Rc<Session>, Rc<LazyDerivation>) -> Result<Val>;
 
-/// A field of a handle whose value is computed from the handle's derivation.
+/// A handle field whose value is computed from the handle's derivation.
 #[derive(Trace)]
 struct Derived {
     #[trace(skip)]
@@ -407,7 +407,7 @@ struct Draft {
     inputs: Vec<(Name, Rc<LazyDerivation>, Name)>,
 }
 
-/// Creates the requested derivation after all derivations that it depends on.
+/// Creates the requested derivation after creating all of its dependencies.
 pub(super) fn resolve(session: &Session, requested: &Rc<LazyDerivation>) -> Result<DerivationId> {
     let mut drafts: Vec<Draft> = Vec::new();
     let mut next = requested.clone();
@@ -491,7 +491,8 @@ fn abandon(drafts: &[Draft], failed: &Rc<LazyDerivation>, error: Error) -> Error
     error
 }
 
-/// Returns the fault for a cycle: the derivation `again` depends on itself through the drafts.
+/// Returns the fault for a dependency cycle that leads from `again`, through the drafts, and back
+/// to `again`.
 fn cycle(drafts: &[Draft], again: &Rc<LazyDerivation>) -> Fault {
     let start = drafts.iter().position(|draft| Rc::ptr_eq(&draft.node, again)).unwrap_or(0);
     let nodes = drafts[start..].iter().map(|draft| &draft.node).chain([again]);
@@ -580,7 +581,7 @@ fn read_steps(fields: &Fields<'_>) -> Result<Vec<Step>> {
         .collect()
 }
 
-/// Returns the author's `stdin` object as JSON on one line.
+/// Returns the author's `stdin` object as single-line JSON.
 fn read_stdin(session: &Session, fields: &Fields<'_>) -> Result<String> {
     let Some(document) = fields.document("stdin")? else {
         return Ok("{}".into());

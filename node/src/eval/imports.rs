@@ -1,4 +1,4 @@
-//! Resolves imports. A project may import the library, and regular files in the project's root
+//! Resolves imports. A project may import the library and any regular file under the project's root
 //! directory.
 
 use std::{
@@ -32,7 +32,7 @@ const LIBRARY_TEXT: &str = include_str!("assize.libsonnet");
 /// Maximum size of an imported file in bytes.
 const FILE_BYTES_MAX: u64 = 4 << 20;
 
-/// Maximum size of all imported files together in bytes.
+/// Maximum combined size of all imported files, in bytes.
 const TOTAL_BYTES_MAX: u64 = 64 << 20;
 
 /// Returns the path of the project file that `source` refers to, or `None` for the library.
@@ -70,7 +70,7 @@ pub(super) fn resolve(
     }
 }
 
-/// Returns the operating system's error message, which never contains a path on this machine.
+/// Returns the operating system's error message, which never contains a local path.
 pub(super) fn describe_error(error: &std::io::Error) -> String {
     match error.kind() {
         std::io::ErrorKind::NotFound => "no such file".into(),
@@ -112,12 +112,12 @@ impl Imports {
         let scanned = self.scanned.borrow();
         let mut same = scanned.get(from)?.iter().filter(|(import, _)| import.path == path);
         let first = same.next()?.clone();
-        // If a file is imported both as code and as data, it will be parsed, so the import as code
+        // If a file is imported both as code and as data, it will be parsed, so the code import
         // takes precedence.
         Some(same.find(|(import, _)| import.kind == Kind::Code).cloned().unwrap_or(first))
     }
 
-    /// Returns the content of a file. Reads the file unless its content is in `self.read`.
+    /// Returns the contents of a file, reading it unless it is already in `self.read`.
     fn load(&self, path: &Path) -> std::result::Result<Vec<u8>, String> {
         if let Some(bytes) = self.read.borrow_mut().remove(path) {
             return Ok(bytes);
@@ -126,8 +126,8 @@ impl Imports {
             let flags = i32::try_from(flags.bits()).unwrap_or(0);
             OpenOptions::new().read(true).custom_flags(flags).open(self.session.root.join(path))
         };
-        // `NONBLOCK` prevents waiting if the file is a FIFO. `NOFOLLOW` fails if the file has been
-        // replaced by a symlink since its path was resolved.
+        // `NONBLOCK` avoids blocking if the file is a FIFO. `NOFOLLOW` makes the call fail if the
+        // file has been replaced by a symlink since its path was resolved.
         let mut file = open(rustix::fs::OFlags::NONBLOCK | rustix::fs::OFlags::NOFOLLOW)
             .map_err(|e| describe_error(&e))?;
         let meta = file.metadata().map_err(|e| describe_error(&e))?;

@@ -1,4 +1,4 @@
-//! Converts Jsonnet values to JSON, for the stdin of steps and the output of `assize eval`.
+//! Converts Jsonnet values to JSON, for a step's stdin and for the output of `assize eval`.
 
 use std::fmt::Write;
 
@@ -12,7 +12,7 @@ use super::{
     session::Session,
 };
 
-/// Maximum depth of nested objects and arrays. Many JSON parsers have a limit of 128.
+/// Maximum nesting depth of objects and arrays. Many JSON parsers have a limit of 128.
 const DEPTH_MAX: usize = 120;
 
 /// A function that returns the fields of the JSON object that represents a handle.
@@ -34,7 +34,7 @@ enum Part {
     Element(usize),
 }
 
-/// Returns the value as JSON. The fields of objects are in byte order.
+/// Returns the value as JSON. Object fields are sorted bytewise by name.
 pub(super) fn write(
     session: &Session,
     val: &Val,
@@ -126,7 +126,7 @@ impl Writer<'_> {
         Ok(())
     }
 
-    /// Starts a new line, indented by `deeper` levels more than the current value.
+    /// Starts a new line, indented `deeper` levels beyond the current value.
     fn line(&mut self, deeper: usize) {
         if let Some(indent) = self.indent {
             self.out.push('\n');

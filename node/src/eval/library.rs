@@ -1,4 +1,5 @@
-//! The native functions that `assize.libsonnet` uses, and the global variables of all files.
+//! The native functions that `assize.libsonnet` uses, and the global variables available to every
+//! file.
 //!
 //! The library calls these functions through the variable `native`, which no other file can use. If
 //! a helper in the library fails, the error should point to the author's call to that helper. For
@@ -37,7 +38,7 @@ pub(super) struct Globals {
 
 impl Globals {
     pub(super) fn new(session: &Rc<Session>) -> Self {
-        // The paths of files are already relative to the root. `Absolute` leaves them unchanged.
+        // File paths are already relative to the root. `Absolute` leaves them unchanged.
         let std = Std::new(PathResolver::Absolute);
         std.settings_mut().trace_printer = Box::new(Traces);
         Self { std, native: natives(session), session: session.clone() }

@@ -37,8 +37,8 @@ type Body = dyn Fn(&Call<'_>) -> Result<Val>;
 
 /// A function implemented in Rust.
 ///
-/// The garbage collector does not trace the values that `body` captures, so it never frees a cycle
-/// through them. This is harmless, because the process exits after one evaluation.
+/// The garbage collector does not trace the values that `body` captures, so reference cycles that
+/// involve them are never freed. This is harmless, because the process exits after one evaluation.
 #[derive(Trace)]
 pub(super) struct Native {
     name: IStr,

@@ -1,10 +1,11 @@
 //! Scans each file before it is parsed, to check how deeply it is nested and to find its imports.
 //!
-//! The parser of jrsonnet is recursive and has no limit. A file full of brackets or operators would
-//! overflow the stack and abort the process. This check reads the file once, without recursion, and
-//! computes an upper bound for the depth of any syntax tree that the parser could create.
+//! The jrsonnet parser is recursive and has no depth limit. A file full of brackets or operators
+//! would overflow the stack and abort the process. This check reads the file once, without
+//! recursion, and computes an upper bound on the depth of any syntax tree that the parser could
+//! create.
 //!
-//! The scan also detects brackets that are never closed. The parser would need exponential time to
+//! The scan also detects brackets that are never closed. The parser would take exponential time to
 //! report them.
 
 use super::error::{Fault, SourceLocation};
@@ -13,7 +14,7 @@ use super::error::{Fault, SourceLocation};
 /// 100,000 nested brackets of any kind. Real files do not come close to this limit.
 pub(super) const BRACKET_DEPTH_MAX: usize = 500;
 
-/// Maximum depth of the syntax tree, to which brackets, operators and keywords contribute. The
+/// Maximum depth of the syntax tree. Brackets, operators and keywords all add to the depth. The
 /// measurement for [`BRACKET_DEPTH_MAX`] applies here, too. A long sum or a file with many `local`s
 /// may come close to this limit.
 pub(super) const TREE_DEPTH_MAX: usize = 10_000;
@@ -32,11 +33,11 @@ pub(super) struct Import {
     /// The path as written between the quotes.
     pub(super) path: String,
     pub(super) kind: Kind,
-    /// The offset of the keyword in bytes.
+    /// The byte offset of the keyword.
     pub(super) byte: usize,
 }
 
-/// A fault and its offset in bytes.
+/// A fault and its byte offset.
 #[derive(Debug)]
 pub(super) struct ScanError {
     byte: usize,
@@ -96,7 +97,7 @@ enum Token<'a> {
     Operator,
     /// A number, a text block, `:`, `.`, `$`, or a character that the parser will reject.
     Other,
-    /// A number with a leading zero, which other implementations of Jsonnet refuse.
+    /// A number with a leading zero, which other Jsonnet implementations reject.
     BadNumber,
     /// An unterminated string.
     BadText,
@@ -115,8 +116,8 @@ struct Scan {
 struct Bracket {
     open: u8,
     byte: usize,
-    /// The expressions that are being read. Each one after the first is the value of a `local` in
-    /// the one before it.
+    /// The expressions that are being read. Each expression after the first is the value of a
+    /// `local` in the preceding expression.
     expressions: Vec<Expression>,
     /// The maximum depth of the expressions that have been read.
     max_depth: usize,
@@ -136,8 +137,8 @@ impl Bracket {
         Self { open, byte, expressions: vec![Expression::default()], max_depth: 0, member: true }
     }
 
-    /// Ends the innermost expression. If another expression is open, this one was the value of a
-    /// `local`.
+    /// Ends the innermost expression. If an enclosing expression is still open, the innermost
+    /// expression was the value of a `local`.
     fn end_expression(&mut self) {
         let Some(Expression { nodes, child }) = self.expressions.pop() else {
             return;
@@ -390,7 +391,7 @@ fn text_block_len(text: &[u8]) -> Option<usize> {
     let blank = |b: &&u8| matches!(b, b' ' | b'\t');
     let line_end = |at: usize| text[at..].iter().position(|b| *b == b'\n').map(|n| at + n + 1);
     let mut at = 3 + usize::from(text.get(3) == Some(&b'-'));
-    // The parser would also accept a comment here, but this check refuses it.
+    // The parser would also accept a comment here, but this check rejects it.
     at += text[at..].iter().take_while(|b| matches!(b, b' ' | b'\t' | b'\r')).count();
     if text.get(at) != Some(&b'\n') {
         return None;

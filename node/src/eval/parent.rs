@@ -1,5 +1,5 @@
-//! The parent's side of an evaluation. It starts the worker, reads its output, and kills it if it
-//! exceeds the time limit.
+//! The parent's side of an evaluation. The parent starts the worker and reads its output. A worker
+//! that exceeds the time limit is killed.
 
 use std::{
     io::{BufRead, BufReader, Read, Write},
@@ -19,7 +19,7 @@ use super::{
 };
 use crate::process;
 
-/// Maximum number of `std.trace` lines that are passed on to the caller.
+/// Maximum number of `std.trace` lines that are forwarded to the caller.
 const TRACE_LINES_MAX: usize = 10_000;
 
 /// Maximum length of a line that is read from stderr, in bytes.
@@ -28,7 +28,7 @@ const LINE_BYTES_MAX: u64 = 64 << 10;
 /// Maximum number of queued events. When the queue is full, the worker has to wait.
 const QUEUED_EVENTS_MAX: usize = 256;
 
-/// Settings for the memory allocator of the worker. They affect only the GNU C library.
+/// Settings for the worker's memory allocator. They affect only the GNU C library.
 ///
 /// The evaluator allocates millions of small blocks, and the process exits soon afterwards. By
 /// default, the heap of a second thread grows by one page per system call, and only 7 free blocks
@@ -52,7 +52,7 @@ const SIGXCPU: i32 = 24;
 ///
 /// `exe` is a program that acts as a worker when it is run with the arguments `worker evaluate`.
 /// `on_trace` receives the output of `std.trace`, one line at a time and without control
-/// characters. Blocks until the worker has answered or has been killed, which takes only slightly
+/// characters. Blocks until the worker has answered or has been killed, which never takes much
 /// longer than `limits.time`.
 ///
 /// The project's files can cause an error, but they can never crash this process. If the worker was
@@ -104,8 +104,8 @@ fn start(exe: &Path, request: &Request, limits: &EvalLimits) -> Result<Child, Ev
         .map_err(|e| worker_error(&e))?;
     if let Some(mut stdin) = child.stdin.take() {
         // A worker that does not read its stdin must not block the caller, so a separate thread
-        // writes the job. A write error means that the worker has died, and its exit status is more
-        // informative.
+        // writes the job. A write error means that the worker has died. The error is ignored
+        // because the exit status is more informative.
         thread::spawn(move || {
             let _ = stdin.write_all(&job);
         });
@@ -127,7 +127,7 @@ struct WorkerOutput {
     closed: usize,
     /// The last activity that the worker reported.
     doing: Option<String>,
-    /// Messages from the Rust runtime of the worker.
+    /// Messages from the worker's Rust runtime.
     runtime: String,
     timed_out: bool,
 }
@@ -143,7 +143,7 @@ fn listen(
     if let Some(stdout) = child.stdout.take() {
         let (send, limit) = (send.clone(), limits.answer.saturating_add(1 << 20));
         thread::spawn(move || {
-            // Fails if the time is up, because then there is no longer a receiver.
+            // If the worker has timed out, the receiver has been dropped and sending fails.
             let _ = send.send(Event::Answer(wire::read(stdout.take(limit))));
             let _ = send.send(Event::Closed);
         });
@@ -215,8 +215,8 @@ impl WorkerOutput {
         match status.signal() {
             _ if self.timed_out => Fault::TimedOut { seconds, doing },
             Some(SIGXCPU) => Fault::TimedOut { seconds, doing },
-            // The kernel sends this signal at the hard limit for processor time, and when it runs
-            // out of memory.
+            // The kernel sends this signal when the hard CPU time limit is reached, and when the
+            // system runs out of memory.
             Some(SIGKILL) => Fault::OutOfMemory { bytes, doing },
             Some(SIGABRT) if self.runtime.contains("memory allocation of") => {
                 Fault::OutOfMemory { bytes, doing }

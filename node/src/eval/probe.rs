@@ -1,4 +1,5 @@
-//! Exposes private functions to tests with hostile input. Programs must not use this module.
+//! Exposes private functions so that they can be tested with hostile input. Programs must not use
+//! this module.
 
 use super::{Evaluation, error::Fault, nesting, wire};
 
@@ -16,7 +17,7 @@ pub fn answer(bytes: &[u8]) -> Result<Vec<u8>, super::EvalError> {
     Ok(again)
 }
 
-/// Returns the imports that are found in a Jsonnet file before it is parsed. Each consists of the
+/// Returns the imports that the pre-parse scan finds in a Jsonnet file. Each consists of the
 /// path and the offset of the keyword. Fails if the file is nested too deeply, or if its brackets
 /// or quotes are not balanced.
 pub fn imports(text: &str) -> Result<Vec<(String, usize)>, Fault> {

@@ -18,7 +18,7 @@ use super::{
     session::Session,
 };
 
-/// Describes a value for messages.
+/// Describes a value for use in messages.
 pub(super) fn describe(val: &Val) -> String {
     if let Ok(Some(token)) = handle::token(val) {
         return token.described();
@@ -34,7 +34,7 @@ pub(super) fn describe(val: &Val) -> String {
     }
 }
 
-/// Returns the field `name` of an object, or `None` if it is not a string or cannot be evaluated.
+/// Returns an object's `name` field, or `None` if the field is not a string or cannot be evaluated.
 pub(super) fn name_of(object: &ObjValue) -> Option<String> {
     match object.get("name".into()) {
         Ok(Some(Val::Str(name))) => Some(clean(&name.into_flat())),
@@ -45,7 +45,7 @@ pub(super) fn name_of(object: &ObjValue) -> Option<String> {
 /// An object whose fields are read and checked.
 pub(super) struct Fields<'a> {
     session: &'a Session,
-    /// The kind of the object, for messages.
+    /// The kind of object, for use in messages.
     kind: Cow<'a, str>,
     /// The object whose `name` is shown in messages. For a nested object, this is the outermost
     /// object.
@@ -150,8 +150,8 @@ impl<'a> Fields<'a> {
     /// Returns the value of a field, or `None` if the field is missing or null.
     pub(super) fn optional(&self, field: &str) -> Result<Option<Val>> {
         let field = IStr::from(field);
-        // An object caches the result of every lookup, even if it does not have the field, so check
-        // for the field first.
+        // An object caches the result of every lookup, even for a missing field, so first check
+        // that the field exists.
         if !self.object.has_field_include_hidden(field.clone()) {
             self.object.run_assertions()?;
             return Ok(None);
@@ -168,7 +168,7 @@ impl<'a> Fields<'a> {
         self.session.fail(Fault::MissingField { object: self.description(), field })
     }
 
-    /// Fails if one of `fields` is missing. Does not evaluate them.
+    /// Fails if any of `fields` is missing. Does not evaluate them.
     pub(super) fn check_required(&self, fields: &[String]) -> Result<()> {
         let absent = |field: &&String| !self.object.has_field_include_hidden(field.as_str().into());
         fields.iter().find(absent).map_or(Ok(()), |field| Err(self.missing(field)))
@@ -269,7 +269,8 @@ impl<'a> Fields<'a> {
         })
     }
 
-    /// Returns the visible fields of an object, or an empty vector if the field is missing.
+    /// Returns the visible fields of the object in `field`, or an empty vector if `field` is
+    /// missing.
     pub(super) fn entries(&self, field: &str) -> Result<Vec<(IStr, Val)>> {
         let object = match self.optional(field)? {
             None => return Ok(Vec::new()),
@@ -290,7 +291,7 @@ impl<'a> Fields<'a> {
         self.array(field, |path, val| self.inside(&path(), &val, known))
     }
 
-    /// Returns an object that may have any fields, or `None` if the field is missing.
+    /// Returns an object with arbitrary fields, or `None` if the field is missing.
     pub(super) fn document(&self, field: &str) -> Result<Option<Val>> {
         match self.optional(field)? {
             Some(val @ Val::Obj(_)) => Ok(Some(val)),

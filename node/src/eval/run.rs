@@ -24,10 +24,10 @@ use jrsonnet_evaluator::{
     stack::limit_stack_depth,
 };
 
-/// Maximum depth of nested objects that are searched for derivations.
+/// Maximum depth to which nested objects are searched for derivations.
 const SEARCH_DEPTH_MAX: usize = 32;
 
-/// Maximum number of attributes that an error lists.
+/// Maximum number of attributes listed in an error.
 const LISTED_ATTRIBUTES_MAX: usize = 50;
 
 /// Evaluates `request`. Passes each derivation to `made` as soon as it is created, always after its
@@ -130,8 +130,8 @@ impl Run {
         Ok(Outcome { roots, sources: self.session.sources(), ..Outcome::default() })
     }
 
-    /// Finds the derivations in a value, with their paths: the value itself, or all derivations in
-    /// its visible fields.
+    /// Collects the derivations in a value, along with their paths. Unless the value is itself a
+    /// derivation, searches its visible fields.
     fn collect(&mut self, val: &Val, path: &Path, into: &mut Vec<(Path, Token)>) -> Result<()> {
         self.at = path.clone();
         match (handle::token(val)?, val) {
@@ -221,7 +221,7 @@ impl Run {
     }
 }
 
-/// If the value of a file is a function without parameters, calls it and returns the result.
+/// If a file evaluates to a function with no parameters, calls it and returns the result.
 fn call_if_function(val: Val) -> Result<Val> {
     match &val {
         Val::Func(function) if function.params_len() == 0 => library::apply(function, &()),
@@ -237,7 +237,8 @@ fn call_if_function(val: Val) -> Result<Val> {
 fn locate_attribute(request: &Request, path: &Path) -> SourceLocation {
     let name = request.file.to_string_lossy().into_owned();
     let whole = SourceLocation::whole_file(name.clone());
-    // The evaluation has already read this file. If that failed, there is no text to search.
+    // The evaluator has already tried to read this file. If the file is unreadable, there is no
+    // text to search.
     let Ok(text) = std::fs::read_to_string(request.root.join(&request.file)) else {
         return whole;
     };

@@ -92,7 +92,7 @@ impl Session {
         self.bases.borrow_mut().entry(outputs).or_insert_with_key(base).clone()
     }
 
-    /// Returns the NAR hash of a source, which is computed only once. `path` is relative to the
+    /// Returns the NAR hash of a source. Each source is hashed only once. `path` is relative to the
     /// root.
     pub(super) fn pack(&self, path: &Path, exclude: &[Glob]) -> Result<NarHash, Fault> {
         let key = (path.to_owned(), exclude.to_vec());
@@ -131,7 +131,7 @@ impl Session {
         ErrorKind::RuntimeError(format!("{MARK}{}", failures.len() - 1).into()).into()
     }
 
-    /// Converts a Jsonnet error to an error for the author.
+    /// Converts a Jsonnet error to an error that can be shown to the build file's author.
     pub(super) fn explain(&self, error: &Error, attribute: Option<&str>) -> EvalError {
         let mut trace: Vec<String> = Vec::new();
         let mut innermost = None;
@@ -216,7 +216,7 @@ fn expected(all: &str) -> String {
     }
 }
 
-/// Returns the name of a file for messages.
+/// Returns a file's name for use in messages.
 fn name_of(source: &Source) -> String {
     match project_file(source.source_path()) {
         Some(path) => path.to_string_lossy().into_owned(),
@@ -224,7 +224,7 @@ fn name_of(source: &Source) -> String {
     }
 }
 
-/// Returns the location of a span, or `None` if the span is not in a file of the project.
+/// Returns the location of a span, or `None` if the span is not in a project file.
 pub(super) fn span_location(span: &Span) -> Option<SourceLocation> {
     project_file(span.0.source_path())?;
     Some(SourceLocation::from_byte_offset(name_of(&span.0), span.0.code(), span.1 as usize))

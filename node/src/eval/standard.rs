@@ -1,4 +1,4 @@
-//! Corrections of jrsonnet's standard library. With them, a build file has the same value as with
+//! Fixes for jrsonnet's standard library. They make a build file evaluate to the same value as in
 //! go-jsonnet. `docs/jsonnet.md` lists the remaining differences.
 
 use jrsonnet_evaluator::{
@@ -17,7 +17,7 @@ use super::{
 /// The characters that `std.trim` removes.
 const BLANK: [char; 7] = [' ', '\t', '\n', '\u{c}', '\r', '\u{85}', '\u{a0}'];
 
-/// Returns a copy of the library `std` in which functions are corrected or added.
+/// Returns a copy of the `std` library with some functions fixed and others added.
 pub(super) fn corrected(std: &ObjValue) -> Result<ObjValue> {
     let mut object = ObjValueBuilder::new();
     object.with_super(std.clone());
@@ -47,7 +47,7 @@ pub(super) fn corrected(std: &ObjValue) -> Result<ObjValue> {
             }),
         );
     }
-    // jrsonnet accepts an empty separator, which matches between all characters.
+    // jrsonnet accepts an empty separator, which matches at every character boundary.
     let split = function(std, "splitLimit")?;
     put(
         "split",
@@ -95,7 +95,7 @@ fn text(call: &Call<'_>, number: usize) -> Result<IStr> {
     }
 }
 
-/// Returns the second argument, which must be a string that is not empty.
+/// Returns the second argument, which must be a non-empty string.
 fn separator(call: &Call<'_>) -> Result<Val> {
     let separator = text(call, 1)?;
     if separator.is_empty() {
@@ -108,8 +108,8 @@ fn characters(text: &str) -> Val {
     Val::Arr(ArrValue::eager(text.chars().map(|c| Val::string(c.to_string())).collect()))
 }
 
-/// Implements RFC 7396. Fields are evaluated when they are needed. A derivation is a single value,
-/// although it looks like an object.
+/// Implements RFC 7396. Fields are evaluated lazily. A derivation is treated as an atomic value,
+/// even though it looks like an object.
 fn merge_patch(target: &Val, patch: Val) -> Result<Val> {
     let Some(changes) = plain_object(&patch)? else { return Ok(patch) };
     let target = plain_object(target)?;
@@ -130,7 +130,7 @@ fn merge_patch(target: &Val, patch: Val) -> Result<Val> {
     Ok(Val::Obj(merged.build()))
 }
 
-/// Returns the object if `val` is one, but not a derivation, an output or a source.
+/// Returns `val` if it is an object other than a derivation, an output or a source.
 fn plain_object(val: &Val) -> Result<Option<ObjValue>> {
     Ok(if handle::token(val)?.is_some() { None } else { val.as_obj() })
 }

@@ -27,8 +27,8 @@ impl Project {
         project
     }
 
-    /// Creates a project with one build file. The file starts with [`HEAD`], which defines names
-    /// for the library, a list of steps and a hash.
+    /// Creates a project with one build file. The file starts with [`HEAD`], which defines three
+    /// variables: the library, a list of steps and a hash.
     fn with_build_file(text: &str) -> Self {
         Self::new(&[("build.jsonnet", &format!("{HEAD}{text}"))])
     }
@@ -60,7 +60,7 @@ impl Project {
     }
 }
 
-/// Evaluates in this process. The answer is encoded and decoded like that of a worker.
+/// Evaluates in this process. The answer is encoded and decoded as if it came from a worker.
 fn evaluate_here(request: &Request) -> Result<Evaluation, EvalError> {
     let mut file = tempfile::tempfile().unwrap();
     let answer = Arc::new(wire::Answer::new(file.try_clone().unwrap(), u64::MAX));
@@ -72,11 +72,11 @@ fn evaluate_here(request: &Request) -> Result<Evaluation, EvalError> {
     wire::read(file)
 }
 
-/// This is a single line, so the text of each test starts on line 2.
+/// This prelude is a single line, so the text of each test starts on line 2.
 const HEAD: &str = "local assize = import 'assize.libsonnet', s = [{ run: '/build/a.wasm' }], \
     h = 'sha256-AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA=';\n";
 
-/// A replacement for the hash function of the store. It hashes the names and contents of files,
+/// A stand-in for the store's hash function. It hashes the names and contents of files,
 /// sorted by name.
 fn pack(path: &Path, exclude: &[Glob]) -> Result<NarHash, PackFailed> {
     fn add(top: &Path, path: &Path, exclude: &[Glob], into: &mut Vec<u8>) {
@@ -237,7 +237,7 @@ fn handles_select_outputs_as_inputs() {
     );
 }
 
-/// Handles can be copied and extended, but not created.
+/// Checks that Jsonnet code can copy and extend handles, but cannot forge them.
 #[test]
 fn forged_handles_are_refused() {
     let project = Project::with_build_file(
@@ -595,7 +595,7 @@ fn environment_and_native_functions_are_hidden() {
     assert_eq!(Project::with_build_file("std.thisFile").json(""), "build.jsonnet");
 }
 
-/// These expressions have the same values as with go-jsonnet.
+/// Checks that these expressions evaluate to the same values as in go-jsonnet.
 #[test]
 fn standard_library_agrees_with_other_implementations() {
     for (text, expected) in [
@@ -675,8 +675,8 @@ fn project_directory_does_not_change_ids() {
     assert_eq!(one.build(""), three);
 }
 
-/// Graphs of 2,000 to 10,000 derivations can be resolved. Shared inputs are resolved only once, and
-/// a long chain does not use more stack.
+/// Checks that graphs of 2,000 to 10,000 derivations can be resolved. Shared inputs are resolved
+/// only once, and stack usage does not grow with the length of a chain.
 #[test]
 fn large_graphs_are_resolved() {
     let project = Project::with_build_file(
@@ -843,7 +843,7 @@ fn c_compiler_creates_its_commands() {
     assert_eq!(error.at.unwrap().file, "build.jsonnet");
 }
 
-/// All examples in the manual can be evaluated.
+/// Checks that all examples in the manual can be evaluated.
 #[test]
 fn manual_examples_are_valid() {
     let manual = include_str!("../../../docs/jsonnet.md");

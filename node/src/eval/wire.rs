@@ -10,7 +10,7 @@
 //! the worker creates more. The worker does not need to keep them in memory.
 //!
 //! The reader does not trust the worker. It decodes derivations strictly, computes their ids
-//! itself, and refuses an answer that refers to a missing derivation.
+//! itself, and rejects an answer that refers to a missing derivation.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -117,8 +117,8 @@ impl<W: Write> Answer<W> {
         }
     }
 
-    /// Ends the answer with the result of the evaluation, unless it has already ended. Returns the
-    /// first write error of the whole answer.
+    /// Ends the answer with the result of the evaluation, unless the answer is already complete.
+    /// Returns the first error that occurred while writing any part of the answer.
     pub(super) fn end(&self, result: Result<Outcome, EvalError>) -> io::Result<()> {
         let mut writer = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         if writer.ended {
@@ -179,13 +179,13 @@ fn encode_outcome(outcome: Outcome) -> End {
     }
 }
 
-/// Reads a whole answer. Returns the error that the worker reports, or [`Fault::Answer`] if the
-/// answer is invalid.
+/// Reads a whole answer. Fails with the worker's error if it reports one, or with [`Fault::Answer`]
+/// if the answer is invalid.
 pub(super) fn read(from: impl Read) -> Result<Evaluation, EvalError> {
     let mut from = BufReader::with_capacity(BUFFER_BYTES, from);
     let answer = read_all(&mut from);
-    // Read the rest even after an error. Otherwise, the worker would fail with a write error
-    // instead of its own error.
+    // Read the rest even after an error. Otherwise, the worker would fail with a write error, which
+    // would mask its original error.
     let _ = io::copy(&mut from, &mut io::sink());
     answer.map_err(|why| EvalError::from(Fault::Answer { why }))?
 }
@@ -464,8 +464,8 @@ mod tests {
         let mut bytes = Vec::new();
         let answer = Answer::new(&mut bytes, 1 << 20);
         let mut encoding = fetch("a").to_bytes();
-        // Encode the length of the array, which is 6, in a separate byte, although it would fit
-        // into the first one.
+        // Encode the array length (6) in a separate byte, even though it would fit into the initial
+        // byte.
         encoding.splice(0..1, [0x98, 0x06]);
         answer.derivation(&encoding);
         answer.end(Ok(Outcome::default())).unwrap();

@@ -1,13 +1,13 @@
-//! The worker process of an evaluation. It reads a job, limits its own resources, writes an answer,
-//! and exits.
+//! The worker process that runs an evaluation. It reads a job, limits its own resources, writes an
+//! answer, and exits.
 //!
 //! ```text
 //! stdin: a job as JSON      stdout: an answer (`wire.rs`)      stderr: lines, see `report`
 //! ```
 //!
 //! The evaluation runs on a separate thread with a large stack. The main thread watches the parser,
-//! which can take exponential time. Values are never dropped, because dropping a deeply nested
-//! value is recursive. Instead, the process exits.
+//! which can take exponential time. The process exits without dropping its values, because
+//! recursively dropping a deeply nested value could overflow the stack.
 
 use std::{
     fs::File,
@@ -54,22 +54,22 @@ const PARSE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Interval at which the main thread checks the parser.
 const PARSE_CHECK_INTERVAL: Duration = Duration::from_millis(50);
 
-/// First character of a line on stderr that reports the current activity.
+/// Prefix that marks a stderr line as a report of the current activity.
 pub(super) const DOING: char = '\u{1d}';
 
-/// First character of a line on stderr with output of `std.trace`.
+/// Prefix that marks a stderr line as `std.trace` output.
 pub(super) const TRACE: char = '\u{1e}';
 
-/// Maximum length of the output of one call to `std.trace`, in bytes.
+/// Maximum output length per `std.trace` call, in bytes.
 const TRACE_BYTES_MAX: usize = 16 << 10;
 
-/// Reports the current activity. If the parent has to kill this process, its error message includes
-/// the activity.
+/// Reports the current activity. If the parent has to kill this process, it includes the activity
+/// in its error message.
 pub(super) fn report(doing: &str) {
     write_line(DOING, doing);
 }
 
-/// Sends output of `std.trace` to the parent.
+/// Sends `std.trace` output to the parent.
 pub(super) fn trace(text: &str) {
     let end = (0..=TRACE_BYTES_MAX.min(text.len()))
         .rev()
@@ -83,12 +83,11 @@ pub(super) fn trace(text: &str) {
 
 fn write_line(kind: char, text: &str) {
     let line = format!("{kind}{}\n", clean(text).replace('\n', " "));
-    // An error means that the parent has closed the pipe, so it cannot be reported to the parent
-    // either.
+    // An error means that the parent has closed the pipe, so the error cannot be reported.
     let _ = std::io::stderr().lock().write_all(line.as_bytes());
 }
 
-/// Runs this process as a worker. The command line calls this function for a hidden subcommand.
+/// Runs this process as a worker. The CLI calls this function from a hidden subcommand.
 ///
 /// `pack` returns the NAR hash of a source. The process must exit when this function returns. The
 /// exit code is 1 only if the answer cannot be written.
@@ -108,13 +107,13 @@ pub fn worker(pack: Pack) -> ExitCode {
     if written.is_ok() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
-/// Reads the job, applies its limits to this process, and confines it to the project.
+/// Reads the job, applies its limits to this process, and confines the process to the project.
 fn read_job() -> Result<Job, String> {
     let mut text = Vec::new();
     let stdin = std::io::stdin().lock();
     stdin.take(JOB_BYTES_MAX).read_to_end(&mut text).map_err(|e| e.to_string())?;
     let job: Job = serde_json::from_slice(&text).map_err(|e| e.to_string())?;
-    // The hard limit is higher than the soft limit, so a worker that runs out of processor time is
+    // The hard limit is higher than the soft limit, so a worker that runs out of CPU time is
     // killed by SIGXCPU. This signal tells the parent that the time is up.
     let both = |limit: u64| Rlimit { current: Some(limit), maximum: Some(limit.saturating_add(5)) };
     let limits = [(Resource::Data, job.memory), (Resource::Cpu, job.cpu_seconds)];
@@ -128,9 +127,9 @@ fn read_job() -> Result<Job, String> {
     Ok(job)
 }
 
-/// Converts a panic of the evaluator to an error.
+/// Converts a panic in the evaluator to an error.
 fn panic_fault(message: String) -> Fault {
-    // The `stacker` crate, which grows the stack piece by piece, panics with this message if it
+    // The `stacker` crate, which grows the stack in segments, panics with this message if it
     // cannot allocate more memory.
     if message.contains("mprotect/mmap failed") {
         return Fault::StackOverflow { doing: None };
@@ -166,8 +165,8 @@ fn evaluate(job: Job, pack: Pack, answer: Answer<File>) -> std::io::Result<()> {
             });
             // The main thread waits for this message, unless it has completed the answer itself.
             let _ = send.send(answered.end(result));
-            // If this thread exited, it would drop the thread-local values of the evaluator, which
-            // may be deeply nested.
+            // If this thread exited, it would drop the evaluator's thread-local values, which may
+            // be nested deeply enough to overflow the stack.
             loop {
                 thread::park();
             }

@@ -7,7 +7,7 @@
 //!
 //! `cargo info` does not find yanked versions, but a derivation with a pinned hash must keep
 //! working. `cargo fetch` downloads a yanked version if a lock file lists it. It also downloads the
-//! dependencies of the crate.
+//! crate's dependencies.
 //!
 //! The cache is checked first, since any copy with the right hash will do.
 
@@ -53,7 +53,7 @@ pub(super) fn download(
         location: &format!("crate:{package}"),
         timeout: config.client_timeout,
     };
-    // With an empty workspace, cargo does not search the parent directories for one.
+    // An empty `[workspace]` table stops cargo from searching parent directories for a workspace.
     write(scratch, "Cargo.toml", "[workspace]\n")?;
     match client.run(&["info", "--", &package], cancel) {
         Err(error @ FetchError::ClientFailed { .. }) => {
@@ -68,7 +68,7 @@ pub(super) fn download(
     }
 }
 
-/// Downloads a crate that may be yanked, as a dependency of a package whose lock file lists it.
+/// Downloads a possibly yanked crate by listing it as a dependency and in a lock file.
 fn download_yanked(
     client: &Client,
     name: &str,
@@ -94,7 +94,7 @@ fn download_yanked(
     client.run(&["fetch"], cancel).map(drop)
 }
 
-/// Returns cargo's id of the default registry, from the output of `cargo metadata`.
+/// Returns cargo's id for the default registry, from the output of `cargo metadata`.
 fn registry_source(metadata: &str) -> Option<String> {
     let metadata: serde_json::Value = serde_json::from_str(metadata).ok()?;
     let source = metadata["packages"][0]["dependencies"][0]["source"].as_str()?;
@@ -107,7 +107,7 @@ fn write(dir: &Path, name: &str, text: &str) -> Result<(), FetchError> {
     fs::write(&path, text).map_err(disk_error(&path))
 }
 
-/// Returns cargo's file name for the archive of a crate.
+/// Returns the file name that cargo uses for a crate's archive.
 pub(super) fn archive_name(name: &str, version: &str) -> String {
     format!("{name}-{version}.crate")
 }

@@ -1,7 +1,7 @@
 //! Runs package managers: npm, pip and cargo.
 //!
-//! A package manager runs without a shell and without stdin, in its own process group, with a time
-//! limit and bounded output. It inherits the environment, because proxies and registries are
+//! A package manager runs without a shell and without stdin, in its own process group, with limits
+//! on its running time and output. It inherits the environment, because proxies and registries are
 //! configured there. The whole process group is killed when the package manager exits, when it
 //! exceeds the time limit, or when the fetch is cancelled.
 //!
@@ -24,11 +24,11 @@ use super::{
     partial::{POLL_INTERVAL, check_cancelled},
 };
 
-/// Maximum number of bytes kept from each output stream. If the output is longer, only its end is
+/// Maximum number of bytes kept from each output stream. If the output is longer, only the tail is
 /// kept.
 const CAPTURED_BYTES_MAX: usize = 1 << 20;
 
-/// Maximum length of the output that an error message quotes, in characters.
+/// Maximum length of the output quoted in an error message, in characters.
 const QUOTED_CHARS_MAX: usize = 400;
 
 /// Maximum time to wait for output after the process group has been killed.
@@ -36,7 +36,7 @@ const DRAIN_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A package manager, and the settings to run it with.
 pub(super) struct Client<'a> {
-    /// Name in error messages.
+    /// Name used in error messages.
     pub(super) name: &'static str,
     /// Command lines that start this package manager. The first one whose program exists is used.
     pub(super) programs: &'a [&'a [&'a str]],
@@ -96,7 +96,7 @@ impl Client<'_> {
         let pid = Pid::from_child(child);
         let deadline = Instant::now() + self.timeout;
         let result = loop {
-            // `NOWAIT` does not reap the process, so the id of its group cannot be reused before
+            // `NOWAIT` does not reap the process, so its process group id cannot be reused before
             // the kill.
             let options = WaitIdOptions::EXITED | WaitIdOptions::NOWAIT | WaitIdOptions::NOHANG;
             match waitid(WaitId::Pid(pid), options) {
@@ -119,7 +119,8 @@ impl Client<'_> {
     }
 }
 
-/// Reads `source` to its end in a thread, which then sends the last [`CAPTURED_BYTES_MAX`] bytes.
+/// Reads `source` to the end on a separate thread, which then sends the last [`CAPTURED_BYTES_MAX`]
+/// bytes.
 fn drain(source: Option<impl Read + Send + 'static>) -> mpsc::Receiver<String> {
     // The thread sends exactly one message.
     let (sender, receiver) = mpsc::sync_channel(1);

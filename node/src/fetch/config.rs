@@ -10,8 +10,8 @@ use serde::Deserialize;
 pub struct Config {
     /// Mirrors that are tried before the location itself.
     pub mirrors: Mirrors,
-    /// Hosts on this machine or in a private network that build files may name, each with or
-    /// without a port. Mirrors need no entry.
+    /// Local or private-network hosts that build files may refer to, each with an optional port.
+    /// Mirrors do not need to be listed.
     pub private_hosts: Vec<String>,
     /// Disables network access. Only files on this machine are used.
     pub offline: bool,
@@ -40,7 +40,7 @@ impl Default for Config {
             private_hosts: Vec::new(),
             offline: false,
             connect_timeout: Duration::from_secs(20),
-            // Some servers create archives on request, so the first byte can take a long time to
+            // Some servers create archives on demand, so the first byte can take a long time to
             // arrive.
             stall_timeout: Duration::from_secs(60),
             client_timeout: Duration::from_secs(600),
@@ -64,7 +64,7 @@ pub struct Mirrors {
     /// Template for `crate:` locations.
     #[serde(rename = "crate")]
     pub crates: Option<Template>,
-    /// Replacements for the prefixes of URLs. If several prefixes match, the longest one applies.
+    /// Replacements for URL prefixes. If several prefixes match, the longest one applies.
     pub url: BTreeMap<Prefix, Prefix>,
 }
 
@@ -107,7 +107,7 @@ fn check_scheme(text: &str) -> Result<(), MirrorError> {
 }
 
 impl Template {
-    /// Creates a template, and checks its scheme and placeholders.
+    /// Creates a template after validating its scheme and placeholders.
     pub fn new(text: impl Into<String>) -> Result<Self, MirrorError> {
         let text = text.into();
         check_scheme(&text)?;
@@ -146,7 +146,7 @@ impl TryFrom<String> for Template {
 }
 
 impl Prefix {
-    /// Creates a prefix, and checks its scheme and its trailing `/`.
+    /// Creates a prefix after validating its scheme and its trailing `/`.
     pub fn new(text: impl Into<String>) -> Result<Self, MirrorError> {
         let text = text.into();
         check_scheme(&text)?;
@@ -163,7 +163,7 @@ impl TryFrom<String> for Prefix {
 }
 
 impl Mirrors {
-    /// Returns the mirror's URL that replaces `url`, or `None` if no prefix matches.
+    /// Returns the mirror URL to use in place of `url`, or `None` if no prefix matches.
     pub(super) fn rewrite(&self, url: &str) -> Option<String> {
         let fitting =
             self.url.iter().filter_map(|(from, to)| Some((from, to, url.strip_prefix(&from.0)?)));

@@ -1,7 +1,8 @@
 //! Errors that can occur during a fetch, and hints for fixing them.
 //!
 //! Text from servers and package managers is shortened and escaped before it is stored in an error.
-//! URLs are shown without user name, password and query, because each of these may be a secret.
+//! URLs are shown without the user name, password or query, because any of these may contain a
+//! secret.
 
 use std::{fmt, path::PathBuf, time::Duration};
 
@@ -34,7 +35,7 @@ pub enum FetchError {
         location: String,
     },
 
-    /// The file is longer than this node allows.
+    /// The file is larger than this node allows.
     #[error("{location} exceeds the limit of {limit} bytes{}", Length(*.found))]
     TooLong {
         location: String,
@@ -43,12 +44,13 @@ pub enum FetchError {
         limit: u64,
     },
 
-    /// A page of a package index is too long to be parsed.
+    /// A package index page is too large to parse.
     #[error("{url} exceeds the limit of {limit} bytes for pages of a package index")]
     PageTooLong { url: String, limit: u64 },
 
-    /// The host is on this machine or in a private network, and the configuration does not name it.
-    /// Otherwise, the author of a build file could send requests to routers and local services.
+    /// The host is on this machine or on a private network, and the configuration does not list it.
+    /// Without this check, the author of a build file could send requests to routers and local
+    /// services.
     #[error("{url} is on this machine or in a private network")]
     PrivateHost {
         url: String,
@@ -56,7 +58,7 @@ pub enum FetchError {
         host: String,
     },
 
-    /// The server answered with an error status.
+    /// The server responded with an error status.
     #[error("{url} returned status {status}")]
     Status {
         url: String,
@@ -77,13 +79,13 @@ pub enum FetchError {
     #[error("download stalled: almost no data from {url} for {} s", .timeout.as_secs_f32())]
     Stalled { url: String, timeout: Duration },
 
-    /// The connection ended before the file was complete.
+    /// The connection was closed before the file was complete.
     #[error("connection to {url} closed after {found} of {expected} bytes")]
     Truncated {
         url: String,
         /// Length that the server declared.
         expected: u64,
-        /// Number of bytes received, including those of earlier attempts.
+        /// Number of bytes received, including bytes from earlier attempts.
         found: u64,
     },
 
@@ -101,14 +103,14 @@ pub enum FetchError {
         text: String,
     },
 
-    /// The address of a proxy cannot be parsed.
+    /// A proxy address cannot be parsed.
     #[error("invalid proxy address in {variable}")]
     InvalidProxy {
-        /// The environment variable, or the setting of a package manager.
+        /// The environment variable or package manager setting.
         variable: String,
     },
 
-    /// A package manager's configuration names a file of CA certificates that cannot be used.
+    /// A package manager's configuration refers to an unusable CA certificate file.
     #[error("no valid certificates in `{path}`")]
     Certificates { path: PathBuf },
 
@@ -145,7 +147,7 @@ pub enum FetchError {
         missing: &'static str,
     },
 
-    /// The server's response is not a valid page of a package index.
+    /// The server's response is not a valid package index page.
     #[error("{url} is not a package index")]
     Index {
         url: String,
@@ -162,7 +164,7 @@ pub enum FetchError {
         found: Vec<String>,
     },
 
-    /// The index has files of the version, but all of them have other hashes.
+    /// The index lists files for this version, but none of them has the expected hash.
     #[error("no file of {location} has the hash {expected}; files of that version: {}", List(.found))]
     NoFileWithHash { location: String, expected: Sri, found: Vec<String> },
 
@@ -171,7 +173,7 @@ pub enum FetchError {
     #[error("{location} has several files, and the index has no {} hashes to identify the right one: {}", .algorithm, List(.found))]
     AmbiguousFile {
         location: String,
-        /// Algorithm of the hash in the derivation.
+        /// The hash algorithm that the derivation uses.
         algorithm: &'static str,
         /// All files of the requested version.
         found: Vec<String>,
@@ -189,8 +191,8 @@ pub enum FetchError {
     AllFailed {
         /// Name of the derivation.
         name: String,
-        /// Each location with its error, in the order in which they were tried. There are at least
-        /// two.
+        /// The locations that were tried, in order, each with its error. Contains at least two
+        /// entries.
         attempts: Vec<(String, FetchError)>,
     },
 }
@@ -305,7 +307,7 @@ fn is_offline(error: &ureq::Error) -> bool {
     use std::io::ErrorKind::{NetworkDown, NetworkUnreachable};
     match error {
         ureq::Error::HostNotFound | ureq::Error::Timeout(ureq::Timeout::Resolve) => true,
-        // Failed DNS lookups have no kind of their own.
+        // Failed DNS lookups have no dedicated error kind.
         ureq::Error::Io(e) => {
             matches!(e.kind(), NetworkUnreachable | NetworkDown)
                 || e.to_string().starts_with("failed to lookup address")
@@ -314,8 +316,8 @@ fn is_offline(error: &ureq::Error) -> bool {
     }
 }
 
-/// Failed DNS lookups do not count as transient. A retry would take as long to fail, and usually
-/// the name is wrong or the machine is offline.
+/// Failed DNS lookups do not count as transient. A retry would take just as long to fail, and
+/// usually the name is wrong or the machine is offline.
 fn is_transient(error: &ureq::Error) -> bool {
     use std::io::ErrorKind as Kind;
     match error {

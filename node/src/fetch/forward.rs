@@ -62,8 +62,8 @@ impl<T: Transport> Transport for Forwarded<T> {
     }
 }
 
-/// Inserts `origin` between `GET ` and the path of the request in the first `length` bytes of
-/// `buffer`. Returns the new length.
+/// Inserts `origin` between `GET ` and the request path. The request occupies the first `length`
+/// bytes of `buffer`. Returns the new length.
 fn insert_origin(buffer: &mut [u8], length: usize, origin: &str) -> Result<usize, Error> {
     const METHOD: usize = "GET ".len();
     let new_length = length + origin.len();

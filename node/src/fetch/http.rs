@@ -1,4 +1,4 @@
-//! Downloads over HTTP, with redirects, proxies, resumed downloads and stall detection.
+//! HTTP downloads, with support for redirects, proxies, resumption and stall detection.
 //!
 //! ```text
 //! download ── thread ── exchange: connect, follow redirects, read ── chunks ──▶ partial.rs
@@ -6,7 +6,7 @@
 //! ```
 //!
 //! A separate thread reads from the connection, so that a cancelled fetch returns immediately. The
-//! abandoned thread ends at its next chunk or timeout.
+//! abandoned thread exits when it receives its next chunk or times out.
 //!
 //! Files are stored as received. Decoding a content encoding would change the file, so no encoding
 //! is requested and none is decoded.
@@ -45,10 +45,10 @@ const REDIRECTS_MAX: usize = 10;
 /// Number of bytes read from a connection at a time.
 const CHUNK_BYTES: usize = 64 << 10;
 
-/// Maximum number of received chunks that wait to be written to disk.
+/// Maximum number of received chunks waiting to be written to disk.
 const QUEUED_CHUNKS_MAX: usize = 8;
 
-/// Number of new bytes that a download must receive before its number of retries is reset.
+/// Number of new bytes that a download must receive before its retry count is reset.
 const RETRY_RESET_BYTES: u64 = 1 << 20;
 
 /// Minimum time between two progress reports.
@@ -67,9 +67,10 @@ pub(super) struct Client {
     pub(super) proxies: Proxies,
     pub(super) roots: RootCerts,
     /// Hosts whose certificates are not checked, as `host` or `host:port`. They come from pip's
-    /// setting `trusted-host`. Files from these hosts are still checked against their hashes.
+    /// `trusted-host` setting. Files from these hosts are still checked against their hashes.
     pub(super) unverified_hosts: Vec<String>,
-    /// Hosts that may be on this machine or in a private network, as `host` or `host:port`.
+    /// Hosts that are allowed to be on this machine or on a private network, as `host` or
+    /// `host:port`.
     private_hosts: Vec<String>,
     connect_timeout: Duration,
     stall_timeout: Duration,
@@ -82,7 +83,7 @@ pub(super) struct Job<'a> {
     pub(super) cancel: &'a AtomicBool,
 }
 
-/// Downloads `url` into `partial`, but does not check the hash. Returns `true` if bytes of an
+/// Downloads `url` into `partial`, but does not check the hash. Returns `true` if bytes from an
 /// earlier download were reused.
 pub(super) fn download(
     client: &Client,
@@ -117,7 +118,7 @@ pub(super) fn document(
     }
 }
 
-/// Returns a URL for display, without user name, password, query and fragment.
+/// Returns a URL for display, without its user name, password, query or fragment.
 pub(super) fn redacted(url: &Url) -> String {
     let mut url = url.clone();
     let secret = url.query().is_some();
@@ -157,7 +158,7 @@ impl Client {
     }
 
     /// Allows requests to the host of a URL that the owner of this machine has configured, even if
-    /// it is in a private network.
+    /// the host is on a private network.
     pub(super) fn allow_private_host(&mut self, url: &Url) {
         self.private_hosts.push(host_and_port(url));
     }
@@ -168,14 +169,14 @@ impl Client {
         std::thread::spawn(move || {
             let end =
                 client.exchange(&get, &sender).map_or_else(Message::Failed, |()| Message::End);
-            // Fails if the fetch was cancelled, because then there is no receiver.
+            // If the fetch was cancelled, the receiver has been dropped and sending fails.
             let _ = sender.send(end);
         });
         let window = (Instant::now(), 0);
         Transfer { receiver, url, stall_timeout: self.stall_timeout, window }
     }
 
-    /// Sends a request, follows its redirects, and passes the final response on to the fetching
+    /// Sends a request, follows its redirects, and forwards the final response to the fetching
     /// thread.
     fn exchange(&self, get: &Get, sender: &SyncSender<Message>) -> Result<(), FetchError> {
         let mut url = get.url.clone();
@@ -231,7 +232,7 @@ impl Client {
                     DefaultResolver::default(),
                 )
             }
-            // A proxy resolves the names of hosts itself, and decides where it connects to.
+            // A proxy resolves host names itself and decides where to connect.
             None if may_be_private || config.proxy().is_some() => config.new_agent(),
             None => Agent::with_parts(config, DefaultConnector::new(), PublicResolver::default()),
         };
@@ -260,7 +261,7 @@ impl Client {
         agent.run(request).map_err(failed)
     }
 
-    /// Sends the head of the response and its body to the fetching thread.
+    /// Sends the response head and body to the fetching thread.
     fn forward_response(
         &self,
         url: &Url,
@@ -295,8 +296,8 @@ impl Client {
     }
 }
 
-/// Resolves the names of hosts, but leaves out addresses in private networks. The connection uses
-/// the result, so a server cannot give another answer after the check.
+/// Resolves host names and filters out private addresses. The connection uses the filtered result,
+/// so a DNS server cannot change its answer after the check.
 #[derive(Debug, Default)]
 struct PublicResolver(DefaultResolver);
 
@@ -346,7 +347,7 @@ struct Get {
     resume_from: Option<(u64, String)>,
 }
 
-/// A message from the reading thread. The head comes first, then the chunks, and finally `End` or
+/// A message from the reader thread. The head comes first, then the chunks, and finally `End` or
 /// `Failed`.
 enum Message {
     Head(Box<Head>),
@@ -393,7 +394,7 @@ impl Head {
     }
 }
 
-/// Receives the messages of a reading thread.
+/// Receives messages from a reader thread.
 struct Transfer {
     receiver: Receiver<Message>,
     url: String,
@@ -419,7 +420,7 @@ impl Transfer {
         }
     }
 
-    /// Returns the next bytes, or `None` at the end.
+    /// Returns the next chunk, or `None` at the end.
     fn chunk(&mut self, cancel: &AtomicBool) -> Result<Option<Vec<u8>>, FetchError> {
         loop {
             let message = self.receiver.recv_timeout(POLL_INTERVAL);
@@ -452,7 +453,7 @@ impl Transfer {
         Ok(())
     }
 
-    /// Creates the error for a reading thread that ended without sending its last message. This
+    /// Creates the error for a reader thread that exited without sending its final message. This
     /// happens only if the thread panicked.
     fn lost_thread_error(&self) -> FetchError {
         FetchError::Transport {
@@ -462,7 +463,7 @@ impl Transfer {
     }
 }
 
-/// Makes one request and adds the response to `partial`. Returns `true` if the server continued an
+/// Makes one request and adds the response to `partial`. Returns `true` if the server resumed an
 /// earlier download.
 fn attempt(
     client: &Client,
@@ -570,7 +571,7 @@ struct Retry {
     retries: u32,
     delay: Duration,
     first_delay: Duration,
-    /// Length of the file when the number of retries was last reset.
+    /// Length of the file when the retry count was last reset.
     length_at_reset: u64,
 }
 
@@ -582,7 +583,7 @@ impl Retry {
 
     /// Waits before the next attempt, or returns `error` if it must not be retried.
     ///
-    /// If an attempt adds at least [`RETRY_RESET_BYTES`], the number of retries is reset, so that
+    /// If an attempt adds at least [`RETRY_RESET_BYTES`], the retry count is reset, so that
     /// large files can be downloaded over an unreliable connection.
     fn pause(
         &mut self,
@@ -642,7 +643,7 @@ fn redirect(url: &Url, response: &Response<Body>) -> Result<Option<Url>, FetchEr
     Ok(Some(next))
 }
 
-/// Returns the URI to request, which is the URL without credentials and fragment. If a proxy
+/// Returns the URI to request, which is the URL without its credentials or fragment. If a proxy
 /// forwards the request, the URI contains the proxy's address instead of the server's, with the
 /// same path and query.
 fn target(url: &Url, forwarder: Option<&ureq::Proxy>) -> Result<Uri, ureq::Error> {

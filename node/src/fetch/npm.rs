@@ -3,7 +3,7 @@
 //!
 //! With an exact version, `npm pack` saves the tarball exactly as the registry provides it, and
 //! runs none of the package's scripts. npm runs scripts only for directories and git repositories,
-//! and `--ignore-scripts` disables all of them.
+//! and `--ignore-scripts` disables scripts entirely.
 
 use std::{
     fs,
@@ -16,7 +16,7 @@ use super::{Config, client::Client, error::FetchError, partial::disk_error};
 /// Name of the program, also used in error messages.
 pub(super) const NAME: &str = "npm";
 
-/// Runs `npm pack`, and returns the path of the tarball below `scratch`.
+/// Runs `npm pack`, and returns the path of the tarball under `scratch`.
 pub(super) fn pack(
     name: &str,
     version: &str,
@@ -49,7 +49,7 @@ pub(super) fn pack(
     tarballs.next().ok_or(FetchError::MissingResult { client: NAME, missing: "tarball" })
 }
 
-/// Returns the file name that npm and registries use for the tarball of a package.
+/// Returns the file name that npm and registries use for a package's tarball.
 pub(super) fn tarball_name(name: &str, version: &str) -> String {
     let bare = name.rsplit_once('/').map_or(name, |(_, bare)| bare);
     format!("{bare}-{version}.tgz")

@@ -39,8 +39,7 @@ pub(super) struct Origin {
     pub(super) validator: String,
 }
 
-/// A file that is being fetched. If several fetches expect the same hash, only one of them runs at
-/// a time.
+/// A file that is being fetched. Fetches that expect the same hash run one at a time.
 #[derive(Debug)]
 pub(super) struct Partial {
     expected: Sri,
@@ -143,7 +142,7 @@ impl Partial {
         Ok(())
     }
 
-    /// Replaces the existing bytes with a copy of a local file, which may have at most `limit`
+    /// Replaces the existing bytes with a copy of a local file, which must not exceed `limit`
     /// bytes.
     pub(super) fn copy(
         &mut self,
@@ -169,7 +168,7 @@ impl Partial {
     }
 
     /// Returns the path of the file if its hash is correct. Otherwise, discards the bytes and
-    /// returns the hash that was found as the inner `Err`.
+    /// returns the actual hash as the inner `Err`.
     pub(super) fn verify(&mut self) -> Result<Result<PathBuf, Sri>, FetchError> {
         let found = self.hasher.take().expect("resume() or restart() has been called").finish();
         self.forget_origin()?;
@@ -236,8 +235,8 @@ fn lock(path: &Path, cancel: &AtomicBool) -> Result<File, FetchError> {
                 Err(fs::TryLockError::Error(e)) => return Err(disk_error(path)(e)),
             }
         }
-        // The previous owner may have renamed or removed the file. In that case, the locked file is
-        // no longer at `path`.
+        // The previous lock holder may have renamed or removed the file. In that case, the locked
+        // file is no longer at `path`.
         let inode = file.metadata().map_err(disk_error(path))?.ino();
         if fs::metadata(path).is_ok_and(|metadata| metadata.ino() == inode) {
             return Ok(file);

@@ -2,7 +2,7 @@
 
 use super::{http, pypi};
 
-/// Returns the URLs of the files on a page of a Python package index. The page is parsed both as
+/// Returns the URLs of the files listed on a Python package index page. The page is parsed both as
 /// JSON and as HTML.
 pub fn index_page(bytes: &[u8]) -> Vec<String> {
     let Ok(base) = http::parse("https://user:secret@example.org/simple/a/") else {

@@ -26,7 +26,7 @@ impl Proxies {
         Self::read(|name| std::env::var(name).ok())
     }
 
-    /// Reads the proxies with `variable`, which returns the value of an environment variable.
+    /// Reads the proxy settings, calling `variable` to look up each environment variable.
     /// Lower-case names take precedence, as in curl, because a web server may set `HTTP_PROXY` from
     /// a request header.
     fn read(variable: impl Fn(&str) -> Option<String>) -> Self {
@@ -68,7 +68,7 @@ impl Proxies {
     }
 }
 
-/// Returns `true` if an entry of `NO_PROXY` matches `url`. An entry is one of:
+/// Returns `true` if a `NO_PROXY` entry matches `url`. An entry is one of:
 ///
 /// * `*`, which matches everything
 /// * a host, which also matches its subdomains

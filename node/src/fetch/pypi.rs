@@ -5,10 +5,10 @@
 //! default index (from its help text). This module then reads the index itself, as defined by PEP
 //! 503 and PEP 691.
 //!
-//! These settings of pip apply: `index-url`, `extra-index-url`, `no-index`, `cert`, `proxy` and
-//! `trusted-host`. They are read from the environment, `[download]` and `[global]`, in that order.
-//! The index URL may contain credentials. `find-links`, `client-cert`, keyrings and `.netrc` are
-//! not supported.
+//! The following pip settings apply: `index-url`, `extra-index-url`, `no-index`, `cert`, `proxy`
+//! and `trusted-host`. They are read from the environment, `[download]` and `[global]`, in that
+//! order. The index URL may contain credentials. `find-links`, `client-cert`, keyrings and `.netrc`
+//! are not supported.
 
 use std::{collections::BTreeMap, fs, path::Path, sync::Arc};
 
@@ -23,14 +23,14 @@ use super::{
     http::{self, Job},
 };
 
-/// Name of the program in error messages.
+/// Program name used in error messages.
 pub(super) const NAME: &str = "pip";
 
 /// Commands that can start pip, in order of preference.
 const PROGRAMS: &[&[&str]] = &[&["pip"], &["pip3"], &["python3", "-m", "pip"]];
 
-/// Maximum length of an index page, in bytes. The longest known pages list thousands of nightly
-/// files and are about 20 MB long.
+/// Maximum length of an index page, in bytes. The largest known pages list thousands of nightly
+/// builds and are about 20 MB in size.
 const PAGE_BYTES_MAX: u64 = 128 << 20;
 
 /// Prefers the JSON format of PEP 691 to the older HTML format.
@@ -40,7 +40,7 @@ const ACCEPT: &str = "application/vnd.pypi.simple.v1+json, application/vnd.pypi.
 pub(super) struct Wanted<'a> {
     pub(super) name: &'a str,
     pub(super) version: &'a str,
-    /// Name of the file. If it is `None`, the hash determines the file.
+    /// Name of the file. If it is `None`, the file is selected by its hash.
     pub(super) file: Option<&'a str>,
     pub(super) sri: &'a Sri,
     /// The location, for error messages.
@@ -122,7 +122,7 @@ impl Settings {
         self.get(name).unwrap_or_default().split_whitespace()
     }
 
-    /// Returns the configured indexes, without pip's default index.
+    /// Returns the configured indexes, excluding pip's default index.
     fn indexes(&self) -> Vec<String> {
         if self.is_true("no-index") {
             return Vec::new();
@@ -189,7 +189,7 @@ pub(super) struct Entry {
     hashes: BTreeMap<String, String>,
 }
 
-/// Returns the files of all versions of a package in an index.
+/// Returns every file that an index lists for a package, across all versions.
 fn fetch_page(
     client: &http::Client,
     index: &str,
@@ -275,8 +275,8 @@ fn join(base: &Url, href: &str) -> Option<Url> {
     matches!(url.scheme(), "http" | "https").then_some(url)
 }
 
-/// Returns the URL of the file with the requested name. Without a name, returns the file with the
-/// right hash, or else the only file of the version.
+/// Returns the URL of the file with the requested name. If no name was given, selects the file with
+/// the expected hash or, failing that, the version's only file.
 fn choose(files: &[Entry], wanted: &Wanted) -> Result<Url, FetchError> {
     let of_version: Vec<_> = files.iter().filter(|f| is_of_version(&f.name, wanted)).collect();
     let names = || {

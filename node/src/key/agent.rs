@@ -1,4 +1,4 @@
-//! Signs with a key file, or through ssh-agent if the file has no plain secret key.
+//! Signs with a key file, or through ssh-agent if the file has no unencrypted secret key.
 
 use std::{
     io::{self, Read as _, Write as _},
@@ -10,7 +10,7 @@ use protocol::key::{AttesterKey, Context, Signature, Signer, SignerError, Verifi
 
 use super::file::{KeyFile, ssh_public_key};
 
-// The types of messages in the SSH agent protocol.
+// Message types in the SSH agent protocol.
 const REQUEST_IDENTITIES: u8 = 11;
 const SIGN_REQUEST: u8 = 13;
 const SIGN_RESPONSE: u8 = 14;
@@ -51,7 +51,7 @@ fn sign(attester: &AttesterKey, context: Context, bytes: &[u8]) -> io::Result<Si
     let flags = vec![0; 4];
     let message = [vec![SIGN_REQUEST], with_len(&key)?, with_len(&context.message(bytes))?, flags];
     let response = request(&message.concat())?;
-    // The response ends with the signature. Its verification makes other checks unnecessary.
+    // The response ends with the signature. Verifying the signature makes other checks unnecessary.
     let (Some(&SIGN_RESPONSE), Some(signature)) = (response.first(), response.last_chunk()) else {
         return Err(io::Error::other(format!("the agent refuses, or does not have {attester}")));
     };

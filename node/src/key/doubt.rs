@@ -1,8 +1,9 @@
-//! Detects that the store may lack the latest entries of its own feed (SPEC §10.7).
+//! Detects when the store may be missing the latest entries of its own feed (SPEC §10.7).
 //!
-//! A backup contains everything that a store can write, so only the system can reveal a restore.
-//! A copy of the key file has a new status change time, and a snapshot of a disk runs with a new
-//! boot id. `keys/confirmed.json` has the values from the last time that the feed was complete.
+//! Restoring a backup rolls back everything that the store has written, so a restore can be
+//! detected only with information from the operating system. A copy of the key file has a new
+//! status change time, and a machine started from a disk snapshot has a new boot id.
+//! `keys/confirmed.json` records both values as of the last time the feed was complete.
 
 use std::{fs, os::unix::fs::MetadataExt as _, path::PathBuf};
 
@@ -11,10 +12,10 @@ use serde::{Deserialize, Serialize};
 use super::{KeyFileError, Keys, io, write};
 use crate::document;
 
-/// Maximum size of the file in bytes.
+/// Maximum size of `confirmed.json` in bytes.
 const FILE_BYTES_MAX: u64 = 1024;
 
-/// A reason to sign nothing, because the next entry of the feed may already exist elsewhere.
+/// A reason to suspend signing: the feed's next entry may already exist elsewhere.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 #[serde(rename_all = "camelCase")]
 pub enum Doubt {
@@ -43,7 +44,7 @@ impl Keys {
         if self.read_doubt()?.is_none() {
             return Ok(None);
         }
-        // Another process may be between its writes of the key and of the record.
+        // Another process may have written the key but not yet updated `confirmed.json`.
         let _lock = self.lock()?;
         self.read_doubt()
     }

@@ -1,6 +1,6 @@
 //! The three forms of a key file.
 //!
-//! Two of them are formats of OpenSSH, so `ssh-add` and `ssh-keygen` can read them.
+//! Two of them are OpenSSH formats, so `ssh-add` and `ssh-keygen` can read them.
 
 use protocol::key::{AttesterKey, SecretError, SigningKey, Verifier, parse_secret, secret_text};
 use ssh_key::{
@@ -11,10 +11,10 @@ use ssh_key::{
 
 use super::{KeyFileError, random_bytes};
 
-/// Number of rounds of bcrypt for a passphrase. This is the default of `ssh-keygen`.
+/// Number of bcrypt rounds for a passphrase. This matches the `ssh-keygen` default.
 const KDF_ROUNDS: u32 = 24;
 
-/// The content of a key file.
+/// The contents of a key file.
 #[derive(Debug, Clone)]
 pub enum KeyFile {
     /// The secret key, in the clear.
@@ -25,7 +25,7 @@ pub enum KeyFile {
     Public(AttesterKey),
 }
 
-/// The reason why a text is not a key file.
+/// An error returned when parsing a key file.
 #[derive(Debug, thiserror::Error)]
 pub enum FormatError {
     #[error(transparent)]
@@ -69,7 +69,7 @@ impl KeyFile {
         text.expect("every Ed25519 key can be encoded") + "\n"
     }
 
-    /// Returns the public key, which needs no passphrase.
+    /// Returns the public key. No passphrase is required.
     pub fn attester(&self) -> AttesterKey {
         match self {
             Self::Plain(key) => AttesterKey::from_signing_key(key),
@@ -77,7 +77,7 @@ impl KeyFile {
         }
     }
 
-    /// Encrypts a plain key. Returns other keys unchanged.
+    /// Encrypts a plaintext key. Returns other keys unchanged.
     pub fn encrypt(self, passphrase: &[u8]) -> Result<Self, KeyFileError> {
         let Self::Plain(key) = &self else { return Ok(self) };
         if passphrase.is_empty() {
@@ -121,8 +121,8 @@ fn attester(key: &PublicKey) -> Result<AttesterKey, FormatError> {
     attester.filter(|key| Verifier::new(*key).is_ok()).ok_or(FormatError::Algorithm)
 }
 
-/// Returns `None` unless the secret key belongs to the public key, because the cipher does not
-/// detect changes.
+/// Returns `None` unless the secret key matches the public key. The check is needed because the
+/// cipher does not detect tampering.
 fn signing_key(plain: &PrivateKey) -> Option<SigningKey> {
     let key = SigningKey::from_bytes(plain.key_data().ed25519()?.private.as_ref());
     (AttesterKey::from_signing_key(&key) == attester(plain.public_key()).ok()?).then_some(key)

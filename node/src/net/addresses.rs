@@ -1,5 +1,5 @@
-//! Limits the incoming connections from each address, so that one machine cannot take all places.
-//! The peers that the owner has named are exempt.
+//! Limits the incoming connections from each address, so that one machine cannot occupy every slot.
+//! Peers specified by the owner are exempt.
 
 use std::{
     collections::{HashMap, HashSet},
@@ -20,15 +20,15 @@ use libp2p::{
 
 use super::gate::ip;
 
-/// Limits the incoming connections from each IPv4 address, and from each IPv6 network of 64 bits.
-/// Connections through relays have no address of their own. The relays limit them.
+/// Limits the incoming connections from each IPv4 address, and from each IPv6 /64 network. Relayed
+/// connections do not reveal the peer's address, so they are limited by the relays instead.
 pub(crate) struct Behaviour {
     named: HashSet<PeerId>,
     pending: Connections,
     established: Connections,
 }
 
-/// The connections in one phase.
+/// A set of connections that are all pending or all established.
 struct Connections {
     /// Maximum number of connections from one address.
     limit: usize,
@@ -43,8 +43,8 @@ struct AddressLimitExceeded {
     limit: usize,
 }
 
-/// Returns the address to which a connection counts: an IPv4 address, or the first address of an
-/// IPv6 network of 64 bits.
+/// Returns the address that a connection is counted against: an IPv4 address, or the first address
+/// of an IPv6 /64 network.
 pub(crate) fn group(remote: &Multiaddr) -> Option<IpAddr> {
     if remote.iter().any(|part| part == Protocol::P2pCircuit) {
         return None;
@@ -89,8 +89,8 @@ impl Connections {
 }
 
 impl Behaviour {
-    /// Creates a behaviour with a limit for the pending connections from one address, and another
-    /// for the established ones.
+    /// Creates a behaviour with separate per-address limits for pending and established
+    /// connections.
     pub(crate) fn new(pending: usize, established: usize) -> Self {
         Self {
             named: HashSet::new(),
@@ -99,7 +99,7 @@ impl Behaviour {
         }
     }
 
-    /// Sets the peers that may always connect. Returns the previous ones.
+    /// Sets the peers that may always connect. Returns the previous set.
     pub(crate) fn set_named(&mut self, peers: HashSet<PeerId>) -> HashSet<PeerId> {
         std::mem::replace(&mut self.named, peers)
     }
@@ -180,8 +180,8 @@ mod tests {
         text.parse().unwrap()
     }
 
-    /// One address can use up its own places, but not those of others. IPv6 addresses of one network
-    /// count together.
+    /// Checks that an address can exhaust only its own slots. IPv6 addresses in the same network
+    /// share one limit.
     #[test]
     fn connections_are_limited_by_address() {
         let mut behaviour = Behaviour::new(2, 1);

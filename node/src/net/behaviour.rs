@@ -1,11 +1,11 @@
-//! The network protocols of a node and their settings.
+//! A node's network protocols and their settings.
 //!
 //! | Protocol | Purpose | Limits |
 //! |---|---|---|
 //! | allow list | with `peersOnly`, refuse everyone except the configured peers | |
 //! | connection limits | refuse excess connections | [`CONNECTIONS_MAX`], [`MEMORY_MAX`] and others |
 //! | addresses | refuse excess connections from one address | [`INCOMING_PER_ADDRESS_MAX`] and others |
-//! | gate | refuse private addresses that peers name | |
+//! | gate | refuse private addresses advertised by peers | |
 //! | gossipsub | new statements, rebuild requests | validation before forwarding, scores |
 //! | identify, ping | information about peers | libp2p's defaults |
 //! | kademlia | providers of archives | [`PROVIDED_MAX`] keys for 24 hours, no other records |
@@ -48,19 +48,19 @@ const KAD: StreamProtocol = StreamProtocol::new("/assize/kad/1");
 /// Stream protocol that a node supports if it relays connections for other nodes.
 pub(crate) const RELAY_HOP: StreamProtocol = relay::HOP_PROTOCOL_NAME;
 
-/// Maximum numbers of incoming connections whose peer is not known yet, in total and from one
-/// address. They last at most [`CONNECT_TIMEOUT`](super::CONNECT_TIMEOUT).
+/// Maximum number of incoming connections whose peer is not known yet, in total and per address.
+/// A connection stays in this state for at most [`CONNECT_TIMEOUT`](super::CONNECT_TIMEOUT).
 const PENDING_INCOMING_MAX: u32 = 512;
 const PENDING_PER_ADDRESS_MAX: usize = 16;
 
-/// Maximum numbers of established connections. Peers that the owner has named are exempt.
+/// Limits on established connections. Peers specified by the owner are exempt.
 const INCOMING_MAX: u32 = 128;
 const INCOMING_PER_ADDRESS_MAX: usize = 32;
 const OUTGOING_MAX: u32 = 64;
 const PER_PEER_MAX: u32 = 2;
 const CONNECTIONS_MAX: u32 = 192;
 
-/// Memory use of the process, in bytes, above which new connections are refused. Memory-mapped
+/// Process memory usage, in bytes, above which new connections are refused. Memory-mapped
 /// files do not count.
 const MEMORY_MAX: u64 = 2 << 30;
 
@@ -71,10 +71,10 @@ pub(crate) const PROVIDED_MAX: usize = 16_384;
 const PROVIDER_LIFETIME: Duration = Duration::from_secs(24 * 3600);
 const PROVIDER_INTERVAL: Duration = Duration::from_secs(8 * 3600);
 
-/// Timeout for a search in the hash table.
+/// Timeout for a DHT lookup.
 const SEARCH_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// All protocols of a node.
+/// All of a node's protocols.
 #[derive(NetworkBehaviour)]
 pub(crate) struct Behaviour {
     /// With `peersOnly`, the configured peers. All other connections are refused.
@@ -107,7 +107,7 @@ pub(crate) fn rebuild_requests_topic() -> IdentTopic {
     IdentTopic::new(message::REBUILD_REQUEST_TOPIC)
 }
 
-/// Returns the key of an archive in the hash table.
+/// Returns an archive's DHT key.
 pub(crate) fn provider_key(nar: &NarHash) -> kad::RecordKey {
     kad::RecordKey::new(nar.as_bytes())
 }
@@ -158,7 +158,7 @@ impl Behaviour {
         })
     }
 
-    /// Sets the peers that may connect even if all other places are taken.
+    /// Sets the peers that may connect even if all other slots are taken.
     pub(crate) fn set_named_peers(&mut self, peers: HashSet<PeerId>) {
         peers.iter().for_each(|peer| self.limits.bypass_peer_id(peer));
         let before = self.addresses.set_named(peers.clone());
@@ -166,7 +166,7 @@ impl Behaviour {
     }
 }
 
-/// Creates the hash table. It stores only provider records. These need not be trusted, because
+/// Creates the DHT. It stores only provider records. These need not be trusted, because
 /// every downloaded archive is checked against its hash.
 fn kademlia(local: PeerId) -> kad::Behaviour<MemoryStore> {
     let mut config = kad::Config::new(KAD);
@@ -186,8 +186,8 @@ fn kademlia(local: PeerId) -> kad::Behaviour<MemoryStore> {
     kad::Behaviour::with_config(local, MemoryStore::with_config(local, store), config)
 }
 
-/// Creates the gossip protocol. Messages are validated before they are forwarded, queues have a
-/// maximum length, and only Assize's own topics are allowed.
+/// Creates the gossip protocol. Messages are validated before they are forwarded, queues are
+/// bounded, and only Assize's own topics are allowed.
 fn gossip() -> Result<
     gossipsub::Behaviour<gossipsub::IdentityTransform, WhitelistSubscriptionFilter>,
     Box<dyn std::error::Error + Send + Sync>,

@@ -6,12 +6,12 @@
 //! ```
 //!
 //! The hash of an archive is the root of a tree over its bytes. The tree nodes on the path from the
-//! root to a part therefore prove that part.
+//! root to a byte range therefore authenticate that range.
 //!
 //! The sender verifies its own archive when it creates the tree. Otherwise, a node with a faulty
 //! disk would look like a malicious one.
 //!
-//! The crate `bao-tree` determines which nodes and groups a piece contains, and in which order.
+//! The `bao-tree` crate determines which nodes and groups a piece contains, and in which order.
 //! This module checks the hashes in place, so each byte is copied only once when it is sent and
 //! once when it is received.
 
@@ -48,7 +48,7 @@ const _: () = assert!(GROUP.bytes() as u64 == GROUP_BYTES);
 const TREES_MAX: usize = 64;
 const TREE_BYTES_MAX: usize = 64 << 20;
 
-/// Compression level of zstd. Good compression is worth the processor time, because on a slow
+/// The zstd compression level. Good compression is worth the CPU time, because on a slow
 /// connection it saves more than a tenth of a second for each piece.
 const COMPRESSION_LEVEL: i32 = 3;
 
@@ -83,8 +83,8 @@ pub struct Body {
 }
 
 impl TreeCache {
-    /// Returns the body of a piece, or `None` if the archive is missing, is corrupted, or has a
-    /// different size.
+    /// Returns the body of a piece, or `None` if the archive is missing, is corrupted, or does not
+    /// have the requested size.
     pub(crate) fn piece(&self, store: &Store, request: &PieceRequest) -> Option<Body> {
         let tree = self.tree(store, &request.nar)?;
         if tree.archive.size() != request.size {
@@ -316,7 +316,7 @@ mod tests {
         }
     }
 
-    /// A body is refused if it has been altered or truncated, or if the request is for a different
+    /// A body is rejected if it has been altered or truncated, or if the request is for a different
     /// piece, size or archive.
     #[test]
     fn altered_piece_is_refused() {

@@ -8,8 +8,8 @@ use futures::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 ///
 /// # Errors
 ///
-/// Returns an error if the stream fails or ends early. A message that is too long is refused before
-/// it is read.
+/// Returns an error if the stream fails or ends early. A message that is too long is rejected
+/// before it is read.
 pub(crate) async fn read(
     stream: &mut (impl AsyncRead + Unpin),
     limit: usize,

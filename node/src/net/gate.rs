@@ -1,17 +1,17 @@
-//! Refuses connections to private addresses that peers name.
+//! Refuses connections to private addresses advertised by peers.
 //!
-//! A node learns addresses from its peers: from `identify`, from the hash table, from requests to
+//! A node learns addresses from its peers: from `identify`, from the DHT, from requests to
 //! test whether a peer is reachable, and from attempts to connect directly. Without this module,
-//! any of them could make the node connect to a router or a local service, and scan the network.
+//! any peer could make the node connect to a router or a local service, and scan the network.
 //!
-//! The check comes after the resolution of host names. It allows a private address if one of these
+//! The check runs after host names have been resolved. It allows a private address if one of these
 //! conditions holds:
 //!
-//! * The owner or mDNS has named the peer.
-//! * The peer is connected, and that connection is in the same private network. Connections through
-//!   relays are in no private network.
-//! * The peer is not connected, but any other connection is in the same private network. So nodes in
-//!   a company's network still find each other.
+//! * The peer was specified by the owner or discovered through mDNS.
+//! * The peer is connected, and that connection is in the same private network. Relayed connections
+//!   do not belong to any private network.
+//! * The peer is not connected, but some other connection is in the same private network. This
+//!   allows nodes on a corporate network to find each other.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -47,10 +47,10 @@ use libp2p::{
 
 use crate::address::private_network;
 
-/// The current connections, which decide about new ones.
+/// The current connections, which determine whether new ones are allowed.
 #[derive(Debug, Default)]
 struct State {
-    /// Peers that this node is dialling because the owner or mDNS has named them.
+    /// Peers that this node is dialling because the owner specified them or mDNS discovered them.
     named: BTreeSet<PeerId>,
     /// Connected peers, each with its private network, if any.
     connected: BTreeMap<PeerId, Option<IpAddr>>,
@@ -75,8 +75,8 @@ fn peers(address: &Multiaddr) -> impl Iterator<Item = PeerId> {
     })
 }
 
-/// Returns the last IP address in `address`. The TCP transport connects to this one, and ignores
-/// what precedes it.
+/// Returns the last IP address in `address`. The TCP transport connects to that IP address and
+/// ignores everything before it.
 pub(super) fn ip(address: &Multiaddr) -> Option<IpAddr> {
     let ips = address.iter().filter_map(|part| match part {
         Protocol::Ip4(ip) => Some(IpAddr::from(ip)),
@@ -86,7 +86,7 @@ pub(super) fn ip(address: &Multiaddr) -> Option<IpAddr> {
     ips.last()
 }
 
-/// Observes the connections of a node, and decides which private addresses [`Gated`] may dial.
+/// Tracks a node's connections, and decides which private addresses [`Gated`] may dial.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Gate(Arc<Mutex<State>>);
 
@@ -95,8 +95,8 @@ impl Gate {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Allows all addresses of a peer until the next dial of this peer ends. Does the same for the
-    /// relays in `addresses`, because the node connects to them first.
+    /// Allows all of a peer's addresses until the next attempt to dial that peer finishes. Does the
+    /// same for the relays in `addresses`, because the node connects to them first.
     pub(crate) fn allow(&self, peer: PeerId, addresses: &[Multiaddr]) {
         let mut state = self.state();
         let State { named, connected } = &mut *state;
@@ -196,7 +196,7 @@ impl NetworkBehaviour for Gate {
             }) => {
                 state.named.remove(&peer_id);
                 if endpoint.is_relayed() {
-                    // The address is that of the relay, and says nothing about the peer.
+                    // The address belongs to the relay and says nothing about the peer.
                     state.connected.entry(peer_id).or_default();
                 } else {
                     let network = ip(endpoint.get_remote_address()).and_then(private_network);

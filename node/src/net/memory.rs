@@ -1,4 +1,4 @@
-//! Refuses new connections while the process uses too much memory.
+//! Refuses new connections while the process is using too much memory.
 
 use std::{
     convert::Infallible,
@@ -14,11 +14,11 @@ use libp2p::{
     },
 };
 
-/// Refuses connections while the process uses more memory than `limit`.
+/// Refuses connections while the process is using more memory than `limit`.
 ///
 /// Memory-mapped files do not count, because the system can reclaim their pages at any time.
-/// Archives are served from such files. Only Linux reports the memory use without mapped files. On
-/// other systems, only the maximum number of connections applies.
+/// Archives are served from such files. Only Linux reports memory usage excluding mapped files. On
+/// other systems, only the connection limit applies.
 #[derive(Debug)]
 pub(crate) struct Behaviour {
     limit: u64,

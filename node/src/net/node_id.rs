@@ -1,5 +1,5 @@
-//! Converts between node keys and libp2p peer ids. A [`NodeId`] contains only the 32 bytes of the
-//! Ed25519 key.
+//! Converts between node keys and libp2p peer ids. A [`NodeId`] contains only the 32-byte Ed25519
+//! key.
 
 use libp2p::{
     PeerId,
@@ -8,9 +8,9 @@ use libp2p::{
 use protocol::key::SigningKey;
 use replication::NodeId;
 
-/// Bytes before the key in the peer id of an Ed25519 key. They consist of the header of a 36-byte
-/// identity hash, and of the type and the length of the key in protobuf encoding. See libp2p's
-/// specification of peer ids.
+/// The bytes that precede the key in an Ed25519 peer id. They are the header of a 36-byte identity
+/// hash, followed by the protobuf-encoded key type and length. See the libp2p peer id
+/// specification.
 const PREFIX: [u8; 6] = [0x00, 0x24, 0x08, 0x01, 0x12, 0x20];
 
 /// Converts a node key to a libp2p key pair.
@@ -20,7 +20,7 @@ pub(crate) fn keypair(key: &SigningKey) -> Keypair {
 }
 
 /// Returns the node key in a peer id, or `None` if the id contains another type of key. All nodes
-/// of this network have Ed25519 keys.
+/// in this network have Ed25519 keys.
 pub(crate) fn from_peer_id(peer: &PeerId) -> Option<NodeId> {
     let bytes = peer.to_bytes();
     Some(NodeId(bytes.strip_prefix(&PREFIX)?.try_into().ok()?))

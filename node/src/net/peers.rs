@@ -24,7 +24,7 @@ const FILE_BYTES_MAX: u64 = 1 << 20;
 const NODES_MAX: usize = 1024;
 const ADDRESSES_PER_NODE_MAX: usize = 16;
 
-/// The error type for `peers.json` and its addresses.
+/// An error that can occur while working with `peers.json` or a peer address.
 #[derive(Debug, thiserror::Error)]
 pub enum PeersError {
     #[error("cannot {what} `{path}`")]
@@ -56,11 +56,11 @@ pub enum PeersError {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Peers {
-    /// The addresses of each peer, without the peer id at their end.
+    /// The addresses of each peer, without the trailing peer id.
     #[serde(with = "by_id")]
     pub peers: BTreeMap<PeerId, Vec<Multiaddr>>,
-    /// The attester key in the ticket of each peer. A ticket can name any key, so this is only for
-    /// display.
+    /// The attester key from each peer's ticket. A ticket can claim any key, so this field is used
+    /// only for display.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub owners: BTreeMap<String, String>,
 }
@@ -100,7 +100,7 @@ mod by_id {
     }
 }
 
-/// Splits an address into the peer id at its end and the part before it.
+/// Splits an address into its trailing peer id and the part before it.
 ///
 /// # Errors
 ///
@@ -124,7 +124,7 @@ pub fn key_of(id: &PeerId) -> Option<[u8; 32]> {
     node_id::from_peer_id(id).map(|node| node.0)
 }
 
-/// Returns an address without the peer id at its end.
+/// Returns an address without its trailing peer id.
 pub fn without_node(address: &Multiaddr) -> Multiaddr {
     let mut rest = address.clone();
     match rest.pop() {
@@ -169,14 +169,14 @@ impl Peers {
     }
 }
 
-/// The file `peers.json`.
+/// The `peers.json` file.
 #[derive(Debug, Clone)]
 pub struct PeersFile {
     path: PathBuf,
 }
 
 impl PeersFile {
-    /// Returns the `peers.json` of the store in `home`.
+    /// Returns the `peers.json` file for the store in `home`.
     pub fn new(home: &Path) -> Self {
         Self { path: home.join("peers.json") }
     }
@@ -194,7 +194,7 @@ impl PeersFile {
             .map_err(|source| PeersError::Content { path: self.path.clone(), source })
     }
 
-    /// Changes the file atomically. Only one process at a time can do so.
+    /// Updates the file atomically. Only one process at a time can do so.
     ///
     /// # Errors
     ///

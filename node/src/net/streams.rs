@@ -3,7 +3,7 @@
 //! Inbound streams reach the driver as events, in order. A stream is dropped only if
 //! [`WAITING_STREAMS_MAX`] other streams from the same connection are already waiting. Outbound
 //! streams are negotiated concurrently, so that requests for several pieces do not have to wait for
-//! each other's round trip.
+//! each other's round trips.
 
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -25,8 +25,8 @@ use libp2p::{
 };
 use tokio::sync::oneshot;
 
-/// Maximum number of inbound streams per connection that wait for the driver. The driver accepts
-/// them one at a time, and nothing is read from the connection in the meantime.
+/// Maximum number of inbound streams per connection that can be queued for the driver. The driver
+/// accepts them one at a time, and nothing is read from the connection in the meantime.
 const WAITING_STREAMS_MAX: usize = 64;
 
 /// A stream that a peer has opened.
@@ -55,7 +55,7 @@ pub(crate) struct Behaviour {
 }
 
 impl Behaviour {
-    /// Creates a behaviour that accepts streams of the given protocols.
+    /// Creates a behaviour that accepts streams for the given protocols.
     pub(crate) fn new(protocols: Vec<StreamProtocol>) -> Self {
         Self { protocols, events: VecDeque::new(), direct: BTreeMap::new() }
     }
@@ -72,8 +72,8 @@ impl Behaviour {
         let handler =
             direct.map_or(NotifyHandler::Any, |connection| NotifyHandler::One(*connection));
         let event = OpenStream { protocol, reply };
-        // The replicator limits the number of open requests and pieces, and thereby the length of
-        // this queue.
+        // The replicator limits the number of outstanding requests and pieces, and thereby the
+        // length of this queue.
         self.events.push_back(ToSwarm::NotifyHandler { peer_id, handler, event });
         stream
     }

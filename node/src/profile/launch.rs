@@ -1,4 +1,4 @@
-//! Prepares the start of an installed program, without an evaluation and without opening the store.
+//! Prepares to launch an installed program without evaluating Jsonnet or opening the store.
 
 use std::{env, fs, io, path::PathBuf, sync::Arc};
 
@@ -29,8 +29,9 @@ pub enum LaunchError {
 }
 
 impl Profile {
-    /// Returns the path of the machine code of a program. If the code is gone, or belongs to
-    /// another version of the engine, compiles it again and reports the percentage to `compiling`.
+    /// Returns the path to a program's machine code. Recompiles the program if the code is missing
+    /// or was built by a different engine version. `compiling` receives the progress as a
+    /// percentage.
     pub async fn code(
         &self,
         program: &Installed,
@@ -50,10 +51,10 @@ impl Profile {
 }
 
 impl Installed {
-    /// Returns the access for one run with these arguments. The program cannot use the directories
-    /// in `hidden`, even if it is started in one of them.
+    /// Returns the grants for a single run with the given arguments. The program cannot use the
+    /// directories in `hidden`, even if it is started in one of them.
     pub fn grants(&self, args: Vec<String>, hidden: &[PathBuf]) -> Result<Grants, LaunchError> {
-        // Each directory with a named file takes up a descriptor.
+        // Every directory that contains a granted file needs an open descriptor.
         process::raise_descriptors();
         let current = env::current_dir().map_err(LaunchError::Directory)?;
         let user_home = env::home_dir().filter(|home| home.is_absolute());

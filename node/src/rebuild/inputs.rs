@@ -6,9 +6,9 @@
 //!        └───────────────────────────────────────────────────────────────────────────┘
 //! ```
 //!
-//! Statements only say what to try. An action counts as the producer of an archive only if it
-//! produces the archive on this machine. Attesters who name wrong producers can waste a few
-//! executions, and nothing else.
+//! Statements only suggest what to try. An action counts as the producer of an archive only if it
+//! produces the archive on this machine. At worst, attesters that name the wrong producers can
+//! waste a few executions.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -34,15 +34,16 @@ use crate::{
     provenance::{Producers, ProvenanceError, definitions},
 };
 
-/// All downloads for the inputs of one action may take up this many times the disk space that one
-/// execution may use.
+/// Maximum total size of the downloads for one action's inputs, as a multiple of the per-execution
+/// disk limit.
 const DOWNLOADS_MAX: u64 = 4;
 
 /// The feeds that have been searched for producers.
 enum Searched {
     /// None. Only the executions on this machine are known.
     Nothing,
-    /// Those of the roster, and of attesters that have made a statement about the requested action.
+    /// The feeds of attesters that are in the roster or have made a statement about the requested
+    /// action.
     Known,
     /// All feeds in the store.
     Everything,
@@ -58,7 +59,7 @@ struct InputRebuild<'r> {
     unknown: BTreeSet<ActionId>,
     /// Number of executions that did not produce the expected archive.
     wrong: usize,
-    /// The last error of an execution.
+    /// The most recent execution error.
     error: Option<Box<RebuildError>>,
     allowance: Allowance,
     begun: Instant,
@@ -70,15 +71,17 @@ impl Rebuilder {
     /// as well. Returns the sources and the fetched files, by hash.
     ///
     /// `may_begin` receives each action before it is executed. If it returns `false`, the rebuild
-    /// ends. A later one continues it, because it does not execute the same actions again.
+    /// stops. A later rebuild picks up where this one left off, because completed actions are not
+    /// executed again.
     ///
     /// # Errors
     ///
-    /// Returns [`RebuildError::Paused`] if `may_begin` returned `false`, unless an execution failed
-    /// before. A later rebuild would repeat it, so this must not go on forever.
+    /// Returns [`RebuildError::Paused`] if `may_begin` returned `false`, unless an execution has
+    /// already failed. Without this exception, resumed rebuilds could repeat the failed execution
+    /// forever.
     ///
     /// Returns [`RebuildError::NoOrigin`] if no known action produces one of the inputs. In this
-    /// case, nothing has been executed, unless statements named wrong producers.
+    /// case, nothing has been executed, unless statements named the wrong producers.
     pub async fn rebuild_inputs(
         &self,
         subject: &Subject,
@@ -160,7 +163,7 @@ impl InputRebuild<'_> {
     }
 
     /// Returns the actions that may have produced one of the missing archives, and that have not been
-    /// considered yet. `claimed` selects those that only statements name.
+    /// considered yet. `claimed` selects candidates from among the producers listed in statements.
     fn candidates(
         &self,
         missing: &BTreeSet<NarHash>,
@@ -177,7 +180,8 @@ impl InputRebuild<'_> {
 
     /// Searches more feeds for producers. Returns `false` if all have been searched.
     ///
-    /// The feeds of unknown keys come last. They cannot displace what known attesters say.
+    /// The feeds of unknown keys come last. This keeps them from crowding out statements from known
+    /// attesters.
     fn search_more_feeds(&mut self) -> Result<bool, RebuildError> {
         let store = self.rebuilder.store();
         let trust = self.rebuilder.trust_state()?;
@@ -198,7 +202,7 @@ impl InputRebuild<'_> {
         Ok(true)
     }
 
-    /// Returns all archives that statements name as outputs of an action.
+    /// Returns every archive that any statement lists as an output of `action`.
     fn claimed_outputs(&self, action: &ActionId) -> Result<BTreeSet<NarHash>, RebuildError> {
         let claims = self.rebuilder.store().claims(action)?;
         let outputs = claims.iter().filter_map(|signed| match &signed.statement().body {

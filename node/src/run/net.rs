@@ -11,8 +11,8 @@
 //! ```
 //!
 //! In WASI preview 1, a program cannot create a socket. It can only accept connections on a socket
-//! that is open when it starts, and use these connections. So there are no outgoing connections and
-//! no datagrams.
+//! that is open at startup, and then use those connections. Outgoing connections and datagrams are
+//! therefore unavailable.
 //!
 //! The preview 1 implementation in wasmtime-wasi does not support sockets. This module adds them on
 //! top of wasmtime-wasi.
@@ -25,12 +25,11 @@
 //!
 //! A libc finds the directories by calling `fd_prestat_get` for 3, 4 and so on, until the result is
 //! `EBADF`. An `EBADF` for a listener would hide all directories that follow. Any other error makes
-//! wasi-libc exit. A listener is therefore reported as preopened, but with a tag that does not
-//! stand for a directory. wasi-libc and Go skip such a descriptor. Zig ignores the tag and sees an
-//! empty name.
+//! wasi-libc exit. A listener is therefore reported as preopened, but with a non-directory tag.
+//! wasi-libc and Go skip such a descriptor. Zig ignores the tag and sees an empty name.
 //!
-//! wasmtime-wasi assigns its numbers without knowing about sockets. The guest therefore has
-//! separate numbers, which are translated in each call. A new descriptor gets the lowest free
+//! wasmtime-wasi assigns its numbers without knowing about sockets. The guest therefore has its own
+//! descriptor numbers, which are translated in each call. A new descriptor gets the lowest free
 //! number.
 
 mod calls;
@@ -89,8 +88,8 @@ impl Listener {
     }
 }
 
-/// Returns the environment variables that describe the listeners: their number, and a name for
-/// each. The name contains the port, because a program cannot query the address of a socket in
+/// Returns the environment variables that describe the listeners: a count, and a name for each
+/// listener. The name contains the port, because a program cannot query the address of a socket in
 /// preview 1.
 pub(super) fn listen_variables(listeners: &[Listener]) -> Vec<(String, String)> {
     if listeners.is_empty() {
@@ -114,8 +113,8 @@ pub(super) struct Guest {
 }
 
 impl Guest {
-    /// Creates the state of a program. It gets the first of the preopened directories in `wasi`,
-    /// whose paths are in `directories`.
+    /// Creates a program's state. The program gets descriptors for the first `directories.len()`
+    /// preopened directories in `wasi`. `directories` contains their paths.
     pub(super) fn new(
         limiter: Limiter,
         wasi: WasiP1Ctx,
@@ -133,7 +132,7 @@ impl Guest {
     }
 }
 
-/// Defines the functions that a program may import: those in [`calls`], and the remaining ones of
+/// Defines the functions that a program may import: those in [`calls`], and the rest from
 /// wasmtime-wasi.
 pub(super) fn define(linker: &mut Linker<Guest>) -> wasmtime::Result<()> {
     wasmtime_wasi::p1::add_to_linker_sync(linker, |guest| &mut guest.wasi)?;

@@ -1,7 +1,7 @@
-//! Decides which files of this machine an installed program can use (docs/install.md).
+//! Decides which host files an installed program can use (docs/install.md).
 //!
-//! WASI can grant only whole directories. So the program gets a single directory, `/`, and this
-//! module resolves each path that the program uses. `net/paths.rs` then performs the call.
+//! WASI can grant only whole directories. The program therefore gets a single directory, `/`, and
+//! this module resolves each path that the program uses. `net/paths.rs` then performs the call.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -21,7 +21,7 @@ const SYMLINKS_MAX: usize = 40;
 /// Maximum length of a path in bytes, as on Linux.
 pub(super) const PATH_BYTES_MAX: usize = 4096;
 
-/// The paths of the descriptors 0, 1 and 2.
+/// The paths that refer to descriptors 0, 1 and 2.
 const STDIO: [&str; 3] = ["/dev/stdin", "/dev/stdout", "/dev/stderr"];
 
 /// The files that a program can use. Unless noted otherwise, paths are absolute and contain no
@@ -37,11 +37,14 @@ pub struct View {
     passages: BTreeSet<PathBuf>,
     /// Directories that no grant applies to.
     hidden: Vec<PathBuf>,
-    /// The directories and symlinks on the way to hidden files. Moving one would uncover the files.
+    /// The directories and symlinks on the way to hidden files. Moving any of them would expose the
+    /// hidden files.
     fixed: BTreeSet<PathBuf>,
-    /// The paths that are granted in every run, with those on the way to them.
+    /// The paths that are granted in every run, plus the directories and symlinks that lead to
+    /// them.
     lasting: BTreeSet<PathBuf>,
-    /// The paths from the user, as the program passes them on. `true` marks absolute ones.
+    /// User-supplied paths, in the form in which the program passes them to WASI. The value is
+    /// `true` if the original path was absolute.
     named: BTreeMap<PathBuf, bool>,
     /// The directories on the way to the absolute paths in `named`, in the same form.
     leading: BTreeSet<PathBuf>,
@@ -50,7 +53,7 @@ pub struct View {
     refused: Mutex<Option<PathBuf>>,
 }
 
-/// A directory that is opened at the start, and contains granted files.
+/// A directory that contains granted files. It is opened at startup.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Base {
     pub(super) path: PathBuf,
@@ -63,31 +66,32 @@ pub(super) enum Purpose {
     Read,
     /// Creating a file or directory, or changing its content.
     Write,
-    /// Removing a name, or renaming from or to it.
+    /// Removing the path, or using it as the source or destination of a rename.
     Move,
 }
 
-/// The meaning of a path.
+/// The object that a path resolves to.
 #[derive(Debug)]
 pub(super) enum Target<'v> {
-    /// A granted path, which is in the base with this index.
+    /// A granted path. `base` is the index of the base directory that contains it.
     File { base: usize, path: PathBuf },
-    /// A directory on the way to a granted file. The program may only know that it exists.
+    /// A directory on the way to a granted file. The program can see only that the directory
+    /// exists.
     Passage(PathBuf),
-    /// The descriptor 0, 1 or 2 of this process.
+    /// This process's descriptor 0, 1 or 2.
     Stdio(usize),
-    /// A pipe or device, with its metadata from the start of the program.
+    /// A pipe or device, with the metadata that it had when the program started.
     Stream(&'v Path, &'v Metadata),
 }
 
-/// The error for two arguments that look the same to a program.
+/// An error returned when a program could not tell two path arguments apart.
 #[derive(Debug, thiserror::Error)]
 #[error("the program cannot tell `{0}` from `/{0}`; use absolute paths for both")]
 pub struct Ambiguous(PathBuf);
 
 impl View {
-    /// Creates a view of the directory `current`, whose path must be canonical. The names in
-    /// `user_home` that begin with a dot need their own grants. `hidden` can never be granted.
+    /// Creates a view of the directory `current`, whose path must be canonical. Dotfiles in
+    /// `user_home` must be granted explicitly. The paths in `hidden` can never be granted.
     pub fn new(current: &Path, user_home: Option<&Path>, hidden: &[PathBuf]) -> Self {
         let mut view = Self { current: current.into(), ..Self::default() };
         let mut fix = |path: &Path| {
@@ -108,7 +112,8 @@ impl View {
         view
     }
 
-    /// Grants the file or directory at an absolute path, which later runs also get.
+    /// Grants access to the file or directory at an absolute path. Used for paths that are granted
+    /// on every run.
     pub fn add_path(&mut self, path: &Path, writable: bool) {
         self.name(path);
         if let Some((resolved, visited)) = trace(path) {
@@ -117,7 +122,7 @@ impl View {
         }
     }
 
-    /// Grants the files that the arguments of a program name. The files need not exist yet.
+    /// Grants access to the files named in a program's arguments. The files need not exist yet.
     pub fn add_arguments(&mut self, args: &[String]) -> Result<(), Ambiguous> {
         for argument in paths_in(args).map(Path::new) {
             let passed = as_passed(argument);
@@ -129,7 +134,8 @@ impl View {
                 return Err(Ambiguous(passed));
             }
             let path = self.current.join(argument);
-            // A word such as `.config` is more likely a filter than a request to grant `~/.config`.
+            // A bare word such as `.config` is more likely to be a filter expression than a request
+            // to grant `~/.config`.
             let is_word = !argument.as_os_str().as_encoded_bytes().contains(&b'/');
             if !(is_word && self.is_dotfile(&path) && path.is_dir()) {
                 self.add_argument(path);
@@ -140,7 +146,7 @@ impl View {
 
     fn add_argument(&mut self, path: PathBuf) {
         let Some((resolved, visited)) = trace(&path) else { return };
-        // The current directory may come from an attacker, with a symlink whose name looks harmless.
+        // An attacker may have planted a harmless-looking symlink in the current directory.
         let is_local = |path: &PathBuf| path.starts_with(&self.current) && path.is_symlink();
         let is_descriptor =
             ["/dev/fd", "/proc/self/fd"].map(|fds| Some(Path::new(fds))).contains(&path.parent());
@@ -148,7 +154,7 @@ impl View {
             is_descriptor || m.file_type().is_fifo() || m.file_type().is_char_device()
         };
         if STDIO.iter().any(|stdio| path == Path::new(stdio)) {
-            // The program gets the descriptor, but no access to the file by its name.
+            // The program gets the descriptor, but cannot open the underlying file by name.
             self.passages.insert("/dev".into());
         } else if !is_descriptor && visited.iter().any(is_local) {
             if resolved.is_file() && !resolved.ancestors().any(|at| self.is_dotfile(at)) {
@@ -162,7 +168,7 @@ impl View {
         }
     }
 
-    /// Records the form of a path. Returns the previous entry in `named`.
+    /// Records whether a path is absolute or relative. Returns the previous entry in `named`.
     fn name(&mut self, path: &Path) -> Option<bool> {
         let passed = as_passed(path);
         if path.is_absolute() {
@@ -190,7 +196,8 @@ impl View {
         self.granted.insert(path.into(), index);
     }
 
-    /// Returns the last file that the program was not allowed to use, unless no grant would help.
+    /// Returns the last file that the program was denied access to, ignoring files that cannot be
+    /// granted.
     pub fn refused(&self) -> Option<PathBuf> {
         self.refused.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
@@ -217,10 +224,10 @@ impl View {
         &self.bases
     }
 
-    /// Returns the absolute form of a path that a program uses with its directory `/`.
+    /// Returns the absolute form of a path that a program has passed relative to its `/` directory.
     ///
-    /// wasi-libc passes on both `/a/b` and `a/b` as `a/b`. A wrong guess cannot grant access,
-    /// because [`View::target`] checks the result.
+    /// wasi-libc turns both `/a/b` and `a/b` into `a/b`, so this function has to guess which was
+    /// meant. A wrong guess cannot grant access, because [`View::target`] checks the result.
     pub(super) fn absolute(&self, path: &Path) -> PathBuf {
         let passed = as_passed(path);
         let exists_in = |dir: &Path, path: &Path| dir.join(path).symlink_metadata().is_ok();
@@ -269,7 +276,8 @@ impl View {
         };
         let mut path = resolve(path, follow, is_visible)?;
         if self.base_of(&path, false).is_none() && purpose != Purpose::Move {
-            // A symlink on the way to a granted file looks like its target.
+            // A symlink on the way to a granted file appears to the program as the symlink's
+            // target.
             path = resolve(&path, true, is_visible)?;
         }
         if purpose == Purpose::Move && (self.fixed.contains(&path) || path == self.current) {
@@ -320,8 +328,9 @@ fn trace(path: &Path) -> Option<(PathBuf, Vec<PathBuf>)> {
     Some((resolve(path, true, visit).ok()?, visited))
 }
 
-/// Resolves `..` and the symlinks in an absolute path, which need not exist. A symlink at the end
-/// remains unless `follow` is set. Fails at the first path for which `visit` returns `false`.
+/// Resolves `..` and the symlinks in an absolute path, which need not exist. A symlink in the final
+/// component is resolved only if `follow` is set. Fails at the first path for which `visit` returns
+/// `false`.
 fn resolve(
     path: &Path,
     follow: bool,

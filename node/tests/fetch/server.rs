@@ -1,5 +1,5 @@
-//! A small HTTP server for tests of misbehaving servers. It serves one request per connection. A
-//! closure writes the response, which need not be valid HTTP.
+//! A small HTTP server for simulating misbehaving servers in tests. It serves one request per
+//! connection. A closure writes the response, which need not be valid HTTP.
 
 use std::{
     collections::BTreeMap,
@@ -17,7 +17,7 @@ pub(crate) struct Request {
     pub(crate) headers: BTreeMap<String, String>,
 }
 
-/// A server on the loopback interface. It runs until the test process ends.
+/// A server on the loopback interface. It runs until the test process exits.
 #[derive(Debug)]
 pub(crate) struct Server {
     /// Address and port, such as `127.0.0.1:8080`.
@@ -132,8 +132,8 @@ pub(crate) fn write_response(
     out.write_all(body)
 }
 
-/// Writes a file as a correct server would. If a range is requested and the tag still matches, only
-/// the rest of the file is sent.
+/// Writes a file as a well-behaved server would. If a range is requested and the `ETag` still
+/// matches, only the rest of the file is sent.
 pub(crate) fn write_file(
     request: &Request,
     out: &mut dyn Write,

@@ -1,4 +1,4 @@
-//! Reading archives. The result is an index with the position of each file.
+//! Reading archives. The result is an index that records the position of each file.
 //!
 //! The reader does not use recursion, so deep nesting cannot overflow the stack. It skips the
 //! contents of files, so the time to index a memory-mapped archive depends on the number of entries
@@ -13,7 +13,7 @@ use crate::limits;
 pub struct ReadError {
     /// The offset of the invalid token from the start of the archive.
     pub at: u64,
-    /// The violated rule.
+    /// The rule that the archive violates.
     pub fault: Fault,
 }
 
@@ -23,12 +23,12 @@ pub enum Fault {
     /// The archive ends in the middle of a token.
     #[error("archive ends early")]
     EndsEarly,
-    /// A length extends beyond the end of the archive.
+    /// A token's declared length exceeds the number of bytes left in the archive.
     #[error("a length of {length} bytes, but only {rest} are left")]
     Length {
         /// The length according to the archive.
         length: u64,
-        /// The number of bytes after the length.
+        /// The number of bytes remaining after the length field.
         rest: u64,
     },
     /// The archive contains a token other than the required one.
@@ -36,13 +36,13 @@ pub enum Fault {
     Token {
         /// The required token.
         expected: &'static str,
-        /// The beginning of the token in the archive, escaped.
+        /// The first few bytes of the token that was found instead, escaped.
         found: String,
     },
-    /// The padding contains bytes that are not zero.
+    /// The padding contains non-zero bytes.
     #[error("padding is not zero")]
     Padding,
-    /// The marker of an executable file is not empty.
+    /// The `executable` marker is not empty.
     #[error("the `executable` marker must be empty")]
     ExecutableMarker,
     /// A name is empty.
@@ -68,7 +68,7 @@ pub enum Fault {
     OutOfOrder {
         /// The name that should come first.
         name: String,
-        /// The name that precedes it in the archive.
+        /// The name that precedes `name` in the archive.
         after: String,
     },
     /// A symlink target is empty.
@@ -106,7 +106,7 @@ impl NodeId {
     }
 }
 
-/// A node of an archive.
+/// A node in an archive.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Node {
     /// A file. Its content begins at offset `at` of the archive.
@@ -129,7 +129,7 @@ pub enum Node {
     Directory(Children),
 }
 
-/// The entries of a directory, as a range of the index.
+/// The entries of a directory, as a range within the index.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Children {
     from: u32,
@@ -162,7 +162,7 @@ struct Entry {
 #[derive(Debug, Clone)]
 pub struct Index {
     entries: Vec<Entry>,
-    /// The children of all directories. The children of one directory are adjacent and sorted by
+    /// The children of all directories. The children of each directory are contiguous and sorted by
     /// name.
     children: Vec<NodeId>,
 }
@@ -171,16 +171,16 @@ pub struct Index {
 struct OpenDirectory {
     node: usize,
     children: Vec<NodeId>,
-    /// The previous name, as a range of the archive.
+    /// The previous name, as a byte range within the archive.
     last_name: Option<(usize, usize)>,
 }
 
 impl Index {
     /// Creates the index of an archive. `bytes` must contain exactly one archive.
     ///
-    /// Returns the first violation of SPEC §8 and its offset as an error. Malicious input cannot
-    /// cause a panic. The index takes less than 64 bytes of memory for each node in `bytes`, and an
-    /// archive can have at most [`limits::NAR_NODES_MAX`] nodes.
+    /// If the archive violates SPEC §8, the error describes the first violation and its offset.
+    /// Malicious input cannot cause a panic. The index takes less than 64 bytes of memory for each
+    /// node in `bytes`, and an archive can have at most [`limits::NAR_NODES_MAX`] nodes.
     ///
     /// ```
     /// let magic = b"\x0d\0\0\0\0\0\0\0nix-archive-1\0\0\0";
@@ -329,7 +329,8 @@ impl Index {
         found
     }
 
-    /// Returns the content of a file or the target of a symlink, and `None` for a directory.
+    /// Returns the content of a file or the target of a symlink, or `None` if the node is a
+    /// directory.
     pub fn content<'b>(&self, id: NodeId, bytes: &'b [u8]) -> Option<&'b [u8]> {
         let (at, len) = match self.node_of(id) {
             Node::File { at, len, .. } => (at, len),

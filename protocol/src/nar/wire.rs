@@ -1,5 +1,5 @@
-//! The tokens of the archive format (SPEC §8.1). A token is a length of 8 bytes (little-endian),
-//! its bytes, and zeros up to a multiple of 8.
+//! The tokens of the archive format (SPEC §8.1). A token is an 8-byte little-endian length,
+//! followed by the data, zero-padded to a multiple of 8 bytes.
 
 /// The first token of an archive.
 pub(super) const MAGIC: &[u8] = b"nix-archive-1";

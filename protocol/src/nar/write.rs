@@ -9,10 +9,10 @@ use super::{
 use crate::limits;
 
 /// Size of the buffer for copying file contents, in bytes. It is large enough for BLAKE3 to use
-/// wide vectors.
+/// wide SIMD vectors.
 const COPY_BYTES: usize = 256 << 10;
 
-/// An error while writing an archive.
+/// An error returned when writing an archive.
 #[derive(Debug, thiserror::Error)]
 pub enum WriteError {
     /// An item violates a rule of SPEC §8. No part of the item was written.
@@ -34,7 +34,7 @@ pub enum WriteError {
 
 /// Writes one archive to `W`.
 ///
-/// The methods must be called in the order of the archive:
+/// The methods must be called in archive order:
 ///
 /// * A file or symlink is written by a single call to [`Writer::file`] or [`Writer::symlink`].
 /// * A directory begins with [`Writer::directory`] and ends with [`Writer::end`]. Each entry in
@@ -94,7 +94,7 @@ impl<W: io::Write> Writer<W> {
         Ok(())
     }
 
-    /// Writes a file of `len` bytes. `content` must have exactly this length.
+    /// Writes a file that is `len` bytes long. `content` must yield exactly that many bytes.
     pub fn file(
         &mut self,
         executable: bool,
@@ -154,7 +154,7 @@ impl<W: io::Write> Writer<W> {
         Ok(())
     }
 
-    /// Writes the name of the next entry in the open directory. The node of the entry must follow.
+    /// Writes the name of the next entry in the open directory. The entry's node must follow.
     pub fn entry(&mut self, name: &[u8]) -> Result<(), WriteError> {
         assert!(!self.expects_node, "a node must follow here");
         let Some(last) = self.open.last_mut() else { panic!("no directory is open") };

@@ -72,8 +72,8 @@ impl TestRoster {
     }
 
     /// Judges a number of packages. Each attester attests a package with a probability of
-    /// `attest_share` thousandths. `wrong` selects the attesters with wrong outputs. All of them
-    /// have the same wrong outputs, because they collude or share a bug. `engine` selects the
+    /// `attest_share` thousandths. `wrong` selects the attesters with wrong outputs. They all
+    /// attest the same wrong outputs, because they collude or share a bug. `engine` selects the
     /// attesters that use the first of two engines.
     fn judge_packages(
         &self,
@@ -131,7 +131,7 @@ fn is_in_first(order: &[usize], index: usize, percent: usize) -> bool {
     order[..ATTESTERS * percent / 100].contains(&index)
 }
 
-/// Draws the verdicts for different proportions of liars and several policies. All liars attest the
+/// Plots the verdicts for different proportions of liars and several policies. All liars attest the
 /// same outputs.
 pub(super) fn liars(extent: Extent) -> Plot {
     let roster = TestRoster::new();
@@ -158,7 +158,7 @@ pub(super) fn liars(extent: Extent) -> Plot {
     )
 }
 
-/// Draws the benefit of using two engines when one of them is wrong about a package.
+/// Plots the benefit of using two engines when one of them builds a package incorrectly.
 pub(super) fn diversity(extent: Extent) -> Plot {
     let roster = TestRoster::new();
     let two = |distinct: Value| json!({ "rule": { "atLeast": 2, "of": "everyone", "distinct": distinct } });

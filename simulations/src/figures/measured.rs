@@ -1,4 +1,4 @@
-//! Times and traffic, measured in complete simulated worlds.
+//! Latency and traffic, measured in fully simulated worlds.
 
 use super::Extent;
 use crate::{
@@ -69,7 +69,7 @@ fn names(all: &[usize]) -> Vec<String> {
     all.iter().map(usize::to_string).collect()
 }
 
-/// Draws the time from the last required attestation to acceptance.
+/// Plots the time from the last required attestation to acceptance.
 pub(super) fn acceptance(extent: Extent) -> Result<Plot, Failure> {
     let sizes = extent.select(&[10, 20][..], &[10, 30, 100, 300, 1000]);
     let losses = extent.select(&[0, 200][..], &[0, 10, 20, 50, 100, 200]);
@@ -112,7 +112,7 @@ pub(super) fn acceptance(extent: Extent) -> Result<Plot, Failure> {
     })
 }
 
-/// Draws the time from the end of a partition until all nodes have accepted all outputs.
+/// Plots the time from the end of a partition until all nodes have accepted all outputs.
 pub(super) fn healing(extent: Extent) -> Result<Plot, Failure> {
     let lengths = extent.select(&[10, 60][..], &[10, 30, 60, 120, 300, 600, 1800]);
     let sizes = extent.select(&[10][..], &[20, 100, 500]);
@@ -146,7 +146,7 @@ pub(super) fn healing(extent: Extent) -> Result<Plot, Failure> {
     })
 }
 
-/// Draws how much traffic a node receives in ten minutes.
+/// Plots the traffic that a node receives in ten minutes.
 pub(super) fn traffic(extent: Extent) -> Result<Plot, Failure> {
     let sizes = extent.select(&[10, 20][..], &[10, 30, 100, 300, 1000, 3000, 10_000]);
     let actions = extent.select(&[5, 10][..], &[1, 20, 50, 100, 200, 500]);
@@ -189,7 +189,7 @@ pub(super) fn traffic(extent: Extent) -> Result<Plot, Failure> {
     })
 }
 
-/// Draws how much traffic a node receives per attestation, for different numbers of attestations.
+/// Plots the traffic that a node receives per attestation, for different numbers of attestations.
 pub(super) fn attestations(extent: Extent) -> Result<Plot, Failure> {
     const NODES: usize = 10;
     /// Number of actions that are executed per second.
@@ -226,8 +226,8 @@ pub(super) fn attestations(extent: Extent) -> Result<Plot, Failure> {
 
 /// Number of nodes in worlds with copycats.
 const NODES: usize = 50;
-/// A threshold that can never be reached, because there are fewer voters. It makes rebuilders
-/// execute every action.
+/// A threshold that can never be reached, because it exceeds the number of voters. It makes
+/// rebuilders execute every action.
 const UNREACHABLE_VOTES: usize = NODES;
 
 /// Returns a scenario with two honest builders, three copycats and a number of rebuilders.
@@ -252,7 +252,8 @@ fn rebuilder_counts(extent: Extent) -> (&'static [usize], Vec<String>) {
     (rebuilders, rebuilders.iter().map(|n| format!("{} %", n * 100 / NODES)).collect())
 }
 
-/// Draws the time until copies are detected, and the proportion of copies that are never detected.
+/// Plots the time it takes to detect copied attestations, and the proportion that are never
+/// detected.
 pub(super) fn copycats(extent: Extent) -> Result<Plot, Failure> {
     let (rebuilders, places) = rebuilder_counts(extent);
     let votes = extent.select(&[3, UNREACHABLE_VOTES][..], &[3, 6, UNREACHABLE_VOTES]);
@@ -298,7 +299,7 @@ fn rebuilder_panel(counts: &'static str, unit: Unit, places: &[String], lines: V
     }
 }
 
-/// Draws the benefit and the cost of commitments, which attesters publish before their results.
+/// Plots the benefit and cost of commitments, which attesters publish before their results.
 pub(super) fn commitments(extent: Extent) -> Result<Plot, Failure> {
     let (rebuilders, places) = rebuilder_counts(extent);
     // Each line has two settings: whether there are copycats, and the number of seconds until

@@ -35,8 +35,8 @@ pub(super) const LIE: &str = " and a lie";
 /// Delay before a builder retries an operation, in milliseconds.
 const RETRY_DELAY: u64 = 3_000;
 
-/// Delay between the last required commitment and revealing the outputs, in milliseconds. It gives
-/// the commitment time to reach all nodes.
+/// Time to wait after the last required commitment before revealing the outputs, in milliseconds.
+/// The delay allows that commitment to reach all nodes.
 const COMMITMENT_DELAY: u64 = 5_000;
 
 /// A builder, which runs on the node with the same index.
@@ -60,7 +60,7 @@ pub(super) struct Builder {
     unrevealed: BTreeMap<ActionId, Attestation>,
     /// Actions whose results this builder has copied, or is about to copy.
     copied: BTreeSet<ActionId>,
-    /// The second feed of an equivocator, which contradicts the first. `halves` records for each
+    /// An equivocator's second feed, which contradicts the first. `halves` records for each
     /// known peer whether it is shown this feed.
     pub(super) fork: Vec<Arc<VerifiedStatement>>,
     halves: BTreeMap<usize, bool>,
@@ -115,7 +115,7 @@ fn derive_key(name: &str) -> SigningKey {
     SigningKey::from_bytes(NarHash::from_archive(name.as_bytes()).as_bytes())
 }
 
-/// Returns the key that succeeds a builder's first one.
+/// Returns the successor to a builder's original key.
 fn successor_key(name: &Name) -> SigningKey {
     derive_key(&format!("{name}, again"))
 }
@@ -267,7 +267,7 @@ impl World<'_> {
         outputs.next().cloned()
     }
 
-    /// Makes a copycat copy new attestations immediately.
+    /// If the builder is a copycat, copies new attestations immediately.
     pub(super) fn copy_new_attestations(&mut self, n: usize, about: &BTreeSet<ActionId>) {
         if !self.builders.get(n).is_some_and(|builder| builder.kind.copies()) {
             return;
@@ -331,8 +331,8 @@ impl World<'_> {
         self.publish_attestation(builder, index.unwrap_or(0), built);
     }
 
-    /// Schedules an event that reveals a builder's outputs, for each action that has enough
-    /// commitments.
+    /// For each action with enough commitments, schedules an event that reveals the builder's
+    /// outputs.
     pub(super) fn schedule_reveal(&mut self, n: usize, about: &BTreeSet<ActionId>) {
         let threshold = self.scenario.policy.at_least;
         for action in about {
@@ -398,7 +398,7 @@ impl World<'_> {
         }
     }
 
-    /// Signs a succession to the builder's next key.
+    /// Signs a succession that names the builder's next key.
     pub(super) fn start_succession(&mut self, builder: usize) {
         if !self.nodes[builder].up || self.builders[builder].writing {
             return self.schedule_after(RETRY_DELAY, Event::Succeed { builder });
@@ -421,8 +421,8 @@ impl World<'_> {
         }
     }
 
-    /// Schedules the revocations of a stolen key by the thief and by the owner. Both happen at the
-    /// same time, so either one can reach a node first.
+    /// Schedules two revocations of a stolen key: one by the thief and one by the owner. Both
+    /// happen at the same time, so either one can reach a node first.
     fn plan_revocations(&mut self, builder: usize) {
         let at = self.scenario.trouble * 1000 * 95 / 100;
         self.schedule_at(at, Event::Revoke { builder, node: builder, owner: false });

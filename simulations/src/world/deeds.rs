@@ -1,4 +1,4 @@
-//! Carries out the effects that a node's state machine requests, as the driver of a real node does.
+//! Carries out the effects that a node's state machine requests, as a real node's driver does.
 
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -60,7 +60,7 @@ impl World<'_> {
             }
             Effect::Ingest { task, items } => self.write(n, Write::Ingest { task, items }),
             Effect::Forget { attester } => self.nodes[n].disk.forget(&attester),
-            // Simulated attesters sign far less than that.
+            // Simulated attesters stay well below the daily limit.
             Effect::DailyLimitReached { .. } => {}
             Effect::Publish { gossip } => self.publish(n, gossip),
             Effect::PublishRebuildRequest { request } => self.publish_rebuild_request(n, request),
@@ -178,8 +178,8 @@ impl World<'_> {
         }
     }
 
-    /// Updates the verdicts of a node with new evidence. Also updates the keys that the node
-    /// follows, because a succession adds one.
+    /// Updates a node's verdicts with new evidence. Also updates the keys that the node
+    /// follows, because a succession introduces a new key.
     pub(super) fn apply_evidence(
         &mut self,
         n: usize,
@@ -257,8 +257,7 @@ impl World<'_> {
         self.send_gossip(n, n, &message);
     }
 
-    /// Sends a gossip message to all peers of a node, except the one from which the node received
-    /// it.
+    /// Sends a gossip message to all of a node's peers except the one it came from.
     fn send_gossip(&mut self, n: usize, from: usize, message: &Arc<GossipMessage>) {
         if !relays(self.nodes[n].hostile) {
             return;
@@ -360,7 +359,7 @@ impl World<'_> {
         }
     }
 
-    /// Connects a node to some of the nodes that have an archive and can be reached. These nodes
+    /// Connects a node to some of the reachable nodes that have the given archive. These nodes
     /// are the results of a simulated search.
     pub(super) fn connect_to_providers(&mut self, n: usize, nar: NarHash) {
         let has = |(_, node): &(usize, &node::Node)| node.up && node.disk.nars.contains(&nar);
@@ -385,8 +384,8 @@ impl World<'_> {
     fn disconnect(&mut self, n: usize, other: usize, reason: Misbehaviour) {
         self.report.banned += u64::from(reason != Misbehaviour::Banned);
         self.log(n, || format!("disconnects from n{other}: {reason:?}"));
-        // A timeout is not a violation, because an honest node that is cut off for a long time does
-        // not respond either.
+        // Disconnecting a peer after a timeout is not a violation, because even an honest peer
+        // stops responding when it is cut off.
         let innocent = self.nodes[n].honest && self.nodes[other].honest;
         if innocent
             && matches!(

@@ -1,4 +1,4 @@
-//! The behaviour of hostile nodes, which send wrong responses and also act on their own.
+//! The behaviour of hostile nodes, which send wrong responses and also act unprompted.
 
 use std::sync::Arc;
 
@@ -38,14 +38,15 @@ const FLOOD_REQUESTS: usize = 3;
 /// Number of unknown keys that each hostile node uses to sign rebuild requests.
 const FLOOD_KEYS: usize = 400;
 
-/// Number of old statements that a hostile node repeats at a time.
+/// Number of old statements that a hostile node replays at a time.
 const REPLAYED_STATEMENTS: usize = 8;
 
 /// Share of responses in which a poisoner sends wrong data, in thousandths. All other responses are
 /// correct, so that the poisoner continues to receive requests.
 const POISON_SHARE: u64 = 400;
 
-/// Number of statements that a sybil signs with each key. All are about different actions.
+/// Number of statements that a sybil signs with each key. Each statement is about a different
+/// action.
 const SYBIL_ACTIONS: usize = 2;
 
 impl World<'_> {
@@ -114,7 +115,7 @@ impl World<'_> {
         }
     }
 
-    /// Returns a response with wrong data, for example heads that are too long, forged or misplaced
+    /// Returns a response with wrong data, for example inflated heads, forged or misplaced
     /// statements, useless proofs, or archives that the node does not have.
     fn poisoned_response(&mut self, n: usize, request: &Request) -> Response {
         match request {
@@ -191,7 +192,7 @@ impl World<'_> {
         Some(UnverifiedEvidence::Statement(Unverified::from_bytes(&bytes).ok()?))
     }
 
-    /// Returns heads that are slightly longer than the actual feeds, which makes every peer request
+    /// Returns heads that are slightly ahead of the actual feeds, which makes every peer request
     /// the missing entries.
     fn exaggerated_heads(&mut self, n: usize, request: &Request) -> Option<Response> {
         let Request::Heads { after: None } = request else { return None };
@@ -207,7 +208,7 @@ impl World<'_> {
         })
     }
 
-    /// Returns outdated heads, which contain only the first half of each feed.
+    /// Returns outdated heads, which cover only the first half of each feed.
     fn outdated_heads(&self, n: usize, request: &Request) -> Option<Response> {
         let Request::Heads { after: None } = request else { return None };
         let disk = &self.nodes[n].disk;
@@ -223,7 +224,7 @@ impl World<'_> {
         })
     }
 
-    /// Makes a hostile node act on its own, and schedules its next action.
+    /// Makes a hostile node act unprompted, and schedules its next action.
     pub(super) fn act_hostile(&mut self, n: usize) {
         let Some(kind) = self.nodes[n].hostile else { return };
         match kind {
@@ -249,8 +250,8 @@ impl World<'_> {
         self.nodes[n].links.iter().map(|(other, connection)| (*other, *connection)).collect()
     }
 
-    /// Creates a gossip message with a random id. With its real id, other nodes would ignore the
-    /// message if they had already seen it.
+    /// Creates a gossip message with a random id. With the real id, nodes that had already seen the
+    /// message would drop it as a duplicate.
     fn with_random_id(&mut self, content: GossipContent) -> Arc<GossipMessage> {
         let mut id = [0; 20];
         id.copy_from_slice(&self.seed.bytes()[..20]);

@@ -1,6 +1,6 @@
 //! Rebuilders, and the builders that request rebuilds. A rebuilder executes actions that others
-//! have attested or requested, in the order of its [`trust::rebuild::Queue`], and signs the
-//! results.
+//! have attested or requested, in the order determined by its [`trust::rebuild::Queue`], and signs
+//! the results.
 //!
 //! Like a real rebuilder, a simulated one checks for new work once a second, and executes one
 //! action at a time. It asks its peers for the definition of each action.
@@ -19,7 +19,7 @@ use trust::rebuild::Queue;
 use super::{Event, World, short};
 use crate::scenario::BuilderKind;
 
-/// Interval between two checks for new work, in milliseconds.
+/// Interval between checks for new work, in milliseconds.
 const WORK_CHECK_INTERVAL: u64 = 1_000;
 
 /// Interval at which rebuild requests are repeated, in milliseconds.
@@ -70,7 +70,7 @@ impl World<'_> {
         about.iter().for_each(|action| self.record_copies(n, action));
     }
 
-    /// Updates the queue of a rebuilder with new evidence and requests.
+    /// Updates a rebuilder's queue with new evidence and requests.
     pub(super) fn check_for_work(&mut self, n: usize) {
         self.schedule_after(
             WORK_CHECK_INTERVAL,
@@ -171,7 +171,7 @@ impl World<'_> {
         }
     }
 
-    /// Returns the response to a lookup of an action. A node knows the definition of an action if
+    /// Returns the response to an action lookup. A node knows the definition of an action if
     /// it has executed, accepted or requested the action. It also knows the definition if it has a
     /// commitment for the action, so that other nodes can execute the action before its outputs are
     /// revealed.

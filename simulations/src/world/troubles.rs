@@ -1,4 +1,4 @@
-//! Handles connections, restarts and other faults, and the recovery from them.
+//! Handles connections, restarts and other faults, including recovery.
 
 use std::net::Ipv6Addr;
 
@@ -150,7 +150,7 @@ impl World<'_> {
         self.schedule_all_detections();
     }
 
-    /// Removes a node permanently. Nodes that wanted to be connected to it choose another peer, as
+    /// Removes a node permanently. Nodes that had chosen it as a peer pick a replacement, as
     /// they would after a search.
     fn leave(&mut self, n: usize) {
         self.log(n, || "leaves");
@@ -183,8 +183,8 @@ impl World<'_> {
         }
         self.input(n, Input::Tick);
         self.update_verdicts(n, about);
-        // A builder that has lost its statements does not notice this, and immediately signs a new
-        // one.
+        // A builder that has lost its statements is unaware of the loss, and immediately signs a
+        // new statement.
         let restored =
             self.builders.get(n).is_some_and(|builder| builder.kind == BuilderKind::Restored);
         if restored && self.nodes[n].disk.entries(&self.builders[n].attester).is_empty() {

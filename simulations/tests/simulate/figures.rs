@@ -8,7 +8,7 @@ fn expected_path(figure: Figure) -> PathBuf {
     repository().join("simulations/tests/figures").join(figure.name()).with_extension("svg")
 }
 
-/// Small figures are identical to the stored ones. To update the stored figures, set
+/// Checks that the small figures match their snapshots. To update the snapshots, set
 /// `SIMULATE_KEEP=1`.
 #[test]
 fn small_figures_match_stored_ones() {
@@ -22,8 +22,8 @@ fn small_figures_match_stored_ones() {
     }
 }
 
-/// The manual contains the complete version of each figure, and `simulate figure` produces the same
-/// output as the library.
+/// Checks that the manual contains the complete version of each figure, and that `simulate figure`
+/// produces the same output as the library.
 #[test]
 fn figures_are_in_manual() {
     let manual = fs::read_to_string(repository().join("docs/simulations.md")).unwrap();

@@ -27,7 +27,7 @@ fn repository() -> PathBuf {
 }
 
 /// Returns all scenarios with their names, in order. The scenarios in `large/` are omitted, because
-/// they take minutes.
+/// they take minutes to run.
 fn all_scenarios() -> Vec<(String, Scenario)> {
     let files = fs::read_dir(repository().join("simulations/scenarios")).unwrap();
     let mut paths: Vec<PathBuf> = files.map(|file| file.unwrap().path()).collect();

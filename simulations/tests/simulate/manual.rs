@@ -8,7 +8,7 @@ fn manual() -> String {
     fs::read_to_string(repository().join("docs/simulations.md")).unwrap()
 }
 
-/// Runs all commands after `$ simulate` in the manual, and compares their output with the manual.
+/// Runs every `$ simulate` command in the manual, and checks that it prints the documented output.
 /// `…` in the manual stands for omitted output.
 #[test]
 fn manual_commands_give_shown_output() {
@@ -40,7 +40,8 @@ fn manual_commands_give_shown_output() {
     assert!(commands >= 4, "only {commands} commands were found");
 }
 
-/// The tables contain one line for each scenario and each deliberate bug, and nothing else.
+/// Checks that the manual's tables contain one row for each scenario and each deliberate bug, and
+/// nothing else.
 #[test]
 fn manual_lists_all_scenarios_and_variants() {
     let manual = manual();

@@ -27,7 +27,7 @@ fn same_seed_gives_same_trace() {
     }
 }
 
-/// Tracing does not change what happens in a world.
+/// Checks that tracing does not change what happens in a world.
 #[test]
 fn tracing_does_not_change_world() {
     let (mixed, mut lines) = (read_scenario("mixed"), Vec::new());

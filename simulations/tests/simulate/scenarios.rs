@@ -13,10 +13,10 @@ use super::{all_scenarios, read_scenario};
 /// Set `SIMULATE_SEEDS=1000` to run more, or `SIMULATE_SEEDS=50000` before a release.
 const MIXED_SEEDS: u64 = 400;
 
-/// Number of seeds for every other scenario.
+/// Number of seeds for each of the remaining scenarios.
 const OTHER_SEEDS: u64 = 8;
 
-/// Runs a scenario with several seeds on two threads. Panics if any of them fails.
+/// Runs a scenario with several seeds on two threads. Panics if any seed fails.
 #[track_caller]
 fn assert_holds(name: &str, scenario: &Scenario, seeds: Range<u64>) -> Report {
     let half = |odd: u64| {
@@ -51,15 +51,15 @@ fn every_scenario_holds() {
     }
 }
 
-/// A world with 30 regular nodes, six hostile nodes, and faults of all kinds. Ten of the regular
-/// nodes run builders, and four of these builders lie.
+/// Simulates a world with 30 regular nodes, six hostile nodes, and faults of all kinds. Ten of the
+/// regular nodes run builders, and four of these builders lie.
 #[test]
 fn mixed_scenario_holds() {
     let seeds = env::var("SIMULATE_SEEDS").ok().map_or(MIXED_SEEDS, |seeds| seeds.parse().unwrap());
     let mixed = read_scenario("mixed");
     assert!(mixed.nodes >= 30 && mixed.fault.len() >= 6 && mixed.hostile.len() >= 6);
     let report = assert_holds("mixed", &mixed, 0..seeds);
-    // Liars are banned. Forged statements are verified only once for all nodes.
+    // Liars are banned. Forged statements are verified only once, and all nodes share the result.
     assert!(report.banned > seeds && report.signatures > 0, "{report:?}");
 }
 
@@ -76,8 +76,8 @@ fn nothing_is_rebuilt_without_request() {
     );
 }
 
-/// In `commitments.toml`, only the required commitments prevent copies from counting. Without
-/// commitments, most copies count.
+/// In `commitments.toml`, the commitment requirement is all that keeps copied votes from counting.
+/// Checks that most copied votes count once the requirement is removed.
 #[test]
 fn copies_count_without_commitments() {
     let mut commitments = read_scenario("commitments");
@@ -89,7 +89,8 @@ fn copies_count_without_commitments() {
     );
 }
 
-/// The scenario `fooled.toml` is at the limit. With one liar fewer, no node accepts wrong outputs.
+/// The scenario `fooled.toml` has just enough liars to fool a node. Checks that no node accepts
+/// wrong outputs when one liar is removed.
 #[test]
 fn one_liar_less_fools_no_node() {
     let mut fooled = read_scenario("fooled");

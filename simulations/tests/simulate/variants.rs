@@ -2,10 +2,10 @@ use simulations::{invariants::Violation, trace::Trace, variant::Variant, world::
 
 use super::read_scenario;
 
-/// Number of seeds with which a scenario must detect a bug.
+/// Number of seeds within which a scenario must detect a bug.
 const SEEDS: u64 = 10;
 
-/// Each deliberate bug is detected by a scenario, and causes the expected violation.
+/// Checks that each deliberate bug is detected by a scenario and causes the expected violation.
 #[test]
 fn scenarios_detect_deliberate_bugs() {
     for variant in Variant::ALL {
@@ -45,7 +45,7 @@ fn scenarios_detect_deliberate_bugs() {
             "{} is not detected by {name}: {noticed:?}",
             variant.name()
         );
-        // Without the bug, the scenario holds.
+        // Without the bug, the scenario passes.
         assert!((0..SEEDS).all(|seed| run(seed, None).is_ok()), "{name}");
     }
 }

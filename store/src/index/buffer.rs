@@ -24,7 +24,7 @@ use crate::{
 
 /// Maximum number of buffered entries, as counted by [`IndexUpdate::entry_count`]. With a larger
 /// buffer, more entries share a block, but the next read has to wait longer until all of them are
-/// applied. With this value, it waits about a tenth of a second.
+/// applied. With this value, a read waits about a tenth of a second.
 const BUFFERED_ENTRIES_MAX: usize = 8192;
 
 /// An index with a buffer of records, which are applied before the index is read.
@@ -32,8 +32,8 @@ pub(crate) struct BufferedIndex {
     index: Index,
     /// The id of the journal that contains the records.
     journal: [u8; 16],
-    /// Locked while records are applied, so that readers wait. `None` after a failure, because
-    /// later records must not be applied if earlier ones are missing.
+    /// Locked while records are being applied, so that readers wait. `None` after a failure,
+    /// because later records must not be applied if earlier ones are missing.
     buffer: Mutex<Option<Buffer>>,
 }
 
@@ -89,9 +89,9 @@ impl BufferedIndex {
         self.index.key_evidence(attester)
     }
 
-    /// Panics if a record of the journal is neither in the index nor in the buffer, or if
-    /// [`Index::check`] panics. Returns `false` without a check if the index is closed after a
-    /// failure.
+    /// Panics if a journal record is neither in the index nor in the buffer, or if
+    /// [`Index::check`] panics. If a failure has closed the index, skips the checks and returns
+    /// `false`.
     pub(crate) fn check(&self, records: &[JournalRecord]) -> bool {
         let buffer = self.lock();
         let Some(Buffer { records: buffered, entry_count, has_key_evidence }) = &*buffer else {
@@ -186,7 +186,8 @@ mod tests {
         JournalRecord { at: Location { segment: 1, offset: n * 100, len: 10 }, crc: n, update }
     }
 
-    /// All records are indexed, with and without a buffer, for any order of writes and reads.
+    /// Checks that all records are indexed, with and without a buffer, for any order of writes and
+    /// reads.
     #[test]
     fn buffered_and_direct_updates_are_complete() {
         let dirs = [(); 2].map(|()| tempfile::tempdir().unwrap());
@@ -261,7 +262,7 @@ mod tests {
         changes.finish(&Applied { journal: [1; 16], last: last.at, crc: last.crc, boot: [0; 16] })
     }
 
-    /// The largest batches occur when a single block splits many times.
+    /// Checks the batch size in the worst case, in which a single block splits many times.
     #[test]
     fn repeated_splits_fit_into_batches() {
         let [applied, counted] = [(); 2].map(|()| {
@@ -325,7 +326,7 @@ mod tests {
         });
     }
 
-    /// Verification detects missing entries, and a repair restores them.
+    /// Checks that verification detects missing entries, and that a repair restores them.
     #[test]
     fn missing_index_entries_are_repaired() {
         let removals: [fn(&Store); 2] =
@@ -405,8 +406,7 @@ mod tests {
         store.statements(&attester(), 0).collect::<Result<_, _>>().unwrap()
     }
 
-    /// Records stay in the buffer while a node follows a feed, because the functions that the node
-    /// calls do not apply them.
+    /// Checks that the calls a node makes while following a feed do not flush the buffer.
     #[test]
     fn followed_feed_stays_buffered() {
         let home = tempfile::tempdir().unwrap();
@@ -430,7 +430,7 @@ mod tests {
         assert_eq!(feed(&store), statements);
     }
 
-    /// Returns a copy of the store, as a process would leave it if it were killed now.
+    /// Returns a copy of the store in the state that killing the process now would leave.
     fn copy_after_kill(home: &Path) -> tempfile::TempDir {
         let copy = tempfile::tempdir().unwrap();
         disk::walk(home, &mut |path, _| {
@@ -524,7 +524,7 @@ mod tests {
         }
     }
 
-    /// Rebuilding the index repairs it while the store is open.
+    /// Checks that a failed index can be repaired by rebuilding it, without reopening the store.
     #[test]
     fn failed_update_is_repaired_by_rebuilding() {
         let rebuilds: [fn(&Store); 2] = [

@@ -23,15 +23,15 @@ use crate::{
 ///
 /// sled uses seven threads to write full segments of its log (512 KiB), together with other pending
 /// data. After a write, the thread waits for the lock on the segment accounting. The caller that
-/// needs the next segment may hold this lock while it waits for one of the seven threads to shorten
-/// the file. If all seven threads are waiting for the lock at that moment, sled deadlocks.
+/// needs the next segment may hold this lock while it waits for one of the seven threads to
+/// truncate the file. If all seven threads are waiting for the lock at that moment, sled deadlocks.
 ///
 /// In a test, a batch of 4,096 entries caused fourteen segment writes. Writing the same number of
 /// entries one by one, without a flush in between, caused a thousand segment writes. An entry takes
 /// up 1 to 2 KiB of the log, or 10 KiB if other entries have to be moved.
 pub(super) const BATCH_ENTRIES_MAX: usize = 64;
 
-/// Approximate number of changed entries at which the changes are written. They take up 4 MiB of
+/// Approximate number of changed entries that triggers a write. This many entries take up 4 MiB of
 /// memory, or 8 MiB during the write.
 const PENDING_ENTRIES_MAX: usize = 4096;
 
@@ -112,8 +112,8 @@ impl<'d> Changes<'d> {
         Ok(())
     }
 
-    /// Sets the location of a statement. Reads the statement's block from the index, unless it is
-    /// already among the changed blocks.
+    /// Sets the location of a statement. Reads the statement's block from the index, unless that
+    /// block is already among the changed blocks.
     fn set_statement(
         &mut self,
         attester: &AttesterKey,
@@ -138,7 +138,7 @@ impl<'d> Changes<'d> {
     /// same result.
     pub(super) fn finish(self, applied: &Applied) -> Vec<sled::Batch> {
         let Self { mut batches, unpinned, feeds, claims, .. } = self;
-        // Removals of pins come last, because they override earlier changes to the same keys.
+        // Pin removals come last, because they override earlier changes to the same keys.
         unpinned.iter().for_each(|name| batches.remove(key(PIN, name.as_bytes())));
         feeds.into_iter().for_each(|(block, locations)| batches.put(block, &locations));
         let (blocks, disputed) = claims.finish();

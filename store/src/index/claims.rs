@@ -52,7 +52,7 @@ pub(crate) struct Claim {
 }
 
 impl Claim {
-    /// Returns the key of a block whose first claim is this one.
+    /// Returns the key for a block that starts with this claim.
     pub(super) fn key(&self) -> Vec<u8> {
         [&[CLAIM], &self.bytes()[..]].concat()
     }
@@ -203,8 +203,8 @@ impl<'d> Blocks<'d> {
         self.changed.len() + self.disputed.len()
     }
 
-    /// Returns the changed blocks in the order of their keys, and the disputed actions. The flag of
-    /// a block is `true` if the block was split off from the one before it.
+    /// Returns the changed blocks in key order, and the disputed actions. A block's flag is `true`
+    /// if the block was split off from the one before it.
     pub(super) fn finish(
         self,
     ) -> (impl Iterator<Item = (Vec<u8>, Vec<u8>, bool)>, BTreeSet<ActionId>) {

@@ -30,7 +30,7 @@ pub(super) struct Content {
 }
 
 impl Content {
-    /// Returns the content of an index that has applied `records`.
+    /// Returns the content that an index should have after `records` have been applied.
     pub(super) fn from_records(records: &[JournalRecord]) -> Self {
         let mut content = Self::default();
         records.iter().for_each(|record| content.apply(record));

@@ -13,7 +13,7 @@ use std::{
 const CACHE_BYTES: u64 = 64 << 20;
 
 /// Time to wait for sled's lock. A database that has just been closed may hold its lock a little
-/// longer, because a background thread releases it.
+/// longer, because the lock is released by a background thread.
 const LOCK_TIMEOUT: Duration = Duration::from_secs(1);
 const LOCK_RETRY_INTERVAL: Duration = Duration::from_millis(5);
 const LOCK_ATTEMPTS_MAX: u128 = LOCK_TIMEOUT.as_millis() / LOCK_RETRY_INTERVAL.as_millis();
@@ -62,7 +62,7 @@ impl Db {
         let mut attempts_left = LOCK_ATTEMPTS_MAX;
         loop {
             match guarded(|| config.open()) {
-                // sled's error for a held lock has no specific kind.
+                // sled has no dedicated error kind for a lock that is already held.
                 Err(IndexError::Sled(sled::Error::Io(e)))
                     if e.kind() == io::ErrorKind::Other && attempts_left > 0 =>
                 {
@@ -141,8 +141,8 @@ fn guarded_iter(
     })
 }
 
-/// Removes incomplete snapshots and returns their number. If a process dies while it writes a
-/// snapshot, the incomplete file remains, and sled 0.34.7 would treat it as complete.
+/// Removes incomplete snapshots and returns how many were removed. If a process dies while writing
+/// a snapshot, the incomplete file remains, and sled 0.34.7 would treat it as complete.
 pub(crate) fn remove_torn_snapshots(dir: &Path) -> io::Result<usize> {
     let mut removed = 0;
     let entries = match std::fs::read_dir(dir) {

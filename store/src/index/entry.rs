@@ -1,4 +1,4 @@
-//! Entries of the index, decoded for comparison with the journal.
+//! Index entries, decoded for comparison with the journal.
 
 use protocol::{
     id::{ActionId, NarHash},
@@ -31,7 +31,7 @@ pub(crate) enum IndexEntry {
 }
 
 impl IndexEntry {
-    /// Decodes an entry of the database. A block is decoded into several index entries.
+    /// Decodes a database entry. A block is decoded into several index entries.
     pub(super) fn read(key: &[u8], value: &[u8]) -> Result<Vec<Self>, IndexError> {
         let (kind, rest) = key.split_first().ok_or(IndexError::InvalidValue)?;
         Ok(vec![match *kind {

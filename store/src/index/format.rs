@@ -1,4 +1,4 @@
-//! The keys and values of the index. Integers are big-endian, so that keys are in numerical order.
+//! The keys and values of the index. Integers are big-endian, so that keys sort numerically.
 //!
 //! ```text
 //! key                          value
@@ -29,7 +29,7 @@ use crate::journal::Location;
 /// different version is rebuilt.
 pub(super) const VERSION: u8 = 4;
 
-/// Maximum length of a value. sled can permanently leak the space of longer ones.
+/// Maximum length of a value. sled can permanently leak the space used by longer values.
 pub(super) const VALUE_BYTES_MAX: usize = 4096;
 
 /// Number of statements in a block, which is one sled entry of 768 bytes. Feeds have no gaps, so
@@ -54,7 +54,7 @@ pub(super) const KEY_EVIDENCE: u8 = b'k';
 pub(super) const REVOCATION: u8 = b'v';
 pub(super) const APPLIED: &[u8] = b"!";
 
-/// The progress marker of the index, which identifies the journal and the last record that has been
+/// The index's progress marker, which identifies the journal and the last record that has been
 /// applied.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Applied {
@@ -62,7 +62,7 @@ pub(crate) struct Applied {
     pub(crate) journal: [u8; 16],
     /// The last record that was applied.
     pub(crate) last: Location,
-    /// The checksum of that record.
+    /// The checksum of the last applied record.
     pub(crate) crc: u32,
     /// The machine's boot id when the record was applied, or zeros if the id is unknown.
     pub(crate) boot: [u8; 16],
@@ -116,8 +116,8 @@ pub(super) fn is_empty_slot(slot: &[u8]) -> bool {
     slot.iter().all(|byte| *byte == 0)
 }
 
-/// Decodes a block of statements. `key` is the key of the block in sled, without the first byte,
-/// which is the kind of entry.
+/// Decodes a block of statements. `key` is the block's sled key, without the leading byte that
+/// identifies the entry kind.
 pub(super) fn read_block(
     key: &[u8],
     locations: &[u8],

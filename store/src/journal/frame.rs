@@ -1,4 +1,4 @@
-//! Frames of records: `[u32 LE len][u32 LE crc32c of the payload][payload]`. The format makes it
+//! Record framing: `[u32 LE len][u32 LE crc32c of the payload][payload]`. The format makes it
 //! possible to find intact frames after corrupted data.
 
 use minicbor::{Encode as _, Encoder, decode::Error as Malformed};
@@ -10,7 +10,7 @@ pub(crate) const FRAME_HEADER_BYTES: u32 = 8;
 
 const _: () = assert!(FACT_BYTES_MAX < 1 << 24, "the last byte of every length is 0");
 
-/// The string that identifies the header of a segment.
+/// The string that identifies a segment header.
 const HEADER_MAGIC: &str = "assize journal 1";
 
 /// An intact record, which has a valid length and a correct checksum.
@@ -55,7 +55,7 @@ pub(crate) fn read_record(bytes: &[u8]) -> Option<Frame<'_>> {
 }
 
 /// Splits the bytes of a segment into records and gaps, which together cover all of the bytes.
-/// `start` is the offset of the first byte in the segment.
+/// `start` is the offset of `bytes` within the segment.
 pub(crate) fn pieces(bytes: &[u8], start: u32) -> impl Iterator<Item = Piece<'_>> {
     let mut at = 0;
     std::iter::from_fn(move || {
@@ -72,8 +72,8 @@ pub(crate) fn pieces(bytes: &[u8], start: u32) -> impl Iterator<Item = Piece<'_>
     })
 }
 
-/// Returns `true` if a record starts here. This function is called for every byte in a gap, so it
-/// must reject almost all of them quickly.
+/// Returns `true` if `bytes` begins with a record. This function is called for every byte in a gap,
+/// so it must reject almost all positions quickly.
 fn starts_record(bytes: &[u8]) -> bool {
     // Every payload is a CBOR array of 2 to 8 elements that begins with a small number.
     let Some([_, _, len2, 0, _, _, _, _, 0x82..=0x88, 0..=5]) = bytes.first_chunk::<10>() else {
@@ -85,8 +85,7 @@ fn starts_record(bytes: &[u8]) -> bool {
         })
 }
 
-/// Returns the first record of a segment, which contains the journal's id and the number of the
-/// segment.
+/// Returns the first record of a segment, which contains the journal's id and the segment number.
 pub(crate) fn header(id: [u8; 16], segment: u32) -> Vec<u8> {
     let mut payload = Vec::new();
     let mut e = Encoder::new(&mut payload);
@@ -136,7 +135,7 @@ mod tests {
         pieces(bytes, 0).filter_map(record).collect()
     }
 
-    /// Records of every kind are found after a corrupted record.
+    /// Checks that every kind of record can still be found when it follows a corrupted record.
     #[test]
     fn every_kind_is_found_after_damage() {
         let damaged = Fact::Unpinned { name: "damaged".into() }.to_bytes();

@@ -1,11 +1,11 @@
-//! Recovery of the journal: finds its segments, replays its records and repairs corruption.
+//! Journal recovery: finds segments, replays records and repairs corruption.
 //!
 //! The repair depends on the location of the corrupted data:
 //!
-//! * At the end of the last segment, it is an incomplete append, which was never acknowledged. It
-//!   is removed.
-//! * Anywhere else, the disk has lost data. The segment is copied to the quarantine and rewritten
-//!   from its intact records.
+//! * Corruption at the end of the last segment is an incomplete append that was never acknowledged.
+//!   The partial record is removed.
+//! * Corruption anywhere else means that the disk has lost data. The segment is copied to the
+//!   quarantine and rewritten from its intact records.
 
 use std::{
     fs::{self, File, OpenOptions},
@@ -42,7 +42,7 @@ pub(crate) struct Survey {
     pub(crate) end: (u32, u32),
 }
 
-/// Returns the numbers of the segments in ascending order.
+/// Returns the segment numbers in ascending order.
 pub(crate) fn segments(dir: &Path) -> Result<Vec<u32>, DiskError> {
     let number = |entry: &fs::DirEntry| -> Option<u32> {
         let name = entry.file_name();
@@ -89,7 +89,7 @@ pub(crate) fn contains_record(dir: &Path, at: Location, crc: u32) -> Result<bool
         .is_some_and(|frame| frame.crc == crc && frame.payload.len() == at.len as usize))
 }
 
-/// Passes every record to `each`, starting at `from`. Returns a report about everything that is not
+/// Passes every record to `each`, starting at `from`. Returns a report of everything that is not
 /// a valid record.
 ///
 /// The scan stops at `until`, because later records have not been acknowledged yet. It holds one
@@ -190,7 +190,7 @@ impl Survey {
     }
 }
 
-/// Opens the end of the journal for appending. Creates the first segment of a new journal.
+/// Opens the end of the journal for appending. If the journal is new, creates its first segment.
 ///
 /// The journal must have no gaps. An incomplete append at the end is removed.
 pub(crate) fn open_tail(dir: &Path, id: [u8; 16], survey: &Survey) -> Result<Tail, DiskError> {
@@ -203,8 +203,8 @@ pub(crate) fn open_tail(dir: &Path, id: [u8; 16], survey: &Survey) -> Result<Tai
     if survey.torn.is_some() {
         file.set_len(end.into()).and_then(|()| sync_file(&file)).context("shorten", &path)?;
     } else {
-        // The previous owner may have been killed before its sync. A statement that peers have seen
-        // must survive a power failure, or its sequence number would be used again.
+        // The previous owner may have been killed before it could sync the file. A statement that
+        // peers have seen must survive a power failure, or its sequence number would be reused.
         disk::sync_content(&file).context("sync", &path)?;
     }
     Ok(Tail::new(file, segment, end))
@@ -253,7 +253,7 @@ pub(crate) fn rewrite(
     Ok(saved)
 }
 
-/// Copies a segment to the quarantine if a part of it is corrupted. Returns the path of the copy.
+/// Copies a segment to the quarantine if any part of it is corrupted. Returns the path of the copy.
 pub(crate) fn save_if_damaged(
     dir: &Path,
     segment: u32,
@@ -265,8 +265,8 @@ pub(crate) fn save_if_damaged(
     is_damaged.then(|| disk::save_copy(&path, quarantine)).transpose()
 }
 
-/// Rewrites a segment from those of its intact records for which `keep` returns `true`. Does nothing
-/// if these are all.
+/// Rewrites a segment, retaining only the intact records for which `keep` returns `true`. Does
+/// nothing if the segment would be unchanged.
 ///
 /// This changes the locations of records, so the index must be removed first.
 pub(crate) fn filter(

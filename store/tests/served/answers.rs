@@ -186,8 +186,8 @@ proptest! {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(24))]
 
-    /// The owner and two clients work at the same time. Afterwards, all of them read the same data,
-    /// every feed is valid, and nothing is corrupted.
+    /// The owner and two clients use the store concurrently. Afterwards, all of them read the same
+    /// data, every feed is valid, and nothing is corrupted.
     #[test]
     fn concurrent_operations_keep_store_valid(
         operations in prop::collection::vec(prop::collection::vec(operation(), 20), 3),
@@ -297,7 +297,7 @@ fn long_messages_are_split() {
     assert_eq!(client.attesters().unwrap(), [attester(1)]);
 }
 
-/// If a fact is corrupted, the client receives the kind and the text of the error. It can still
+/// If a fact is corrupted, the client receives the error's kind and message. The client can still
 /// read all other facts.
 #[test]
 fn damage_is_reported_to_clients() {
@@ -332,7 +332,7 @@ fn damage_is_reported_to_clients() {
     assert!(client.verify(false, |_, _| {}).unwrap().is_clean());
     owner.check();
     assert_eq!(client.realisations().unwrap().count(), 3);
-    // The other statements of the feed are still there, and its head has not changed.
+    // The other statements in the feed are still there, and its head has not changed.
     assert_eq!(client.statements(&attester(1), 0).filter(Result::is_ok).count(), 3);
     assert_eq!(read_all(&client), read_all(&owner));
 }

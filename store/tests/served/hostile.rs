@@ -21,7 +21,7 @@ use super::{
     },
 };
 
-/// The greeting of a client with the current version.
+/// The greeting sent by a client that speaks the current protocol version.
 const HELLO: &[u8] = b"\x0f\0\0\0\x82\x6cassize store\x03";
 
 fn connect(home: &Path) -> UnixStream {
@@ -91,7 +91,7 @@ fn client_with_future_version_is_refused() {
     assert_eq!(answer, frame(&[0x82, 1, 3]));
 }
 
-/// An invalid location and a forged statement cause an error, and the connection remains open.
+/// An invalid location and a forged statement each cause an error, but the connection remains open.
 #[test]
 fn invalid_requests_are_refused() {
     let home = tempfile::tempdir().unwrap();
@@ -121,8 +121,8 @@ fn invalid_requests_are_refused() {
     }
 }
 
-/// One client sends only half of a frame, and another reads no responses. They affect neither other
-/// clients nor the shutdown of the service.
+/// One client sends only half of a frame, and another reads no responses. Neither delays other
+/// clients or service shutdown.
 #[test]
 fn silent_clients_do_not_delay_others() {
     let home = tempfile::tempdir().unwrap();

@@ -1,5 +1,4 @@
-//! Tests that kill the owner or its clients. Everything that was acknowledged to any of them
-//! survives.
+//! Tests that kill the owner or its clients. Every acknowledged write must survive.
 
 use std::{
     collections::BTreeSet,
@@ -76,8 +75,8 @@ fn child_that_works() {
     });
 }
 
-/// Four processes add builds, and their owner is killed again and again. No other process gets an
-/// error, and each acknowledged build is in the feed exactly once.
+/// Four processes add builds while the store's current owner is repeatedly killed. No other process
+/// gets an error, and each acknowledged build is in the feed exactly once.
 #[test]
 fn clients_survive_killed_owners() {
     let temp = tempfile::tempdir().unwrap();
@@ -114,8 +113,8 @@ fn clients_survive_killed_owners() {
     assert!(!acknowledged.is_empty());
 }
 
-/// Clients are killed. The owner keeps running, and everything that it has acknowledged is in the
-/// store.
+/// Checks that the owner keeps running when clients are killed, and that every acknowledged write
+/// is in the store.
 #[test]
 fn acknowledged_data_survives_killed_clients() {
     let temp = tempfile::tempdir().unwrap();
@@ -175,7 +174,7 @@ fn concurrent_processes_keep_feed_valid() {
     assert!(store.verify(false, |_, _| {}).unwrap().is_clean());
 }
 
-/// A client's temporary files survive the death of the owner.
+/// A client's temporary files survive the owner's death.
 #[test]
 fn temporary_files_survive_dead_owner() {
     let temp = tempfile::tempdir().unwrap();

@@ -1,7 +1,7 @@
 //! Tests of a store that one process has open and serves to other processes.
 //!
 //! * [`answers`]: all processes get the same results as if each of them had the store to itself.
-//! * [`serving`]: how serving starts and ends, its limits and its speed.
+//! * [`serving`]: the service's startup, shutdown, limits and speed.
 //! * [`kills`]: acknowledged data survives when any of the processes is killed.
 //! * [`hostile`]: invalid data, clients that send nothing, and other users.
 
@@ -56,7 +56,7 @@ fn chain(error: &dyn Error) -> String {
     text
 }
 
-/// Waits until a condition is met, for at most one minute.
+/// Waits up to one minute for a condition to hold.
 #[track_caller]
 fn wait_until(mut condition: impl FnMut() -> bool) {
     let end = Instant::now() + Duration::from_secs(60);

@@ -1,4 +1,4 @@
-//! Tests of how serving starts and ends, of its limits and of its speed.
+//! Tests of the service's startup, shutdown, limits and speed.
 
 use std::{
     collections::BTreeSet,
@@ -97,7 +97,7 @@ fn excess_clients_wait() {
     assert_eq!((clients.len(), last.attesters().unwrap()), (CLIENTS_MAX - 1, vec![]));
 }
 
-/// The path of the store is too long for a socket address.
+/// Checks that a store can be served even if its path is too long for a socket address.
 #[test]
 fn store_with_long_path_can_be_served() {
     let temp = tempfile::tempdir().unwrap();

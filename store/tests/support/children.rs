@@ -1,6 +1,6 @@
 //! Child processes that use a store and can be killed at any time.
 //!
-//! To run one of the `child_…` functions in a child process, a test starts its own binary again
+//! To run one of the `child_…` functions in a child process, a test re-executes its own binary
 //! with `STORE_HOME` set. Without this variable, these functions do nothing. A child reports on
 //! stdout what the store has acknowledged.
 
@@ -21,7 +21,7 @@ pub(crate) fn first_number() -> u32 {
     std::env::var("STORE_FIRST").unwrap().parse().unwrap()
 }
 
-/// Reports an event and a number that belongs to it.
+/// Reports an event and an associated number.
 pub(crate) fn report(event: &str, n: u32) {
     let mut out = std::io::stdout().lock();
     // The test harness may have left an incomplete line, so start a new one.
@@ -62,7 +62,7 @@ pub(crate) fn wait_for(out: &mut BufReader<ChildStdout>, event: &str) -> u32 {
     panic!("the child did not report `{event}`")
 }
 
-/// Reads the output of a child until it ends. Returns the numbers that it has reported for `event`,
+/// Reads a child's output to the end. Returns the numbers that the child reported for `event`,
 /// and the rest of the output.
 pub(crate) fn read_reports(out: BufReader<ChildStdout>, event: &str) -> (Vec<u32>, String) {
     let mut numbers = Vec::new();

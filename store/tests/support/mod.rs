@@ -1,7 +1,8 @@
-//! Sample data for the tests of the store.
+//! Sample data for the store's tests.
 //!
 //! * [`children`]: child processes that use a store and can be killed.
-//! * [`things`]: all data that belongs to one build, to check that it survives a kill.
+//! * [`things`]: all the data for one build, used to check that nothing is lost when a process is
+//!   killed.
 #![allow(dead_code)] // Each test uses only some of these functions.
 
 pub(crate) mod children;
@@ -79,7 +80,7 @@ pub(crate) fn statement(n: u8, seq: u64, prev: StatementId, body: Body) -> Signe
     Statement { attester: attester(n), seq, prev, time: 0, body }.sign(&key(n)).unwrap()
 }
 
-/// Returns an archive of one file.
+/// Returns an archive containing a single file.
 pub(crate) fn archive(content: &[u8]) -> Vec<u8> {
     nar::dump_file(Vec::new(), false, content.len() as u64, content).unwrap()
 }
@@ -106,7 +107,7 @@ pub(crate) fn names(dir: &Path) -> Vec<String> {
     names
 }
 
-/// A generator of pseudorandom numbers, which are the same in every run.
+/// A pseudorandom number generator that yields the same sequence on every run.
 pub(crate) struct Random(u64);
 
 impl Random {

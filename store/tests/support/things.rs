@@ -1,4 +1,4 @@
-//! All data that belongs to one build, to check that it survives a kill.
+//! All the data for one build, used to check that nothing is lost when a process is killed.
 
 use std::{collections::BTreeSet, error::Error, io::Write as _};
 
@@ -7,7 +7,7 @@ use store::{Fact, Realisation, Store};
 
 use super::{action, archive, attestation, attester, key, realisation};
 
-/// Number of the key that signs the attestations for all builds.
+/// Index of the key that signs the attestations for all builds.
 pub(crate) const ATTESTER: u8 = 7;
 
 /// An action, its archive and its attestation. Every eighth build also has a pin.

@@ -12,7 +12,7 @@ use super::{
 };
 
 impl Replicator {
-    /// Panics if an invariant does not hold. Call it after [`Replicator::handle`].
+    /// Panics if an invariant does not hold. Call this method after [`Replicator::handle`].
     pub fn check(&self) {
         self.links.check(&self.follow);
         self.unknown.check();
@@ -32,8 +32,8 @@ impl Replicator {
         );
     }
 
-    /// Checks that all pending requests are to connected peers, and that the request counters of
-    /// the peers are correct.
+    /// Checks that all pending requests are to connected peers, and that the per-peer request
+    /// counters are correct.
     fn check_requests(&self) {
         for request in self.pending_requests.values() {
             assert!(self.links.get(&request.node).is_some(), "a request to a disconnected peer");
@@ -69,8 +69,8 @@ impl Replicator {
             in_progress.len() >= FEED_REQUESTS_MAX || self.incomplete_feeds.is_subset(&in_progress),
             "an incomplete feed is not requested, although there is a free slot"
         );
-        // If the requested entries are already stored here, the request only checks for a fork, so
-        // it needs no slot.
+        // If the requested entries are already stored locally, the request only checks for a fork,
+        // so it needs no slot.
         let mut requested = BTreeSet::new();
         for sent in self.pending_requests.values() {
             if let Request::Statements { attester, from } = sent.request

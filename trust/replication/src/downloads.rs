@@ -28,7 +28,7 @@ use super::limits::{
 };
 use super::{Effect, Misbehaviour, NodeId, Replicator, Time, peers::Link};
 
-/// The result of a request for a piece.
+/// The result of a piece request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum PieceResult {
     /// The piece was received, verified and stored.
@@ -66,7 +66,7 @@ pub enum DownloadError {
 #[derive(Debug, Clone, Default)]
 pub(super) struct Downloads {
     archives: BTreeMap<NarHash, Download>,
-    /// The pending requests for pieces, by task id.
+    /// Pending piece requests, by task id.
     pieces: BTreeMap<u64, PendingPiece>,
 }
 
@@ -78,7 +78,7 @@ struct Download {
     unrequested: BTreeSet<u64>,
     /// Requested pieces, each with the number of peers that have been asked for it.
     requested: BTreeMap<u64, usize>,
-    /// Peers that have the archive, each with its failures since it last delivered a piece.
+    /// Peers that have the archive, each with its failure counts since it last delivered a piece.
     sources: BTreeMap<NodeId, Failures>,
     search: SearchState,
 }
@@ -185,7 +185,7 @@ impl Replicator {
         self.cancel_pieces(|pending| pending.nar == nar, effects);
     }
 
-    /// Cancels all pending requests for pieces that match `filter`.
+    /// Cancels all pending piece requests that match `filter`.
     fn cancel_pieces(&mut self, filter: impl Fn(&PendingPiece) -> bool, effects: &mut Vec<Effect>) {
         let tasks: Vec<u64> = self
             .downloads
@@ -200,7 +200,7 @@ impl Replicator {
         }
     }
 
-    /// Removes a pending request. If no other peer has been asked for the piece, it can be
+    /// Removes a pending request. If no other peer has been asked for its piece, the piece can be
     /// requested again.
     fn take_pending(&mut self, task: u64) -> Option<PendingPiece> {
         let pending = self.downloads.pieces.remove(&task)?;
@@ -382,7 +382,7 @@ impl Replicator {
             self.on_piece(task, PieceResult::Failed, now, effects);
         }
         self.request_availability(now, effects);
-        // A download that fails here frees its slots for the pieces of other downloads.
+        // A download that fails here frees its slots for other downloads.
         self.search(now, effects);
         self.request_pieces(now, effects);
     }
@@ -405,8 +405,8 @@ impl Replicator {
     fn request_pieces(&mut self, now: Time, effects: &mut Vec<Effect>) {
         let wanted: Vec<NarHash> = self.downloads.archives.keys().copied().collect();
         for nar in wanted {
-            // Start with the fastest peer. Request one piece from each peer in turn, so that all of
-            // them have work.
+            // Start with the fastest peer. Request one piece from each peer in turn, to keep them
+            // all busy.
             let mut sources: Vec<NodeId> =
                 self.downloads.archives[&nar].sources.keys().copied().collect();
             sources.sort_by_key(|node| {
@@ -517,7 +517,8 @@ impl Replicator {
         }
     }
 
-    /// Returns `true` if a connected peer has not yet said whether it has the archive.
+    /// Returns `true` if at least one connected peer has not yet reported whether it has the
+    /// archive.
     fn may_get_source(&self, nar: &NarHash) -> bool {
         let asks_about =
             |request: &Request| matches!(request, Request::Have { nars } if nars.contains(nar));
@@ -584,7 +585,7 @@ impl Replicator {
 
 impl Download {
     /// Panics if an invariant does not hold. `requested` contains each requested piece, with the
-    /// number of peers that are asked for it.
+    /// number of peers that have been asked for it.
     fn check(&self, requested: BTreeMap<u64, usize>) {
         assert_eq!(self.requested, requested, "the numbers of requests for pieces");
         for (piece, nodes) in &requested {

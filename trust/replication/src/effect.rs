@@ -1,4 +1,4 @@
-//! The effects of the replication state machine.
+//! Effects produced by the replication state machine.
 
 use protocol::{
     evidence::UnverifiedEvidence,
@@ -50,8 +50,8 @@ pub enum Effect {
         /// The key.
         attester: AttesterKey,
     },
-    /// Tell the owner that a followed attester has added too much today. Its statements are ignored
-    /// until tomorrow.
+    /// Tell the owner that a followed attester has reached its daily limit. The attester's
+    /// statements are ignored until the next day.
     DailyLimitReached {
         /// The attester.
         attester: AttesterKey,
@@ -73,7 +73,7 @@ pub enum Effect {
         /// The response from a peer, or `None` if no connected peer has the data.
         response: Option<Response>,
     },
-    /// Pass on, ignore or reject a received gossip message.
+    /// Relay, ignore or reject a received gossip message.
     Relay {
         /// The id of the message.
         message: u64,
@@ -157,19 +157,19 @@ pub enum Serve {
 /// The decision about a received gossip message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Relay {
-    /// Pass the message on.
+    /// Relay the message.
     Accept,
-    /// Do not pass the message on. The sender is not at fault.
+    /// Do not relay the message. The sender is not at fault.
     Ignore,
-    /// Do not pass the message on. The sender is at fault.
+    /// Do not relay the message. The sender is at fault.
     Reject,
 }
 
-/// A violation of the protocol by a peer.
+/// A protocol violation by a peer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, serde::Serialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Misbehaviour {
-    /// The peer passed on an item with an invalid signature, or an invalid proof.
+    /// The peer relayed an item with an invalid signature, or an invalid proof.
     Forged,
     /// The peer sent a message that cannot be decoded, or a response that does not match its
     /// request.

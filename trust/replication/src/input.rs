@@ -1,4 +1,4 @@
-//! The inputs of the replication state machine.
+//! Inputs to the replication state machine.
 
 use std::{collections::BTreeSet, fmt, net::IpAddr};
 
@@ -31,9 +31,9 @@ pub enum Input {
     Connected {
         /// The new peer.
         node: NodeId,
-        /// The IPv4 address of the peer, or the first address of its IPv6 network of 64 bits. `None`
-        /// if the peer has no address of its own, for example because it is connected through a
-        /// relay. Some limits apply to all peers with the same address.
+        /// The peer's IPv4 address, or the first address in its IPv6 /64 network. `None`
+        /// if the peer has no direct address, for example because it is connected through a
+        /// relay. Some limits are shared by all peers with the same address.
         address: Option<IpAddr>,
     },
     /// The last connection to a peer was closed.
@@ -57,9 +57,9 @@ pub enum Input {
         /// The response, or `None` if the peer did not respond or its response cannot be decoded.
         response: Option<Response>,
     },
-    /// A peer has passed on a gossip message.
+    /// A peer has relayed a gossip message.
     GossipReceived {
-        /// The peer that passed the message on. It need not be the author.
+        /// The peer that relayed the message, which is not necessarily the author.
         node: NodeId,
         /// Identifies the message in [`Effect::Relay`](super::Effect::Relay).
         message: u64,
@@ -70,7 +70,7 @@ pub enum Input {
     Ingested {
         /// The id of the batch.
         task: u64,
-        /// The result of each item, in order.
+        /// The result for each item, in order.
         results: Vec<IngestResult>,
         /// The new heads of all feeds in the batch.
         heads: Vec<FeedHead>,
@@ -82,8 +82,8 @@ pub enum Input {
         /// The new heads of the affected feeds.
         heads: Vec<FeedHead>,
     },
-    /// The evidence that was kept about an unknown key has been removed, because the store has some
-    /// about this key now.
+    /// The evidence kept separately for an unknown key has been removed, because the store itself
+    /// now holds evidence about that key.
     UnknownRemoved {
         /// The key.
         attester: AttesterKey,
@@ -96,21 +96,21 @@ pub enum Input {
         /// Sequence number of the anchor.
         seq: u64,
     },
-    /// A peer has passed on a rebuild request.
+    /// A peer has relayed a rebuild request.
     RebuildRequestReceived {
-        /// The peer that passed the request on. It need not be the author.
+        /// The peer that relayed the request, which is not necessarily the author.
         node: NodeId,
         /// Identifies the message in [`Effect::Relay`](super::Effect::Relay).
         message: u64,
         /// The rebuild request, or `None` if it cannot be decoded.
         request: Option<UnverifiedRebuildRequest>,
     },
-    /// The owner of this node publishes a rebuild request.
+    /// This node's owner wants to publish a rebuild request.
     LocalRebuildRequest {
         /// The signed request.
         request: RebuildRequest,
     },
-    /// This node asks its peers for an action or a log.
+    /// This node wants to ask its peers for an action or a log.
     Lookup {
         /// The subject of the lookup.
         lookup: LookupKey,
@@ -174,11 +174,11 @@ pub enum IngestResult {
         /// The sequence number of the item.
         seq: u64,
     },
-    /// The item has a valid signature, but its feed cannot include it. For example, the feed may
-    /// have ended.
+    /// The item has a valid signature, but cannot be appended to its feed. For example, the feed
+    /// may have ended.
     Refused,
-    /// The item has an invalid signature, or is an invalid proof. The sender cannot have verified
-    /// it.
+    /// The item has an invalid signature, or is an invalid proof. This means that the sender
+    /// relayed the item without verifying it.
     Forged,
     /// This machine could not store the item.
     Failed,

@@ -1,5 +1,5 @@
-//! The replication state machine of a node (SPEC §17, §18). It decides which feeds and archives to
-//! request from which peers, what to pass on, and when to give up.
+//! A node's replication state machine (SPEC §17, §18). It decides which feeds and archives to
+//! request from which peers, what to relay, and when to give up.
 //!
 //! ```text
 //! network, store, clock ── Input ──▶ Replicator::handle ── Effect ──▶ network, store
@@ -7,21 +7,21 @@
 //!
 //! * `input.rs`, `effect.rs`: the inputs and effects of the state machine.
 //! * `peers.rs`: the state and the rate limits of each connected peer.
-//! * `downloads.rs`: downloads of archives, in pieces, from several peers at once.
+//! * `downloads.rs`: archive downloads, piece by piece, from several peers at once.
 //! * `rebuild_requests.rs`: rebuild requests.
-//! * `unknown.rs`: the storage for unknown keys.
+//! * `unknown.rs`: storage accounting for unknown keys.
 //! * `lookups.rs`: lookups of actions and logs.
 //! * `check.rs`: the invariants.
 //!
-//! Nodes keep feeds complete by requesting missing entries. A node requests the heads of a peer
-//! when it connects, and once a minute after that. It then requests the missing entries of each
-//! feed from one peer at a time, until nothing is missing. Gossip only speeds this up, so a lost
+//! Nodes keep feeds complete by requesting missing entries. A node requests a peer's heads on
+//! connecting, and once a minute after that. It then requests the missing entries of each feed from
+//! one peer at a time, until nothing is missing. Gossip merely speeds up replication, so a lost
 //! message does no harm. Peers need not be trusted, because statements are signed and a false head
 //! costs only one request.
 //!
 //! The state machine has no I/O, no clock and no randomness. The same inputs at the same times
-//! always have the same effects, whether on a node, in a simulation or in a browser. All queues and
-//! rates are bounded by [`limits`].
+//! always produce the same effects, whether on a node, in a simulation or in a browser. All queues
+//! and rates are bounded by [`limits`].
 
 #![forbid(unsafe_code)]
 
@@ -75,12 +75,12 @@ pub struct Replicator {
     feeds: BTreeMap<AttesterKey, FeedHead>,
     /// Attesters that have equivocated. No more entries of their feeds are requested.
     equivocators: BTreeSet<AttesterKey>,
-    /// The last entry of each revoked feed that is needed despite an equivocation.
+    /// For each revoked feed, the last entry that is still needed even if the key has equivocated.
     anchors: BTreeMap<AttesterKey, u64>,
     /// Followed feeds for which a connected peer has announced entries that this node does not have.
-    /// `pull` removes outdated ones.
+    /// `pull` removes the feeds for which this is no longer true.
     incomplete_feeds: BTreeSet<AttesterKey>,
-    /// The bytes that each followed attester has added today.
+    /// Number of bytes that each followed attester has added today.
     daily_bytes: BTreeMap<AttesterKey, DailyBytes>,
     unknown: UnknownFeeds,
     /// Number of statements in feeds that are not followed.
@@ -102,7 +102,7 @@ pub struct Replicator {
     now: Time,
 }
 
-/// The number of bytes that an attester has added on the latest day.
+/// The number of bytes that an attester added on its most recent day of activity.
 #[derive(Debug, Clone, Copy, Default)]
 struct DailyBytes {
     /// Number of days since the node started.
@@ -126,7 +126,7 @@ struct PendingRequest {
 struct Task {
     from: NodeId,
     source: Source,
-    /// The attester and the length of each item, in bytes.
+    /// Each item's attester and length in bytes.
     items: Vec<(AttesterKey, u64)>,
     /// The items in the batch that are proofs against keys, each with its index.
     proofs: Vec<(usize, UnverifiedEvidence)>,
@@ -143,7 +143,7 @@ enum Source {
     Gossip { message: u64 },
 }
 
-/// Counters of a [`Replicator`], for status reports.
+/// A [`Replicator`]'s counters, used in status reports.
 #[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Status {
@@ -265,7 +265,7 @@ impl Replicator {
             Input::SearchEnded { nar } => self.on_search_ended(nar, now),
             Input::Tick => {}
         }
-        // Expire requests first, so that the next steps can turn to other peers.
+        // Expire requests first, so that the following steps can try other peers.
         self.expire_requests(now, &mut effects);
         self.advance_downloads(now, &mut effects);
         self.request_heads(now, &mut effects);
@@ -321,7 +321,7 @@ impl Replicator {
     }
 
     /// Returns `true` if all connected peers have been asked for their heads, and every statement
-    /// in a followed feed that they announced has been stored or refused.
+    /// they announced for a followed feed has been stored or refused.
     pub fn is_synced(&self, now: Time) -> bool {
         let is_followed = |attester: &AttesterKey| self.follow.contains(attester);
         let about_feeds = |pending: &PendingRequest| match &pending.request {
@@ -368,7 +368,7 @@ impl Replicator {
         self.unfollowed_statements = unfollowed.map(|head| head.len).fold(0, u64::saturating_add);
     }
 
-    /// Returns `true` if statements of `attester` may be requested and stored.
+    /// Returns `true` if statements by `attester` may be requested and stored.
     fn is_wanted(&self, attester: &AttesterKey) -> bool {
         let lacks_anchor =
             || self.anchors.get(attester).is_some_and(|seq| self.feed_len(attester) <= *seq);
@@ -381,7 +381,7 @@ impl Replicator {
         }
     }
 
-    /// Returns `true` if an item may be stored. Proofs against followed keys always may.
+    /// Returns `true` if an item may be stored. Proofs against followed keys may always be stored.
     fn is_item_wanted(&self, item: &UnverifiedEvidence) -> bool {
         let attester = item.attester();
         let may_have_effect = match item {
@@ -398,7 +398,7 @@ impl Replicator {
         self.daily_bytes.get(attester).filter(|added| added.day == today).map_or(0, |a| a.bytes)
     }
 
-    /// Counts stored evidence against the limits of its attester.
+    /// Counts stored evidence against its attester's limits.
     fn count_bytes(&mut self, attester: AttesterKey, bytes: u64, effects: &mut Vec<Effect>) {
         if self.follow.contains(&attester) {
             let before = self.bytes_today(&attester);
@@ -411,7 +411,7 @@ impl Replicator {
             return;
         }
         if self.unknown.is_removed(&attester) {
-            // The evidence was already being stored when the key had to make room.
+            // The evidence was already being stored when the key was evicted.
             self.equivocators.remove(&attester);
             return effects.push(Effect::Forget { attester });
         }
@@ -423,7 +423,7 @@ impl Replicator {
         }
     }
 
-    /// Returns the number of bytes that items about unknown keys cost.
+    /// Returns the quota cost, in bytes, of the items about unknown keys.
     fn unknown_cost(&self, items: &[UnverifiedEvidence]) -> u64 {
         let mut bytes = BTreeMap::<AttesterKey, u64>::new();
         for item in items.iter().filter(|item| !self.follow.contains(&item.attester())) {
@@ -436,7 +436,7 @@ impl Replicator {
         attesters.iter().for_each(|attester| self.unknown.forget(attester));
         self.incomplete_feeds.retain(|attester| attesters.contains(attester));
         self.daily_bytes.retain(|attester, _| attesters.contains(attester));
-        // Request all heads again, because feeds that were ignored so far may now be
+        // Request all heads again, because previously ignored feeds may now be
         // followed.
         self.links.iter_mut().for_each(|(_, link)| link.follow(&attesters, now));
         self.follow = attesters;
@@ -642,8 +642,8 @@ impl Replicator {
         let attester = head.attester;
         let is_followed = self.follow.contains(&attester);
         let is_wanted = self.is_wanted(&attester);
-        // Proofs against a followed key are requested even if it has equivocated or reached its
-        // daily limit.
+        // Proofs against a followed key are requested even if the key has equivocated or reached
+        // its daily limit.
         if !is_wanted && !is_followed {
             return;
         }
@@ -665,7 +665,7 @@ impl Replicator {
         }
     }
 
-    /// Sends queued requests for proofs, those for followed keys first.
+    /// Sends queued proof requests, giving priority to followed keys.
     fn request_proofs(&mut self, now: Time, effects: &mut Vec<Effect>) {
         let mut due = Vec::new();
         for (node, link) in self.links.iter_mut() {
@@ -705,7 +705,7 @@ impl Replicator {
         }
     }
 
-    /// Requests the last entry of a feed from a peer that has announced another one.
+    /// Requests the last entry of a feed from a peer that has announced a different last entry.
     fn request_rival(
         &mut self,
         node: NodeId,
@@ -798,7 +798,7 @@ impl Replicator {
     }
 
     /// Requests missing entries of feeds that are not followed. Each peer is asked for one such feed
-    /// at a time, so that a peer that announces many feeds cannot delay those of another peer.
+    /// at a time, so that a peer that announces many feeds cannot delay another peer's feeds.
     fn pull_unknown(
         &mut self,
         in_progress: &mut BTreeSet<AttesterKey>,
@@ -846,8 +846,8 @@ impl Replicator {
         }
     }
 
-    /// Returns the next feed to request from a peer among those that are not followed. Forgets the
-    /// announcements before it if they are outdated.
+    /// Returns the next unfollowed feed to request from a peer, discarding outdated announcements
+    /// along the way.
     fn next_unknown(
         &mut self,
         node: NodeId,
@@ -899,8 +899,8 @@ impl Replicator {
         self.ingest(node, items, Source::Gossip { message }, effects);
     }
 
-    /// Returns `true` if `item` is the last known entry of its feed, which is usually the case if
-    /// gossip arrives twice.
+    /// Returns `true` if `item` is the last known entry of its feed, as is usually the case for
+    /// duplicate gossip.
     fn is_known(&self, item: &UnverifiedEvidence) -> bool {
         let UnverifiedEvidence::Statement(item) = item else { return false };
         let statement = item.statement();
@@ -937,8 +937,8 @@ impl Replicator {
         effects: &mut Vec<Effect>,
     ) {
         let Some(Task { from, source, items, proofs }) = self.tasks.remove(&task) else { return };
-        // A peer can name any number of keys in refused items, so a key without evidence must not
-        // take up memory, nor a place in the list of heads.
+        // Refused items can mention any number of keys, so a key without evidence must not use
+        // memory or appear in the list of heads.
         let has_evidence = |head: &FeedHead| head.len > 0 || head.proofs != ProofsDigest::default();
         let is_relevant = |head: &FeedHead| {
             !self.unknown.is_removed(&head.attester)
@@ -971,7 +971,7 @@ impl Replicator {
                 | IngestResult::Failed => {}
             }
         }
-        // This may remove keys, so everything else about them must have been recorded before.
+        // This step may evict keys, so all other changes to those keys must be recorded first.
         for ((attester, bytes), result) in items.into_iter().zip(results) {
             if matches!(result, IngestResult::New | IngestResult::Equivocation(_)) {
                 self.count_bytes(attester, bytes, effects);

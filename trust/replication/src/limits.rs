@@ -1,4 +1,4 @@
-//! The limits of replication (SPEC §17, §18, §20), and the reasons for them.
+//! Replication limits (SPEC §17, §18, §20) and their rationale.
 
 use std::time::Duration;
 
@@ -22,49 +22,49 @@ pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 /// Interval at which every connected peer is asked for its heads.
 pub const HEADS_INTERVAL: Duration = Duration::from_secs(60);
 
-/// Maximum number of responses with heads that are read from one peer in each [`HEADS_INTERVAL`].
-/// An honest peer rarely needs more than one response.
+/// Maximum number of `heads` responses read from one peer per [`HEADS_INTERVAL`]. An honest peer
+/// rarely needs more than one response.
 pub const HEADS_RESPONSES_MAX: u32 = 16;
 
-/// Maximum number of feeds that are requested at the same time.
+/// Maximum number of concurrent feed requests.
 pub const FEED_REQUESTS_MAX: usize = 8;
 
-/// Maximum number of batches of statements that are verified at the same time. At the limit, gossip
-/// is ignored, because its statements can still be requested.
+/// Maximum number of statement batches verified concurrently. At the limit, gossip is ignored. This
+/// is safe because the statements can still be requested later.
 pub const VERIFICATIONS_MAX: usize = 16;
 
-/// Maximum number of feeds of unknown keys that are requested at the same time. Followed feeds can
-/// use the other requests even if unresponsive peers hold these.
+/// Maximum number of concurrent feed requests for unknown keys. Even if unresponsive peers hold all
+/// of these slots, the rest remain available for followed feeds.
 pub const UNKNOWN_FEED_REQUESTS_MAX: usize = 4;
 
-/// Maximum number of bytes that a node stores for unknown keys. These keys have no vote on the node.
-/// It only passes their feeds on to other nodes.
+/// Maximum number of bytes that a node stores for unknown keys. These keys have no vote on the
+/// node, which only relays their feeds.
 pub const UNKNOWN_BYTES_MAX: u64 = 64 << 20;
 /// Maximum number of bytes that a node stores for one unknown key. Large enough for 3,000 typical
-/// statements. The last response may exceed it.
+/// statements. The last response may overshoot the limit.
 pub const UNKNOWN_FEED_BYTES_MAX: u64 = 1 << 20;
-/// Number of bytes with which an unknown key counts at least, because it also takes up a file, and
-/// an entry in memory and in every list of heads.
+/// Minimum number of bytes charged for an unknown key. Each key also needs a file, an in-memory
+/// entry, and an entry in every list of heads.
 pub const UNKNOWN_FEED_BYTES_MIN: u64 = 16 << 10;
 /// Rate limit for evidence about unknown keys from all peers with the same address, in bytes.
 pub const UNKNOWN_RATE: RateLimit = RateLimit { burst: 4 << 20, per_second: 4 << 10 };
-/// Maximum number of addresses for which the use of [`UNKNOWN_RATE`] is remembered. Further addresses
-/// share one limit.
+/// Maximum number of addresses for which [`UNKNOWN_RATE`] is tracked separately. Any additional
+/// addresses share a single limit.
 pub const UNKNOWN_ADDRESSES_MAX: usize = 4096;
 
-/// Maximum number of unknown keys that are remembered after their evidence was removed.
+/// Maximum number of unknown keys that are remembered after their evidence has been evicted.
 pub const REMOVED_FEEDS_MAX: usize = 4096;
 
 /// Maximum number of bytes that a followed attester can add in a day. An attester that signs a
 /// hundred thousand statements adds 30 MiB.
 pub const FOLLOWED_BYTES_PER_DAY: u64 = 256 << 20;
 
-/// Maximum number of statements and proofs waiting to be published. At the limit, new ones are not
-/// published, because peers can still request them.
+/// Maximum number of statements and proofs waiting to be published. At the limit, new items are not
+/// published. This is safe because peers can still request them.
 pub const OUTBOX_ITEMS_MAX: usize = 4096;
 
-/// Maximum number of statements and proofs in one gossip message. A smaller message is sent after
-/// [`GOSSIP_INTERVAL`].
+/// Maximum number of statements and proofs in one gossip message. A message that is not full is
+/// sent after [`GOSSIP_INTERVAL`].
 pub const GOSSIP_ITEMS_MAX: usize = 64;
 /// Minimum time between two gossip messages. Gossipsub silently drops messages that are sent more
 /// frequently. This is also the maximum time that an incomplete message waits for more statements.
@@ -72,10 +72,10 @@ pub const GOSSIP_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Number of strikes that lead to a ban. Different kinds of misbehaviour count differently:
 ///
-/// * A missing response is one strike because the connection may be bad.
-/// * Forged or invalid data is four strikes. An honest node never sends such data on purpose, but
-///   it may have a bug.
-/// * Data that is not part of the requested archive is twelve strikes.
+/// * A missing response counts as only one strike, because the cause may be a bad connection.
+/// * Forged or invalid data counts as four strikes. An honest node never sends such data on
+///   purpose, but it may have a bug.
+/// * Data that is not part of the requested archive counts as twelve strikes.
 pub const STRIKES_MAX: u32 = 12;
 
 /// Time after which one strike expires.
@@ -86,12 +86,11 @@ pub const BAN_DURATION: Duration = Duration::from_secs(600);
 /// Maximum number of banned nodes that are remembered.
 pub const BANNED_NODES_MAX: usize = 1024;
 
-/// Maximum number of unknown keys for which the announcements of one peer are remembered. The peer
-/// announces the others again a minute later.
+/// Maximum number of unknown keys whose announcements are remembered, per peer. Any additional keys
+/// are dropped, but the peer announces them again a minute later.
 pub const ANNOUNCED_UNKNOWN_MAX: usize = 1024;
 
-/// Maximum number of pending requests to one peer at which it is asked for proofs against an unknown
-/// key.
+/// Number of pending requests at which a peer is no longer asked for proofs against unknown keys.
 pub const UNKNOWN_PROOF_REQUESTS_MAX: u32 = 64;
 
 /// Rate limit for requests from one peer.
@@ -100,27 +99,27 @@ pub const REQUEST_RATE: RateLimit = RateLimit { burst: 512, per_second: 64 };
 /// Rate limit for statements and proofs in gossip from one peer. Verifying a signature takes 40 µs.
 pub const GOSSIP_RATE: RateLimit = RateLimit { burst: 20_000, per_second: 2_000 };
 
-/// Maximum number of archives that are downloaded at the same time.
+/// Maximum number of concurrent archive downloads.
 pub const DOWNLOADS_MAX: usize = 4096;
 
-/// Maximum total number of pieces that are requested from all peers at the same time. Each piece is
-/// held in memory while it arrives.
+/// Maximum number of concurrent piece requests across all peers. Each piece is held in memory while
+/// it is being received.
 pub const PIECE_REQUESTS_MAX: usize = 64;
 
-/// Maximum number of pieces that are requested from one peer at the same time.
+/// Maximum number of concurrent piece requests per peer.
 pub const PIECE_REQUESTS_PER_PEER_MAX: usize = 8;
 
 /// Maximum number of peers that are asked for the same piece at the same time.
 pub const PEERS_PER_PIECE_MAX: usize = 2;
 
-/// Timeout for requesting one piece. It allows for 10 KiB per second, which is the slowest usable
-/// connection.
+/// Timeout for requesting one piece. It is long enough for a connection of 10 KiB per second, the
+/// lowest usable speed.
 pub const PIECE_TIMEOUT: Duration = Duration::from_secs(120);
 
-/// Time that a peer of unknown speed is expected to need for a piece. If another peer has already
-/// taken twice as long, the piece is also requested from this one.
+/// Expected time for a peer of unknown speed to send a piece. If another peer has already
+/// taken twice as long, the piece is also requested from the peer of unknown speed.
 pub const SLOW_PIECE: Duration = Duration::from_secs(1);
-/// Lower limit on the expected time for a piece. It applies to very fast peers.
+/// Lower bound on a piece's expected transfer time. The bound matters only for very fast peers.
 pub const SLOW_PIECE_MIN: Duration = Duration::from_millis(50);
 /// Interval at which downloads are checked for slow pieces.
 pub const SLOW_CHECK_INTERVAL: Duration = Duration::from_millis(200);
@@ -134,10 +133,10 @@ pub const PIECE_BUSY_MAX: u32 = 60;
 /// Time for which a peer gets no new requests after a failure or a "busy" response.
 pub const RETRY_DELAY: Duration = Duration::from_secs(1);
 
-/// Time that a peer has to connect after a search has found it.
+/// Time allowed for a peer to connect after a search has found it.
 pub const SEARCH_GRACE: Duration = Duration::from_secs(5);
 
-/// Speed of a connection, in bytes per second, below which compression saves time.
+/// Connection speed, in bytes per second, below which compression saves time.
 pub const ZSTD_SPEED_MAX: u64 = 16 << 20;
 
 /// Time for which a rebuild request is remembered. An attester that is waiting for a result repeats
@@ -146,14 +145,14 @@ pub const REBUILD_REQUEST_LIFETIME: Duration = Duration::from_secs(900);
 /// Minimum time between two rebuild requests from one attester.
 pub const REBUILD_REQUEST_INTERVAL: Duration = Duration::from_secs(10);
 
-/// Maximum number of rebuild requests to remember from unknown keys. Each takes up to 9 KiB.
+/// Maximum number of remembered rebuild requests from unknown keys. Each uses at most 9 KiB.
 pub const UNKNOWN_REBUILD_REQUESTS_MAX: usize = 256;
 
 /// Rate limit for rebuild requests in gossip from one peer. It is high enough for a thousand
 /// attesters that repeat their requests every minute.
 pub const REBUILD_REQUEST_RATE: RateLimit = RateLimit { burst: 1024, per_second: 32 };
 
-/// Maximum number of actions that are looked up at the same time.
+/// Maximum number of concurrent action lookups.
 pub const LOOKUPS_MAX: usize = 64;
 
 // Checks the relations between the limits at compile time.
@@ -207,5 +206,5 @@ const _: () = {
 };
 
 /// Requests for proofs are queued while this many requests to the same peer are pending. Peers drop
-/// requests beyond their own limit, and every signed head needs one.
+/// requests beyond their own limit, and each signed head requires a separate request.
 pub const PROOF_REQUESTS_MAX: u32 = 4;

@@ -52,8 +52,8 @@ pub(super) struct Lookups {
     /// The peers that have been asked in each lookup.
     asked_peers: BTreeMap<LookupKey, BTreeSet<NodeId>>,
     /// The peer that answered the last lookup. The next lookup begins with a different peer, in
-    /// case this one lies about the sizes of the inputs. The sizes are part of the response, but
-    /// cannot be verified.
+    /// case this peer lied about the input sizes. The sizes are part of the response, but cannot be
+    /// verified.
     last_source: Option<NodeId>,
 }
 
@@ -79,7 +79,8 @@ impl Replicator {
     ) {
         let Some(asked_peers) = self.lookups.asked_peers.get_mut(&lookup) else { return };
         let last = self.lookups.last_source;
-        // Ask peers with strikes last because each of them may take the full timeout of 30 seconds.
+        // Peers that have strikes are asked last, because each of them may take the full timeout of
+        // 30 seconds.
         let remaining = self.links.iter().filter(|(node, _)| !asked_peers.contains(node));
         let next =
             remaining.min_by_key(|(node, link)| (link.strikes(now), last >= Some(**node), **node));

@@ -25,10 +25,10 @@ pub(super) struct Links {
     links: BTreeMap<NodeId, Link>,
     /// The time at which each ban ends.
     banned: BTreeMap<NodeId, Time>,
-    /// Bytes of evidence about unknown keys, by the address of the peers that sent them. These
-    /// limits outlive the connections, so a peer gains nothing by connecting again. Addresses that
-    /// have not used up anything are absent. `None` stands for all peers without an address, and
-    /// for further addresses when there are too many.
+    /// Bytes of evidence about unknown keys, keyed by the sender's address. These limits outlive
+    /// the connections, so a peer gains nothing by reconnecting. Addresses that have used none of
+    /// their quota are omitted. `None` stands for all peers without an address, and for any
+    /// additional addresses once the map is full.
     unknown_bytes: BTreeMap<Option<IpAddr>, TokenBucket>,
 }
 
@@ -38,25 +38,25 @@ pub(super) struct Link {
     address: Option<IpAddr>,
     /// The announced heads of followed feeds.
     pub(super) announced: BTreeMap<AttesterKey, AnnouncedHead>,
-    /// The announced lengths of feeds that are not followed, and that this node lacks entries of.
+    /// The announced lengths of unfollowed feeds for which this node is missing entries.
     pub(super) unknown: BTreeMap<AttesterKey, u64>,
-    /// The proofs against each followed key that this peer has last been asked for.
+    /// For each followed key, the proofs most recently requested from this peer.
     requested_proofs: BTreeMap<AttesterKey, ProofsDigest>,
-    /// The same for unknown keys. Cleared when full.
+    /// Like `requested_proofs`, but for unknown keys. Cleared when full.
     requested_unknown_proofs: BTreeMap<AttesterKey, ProofsDigest>,
     /// Keys whose proofs will be requested. The flag is `true` if the key is followed.
     pub(super) queued_proofs: BTreeSet<(bool, AttesterKey)>,
     /// Time of the next request for heads.
     pub(super) next_heads: Time,
-    /// Number of pages of heads that are still accepted before `next_heads`, including the page
-    /// that is already requested.
+    /// Number of pages of heads that will still be accepted before `next_heads`, including the page
+    /// already requested.
     pub(super) pages_left: u32,
-    /// Number of requests without a response.
+    /// Number of requests awaiting a response.
     pub(super) pending: u32,
     /// The archives that the peer has not been asked about yet.
     pub(super) unqueried: BTreeSet<NarHash>,
     pub(super) availability_pending: bool,
-    /// Number of consecutive busy responses to requests about archives.
+    /// Number of consecutive busy responses to availability requests.
     pub(super) busy_count: u32,
     /// Number of requested pieces that have not arrived yet.
     pub(super) pieces: usize,
@@ -133,7 +133,7 @@ impl Links {
         self.links.remove(&node);
     }
 
-    /// Returns the key in `unknown_bytes` to which evidence from a peer counts.
+    /// Returns the key in `unknown_bytes` to which a peer's evidence is charged.
     fn unknown_source(&self, node: &NodeId) -> Option<IpAddr> {
         let address = self.links.get(node)?.address;
         let has_place = self.unknown_bytes.len() < UNKNOWN_ADDRESSES_MAX
@@ -240,8 +240,8 @@ impl Link {
         self.strikes_since = if self.strikes == 0 { now } else { Time(now.0 - elapsed) };
     }
 
-    /// Removes one strike for a timeout after the peer has sent new entries, because a bad
-    /// connection is not misbehaviour.
+    /// Forgives one timeout strike. Called when the peer delivers new entries, which suggests a bad
+    /// connection rather than misbehaviour.
     pub(super) fn forgive_timeout(&mut self) {
         if self.timeouts > 0 {
             (self.timeouts, self.strikes) = (self.timeouts - 1, self.strikes.saturating_sub(1));
@@ -275,13 +275,14 @@ impl Link {
         requested.insert(head.attester, head.proofs) != Some(head.proofs)
     }
 
-    /// Forgets a failed request for the proofs against a followed key, so that it is repeated.
+    /// Forgets a failed request for the proofs against a followed key, so that the request is
+    /// retried.
     pub(super) fn forget_proofs(&mut self, attester: &AttesterKey) {
         self.requested_proofs.remove(attester);
     }
 
-    /// Adapts the announcements to a new set of followed attesters. The peer will be asked for all
-    /// heads again.
+    /// Updates the recorded announcements after the set of followed attesters has changed. The peer
+    /// will be asked for all heads again.
     pub(super) fn follow(&mut self, followed: &BTreeSet<AttesterKey>, now: Time) {
         self.announced.retain(|attester, _| followed.contains(attester));
         self.unknown.retain(|attester, _| !followed.contains(attester));
@@ -309,7 +310,7 @@ impl TokenBucket {
         self.available_at(now) >= thousandths(1)
     }
 
-    /// Returns `true` if the limit is the same as that of a new bucket.
+    /// Returns `true` if the bucket is full, and therefore equivalent to a new one.
     fn is_full(&self, now: Time) -> bool {
         self.available_at(now) == thousandths(self.limit.burst)
     }

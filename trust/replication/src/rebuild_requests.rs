@@ -1,6 +1,6 @@
 //! Rebuild requests from other attesters (SPEC §20).
 //!
-//! A rebuild request has no influence on any verdict. It only suggests work to rebuilders. For this
+//! A rebuild request never affects a verdict. It only suggests work to rebuilders. For this
 //! reason, only the latest request from each key is remembered, and only for a limited time. Each
 //! key has a rate limit, and the number of requests from unknown keys is also limited.
 
@@ -19,7 +19,7 @@ use super::{Effect, Misbehaviour, NodeId, Relay, Replicator, Time};
 /// All known rebuild requests.
 #[derive(Debug, Clone, Default)]
 pub(super) struct RebuildRequests {
-    /// The latest request from each key, and the time of its arrival.
+    /// The latest request from each key, and its arrival time.
     latest: BTreeMap<AttesterKey, (RebuildRequest, Time)>,
 }
 

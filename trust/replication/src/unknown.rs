@@ -1,5 +1,5 @@
-//! The storage that evidence about unknown keys takes up. These keys have no vote on the node, which
-//! only passes their feeds on.
+//! Storage accounting for evidence about unknown keys. These keys have no vote on the node, which
+//! only relays their feeds.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,11 +9,11 @@ use super::limits::{
     REMOVED_FEEDS_MAX, UNKNOWN_BYTES_MAX, UNKNOWN_FEED_BYTES_MAX, UNKNOWN_FEED_BYTES_MIN,
 };
 
-/// The bytes that evidence about unknown keys takes up.
+/// The space used by evidence about unknown keys, in bytes.
 #[derive(Debug, Clone, Default)]
 pub(super) struct UnknownFeeds {
     feeds: BTreeMap<AttesterKey, u64>,
-    /// The sum of `feeds`, in which each key counts with at least [`UNKNOWN_FEED_BYTES_MIN`].
+    /// The sum of `feeds`, in which each key counts as at least [`UNKNOWN_FEED_BYTES_MIN`].
     total: u64,
     /// Keys whose evidence was removed to make room. They are not requested again.
     removed: BTreeSet<AttesterKey>,
@@ -31,7 +31,7 @@ impl UnknownFeeds {
         self.removed.contains(attester)
     }
 
-    /// Returns the number of bytes that `new` bytes of evidence about a key cost.
+    /// Returns the quota cost of adding `new` bytes of evidence about a key.
     pub(super) fn cost(&self, attester: &AttesterKey, new: u64) -> u64 {
         match self.feeds.get(attester) {
             Some(known) => counted(known.saturating_add(new)) - counted(*known),
@@ -39,14 +39,14 @@ impl UnknownFeeds {
         }
     }
 
-    /// Counts evidence about a key.
+    /// Charges `new` bytes of evidence to a key.
     pub(super) fn count(&mut self, attester: AttesterKey, new: u64) {
         self.total += self.cost(&attester, new);
         *self.feeds.entry(attester).or_default() += new;
     }
 
-    /// Counts new evidence about a key. Returns the keys whose evidence must be removed to make room
-    /// for it. The largest feeds are removed first, because those of new attesters are short.
+    /// Charges new evidence to a key. Returns the keys whose evidence must be removed to make room.
+    /// The largest feeds are removed first. This protects new attesters, whose feeds are short.
     pub(super) fn add(&mut self, attester: AttesterKey, new: u64) -> Vec<AttesterKey> {
         self.count(attester, new);
         let mut removed = Vec::new();
@@ -63,7 +63,7 @@ impl UnknownFeeds {
         removed
     }
 
-    /// Stops counting a key, because it is followed now, or because its evidence was removed.
+    /// Stops counting a key, because it is now followed or because its evidence was removed.
     pub(super) fn forget(&mut self, attester: &AttesterKey) {
         self.total -= self.feeds.remove(attester).map_or(0, counted);
         self.removed.remove(attester);
@@ -79,7 +79,8 @@ impl UnknownFeeds {
         assert!(self.removed.len() <= REMOVED_FEEDS_MAX, "{} removed feeds", self.removed.len());
     }
 
-    /// Checks the sum. This takes too long for simulations, which call `check` after every input.
+    /// Checks that `total` matches `feeds`. This is too slow for simulations, which call `check`
+    /// after every input.
     #[cfg(test)]
     fn check_total(&self) {
         self.check();
@@ -89,7 +90,7 @@ impl UnknownFeeds {
     }
 }
 
-/// Returns the number with which the bytes of one key count.
+/// Returns the number of bytes charged for a key that uses `bytes`.
 fn counted(bytes: u64) -> u64 {
     bytes.max(UNKNOWN_FEED_BYTES_MIN)
 }
@@ -104,7 +105,7 @@ mod tests {
         AttesterKey::from_bytes(bytes)
     }
 
-    /// Long feeds make room for new ones, and are not requested again.
+    /// Long feeds are evicted to make room for new ones, and are not requested again.
     #[test]
     fn largest_feed_is_removed_first() {
         let mut feeds = UnknownFeeds::default();
@@ -122,7 +123,7 @@ mod tests {
         assert!(feeds.admits(&key(7)), "the key was followed in the meantime");
     }
 
-    /// Each key counts with a minimum, which limits the number of keys.
+    /// Each key is charged a minimum size, which limits the number of keys.
     #[test]
     fn number_of_keys_is_limited() {
         let mut feeds = UnknownFeeds::default();

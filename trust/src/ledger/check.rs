@@ -19,8 +19,7 @@ impl Voters {
             );
             assert!(*predecessors <= limits::SUCCESSIONS_MAX, "`{name}` has too many keys");
             let listed = self.ineligible.get(name);
-            // An expired voter is always listed as expired, no matter what the status of its keys
-            // is.
+            // An expired voter is always listed as expired, regardless of the status of its keys.
             if !matches!(listed, Some(Ineligible::Expired { .. })) {
                 assert_eq!(
                     listed.filter(|reason| reason.excludes_all()),
@@ -50,7 +49,7 @@ impl Voters {
 
 impl Claims {
     /// Panics if an invariant does not hold. The invariants hold for the result of
-    /// [`Voters::claims`], but not always for that of [`Claims::with_vote`].
+    /// [`Voters::claims`], but not always for the result of [`Claims::with_vote`].
     pub fn check(&self) {
         self.check_votes();
         self.check_excluded();
@@ -112,8 +111,8 @@ impl Claims {
 }
 
 impl Ineligible {
-    /// Returns `true` if no statement of the voter counts. If only its current key is invalidated,
-    /// statements by its earlier keys still count.
+    /// Returns `true` if none of the voter's statements count. If only its current key is
+    /// invalidated, statements by its earlier keys still count.
     fn excludes_all(&self) -> bool {
         !matches!(self, Self::Invalidated(_))
     }

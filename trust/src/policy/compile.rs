@@ -29,7 +29,7 @@ const OVERRIDE_FIELDS: [&str; 4] = ["package", "rule", "dissent", "executionProo
 const EXEMPTION_FIELDS: [&str; 4] = ["package", "rule", "until", "why"];
 const RULE_FIELDS: [&str; 3] = ["atLeast", "of", "distinct"];
 
-/// The group that [`Preset::Solo`] trusts, which contains the owner's other machines.
+/// The group trusted by [`Preset::Solo`]. It contains the owner's other machines.
 const MINE: &str = "mine";
 
 type Object = Map<String, Value>;
@@ -38,7 +38,7 @@ pub(super) struct Compiler<'a> {
     roster: &'a Roster,
     voters: VoterTable,
     now: u64,
-    /// The named rules of the policy, before compilation.
+    /// The policy's named rules, before compilation.
     rules: BTreeMap<&'a str, &'a Value>,
     /// Names of the rules that are being compiled, outermost first.
     replacing: Vec<&'a str>,
@@ -340,7 +340,7 @@ impl<'a> Compiler<'a> {
         Ok(Override { package: package(object, at)?, terms: self.terms(object, at, Some(base))? })
     }
 
-    /// Compiles an exemption. Returns `None` if the exemption has ended.
+    /// Compiles an exemption. Returns `None` if the exemption has expired.
     fn exemption(&mut self, value: &'a Value, at: &str) -> Result<Option<Exemption>, PolicyError> {
         let object = object(value, at, "an object")?;
         fields(object, at, &EXEMPTION_FIELDS)?;
@@ -427,7 +427,7 @@ impl<'a> Compiler<'a> {
         Ok(Terms { rule, dissent, execution_proof, preset: Some(preset) })
     }
 
-    /// Adds notes about a rule for the owner of the policy.
+    /// Adds notes about a rule for the policy's owner.
     fn add_notes(&mut self, rule: &Rule, at: &str) {
         if !self.met_by(rule, |_, expired| !expired) {
             let expired = rule.voters().into_iter().filter(|voter| self.voters[*voter].expired);
@@ -438,8 +438,8 @@ impl<'a> Compiler<'a> {
         }
     }
 
-    /// Returns `true` if the rule is satisfied when all selected voters agree. The arguments of
-    /// `select` are the name of a voter, and `true` if the voter has expired.
+    /// Returns `true` if the rule is satisfied when all selected voters agree. `select` receives a
+    /// voter's name and a flag that is `true` if the voter has expired.
     fn met_by(&self, rule: &Rule, select: impl Fn(&str, bool) -> bool) -> bool {
         rule.met(&self.voters, &|voter| {
             select(voter.name().as_str(), self.voters[voter].expired)
@@ -451,8 +451,7 @@ impl<'a> Compiler<'a> {
         rule.leaves().any(|voter| self.voters[voter].expired)
     }
 
-    /// Compiles a rule and replaces every name in it. `depth` is the number of rules that contain
-    /// this one.
+    /// Compiles a rule and expands every name in it. `depth` is the number of enclosing rules.
     fn rule(&mut self, value: &'a Value, at: &str, depth: usize) -> Result<Rule, PolicyError> {
         if depth >= limits::RULE_DEPTH_MAX {
             return fail(at, PolicyFault::TooDeep);

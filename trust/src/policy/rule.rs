@@ -25,12 +25,12 @@ pub struct Voter {
 }
 
 impl Voter {
-    /// Returns the name of the voter.
+    /// Returns the voter's name.
     pub fn name(&self) -> &Name {
         &self.name
     }
 
-    /// Returns the position of the voter among all voters, in alphabetical order.
+    /// Returns the voter's position among all voters, in alphabetical order.
     pub(crate) fn position(&self) -> usize {
         self.position
     }
@@ -102,13 +102,13 @@ impl fmt::Display for Attribute {
     }
 }
 
-/// The agreement of a voter with one side.
+/// A voter's agreement with one side.
 #[derive(Clone, Copy)]
 pub(crate) enum Agreement<'a> {
     /// The voter has executed the action on this platform.
     OnPlatform(&'a Platform),
-    /// The voter might still agree. Its platform is assumed to differ from those of all other
-    /// voters.
+    /// The voter might still agree. Its platform is assumed to differ from every other voter's
+    /// platform.
     OnAnyPlatform,
 }
 
@@ -116,13 +116,13 @@ pub(crate) enum Agreement<'a> {
 pub(crate) struct Tally {
     /// Number of elements that are satisfied.
     pub(crate) have: usize,
-    /// For each attribute in which agreeing voters must differ, the number of different values that
-    /// they have.
+    /// For each attribute in which agreeing voters must differ, the number of distinct values among
+    /// those voters.
     pub(crate) distinct: Vec<(Attribute, usize)>,
 }
 
 impl Rule {
-    /// Returns `true` if the rule is satisfied. `agrees` returns the agreement of a voter, or
+    /// Returns `true` if the rule is satisfied. `agrees` returns a voter's agreement, or
     /// `None` if the voter does not agree. A satisfied rule stays satisfied when another voter
     /// agrees.
     pub(crate) fn met<'a>(
@@ -144,8 +144,7 @@ impl Rule {
         self.leaves().collect()
     }
 
-    /// Returns the voters that the rule names. A voter that is named several times is also returned
-    /// several times.
+    /// Returns the voters that the rule names. A voter is returned once per occurrence.
     pub(crate) fn leaves(&self) -> impl Iterator<Item = &Voter> {
         let mut stack = vec![std::slice::from_ref(self).iter()];
         std::iter::from_fn(move || {

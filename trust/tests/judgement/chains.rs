@@ -1,4 +1,4 @@
-//! Keys with successors, and names with the same successor.
+//! Tests of keys with successors, and of names with the same successor.
 
 use serde_json::json;
 use trust::{key_status::KeyStatuses, ledger::Ineligible, limits};
@@ -116,8 +116,8 @@ fn names_with_same_successor_have_one_vote() {
     assert_eq!(case.voters().ineligible()[&name("b")], Ineligible::SameAs { other: name("a") });
 }
 
-/// If several names have the same last key, the name with the shortest chain of keys votes. This
-/// machine always votes as `self`.
+/// If several names have the same last key, the name with the shortest key chain gets the vote.
+/// This machine always votes as `self`.
 #[test]
 fn name_with_shortest_chain_votes() {
     let (mut a, mut middle) = (Feed::new("a"), Feed::new("m"));
@@ -172,7 +172,7 @@ fn order_of_evidence_does_not_matter() {
     assert_eq!(expected.iter().count(), 1);
 }
 
-/// Only a retraction sets `has_retracted`, not other evidence about the key.
+/// Only a retraction sets `has_retracted`. Other evidence about the key does not.
 #[test]
 fn only_retraction_sets_has_retracted() {
     let mut a = Feed::new("a");

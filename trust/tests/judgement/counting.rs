@@ -1,4 +1,5 @@
-//! Tests for counting errors that were found in other systems. The comments describe these errors.
+//! Regression tests for vote-counting bugs found in other systems. The comments describe the
+//! original bugs.
 
 use protocol::{
     key::{Context, Signature, SignatureError},
@@ -11,8 +12,8 @@ use crate::support::{Case, Feed, check, equivocation, key, name, roster, signing
 
 const FIVE: &str = "a, b, c, d, e";
 
-/// Guards against a bug seen in another system, where three votes of 33 percent each added up to
-/// only 99 percent. Unanimity was never reached.
+/// Guards against a bug seen in another system, where three votes, each worth 33 percent, added up
+/// to only 99 percent. Unanimity was never reached.
 #[test]
 fn unanimity_is_not_rounded_to_99_percent() {
     let all = |n| json!({ "rule": { "atLeast": n, "of": ["a", "b", "c"] } });
@@ -32,7 +33,7 @@ fn unanimity_is_not_rounded_to_99_percent() {
 }
 
 /// Guards against a bug seen in another system, where the threshold was a percentage of the voters
-/// that had answered. A single answer was 100 percent.
+/// that had answered. A single answer counted as 100 percent.
 #[test]
 fn threshold_counts_voters_that_have_not_voted() {
     check(FIVE, json!("majority"), "a:1", "pending");
@@ -175,7 +176,7 @@ fn replayed_statements_have_no_effect() {
     assert_eq!(case.outcome(), "untrusted");
 }
 
-/// Only the statements before the first revoked entry count.
+/// A statement counts only if it precedes the first revoked entry.
 #[test]
 fn stale_statements_of_a_revoked_key_do_not_count() {
     let mut feed = Feed::new("a");
@@ -219,7 +220,7 @@ fn failures_are_shown_but_are_not_votes() {
     let case = Case::signed("a, b", json!("one"), &statements);
     assert_eq!(case.outcome(), "untrusted");
     assert!(case.reasons()["a"].contains(r#"{"failed":{"step":1,"kind":"trap"}}"#));
-    // Failures are not dissent from outputs, either.
+    // Failures do not count as dissent, either.
     let built = Feed::new("c").built(1, '1');
     let case = Case::signed("a, b, c", json!("one"), statements.iter().chain([&built]));
     assert_eq!(case.outcome(), "accepted 1");

@@ -1,4 +1,4 @@
-//! Disagreements (SPEC §21).
+//! Tests of disagreement detection (SPEC §21).
 
 use std::collections::BTreeMap;
 
@@ -215,8 +215,8 @@ fn own_execution_confirms_or_refutes_claims() {
         outcomes(&[("alice", Undecided), ("bob", Undecided), ("carol", Undecided)])
     );
     assert_eq!(compare("self:1 alice:1-", Some('1')), outcomes(&[("alice", Copied)]));
-    // A correct proof does not help a voter that claims different outputs. Of several claims, the
-    // worst one counts.
+    // A correct proof does not help a voter that claims different outputs. If there are several
+    // claims, the worst one counts.
     assert_eq!(compare("self:1 alice:2 alice:1+", Some('1')), outcomes(&[("alice", Refuted)]));
     assert_eq!(compare("self:1 alice:1- alice:2", Some('1')), outcomes(&[("alice", Refuted)]));
     assert_eq!(compare("self:1 alice:!", Some('1')), outcomes(&[("alice", Refuted)]));
@@ -246,7 +246,7 @@ fn claim_status_depends_on_other_claims() {
     };
     for (says, expected) in [
         ("alice:1", vec![("alice", Alone)]),
-        // Claims of unknown keys are neither agreement nor dissent.
+        // Claims by unknown keys count as neither agreement nor dissent.
         ("alice:1 dave:1", vec![("alice", Alone)]),
         ("alice:1 dave:2", vec![("alice", Alone)]),
         ("alice:1 bob:1", vec![("alice", Agreed), ("bob", Agreed)]),

@@ -20,7 +20,7 @@ struct Attester {
     expired: bool,
 }
 
-/// The claim of a voter: the outputs (represented by a digit), the architecture and the engine.
+/// A voter's claim: the outputs (represented by a digit), the architecture and the engine.
 type Claim = (char, &'static str, &'static str);
 
 /// A test case in the form that the naive implementation uses.
@@ -279,8 +279,8 @@ impl World {
 proptest! {
     #![proptest_config(cases(10_000))]
 
-    /// SPEC §14, §15: both implementations agree. The order of claims, duplicates, and claims of
-    /// unknown keys do not matter.
+    /// SPEC §14, §15: both implementations agree. Claim order, duplicates, and claims by unknown
+    /// keys do not matter.
     #[test]
     fn judge_agrees_with_oracle(world in worlds(), order in any::<u64>()) {
         let mut case = world.case();
@@ -331,8 +331,8 @@ proptest! {
 proptest! {
     #![proptest_config(cases(2_000))]
 
-    /// Accepted outputs stay accepted when another voter agrees. If one of the agreeing votes is
-    /// removed, no different outputs become accepted.
+    /// Accepted outputs stay accepted when another voter agrees. Removing an agreeing vote never
+    /// causes different outputs to be accepted.
     #[test]
     fn another_agreeing_vote_keeps_outcome(world in worlds(), voter in prop::sample::select(NAMES.to_vec())) {
         if !world.compiles() || !world.attesters.contains_key(voter) {
@@ -352,8 +352,8 @@ proptest! {
         }
     }
 
-    /// Missing voters are named by the rule and have no claim. Once outputs are accepted, no voters
-    /// are listed as missing.
+    /// Checks that every voter listed as missing is named by the rule and has no claim. Once
+    /// outputs are accepted, no voters are listed as missing.
     #[test]
     fn missing_voters_are_named_and_have_no_vote(world in worlds()) {
         if !world.compiles() {
@@ -369,8 +369,8 @@ proptest! {
     }
 }
 
-/// Most random cases have a valid policy, and all outcomes occur. Otherwise the properties above
-/// would prove little.
+/// Checks that most random cases have a valid policy, and that every outcome is covered. Otherwise
+/// the properties above would prove little.
 #[test]
 fn random_cases_have_all_outcomes() {
     use proptest::{strategy::ValueTree, test_runner::TestRunner};

@@ -162,7 +162,7 @@ fn votes_count_with_required_proof_only() {
         assert_eq!(copied.outcome(), "untrusted", "{policy}");
         assert!(copied.reasons()["alice"].contains(r#""wrongProof""#));
     }
-    // A voter is known after one verified proof, unless another one was wrong.
+    // A voter is known after one verified proof, unless another of its proofs was wrong.
     let judge_after_checks = |proofs: &[ExecutionProof]| {
         let mut checked = CheckedProofs::default();
         for proof in proofs {
@@ -283,7 +283,8 @@ fn package_uses_first_matching_override_and_exemption() {
 proptest! {
     #![proptest_config(cases(1_000))]
 
-    /// `who-can-fool-me` and `policy show` examine all parts, so none may be missing.
+    /// `who-can-fool-me` and `policy show` examine every part of a policy, so the list of parts
+    /// must be complete.
     #[test]
     fn parts_include_the_policy_of_each_package(
         overrides in prop::collection::vec(("[ab*?]{1,3}", 0..3usize), 0..4),
@@ -324,8 +325,8 @@ fn exemption_includes_its_last_day() {
     }
 }
 
-/// Each note appears once, whether or not the rule is a preset. An exemption that has ended gets
-/// only a note that says so.
+/// Each note appears once, whether or not the rule is a preset. The only note for an expired
+/// exemption is the one that reports its expiry.
 #[test]
 fn exemptions_are_noted_once() {
     let noted = |people: &str, rule: &str, until: &str| {
@@ -459,7 +460,7 @@ fn invalid_rules_are_refused() {
         at_least(json!(1), json!(["alice", "strict"])),
         "policy.rule.of[1]: `strict` is a preset and cannot be part of a rule",
     );
-    // One voter is in two elements.
+    // One voter appears in two elements.
     let twice =
         "and would be counted twice; use `atLeast: 'all'` to require each element separately";
     refused(
@@ -472,7 +473,7 @@ fn invalid_rules_are_refused() {
     );
     compile(ATTESTERS, at_least(json!("all"), json!(["friends", "colleagues"]))).unwrap();
     compile(ATTESTERS, at_least(json!(1), json!(["friends", "colleagues"]))).unwrap();
-    // The voters cannot have enough different values.
+    // The rule requires more distinct values than its voters can provide.
     let distinct = |need: Value, of: Value, distinct: Value| {
         rule(json!({ "atLeast": need, "of": of, "distinct": distinct }))
     };
@@ -592,13 +593,13 @@ fn invalid_overrides_and_exemptions_are_refused() {
         exemption("rule", json!({ "atLeast": 9, "of": "friends" })),
         "policy.exemptions[0].rule.atLeast: at least 9 of 2 can never be met",
     );
-    // An exemption that has ended must still be valid.
+    // An expired exemption is still validated.
     let mut over = exemption("rule", json!("nobody"));
     over["exemptions"][0]["until"] = json!("2020-01-01");
     refused(over, "policy.exemptions[0].rule: unknown attester, group or rule `nobody`");
 }
 
-/// A deeply nested policy is refused before it takes much time or memory.
+/// A deeply nested policy is rejected before it consumes much time or memory.
 #[test]
 fn too_many_nested_rules_are_refused() {
     let mut deep = json!("bob");
@@ -623,7 +624,7 @@ fn too_many_nested_rules_are_refused() {
     assert!(
         compile(ATTESTERS, doubled(8)).unwrap_err().ends_with("rules are nested deeper than 16")
     );
-    // Each rule is another name for the previous one.
+    // Each rule is an alias for the previous one.
     let chain = |n: usize| {
         let mut rules = serde_json::Map::new();
         rules.insert("r0".into(), json!("bob"));
@@ -640,7 +641,7 @@ fn too_many_nested_rules_are_refused() {
     assert_eq!(1 + 21_845 * 3, limits::RULE_NODES_MAX);
     groups(21_845).unwrap();
     assert!(groups(21_846).unwrap_err().contains("more than 65536 rules"));
-    // A preset counts as the rules that it consists of. With 101 voters, `strict` counts as 307.
+    // A preset counts as the rules that it expands to. With 101 voters, `strict` counts as 307.
     let people: Vec<_> = (0..100).map(|n| format!("p{n}")).collect();
     let people = roster(&people.join(","));
     let strict = |n: usize| {
@@ -658,7 +659,7 @@ fn too_many_nested_rules_are_refused() {
     );
 }
 
-/// The JSON output of verdicts.
+/// Checks the JSON representation of verdicts.
 #[test]
 fn verdict_as_json_has_reasons() {
     let policy = json!({
@@ -718,7 +719,7 @@ fn rule_status_has_each_voter() {
     assert_eq!(value["reasoning"]["missing"], json!(["d"]));
 }
 
-/// The side with the most votes comes first, no matter what its hash is.
+/// The side with the most votes comes first, regardless of its hash.
 #[test]
 fn side_with_most_votes_comes_first() {
     let sides = |says: &str| {
@@ -760,7 +761,7 @@ fn votes_of_ineligible_voters_are_ignored() {
     assert_eq!(outcome_text(&judge(&claims.with_vote(&name("a"), None), &view)), "untrusted");
 }
 
-/// Verdicts as one line of text.
+/// Checks the one-line text representation of verdicts.
 #[test]
 fn verdict_is_formatted_as_one_line() {
     let line = |policy: Value, says: &str| Case::new("a, b, c", policy, says).judge().to_string();
@@ -806,7 +807,7 @@ fn verdict_is_formatted_as_one_line() {
     assert!(verdict.ends_with("no vote yet from p0, p1, p2, p3, p4, p5, p6, p7"), "{verdict}");
 }
 
-/// The data that `assize policy show` displays.
+/// Checks the data that `assize policy show` displays.
 #[test]
 fn compiled_rule_has_names_and_elements() {
     use trust::policy::{Attribute, Rule, VoterPool};

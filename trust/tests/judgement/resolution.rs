@@ -1,4 +1,4 @@
-//! Resolution of whole graphs, using only hashes.
+//! Tests of resolving whole graphs using only hashes.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -139,7 +139,7 @@ impl Graph {
     }
 
     /// Adds claims by `who` about the whole graph. Each word in `lies`, such as `name=lie`, makes
-    /// one of them wrong.
+    /// one of the claims wrong.
     fn claim_all(&mut self, who: &str, lies: &str) {
         for (_, action, outputs) in self.execute(lies) {
             let said =
@@ -156,7 +156,7 @@ impl Graph {
         (action, outputs)
     }
 
-    /// Executes all actions. Inputs come first.
+    /// Executes all actions in dependency order.
     fn execute(&self, lies: &str) -> Vec<(String, ActionId, Outputs)> {
         let mut done: BTreeMap<DerivationId, Outputs> = BTreeMap::new();
         let mut all = Vec::new();
@@ -216,7 +216,7 @@ fn two_of_three() -> Value {
     json!({ "rule": { "atLeast": 2, "of": ["a", "b", "c"] } })
 }
 
-/// Only the archives of the root are downloaded, not those that it was built from.
+/// Only the root's archives are downloaded, not the archives from which the root was built.
 #[test]
 fn only_the_root_is_downloaded() {
     let mut graph = Graph::new("src!, clang:src, lib:clang, app:clang lib, other:lib");
@@ -325,7 +325,7 @@ fn own_execution_overrides_votes() {
     };
     assert_eq!(dissent(lib), ["a", "b"]);
     assert_eq!(dissent(resolution.nodes.last().unwrap()), [""; 0]);
-    // An execution without all outputs of the action is ignored.
+    // An execution that lacks any of the action's outputs is ignored.
     let (action, _) = graph.correct_execution("lib");
     graph.executions.get_mut(&action).unwrap().outputs.pop_first();
     assert_eq!(
@@ -334,7 +334,7 @@ fn own_execution_overrides_votes() {
     );
 }
 
-/// Claims whose output names differ from those of the action are ignored.
+/// Claims whose output names differ from the action's are ignored.
 #[test]
 fn claims_with_other_output_names_are_ignored() {
     let mut graph = Graph::new("lib, app:lib");
@@ -426,8 +426,8 @@ fn long_chain_is_resolved() {
 proptest! {
     #![proptest_config(cases(300))]
 
-    /// Liars below the threshold never get wrong outputs accepted, wherever they lie. Enough honest
-    /// voters get all outputs accepted.
+    /// Wrong outputs are never accepted if there are too few liars to reach the threshold,
+    /// whichever actions they lie about. With enough honest voters, all outputs are accepted.
     #[test]
     fn liars_below_threshold_have_no_effect(
         edges in prop::collection::vec(prop::collection::btree_set(0..8usize, 0..3), 2..8),

@@ -41,14 +41,14 @@ pub(crate) fn name(text: &str) -> Name {
     Name::new(text).unwrap()
 }
 
-/// Returns the signing key of an attester, which need not be in a roster.
+/// Returns an attester's signing key. The attester need not be in a roster.
 pub(crate) fn signing_key(attester: &str) -> SigningKey {
     let mut seed = [0; 32];
     seed[..attester.len()].copy_from_slice(attester.as_bytes());
     SigningKey::from_bytes(&seed)
 }
 
-/// Returns the public key of an attester. It is computed only once because the oracle needs it a
+/// Returns an attester's public key. The key is cached because the oracle needs it a
 /// million times.
 pub(crate) fn key(attester: &str) -> AttesterKey {
     static KEYS: Mutex<BTreeMap<String, AttesterKey>> = Mutex::new(BTreeMap::new());
@@ -71,7 +71,7 @@ pub(crate) fn digit(outputs: &Outputs) -> char {
     outputs[&Name::out()].nar.as_bytes()[0] as char
 }
 
-/// Parses `arch/os/engine`. Missing parts have default values.
+/// Parses `arch/os/engine`. Omitted parts take default values.
 pub(crate) fn platform(text: &str) -> Platform {
     let mut parts = text.split('/').filter(|part| !part.is_empty());
     let mut next = |default| name(parts.next().unwrap_or(default));
@@ -116,7 +116,7 @@ pub(crate) fn claims(text: &str) -> Vec<ActionClaim> {
     text.split_whitespace().map(claim).collect()
 }
 
-/// The feed of an attester, with the key that signs its statements.
+/// An attester's feed, with the key that signs its statements.
 pub(crate) struct Feed {
     key: SigningKey,
     head: Head,

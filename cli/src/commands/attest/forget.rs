@@ -1,4 +1,4 @@
-//! `assize attest forget`: removes the statements of an attester from the store.
+//! `assize attest forget`: removes an attester's statements from the store.
 
 use node::judgement::TrustState;
 use protocol::key::{AttesterKey, KeyError};
@@ -13,7 +13,7 @@ use crate::{
 
 /// Remove the statements of an attester that is no longer in your roster
 ///
-/// This frees the disk space that they take up. Other nodes keep their copies.
+/// This frees the disk space that the statements take up. Other nodes keep their copies.
 #[derive(clap::Args, Debug)]
 #[command(after_help = examples!("assize attest forget key:qe4xodvipulv6vvdkrtmgtd6ztfy3curwtxdpis56yhvxd6jwokmowzy"))]
 pub(crate) struct Forget {

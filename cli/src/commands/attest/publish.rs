@@ -12,14 +12,14 @@ use crate::{
 
 /// Sign shared builds that have not been signed yet
 ///
-/// Also signs the current time with the head of the feed, so that others know that their copy is
-/// up to date. A running node does this every hour.
+/// Also signs the feed's head together with the current time, so that other nodes know their copy
+/// is up to date. A running node does this every hour.
 #[derive(clap::Args, Debug)]
 #[command(after_help = examples!("assize attest publish"))]
 pub(crate) struct Publish {
     /// Declare that this store has everything that its key has signed, without asking any peer
     ///
-    /// If that is not true, the key signs contradicting statements and loses all its votes.
+    /// If that is not true, the key will sign contradictory statements and lose all its votes.
     #[arg(long)]
     force: bool,
     /// Also sign results that you have retracted

@@ -19,7 +19,8 @@ use crate::{
 ///
 /// Also executes everything that the action was built from, down to its sources, and signs these
 /// results, too. Actions and sources that are missing from the store are downloaded from connected
-/// nodes. Lists the sources. Check them, because a rebuild does not show that a source is harmless.
+/// nodes. Review the sources that the command lists, because a rebuild does not prove that a source
+/// is harmless.
 ///
 /// Exits with code 11 if others have signed a different result, and with code 100 if the action
 /// fails. In both cases, the result is still signed.
@@ -70,7 +71,7 @@ impl Rebuild {
         Ok(code)
     }
 
-    /// Rebuilds an action with everything that it was built from. Returns the sources, too.
+    /// Rebuilds an action and everything it was built from. Also returns the sources.
     async fn rebuild(
         &self,
         context: &Context,

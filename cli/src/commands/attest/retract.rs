@@ -1,4 +1,4 @@
-//! `assize attest retract`: retracts statements of this machine.
+//! `assize attest retract`: retracts statements that this machine has signed.
 
 use node::attest;
 use protocol::statement::Body;
@@ -17,7 +17,7 @@ use crate::{
 pub(crate) struct Retract {
     /// Entry to retract
     first: u64,
-    /// Last entry to retract, if you retract a range
+    /// Last entry, when retracting a range
     last: Option<u64>,
 }
 

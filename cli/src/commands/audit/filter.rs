@@ -1,4 +1,4 @@
-//! Selects disagreements.
+//! Filters for the list of disagreements.
 
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -130,9 +130,9 @@ impl Filter {
     }
 }
 
-/// Returns all actions that attesters could disagree about: those with conflicting claims, and all
-/// that were executed on this machine, because an execution can refute a claim or expose a copied
-/// result.
+/// Returns all actions that attesters could disagree about: those with conflicting claims, and
+/// those executed on this machine. The latter are included because a local execution can refute a
+/// claim or expose a copied result.
 fn suspects(store: &Store) -> Result<BTreeSet<ActionId>, CliError> {
     let mut suspects: BTreeSet<_> = store.disputed_actions()?.into_iter().collect();
     for built in store.realisations()? {

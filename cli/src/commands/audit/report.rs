@@ -56,7 +56,7 @@ impl Report {
 const CHECK_COMMAND: &str =
     "sed -n 's/^evidence //p' report.html | base64 -d | assize attest verify -";
 
-/// Number of bytes of evidence in one line. It is a multiple of three, so that no line is padded.
+/// Number of evidence bytes per line. It is a multiple of three, so that no line is padded.
 const LINE_BYTES: usize = 57;
 
 /// Describes each equivocation with its two statements.

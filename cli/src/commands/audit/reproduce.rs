@@ -152,7 +152,7 @@ fn execute(
     }
 }
 
-/// Returns the voters that are not among `counted`, each with the reason.
+/// Returns the voters that are not in `counted`, and the reason why each was excluded.
 fn not_counted(dispute: &Dispute, counted: &BTreeMap<Name, Support>) -> BTreeMap<Name, String> {
     let invalid = dispute.claimants().filter_map(|(claimant, _)| {
         Some((claimant.voter.clone()?, describe_invalidation(claimant.invalidated_by?)))
@@ -160,7 +160,7 @@ fn not_counted(dispute: &Dispute, counted: &BTreeMap<Name, Support>) -> BTreeMap
     invalid.filter(|(name, _)| !counted.contains_key(name) && name.as_str() != SELF).collect()
 }
 
-/// The result on this machine, and its comparison with the claims and traces of others.
+/// The local result, and how it compares with other attesters' claims and traces.
 struct Reproduced<'t> {
     /// `None` if the results differ between executions.
     result: Option<ActionResult>,
@@ -250,7 +250,7 @@ impl Tracer<'_> {
         traced.map_err(|e| rebuild_error(self.action, &e))
     }
 
-    /// Compares `own`, the trace of this machine, with a trace from another machine. Executes the
+    /// Compares `own`, the local trace, with a trace from another machine. Executes the
     /// action again to get the arguments of the first call that differs.
     fn compare<'p>(
         &self,

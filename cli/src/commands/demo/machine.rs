@@ -52,7 +52,7 @@ impl Machine {
         self.node = Some(node);
         let (to, listening) = mpsc::sync_channel(1);
         std::thread::spawn(move || {
-            // Read the whole log, or the node would block when the pipe is full. Only the first
+            // Keep reading the log, so that the node does not block on a full pipe. Only the first
             // address is used.
             let lines = lines.into_iter().flatten().map_while(Result::ok);
             lines
@@ -172,7 +172,7 @@ impl Drop for Machine {
     }
 }
 
-/// Returns the address in a log line, if the line reports where the node listens.
+/// Extracts the node's listening address from a log line, if present.
 fn listening_address(line: &str) -> Option<String> {
     let line: Value = serde_json::from_str(line).ok()?;
     let address = line["data"]["address"].as_str().filter(|_| line["data"]["event"] == "listening");

@@ -1,4 +1,4 @@
-//! The pages `/attesters` and `/attesters/NAME`: the records of the attesters in the roster.
+//! The `/attesters` and `/attesters/NAME` pages: the track records of the attesters in the roster.
 
 use std::collections::BTreeMap;
 
@@ -75,7 +75,7 @@ pub(in crate::dashboard) fn list(survey: &Survey) -> Markup {
     }
 }
 
-/// Renders the page of one attester.
+/// Renders the page for one attester.
 pub(in crate::dashboard) fn show(
     survey: &Survey,
     name: &str,

@@ -1,4 +1,4 @@
-//! The page `/builds`: the activity of this node's rebuilder.
+//! The `/builds` page: the activity of this node's rebuilder.
 
 use maud::{Markup, html};
 use node::{attest, running::Running};

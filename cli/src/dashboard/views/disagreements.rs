@@ -1,4 +1,4 @@
-//! The pages `/disagreements` and `/disagreements/act:…`: actions with conflicting results, and the
+//! The `/disagreements` and `/disagreements/act:…` pages: actions with conflicting results, and the
 //! differences between their outputs.
 
 use maud::{Markup, html};
@@ -28,7 +28,7 @@ use crate::{
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(in crate::dashboard) struct Wanted {
-    /// Show only disagreements that involve this attester. Empty for all.
+    /// Show only disagreements that involve this attester. If empty, all are shown.
     attester: String,
     part: usize,
 }
@@ -90,7 +90,7 @@ pub(in crate::dashboard) fn list(survey: &Survey, wanted: &Wanted) -> Markup {
     }
 }
 
-/// Renders the page of one disagreement.
+/// Renders the page for one disagreement.
 pub(in crate::dashboard) fn show(
     survey: &Survey,
     store: &Store,

@@ -1,4 +1,4 @@
-//! The pages `/` and `/peers`: the status of this node.
+//! The `/` and `/peers` pages: the status of this node.
 
 use std::{collections::BTreeMap, path::Path};
 
@@ -142,7 +142,7 @@ fn health(
 /// Maximum number of voters whose missing votes are listed.
 const VOTERS_SHOWN_MAX: usize = 5;
 
-/// Describes the voters that most pending packages wait for.
+/// Describes the voters that are holding up the largest number of pending packages.
 fn missing_votes(survey: &Survey) -> impl Iterator<Item = String> {
     let mut voters: Vec<_> = survey.missing_votes.iter().collect();
     voters.sort_by_key(|(_, count)| std::cmp::Reverse(**count));

@@ -1,4 +1,4 @@
-//! The pages `/packages` and `/packages/act:…`: the known actions and the reasons for their
+//! The `/packages` and `/packages/act:…` pages: the known actions and the reasons for their
 //! verdicts.
 
 use std::{
@@ -30,9 +30,9 @@ const LOG_BYTES_MAX: u64 = 64 << 10;
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(in crate::dashboard) struct Wanted {
-    /// Part of a package name, or the beginning of an action's id.
+    /// Part of a package name, or a prefix of an action id.
     q: String,
-    /// The verdict to show. Empty for all.
+    /// The verdict to show. If empty, all are shown.
     outcome: String,
     part: usize,
 }
@@ -80,7 +80,7 @@ pub(in crate::dashboard) fn list(survey: &Survey, wanted: &Wanted) -> Markup {
     }
 }
 
-/// Renders the page of one package.
+/// Renders the page for one package.
 pub(in crate::dashboard) fn show(
     survey: &Survey,
     store: &Store,

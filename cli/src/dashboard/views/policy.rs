@@ -1,4 +1,4 @@
-//! The page `/policy`: the current policy, and the effect of another one.
+//! The `/policy` page: the current policy, and the effect of switching to another.
 
 use std::{
     sync::Arc,

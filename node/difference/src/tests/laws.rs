@@ -124,8 +124,8 @@ fn tree() -> impl Strategy<Value = Tree> {
 }
 
 proptest! {
-    /// Equal archives have no difference. Different archives always have one, and its text is safe
-    /// to print.
+    /// Checks that a difference is reported if and only if the archives differ, and that the report
+    /// is safe to print.
     #[test]
     fn only_equal_archives_have_no_difference(left in tree(), right in tree()) {
         prop_assert!(difference(&left, &left).is_empty());

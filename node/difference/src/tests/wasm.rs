@@ -1,4 +1,4 @@
-//! Tests of differences between modules, as they are shown to the user.
+//! Tests for how differences between modules are shown to the user.
 
 use super::*;
 

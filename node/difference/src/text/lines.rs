@@ -97,11 +97,12 @@ fn anchors(left: &[&str], right: &[&str]) -> Vec<(usize, usize)> {
     ascending(&once.map(|seen| (seen.left, seen.right)).collect::<Vec<_>>())
 }
 
-/// Returns the longest subsequence in which the right positions are ascending, too. The left
-/// positions of `pairs` must already be ascending.
+/// Returns the longest subsequence in which the right-hand positions are also ascending. The
+/// left-hand positions of `pairs` must already be ascending.
 fn ascending(pairs: &[(usize, usize)]) -> Vec<(usize, usize)> {
-    // `ends` has an element for each length: the index of the pair with the smallest right position
-    // that can end a subsequence of that length. `before` contains the predecessor of each pair.
+    // `ends` has an element for each length: the index of the pair with the smallest right-hand
+    // position that can end a subsequence of that length. `before` contains the predecessor of each
+    // pair.
     let mut ends: Vec<usize> = Vec::new();
     let mut before: Vec<Option<usize>> = Vec::with_capacity(pairs.len());
     for (n, (_, right)) in pairs.iter().enumerate() {
@@ -143,7 +144,8 @@ mod tests {
     }
 
     proptest! {
-        /// Unchanged lines are the same on both sides. Changes are in order and never adjacent.
+        /// Checks that unchanged lines match on both sides, and that changes are in order and never
+        /// adjacent.
         #[test]
         fn changes_cover_all_differences(left in lines(), right in lines()) {
             let changes = changes(&left, &right);

@@ -17,7 +17,7 @@ use super::{Detail, Sides, bytes, instruction, limits, matching::Matching, modul
 pub struct Code {
     /// Lengths of the functions, in bytes.
     pub lengths: Sides<u64>,
-    /// Number of equal instructions at the beginning, including declarations of locals.
+    /// Number of leading instructions that match, including local variable declarations.
     pub common: u64,
     /// Number of common instructions at the beginning of each window.
     pub shown: u64,
@@ -74,7 +74,7 @@ pub(super) fn compare(
     details
 }
 
-/// Returns the number of equal instructions at the beginning, or `None` if all instructions are
+/// Returns the number of leading instructions that match, or `None` if all instructions are
 /// equal.
 fn count_common(
     left: &FunctionBody<'_>,
@@ -135,7 +135,7 @@ impl Step<'_> {
 /// The steps of a function's body, in order.
 struct Steps<'a> {
     locals: BinaryReader<'a>,
-    /// Number of declarations of locals that have not been read yet.
+    /// Number of local variable declarations that have not been read yet.
     declarations_left: u32,
     operators: OperatorsReader<'a>,
 }

@@ -22,14 +22,14 @@ const PREFIXES: [&str; 24] = [
     "extern", "atomic",
 ];
 
-/// Returns the text of an instruction, escaped and cut to [`limits::INSTRUCTION_BYTES_MAX`].
+/// Returns the text of an instruction, escaped and truncated to [`limits::INSTRUCTION_BYTES_MAX`].
 pub(super) fn text(op: &Operator<'_>, module: &Module<'_>) -> String {
     let mut text = String::new();
     write_operator(op, module, &mut text);
     shortened(&text)
 }
 
-/// Escapes text and cuts it to [`limits::INSTRUCTION_BYTES_MAX`].
+/// Escapes text and truncates it to [`limits::INSTRUCTION_BYTES_MAX`].
 pub(super) fn shortened(text: &str) -> String {
     let end = text.floor_char_boundary(limits::INSTRUCTION_BYTES_MAX);
     let cut = if end < text.len() { "…" } else { "" };

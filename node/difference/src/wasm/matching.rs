@@ -2,8 +2,9 @@
 //!
 //! The functions that the modules define are paired in four steps:
 //!
-//! 1. functions at the beginning and at the end that are byte-for-byte identical
-//! 2. functions with the same name if that name occurs equally often on both sides
+//! 1. leading and trailing functions that are byte-for-byte identical
+//! 2. functions with the same name, provided that the name occurs the same number of times on both
+//!    sides
 //! 3. functions with the same instructions, apart from the indices in them
 //! 4. functions that have the same type and come shortly after an existing pair
 //!
@@ -25,7 +26,7 @@ use super::{
 /// Maximum number of functions after the last pair that `pair_by_position` considers.
 const LOOKAHEAD_MAX: usize = 16;
 
-/// The pairs of parts in two modules.
+/// A pairing between the parts of two modules.
 pub(super) struct Matching {
     pub(super) functions: Pairs,
     pub(super) globals: Pairs,
@@ -180,7 +181,7 @@ impl Matching {
 
     /// Returns a number for the referenced part. Paired parts have the same number.
     fn reference_number(&self, reference: Reference, side: ModuleSide) -> u32 {
-        /// The number for parts that have not been paired.
+        /// The number assigned to unpaired parts.
         const NO_PAIR: u32 = u32::MAX;
         match reference {
             Reference::Function(at) => self.functions.left_index(at, side).unwrap_or(NO_PAIR),

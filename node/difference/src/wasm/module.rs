@@ -1,7 +1,7 @@
 //! Reads a module and locates its parts.
 //!
-//! Function bodies are not decoded here, so the time depends on the number of parts and not on the
-//! size of the module.
+//! Function bodies are not decoded here, so the running time depends on the number of parts rather
+//! than the size of the module.
 
 use std::ops::Range;
 
@@ -156,7 +156,7 @@ impl<'a> Module<'a> {
         Ok(())
     }
 
-    /// Records the location of a section, unless `payload` is something else.
+    /// Records the location of a section. Does nothing if `payload` is not a section.
     fn locate_section(&mut self, payload: &Payload<'a>) -> Result<(), Damage> {
         let Some((id, range)) = payload.as_section() else { return Ok(()) };
         let (custom, range) = match payload {
@@ -211,7 +211,7 @@ impl<'a> Module<'a> {
         Ok(())
     }
 
-    /// Names functions and globals after their exports if they have no name of their own.
+    /// Gives unnamed functions and globals the names under which they are exported.
     fn name_by_exports(&mut self) {
         for export in &self.exports {
             let names = match export.kind {
@@ -325,7 +325,7 @@ impl SectionLocation<'_> {
         }
     }
 
-    /// Returns the kind of the parts in this section, or `None` if they are not compared
+    /// Returns the kind of parts in this section, or `None` if they are not compared
     /// individually.
     pub(super) fn item_kind(&self) -> Option<ItemKind> {
         match self.id {

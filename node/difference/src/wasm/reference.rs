@@ -1,5 +1,5 @@
-//! Finds the references in functions, which are the instructions that refer to functions, globals
-//! and types by index.
+//! Finds references in function bodies. A reference is an instruction that refers to a function,
+//! global or type by index.
 //!
 //! To compare two functions, it is enough to find their references. The functions are equivalent if
 //! the bytes between the references are equal, and the references point to the same parts. Finding

@@ -153,8 +153,8 @@ fn run_on_vfs(op: &Op, vfs: &mut Vfs, base: Id) -> Result<StatResult> {
     Ok(None)
 }
 
-/// All nodes below a directory. Maps each path to the type of the node, its content or target, and
-/// the number of its hard links.
+/// All nodes below a directory. Maps each path to the node's type, its content or target, and its
+/// link count.
 type Tree = BTreeMap<String, (char, Vec<u8>, u64)>;
 
 fn host_tree(base: &Path, prefix: &str, tree: &mut Tree) {
@@ -272,8 +272,8 @@ proptest! {
         prop_assert_eq!(vfs_tree, expected_tree);
     }
 
-    /// Removing all files frees the whole quota after any sequence of operations, even if some
-    /// files and directories are open in the meantime.
+    /// Checks that removing all files frees the whole quota after any sequence of operations, even
+    /// if some files and directories are open in the meantime.
     #[test]
     fn removing_all_files_frees_the_quota(
         ops in prop::collection::vec((op(), any::<bool>()), 1..60)

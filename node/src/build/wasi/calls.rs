@@ -1,7 +1,7 @@
-//! The functions of WASI preview 1, with the names and argument order of the standard.
+//! The WASI preview 1 functions. Names and argument order follow the standard.
 //!
 //! Each function takes the guest, its memory, and the arguments that the standard defines. An error
-//! is either the `errno` of the call or the reason for aborting the build.
+//! is either the call's `errno` or the reason for aborting the build.
 
 use super::*;
 
@@ -439,7 +439,7 @@ fn write_log(g: &mut Guest, m: &Mem<'_>, vectors: u32, count: u32) -> Result<u32
     Ok(done)
 }
 
-/// Returns the directory of the descriptor `fd`, and the path to resolve relative to it.
+/// Returns the directory that `fd` refers to, and the path to resolve relative to it.
 fn path<'m>(
     g: &mut Guest,
     m: &'m Mem<'_>,

@@ -1,7 +1,7 @@
-//! The functions of preview 1 that take a descriptor. They replace those in wasmtime-wasi.
+//! The preview 1 functions that take a descriptor. They replace those in wasmtime-wasi.
 //!
 //! If the descriptor is a socket or a stream, the function handles the call itself. Otherwise, it
-//! calls wasmtime-wasi with the number that the descriptor has there.
+//! calls wasmtime-wasi with the translated descriptor number.
 
 use std::{convert::identity as at_once, path::PathBuf};
 
@@ -39,7 +39,7 @@ impl From<wasmtime::Error> for CallError {
 }
 
 impl CallError {
-    /// Converts the result of a call to that of a host function.
+    /// Converts a call's result into a host function's return value.
     pub(super) fn answer(result: Result<(), Self>) -> wasmtime::Result<i32> {
         match result {
             Ok(()) => Ok(0),
@@ -94,7 +94,7 @@ macro_rules! first {
 
 /// Defines functions. Each has the form `name(arguments) [descriptors] socket, memory => result for
 /// a socket`. If the result for a stream differs, `, stream => result` follows.
-/// `$wait` turns the return value of wasmtime-wasi into a result.
+/// `$wait` turns wasmtime-wasi's return value into a result.
 macro_rules! define {
     ($linker:ident $wait:ident: $(
         $name:ident($($arg:ident: $type:ty),*) [$($fd:ident)+] $socket:pat_param, $memory:pat_param => $ours:expr
@@ -110,7 +110,8 @@ macro_rules! define {
                     #[allow(unused_variables, reason = "some calls need it only for sockets")]
                     let $memory = &mut Mem::new(bytes);
                     match first!($($streamed,)? $ours) {
-                        // Many programs ignore this error, because a signal usually ends them.
+                        // Exit, because many programs ignore this error and rely on `SIGPIPE` to
+                        // terminate them.
                         Err(Errno::Pipe) => Err(I32Exit(CLOSED_PIPE).into()),
                         result => Ok(answer(result)),
                     }
@@ -181,12 +182,12 @@ fn define_waiting(linker: &mut Linker<Guest>) -> wasmtime::Result<()> {
     Ok(())
 }
 
-/// Defines the functions that never wait.
+/// Defines the functions that never block.
 fn define_immediate(linker: &mut Linker<Guest>) -> wasmtime::Result<()> {
     define! { linker at_once:
         fd_allocate(fd: u32, at: u64, len: u64) [fd] _, _ => Err(Errno::Spipe);
         fd_fdstat_set_flags(fd: u32, flags: u32) [fd] socket, _ => socket.set_flags(flags),
-            // Other processes share the flags of a stream.
+            // A stream's flags are shared with other processes, so they must not be changed.
             _ => Err(Errno::Notsup);
         fd_fdstat_set_rights(fd: u32, rights: u64, inheriting: u64) [fd] _, _ => Err(Errno::Notsup);
         fd_prestat_get(fd: u32, to: u32) [fd] socket, memory => socket.preopened(memory, to),
@@ -285,7 +286,7 @@ fn define_opening(linker: &mut Linker<Guest>) -> wasmtime::Result<()> {
     Ok(())
 }
 
-/// Returns the path on this machine for a path in the program's memory.
+/// Reads a path from the program's memory and returns the corresponding host path.
 fn host_path(
     guest: &Guest,
     directory: u32,
@@ -298,7 +299,7 @@ fn host_path(
     (directory.as_os_str().len() + path.len() < PATH_BYTES_MAX).then(|| directory.join(path))
 }
 
-/// `fd_sync`: unlike that of wasmtime-wasi, this function also syncs directories.
+/// `fd_sync`: unlike wasmtime-wasi's implementation, this function also syncs directories.
 fn sync(mut caller: Caller<'_, Guest>, fd: u32) -> wasmtime::Result<i32> {
     let (memory, guest) = enter(&mut caller)?;
     let number = match guest.descriptors.get(fd) {
@@ -327,7 +328,7 @@ fn close(guest: &mut Guest, memory: &mut [u8], fd: u32) -> wasmtime::Result<i32>
     }
 }
 
-/// Gives the descriptor `from` the number `to`. As in wasmtime-wasi, both numbers must be in use.
+/// Renumbers descriptor `from` as `to`. As in wasmtime-wasi, both numbers must be in use.
 /// The descriptor that had the number `to` is closed.
 fn renumber(guest: &mut Guest, memory: &mut [u8], from: u32, to: u32) -> wasmtime::Result<i32> {
     if let Err(errno) = guest.descriptors.get(from).and(guest.descriptors.get(to)) {

@@ -1,4 +1,4 @@
-//! The descriptor numbers of a program. Each number refers to a socket, a stream or a descriptor
+//! A program's descriptor table. Each number refers to a socket, a stream or a descriptor
 //! in wasmtime-wasi.
 
 use std::os::fd::OwnedFd;
@@ -17,7 +17,7 @@ pub(super) enum Descriptor {
     Wasi(u32),
 }
 
-/// All descriptors of a program. The index of a descriptor is its number.
+/// All of a program's descriptors, indexed by number.
 #[derive(Debug)]
 pub(super) struct Descriptors(Vec<Option<Descriptor>>);
 

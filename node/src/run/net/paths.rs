@@ -1,8 +1,8 @@
-//! The functions of preview 1 that take a path, for a program with a [`View`].
+//! Implements the path-based preview 1 functions for programs that have a [`View`].
 //!
 //! The view resolves the symlinks in a path, and checks the result. These functions then open the
-//! resulting directories one by one, and never follow a symlink. So a second process cannot
-//! redirect a call after the check.
+//! resulting directories one by one, and never follow a symlink. This ensures that another process
+//! cannot redirect a call after the check.
 //!
 //! Programs cannot create links. A link could preserve access to a file for later runs, or
 //! redirect the writes of other programs.
@@ -29,8 +29,8 @@ use crate::{
     run::view::{PATH_BYTES_MAX, Purpose, Target, View},
 };
 
-/// The numbers in wasmtime-wasi of the program's directory `/`, and of the first base of the view.
-/// The program has no descriptors for the bases.
+/// The wasmtime-wasi descriptor numbers for the program's `/` and for the view's first base
+/// directory. The program has no descriptors for the bases.
 const ROOT: u32 = 3;
 const FIRST_BASE: u32 = 4;
 
@@ -52,14 +52,16 @@ const TYPE_DIRECTORY: u8 = 3;
 /// Size of a `filestat` in bytes.
 const FILESTAT_BYTES: usize = 64;
 
-/// The addresses of two paths in the memory for wasmtime-wasi. Results are at address 0.
+/// The offsets of the two path buffers in the scratch memory passed to wasmtime-wasi. Results are
+/// written at offset 0.
 const FIRST: usize = FILESTAT_BYTES;
 const SECOND: usize = FIRST + PATH_BYTES_MAX;
 
-/// The paths of the descriptors that a program has opened, by their numbers in wasmtime-wasi.
+/// The paths of the descriptors that a program has opened, keyed by wasmtime-wasi descriptor
+/// number.
 pub(super) type Opened = BTreeMap<u32, PathBuf>;
 
-/// Calls a function of wasmtime-wasi with the separate memory of a [`Call`].
+/// Calls a wasmtime-wasi function using a [`Call`]'s scratch memory.
 macro_rules! pass_on {
     ($call:ident.$name:ident($($arg:expr),*)) => {{
         let mut memory = GuestMemory::Unshared($call.scratch.memory());
@@ -147,7 +149,7 @@ struct Call<'c> {
     view: &'c View,
     guest: &'c mut Guest,
     memory: Mem<'c>,
-    /// The memory for calls to wasmtime-wasi.
+    /// Scratch memory for calls to wasmtime-wasi.
     scratch: AlignedMemory,
     /// The directories to close at the end of the call.
     entered: Vec<u32>,
@@ -201,8 +203,9 @@ impl<'c> Call<'c> {
         }
     }
 
-    /// Opens the directory of a file, and writes the name of the file to the address `at`. Returns
-    /// the directory and the length of the name. Fails with `otherwise` for all other targets.
+    /// Opens a file's parent directory and writes the file name to address `at`. Returns the
+    /// directory's descriptor and the name's length. Fails with `otherwise` if `target` is not a
+    /// `Target::File`.
     fn enter(
         &mut self,
         target: &Target<'_>,
@@ -224,7 +227,7 @@ impl<'c> Call<'c> {
         Ok((dir, last.len()))
     }
 
-    /// Returns the number that wasmtime-wasi has just written.
+    /// Returns the integer that wasmtime-wasi has just written to the scratch memory.
     fn result(&mut self) -> Result<u32, Errno> {
         Mem::new(self.scratch.memory()).u32(0)
     }

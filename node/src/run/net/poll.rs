@@ -1,6 +1,6 @@
-//! `poll_oneoff` for sockets, clocks and descriptors in wasmtime-wasi, such as stdin.
+//! `poll_oneoff` for sockets, clocks and descriptors managed by wasmtime-wasi, such as stdin.
 //!
-//! If no subscription refers to a socket, the call is passed on to wasmtime-wasi. Otherwise, the
+//! If no subscription refers to a socket, the call is delegated to wasmtime-wasi. Otherwise, the
 //! host's `poll` waits for sockets and clocks. It also waits for an alarm, which goes off when
 //! wasmtime-wasi has made progress. Streams are treated like sockets.
 
@@ -49,7 +49,7 @@ const HANGUP: u16 = 1;
 /// The condition that a subscription waits for.
 #[derive(Clone, Copy)]
 enum Wait<'g> {
-    /// A point in time. `None` if the time is too far away to be represented.
+    /// A point in time. `None` if the time is too far in the future to be represented.
     Until(Option<Instant>),
     Socket(&'g Socket, PollFlags),
     Stream(&'g Stream, PollFlags),
@@ -147,7 +147,7 @@ fn parse_subscription<'g>(
 }
 
 /// Waits until there may be an event, and returns all events that have occurred. Returning only
-/// some of them could let a busy socket hide input on stdin, or vice versa.
+/// some of them could let a busy socket starve stdin, or vice versa.
 fn wait_once(
     waits: &[(Subscription, Wait<'_>)],
     wasi: &mut WasiP1Ctx,
@@ -195,8 +195,8 @@ fn wait_once(
     Ok(happened)
 }
 
-/// Returns the event of a subscription, or `None` if it has not occurred. `flags` is the result of
-/// `poll` for the socket.
+/// Returns a subscription's event, or `None` if the event has not occurred. `flags` is the result
+/// of `poll` for the socket.
 fn event(
     subscription: &Subscription,
     wait: Wait<'_>,
@@ -228,7 +228,7 @@ fn event(
     Some(event)
 }
 
-/// Waits for sockets, at most until `deadline`.
+/// Waits until a socket is ready or `deadline` is reached.
 fn poll_sockets(sockets: &mut [PollFd<'_>], deadline: Option<Instant>) -> Result<(), Errno> {
     let timeout = deadline.map(|deadline| {
         let left = deadline.saturating_duration_since(Instant::now());
@@ -241,8 +241,8 @@ fn poll_sockets(sockets: &mut [PollFd<'_>], deadline: Option<Instant>) -> Result
     }
 }
 
-/// Waits for sockets and for wasmtime-wasi, at most until `deadline`. Returns the events of
-/// wasmtime-wasi.
+/// Waits until a socket or wasmtime-wasi is ready, or `deadline` is reached. Returns the events
+/// from wasmtime-wasi.
 fn poll_both(
     wasi: &mut WasiP1Ctx,
     passed_on: &[Subscription],
@@ -291,7 +291,7 @@ impl Wake for Alarm {
     }
 }
 
-/// Returns the arguments of `poll` for all sockets, in the order of their subscriptions.
+/// Returns the `poll` arguments for all sockets, in the order of their subscriptions.
 fn socket_poll_fds<'g>(waits: &[(Subscription, Wait<'g>)]) -> Vec<PollFd<'g>> {
     let socket = |(_, wait): &(Subscription, Wait<'g>)| match *wait {
         Wait::Socket(socket, flags) => Some(PollFd::new(socket, flags)),
@@ -302,7 +302,7 @@ fn socket_poll_fds<'g>(waits: &[(Subscription, Wait<'g>)]) -> Vec<PollFd<'g>> {
 }
 
 /// Lets wasmtime-wasi wait for subscriptions, which must contain wasmtime-wasi's own descriptor
-/// numbers. The call uses a separate memory.
+/// numbers. The call uses a separate memory buffer.
 async fn poll_wasi(
     wasi: &mut WasiP1Ctx,
     subscriptions: &[Subscription],
@@ -329,7 +329,7 @@ async fn poll_wasi(
     Ok(events.iter().take(happened).copied().collect())
 }
 
-/// Returns the time of a clock in wasmtime-wasi, in nanoseconds.
+/// Returns the current value of a wasmtime-wasi clock, in nanoseconds.
 fn now(wasi: &mut WasiP1Ctx, clock: u32) -> Result<u64, CallError> {
     let mut room = AlignedMemory::new(8);
     let memory = room.memory();
@@ -341,7 +341,7 @@ fn now(wasi: &mut WasiP1Ctx, clock: u32) -> Result<u64, CallError> {
     Ok(Mem::new(memory).u64(0)?)
 }
 
-/// Returns a copy of a subscription that contains the number of the descriptor in wasmtime-wasi.
+/// Returns a copy of a subscription with its descriptor number translated for wasmtime-wasi.
 fn translated(subscription: &Subscription, wait: Wait<'_>) -> Subscription {
     let mut subscription = *subscription;
     if let Wait::Wasi(number) = wait {

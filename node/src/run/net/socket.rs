@@ -1,7 +1,7 @@
 //! A program's socket: a listener, or a connection that a listener has accepted.
 //!
-//! Each one is a socket on the host. It blocks unless the program has made it non-blocking. Errors
-//! from the host are passed on to the program.
+//! Each is backed by a host socket. It blocks unless the program has made it non-blocking. Errors
+//! from the host are propagated to the program.
 
 use std::{
     io::IoSlice,
@@ -74,7 +74,7 @@ impl Socket {
         Ok(Self { fd, is_listener: false })
     }
 
-    /// `fd_read` and `sock_recv`: writes the number of received bytes to `to`.
+    /// `fd_read` and `sock_recv`: receives data and stores the byte count at `to`.
     pub(super) fn receive(
         &self,
         memory: &mut Mem<'_>,
@@ -93,7 +93,7 @@ impl Socket {
         memory.slice(to, 4)?;
         let mut received = 0;
         for (at, len) in buffers(memory, vectors, count)? {
-            // After the first bytes, only data that has already arrived is read.
+            // Once some bytes have been received, read only the data that has already arrived.
             recv_flags.set(RecvFlags::DONTWAIT, received > 0 && !all);
             let buffer = memory.slice_mut(at, len)?;
             match retry_on_intr(|| recv(&self.fd, &mut *buffer, recv_flags)) {
@@ -111,7 +111,7 @@ impl Socket {
         memory.put_u32(to, received)
     }
 
-    /// `fd_write` and `sock_send`: writes the number of sent bytes to `to`.
+    /// `fd_write` and `sock_send`: sends data and stores the byte count at `to`.
     pub(super) fn send(
         &self,
         memory: &mut Mem<'_>,
@@ -120,7 +120,7 @@ impl Socket {
         flags: u32,
         to: u32,
     ) -> Result<(), Errno> {
-        // The standard has a parameter for flags, but defines no flags.
+        // The standard has a flags parameter, but defines no values for it.
         if flags != 0 {
             return Err(Errno::Inval);
         }
@@ -130,8 +130,8 @@ impl Socket {
             buffers.into_iter().map(|(at, len)| memory.slice(at, len).map(IoSlice::new)).collect();
         let slices = slices?;
         let mut control = SendAncillaryBuffer::default();
-        // If the peer is gone, the program gets an error. Without this flag, a signal would end the
-        // whole process.
+        // If the peer is gone, the program gets an error. Without this flag, a signal would kill
+        // the whole process.
         let mut send = || sendmsg(&self.fd, &slices, &mut control, SendFlags::NOSIGNAL);
         let sent = retry_on_intr(&mut send).map_err(errno)?;
         memory.put_u32(to, sent as u32)
@@ -148,7 +148,7 @@ impl Socket {
         shutdown(&self.fd, how).map_err(errno)
     }
 
-    /// `fd_fdstat_get`: reports the type, the flags and the rights of the socket.
+    /// `fd_fdstat_get`: reports the socket's type, flags and rights.
     pub(super) fn status(&self, memory: &mut Mem<'_>, to: u32) -> Result<(), Errno> {
         let flags = fcntl_getfl(&self.fd).map_err(errno)?;
         let rights = if self.is_listener { RIGHTS_OF_LISTENER } else { RIGHTS_OF_CONNECTION };
@@ -191,14 +191,14 @@ impl Socket {
         if self.is_listener { Ok(()) } else { Err(Errno::Notdir) }
     }
 
-    /// Returns the number of bytes that can be read without waiting. For a listener, the result is
-    /// 1, because a waiting connection counts as one byte.
+    /// Returns the number of bytes that can be read without blocking. For a listener, the result is
+    /// 1, because a pending connection counts as one byte.
     pub(super) fn readable_bytes(&self) -> u64 {
         if self.is_listener { 1 } else { ioctl_fionread(&self.fd).unwrap_or(0) }
     }
 }
 
-/// Returns the address and length of each buffer that is not empty. Fails if a buffer is out of
+/// Returns the address and length of each non-empty buffer. Fails if a buffer is out of
 /// bounds.
 pub(super) fn buffers(
     memory: &Mem<'_>,

@@ -1,7 +1,7 @@
-//! A pipe, terminal or other file of the host that a program reads or writes in sequence.
+//! A pipe, terminal or other host file that a program reads or writes sequentially.
 //!
-//! wasmtime-wasi does not report that a pipe was closed, and can only read files that have
-//! positions.
+//! wasmtime-wasi cannot be used for these, because it does not report closed pipes and can read
+//! only seekable files.
 
 use std::{
     io::{IoSlice, IsTerminal as _},
@@ -16,7 +16,8 @@ use super::{
 };
 use crate::build::Mem;
 
-/// The WASI file type `filetype::character_device`. Programs take it for a terminal.
+/// The WASI file type `filetype::character_device`. Programs treat a file of this type as a
+/// terminal.
 const CHARACTER_DEVICE: u8 = 2;
 
 /// The rights to read, to write, to get attributes and to poll.
@@ -47,7 +48,7 @@ impl Stream {
         memory.put_u32(to, bytes as u32)
     }
 
-    /// `fd_write`: writes the number of written bytes to `to`.
+    /// `fd_write`: writes data and stores the byte count at `to`.
     pub(super) fn write(
         &self,
         memory: &mut Mem<'_>,

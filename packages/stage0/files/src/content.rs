@@ -1,4 +1,4 @@
-//! The content of files: concatenating, writing, substituting and comparing.
+//! Operations on file contents: concatenating, writing, substituting and comparing.
 
 use std::error::Error;
 use std::fmt;
@@ -17,7 +17,7 @@ pub use field::{JsonError, JsonFault};
 /// The name of standard input in messages.
 const STDIN: &str = "stdin";
 
-/// An error while writing or comparing the content of files.
+/// An error that can occur while writing or comparing files.
 #[derive(Debug)]
 pub enum ContentError {
     /// A file could not be read or written.
@@ -32,11 +32,11 @@ pub enum ContentError {
     /// The JSON object has no such field.
     NoField(String),
 
-    /// The text to replace does not occur in the file.
+    /// The text to replace was not found in the file.
     Absent {
         /// The file that was searched.
         file: PathBuf,
-        /// The text that does not occur.
+        /// The text that was not found.
         text: String,
     },
 
@@ -48,7 +48,7 @@ pub enum ContentError {
         b: PathBuf,
         /// The offset, in bytes, of the first difference.
         offset: u64,
-        /// The byte of each file at that offset, or `None` if the file has ended.
+        /// Each file's byte at that offset, or `None` if the file is too short.
         bytes: [Option<u8>; 2],
     },
 }
@@ -116,7 +116,7 @@ pub fn write(input: &mut dyn Read, to: &Path) -> Result<(), ContentError> {
 }
 
 /// Writes a field of the JSON object in `input` to the file `to`. A string is written unchanged.
-/// Each string of an array becomes a line that ends with `\n`.
+/// Each string in an array becomes a line that ends with `\n`.
 ///
 /// # Errors
 ///
@@ -138,7 +138,7 @@ pub fn write_field(input: &mut dyn Read, key: &str, to: &Path) -> Result<(), Con
 ///
 /// # Errors
 ///
-/// Returns [`ContentError::Absent`] if an old string does not occur or is empty. In this case,
+/// Returns [`ContentError::Absent`] if an old string is empty or is not found. In this case,
 /// nothing is written.
 pub fn substitute(
     from: &Path,
@@ -189,8 +189,8 @@ fn bytes(path: &Path) -> Result<io::Bytes<BufReader<File>>, TreeError> {
     Ok(BufReader::with_capacity(BUFFER_BYTES, file).bytes())
 }
 
-/// Replaces every occurrence of `old` in `content` with `new`. Returns `None` if `old` does not
-/// occur.
+/// Replaces every occurrence of `old` in `content` with `new`. Returns `None` if `old` cannot be
+/// found.
 fn replace(content: &[u8], old: &[u8], new: &[u8]) -> Option<Vec<u8>> {
     let mut replaced = Vec::with_capacity(content.len());
     let mut rest = content;
@@ -241,7 +241,7 @@ mod tests {
     }
 
     proptest! {
-        /// For valid text, the result is the same as with `str::replace`.
+        /// Checks that the result matches `str::replace` for valid text.
         #[test]
         fn agrees_with_std(content in "[ab]{0,20}", old in "[ab]{1,3}", new in "[ab]{0,3}") {
             let replaced = replace(content.as_bytes(), old.as_bytes(), new.as_bytes());

@@ -7,7 +7,7 @@
 //! ```
 //!
 //! The same arguments and files always give the same result, because files are processed in byte
-//! order of their names. Missing parent directories of written files are created. Existing files
+//! order of their names. Any missing parent directories are created as needed. Existing files
 //! are replaced, except by `link` and by a patch that creates a file.
 
 #![forbid(unsafe_code)]

@@ -1,4 +1,4 @@
-//! The `files` command. See the documentation of the library and README.md.
+//! The `files` command. See the library documentation and README.md.
 
 #![forbid(unsafe_code)]
 

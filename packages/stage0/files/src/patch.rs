@@ -30,7 +30,7 @@ pub use diff::{DiffError, DiffFault};
 /// prefixes `a/` and `b/`, which git and most people use.
 pub const STRIP: usize = 1;
 
-/// An error while patching a directory.
+/// An error that can occur while patching a directory.
 #[derive(Debug)]
 pub enum PatchError {
     /// A file or directory could not be read or written.
@@ -48,7 +48,7 @@ pub enum PatchError {
     File {
         /// The patch file.
         patch: PathBuf,
-        /// The line number of the header of the file or hunk in the patch.
+        /// The line number of the file header or hunk header in the patch.
         line: usize,
         /// The file, relative to the patched directory.
         file: Relative,
@@ -68,7 +68,7 @@ pub enum FileFault {
     NotAFile,
     /// The patch deletes the file, but does not remove all of its lines.
     NotEmpty,
-    /// The old lines of a hunk do not occur in the file after the previous hunk.
+    /// A hunk's old lines were not found in the file after the previous hunk.
     HunkFails {
         /// The one-based number of the hunk in this file.
         hunk: usize,
@@ -118,7 +118,7 @@ impl Error for PatchError {}
 ///
 /// # Errors
 ///
-/// Returns a [`PatchError`] with the patch, its line, the file and the hunk. Unless the error is a
+/// Returns a [`PatchError`] that identifies the patch, line, file and hunk. Unless the error is a
 /// [`PatchError::Tree`], nothing was written.
 pub fn patch(dir: &Path, patches: &[&str], strip: usize) -> Result<(), PatchError> {
     if !fs::metadata(dir).map_err(TreeError::at(dir))?.is_dir() {

@@ -13,7 +13,7 @@ use stage0::glob::Selection;
 use stage0::path::Relative;
 use stage0::tree::{self, Entry, Kind, TreeError};
 
-/// An error while copying files.
+/// An error that can occur while copying files.
 #[derive(Debug)]
 pub enum PlaceError {
     /// A file or directory could not be read or written.
@@ -53,7 +53,7 @@ impl fmt::Display for PlaceError {
 
 impl Error for PlaceError {}
 
-/// One output of [`split`]: a directory and the selection of its files.
+/// One output of [`split`]: a directory and the globs that select its files.
 #[derive(Debug)]
 pub struct Group {
     name: String,
@@ -222,7 +222,7 @@ fn copy_selected(
     Ok(())
 }
 
-/// Copies one entry of the tree `from` to the tree `to`, in which its parent directory must exist.
+/// Copies one entry from the tree `from` to the tree `to`. The entry's parent must exist in `to`.
 fn copy_entry(from: &Path, to: &Path, entry: &Entry) -> Result<(), TreeError> {
     let (from, to) = (entry.path.on(from), entry.path.on(to));
     match &entry.kind {

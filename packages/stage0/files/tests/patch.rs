@@ -1,4 +1,4 @@
-//! Tests of `files patch`, with all kinds of valid diffs and with diffs that must be rejected.
+//! Tests for `files patch`, with all kinds of valid diffs and with diffs that must be rejected.
 
 use std::fs;
 use std::path::Path;
@@ -217,8 +217,8 @@ fn output_of_diff_is_applied() {
 }
 
 proptest! {
-    /// Applying a diff to the old file produces the new file, even if lines were added at its
-    /// start.
+    /// Checks that applying a diff to the old file produces the new file, even if extra lines were
+    /// prepended to the old file.
     #[test]
     fn diff_turns_old_into_new(
         old in prop::collection::vec("[a-c]{1,2}", 0..12),
@@ -249,7 +249,7 @@ proptest! {
         has(&dir, "n", &(above + &expected));
     }
 
-    /// Every patch is either applied or rejected, and none causes a panic.
+    /// Checks that every patch is either applied or rejected, without panicking.
     #[test]
     fn no_patch_breaks_the_tool(
         pieces in prop::collection::vec(prop::sample::select(vec![

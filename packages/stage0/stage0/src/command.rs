@@ -3,8 +3,8 @@
 //! | exit code | meaning |
 //! |---|---|
 //! | 0 | success |
-//! | 1 | failure; stderr has the reason in one line |
-//! | 2 | invalid arguments; stderr has the usage |
+//! | 1 | failure; a one-line reason is printed to stderr |
+//! | 2 | invalid arguments; a usage message is printed to stderr |
 
 use std::env;
 use std::error::Error;
@@ -17,8 +17,8 @@ use std::process::ExitCode;
 /// Every error can be converted into [`Failure::Failed`], so `?` works with all of them.
 #[derive(Debug)]
 pub enum Failure {
-    /// The arguments are invalid. Contains the usage text of the tool, without the prefix `usage:
-    /// `.
+    /// The command-line arguments are invalid. Contains the tool's usage text, without the leading
+    /// `usage: ` prefix.
     Usage(&'static str),
 
     /// The command failed. Contains the error message, which is ready to be printed.
@@ -34,7 +34,7 @@ impl<E: Error> From<E> for Failure {
 /// An argument that is not UTF-8. Under WASI, all arguments are UTF-8.
 #[derive(Debug)]
 pub struct NotUtf8 {
-    /// The one-based number of the argument.
+    /// The argument's one-based position.
     pub number: usize,
 }
 

@@ -8,7 +8,7 @@
 //! ```
 //!
 //! Permissions, owners and timestamps are ignored, because neither WASI nor the outputs of builds
-//! have them.
+//! support them.
 
 #![forbid(unsafe_code)]
 

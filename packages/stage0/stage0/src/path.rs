@@ -102,7 +102,7 @@ impl Relative {
         joined
     }
 
-    /// Returns the path on disk. The root of the tree is at `root`.
+    /// Returns the on-disk path for a tree rooted at `root`.
     pub fn on(&self, root: &Path) -> PathBuf {
         if self.is_root() { root.to_owned() } else { root.join(&self.0) }
     }
@@ -191,7 +191,7 @@ mod tests {
     }
 
     proptest! {
-        /// No path leads out of its tree, and parsing a path a second time does not change it.
+        /// Checks that no path escapes its tree, and that parsing is idempotent.
         #[test]
         fn no_name_leads_out(bytes in prop::collection::vec(prop::sample::select(b"ab./\0\xff".to_vec()), 0..12)) {
             if let Ok(path) = Relative::parse(&bytes) {

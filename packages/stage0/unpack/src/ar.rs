@@ -12,7 +12,7 @@ const MAGIC: &[u8] = b"!<arch>\n";
 
 const HEADER_BYTES: usize = 60;
 
-/// Maximum length of the table of long names, in bytes. The whole table is held in memory.
+/// Maximum length of the long-name table, in bytes. The whole table is held in memory.
 const NAMES_BYTES: u64 = 1024 * 1024;
 
 /// Returns `true` if a file that begins with `start` is an ar archive.

@@ -32,8 +32,8 @@ impl Compression {
         match start {
             [0x1f, 0x8b, 8, ..] => Some(Self::Gzip),
             [0xfd, b'7', b'z', b'X', b'Z', 0, ..] => Some(Self::Xz),
-            // The following bytes are digits of pi for a block, or of its square root for the end
-            // of the stream.
+            // Next comes a magic number: the digits of pi for a block, or those of sqrt(pi) for the
+            // end of the stream.
             [b'B', b'Z', b'h', b'1'..=b'9', 0x31, 0x41, ..]
             | [b'B', b'Z', b'h', b'1'..=b'9', 0x17, 0x72, ..] => Some(Self::Bzip2),
             // A normal frame or a skippable frame.
@@ -118,7 +118,7 @@ impl<R: BufRead> ZstdReader<R> {
 
     fn end_frame(&mut self) -> io::Result<()> {
         self.is_in_frame = false;
-        // The decoder returns 0 if the frame does not contain its size.
+        // The decoder returns 0 if the frame does not declare its size.
         let size = self.decoder.content_size();
         let has_size = size == 0 || size == self.total;
         let checksum = self.decoder.get_checksum_from_data();

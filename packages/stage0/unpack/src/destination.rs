@@ -1,11 +1,11 @@
 //! The destination directory, and the rules for what an archive can write there.
 //!
 //! All parent directories of a written file are real directories, and existing files are never
-//! overwritten. The target of a symlink can begin with `..` components, but only with as many as
-//! lead to the root of the destination. They can be counted, because the symlink itself is in a
-//! real directory. The rest of the target contains no `..`, so it only leads down, through
-//! directories and through other symlinks that follow the same rule. Therefore, no symlink from an
-//! archive can lead out of the destination, not even indirectly.
+//! overwritten. A symlink's target can begin with `..` components, but no more than it takes to
+//! reach the destination root. Counting them is reliable, because the symlink itself is in a real
+//! directory. The rest of the target contains no `..`, so it only leads down, through directories
+//! and through other symlinks that follow the same rule. Therefore, no symlink from an archive can
+//! lead out of the destination, not even indirectly.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -27,7 +27,7 @@ pub struct Choice {
     /// The number of leading components to remove. Entries that have no components left are
     /// skipped.
     pub strip: usize,
-    /// The globs that select entries by their remaining paths.
+    /// The globs that select entries by their paths after stripping.
     pub only: Selection,
     /// Pairs of old and new paths. The first pair whose old path is the entry or one of its parent
     /// directories is applied.
@@ -98,7 +98,7 @@ impl<'a> Destination<'a> {
         }
     }
 
-    /// Writes all of `content` to a new file, and returns its length.
+    /// Writes all of `content` to a new file, and returns the number of bytes written.
     pub(crate) fn file(&mut self, path: &Relative, content: &mut dyn Read) -> Result<u64, Problem> {
         self.make_room(path)?;
         let place = path.on(&self.root);
@@ -128,8 +128,8 @@ impl<'a> Destination<'a> {
         Ok(())
     }
 
-    /// Creates a hard link by copying the file with the name `target` in the archive. Under WASI, a
-    /// copy can't be distinguished from a hard link.
+    /// Emulates a hard link by copying the file that is named `target` in the archive. Under WASI,
+    /// a copy can't be distinguished from a hard link.
     pub(crate) fn hard_link(&mut self, path: &Relative, target: &[u8]) -> Result<(), Problem> {
         let name = Relative::parse(target)?;
         let original = self
@@ -163,7 +163,7 @@ impl<'a> Destination<'a> {
         Some(renamed.unwrap_or(path))
     }
 
-    /// Checks that `path` is new, and creates its parent directories.
+    /// Checks that `path` does not exist yet, and creates its parent directories.
     fn make_room(&mut self, path: &Relative) -> Result<(), Problem> {
         self.make_ancestors(path)?;
         if self.unpacked.contains_key(path) {

@@ -5,8 +5,8 @@
 //! ```
 //!
 //! The format is detected from the content of the archive, never from its name. Archives are
-//! streamed, so they can have any size. Only buffers, the decompression window and the names of the
-//! entries are held in memory.
+//! streamed, so they can be of any size. Only buffers, the decompression window and the names of
+//! the entries are held in memory.
 //!
 //! The module [`destination`] enforces the same rules for all formats: nothing is written outside
 //! the destination, through a symlink, or twice. A corrupted or truncated archive causes an error,
@@ -14,7 +14,7 @@
 //! removed.
 //!
 //! Permissions, owners and timestamps are ignored, because neither WASI nor the outputs of builds
-//! have them.
+//! support them.
 
 #![forbid(unsafe_code)]
 
@@ -64,7 +64,7 @@ pub fn run(arguments: &[String]) -> Result<(), Failure> {
 ///
 /// # Errors
 ///
-/// Returns an [`UnpackError`] with the archive, the entry and the violated rule.
+/// Returns an [`UnpackError`] that identifies the archive, the entry and the violated rule.
 pub fn unpack(archive: &Path, dest: &Path, choice: &Choice) -> Result<(), UnpackError> {
     entries(archive, dest, choice).map_err(|EntryProblem { entry, problem }| UnpackError {
         archive: archive.to_owned(),

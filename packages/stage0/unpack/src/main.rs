@@ -1,4 +1,4 @@
-//! The `unpack` command. See the documentation of the library and README.md.
+//! The `unpack` command. See the library documentation and README.md.
 
 #![forbid(unsafe_code)]
 

@@ -1,4 +1,4 @@
-//! Errors while unpacking an archive.
+//! Errors that can occur while unpacking an archive.
 
 use std::error::Error;
 use std::fmt;
@@ -8,7 +8,7 @@ use std::path::PathBuf;
 use stage0::path::PathFault;
 use stage0::tree::{Plain, TreeError};
 
-/// An error while unpacking an archive.
+/// An error that can occur while unpacking an archive.
 #[derive(Debug)]
 pub struct UnpackError {
     /// The archive.
@@ -35,15 +35,15 @@ pub enum Problem {
     Read(io::Error),
     /// A file can't be written.
     Write(TreeError),
-    /// The format of the archive is unknown.
+    /// The archive format is unknown.
     UnknownFormat,
     /// The archive is malformed. Contains the name of the invalid part.
     Malformed(&'static str),
-    /// The archive uses a feature of its format that is not supported.
+    /// The archive uses an unsupported feature of its format.
     Unsupported(&'static str),
     /// The archive ends early, or has no end marker.
     Truncated,
-    /// The checksum of a header or of a file does not match.
+    /// A header checksum or file checksum does not match.
     Checksum,
     /// A file is longer or shorter than stated in the archive.
     Size,

@@ -1,5 +1,5 @@
-//! Tar archives in the ustar format, with the long names of GNU tar and the extended headers of
-//! pax.
+//! Tar archives in the ustar format, including support for GNU tar's long names and for pax
+//! extended headers.
 //!
 //! Parsing is strict wherever other tools disagree with each other, because attacks exploit such
 //! differences. Headers must have valid checksums. An end marker is required, and only zeros can
@@ -254,9 +254,9 @@ fn block(archive: &mut dyn Read) -> Result<Block, Problem> {
     }
 }
 
-/// Reads the rest of the archive after the first block of zeros. It can contain only zeros, which
-/// are padding that dates back to tapes. Reading to the end also verifies the checksum of the
-/// compressed data.
+/// Reads the rest of the archive after the first block of zeros. Only zero padding, a holdover from
+/// tape drives, is allowed there. Reading to the end also verifies the checksum of the compressed
+/// data.
 fn end(archive: &mut dyn Read) -> Result<(), Problem> {
     let mut buffer = vec![0; 16 * BLOCK_BYTES];
     loop {

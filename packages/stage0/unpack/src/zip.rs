@@ -1,4 +1,4 @@
-//! Zip archives with stored and deflated files, including archives with the 64-bit sizes of Zip64.
+//! Zip archives with stored and deflated files, including Zip64 archives with 64-bit sizes.
 //!
 //! A zip file describes each entry twice: in the central directory at the end of the archive, and
 //! in a local header before the file. Tools that read only one of them can see different contents
@@ -161,7 +161,7 @@ impl Entry {
         Ok(entry)
     }
 
-    /// Reads the numbers that do not fit into 32 bits from the Zip64 field.
+    /// Reads the Zip64 field, which holds the values that do not fit into 32 bits.
     fn read_64(&mut self, mut extra: &[u8]) -> Result<(), Problem> {
         while let Some((head, rest)) = extra.split_at_checked(4) {
             let length = usize::from(u16_at(head, 2));
@@ -246,7 +246,7 @@ impl Entry {
         seek(archive, start)
     }
 
-    /// Passes the content to `take`, which returns its length. Verifies the length and the
+    /// Passes the content to `take`, which returns the byte count. Verifies the length and the
     /// checksum.
     fn content<R: BufRead>(
         &self,

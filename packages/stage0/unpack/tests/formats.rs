@@ -1,4 +1,4 @@
-//! Tests of every format, with archives that were created by common tools.
+//! Tests every format, using archives created by common tools.
 
 mod support;
 
@@ -123,7 +123,7 @@ fn zip_variants_are_unpacked() {
     unpacks(&commented, "a=1");
 }
 
-/// The central directory describes a small file with 64-bit numbers.
+/// Unpacks an archive whose central directory uses 64-bit fields for a small file.
 #[test]
 fn zip_64_is_unpacked() {
     const FULL: [u8; 4] = [0xff; 4];
@@ -236,7 +236,7 @@ fn command_line_is_parsed() {
     }
 }
 
-/// Archives that were created by common tools are unpacked correctly.
+/// Checks that archives created by common tools are unpacked correctly.
 #[test]
 fn archives_of_usual_tools_are_unpacked() {
     let dir = tempfile::tempdir().unwrap();
@@ -279,7 +279,7 @@ fn archives_of_usual_tools_are_unpacked() {
 }
 
 proptest! {
-    /// Files do not change when they are packed and unpacked.
+    /// Checks that packing and then unpacking leaves files unchanged.
     #[test]
     fn files_round_trip(contents in prop::collection::btree_map("[a-z]{1,3}/[a-z]{1,9}", "[a-z]{0,1500}", 1..5)) {
         let entries: Vec<_> = contents.iter().map(|(name, content)| file(name, content)).collect();

@@ -355,7 +355,7 @@ fn refuses_damaged(archive: &[u8]) {
     assert!(out.as_ref().is_err_and(|message| message.starts_with("damaged")), "{out:?}");
 }
 
-/// Every truncated archive is rejected. Ar archives are an exception, because they do not contain
+/// Checks that truncated archives are rejected. Skips ar archives, which do not record
 /// their own length.
 #[test]
 fn truncated_archives_are_refused() {
@@ -368,7 +368,8 @@ fn truncated_archives_are_refused() {
     }
 }
 
-/// A flipped bit in a compressed file either causes an error or does not change the output.
+/// Checks that a flipped bit in a compressed file either causes an error or does not change the
+/// output.
 #[test]
 fn flipped_bits_never_change_output() {
     for name in FIXTURES.into_iter().filter(|name| !name.ends_with("ar") && !name.ends_with("zip"))
@@ -385,7 +386,7 @@ fn flipped_bits_never_change_output() {
 }
 
 proptest! {
-    /// A corrupted archive cannot make the tool panic or write outside the destination.
+    /// Checks that a corrupted archive cannot make the tool panic or write outside the destination.
     #[test]
     fn damaged_archives_are_harmless(
         name in prop::sample::select(FIXTURES.to_vec()),
@@ -399,8 +400,8 @@ proptest! {
         let _ = Bench::new(name, &content).unpack(&Choice::default());
     }
 
-    /// Tar archives with valid checksums and zip archives with unusual entries cannot make the tool
-    /// panic or write outside the destination either.
+    /// Checks that unusual tar and zip entries cannot make the tool panic or write outside the
+    /// destination. The tar headers have valid checksums.
     #[test]
     fn unusual_archives_are_harmless(
         entries in prop::collection::vec((

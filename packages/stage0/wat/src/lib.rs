@@ -4,7 +4,7 @@
 //! the text contains them.
 //!
 //! Components are deliberately not supported, because no build can run them. Modules are not
-//! validated, because this happens anyway when they are executed.
+//! validated, because the engine validates them before running them anyway.
 
 #![forbid(unsafe_code)]
 
@@ -20,7 +20,7 @@ use wast::parser::{self, ParseBuffer};
 
 const USAGE: &str = "wat IN.wat OUT.wasm\n       wat --print IN.wasm OUT.wat";
 
-/// An error while converting a module.
+/// An error that can occur while converting a module.
 #[derive(Debug)]
 pub enum AssemblyError {
     /// A file could not be read or written.
@@ -31,7 +31,7 @@ pub enum AssemblyError {
 
     /// The text is not a module.
     Text {
-        /// The file with the text.
+        /// The path of the text file.
         file: PathBuf,
         /// The position and the description of the error.
         error: TextError,
@@ -39,14 +39,14 @@ pub enum AssemblyError {
 
     /// The binary is not a module.
     Binary {
-        /// The file with the binary.
+        /// The path of the binary file.
         file: PathBuf,
         /// The error message, with the offset in bytes.
         message: String,
     },
 }
 
-/// Text that is not a WebAssembly module.
+/// An error returned when text cannot be parsed as a WebAssembly module.
 #[derive(Debug, PartialEq, Eq)]
 pub struct TextError {
     /// The one-based line number.

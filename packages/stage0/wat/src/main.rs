@@ -1,4 +1,4 @@
-//! The `wat` command. See the documentation of the library and README.md.
+//! The `wat` command. See the library documentation and README.md.
 
 #![forbid(unsafe_code)]
 

@@ -1,4 +1,5 @@
-//! Tests of assembling and printing, with known bytes from the specification and with round trips.
+//! Tests assembling and printing, using round trips and known byte sequences from the
+//! specification.
 
 use std::fs;
 
@@ -104,7 +105,8 @@ fn command_line_is_parsed() {
 }
 
 proptest! {
-    /// Printing a module and assembling it again gives the same binary. No input causes a panic.
+    /// Checks that printing and reassembling a module gives the same binary, and that no input
+    /// causes a panic.
     #[test]
     fn printed_module_round_trips(pieces in prop::collection::vec(prop::sample::select(vec![
         "(", ")", "(func", "(param i32)", "(result i64)", "(local f32)", "$a", "$b", "nop", "drop",

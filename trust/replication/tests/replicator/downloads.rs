@@ -1,4 +1,5 @@
-//! Downloads from several peers at once, some of which are slow, send corrupt data or disconnect.
+//! Tests of concurrent downloads from several peers, some of which are slow, send corrupt data or
+//! disconnect.
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -141,8 +142,8 @@ fn availability_requests_are_batched() {
     );
 }
 
-/// Returns a state machine that is downloading archive 1, which has `pieces` pieces, and its
-/// requests for these pieces. Each of `nodes` is connected and has the archive.
+/// Returns a state machine that is downloading archive 1, along with its piece requests. The
+/// archive has `pieces` pieces. Each of `nodes` is connected and has the archive.
 fn downloading(pieces: u64, nodes: &[u8]) -> (CheckedReplicator, Vec<Effect>) {
     let mut peer = CheckedReplicator::new([]);
     for n in nodes {
@@ -191,7 +192,7 @@ fn received(task: u64) -> Input {
     Input::PieceFinished { task, result: PieceResult::Received { bytes: PIECE_BYTES } }
 }
 
-/// Once the speed of a peer is known, it is asked for as many pieces at a time as it can send in
+/// Once a peer's speed is known, the peer is asked for as many pieces at a time as it can send in
 /// two seconds.
 #[test]
 fn concurrent_pieces_match_peer_speed() {
@@ -243,7 +244,7 @@ fn slow_connection_gets_compressed_pieces() {
     }
 }
 
-/// A piece that one peer sends too slowly is also requested from a second one. The first copy to
+/// A piece that one peer sends too slowly is also requested from a second peer. The first copy to
 /// arrive is used.
 #[test]
 fn slow_piece_is_requested_from_second_peer() {
@@ -308,7 +309,7 @@ fn no_slow_check_without_idle_source() {
     }
 }
 
-/// Two downloads at the same time do not affect each other.
+/// Two concurrent downloads do not affect each other.
 #[test]
 fn concurrent_downloads_are_independent() {
     let (mut peer, effects) = downloading(2, &[2, 3]);
@@ -331,7 +332,8 @@ fn concurrent_downloads_are_independent() {
     assert_eq!(peer.status().downloads, 1);
 }
 
-/// A peer that is too busy to list its archives is asked again, and no search starts before that.
+/// A peer that is too busy to list its archives is asked again, and no search starts in the
+/// meantime.
 #[test]
 fn busy_peer_is_asked_again() {
     let mut peer = CheckedReplicator::new([]);
@@ -371,7 +373,7 @@ fn always_busy_peer_does_not_prevent_search() {
     panic!("a peer that is always busy prevented the search for an hour");
 }
 
-/// Peers that a search has found have a limited time to connect.
+/// Peers found by a search have a limited time to connect.
 #[test]
 fn download_fails_after_search_grace() {
     let mut peer = CheckedReplicator::new([]);
@@ -384,7 +386,7 @@ fn download_fails_after_search_grace() {
     assert_eq!(peer.handle(Input::Tick, Time(end)), [failed]);
 }
 
-/// When a download fails, the slots of its pieces are used for other downloads immediately.
+/// When a download fails, its request slots are immediately reused for other downloads.
 #[test]
 fn failed_download_frees_slots() {
     let (mut peer, effects) = downloading(1000, &[2]);
@@ -448,7 +450,7 @@ fn source_is_dropped_after_repeated_failures() {
         }
         assert!((limit..=limit + 1).contains(&failed), "{failed}");
     }
-    // If a peer sends nothing at all, its requests are cancelled after the timeout.
+    // If a peer sends nothing at all, the requests to that peer are cancelled after the timeout.
     let (mut peer, effects) = downloading(1000, &[2]);
     assert_eq!(tasks(&effects).len(), 2);
     let effects = peer.handle(Input::Tick, Time(millis(limits::PIECE_TIMEOUT)));
@@ -484,8 +486,7 @@ fn unrequested_availability_is_violation() {
     }
 }
 
-/// The time of the next tick is never in the past. If it were, the caller would loop without
-/// waiting.
+/// The next tick is never in the past. If it were, the caller would busy-loop.
 #[test]
 fn next_tick_is_in_the_future() {
     let mut peer = CheckedReplicator::new([]);

@@ -2,7 +2,7 @@
 //! are lost, and peers that misbehave are banned.
 //!
 //! * `world.rs`: simulated nodes and the messages between them.
-//! * `downloads.rs`: downloads of archives in pieces.
+//! * `downloads.rs`: piece-by-piece archive downloads.
 //! * `single.rs`: one state machine with scripted inputs.
 //! * `random.rs`: one state machine with random inputs.
 //! * `rebuild_requests.rs`: rebuild requests and lookups.
@@ -74,14 +74,14 @@ fn node(n: u8) -> NodeId {
     NodeId([n; 32])
 }
 
-/// Connects a node that has an address of its own.
+/// Returns the input that connects a node from a unique address.
 fn connection(node: NodeId) -> Input {
     let address = *node.0.first_chunk::<16>().expect("an id is longer than an address");
     Input::Connected { node, address: Some(IpAddr::from(address)) }
 }
 
-/// Returns the next statement by attester `n` after `head`. It claims that an action produced the
-/// output `output_byte`.
+/// Returns the next statement by attester `n` after `head`. The statement claims that an action
+/// produced the output `output_byte`.
 fn next_statement(head: &Head, n: u8, output_byte: u8) -> Signed {
     let output = Output { nar: NarHash::from_bytes([output_byte; 32]), size: 96 };
     let platform = |text: &str| Name::new(text).unwrap();
@@ -182,7 +182,7 @@ fn healed_partition_completes_all_feeds() {
     assert_eq!((world.feed_lens(7), world.feed_lens(8)), (vec![10; 4], vec![10; 4]));
 }
 
-/// Both halves of the network learn about an equivocation, no matter at which entry their feeds
+/// Both halves of the network learn about an equivocation, no matter where their feeds
 /// diverge.
 #[test]
 fn fork_is_proven_to_all_nodes() {
@@ -204,7 +204,7 @@ fn fork_is_proven_to_all_nodes() {
     }
 }
 
-/// A node whose peers have two different forks of a feed detects this immediately.
+/// A node whose peers have two different forks of a feed detects the equivocation immediately.
 #[test]
 fn node_between_forks_detects_them() {
     let mut world = World::new(3, &[7]);
@@ -232,7 +232,7 @@ fn proof_reaches_node_that_connects_later() {
     }
 }
 
-/// The feeds of unknown keys are passed on. They are not missing until they arrive.
+/// The feeds of unknown keys are relayed, but their outstanding entries do not count as missing.
 #[test]
 fn unfollowed_feeds_are_replicated() {
     let mut world = World::new(3, &[7]);

@@ -1,9 +1,9 @@
-//! Tests one state machine with random inputs. It must finish everything that it starts, and stay
-//! within its limits.
+//! Tests one state machine with random inputs. The state machine must finish everything that it
+//! starts, and stay within its limits.
 //!
 //! The simulated node that runs the state machine is honest. It verifies and stores evidence, and
 //! reports the results of downloads and searches, but possibly late. The peers may send anything,
-//! including numbers that are close to an overflow.
+//! including numbers that are close to overflowing.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -41,8 +41,8 @@ enum Step {
     Follow(BTreeSet<u8>),
     Want(u8, u64),
     Unwant(u8),
-    /// The node has finished processing a batch. The next three events report the end of a piece
-    /// request, of adding an archive, and of a search.
+    /// The node has finished processing a batch. The next three events report a finished piece
+    /// request, archive import and search, respectively.
     Kept(usize),
     Piece(usize, PieceResult),
     Admitted(usize, Result<(), DownloadError>),
@@ -60,7 +60,7 @@ fn attester() -> impl Strategy<Value = u8> + Clone {
     7_u8..=10
 }
 
-/// Returns the first statements of an attester's feed, and those of a fork.
+/// Returns two short feeds by the same attester: the original and a fork.
 fn feed_and_fork(attester: u8) -> [Vec<Signed>; 2] {
     [feed(attester, 4, None), feed(attester, 4, Some((2, 1)))]
 }
@@ -397,7 +397,7 @@ impl TestNode {
         }
     }
 
-    /// Advances the time, and delivers each tick when it is due.
+    /// Advances the clock and delivers each tick when it is due.
     fn wait(&mut self, millis: u64) {
         let end = self.now + millis;
         while let Some(Time(due)) = self.peer.next_tick().filter(|due| due.0 <= end) {
@@ -407,7 +407,7 @@ impl TestNode {
         self.now = end;
     }
 
-    /// Finishes all pending work of the node. The peers do not send anything in the meantime.
+    /// Finishes all of the node's pending work. The peers do not send anything in the meantime.
     fn finish(&mut self) {
         for _ in 0..100 {
             while !self.batches.is_empty() {

@@ -21,7 +21,7 @@ use super::{CheckedReplicator, connection, key, millis, node, signing_key, world
 const INTERVAL: u64 = millis(REBUILD_REQUEST_INTERVAL);
 const LIFETIME: u64 = millis(REBUILD_REQUEST_LIFETIME);
 
-/// Returns a state machine that follows attester 7 and is connected to these nodes.
+/// Returns a state machine that follows attester 7 and is connected to the given nodes.
 fn connected(nodes: &[u8]) -> CheckedReplicator {
     let mut peer = CheckedReplicator::new([key(7)]);
     for n in nodes {
@@ -39,7 +39,7 @@ fn rebuild_request(attester: u8, number: u64) -> RebuildRequest {
     RebuildRequest::sign(&signing_key(attester), number, [action(1).id()])
 }
 
-/// Returns the decision about a rebuild request that node 2 passes on.
+/// Returns the decision about a rebuild request that node 2 relays.
 fn receive(
     peer: &mut CheckedReplicator,
     request: impl Into<UnverifiedRebuildRequest>,
@@ -161,7 +161,7 @@ fn local_request_is_published() {
     assert_eq!(request_numbers(&peer, 5), [3]);
 }
 
-/// Returns the peer to which a lookup request is sent, and the id of the request.
+/// Returns the peer to which a lookup request is sent, and the request id.
 fn lookup_request(effects: &[Effect]) -> Option<(NodeId, u64)> {
     effects.iter().find_map(|effect| match effect {
         Effect::SendRequest {
@@ -246,7 +246,7 @@ fn lookup_ends_if_no_peer_has_the_action() {
     assert_eq!(effects, not_found, "a response of the wrong kind");
 }
 
-/// The peer that answered last is asked last in the next lookup, so that all peers take turns.
+/// The peer that answered the previous lookup is asked last, so that all peers take turns.
 #[test]
 fn lookups_begin_with_different_peers() {
     let mut peer = connected(&[2, 3, 4]);

@@ -1,5 +1,5 @@
-//! Tests one state machine with scripted inputs: how it responds, what it requests and passes on,
-//! and the limits for its peers.
+//! Tests one state machine with scripted inputs: how it responds, what it requests and relays, and
+//! which limits it imposes on peers.
 
 use std::collections::BTreeSet;
 
@@ -22,8 +22,8 @@ use super::{
     CheckedReplicator, connection, feed, key, millis, node, signing_key, statement, world::Memory,
 };
 
-/// Returns a state machine that follows attester 7 and is connected to node 2, and its first
-/// effects.
+/// Returns a state machine that follows attester 7 and is connected to node 2, along with its
+/// initial effects.
 fn connected_replicator() -> (CheckedReplicator, Vec<Effect>) {
     let mut peer = CheckedReplicator::new([key(7)]);
     let effects = peer.handle(connection(node(2)), Time(0));
@@ -103,7 +103,7 @@ fn stale_import_result_keeps_new_download() {
     assert!(peer.handle(damaged(), Time(7)).contains(&download_failed));
 }
 
-/// Gossip that arrives faster than it can be verified is ignored, without a strike.
+/// Gossip that arrives faster than it can be verified is ignored, and the sender gets no strike.
 #[test]
 fn gossip_flood_is_ignored_without_strike() {
     let (mut peer, _) = connected_replicator();
@@ -271,7 +271,7 @@ fn requests_get_matching_responses() {
     }
 }
 
-/// Keys that a peer names in refused items take up no memory, and are not announced.
+/// Keys that a peer mentions in refused items take up no memory, and are not announced.
 #[test]
 fn key_without_evidence_is_not_remembered() {
     let (mut peer, _) = connected_replicator();
@@ -311,8 +311,8 @@ fn synced_after_all_requests_are_done() {
     assert!(peer.is_synced(Time(4)), "downloads do not matter");
 }
 
-/// Heads are requested at once when the set of followed attesters changes, and followed feeds no
-/// longer count as unfollowed.
+/// Heads are requested immediately when the set of followed attesters changes, and newly followed
+/// feeds no longer count as unfollowed.
 #[test]
 fn follow_requests_heads_at_once() {
     let (mut peer, _) = connected_replicator();
@@ -337,9 +337,9 @@ fn full_unknown_feed_is_not_extended() {
     assert_eq!(requested_feeds(&effects), [(2, key(7)), (2, unknown_key(1))]);
 }
 
-/// A peer that brings too many bytes about unknown keys is no longer asked for them, and its gossip
-/// about them is ignored. Peers with other addresses are not affected. Neither another connection
-/// nor another node id helps.
+/// A peer that exceeds its quota for unknown keys is no longer asked about them, and its gossip
+/// about them is ignored. Peers with other addresses are not affected. Reconnecting or changing the
+/// node id does not reset the quota.
 #[test]
 fn each_address_brings_limited_bytes_about_unknown_keys() {
     let (mut peer, _) = connected_replicator();
@@ -365,7 +365,8 @@ fn each_address_brings_limited_bytes_about_unknown_keys() {
     assert!(!send(&mut peer, 2, keys + 1) && !send(&mut peer, 4, keys + 1));
 }
 
-/// A followed attester can sign only so much in a day. Its revocation is stored nevertheless.
+/// A followed attester has a daily limit, but its revocation is stored even after the limit is
+/// reached.
 #[test]
 fn daily_limit_does_not_apply_to_revocations() {
     let (mut peer, _) = connected_replicator();
@@ -398,7 +399,7 @@ fn daily_limit_does_not_apply_to_revocations() {
     assert!(send(&long, 24 * 3600 * 1000).is_some(), "the next day has begun");
 }
 
-/// The number of concurrent requests for feeds is limited, and each request goes to the least busy
+/// The number of concurrent feed requests is limited, and each request goes to the least busy
 /// peer.
 #[test]
 fn feed_requests_go_to_least_busy_peer() {
@@ -442,7 +443,7 @@ fn useless_entries_are_not_requested_again() {
     }
 }
 
-/// An empty feed has no last entry, so its head cannot contradict another one.
+/// An empty feed has no last entry, so its head cannot contradict another head.
 #[test]
 fn empty_feed_is_no_fork() {
     let (mut peer, effects) = connected_replicator();
@@ -485,7 +486,7 @@ fn heads_pages_are_limited() {
 }
 
 /// A peer that announces many unknown keys costs little memory and few requests, and the node does
-/// not wait for them.
+/// not wait for those feeds.
 #[test]
 fn announcements_of_unknown_keys_are_limited() {
     let (mut peer, effects) = connected_replicator();
@@ -603,7 +604,7 @@ fn highest_sequence_number_does_not_overflow() {
     assert_eq!(immediate_decision(&mut peer, vec![last.into()]), None);
 }
 
-/// The rate of gossip from one peer is limited, no matter how fast it is verified.
+/// The rate of gossip from one peer is limited, no matter how fast the messages are verified.
 #[test]
 fn gossip_rate_of_one_peer_is_limited() {
     let (mut peer, _) = connected_replicator();
@@ -694,7 +695,7 @@ fn node_id_debug_shows_first_bytes() {
     assert_eq!(format!("{:?}", NodeId([0xa1; 32])), "a1a1a1a1");
 }
 
-/// Statements of unknown keys cannot bypass the limit by arriving in the same message as wanted
+/// Statements by unknown keys cannot bypass the limit by arriving in the same message as wanted
 /// statements.
 #[test]
 fn mixed_gossip_does_not_bypass_limits() {
@@ -714,7 +715,7 @@ fn mixed_gossip_does_not_bypass_limits() {
     assert!(!effects.iter().any(keeps), "{effects:?}");
 }
 
-/// A key whose evidence was removed no longer counts as full.
+/// A key whose evidence was removed no longer counts as having reached its quota.
 #[test]
 fn removed_evidence_makes_room() {
     let full = (key(8), limits::UNKNOWN_FEED_BYTES_MAX);
@@ -752,7 +753,7 @@ fn simultaneous_timeouts_lead_to_ban() {
     assert_eq!(effects, [Effect::Disconnect { node: node(2), reason: Misbehaviour::Timeout }]);
 }
 
-/// A response with new entries removes one strike for a timeout, because a bad connection is not
+/// A response with new entries cancels one timeout strike, because a bad connection is not
 /// misbehaviour.
 #[test]
 fn new_entries_forgive_one_timeout() {
@@ -827,7 +828,7 @@ fn new_entries_do_not_forgive_violations() {
     assert!(violates(&mut peer, now.0), "eight strikes and four more lead to a ban");
 }
 
-/// One strike expires in each period of [`limits::STRIKE_LIFE`]. A protocol violation is four
+/// One strike expires every [`limits::STRIKE_LIFE`]. A protocol violation counts as four
 /// strikes, and twelve strikes lead to a ban.
 #[test]
 fn strikes_expire_one_by_one() {
@@ -881,7 +882,7 @@ fn peer_without_strikes_is_asked_first() {
             )
         };
         // Node 2 is asked because no other peer has the feed yet. Then node 3 also announces the
-        // feed, and a lookup keeps it busy.
+        // feed, while a lookup keeps that node busy.
         let request_id = announce(&mut peer, 2)[0].1;
         assert_eq!(announce(&mut peer, 3), []);
         let action = ActionId::from_bytes([1; 32]);
@@ -901,7 +902,8 @@ fn peer_without_strikes_is_asked_first() {
     }
 }
 
-/// A peer with strikes that announces many feeds cannot delay the feeds of a peer without strikes.
+/// A peer with strikes cannot delay a well-behaved peer's feeds, no matter how many feeds it
+/// announces.
 #[test]
 fn feeds_of_peers_without_strikes_come_first() {
     let mut all: Vec<_> = (1..=18).map(|n| head(n, 1)).collect();

@@ -239,7 +239,7 @@ impl World {
         self.in_transit.insert(index, (at, to, message));
     }
 
-    /// Starts the download of an archive with `count` pieces on node `n`.
+    /// Starts downloading an archive with `count` pieces on node `n`.
     pub(super) fn download(&mut self, n: u8, nar: NarHash, count: u64) {
         let missing = (0..piece_count(count * PIECE_BYTES)).collect();
         self.input(n, Input::Download { nar, size: count * PIECE_BYTES, missing });
@@ -331,8 +331,7 @@ impl World {
         }
     }
 
-    /// Responds to a request. `reply_to` contains the node that sent the request, and the id of the
-    /// request.
+    /// Responds to a request. `reply_to` encodes the requesting node and the request id.
     fn answer(&mut self, _n: u8, reply_to: u64, answer: Response) {
         self.answered_requests += 1;
         let (to, request_id) = ((reply_to >> 32) as u8, reply_to & 0xffff_ffff);
@@ -394,7 +393,7 @@ impl World {
         }
     }
 
-    /// Advances the time by `millis` milliseconds.
+    /// Advances the clock by `millis` milliseconds.
     pub(super) fn run(&mut self, millis: u64) {
         let end = self.now + millis;
         loop {
@@ -423,8 +422,7 @@ impl World {
         self.now = end;
     }
 
-    /// Returns the number of statements by an attester that each node has, in the order of the
-    /// nodes.
+    /// Returns the length of an attester's feed on each node, in node order.
     pub(super) fn feed_lens(&self, attester: u8) -> Vec<usize> {
         self.nodes
             .values()

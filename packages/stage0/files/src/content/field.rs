@@ -181,8 +181,8 @@ impl<'a> Reader<'a> {
             b'u' => {
                 let unit = self.code_unit()?;
                 let mut code = u32::from(unit);
-                // This is the first half of a surrogate pair. The second half is invalid on its
-                // own.
+                // This is the first half of a surrogate pair. A second half on its own would be
+                // invalid.
                 if (0xd800..0xdc00).contains(&unit) {
                     let [b'\\', b'u', rest @ ..] = self.rest else {
                         return Err(self.not_json());
@@ -334,7 +334,7 @@ mod tests {
     }
 
     proptest! {
-        /// `serde_json` accepts the same documents and finds the same text.
+        /// Checks that `serde_json` accepts the same documents and finds the same text.
         #[test]
         fn agrees_with_serde(pieces in prop::collection::vec(prop::sample::select(vec![
             "{", "}", "[", "]", ",", ":", "\"k\"", "\"a\"", "\"\\u00e4\"", "\"\\ud83d\\ude00\"",

@@ -1,4 +1,4 @@
-//! Applying hunks to the content of one file.
+//! Applies hunks to the contents of a single file.
 
 use super::diff::Hunk;
 
@@ -6,7 +6,7 @@ use super::diff::Hunk;
 ///
 /// # Errors
 ///
-/// Returns the index of the first hunk whose old lines do not occur after the previous hunk.
+/// Returns the index of the first hunk whose old lines are not found after the previous hunk.
 pub(super) fn hunks(hunks: &[Hunk<'_>], content: &[u8]) -> Result<Vec<u8>, usize> {
     let lines: Vec<&[u8]> = content.split_inclusive(|byte| *byte == b'\n').collect();
     let mut after = Vec::with_capacity(content.len());
@@ -24,8 +24,8 @@ pub(super) fn hunks(hunks: &[Hunk<'_>], content: &[u8]) -> Result<Vec<u8>, usize
 }
 
 /// Finds the old lines of `hunk` in `lines`, at or after `from`. The expected position is the line
-/// in the header plus `shift`. Returns the match that is closest to it, or the later one if two are
-/// equally close.
+/// in the header plus `shift`. Returns the match closest to that position, or the later one if two
+/// are equally close.
 fn position(hunk: &Hunk<'_>, lines: &[&[u8]], from: usize, shift: isize) -> Option<usize> {
     let last = lines.len().checked_sub(hunk.old.len())?;
     if hunk.old.is_empty() {

@@ -55,7 +55,7 @@ impl Hunk<'_> {
     }
 }
 
-/// An error in a patch that does not depend on the patched files.
+/// An error in the patch itself, independent of the files being patched.
 #[derive(Debug, PartialEq, Eq)]
 pub struct DiffError {
     /// The one-based line number in the patch.
@@ -71,12 +71,12 @@ pub enum DiffFault {
     Empty,
     /// A hunk is not preceded by a file header.
     HunkWithoutFile,
-    /// The header of a hunk is malformed.
+    /// A hunk header is malformed.
     HunkHeader,
     /// A line in a hunk does not begin with ` `, `+`, `-` or `\`, or the number of lines in the
     /// hunk does not match its header.
     HunkLine,
-    /// The patch ends within a hunk.
+    /// The patch ends in the middle of a hunk.
     Truncated,
     /// The patch changes a binary file.
     Binary,
@@ -132,7 +132,7 @@ pub(super) fn read(bytes: &[u8], strip: usize) -> Result<Vec<FileDiff<'_>>, Diff
     Ok(diffs)
 }
 
-/// The information from the header lines that git writes before the names of a file.
+/// The information from the header lines that git writes before the old and new file names.
 #[derive(Default)]
 struct GitHeader {
     /// The rename or copy, if any.
@@ -334,8 +334,8 @@ fn drop_newline(lines: &mut [&[u8]]) {
     }
 }
 
-/// Parses `@@ -start[,count] +start[,count] @@`. Returns the start of the old lines, the number of
-/// old lines and the number of new lines.
+/// Parses `@@ -start[,count] +start[,count] @@`. Returns the starting line in the old file, the old
+/// line count and the new line count.
 fn ranges(header: &[u8]) -> Option<(usize, usize, usize)> {
     let header = String::from_utf8_lossy(header);
     let header = header.strip_prefix("@@ -")?;
@@ -354,8 +354,8 @@ fn range(text: &str) -> Option<(usize, usize)> {
 }
 
 /// Returns the name in a line that begins with `--- ` or `+++ `, and `true` if the file does not
-/// exist. Such a file has the name `/dev/null`, or its time is the Unix epoch in some time zone, as
-/// written by `diff -N`.
+/// exist. Such a file has the name `/dev/null`, or its timestamp is the Unix epoch in some time
+/// zone, as written by `diff -N`.
 fn file_name(line: &[u8]) -> (&[u8], bool) {
     let line = &trim(line)[4..];
     let tab = line.iter().position(|byte| *byte == b'\t');

@@ -11,7 +11,7 @@ use stage0::tree::{self, Kind};
 use tempfile::TempDir;
 use unpack::destination::Choice;
 
-/// A temporary directory with the archive `name`, which is unpacked to the directory `out`.
+/// A temporary directory containing the archive `name`, which is unpacked to the directory `out`.
 pub(crate) struct Bench {
     dir: TempDir,
     name: String,
@@ -86,7 +86,7 @@ pub(crate) fn refuses(archive: &[u8], message: &str) {
     assert_eq!(out, Err(message.to_owned()));
 }
 
-/// Parses options that are separated by spaces: `strip=N`, `only=GLOB` and `FROM=>TO`.
+/// Parses space-separated options: `strip=N`, `only=GLOB` and `FROM=>TO`.
 pub(crate) fn choice(words: &str) -> Choice {
     let mut choice = Choice::default();
     let mut only = Vec::new();
@@ -104,7 +104,7 @@ pub(crate) fn choice(words: &str) -> Choice {
     choice
 }
 
-/// Returns an entry of a tar archive, which consists of a header and the padded content.
+/// Returns a tar entry, which consists of a header and the padded content.
 pub(crate) fn entry(name: &[u8], kind: u8, link: &[u8], content: &[u8]) -> Vec<u8> {
     let mut header = [0; 512];
     header[..name.len()].copy_from_slice(name);
@@ -143,7 +143,7 @@ pub(crate) fn directory(name: &str) -> Vec<u8> {
     entry(name.as_bytes(), b'5', b"", b"")
 }
 
-/// Returns a pax header with the given records. Each record gets its length as a prefix.
+/// Returns a pax header with the given records. Each record is prefixed with its length.
 pub(crate) fn pax(kind: u8, records: &[&str]) -> Vec<u8> {
     let mut content = String::new();
     for record in records {
@@ -176,7 +176,7 @@ pub(crate) struct Stored {
     pub(crate) size: Option<u32>,
     /// The name in the local header, if it differs from `name`.
     pub(crate) local_name: Option<String>,
-    /// A wrong offset of the local header, for the central directory.
+    /// An incorrect local header offset to write to the central directory.
     pub(crate) offset: Option<u32>,
 }
 
