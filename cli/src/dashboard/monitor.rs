@@ -96,7 +96,8 @@ impl control::Monitor for Monitor {
         };
         let free = free_space(self.store.home()).filter(|free| *free < DISK_FULL_BYTES);
         let disk = free.map(|free| format!("the disk is full: {} free", output::bytes(free)));
-        key.into_iter().chain(disk).collect()
+        let doubt = self.context.keys().doubt().ok().flatten().map(|doubt| doubt.to_string());
+        key.or(doubt).into_iter().chain(disk).collect()
     }
 
     async fn metrics(self: Arc<Self>) -> String {
