@@ -330,9 +330,12 @@ const PERM: i32 = 63;
 #[test]
 fn other_files_cannot_be_reached() {
     let shell = Shell::with("x", &intruder());
-    shell
-        .ok("mkdir -p work other/sub .ssh; touch work/a other/named other/secret .ssh/key; cd work
-         ln -s ../other/secret link; ln -s ~/other out; ln -s ~/.ssh/key key; ln -s loop loop");
+    shell.ok(
+        "mkdir -p work other/sub .ssh; touch work/a other/named other/secret .ssh/key; cd work
+         ln -s ../other/secret link; ln -s ~/other out; ln -s ~/.ssh/key key; ln -s loop loop
+         ln -s ../.ssh ../other/cache; ln -s a ../other/sub/link; mkdir -p ./-a=../other; cd
+         mkdir store; touch store/key; mkdir bin; ln -s /bin/true bin/assize",
+    );
     for (directory, args, call, expected) in [
         ("work", "", "ra", 0),
         ("work", "", "da", 0),
@@ -359,6 +362,12 @@ fn other_files_cannot_be_reached() {
         (".", "", "w.profile", NOENT),
         (".", ".ssh/key", "r.ssh/key", 0),
         (".", ".ssh", "r.ssh/key", NOENT),
+        (".", ".profile", "w.profile", NOENT),
+        (".", "./.profile", "w.profile", 0),
+        ("work", "-a=../other", "r../other/secret", NOENT),
+        ("work", "../other/cache", "r../other/cache/key", NOENT),
+        ("work", "../other/sub", "m../other/sub/link", PERM),
+        ("work", "/dev/fd/7 7<../other/secret", "w/dev/fd/7", NOENT),
         (".ssh", "", "rkey", 0),
         (".", "\"$ASSIZE_HOME\"", "r$ASSIZE_HOME/lock", NOENT),
         (".", "", "mdata", PERM),
@@ -368,6 +377,8 @@ fn other_files_cannot_be_reached() {
     ] {
         shell.fails(&format!("cd {directory}; printf %s \"{call}\" | x {args}"), expected, "");
     }
+    shell.fails("printf rstore/key | ASSIZE_HOME=~/store x", NOENT, "");
+    shell.fails("printf mbin/assize | PATH=$PATH:~/bin x", NOENT, "");
     shell.fails("cd work; printf rlink | x", NOENT, "other/secret`; name it in an argument");
 }
 
@@ -397,6 +408,8 @@ fn declared_access_needs_agreement() {
     shell.declare("x", &intruder(), "{ write: ['~/loot'] }");
     shell.ok("assize upgrade --yes; ln -s .notes link; touch file");
     assert_eq!(["mlink", "mfile"].map(call), [PERM, 0]);
+    shell.ok("rm loot; mv link loot");
+    assert_eq!(call("r$HOME/loot/a"), NOENT);
     // The program receives two environment variables that describe the socket.
     shell.declare("x", &intruder(), "{ listen: ['127.0.0.1:0'] }");
     shell.fails("assize upgrade --yes; printf e | x", 2, "accept connections");

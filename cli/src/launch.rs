@@ -4,7 +4,7 @@
 use std::{
     env,
     io::{self, IsTerminal as _},
-    path::PathBuf,
+    path::{Path, PathBuf},
     process::ExitCode,
 };
 
@@ -91,10 +91,15 @@ fn run(
 fn own_files(context: &Context) -> Vec<PathBuf> {
     let mut paths = vec![context.home.clone(), context.config_file().into()];
     paths.extend(env::current_exe());
-    paths.extend(
-        env::var_os(crate::signing::PASSPHRASE_FILE)
-            .and_then(|file| std::path::absolute(file).ok()),
-    );
+    let variables = ["ASSIZE_HOME", crate::signing::PASSPHRASE_FILE].map(env::var_os);
+    paths.extend(variables.into_iter().flatten().flat_map(std::path::absolute));
+    let search_path = env::var_os("PATH").unwrap_or_default();
+    let directories = env::split_paths(&search_path).filter(|dir| dir.is_absolute());
+    paths.extend(directories.map(|dir| dir.join("assize")));
+    // The configuration may be a symlink, and can import the files next to its target.
+    let config = context.config_file().canonicalize().ok();
+    let imports = config.as_deref().and_then(Path::parent).map(Path::to_owned);
+    paths.extend(imports.filter(|dir| env::home_dir().is_none_or(|home| !home.starts_with(dir))));
     if let Ok(strategy) = etcetera::choose_base_strategy() {
         paths.extend([strategy.config_dir(), strategy.data_dir()].map(|dir| dir.join("assize")));
     }

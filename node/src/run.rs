@@ -99,7 +99,10 @@ impl Grants {
 /// program name and arguments such as `/` and `..`, which are often separators or filters.
 fn paths_in(args: &[String]) -> impl Iterator<Item = &str> {
     let words = args.iter().skip(1).map(|arg| match arg.split_once('=') {
-        Some((option, value)) if option.starts_with('-') => value,
+        // A program could create a file named `-a=SECRET` and wait for a glob to match it.
+        Some((option, value)) if option.starts_with('-') && fs::symlink_metadata(arg).is_err() => {
+            value
+        }
         _ => arg,
     });
     words.filter(|word| word.contains(|c| c != '.' && c != '/'))

@@ -118,7 +118,13 @@ impl View {
         self.name(path);
         if let Some((resolved, visited)) = trace(path) {
             self.lasting.extend(visited.iter().cloned());
-            self.grant_resolved(&resolved, visited, writable);
+            // The user agreed to the path, not to the target of a symlink in some checkout.
+            let in_home =
+                |at: &Path| self.user_home.as_ref().is_some_and(|home| at.starts_with(home));
+            let is_redirected = visited.iter().any(|at| in_home(at) && self.is_untrusted_link(at));
+            if !is_redirected && !self.links_to_dotfile(&visited) {
+                self.grant_resolved(&resolved, visited, writable);
+            }
         }
     }
 
@@ -137,7 +143,7 @@ impl View {
             // A bare word such as `.config` is more likely to be a filter expression than a request
             // to grant `~/.config`.
             let is_word = !argument.as_os_str().as_encoded_bytes().contains(&b'/');
-            if !(is_word && self.is_dotfile(&path) && path.is_dir()) {
+            if !(is_word && self.is_dotfile(&path)) {
                 self.add_argument(path);
             }
         }
@@ -150,9 +156,7 @@ impl View {
         let is_local = |path: &PathBuf| path.starts_with(&self.current) && path.is_symlink();
         let is_descriptor =
             ["/dev/fd", "/proc/self/fd"].map(|fds| Some(Path::new(fds))).contains(&path.parent());
-        let is_stream = |m: &Metadata| {
-            is_descriptor || m.file_type().is_fifo() || m.file_type().is_char_device()
-        };
+        let is_stream = |m: &Metadata| m.file_type().is_fifo() || m.file_type().is_char_device();
         if STDIO.iter().any(|stdio| path == Path::new(stdio)) {
             // The program gets the descriptor, but cannot open the underlying file by name.
             self.passages.insert("/dev".into());
@@ -163,9 +167,21 @@ impl View {
         } else if let Some(metadata) = fs::metadata(&path).ok().filter(is_stream) {
             self.passages.extend(visited.into_iter().filter(|at| at.is_dir()));
             self.streams.insert(path, metadata);
-        } else {
+        } else if !is_descriptor && !self.links_to_dotfile(&visited) {
             self.grant_resolved(&resolved, visited, true);
         }
+    }
+
+    /// Returns `true` for a symlink that someone other than the user may have created.
+    fn is_untrusted_link(&self, path: &Path) -> bool {
+        !self.fixed.contains(path) && !self.is_dotfile(path) && path.is_symlink()
+    }
+
+    /// Returns `true` if a path enters a dotfile only because of an untrusted symlink.
+    fn links_to_dotfile(&self, visited: &[PathBuf]) -> bool {
+        let link = visited.iter().position(|at| self.is_untrusted_link(at));
+        let (typed, linked) = visited.split_at(link.unwrap_or(visited.len()));
+        linked.iter().any(|at| self.is_dotfile(at) && !typed.contains(at))
     }
 
     /// Records whether a path is absolute or relative. Returns the previous entry in `named`.
@@ -207,11 +223,13 @@ impl View {
         *self.refused.lock().unwrap_or_else(PoisonError::into_inner) = Some(path.into());
     }
 
-    /// Refuses to move a symlink to a place where it would redirect a grant in later runs.
+    /// Refuses to move a symlink, or a directory that may contain one, to a place where it would
+    /// redirect a grant in later runs.
     pub(super) fn check_rename(&self, old: &Target<'_>, new: &Target<'_>) -> Result<(), Errno> {
         match (old, new) {
-            (Target::File { path: old, .. }, Target::File { path: new, .. })
-                if self.lasting.contains(new) && (old.is_symlink() || old.is_dir()) =>
+            (Target::File { path: old, base: from }, Target::File { path: new, base: to })
+                if (from != to || self.lasting.contains(new))
+                    && (old.is_symlink() || old.is_dir()) =>
             {
                 Err(Errno::Perm)
             }
