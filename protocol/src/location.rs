@@ -273,8 +273,8 @@ fn crate_name(name: &str) -> Result<LocationPart, LocationError> {
     check_part("name", name, good, "1 to 64 letters, digits, `_` and `-`, beginning with a letter")
 }
 
-/// Checks the name of a wheel or source distribution. The allowed punctuation marks are those that
-/// occur in versions and wheel tags.
+/// Checks the name of a wheel or source distribution. Only the punctuation used in versions and
+/// wheel tags is allowed.
 fn file_name(name: &str) -> Result<LocationPart, LocationError> {
     let good = plain(name, "._+!-", limits::NAR_NAME_BYTES_MAX);
     check_part(

@@ -870,7 +870,7 @@ pub fn jsonnet(data: &[u8]) -> bool {
 /// Asserts that files are downloaded only over HTTP or HTTPS, whatever the index page contains.
 /// Credentials for the index must be sent only to the index's own origin.
 pub fn index_page(data: &[u8]) -> bool {
-    // The page itself may contain the same credentials by chance. They are then allowed in any URL.
+    // If the page happens to contain the password, finding it in a URL is not a leak.
     let may_contain_secret = data.contains(&b'\\') || data.windows(6).any(|w| w == b"secret");
     let urls = fetch::probe::index_page(data);
     for url in &urls {

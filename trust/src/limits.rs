@@ -53,7 +53,7 @@ pub const PROVENANCE_TIME_MAX: Duration = Duration::from_secs(86_400);
 /// Maximum number of actions in a rebuilder's queue.
 pub const REBUILD_QUEUE_MAX: usize = 1 << 16;
 
-/// Time that a rebuilder waits for each rebuilder that is ahead of it.
+/// Delay before a rebuilder starts, per rebuilder that is ranked ahead of it.
 pub const REBUILD_TURN: Duration = Duration::from_secs(600);
 /// Like [`REBUILD_TURN`], but for an action that an attester has requested. This time is shorter
 /// because the attester is waiting for the result.

@@ -160,7 +160,7 @@ pub enum FetchError {
     #[error("{location} not found in pip's package indexes; files of that version: {}", List(.found))]
     NoFile {
         location: String,
-        /// All files of the requested version.
+        /// All files available for the requested version.
         found: Vec<String>,
     },
 
@@ -175,7 +175,7 @@ pub enum FetchError {
         location: String,
         /// The hash algorithm that the derivation uses.
         algorithm: &'static str,
-        /// All files of the requested version.
+        /// All files available for the requested version.
         found: Vec<String>,
     },
 

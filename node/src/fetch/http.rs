@@ -581,9 +581,9 @@ impl Retry {
         Self { retries_left: left, retries: left, delay, first_delay: delay, length_at_reset: 0 }
     }
 
-    /// Waits before the next attempt, or returns `error` if it must not be retried.
+    /// Waits before the next attempt, or returns `error` if it is not retryable.
     ///
-    /// If an attempt adds at least [`RETRY_RESET_BYTES`], the retry count is reset, so that
+    /// If an attempt downloads at least [`RETRY_RESET_BYTES`], the retry count is reset, so that
     /// large files can be downloaded over an unreliable connection.
     fn pause(
         &mut self,

@@ -39,7 +39,7 @@ use store::{Archive, Store};
 
 const _: () = assert!(PIECE_BYTES.is_multiple_of(GROUP_BYTES));
 
-/// Groups of 2⁴ BLAKE3 chunks of 1 KiB each.
+/// Group size: 16 BLAKE3 chunks (1 KiB each).
 const GROUP: BlockSize = BlockSize::from_chunk_log(4);
 const _: () = assert!(GROUP.bytes() as u64 == GROUP_BYTES);
 

@@ -57,7 +57,7 @@ pub enum Fault {
     /// A name contains a NUL.
     #[error("a name contains a NUL")]
     NameNul,
-    /// A name exceeds [`limits::NAR_NAME_BYTES_MAX`].
+    /// A name is longer than [`limits::NAR_NAME_BYTES_MAX`].
     #[error("a name of {0} bytes; at most {max} are allowed", max = limits::NAR_NAME_BYTES_MAX)]
     NameLong(u64),
     /// A directory has two entries with the same name.

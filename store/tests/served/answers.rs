@@ -155,8 +155,8 @@ fn perform(store: &Store, operation: &Operation) -> String {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(48))]
 
-    /// The owner and two clients take turns. Each of them gets the same results as if it had the
-    /// store to itself, and so does the next owner.
+    /// The owner and two clients take turns using the store. All three, and the next owner, get the
+    /// same results as with exclusive access.
     #[test]
     fn owner_and_clients_get_same_results(
         operations in prop::collection::vec((0_usize..3, operation()), 1..30),

@@ -26,7 +26,7 @@ use crate::{
 /// Maximum number of bytes to show from the end of a log.
 const LOG_BYTES_MAX: u64 = 64 << 10;
 
-/// The query parameters of the list.
+/// Query parameters for the package list.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(in crate::dashboard) struct Wanted {

@@ -80,7 +80,7 @@ pub(super) fn enter<'c>(
     Ok((bytes, guest))
 }
 
-/// Converts a result to the number that the program sees.
+/// Converts a result to the errno value returned to the program.
 fn answer(result: Result<(), Errno>) -> i32 {
     result.map_or_else(|errno| errno as i32, |()| 0)
 }
