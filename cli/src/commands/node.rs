@@ -256,7 +256,8 @@ impl Run {
                 return Err(start_error(&log, before));
             }
         };
-        let status = context.block_on(async move { node.status().await })??;
+        let listens = self.network_config(context.config()?.network)?.listen != Some(Vec::new());
+        let status = context.block_on(first_status(&node, listens))??;
         if context.json {
             output::json("status", &status)?;
             return Ok(ExitCode::SUCCESS);
@@ -276,6 +277,21 @@ impl Run {
             log.display()
         ));
         Ok(ExitCode::SUCCESS)
+    }
+}
+
+/// Maximum time to wait for a new node to report a listening address.
+const ADDRESS_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// Returns the status of a new node. If the node `listens`, waits until it has an address.
+async fn first_status(node: &NodeClient, listens: bool) -> Result<NodeStatus, ControlError> {
+    let begun = Instant::now();
+    loop {
+        let status = node.status().await?;
+        if !listens || !status.addresses.is_empty() || begun.elapsed() > ADDRESS_TIMEOUT {
+            return Ok(status);
+        }
+        tokio::time::sleep(Duration::from_millis(20)).await;
     }
 }
 
