@@ -378,7 +378,7 @@ fn other_files_cannot_be_reached() {
         shell.fails(&format!("cd {directory}; printf %s \"{call}\" | x {args}"), expected, "");
     }
     shell.fails("printf rstore/key | ASSIZE_HOME=~/store x", NOENT, "");
-    shell.fails("printf mbin/assize | PATH=$PATH:~/bin x", NOENT, "");
+    shell.fails("printf mbin/assize | PATH=$PATH:~/bin x", PERM, "");
     shell.fails("cd work; printf rlink | x", NOENT, "other/secret`; name it in an argument");
 }
 
