@@ -269,7 +269,13 @@ impl Store {
         sync_file(file.as_file()).context("sync", &path)?;
         let mut added_archives =
             self.added_during_gc.lock().unwrap_or_else(PoisonError::into_inner);
-        file.persist(&to).map_err(|e| e.error).context("rename to", &to)?;
+        // If another process has just added the archive, its file must stay: the sandbox of a build
+        // allows one inode, not a path.
+        if let Err(refused) = file.persist_noclobber(&to)
+            && !fs::metadata(&to).is_ok_and(|found| found.len() == size && is_sealed(&found, &hash))
+        {
+            refused.file.persist(&to).map_err(|e| e.error).context("rename to", &to)?;
+        }
         added_archives.iter_mut().for_each(|added| _ = added.insert(hash));
         drop(added_archives);
         sync_dir(dir)

@@ -211,6 +211,14 @@ impl Modules {
             tempfile::NamedTempFile::new_in(&self.directory).map_err(failed(&self.directory))?;
         self.compile(wasm, memory, code, &mut new, compiling).await?;
         let hash = keyed_digest(&key, path, new.path()).map_err(failed(new.path()))?;
+        // Another process may have compiled the module, too. Its file must stay, because the sandbox
+        // of a worker allows one inode, not a path.
+        let directory = fs::File::open(&self.directory).map_err(failed(&self.directory))?;
+        directory.lock().map_err(failed(&self.directory))?;
+        let found = version(path);
+        if is_intact(&key, path) {
+            return Ok(found);
+        }
         fs::write(&digest, hash.to_hex().as_str()).map_err(failed(&digest))?;
         new.persist(path).map_err(|e| failed(path)(e.error))?;
         Ok(version(path))
