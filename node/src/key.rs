@@ -125,8 +125,7 @@ impl Keys {
     pub fn create(&self, key: &KeyFile, doubt: Option<Doubt>) -> Result<(), KeyFileError> {
         let _lock = self.lock()?;
         self.check_absent()?;
-        write(&self.path(), &key.to_text())?;
-        self.write_doubt(doubt)
+        self.replace_key(doubt, || write(&self.path(), &key.to_text()))
     }
 
     /// Returns [`KeyFileError::Exists`] if the attester's key exists.
@@ -142,9 +141,8 @@ impl Keys {
     ) -> Result<(), KeyFileError> {
         let _lock = self.lock()?;
         let Some(key) = self.load()? else { return Ok(()) };
-        let doubt = self.read_doubt()?;
-        write(&self.path(), &convert(key)?.to_text())?;
-        self.write_doubt(doubt)
+        let text = convert(key)?.to_text();
+        self.replace_key(self.read_doubt()?, || write(&self.path(), &text))
     }
 
     /// Encrypts the attester's key. Also encrypts the attester's earlier keys, because an attacker
@@ -231,8 +229,7 @@ impl Keys {
             write(&retired.join(name), &old.to_text())?;
         }
         let next = self.successor_path();
-        fs::rename(&next, self.path()).map_err(io("rename", &next))?;
-        self.write_doubt(None)
+        self.replace_key(None, || fs::rename(&next, self.path()).map_err(io("rename", &next)))
     }
 
     /// Creates the directory, and keeps other processes from changing it until the returned file is

@@ -30,7 +30,12 @@ pub enum Doubt {
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", rename_all_fields = "camelCase")]
 enum Record {
-    Confirmed { key_changed: (i64, i64), boot_id: String },
+    Confirmed {
+        key_changed: (i64, i64),
+        boot_id: String,
+    },
+    /// The feed is complete, but the key file is being replaced, so its time is not known yet.
+    Pending,
     Doubt(Doubt),
 }
 
@@ -41,12 +46,24 @@ impl Keys {
 
     /// Returns the reason why the key must not sign now, if there is one.
     pub fn doubt(&self) -> Result<Option<Doubt>, KeyFileError> {
-        if self.read_doubt()?.is_none() {
-            return Ok(None);
-        }
-        // Another process may have written the key but not yet updated `confirmed.json`.
         let _lock = self.lock()?;
+        if let Some(Record::Pending) = self.read_record()? {
+            // A process was killed while it replaced the key file.
+            self.write_doubt(None)?;
+        }
         self.read_doubt()
+    }
+
+    /// Calls `replace` to write the key file. The state is `doubt` afterwards, even after a crash.
+    /// The caller must hold the lock.
+    pub(super) fn replace_key(
+        &self,
+        doubt: Option<Doubt>,
+        replace: impl FnOnce() -> Result<(), KeyFileError>,
+    ) -> Result<(), KeyFileError> {
+        self.write_record(&doubt.map_or(Record::Pending, Record::Doubt))?;
+        replace()?;
+        self.write_doubt(doubt)
     }
 
     /// Changes the reason why the key must not sign. `None` declares the feed complete.
@@ -60,9 +77,8 @@ impl Keys {
 
     pub(super) fn read_doubt(&self) -> Result<Option<Doubt>, KeyFileError> {
         let Some(changed) = self.key_changed() else { return Ok(None) };
-        let path = self.record_path();
-        let text = document::read(&path, FILE_BYTES_MAX).map_err(io("read", &path))?;
-        Ok(match text.and_then(|text| serde_json::from_str(&text).ok()) {
+        Ok(match self.read_record()? {
+            Some(Record::Pending) => None,
             Some(Record::Doubt(doubt)) => Some(doubt),
             Some(Record::Confirmed { key_changed, boot_id: then }) if key_changed == changed => {
                 // A store that has never used the network has no peer to ask.
@@ -77,6 +93,16 @@ impl Keys {
         let Some(key_changed) = self.key_changed() else { return Ok(()) };
         let record = doubt
             .map_or_else(|| Record::Confirmed { key_changed, boot_id: boot_id() }, Record::Doubt);
+        self.write_record(&record)
+    }
+
+    fn read_record(&self) -> Result<Option<Record>, KeyFileError> {
+        let path = self.record_path();
+        let text = document::read(&path, FILE_BYTES_MAX).map_err(io("read", &path))?;
+        Ok(text.and_then(|text| serde_json::from_str(&text).ok()))
+    }
+
+    fn write_record(&self, record: &Record) -> Result<(), KeyFileError> {
         write(&self.record_path(), &serde_json::json!(record).to_string())
     }
 
@@ -87,4 +113,26 @@ impl Keys {
 
 fn boot_id() -> String {
     fs::read_to_string("/proc/sys/kernel/random/boot_id").unwrap_or_default().trim().to_owned()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::key::KeyFile;
+
+    #[test]
+    fn interrupted_write_of_key_keeps_doubt() {
+        for doubt in [None, Some(Doubt::Restored)] {
+            let home = tempfile::tempdir().unwrap();
+            let keys = Keys::new(home.path());
+            drop(keys.lock().unwrap());
+            let interrupted = keys.replace_key(doubt, || {
+                write(&keys.path(), &KeyFile::generate()?.to_text())?;
+                Err(KeyFileError::EmptyPassphrase)
+            });
+            assert!(interrupted.is_err());
+            assert_eq!(keys.doubt().unwrap(), doubt);
+            assert!(!matches!(keys.read_record().unwrap(), Some(Record::Pending)));
+        }
+    }
 }
