@@ -2,6 +2,7 @@
 //! the user can paste those commands unchanged.
 
 use clap::{Arg, ArgMatches, Args as _, Command, parser::ValueSource};
+use node::shell::quote;
 
 use crate::context::Project;
 
@@ -80,13 +81,4 @@ impl Hints {
 /// Returns the placeholder for an argument's value, such as `ATTR`.
 pub(crate) fn value_name(arg: &Arg) -> &str {
     arg.get_value_names().and_then(<[_]>::first).map_or("", |name| name.as_str())
-}
-
-/// Quotes a word if it contains shell metacharacters.
-pub(crate) fn quote(word: &str) -> String {
-    let is_plain = |c: char| c.is_ascii_alphanumeric() || "_-+./:".contains(c);
-    match !word.is_empty() && word.chars().all(is_plain) {
-        true => word.to_owned(),
-        false => format!("'{}'", word.replace('\'', r"'\''")),
-    }
 }

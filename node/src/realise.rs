@@ -317,8 +317,31 @@ impl Realiser {
                 realised.roots.insert(*root, (action.id(), outputs.clone()));
             }
         }
-        realised.private = self.sign_all(&schedule, &known, &realised.executed)?;
+        let is_up_to_date = schedule.counts().done == 0 && realised.failed.is_empty();
+        if !is_up_to_date || !self.is_signing_complete(&schedule, &known, roots) {
+            realised.private = self.sign_all(&schedule, &known, &realised.executed)?;
+        }
         Ok(realised)
+    }
+
+    /// Returns `true` if nothing is left to share and the roots need no new signature. This spares
+    /// an up-to-date build from reading the statements about all of its dependencies.
+    fn is_signing_complete(
+        &self,
+        schedule: &Schedule<'_>,
+        known: &Knowledge<'_>,
+        roots: &BTreeSet<DerivationId>,
+    ) -> bool {
+        let is_shared = |(_, action): (_, &Action)| known.store.is_shared_action(&action.id());
+        let is_signed = |root| {
+            let Some((Some(action), _)) = schedule.state(root) else { return false };
+            let Ok(Some(built)) = known.retractions.valid_result(known.store, &action.id()) else {
+                return false;
+            };
+            let signed = sign(self.builder.store(), &self.options, action, &built);
+            matches!(signed, Ok(None | Some(Attested::Known | Attested::Private)))
+        };
+        (!self.options.share || schedule.actions().all(is_shared)) && roots.iter().all(is_signed)
     }
 
     /// Signs all recorded results that are now eligible for signing. An earlier result can become

@@ -95,6 +95,7 @@ struct Count(usize);
 impl Write for Count {
     type Error = Infallible;
 
+    #[inline]
     fn write_all(&mut self, bytes: &[u8]) -> Result<(), Infallible> {
         self.0 += bytes.len();
         Ok(())
@@ -113,6 +114,7 @@ struct Compare<'b> {
 impl Write for Compare<'_> {
     type Error = Infallible;
 
+    #[inline]
     fn write_all(&mut self, bytes: &[u8]) -> Result<(), Infallible> {
         if !self.differs {
             let rest = &self.expected[self.at..];

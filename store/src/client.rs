@@ -138,6 +138,9 @@ impl Client {
     }
 
     pub(crate) fn realisation(&self, id: &ActionId) -> Result<Option<Realisation>, LookupError> {
+        if let Some(found) = self.link.if_hosting(|store| store.realisation(id)) {
+            return found;
+        }
         match self.request_facts(&Request::Realisation(*id))?.pop() {
             None => Ok(None),
             Some(Fact::Built(built)) if built.action == *id => Ok(Some(built)),
@@ -249,9 +252,18 @@ impl Client {
         &self,
         evidence: impl IntoIterator<Item = Evidence>,
     ) -> Result<Vec<Kept>, IngestError> {
+        let mut evidence: Vec<_> = evidence.into_iter().collect();
+        let attesters: Vec<_> = evidence.iter().map(Evidence::attester).collect();
+        let direct = self.link.if_hosting(|store| store.ingest(std::mem::take(&mut evidence)));
+        let kept = direct.unwrap_or_else(|| self.send_evidence(&evidence))?;
+        let stored = attesters.iter().zip(&kept).filter(|(_, it)| !matches!(it, Kept::Refused(_)));
+        self.changed_feeds().extend(stored.map(|(attester, _)| attester));
+        Ok(kept)
+    }
+
+    fn send_evidence(&self, evidence: &[Evidence]) -> Result<Vec<Kept>, IngestError> {
         let mut kept = Vec::new();
-        let (attesters, payloads): (Vec<_>, Vec<_>) =
-            evidence.into_iter().map(|item| (item.attester(), item.to_bytes())).unzip();
+        let payloads: Vec<_> = evidence.iter().map(Evidence::to_bytes).collect();
         for list in wire::lists(payloads, Payload::len) {
             if list.is_empty() {
                 continue;
@@ -269,8 +281,6 @@ impl Client {
                 return Err(RecordError::from(ServedError::InvalidResponse).into());
             }
         }
-        let stored = attesters.iter().zip(&kept).filter(|(_, it)| !matches!(it, Kept::Refused(_)));
-        self.changed_feeds().extend(stored.map(|(attester, _)| attester));
         Ok(kept)
     }
 

@@ -137,6 +137,18 @@ impl Link {
         Err(ServedError::Disconnected)
     }
 
+    /// Calls `direct` with the store if this process hosts it. Frequent requests use this to avoid
+    /// encoding and decoding their facts.
+    pub(crate) fn if_hosting<T>(&self, direct: impl FnOnce(&Store) -> T) -> Option<T> {
+        let host = match &*lock(&self.route) {
+            Some(Route::Hosting(host)) => host.clone(),
+            _ => return None,
+        };
+        let Backend::Local(local) = &host.store.backend else { return None };
+        let _open = local.connections.begin_request();
+        Some(direct(&host.store))
+    }
+
     fn exchange(&self, to: &UnixStream, request: &Request) -> Result<Vec<Response>, ServedError> {
         send(to, request)?;
         // Some requests are expected to be slow, so report a delay only if the owner is suspended.

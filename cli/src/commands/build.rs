@@ -2,7 +2,7 @@
 
 use std::{path::Path, process::ExitCode, sync::Arc};
 
-use node::{eval::Evaluation, realise::RealiseOptions};
+use node::{eval::Evaluation, realise::RealiseOptions, shell::quote};
 use store::Store;
 
 use crate::{
@@ -10,7 +10,6 @@ use crate::{
     build_output::{self, OutputArgs, RequestedOutput, requested_outputs},
     context::{Context, Project, label},
     exit::{CliError, Code},
-    hints::quote,
     output::{self, Style},
     progress::Display,
 };

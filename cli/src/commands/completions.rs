@@ -4,14 +4,14 @@ use std::process::ExitCode;
 
 use clap::{Arg, Args as _, Command, CommandFactory as _, FromArgMatches as _, ValueHint};
 use clap_complete::Shell;
-use node::{eval::Mode, net::peers::PeersFile};
+use node::{eval::Mode, net::peers::PeersFile, shell::quote};
 use trust::{policy::Preset, roster::SELF};
 
 use super::Cli;
 use crate::{
     context::{Context, Project},
     exit::{CliError, Code},
-    hints::{quote, value_name},
+    hints::value_name,
     output,
 };
 
