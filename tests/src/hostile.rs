@@ -59,6 +59,11 @@ fn hostile_swarm_with_key(ip: &str, key: Keypair) -> Swarm<HostileBehaviour> {
     let config = gossipsub::ConfigBuilder::default()
         .validation_mode(ValidationMode::Anonymous)
         .max_transmit_size(limits::GOSSIP_BYTES_MAX + 1024)
+        // Tests measure the memory of the whole process. On a busy machine, the attacker's own
+        // unsent messages would otherwise take up gigabytes.
+        .connection_handler_queue_len(64)
+        .history_length(1)
+        .history_gossip(1)
         // By default, all anonymous messages have the same id, and only the first is sent.
         .message_id_fn(|message| {
             let mut hasher = DefaultHasher::new();
