@@ -222,10 +222,10 @@ impl Context {
         let mut root = PathBuf::new();
         let mut all = Evaluation::default();
         for attribute in attributes {
-            let evaluation;
+            let mut evaluation;
             (root, evaluation) = self.evaluate(project, Some(attribute), Mode::Build)?;
             all.roots.extend(evaluation.roots);
-            all.derivations.extend(evaluation.derivations);
+            all.derivations.append(&mut evaluation.derivations);
             all.sources.extend(evaluation.sources);
         }
         Ok((root, all))

@@ -3,7 +3,7 @@
 use std::{collections::BTreeSet, io::Write, path::Path, sync::Arc};
 
 use protocol::{
-    evidence::{self, Evidence, EvidenceError, UnverifiedEvidence},
+    evidence::{self, Evidence, EvidenceError},
     id::ActionId,
     key::AttesterKey,
     limits,
@@ -129,10 +129,11 @@ pub(crate) fn import_file(
     let mut summary = ImportSummary::default();
     let mut items = evidence::read(&bytes).map_err(|e| evidence_error(path, &e))?;
     let mut failed = None;
+    let mut verify = node::attest::verifier();
     while failed.is_none() {
         let mut batch = Vec::new();
         for item in items.by_ref().take(BATCH_ITEMS_MAX) {
-            match item.and_then(UnverifiedEvidence::verify) {
+            match item.and_then(&mut verify) {
                 Ok(item) => batch.push(item),
                 Err(error) => {
                     failed = Some(error);

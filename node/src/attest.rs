@@ -10,10 +10,10 @@ use std::{
 };
 
 use protocol::{
-    evidence::Evidence,
+    evidence::{Evidence, EvidenceError, UnverifiedEvidence},
     feed::SignedHead,
     id::ActionId,
-    key::AttesterKey,
+    key::{AttesterKey, Verifier},
     name::Name,
     statement::{Attestation, Body, Platform, SignError, Signed},
 };
@@ -93,6 +93,19 @@ pub fn is_head_due(store: &Store, own: &AttesterKey) -> Result<bool, LookupError
     }
     let as_of = key_status(store, own)?.as_of(&head, now());
     Ok(as_of.is_none_or(|time| now().saturating_sub(time) >= HEAD_INTERVAL.as_secs()))
+}
+
+/// Returns a function that verifies evidence. It prepares a key only once for consecutive statements
+/// by the same attester.
+pub fn verifier() -> impl FnMut(UnverifiedEvidence) -> Result<Evidence, EvidenceError> {
+    let mut prepared: Option<Verifier> = None;
+    move |item| {
+        let attester = item.attester();
+        let UnverifiedEvidence::Statement(statement) = item else { return item.verify() };
+        let known = prepared.filter(|verifier| verifier.key() == attester);
+        let verifier = prepared.insert(known.map_or_else(|| Verifier::new(attester), Ok)?);
+        Ok(Evidence::Statement(statement.verify_by(verifier)?))
+    }
 }
 
 /// Reads the evidence about the given keys.

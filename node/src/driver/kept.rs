@@ -200,7 +200,7 @@ fn verify(items: Vec<UnverifiedEvidence>) -> Vec<Option<Evidence>> {
     let shares = shares.take_while(|share| !share.is_empty());
     thread::scope(|scope| {
         let verify = |share: Vec<UnverifiedEvidence>| {
-            share.into_iter().map(|item| item.verify().ok()).collect()
+            share.into_iter().map(crate::attest::verifier()).map(Result::ok).collect()
         };
         let verifying: Vec<_> =
             shares.map(|share| scope.spawn(move || -> Vec<_> { verify(share) })).collect();
