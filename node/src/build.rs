@@ -395,13 +395,13 @@ impl Builder {
         log: &mut Log,
         progress: &(dyn Fn(Progress<'_>) + Send + Sync),
     ) -> Result<Answer, WorkerExit> {
-        let mut child = Command::from(process::worker(&self.executable, "build"))
+        let mut command = Command::from(process::worker(&self.executable, "build"));
+        command
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .stderr(Stdio::null())
-            .kill_on_drop(true)
-            .spawn()
-            .map_err(io("start a worker process"))?;
+            .kill_on_drop(true);
+        let mut child = process::spawn(command).map_err(io("start a worker process"))?;
         let (Some(mut input), Some(output)) = (child.stdin.take(), child.stdout.take()) else {
             return Err(BuildError::Communication(FrameError::Closed).into());
         };

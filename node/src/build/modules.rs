@@ -234,14 +234,14 @@ impl Modules {
         mut compiling: impl FnMut(u8),
     ) -> Result<(), ModuleError> {
         compiling(0);
-        let mut child = Command::from(process::worker(&self.executable, "compile"))
+        let mut command = Command::from(process::worker(&self.executable, "compile"));
+        command
             .arg(memory.to_string())
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .stderr(Stdio::null())
-            .kill_on_drop(true)
-            .spawn()
-            .map_err(failed(&self.executable))?;
+            .kill_on_drop(true);
+        let mut child = process::spawn(command).map_err(failed(&self.executable))?;
         let (input, output) = (child.stdin.take(), child.stdout.take());
         let progress = estimate::report(child.id(), wasm, compiling);
         let answer = async {
