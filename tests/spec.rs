@@ -52,7 +52,11 @@ async fn worked_example_is_what_the_program_computes() {
     let input = store.add_archive(&*archive, None, 1 << 20).expect("the archive of the module");
     assert_eq!(input.hash.to_string(), *value("input_id"));
 
-    let builder = Builder::new(store.clone(), Path::new(env!("CARGO_BIN_EXE_assize")));
+    let builder = Builder::new(
+        store.clone(),
+        &node::cache::Cache::new(store.home()),
+        Path::new(env!("CARGO_BIN_EXE_assize")),
+    );
     let options = Options { limits: Limits::default(), keep_failed: None };
     let Action::Build(build) = &action else { panic!("not a build") };
     let built = builder.build(build, &options, &|_| {}).await.expect("a successful build");
@@ -105,7 +109,11 @@ async fn executions_have_expected_transcripts() {
     let store = Arc::new(Store::open(home.path(), |_| false).expect("a new store"));
     let tree = fs::File::open(vectors.join("nar/ok_directory.nar")).expect("the input `tree`");
     store.add_archive(tree, None, 1 << 20).expect("the input `tree`");
-    let builder = Builder::new(store.clone(), Path::new(env!("CARGO_BIN_EXE_assize")));
+    let builder = Builder::new(
+        store.clone(),
+        &node::cache::Cache::new(store.home()),
+        Path::new(env!("CARGO_BIN_EXE_assize")),
+    );
     let attester = AttesterKey::from_signing_key(&SigningKey::from_bytes(&[1; 32]));
     let files = fs::read_dir(vectors.join("execution")).expect("the vectors");
     let paths = files.map(|file| file.expect("a vector").path());

@@ -54,6 +54,7 @@ impl Workspace {
             .env("HOME", self.path("home"))
             .env("ASSIZE", env!("CARGO_BIN_EXE_assize"))
             .env("ASSIZE_HOME", self.path(person))
+            .env("ASSIZE_CACHE", self.path("cache"))
             .output()
             .unwrap();
         CommandOutput {

@@ -75,6 +75,7 @@ impl BuildArgs {
             jobs: self.jobs.map_or_else(|| config.jobs(), usize::from),
             again,
             keep_going: self.keep_going,
+            baseline: config.uses_baseline(),
             limits: config.limits,
             keep_failed: self.keep_failed.as_deref().map(std::path::absolute).transpose()?,
             fetch,

@@ -102,7 +102,7 @@ pub(crate) fn requested_outputs(
         };
         for (name, output) in chosen {
             wanted.push(RequestedOutput {
-                attribute: label(root, evaluation),
+                attribute: label(root),
                 output: name.to_string(),
                 nar: output.nar,
                 size: output.size,

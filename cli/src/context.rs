@@ -4,14 +4,15 @@
 use std::{
     collections::BTreeSet,
     path::{Path, PathBuf},
-    sync::Arc,
+    sync::{Arc, OnceLock},
 };
 
 use etcetera::BaseStrategy as _;
 use node::{
     build::Builder,
+    cache::Cache,
     config::Config,
-    eval::{self, EvalLimits, Evaluation, Mode, Request, Root},
+    eval::{self, Evaluation, Mode, Request, Root},
     judgement::{RosterFile, TrustState},
     key::{KeyFile, Keys},
     realise::{Observer, RealiseOptions, Realised, Realiser},
@@ -35,6 +36,7 @@ pub(crate) struct Context {
     pub(crate) hints: Hints,
     executable: PathBuf,
     config_file: PathBuf,
+    cache: OnceLock<Cache>,
 }
 
 impl Context {
@@ -67,6 +69,24 @@ impl Context {
             hints: Hints::default(),
             executable: std::env::current_exe()?,
             config_file,
+            cache: OnceLock::new(),
+        })
+    }
+
+    /// Returns the user's cache. If its directory is not private or not writable, the store's
+    /// directory is used instead.
+    pub(crate) fn cache(&self) -> &Cache {
+        self.cache.get_or_init(|| {
+            let named =
+                std::env::var_os("ASSIZE_CACHE").and_then(|it| std::path::absolute(it).ok());
+            let usual = || Some(etcetera::choose_base_strategy().ok()?.cache_dir().join("assize"));
+            let is_usable = |directory: &PathBuf| {
+                store::create_home(directory).is_ok()
+                    && rustix::fs::access(directory, rustix::fs::Access::WRITE_OK).is_ok()
+            };
+            let found = named.or_else(usual).into_iter().chain([self.home.clone()]).find(is_usable);
+            // Nothing can be read or written below `/dev/null`. Opening the store reports the cause.
+            Cache::new(&found.and_then(|it| it.canonicalize().ok()).unwrap_or("/dev/null".into()))
         })
     }
 
@@ -155,7 +175,7 @@ impl Context {
 
     /// Reads the user's configuration.
     pub(crate) fn config(&self) -> Result<Config, CliError> {
-        Config::read(&self.executable, &self.config_file).map_err(|e| {
+        Config::read(&self.executable, self.cache(), &self.config_file).map_err(|e| {
             CliError::from_error(Code::Evaluation, &e)
                 .hint(format!("fix the configuration in `{}`", self.config_file.display()))
         })
@@ -201,6 +221,7 @@ impl Context {
         };
         let request = Request {
             root: root.clone(),
+            sets: [].into(),
             file: relative.to_owned(),
             attribute: attribute.map(str::to_owned),
             mode,
@@ -208,7 +229,11 @@ impl Context {
         let trace = |line: &str| {
             self.tell(&format!("{} {}", Style::Dim.paint("trace:"), output::plain(line)))
         };
-        let evaluation = eval::evaluate(&self.executable, &request, &EvalLimits::default(), trace)?;
+        let mut evaluation =
+            eval::evaluate_cached(&self.executable, self.cache(), &request, trace)?;
+        for source in &mut evaluation.sources {
+            source.path = request.host_path(&source.path);
+        }
         Ok((root, evaluation))
     }
 
@@ -222,10 +247,10 @@ impl Context {
         let mut root = PathBuf::new();
         let mut all = Evaluation::default();
         for attribute in attributes {
-            let mut evaluation;
+            let evaluation;
             (root, evaluation) = self.evaluate(project, Some(attribute), Mode::Build)?;
             all.roots.extend(evaluation.roots);
-            all.derivations.append(&mut evaluation.derivations);
+            all.derivations.merge(evaluation.derivations);
             all.sources.extend(evaluation.sources);
         }
         Ok((root, all))
@@ -235,15 +260,13 @@ impl Context {
     pub(crate) fn add_sources(
         &self,
         store: &Store,
-        root: &Path,
         evaluation: &Evaluation,
     ) -> Result<(), CliError> {
         for source in &evaluation.sources {
             if store.contains(&source.hash) {
                 continue;
             }
-            let path = root.join(&source.path);
-            node::source::add(store, &path, &source.exclude, source.hash).map_err(|e| {
+            node::source::add(store, &source.path, &source.exclude, source.hash).map_err(|e| {
                 CliError::from_error(Code::Failed, &e)
                     .hint("run the command again when no other program is changing the file")
             })?;
@@ -290,7 +313,7 @@ impl Context {
     }
 
     pub(crate) fn builder(&self, store: &Arc<Store>) -> Builder {
-        Builder::new(store.clone(), &self.executable)
+        Builder::new(store.clone(), self.cache(), &self.executable)
     }
 
     pub(crate) fn realiser(
@@ -299,7 +322,7 @@ impl Context {
         options: RealiseOptions,
         observer: Arc<dyn Observer>,
     ) -> Realiser {
-        Realiser::new(Arc::new(self.builder(store)), options, observer)
+        Realiser::new(self.builder(store), options, observer)
     }
 
     /// Realises the outputs of an evaluation. Returns the first failure as an error. All other
@@ -354,9 +377,6 @@ impl Context {
 
 /// Returns a root's display name: its attribute, or the name of the derivation if the
 /// root is the top-level value of the file.
-pub(crate) fn label(root: &Root, evaluation: &Evaluation) -> String {
-    if !root.attribute.is_empty() {
-        return root.attribute.clone();
-    }
-    evaluation.derivations.get(&root.derivation).map_or_else(String::new, |d| d.name().to_string())
+pub(crate) fn label(root: &Root) -> String {
+    if root.attribute.is_empty() { root.name.to_string() } else { root.attribute.clone() }
 }

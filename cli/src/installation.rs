@@ -74,7 +74,7 @@ impl Candidate {
         let stem =
             self.from.program.as_ref().and_then(|path| Path::new(path).file_stem()?.to_str());
         let chosen = stem.and_then(|stem| Name::new(stem).ok());
-        chosen.unwrap_or_else(|| program::name(self.root(), &self.evaluation))
+        chosen.unwrap_or_else(|| self.root().name.clone())
     }
 
     /// Adds this package to `all` as the command `name`.

@@ -70,7 +70,9 @@ fn run(
     // Unlike `Context::block_on`, this lets Ctrl-C kill the process. A shell breaks out of a loop
     // only if the process was killed by the signal.
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    let code = runtime.block_on(profile.code(&program, compiling)).map_err(cannot_start)?;
+    let code = runtime
+        .block_on(profile.code(context.cache(), &program, compiling))
+        .map_err(cannot_start)?;
     let ended = runtime.block_on(node::run::run(&code, grants, || {}));
     if let Some(path) = view.and_then(|view| view.refused()).filter(|_| program::has_failed(&ended))
     {
@@ -89,7 +91,11 @@ fn run(
 
 /// Returns the paths that a program could use to steal the key or take control of Assize.
 fn own_files(context: &Context) -> Vec<PathBuf> {
-    let mut paths = vec![context.home.clone(), context.config_file().into()];
+    let mut paths = vec![
+        context.home.clone(),
+        context.config_file().into(),
+        context.cache().directory().into(),
+    ];
     paths.extend(env::current_exe());
     let variables = ["ASSIZE_HOME", crate::signing::PASSPHRASE_FILE].map(env::var_os);
     paths.extend(variables.into_iter().flatten().flat_map(std::path::absolute));
@@ -101,7 +107,10 @@ fn own_files(context: &Context) -> Vec<PathBuf> {
     let imports = config.as_deref().and_then(Path::parent).map(Path::to_owned);
     paths.extend(imports.filter(|dir| env::home_dir().is_none_or(|home| !home.starts_with(dir))));
     if let Ok(strategy) = etcetera::choose_base_strategy() {
-        paths.extend([strategy.config_dir(), strategy.data_dir()].map(|dir| dir.join("assize")));
+        paths.extend(
+            [strategy.config_dir(), strategy.data_dir(), strategy.cache_dir()]
+                .map(|dir| dir.join("assize")),
+        );
     }
     paths
 }

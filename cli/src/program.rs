@@ -9,7 +9,7 @@ use std::{
 
 use node::{
     build::{Limits, Modules},
-    eval::{Evaluation, Root},
+    eval::Evaluation,
     program,
     realise::RealiseOptions,
     run::{ListenError, RunError},
@@ -58,9 +58,9 @@ pub(crate) fn realise(
     directory: &Path,
     evaluation: &Evaluation,
 ) -> Result<Package, CliError> {
-    context.add_sources(store, directory, evaluation)?;
+    context.add_sources(store, evaluation)?;
     let root = target::single_root(evaluation, "")?;
-    let label = label(root, evaluation);
+    let label = label(root);
     let display = Display::new(label.clone(), context.quiet, context.json);
     let (substituter, _local) = building.substitutes(context, store, evaluation)?;
     let options = building.realise_options(context, Some(directory), false)?;
@@ -69,12 +69,7 @@ pub(crate) fn realise(
     let realised = context.realise(&realiser, evaluation)?;
     let outputs = realised.roots.get(&root.derivation).map(|(_, outputs)| outputs);
     let nar = choose_output(outputs.unwrap_or(&Outputs::new()), root.output.as_ref())?;
-    Ok(Package { label, name: name(root, evaluation), nar, main: root.main.clone() })
-}
-
-/// Returns the name of a root's derivation.
-pub(crate) fn name(root: &Root, evaluation: &Evaluation) -> Name {
-    evaluation.derivations.get(&root.derivation).map_or_else(Name::unknown, |d| d.name().clone())
+    Ok(Package { label, name: root.name.clone(), nar, main: root.main.clone() })
 }
 
 /// Returns the output `name`, or else `out`, or else the first output.
@@ -104,7 +99,7 @@ impl Package {
             .ok_or_else(|| missing(format!("there is no file `{path}` in `{label}`")))?;
         let compiling =
             Meter::compiling(context, if path.is_empty() { label } else { &path }, wasm.len());
-        let builder = context.builder(store);
+        let builder = context.builder(store).with_baseline(context.config()?.uses_baseline());
         let memory = limits.process_memory();
         let code = builder.modules().compiled(wasm, memory, limits.code(), compiling);
         let code = context.block_on(code)?.map_err(|e| {

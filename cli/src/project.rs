@@ -6,15 +6,15 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use node::{builtin::Files, eval::Mode};
+use node::{
+    builtin::Files,
+    eval::{BUILD_FILE, Mode},
+};
 
 use crate::{
     context::Context,
     exit::{CliError, Code},
 };
-
-/// The name of the file that is evaluated in a directory.
-pub(crate) const BUILD_FILE: &str = "build.jsonnet";
 
 /// The repository's `packages/` directory.
 pub(crate) const BUILTIN: Files = Files(include!(concat!(env!("OUT_DIR"), "/packages.rs")));

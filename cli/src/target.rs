@@ -46,9 +46,9 @@ pub(crate) fn find(
                 .hint("use an attribute instead, or build the package first")),
         };
     }
-    let (root, evaluation) = context.evaluate(project, Some(text), Mode::Build)?;
+    let (_, evaluation) = context.evaluate(project, Some(text), Mode::Build)?;
     let only = single_root(&evaluation, text)?;
-    context.add_sources(store, &root, &evaluation)?;
+    context.add_sources(store, &evaluation)?;
     let building = BuildArgs { offline: true, no_substitute: true, ..BuildArgs::default() };
     let display = Display::new(String::new(), true, false);
     let realiser = context.realiser(
@@ -58,7 +58,7 @@ pub(crate) fn find(
     );
     let known = realiser.known(&evaluation.derivations, &[only.derivation].into())?;
     let action = known.get(&only.derivation).and_then(|(action, _)| *action);
-    Ok(Target { label: label(only, &evaluation), action })
+    Ok(Target { label: label(only), action })
 }
 
 /// Returns the derivation of an attribute. Fails if there are several.

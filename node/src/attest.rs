@@ -202,6 +202,18 @@ pub fn invalidation_of_next(
     Ok(key_status(store, attester)?.invalidation(store.head(attester)?.len()))
 }
 
+/// Returns the reason why `key` does not sign a result now, or `None` if it should.
+pub(crate) fn status(
+    store: &Store,
+    key: &AttesterKey,
+    built: &Realisation,
+) -> Result<Option<Attested>, LookupError> {
+    match sharing::may_sign(store, built)? {
+        true => existing_attestation(store, key, built),
+        false => Ok(Some(Attested::Private)),
+    }
+}
+
 /// Signs an attestation for a local execution, unless it has already been attested or the build is
 /// private.
 pub fn attest(
@@ -210,10 +222,7 @@ pub fn attest(
     built: &Realisation,
 ) -> Result<Attested, AttestError> {
     let attester = key.public();
-    if !sharing::may_sign(store, built)? {
-        return Ok(Attested::Private);
-    }
-    if let Some(known) = existing_attestation(store, &attester, built)? {
+    if let Some(known) = status(store, &attester, built)? {
         return Ok(known);
     }
     key.check(store)?;
@@ -269,6 +278,10 @@ impl Retractions {
         // Most machines have never retracted anything. Storing `None` for them saves a lookup in
         // each later call.
         Ok(Self(status.has_retracted().then_some((*key, status))))
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.0.is_none()
     }
 
     /// Returns `true` if this machine has attested a result, and has retracted every attestation of

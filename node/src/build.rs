@@ -21,6 +21,7 @@ mod frames;
 mod job;
 mod limits;
 mod modules;
+mod optimizer;
 #[doc(hidden)]
 pub mod probe;
 mod recorder;
@@ -52,12 +53,13 @@ use tokio::{
     process::Command,
 };
 
-pub use engine::{Refused, check, engine, fingerprint};
+pub use engine::{Refused, Tier, check, fingerprint};
 pub use errno::Abort;
 pub use frames::FrameError;
 pub use job::{Failure, Usage};
 pub use limits::Limits;
 pub use modules::{ModuleError, Modules};
+pub use optimizer::optimize;
 pub use recorder::{Call, Region};
 pub use worker::{compile, main as worker_main};
 
@@ -73,7 +75,7 @@ pub(crate) const fn stack_bytes() -> usize {
     engine::THREAD_STACK_BYTES
 }
 
-use crate::process;
+use crate::{cache::Cache, process};
 use job::{Answer, Done, Frame, Job};
 use limits::TimeLeft;
 use recorder::Tracing;
@@ -216,9 +218,14 @@ pub struct Options {
 impl Builder {
     /// Creates a builder for `store`. `executable` is the path to this program, which also serves
     /// as the worker process.
-    pub fn new(store: Arc<Store>, executable: &Path) -> Self {
-        let modules = Modules::new(store.modules_dir(), executable);
-        Self { store, modules, executable: executable.into() }
+    pub fn new(store: Arc<Store>, cache: &Cache, executable: &Path) -> Self {
+        Self { store, modules: Modules::new(cache, executable), executable: executable.into() }
+    }
+
+    /// Lets large modules start with baseline code.
+    #[must_use]
+    pub fn with_baseline(self, enabled: bool) -> Self {
+        Self { modules: self.modules.with_baseline(enabled), ..self }
     }
 
     pub fn store(&self) -> &Arc<Store> {

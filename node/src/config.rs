@@ -7,7 +7,8 @@ use serde::Deserialize;
 
 use crate::{
     build::Limits,
-    eval::{self, EvalError, EvalLimits, Mode, Request},
+    cache::Cache,
+    eval::{self, EvalError, Mode, Request},
     fetch,
 };
 
@@ -18,6 +19,8 @@ pub struct Config {
     pub jobs: Option<usize>,
     /// Limits for each build.
     pub limits: Limits,
+    /// Lets large programs start before they are optimized. The default is `true`.
+    pub baseline_compiler: Option<bool>,
     /// Settings for fetches.
     pub fetch: fetch::Config,
     /// Enables signing of builds. The default is `true`.
@@ -57,7 +60,7 @@ pub enum ConfigError {
 impl Config {
     /// Reads the configuration at `path`, or returns the default if there is no such file.
     /// `executable` is the path of this program, which evaluates the file in a separate process.
-    pub fn read(executable: &Path, path: &Path) -> Result<Self, ConfigError> {
+    pub fn read(executable: &Path, cache: &Cache, path: &Path) -> Result<Self, ConfigError> {
         let canonical = match path.canonicalize() {
             Ok(path) => path,
             Err(e) if e.kind() == std::io::ErrorKind::NotFound => return Ok(Self::default()),
@@ -66,9 +69,14 @@ impl Config {
         let (Some(root), Some(file)) = (canonical.parent(), canonical.file_name()) else {
             return Ok(Self::default());
         };
-        let request =
-            Request { root: root.into(), file: file.into(), attribute: None, mode: Mode::Json };
-        let evaluation = eval::evaluate(executable, &request, &EvalLimits::default(), |_| {});
+        let request = Request {
+            root: root.into(),
+            sets: [].into(),
+            file: file.into(),
+            attribute: None,
+            mode: Mode::Json,
+        };
+        let evaluation = eval::evaluate_cached(executable, cache, &request, |_| {});
         let json = evaluation.map_err(ConfigError::Eval)?.json.unwrap_or_default();
         // Parse the text into a `Value` first. Otherwise, errors would refer to line numbers in the
         // evaluated JSON, which the file's author never sees.
@@ -89,6 +97,11 @@ impl Config {
     /// Returns `true` if builds are signed by default.
     pub fn attests(&self) -> bool {
         self.attest.unwrap_or(true)
+    }
+
+    /// Returns `true` if large programs may start before they are optimized.
+    pub fn uses_baseline(&self) -> bool {
+        self.baseline_compiler.unwrap_or(true)
     }
 
     /// Returns `true` if the project in `root` is shared by default. The path must not contain

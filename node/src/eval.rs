@@ -10,7 +10,7 @@
 //! its programs may never terminate, and a failed memory allocation aborts the process. For any
 //! input, the caller gets an [`Evaluation`] or an [`EvalError`] in bounded time.
 //!
-//! The result depends only on the files in the project's root directory. There are no external
+//! The result depends only on the files of the project and its package sets. There are no external
 //! variables, no environment variables and no search path, and absolute paths are never exposed.
 //! `docs/jsonnet.md` documents the language for authors.
 
@@ -21,7 +21,6 @@ use std::{
 };
 
 use protocol::{
-    derivation::Derivation,
     glob::Glob,
     id::{DerivationId, NarHash},
     name::Name,
@@ -29,7 +28,9 @@ use protocol::{
 use serde::{Deserialize, Serialize};
 
 mod attribute;
+mod cached;
 mod error;
+mod files;
 mod handle;
 mod imports;
 mod json;
@@ -46,9 +47,14 @@ mod standard;
 mod wire;
 mod worker;
 
+pub use cached::{Derivations, evaluate_cached};
 pub use error::{EvalError, Fault, SourceLocation};
+pub use files::FileUse;
 pub use parent::evaluate;
 pub use worker::worker;
+
+/// The name of the file that is evaluated in a directory.
+pub const BUILD_FILE: &str = "build.jsonnet";
 
 /// A request to evaluate a file.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -56,6 +62,9 @@ pub struct Request {
     /// The canonical path of the project's root directory. Files outside this directory cannot be
     /// imported or used as sources.
     pub root: PathBuf,
+    /// The canonical directory of each package set. The key is `@a` for the project's set `a`, and
+    /// `@a@b` for the set that `a` calls `b`. It is the first component of the set's paths.
+    pub sets: BTreeMap<String, PathBuf>,
     /// The file to evaluate, relative to the root.
     pub file: PathBuf,
     /// The attribute to select, such as `a.b.c` or `a."x y".b`. `None` selects the whole value of
@@ -94,26 +103,31 @@ impl Default for EvalLimits {
 }
 
 /// The result of an evaluation.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Evaluation {
     /// In [`Mode::Build`], the selected derivations, sorted by path.
     pub roots: Vec<Root>,
     /// The selected derivations and everything that they depend on.
-    pub derivations: BTreeMap<DerivationId, Derivation>,
+    #[serde(skip)]
+    pub derivations: Derivations,
     /// The sources that these derivations need.
     pub sources: Vec<SourceUse>,
     /// In [`Mode::Json`], the value as JSON, indented by two spaces.
     pub json: Option<String>,
     /// In [`Mode::List`], the fields.
     pub attributes: Vec<Attribute>,
+    /// Everything that the result depends on, apart from the request.
+    pub uses: Vec<FileUse>,
 }
 
 /// A selected derivation.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Root {
     /// The attribute path. Empty if the file itself evaluates to the derivation.
     pub attribute: String,
     pub derivation: DerivationId,
+    /// Name of the derivation.
+    pub name: Name,
     /// Name of the output, or `None` if the attribute refers to the whole derivation.
     pub output: Option<Name>,
     /// The author's `mainProgram`, which `assize run` executes.
@@ -121,12 +135,13 @@ pub struct Root {
     /// The access that the program needs once installed.
     pub access: crate::access::Access,
     pub description: Option<String>,
+    pub version: Option<String>,
 }
 
 /// A project file or directory used as an input to a derivation.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct SourceUse {
-    /// The path relative to the root. Empty for the root itself.
+    /// The path in the project ([`Request::host_path`]). Empty for the root itself.
     pub path: PathBuf,
     /// Patterns for files to exclude, relative to `path`.
     pub exclude: Vec<String>,

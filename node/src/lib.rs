@@ -29,6 +29,7 @@
 //! * [`program`]: finds the program in an output.
 //! * [`run`]: runs a built program with the access that its user grants.
 //! * [`profile`]: manages the installed programs and the [`access`] that the user has granted them.
+//! * [`cache`]: keeps the data that all stores of a user share.
 //! * [`config`]: reads the configuration.
 //! * [`net`]: configures libp2p and its limits.
 //! * [`driver`]: the event loop, which connects the state machine in `replication` to the network
@@ -41,6 +42,7 @@ mod address;
 pub mod attest;
 pub mod build;
 pub mod builtin;
+pub mod cache;
 pub mod config;
 pub mod control;
 pub mod document;

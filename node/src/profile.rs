@@ -67,7 +67,6 @@ pub struct Selection {
 pub struct Installed {
     pub from: Selection,
     pub description: Option<String>,
-    #[serde(with = "text")]
     pub nar: NarHash,
     /// The path of the module in the archive.
     pub path: String,

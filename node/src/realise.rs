@@ -8,6 +8,8 @@
 //! A later run finds everything that has been recorded, so a crash costs at most the builds that
 //! were running.
 
+mod memo;
+
 use std::{
     collections::{BTreeMap, BTreeSet},
     fs, io,
@@ -38,6 +40,7 @@ use trust::verdict::Verdict;
 use crate::{
     attest::{self, AttestError, Attested, Attester, Retractions},
     build::{self, BuildError, Builder, Limits},
+    eval::Derivations,
     fetch::{self, FetchError},
     running::{ActionLock, Activity},
     schedule::{Counts, Known, Schedule, ScheduleError, Task},
@@ -144,6 +147,8 @@ pub struct RealiseOptions {
     pub again: bool,
     /// After a failure, continue with the derivations that do not depend on the failed one.
     pub keep_going: bool,
+    /// Let large modules start with baseline code.
+    pub baseline: bool,
     /// Limits for each build.
     pub limits: Limits,
     /// Directory in which the files of failed builds are kept. If `None`, the files are deleted.
@@ -167,7 +172,7 @@ pub struct Failed {
 }
 
 /// The result of [`Realiser::realise`].
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct Realised {
     /// Action and outputs of each root that succeeded.
     pub roots: BTreeMap<DerivationId, (ActionId, Outputs)>,
@@ -233,11 +238,8 @@ pub struct Realiser {
 }
 
 impl Realiser {
-    pub fn new(
-        builder: Arc<Builder>,
-        options: RealiseOptions,
-        observer: Arc<dyn Observer>,
-    ) -> Self {
+    pub fn new(builder: Builder, options: RealiseOptions, observer: Arc<dyn Observer>) -> Self {
+        let builder = Arc::new(builder.with_baseline(options.baseline));
         Self { builder, options: Arc::new(options), observer }
     }
 
@@ -248,11 +250,16 @@ impl Realiser {
     /// Returns an error if the graph is invalid or the store fails.
     pub fn known(
         &self,
-        derivations: &BTreeMap<DerivationId, Derivation>,
+        derivations: &Derivations,
         roots: &BTreeSet<DerivationId>,
     ) -> Result<BTreeMap<DerivationId, State>, ScheduleError<LookupError>> {
+        let known = self.knowledge().map_err(ScheduleError::Known)?;
+        if let Some(roots) = self.recall(roots, &known, false) {
+            let state = |(id, (action, outputs))| (id, (Some(action), Some(outputs)));
+            return Ok(roots.into_iter().map(state).collect());
+        }
         let mut schedule = Schedule::new(derivations, roots, false, self.can_download())?;
-        schedule.begin(&self.knowledge().map_err(ScheduleError::Known)?)?;
+        schedule.begin(&known)?;
         let state = |id| match schedule.state(id) {
             Some((action, outputs)) => (action.map(Action::id), outputs.cloned()),
             None => (None, None),
@@ -267,17 +274,20 @@ impl Realiser {
     /// Returns an error if the graph is invalid, the store fails, or a build is not deterministic.
     pub async fn realise(
         &self,
-        derivations: &BTreeMap<DerivationId, Derivation>,
+        derivations: &Derivations,
         roots: &BTreeSet<DerivationId>,
     ) -> Result<Realised, ScheduleError<LookupError>> {
         let known = self.knowledge().map_err(ScheduleError::Known)?;
+        if !self.options.again
+            && let Some(roots) = self.recall(roots, &known, true)
+        {
+            return Ok(Realised { roots, ..Realised::default() });
+        }
         let mut schedule =
             Schedule::new(derivations, roots, self.options.again, self.can_download())?;
         schedule.begin(&known)?;
         let mut running = JoinSet::new();
-        let (executed, substituted, failed) = (Vec::new(), Vec::new(), Vec::new());
-        let mut realised =
-            Realised { roots: BTreeMap::new(), executed, substituted, failed, private: 0 };
+        let mut realised = Realised::default();
         loop {
             while running.len() < self.options.jobs
                 && (realised.failed.is_empty() || self.options.keep_going)
@@ -321,6 +331,7 @@ impl Realiser {
         if !is_up_to_date || !self.is_signing_complete(&schedule, &known, roots) {
             realised.private = self.sign_all(&schedule, &known, &realised.executed)?;
         }
+        self.remember(roots, &realised.roots, self.options.share && is_shared(&schedule, &known));
         Ok(realised)
     }
 
@@ -332,7 +343,6 @@ impl Realiser {
         known: &Knowledge<'_>,
         roots: &BTreeSet<DerivationId>,
     ) -> bool {
-        let is_shared = |(_, action): (_, &Action)| known.store.is_shared_action(&action.id());
         let is_signed = |root| {
             let Some((Some(action), _)) = schedule.state(root) else { return false };
             let Ok(Some(built)) = known.retractions.valid_result(known.store, &action.id()) else {
@@ -341,7 +351,7 @@ impl Realiser {
             let signed = sign(self.builder.store(), &self.options, action, &built);
             matches!(signed, Ok(None | Some(Attested::Known | Attested::Private)))
         };
-        (!self.options.share || schedule.actions().all(is_shared)) && roots.iter().all(is_signed)
+        (!self.options.share || is_shared(schedule, known)) && roots.iter().all(is_signed)
     }
 
     /// Signs all recorded results that are now eligible for signing. An earlier result can become
@@ -461,6 +471,10 @@ impl Realiser {
             (task, result)
         }
     }
+}
+
+fn is_shared(schedule: &Schedule<'_>, known: &Knowledge<'_>) -> bool {
+    schedule.actions().all(|(_, action)| known.store.is_shared_action(&action.id()))
 }
 
 /// Locks a task's action. Finishes the task early if another process has produced the outputs in

@@ -20,7 +20,7 @@ use wasmtime_wasi::{FsPerms, I32Exit, WasiCtxBuilder};
 pub use net::{ListenError, Listener};
 pub use view::{Ambiguous, View};
 
-use crate::build::{Abort, End, Limiter, engine, load_compiled, stack_bytes, trap_message};
+use crate::build::{Abort, End, Limiter, load_compiled, stack_bytes, trap_message};
 
 /// The exit code that shells report for a program that was killed by `SIGPIPE`.
 pub const CLOSED_PIPE: i32 = 141;
@@ -161,8 +161,8 @@ fn run_on_thread(
     refused: impl FnOnce() + Send + 'static,
 ) -> Result<i32, RunError> {
     let start = |e: wasmtime::Error| RunError::Start(format!("{e:#}"));
-    let engine = engine().map_err(RunError::Start)?;
-    let module: Module = load_compiled(engine, compiled).map_err(start)?;
+    let module: Module = load_compiled(compiled).map_err(start)?;
+    let engine = module.engine();
     let mut builder = WasiCtxBuilder::new();
     builder.inherit_stdio().args(&grants.args).envs(&grants.env);
     for (name, value) in net::listen_variables(&grants.listeners) {

@@ -26,17 +26,13 @@ use crate::{
 /// process.
 const TEMP_AGE_MIN: Duration = Duration::from_secs(24 * 3600);
 
-/// Time after which an unused compiled module is removed, unless [`GcOptions::older_than`] is set.
-/// Recompiling a module can take minutes.
-const MODULE_AGE_MIN: Duration = Duration::from_secs(30 * 24 * 3600);
-
 /// Time after which an unused incomplete archive is removed, unless [`GcOptions::older_than`] is
 /// set.
 const PARTIAL_AGE_MIN: Duration = Duration::from_secs(7 * 24 * 3600);
 
 impl Store {
     /// Removes archives that are not pinned, installed or in [`GcOptions::keep`]. Also removes
-    /// unused logs, modules and temporary files.
+    /// unused logs and temporary files.
     ///
     /// Archives that are added during garbage collection are kept. A removed archive remains
     /// readable by processes that have it open.
@@ -143,10 +139,6 @@ impl Store {
         }
         let swept: BTreeSet<NarHash> = report.nars.iter().map(|nar| nar.hash).collect();
         self.sweep_logs(options, start, &swept, &mut report)?;
-        let age = options.older_than.unwrap_or(MODULE_AGE_MIN);
-        report.modules = sweep_files(&self.home.modules, options.dry_run, |_, metadata| {
-            is_older(start, last_use(metadata), age)
-        })?;
         report.temp = sweep_files(&self.home.tmp, options.dry_run, |_, metadata| {
             is_older(start, last_use(metadata), TEMP_AGE_MIN)
         })?;

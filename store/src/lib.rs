@@ -19,8 +19,8 @@
 //!
 //! Only one process at a time has the journal and the index open. This process is the *owner*. If
 //! the owner serves the store ([`Store::serve`]), other processes running as the same user can open
-//! it as *clients*. Clients have the same API as the owner. They access archives, logs and
-//! modules directly, as files, and request facts from the owner over a socket. If the owner exits,
+//! it as *clients*. Clients have the same API as the owner. They access archives and
+//! logs directly, as files, and request facts from the owner over a socket. If the owner exits,
 //! one of the clients takes over ([`Store::join`]).
 //!
 //! Acknowledged data survives no matter when the process is killed. It also survives a power
@@ -149,12 +149,6 @@ impl Store {
     /// Creates a directory in `tmp/`.
     pub fn temp_dir(&self) -> io::Result<tempfile::TempDir> {
         tempfile::Builder::new().prefix("dir-").tempdir_in(&self.home.tmp)
-    }
-
-    /// Returns the directory for compiled modules. The `node` crate determines the names and
-    /// contents of its files.
-    pub fn modules_dir(&self) -> &Path {
-        &self.home.modules
     }
 
     /// Returns the directory in which a node keeps the feeds of unknown keys. No other process uses

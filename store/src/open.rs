@@ -108,7 +108,7 @@ impl Store {
 
     /// Opens the journal and the index.
     pub(crate) fn own(home: Home, lock: FileLock) -> Result<Self, OpenError> {
-        for dir in [&home.cas, &home.journal, &home.logs, &home.modules] {
+        for dir in [&home.cas, &home.journal, &home.logs] {
             create_dir(dir, 0o755)?;
         }
         for dir in [&home.tmp, &home.quarantine, &home.shared, &home.running] {

@@ -61,8 +61,6 @@ pub struct GcReport {
     pub nar_bytes: u64,
     /// The logs that were removed because their actions have no outputs left in the store.
     pub logs: Area,
-    /// The compiled modules that were removed because they had not been used for some time.
-    pub modules: Area,
     /// The temporary files and incomplete archives that were removed.
     pub temp: Area,
     /// The remaining archives.
@@ -136,7 +134,8 @@ pub enum NarFault {
 }
 
 impl Area {
-    pub(crate) fn add(&mut self, bytes: u64) {
+    /// Counts a file.
+    pub fn add(&mut self, bytes: u64) {
         self.files += 1;
         self.bytes += bytes;
     }
@@ -145,7 +144,7 @@ impl Area {
 impl GcReport {
     /// Returns the total number of freed bytes.
     pub fn bytes(&self) -> u64 {
-        self.nar_bytes + self.logs.bytes + self.modules.bytes + self.temp.bytes
+        self.nar_bytes + self.logs.bytes + self.temp.bytes
     }
 }
 

@@ -50,11 +50,6 @@ pub fn archive_path(home: &Path, nar: &NarHash) -> PathBuf {
     Home::new(home).nar(nar)
 }
 
-/// Returns the directory that holds compiled modules.
-pub fn modules_path(home: &Path) -> PathBuf {
-    Home::new(home).modules
-}
-
 /// Returns all protected archives.
 pub(crate) fn protected(home: &Path) -> Result<BTreeSet<NarHash>, DiskError> {
     let mut nars = BTreeSet::new();

@@ -10,7 +10,7 @@
 //! violates the protocol is disconnected. If a well-formed request cannot be carried out, the
 //! response is an error.
 //!
-//! Archives, logs and modules are not served, because every process accesses them directly as
+//! Archives and logs are not served, because every process accesses them directly as
 //! files.
 
 use std::{

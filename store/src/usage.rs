@@ -10,7 +10,6 @@ pub struct Usage {
     pub index: Area,
     /// Logs of executed actions.
     pub logs: Area,
-    pub modules: Area,
     /// Temporary files of running processes.
     pub temp: Area,
     /// Incomplete archives.
@@ -24,9 +23,8 @@ pub struct Usage {
 impl Usage {
     /// Returns the total length of all files.
     pub fn bytes(&self) -> u64 {
-        let Self { nars, journal, index, logs, modules, temp, partial, unknown_feeds, quarantine } =
-            self;
-        [nars, journal, index, logs, modules, temp, partial, unknown_feeds, quarantine]
+        let Self { nars, journal, index, logs, temp, partial, unknown_feeds, quarantine } = self;
+        [nars, journal, index, logs, temp, partial, unknown_feeds, quarantine]
             .iter()
             .map(|area| area.bytes)
             .sum()
@@ -47,7 +45,6 @@ impl Store {
             journal: count(&self.home.journal)?,
             index: count(&self.home.index)?,
             logs: count(&self.home.logs)?,
-            modules: count(&self.home.modules)?,
             temp: count(&self.home.tmp)?,
             partial: count(&self.home.partial)?,
             unknown_feeds: count(&self.home.unknown_feeds)?,

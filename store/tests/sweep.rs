@@ -74,7 +74,7 @@ fn recently_added_archives_survive_gc() {
 }
 
 #[test]
-fn unused_logs_and_modules_are_removed() {
+fn unused_logs_are_removed() {
     let home = tempfile::tempdir().unwrap();
     let store = open(&home);
     let kept = add_archive(&store, b"kept", 9);
@@ -89,25 +89,15 @@ fn unused_logs_and_modules_are_removed() {
         // The last log belongs to a build that is still running.
         age(&store.log_path(&a.id()), if n == 3 { 0 } else { 2 });
     }
-    for (name, days) in [("used", 2), ("unused", 40)] {
-        let path = store.modules_dir().join(name);
-        std::fs::write(&path, b"12345").unwrap();
-        age(&path, days);
-    }
     let usage = store.usage().unwrap();
-    assert_eq!(
-        (usage.nars.files, usage.logs.files, usage.logs.bytes, usage.modules.files),
-        (2, 4, 24, 2)
-    );
+    assert_eq!((usage.nars.files, usage.logs.files, usage.logs.bytes), (2, 4, 24));
     assert!(usage.journal.bytes > 0 && usage.index.bytes > 0 && usage.bytes() > 0);
 
     let report = store.gc(&GcOptions::default()).unwrap();
-    assert_eq!((report.logs.files, report.modules.files), (2, 1));
-    assert_eq!(report.bytes(), report.nar_bytes + 12 + 5);
+    assert_eq!(report.logs.files, 2);
+    assert_eq!(report.bytes(), report.nar_bytes + 12);
     // The logs for the collected output and for the failed build are deleted.
     assert_eq!(actions.map(|a| store.log_path(&a.id()).exists()), [true, false, false, true]);
-    assert!(store.modules_dir().join("used").exists());
-    assert!(!store.modules_dir().join("unused").exists());
     // The facts about the removed archive are still there.
     assert_eq!(store.producers(&swept).unwrap().len(), 2);
 }

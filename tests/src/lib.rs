@@ -123,6 +123,7 @@ impl Sandbox {
             .args(args)
             .current_dir(self.project())
             .env("ASSIZE_HOME", &self.home)
+            .env("ASSIZE_CACHE", &self.home)
             .env("XDG_CONFIG_HOME", self.directory.path().join("config"))
             .env("NO_COLOR", "1")
             .envs(&self.variables)

@@ -60,7 +60,7 @@ impl Build {
         }
         self.to.check()?;
         let store = context.store()?;
-        context.add_sources(&store, &root, &evaluation)?;
+        context.add_sources(&store, &evaluation)?;
         if self.dry_run {
             self.print_plan(context, &store, &evaluation)?;
             return Ok(ExitCode::SUCCESS);
@@ -156,7 +156,7 @@ impl Build {
         for root in &evaluation.roots {
             let (action, outputs) = known.get(&root.derivation).cloned().unwrap_or_default();
             let is_in_store = outputs.is_some_and(|o| o.values().all(|o| store.contains(&o.nar)));
-            let attribute = label(root, evaluation);
+            let attribute = label(root);
             if !is_in_store {
                 missing.get_or_insert_with(|| quote(&root.attribute));
             }
@@ -185,7 +185,7 @@ impl Build {
 
 /// Returns the title of the progress display: the names of the first few packages.
 fn title(evaluation: &Evaluation) -> String {
-    let names: Vec<_> = evaluation.roots.iter().map(|root| label(root, evaluation)).collect();
+    let names: Vec<_> = evaluation.roots.iter().map(label).collect();
     match names.as_slice() {
         [first, second, third, _, ..] => {
             format!("{first}, {second}, {third} and {} more", names.len() - 3)

@@ -85,7 +85,7 @@ impl Doctor {
 }
 
 fn engine() -> Check {
-    match node::build::engine() {
+    match node::build::Tier::Optimized.engine() {
         Ok(engine) => Check::good(
             "engine",
             format!("wasmtime works, code version {}", node::build::fingerprint(engine)),

@@ -6,6 +6,7 @@ use std::{
 };
 
 use node::{
+    eval::BUILD_FILE,
     profile::{ProfileError, Programs, Selection},
     shell::quote,
 };
@@ -16,7 +17,6 @@ use crate::{
     exit::{CliError, Code},
     installation::{Candidate, Candidates, InstallArgs, describe, report, search_path},
     program::hint,
-    project::BUILD_FILE,
 };
 
 /// Install programs, so that you can run them from any directory

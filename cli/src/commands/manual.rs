@@ -30,6 +30,7 @@ const GLOBAL_OPTIONS: &str =
 
 const ENVIRONMENT: &str = "\
 ASSIZE_HOME              directory of the store, unless --home is given
+ASSIZE_CACHE             directory of the cache, which all stores share
 ASSIZE_PASSPHRASE_FILE   file with the passphrase of an encrypted key
 SSH_AUTH_SOCK            socket of the ssh-agent that holds the key
 NO_COLOR                 turns colours off
@@ -39,6 +40,7 @@ HTTPS_PROXY, NO_PROXY    proxies for fetches";
 const FILES: &str = "\
 build.jsonnet                      packages of a project
 ~/.config/assize/config.jsonnet    settings, unless the store has some
+~/.cache/assize/                   machine code, evaluations and package sets
 ~/.local/share/assize/             store, keys, roster and log";
 
 /// Returns the command definition used to render help. It lists the subcommands in groups, and

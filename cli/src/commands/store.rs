@@ -159,7 +159,7 @@ fn df(context: &Context, store: &Store) -> Result<(), CliError> {
     let usage = store.usage().map_err(|e| CliError::from_error(Code::Failed, &e))?;
     let areas = [
         ("archives", usage.nars),
-        ("compiled", usage.modules),
+        ("cache", context.cache().usage()),
         ("logs", usage.logs),
         ("journal", usage.journal),
         ("index", usage.index),
@@ -180,7 +180,12 @@ fn df(context: &Context, store: &Store) -> Result<(), CliError> {
     for (name, Area { files, bytes: size }) in areas {
         output::say(&format!("{name:<10}  {files:>6} files  {:>10}", bytes(size)))?;
     }
-    Ok(output::say(&format!("{:<10}  {:>12}  {:>10}", "total", "", bytes(usage.bytes())))?)
+    Ok(output::say(&format!(
+        "{:<10}  {:>12}  {:>10}",
+        "total",
+        "",
+        bytes(areas.iter().map(|(_, area)| area.bytes).sum())
+    ))?)
 }
 
 fn ls(context: &Context, store: &Store) -> Result<(), CliError> {
@@ -284,13 +289,15 @@ fn gc(context: &Context, store: &Store, dry_run: bool, days: Option<u32>) -> Res
     };
     let options = GcOptions { dry_run, keep: BTreeSet::new(), older_than };
     let report = store.gc_or_wait(&options, waiting)?;
+    let cached = context.cache().sweep(older_than, dry_run)?;
+    let all = report.nar_bytes + report.logs.bytes + cached.bytes;
     if context.json {
         return Ok(output::json(
             "gc",
             &serde_json::json!({
                 "dryRun": dry_run,
                 "nars": report.nars.iter().map(|nar| nar.hash.to_string()).collect::<Vec<_>>(),
-                "bytes": report.nar_bytes + report.logs.bytes + report.modules.bytes,
+                "bytes": all,
                 "kept": report.kept.files,
             }),
         )?);
@@ -299,13 +306,12 @@ fn gc(context: &Context, store: &Store, dry_run: bool, days: Option<u32>) -> Res
         output::say(&format!("{}  {}", nar.hash, bytes(nar.size)))?;
     }
     let verb = if dry_run { "would free" } else { "freed" };
-    let all = report.nar_bytes + report.logs.bytes + report.modules.bytes;
     context.tell(&format!(
-        "{verb} {}: {}, {}, {} of compiled code; {} kept",
+        "{verb} {}: {}, {}, {}; {} kept",
         bytes(all),
         count(report.nars.len(), "archive"),
         count(report.logs.files, "log"),
-        count(report.modules.files, "file"),
+        count(cached.files, "cached file"),
         count(report.kept.files, "archive")
     ));
     Ok(())
@@ -353,8 +359,8 @@ fn resolve_targets(
             }
             actions.insert(action);
         } else {
-            let (root, evaluation) = context.evaluate(project, Some(target), Mode::Build)?;
-            context.add_sources(store, &root, &evaluation)?;
+            let (_, evaluation) = context.evaluate(project, Some(target), Mode::Build)?;
+            context.add_sources(store, &evaluation)?;
             let building = BuildArgs { no_substitute: true, ..BuildArgs::default() };
             let display = Display::new(target.clone(), context.quiet, context.json);
             let realiser = context.realiser(

@@ -1,6 +1,8 @@
 //! `assize worker`: the entry point for worker processes. Users do not need this command.
 
-use std::process::ExitCode;
+use std::{path::PathBuf, process::ExitCode};
+
+use node::build::Tier;
 
 /// Run a worker process
 #[derive(clap::Subcommand, Debug)]
@@ -13,7 +15,12 @@ pub(crate) enum Worker {
     Compile {
         /// Memory limit in bytes
         memory: u64,
+        /// Use the baseline compiler
+        #[arg(long)]
+        baseline: bool,
     },
+    /// Add optimized code for a module read from stdin to the cache
+    Optimize { cache: PathBuf, memory: u64, code: u64, parent: u32 },
 }
 
 impl Worker {
@@ -21,7 +28,14 @@ impl Worker {
         match self {
             Self::Evaluate => node::eval::worker(node::source::hash),
             Self::Build => node::build::worker_main(),
-            Self::Compile { memory } => node::build::compile(memory),
+            Self::Compile { memory, baseline: true } => {
+                node::build::compile(memory, Tier::Baseline)
+            }
+            Self::Compile { memory, .. } => node::build::compile(memory, Tier::Optimized),
+            Self::Optimize { cache, memory, code, parent } => {
+                node::build::optimize(&cache, memory, code, parent)
+                    .map_or(ExitCode::FAILURE, |()| ExitCode::SUCCESS)
+            }
         }
     }
 }

@@ -2,12 +2,15 @@
 
 use std::path::Path;
 
-use wasmtime::{Engine, Module};
+use wasmtime::Module;
+
+use super::engine::Tier;
 
 /// Maps a compiled module into memory. Fails if the file is missing, or if it was compiled by a
 /// different version of wasmtime or for a different machine.
 #[allow(unsafe_code)]
-pub(crate) fn load(engine: &Engine, path: &Path) -> wasmtime::Result<Module> {
+pub(crate) fn load(path: &Path) -> wasmtime::Result<Module> {
+    let engine = Tier::of(path).engine().map_err(wasmtime::Error::msg)?;
     // SAFETY: the file contains the output of our own compiler for this module. `modules.rs`
     // verifies this before returning a path, using a secret that no worker process can read. Worker
     // processes cannot write to the directory either, and data from peers is never stored there.

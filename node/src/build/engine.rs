@@ -3,10 +3,10 @@
 //! Every setting that affects what a guest can observe is set explicitly rather than left at its
 //! default. These settings are part of the ABI, so changing one of them defines a new ABI.
 
-use std::sync::LazyLock;
+use std::{path::Path, sync::LazyLock};
 
 use wasmparser::{ExternalKind, Parser, Payload, TypeRef};
-use wasmtime::{Config, Engine, Module};
+use wasmtime::{Config, Engine, Module, Strategy, WasmFeatures};
 
 use super::wasi;
 
@@ -20,7 +20,41 @@ pub(crate) const THREAD_STACK_BYTES: usize = 256 << 20;
 /// Maximum size of a module, in bytes. Clang is 75 MB.
 pub(crate) const MODULE_BYTES_MAX: u64 = 256 << 20;
 
-static ENGINE: LazyLock<Result<Engine, String>> = LazyLock::new(|| {
+/// A compiler. Guests cannot observe which one has compiled them.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Tier {
+    /// Winch, which compiles quickly but produces slower code. It lacks some features of the ABI.
+    Baseline,
+    /// Cranelift.
+    Optimized,
+}
+
+impl Tier {
+    /// Returns the process-wide engine, or an error message if it does not support this machine.
+    pub fn engine(self) -> Result<&'static Engine, String> {
+        type Lazy = LazyLock<Result<Engine, String>>;
+        static BASELINE: Lazy = LazyLock::new(|| new_engine(Tier::Baseline));
+        static OPTIMIZED: Lazy = LazyLock::new(|| new_engine(Tier::Optimized));
+        let engine = if self == Self::Baseline { &BASELINE } else { &OPTIMIZED };
+        engine.as_ref().map_err(String::clone)
+    }
+
+    /// Returns the end of the names of the files that contain code from this compiler.
+    pub(super) fn suffix(self) -> Result<String, String> {
+        let end = if self == Self::Baseline { BASELINE_SUFFIX } else { ".cwasm" };
+        Ok(format!("-{}{end}", fingerprint(self.engine()?)))
+    }
+
+    /// Returns the compiler that has produced a file.
+    pub(super) fn of(code: &Path) -> Self {
+        let is_baseline = code.to_string_lossy().ends_with(BASELINE_SUFFIX);
+        if is_baseline { Self::Baseline } else { Self::Optimized }
+    }
+}
+
+const BASELINE_SUFFIX: &str = "-baseline.cwasm";
+
+fn new_engine(tier: Tier) -> Result<Engine, String> {
     let mut config = Config::new();
     config
         .cranelift_nan_canonicalization(true)
@@ -44,13 +78,14 @@ static ENGINE: LazyLock<Result<Engine, String>> = LazyLock::new(|| {
         // Unused, because nothing here is asynchronous, but wasmtime requires it to be at least as
         // large as the WebAssembly stack.
         .async_stack_size(2 * WASM_STACK_BYTES);
+    if tier == Tier::Baseline {
+        let unsupported =
+            WasmFeatures::TAIL_CALL | WasmFeatures::EXCEPTIONS | WasmFeatures::GC_TYPES;
+        // Large programs rarely use these, so they are not worth a second implementation.
+        let rare = WasmFeatures::SIMD | WasmFeatures::MEMORY64 | WasmFeatures::MULTI_MEMORY;
+        config.strategy(Strategy::Winch).wasm_features(unsupported | rare, false);
+    }
     Engine::new(&config).map_err(|e| format!("{e:#}"))
-});
-
-/// Returns the process-wide engine, or an error message if wasmtime does not support
-/// this machine.
-pub fn engine() -> Result<&'static Engine, String> {
-    ENGINE.as_ref().map_err(String::clone)
 }
 
 /// Returns a hash of everything that compiled code depends on apart from the module itself:
@@ -142,13 +177,14 @@ impl Refused {
 /// Checks and compiles a module for use in this process.
 pub(crate) fn compile(wasm: &[u8]) -> Result<Module, Refused> {
     check(wasm)?;
-    Module::new(engine().map_err(Refused::Invalid)?, wasm).map_err(|e| Refused::from_compiler(&e))
+    Module::new(Tier::Optimized.engine().map_err(Refused::Invalid)?, wasm)
+        .map_err(|e| Refused::from_compiler(&e))
 }
 
 /// Checks a module and compiles it to machine code that another process can load.
-pub(crate) fn precompile(wasm: &[u8]) -> Result<Vec<u8>, Refused> {
+pub(crate) fn precompile(wasm: &[u8], tier: Tier) -> Result<Vec<u8>, Refused> {
     check(wasm)?;
-    let engine = engine().map_err(Refused::Invalid)?;
+    let engine = tier.engine().map_err(Refused::Invalid)?;
     engine.precompile_module(wasm).map_err(|e| Refused::from_compiler(&e))
 }
 
@@ -223,7 +259,7 @@ mod tests {
     #[track_caller]
     fn assert_refused(wat: &str, message: &str) {
         let wasm = wat::parse_str(wat).unwrap();
-        let error = precompile(&wasm).unwrap_err().to_string();
+        let error = precompile(&wasm, Tier::Optimized).unwrap_err().to_string();
         assert!(error.contains(message) && error.contains(" compile "), "{error}");
     }
 
@@ -265,8 +301,61 @@ mod tests {
               (drop (f32x4.relaxed_madd
                 (v128.const i64x2 0 0) (v128.const i64x2 0 0) (v128.const i64x2 0 0)))))";
         let wasm = wat::parse_str(text).unwrap();
-        assert_eq!(precompile(&wasm).unwrap_err(), Refused::RelaxedSimd);
+        assert_eq!(precompile(&wasm, Tier::Optimized).unwrap_err(), Refused::RelaxedSimd);
         assert_eq!(compile(&wasm).unwrap_err(), Refused::RelaxedSimd);
+    }
+
+    /// Returns a module that exports each instruction that takes and returns floats. Arguments and
+    /// results are passed as bits.
+    fn float_instructions() -> Vec<u8> {
+        let argument = |ty, n| match ty {
+            "f32" => format!("(f32.reinterpret_i32 (i32.wrap_i64 (local.get {n})))"),
+            _ => format!("(f64.reinterpret_i64 (local.get {n}))"),
+        };
+        let mut text = String::new();
+        for (ty, other, conversion, to_bits) in [
+            ("f32", "f64", "demote_f64", "i32.reinterpret_f32 i64.extend_i32_u"),
+            ("f64", "f32", "promote_f32", "i64.reinterpret_f64"),
+        ] {
+            let unary = ["abs", "neg", "sqrt", "ceil", "floor", "trunc", "nearest"];
+            let binary = ["add", "sub", "mul", "div", "min", "max", "copysign"];
+            let all = (unary.map(|name| (name, argument(ty, 0))).into_iter())
+                .chain(binary.map(|name| (name, argument(ty, 0) + &argument(ty, 1))))
+                .chain([(conversion, argument(other, 0))]);
+            for (name, arguments) in all {
+                text += &format!(
+                    "(func (export \"{ty}.{name}\") (param i64 i64) (result i64)
+                       {arguments} {ty}.{name} {to_bits})"
+                );
+            }
+        }
+        wat::parse_str(format!("(module {text})")).unwrap()
+    }
+
+    #[test]
+    #[cfg(target_arch = "x86_64")]
+    fn tiers_give_the_same_nan_bits() {
+        // Zero, one, infinity, and quiet and signalling NaNs with payloads, with both signs.
+        let singles = [0, 0x3f80_0000, 0x7f80_0000, 0x7fc0_1234, 0x7f80_0001];
+        let doubles = [0, 0x3ff << 52, 0x7ff << 52, 0x7ff8_1234 << 32, 0x7ff << 52 | 1];
+        let values: Vec<u64> =
+            [singles, singles.map(|x| x | 1 << 31), doubles, doubles.map(|x| x | 1 << 63)].concat();
+        let [baseline, optimized] = [Tier::Baseline, Tier::Optimized].map(|tier| {
+            let module = Module::new(tier.engine().unwrap(), float_instructions()).unwrap();
+            let mut store = wasmtime::Store::new(module.engine(), ());
+            let instance = wasmtime::Instance::new(&mut store, &module, &[]).unwrap();
+            let mut results = Vec::new();
+            for name in module.exports().map(|export| export.name()) {
+                let function = instance.get_typed_func::<_, u64>(&mut store, name).unwrap();
+                for pair in values.iter().flat_map(|a| values.iter().map(|b| (*a, *b))) {
+                    let result = function.call(&mut store, pair).unwrap();
+                    results.push(format!("{name} {pair:x?} = {result:x}"));
+                }
+            }
+            results
+        });
+        assert!(baseline.contains(&"f32.div (0, 0) = 7fc00000".into()));
+        baseline.iter().zip(&optimized).for_each(|(one, other)| assert_eq!(one, other));
     }
 
     #[test]

@@ -7,6 +7,8 @@ use std::{convert::Infallible, time::Duration};
 
 use wasmparser::{Parser, Payload};
 
+use super::engine::Tier;
+
 /// Interval between estimates.
 const ESTIMATE_INTERVAL: Duration = Duration::from_millis(250);
 
@@ -14,10 +16,14 @@ const ESTIMATE_INTERVAL: Duration = Duration::from_millis(250);
 /// clang's 66 MB of code takes 60 to 110 s.
 const BYTES_PER_TICK: u64 = 7000;
 
+/// Factor by which the baseline compiler is faster.
+const BASELINE_SPEEDUP: u64 = 5;
+
 /// Calls `progress` whenever the estimated percentage increases.
 pub(super) async fn report(
     pid: Option<u32>,
     wasm: &[u8],
+    tier: Tier,
     mut progress: impl FnMut(u8),
 ) -> Infallible {
     let mut sections = Parser::new(0).parse_all(wasm).map_while(Result::ok);
@@ -25,7 +31,8 @@ pub(super) async fn report(
         Payload::CodeSectionStart { size, .. } => Some(u64::from(size)),
         _ => None,
     });
-    let expected = 1 + code.unwrap_or(0) / BYTES_PER_TICK;
+    let speed = if tier == Tier::Baseline { BASELINE_SPEEDUP } else { 1 };
+    let expected = 1 + code.unwrap_or(0) / (speed * BYTES_PER_TICK);
     let mut reported = 0;
     loop {
         tokio::time::sleep(ESTIMATE_INTERVAL).await;
@@ -70,7 +77,9 @@ mod tests {
         let (sender, mut percents) = tokio::sync::mpsc::unbounded_channel();
         // A module whose code section declares 128 MiB.
         let wasm = b"\0asm\x01\0\0\0\x03\x01\0\x0a\x80\x80\x80\x40\0";
-        tokio::spawn(report(busy.id(), wasm, move |percent| _ = sender.send(percent)));
+        tokio::spawn(report(busy.id(), wasm, Tier::Optimized, move |percent| {
+            _ = sender.send(percent)
+        }));
         let first = tokio::time::timeout(Duration::from_secs(600), percents.recv()).await;
         assert!(matches!(first, Ok(Some(1..50))), "{first:?}");
     }

@@ -9,6 +9,9 @@
 //! modules/key                        the secret; worker processes cannot read it
 //! ```
 //!
+//! A large module is first compiled by the baseline compiler. `optimizer.rs` then produces better
+//! code in the background, which is used as soon as it exists.
+//!
 //! Without the secret, an attacker cannot replace the code without being detected. Each process
 //! verifies a file's digest before first use, and again whenever the file changes.
 
@@ -20,7 +23,6 @@ use std::{
     path::{Path, PathBuf},
     process::Stdio,
     sync::{Arc, Mutex, PoisonError},
-    time::SystemTime,
 };
 
 use tokio::{
@@ -29,12 +31,19 @@ use tokio::{
 };
 
 use super::{
-    engine::{self, Refused},
+    engine::{Refused, Tier},
     estimate,
     frames::{self, FrameError},
     job::Frame,
+    optimizer,
 };
-use crate::process;
+use crate::{
+    cache::{self, Cache, set_used},
+    process,
+};
+
+/// Minimum size of a module for the baseline compiler. Smaller ones are optimized in a few seconds.
+const BASELINE_BYTES_MIN: usize = 4 << 20;
 
 /// Number of bytes of machine code to receive at a time.
 const RECEIVE_BYTES: usize = 1 << 20;
@@ -67,13 +76,23 @@ pub enum ModuleError {
     Engine(String),
 }
 
-/// The cache of compiled modules in a store.
+/// The cache of compiled modules.
 pub struct Modules {
+    cache: Cache,
+    /// The compiler to try first for a large module.
+    first: Tier,
     directory: PathBuf,
     executable: PathBuf,
     /// The verified version of each module in use. The inner lock is held while a module is being
     /// compiled, so that each is compiled only once.
-    verified: Mutex<HashMap<String, Arc<tokio::sync::Mutex<Option<Version>>>>>,
+    verified: Mutex<HashMap<PathBuf, Arc<tokio::sync::Mutex<Verified>>>>,
+}
+
+/// The files of one module that this process has verified.
+#[derive(Default)]
+struct Verified {
+    baseline: Option<Version>,
+    optimized: Option<Version>,
 }
 
 /// The inode of a file, and the time at which its content or metadata last changed.
@@ -84,27 +103,37 @@ fn version(path: &Path) -> Option<Version> {
     Some((metadata.ino(), metadata.ctime(), metadata.ctime_nsec()))
 }
 
-/// Sets the modification time of a file to now, if possible.
-fn set_used(path: &Path) {
-    let _ = fs::File::open(path).and_then(|file| file.set_modified(SystemTime::now()));
-}
-
 fn failed(path: &Path) -> impl FnOnce(io::Error) -> ModuleError {
     move |source| ModuleError::Io { path: path.to_owned(), source }
 }
 
-/// Returns the file stem shared by a module's cache files.
-fn file_stem(hash: &blake3::Hash) -> Result<String, ModuleError> {
-    let engine = engine::engine().map_err(ModuleError::Engine)?;
-    Ok(format!("{hash}-{}", engine::fingerprint(engine)))
-}
-
 impl Modules {
-    /// Creates a cache in `directory`. `executable` is the path to this program, which also serves
-    /// as the compiler process.
-    pub fn new(directory: &Path, executable: &Path) -> Self {
-        let verified = Mutex::default();
-        Self { directory: directory.into(), executable: executable.into(), verified }
+    /// Creates a cache that uses only optimized code. `executable` is the path to this program,
+    /// which also serves as the compiler process.
+    pub fn new(cache: &Cache, executable: &Path) -> Self {
+        Self {
+            cache: cache.clone(),
+            first: Tier::Optimized,
+            directory: cache.modules(),
+            executable: executable.into(),
+            verified: Mutex::default(),
+        }
+    }
+
+    /// Lets large modules start with baseline code. Winch is complete only for x86-64.
+    #[must_use]
+    pub fn with_baseline(self, enabled: bool) -> Self {
+        let enabled = enabled && cfg!(target_arch = "x86_64");
+        Self { first: if enabled { Tier::Baseline } else { Tier::Optimized }, ..self }
+    }
+
+    pub(crate) fn cache(&self) -> &Cache {
+        &self.cache
+    }
+
+    /// Returns the path of a module's code, which may not exist.
+    pub(crate) fn path(&self, hash: &blake3::Hash, tier: Tier) -> Result<PathBuf, ModuleError> {
+        Ok(self.directory.join(format!("{hash}{}", tier.suffix().map_err(ModuleError::Engine)?)))
     }
 
     /// Returns the path to the compiled code for `wasm`. Compiles the module if it is not in the
@@ -121,26 +150,60 @@ impl Modules {
         wasm: &[u8],
         memory: u64,
         code: u64,
-        compiling: impl FnMut(u8),
+        mut compiling: impl FnMut(u8),
     ) -> Result<PathBuf, ModuleError> {
-        let name = file_stem(&Self::hash(wasm))?;
-        let path = self.directory.join(format!("{name}.cwasm"));
+        let hash = Self::hash(wasm);
+        let path = self.path(&hash, Tier::Optimized)?;
         let verified = {
             let mut verified = self.verified.lock().unwrap_or_else(PoisonError::into_inner);
-            verified.entry(name).or_default().clone()
+            verified.entry(path.clone()).or_default().clone()
         };
         let mut verified = verified.lock().await;
-        if verified.is_none() || *verified != version(&path) {
-            *verified = self.obtain(&path, wasm, memory, code, compiling).await?;
+        if self.first == Tier::Baseline
+            && wasm.len() >= BASELINE_BYTES_MIN
+            && !path.exists()
+            && let Ok(path) = self.path(&hash, Tier::Baseline)
+        {
+            let is_first_use = verified.baseline.is_none();
+            let known = &mut verified.baseline;
+            // Only the optimizing compiler decides that a module is refused.
+            if self.refresh(&path, known, wasm, memory, code, &mut compiling).await.is_ok() {
+                if is_first_use {
+                    // If this fails, the next command tries again.
+                    let _ =
+                        optimizer::start(&self.executable, &self.cache, &path, wasm, memory, code);
+                }
+                return Ok(path);
+            }
+        }
+        self.refresh(&path, &mut verified.optimized, wasm, memory, code, compiling).await?;
+        Ok(path)
+    }
+
+    /// Makes sure that `path` contains the code of a module. `known` is its last verified version.
+    async fn refresh(
+        &self,
+        path: &Path,
+        known: &mut Option<Version>,
+        wasm: &[u8],
+        memory: u64,
+        code: u64,
+        compiling: impl FnMut(u8),
+    ) -> Result<(), ModuleError> {
+        self.set_used(path);
+        if known.is_none() || *known != version(path) {
+            *known = self.obtain(path, wasm, memory, code, compiling).await?;
         }
         // The limit also applies to cached code, because a build's outcome must not depend on the
         // cache.
-        if fs::metadata(&path).map_err(failed(&path))?.len() > code {
-            return Err(ModuleError::TooLong { max: code });
+        match fs::metadata(path).map_err(failed(path))?.len() > code {
+            true => Err(ModuleError::TooLong { max: code }),
+            false => Ok(()),
         }
-        // Record the time of the last use. An error here is harmless.
-        set_used(&path.with_extension("b3"));
-        Ok(path)
+    }
+
+    fn set_used(&self, code: &Path) {
+        [code, &code.with_extension("b3"), &self.key_path()].into_iter().for_each(set_used);
     }
 
     /// Returns the hash that identifies a module.
@@ -148,13 +211,11 @@ impl Modules {
         blake3::Hasher::new().update_rayon(wasm).finalize()
     }
 
-    /// Returns the path to the compiled code for the module with this hash, if that code exists and
+    /// Returns the path to the optimized code for the module with this hash, if that code exists and
     /// is intact.
     pub(crate) fn cached(&self, hash: &blake3::Hash) -> Option<PathBuf> {
-        let path = self.directory.join(file_stem(hash).ok()?).with_extension("cwasm");
-        for file in [&path, &path.with_extension("b3"), &self.key_path()] {
-            set_used(file);
-        }
+        let path = self.path(hash, Tier::Optimized).ok()?;
+        self.set_used(&path);
         is_intact(&self.key().ok()?, &path).then_some(path)
     }
 
@@ -175,12 +236,8 @@ impl Modules {
         for (_, bytes, path) in modules {
             total = total.saturating_add(bytes);
             if total > max {
-                for file in [&path, &path.with_extension("b3")] {
-                    match fs::remove_file(file) {
-                        Err(e) if e.kind() != io::ErrorKind::NotFound => return Err(e),
-                        _ => {}
-                    }
-                }
+                cache::remove(&path)?;
+                cache::remove(&path.with_extension("b3"))?;
             }
         }
         Ok(())
@@ -198,18 +255,13 @@ impl Modules {
         fs::create_dir_all(&self.directory).map_err(failed(&self.directory))?;
         let key = self.key()?;
         let digest = path.with_extension("b3");
-        // Record the time of the last use, because the garbage collector deletes files that have
-        // not been used recently. An error here is harmless.
-        for file in [path, &digest, &self.key_path()] {
-            set_used(file);
-        }
         let found = version(path);
         if is_intact(&key, path) {
             return Ok(found);
         }
         let mut new =
             tempfile::NamedTempFile::new_in(&self.directory).map_err(failed(&self.directory))?;
-        self.compile(wasm, memory, code, &mut new, compiling).await?;
+        self.compile(wasm, Tier::of(path), memory, code, &mut new, compiling).await?;
         let hash = keyed_digest(&key, path, new.path()).map_err(failed(new.path()))?;
         // Another process may have compiled the module, too. Its file must stay, because the sandbox
         // of a worker allows one inode, not a path.
@@ -228,6 +280,7 @@ impl Modules {
     async fn compile(
         &self,
         wasm: &[u8],
+        tier: Tier,
         memory: u64,
         code: u64,
         to: &mut tempfile::NamedTempFile,
@@ -237,13 +290,14 @@ impl Modules {
         let mut command = Command::from(process::worker(&self.executable, "compile"));
         command
             .arg(memory.to_string())
+            .args((tier == Tier::Baseline).then_some("--baseline"))
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .stderr(Stdio::null())
             .kill_on_drop(true);
         let mut child = process::spawn(command).map_err(failed(&self.executable))?;
         let (input, output) = (child.stdin.take(), child.stdout.take());
-        let progress = estimate::report(child.id(), wasm, compiling);
+        let progress = estimate::report(child.id(), wasm, tier, compiling);
         let answer = async {
             if let Some(mut input) = input {
                 // If the worker refuses the module early, it closes its stdin, and this write
@@ -290,13 +344,14 @@ impl Modules {
             Err(e) if e.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
             other => other.map_err(failed(&self.directory))?,
         };
-        let engine = engine::engine().map_err(ModuleError::Engine)?;
-        let suffix = format!("-{}.cwasm", engine::fingerprint(engine));
         let key = self.key()?;
         let mut replaced = Vec::new();
         for entry in entries {
             let path = entry.map_err(failed(&self.directory))?.path();
-            if path.to_string_lossy().ends_with(&suffix) && !is_intact(&key, &path) {
+            let suffix = Tier::of(&path).suffix();
+            if suffix.is_ok_and(|suffix| path.to_string_lossy().ends_with(&suffix))
+                && !is_intact(&key, &path)
+            {
                 if remove {
                     fs::remove_file(&path).map_err(failed(&path))?;
                 }
@@ -307,7 +362,7 @@ impl Modules {
         Ok(replaced)
     }
 
-    fn key_path(&self) -> PathBuf {
+    pub(super) fn key_path(&self) -> PathBuf {
         self.directory.join("key")
     }
 
@@ -370,24 +425,25 @@ fn keyed_digest(key: &[u8; 32], path: &Path, file: &Path) -> io::Result<blake3::
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
+    use std::time::{Duration, SystemTime};
 
     use super::*;
 
     #[test]
     fn oldest_modules_are_removed() {
         let home = tempfile::tempdir().unwrap();
+        let modules = Modules::new(&Cache::new(home.path()), Path::new("/"));
+        fs::create_dir(&modules.directory).unwrap();
         for (name, age) in [("a", 3), ("b", 1), ("c", 2)] {
-            let path = home.path().join(name);
+            let path = modules.directory.join(name);
             fs::write(path.with_extension("cwasm"), [0; 10]).unwrap();
             let used = fs::File::create(path.with_extension("b3")).unwrap();
             used.set_modified(SystemTime::now() - Duration::from_secs(age)).unwrap();
         }
-        fs::write(home.path().join("key"), [0; 32]).unwrap();
-        let modules = Modules::new(home.path(), Path::new("/"));
+        fs::write(modules.key_path(), [0; 32]).unwrap();
         let left = |max| {
             modules.remove_oldest(max).unwrap();
-            let entries = fs::read_dir(home.path()).unwrap();
+            let entries = fs::read_dir(&modules.directory).unwrap();
             let mut names: Vec<_> = entries.map(|e| e.unwrap().file_name()).collect();
             names.sort();
             names

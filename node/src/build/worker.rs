@@ -25,7 +25,7 @@ use wasmtime::{Linker, Module, Store, ThrownException, Trap, WasmBacktrace};
 
 use super::{
     aot,
-    engine::{self, MODULE_BYTES_MAX, THREAD_STACK_BYTES},
+    engine::{self, MODULE_BYTES_MAX, THREAD_STACK_BYTES, Tier},
     errno::Abort,
     job::{Answer, Done, Failure, Frame, Job, Usage, send},
     limits::{Limiter, Limits},
@@ -279,8 +279,7 @@ impl Run<'_> {
             return Ok(module.clone());
         }
         if let Some(compiled) = self.job.modules.get(path.as_str()) {
-            let engine = engine::engine().map_err(setup)?;
-            let module = aot::load(engine, compiled).map_err(|e| setup(format!("{e:#}")))?;
+            let module = aot::load(compiled).map_err(|e| setup(format!("{e:#}")))?;
             loaded.insert(path.clone(), module.clone());
             return Ok(module);
         }
@@ -440,7 +439,7 @@ pub(crate) fn backtrace_frames(backtrace: &WasmBacktrace) -> Vec<String> {
 /// implements `assize worker compile`. It writes the answer, a `Result<(), Refused>`, to stdout as
 /// a [`Frame::Answer`]. The rest of the output is the machine code, so this process needs no file
 /// system access.
-pub fn compile(memory: u64) -> ExitCode {
+pub fn compile(memory: u64, tier: Tier) -> ExitCode {
     process::die_with_parent();
     process::limit_self(memory);
     let mut wasm = Vec::new();
@@ -449,7 +448,7 @@ pub fn compile(memory: u64) -> ExitCode {
     {
         return ExitCode::FAILURE;
     }
-    let compiled = engine::precompile(&wasm);
+    let compiled = engine::precompile(&wasm, tier);
     let sent = answer(&compiled.as_ref().map(drop));
     let mut stdout = io::stdout();
     match compiled.map(|code| stdout.write_all(&code).and_then(|()| stdout.flush())) {

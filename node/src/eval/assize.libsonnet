@@ -6,7 +6,7 @@
 local located = native.located;
 
 // Fields of a derivation that helpers pass on unchanged.
-local common = ['env', 'stdin', 'limits', 'mainProgram', 'access', 'description'];
+local common = ['env', 'stdin', 'limits', 'mainProgram', 'access', 'version', 'description'];
 local only(args, fields) = { [f]: args[f] for f in fields if std.objectHasAll(args, f) };
 
 local get(args, field, default) = std.get(args, field, default);
@@ -106,7 +106,7 @@ local tools(files, unpack) = {
   // Unpacks an archive. `strip` is the number of leading directories to remove, `only` selects files by globs.
   unpack:: located('tools.unpack', function(at, args)
     assert native.check(
-      'tools.unpack', args, ['file', 'strip', 'only', 'executable', 'mainProgram', 'access', 'description'], ['name', 'archive']
+      'tools.unpack', args, ['file', 'strip', 'only', 'executable', 'mainProgram', 'access', 'version', 'description'], ['name', 'archive']
     );
     run(at, {
       name: args.name,
@@ -153,7 +153,7 @@ local c = {
     name: args.name,
     inputs: inputs { clang: get(args, 'clang', this.clang) },
     steps: before + [{ run: below('/in/clang', this.module), args: this.argv(tool) + argv }],
-  } + only(args, ['limits', 'description', 'mainProgram', 'access'])),
+  } + only(args, ['limits', 'description', 'mainProgram', 'access', 'version'])),
 
   local shared = ['clang', 'sysroot', 'limits', 'description'],
 
@@ -217,7 +217,7 @@ local c = {
   // Links the program `/out/bin/<name>.wasm`. `libraries` contains results of `c.library` and names
   // of libraries in the sysroot.
   program:: located('c.program', function(at, args)
-    assert native.check('c.program', args, shared + ['libraries', 'ldflags', 'mainProgram', 'access'], ['name', 'objects']);
+    assert native.check('c.program', args, shared + ['libraries', 'ldflags', 'mainProgram', 'access', 'version'], ['name', 'objects']);
     local libraries = get(args, 'libraries', []);
     local archives = [l for l in libraries if !std.isString(l)];
     local objects = this.commonObjects + args.objects;

@@ -369,6 +369,9 @@ impl Fault {
             | Self::Rule { .. }
             | Self::Derivation { .. }
             | Self::NotJson { .. } => Some("see docs/jsonnet.md for the arguments of each function".into()),
+            Self::Import { path, .. } if path.starts_with('@') => {
+                Some("check the names in assize.lock; `assize add NAME ORIGIN` adds a set".into())
+            }
             Self::Import { .. } | Self::Source { .. } => Some(
                 "use files in the project's root directory, or choose a parent directory as the root with `--root`".into(),
             ),

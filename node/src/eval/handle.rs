@@ -68,6 +68,7 @@ const BUILD: &[&str] = &[
     "mainProgram",
     "access",
     "description",
+    "version",
 ];
 
 /// The fields that a step can have.

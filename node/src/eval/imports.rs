@@ -1,14 +1,10 @@
-//! Resolves imports. A project may import the library and any regular file under the project's root
-//! directory.
+//! Resolves imports. A project may import the library, and the files that `files.rs` allows.
 
 use std::{
     any::Any,
     cell::{Cell, RefCell},
     collections::{BTreeMap, BTreeSet},
-    fs::{self, File, OpenOptions},
-    io::Read,
-    os::unix::fs::OpenOptionsExt,
-    path::{Component, Path, PathBuf},
+    path::{Path, PathBuf},
     rc::Rc,
 };
 
@@ -29,53 +25,12 @@ pub(super) const LIBRARY: &str = "assize.libsonnet";
 
 const LIBRARY_TEXT: &str = include_str!("assize.libsonnet");
 
-/// Maximum size of an imported file in bytes.
-const FILE_BYTES_MAX: u64 = 4 << 20;
-
 /// Maximum combined size of all imported files, in bytes.
 const TOTAL_BYTES_MAX: u64 = 64 << 20;
 
 /// Returns the path of the project file that `source` refers to, or `None` for the library.
 pub(super) fn project_file(source: &SourcePath) -> Option<&Path> {
     source.downcast_ref::<SourceFile>().map(SourceFile::path)
-}
-
-/// Resolves `path`, which is relative to the directory of the file `from`. Both `from` and the
-/// result are relative to the root.
-///
-/// Fails with a message if `path` is absolute or leads outside the root. The result is canonical,
-/// which means that it contains no symlinks.
-pub(super) fn resolve(
-    root: &Path,
-    from: &Path,
-    path: &str,
-) -> std::result::Result<PathBuf, String> {
-    let relative = Path::new(path);
-    for component in relative.components() {
-        match component {
-            Component::Normal(_) | Component::CurDir | Component::ParentDir => {}
-            Component::RootDir | Component::Prefix(_) => {
-                return Err("the path must be relative to the current file".into());
-            }
-        }
-    }
-    if path.is_empty() || path.contains('\0') {
-        return Err("invalid path".into());
-    }
-    let directory = root.join(from.parent().unwrap_or(Path::new("")));
-    let canonical = fs::canonicalize(directory.join(relative)).map_err(|e| describe_error(&e))?;
-    match canonical.strip_prefix(root) {
-        Ok(inside) => Ok(inside.to_owned()),
-        Err(_) => Err("it is outside the project".into()),
-    }
-}
-
-/// Returns the operating system's error message, which never contains a local path.
-pub(super) fn describe_error(error: &std::io::Error) -> String {
-    match error.kind() {
-        std::io::ErrorKind::NotFound => "no such file".into(),
-        _ => error.to_string(),
-    }
 }
 
 /// Resolves and reads imports for the evaluator.
@@ -122,29 +77,7 @@ impl Imports {
         if let Some(bytes) = self.read.borrow_mut().remove(path) {
             return Ok(bytes);
         }
-        let open = |flags: rustix::fs::OFlags| -> std::io::Result<File> {
-            let flags = i32::try_from(flags.bits()).unwrap_or(0);
-            OpenOptions::new().read(true).custom_flags(flags).open(self.session.root.join(path))
-        };
-        // `NONBLOCK` avoids blocking if the file is a FIFO. `NOFOLLOW` makes the call fail if the
-        // file has been replaced by a symlink since its path was resolved.
-        let mut file = open(rustix::fs::OFlags::NONBLOCK | rustix::fs::OFlags::NOFOLLOW)
-            .map_err(|e| describe_error(&e))?;
-        let meta = file.metadata().map_err(|e| describe_error(&e))?;
-        if meta.is_dir() {
-            return Err("it is a directory".into());
-        }
-        if !meta.is_file() {
-            return Err("it is not a regular file".into());
-        }
-        let mut bytes = Vec::new();
-        file.by_ref()
-            .take(FILE_BYTES_MAX + 1)
-            .read_to_end(&mut bytes)
-            .map_err(|e| describe_error(&e))?;
-        if bytes.len() as u64 > FILE_BYTES_MAX {
-            return Err(format!("it is larger than {FILE_BYTES_MAX} bytes"));
-        }
+        let bytes = self.session.read(path)?;
         if self.counted.borrow_mut().insert(path.to_owned()) {
             self.total.set(self.total.get() + bytes.len() as u64);
         }
@@ -165,7 +98,7 @@ impl Imports {
         kind: Option<Kind>,
         at: Option<SourceLocation>,
     ) -> Result<SourcePath> {
-        let resolved = resolve(&self.session.root, from, path).map_err(|why| {
+        let resolved = self.session.resolve(from, path).map_err(|why| {
             self.session.fail_at(at.clone(), Fault::Import { path: path.to_owned(), why })
         })?;
         if kind != Some(Kind::Data) && !self.scanned.borrow().contains_key(&resolved) {

@@ -20,7 +20,7 @@ use protocol::glob::Glob;
 use super::{
     error::Fault,
     handle,
-    imports::{self, LIBRARY, project_file},
+    imports::{LIBRARY, project_file},
     native::{Call, Native, Opaque, lazy},
     read::{Fields, describe},
     session::{Session, span_location},
@@ -145,7 +145,7 @@ fn source(session: &Rc<Session>, call: &Call<'_>) -> Result<Val> {
             "call `assize.source` directly instead of passing it to a function of `std`".into(),
         ));
     };
-    let resolved = imports::resolve(&session.root, file, &path).map_err(refused)?;
+    let resolved = session.resolve(file, &path).map_err(refused)?;
     Ok(handle::source(session, call.at, resolved, exclude))
 }
 

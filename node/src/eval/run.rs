@@ -23,6 +23,7 @@ use jrsonnet_evaluator::{
     },
     stack::limit_stack_depth,
 };
+use protocol::name::Name;
 
 /// Maximum depth to which nested objects are searched for derivations.
 const SEARCH_DEPTH_MAX: usize = 32;
@@ -38,7 +39,7 @@ pub(super) fn run(
     watch: Arc<Activity>,
     made: OnDerivation,
 ) -> std::result::Result<Outcome, EvalError> {
-    let session = Rc::new(Session::new(request.root.clone(), pack, watch, made));
+    let session = Rc::new(Session::new(request.clone(), pack, watch, made));
     let _limit = limit_stack_depth(CALL_DEPTH_MAX);
     let mut run = Run { session: session.clone(), at: Path::default() };
     run.request(request).map_err(|error| {
@@ -67,11 +68,12 @@ impl Run {
         let state = builder.build();
         let whole = call_if_function(state.import(&request.file)?)?;
         let selected = self.select(whole, &path)?;
-        match request.mode {
+        let outcome = match request.mode {
             Mode::Build => self.build(&selected, &path),
             Mode::Json => self.json(&selected),
             Mode::List => self.list(&selected, &path),
-        }
+        }?;
+        Ok(Outcome { uses: self.session.take_uses(), ..outcome })
     }
 
     /// Follows the path to a value. Evaluates nothing except the values on the path.
@@ -121,6 +123,9 @@ impl Run {
             roots.push(Root {
                 attribute: path.to_string(),
                 derivation: handle::resolve(&self.session, &node)?,
+                // The parent takes the name from the derivation.
+                name: Name::unknown(),
+                version: node.metadata(&self.session, "version")?,
                 output,
                 main: node.metadata(&self.session, "mainProgram")?,
                 access: node.access(&self.session)?,

@@ -23,7 +23,7 @@ use protocol::{
 };
 
 use super::{
-    Pack, SourceUse,
+    FileUse, Pack, Request, SourceUse,
     error::{EvalError, Fault, SourceLocation, clean},
     handle::Base,
     imports::project_file,
@@ -45,8 +45,8 @@ pub(super) type OnDerivation = Box<dyn FnMut(&[u8])>;
 
 /// The state of one evaluation.
 pub(super) struct Session {
-    /// The canonical path of the project's root directory.
-    pub(super) root: PathBuf,
+    request: Request,
+    uses: RefCell<BTreeSet<FileUse>>,
     pub(super) watch: Arc<Activity>,
     pack: Pack,
     /// Called with the canonical encoding of each new derivation.
@@ -58,9 +58,15 @@ pub(super) struct Session {
 }
 
 impl Session {
-    pub(super) fn new(root: PathBuf, pack: Pack, watch: Arc<Activity>, made: OnDerivation) -> Self {
+    pub(super) fn new(
+        request: Request,
+        pack: Pack,
+        watch: Arc<Activity>,
+        made: OnDerivation,
+    ) -> Self {
         Self {
-            root,
+            request,
+            uses: RefCell::default(),
             watch,
             pack,
             on_derivation: RefCell::new(made),
@@ -99,12 +105,38 @@ impl Session {
         if let Some(hash) = self.sources.borrow().get(&key) {
             return Ok(*hash);
         }
-        let hash = (self.pack)(&self.root.join(path), exclude).map_err(|failed| {
-            let inside = failed.path.strip_prefix(&self.root).unwrap_or(&failed.path);
+        let hash = (self.pack)(&self.request.host_path(path), exclude).map_err(|failed| {
+            let inside = failed.path.strip_prefix(&self.request.root).unwrap_or(path);
             Fault::Source { path: inside.to_string_lossy().into_owned(), why: failed.cause }
         })?;
         self.sources.borrow_mut().insert(key, hash);
         Ok(hash)
+    }
+
+    /// Resolves a path, and records the result.
+    pub(super) fn resolve(&self, from: &Path, path: &str) -> Result<PathBuf, String> {
+        let resolved = self.request.resolve(from, path)?;
+        let used =
+            FileUse::Path { from: from.into(), path: path.into(), resolved: resolved.clone() };
+        self.uses.borrow_mut().insert(used);
+        Ok(resolved)
+    }
+
+    /// Reads a file, and records its hash.
+    pub(super) fn read(&self, path: &Path) -> Result<Vec<u8>, String> {
+        let bytes = self.request.read(path)?;
+        let used = FileUse::Import { path: path.into(), hash: blake3::hash(&bytes).into() };
+        self.uses.borrow_mut().insert(used);
+        Ok(bytes)
+    }
+
+    /// Returns all observations about files, beginning with those that are cheapest to check.
+    pub(super) fn take_uses(&self) -> Vec<FileUse> {
+        self.uses
+            .take()
+            .into_iter()
+            .chain(self.sources().into_iter().map(FileUse::Source))
+            .collect()
     }
 
     /// Returns all sources that were hashed.
@@ -126,6 +158,7 @@ impl Session {
 
     /// Creates an error with an explicit source location.
     pub(super) fn fail_at(&self, at: Option<SourceLocation>, fault: Fault) -> Error {
+        self.uses.borrow_mut().insert(FileUse::Failure);
         let mut failures = self.failures.borrow_mut();
         failures.push((at, fault));
         ErrorKind::RuntimeError(format!("{MARK}{}", failures.len() - 1).into()).into()

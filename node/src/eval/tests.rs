@@ -36,7 +36,8 @@ impl Project {
     fn run(&self, attribute: &str, mode: Mode) -> Result<Evaluation, EvalError> {
         let attribute = (!attribute.is_empty()).then(|| attribute.to_owned());
         let root = fs::canonicalize(&self.root).unwrap();
-        let request = Request { root, file: "build.jsonnet".into(), attribute, mode };
+        let request =
+            Request { sets: [].into(), root, file: "build.jsonnet".into(), attribute, mode };
         evaluate_here(&request)
     }
 
@@ -668,8 +669,13 @@ fn project_directory_does_not_change_ids() {
         fs::write(path, text).unwrap();
     }
     let root = fs::canonicalize(nested.root.join("deeper/and deeper")).unwrap();
-    let request =
-        Request { root, file: "build.jsonnet".into(), attribute: None, mode: Mode::Build };
+    let request = Request {
+        sets: [].into(),
+        root,
+        file: "build.jsonnet".into(),
+        attribute: None,
+        mode: Mode::Build,
+    };
     let three = evaluate_here(&request).unwrap();
     assert_eq!(one.build(""), two.build(""));
     assert_eq!(one.build(""), three);

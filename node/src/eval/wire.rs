@@ -15,7 +15,6 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     io::{self, BufReader, BufWriter, Read, Write},
-    path::PathBuf,
     sync::{Mutex, PoisonError},
 };
 
@@ -23,12 +22,11 @@ use protocol::{
     derivation::{Derivation, Input, Kind},
     id::{DerivationId, NarHash},
     limits,
-    name::Name,
 };
 use serde::{Deserialize, Serialize};
 
 use super::{
-    Attribute, Evaluation, Root, SourceUse,
+    Attribute, Evaluation, FileUse, Root, SourceUse,
     error::{EvalError, Fault},
 };
 
@@ -41,7 +39,7 @@ const DERIVATION: u8 = 1;
 const BUFFER_BYTES: usize = 64 << 10;
 
 /// The result of an evaluation, except for the derivations, which have already been sent.
-#[derive(Debug, Default)]
+#[derive(Debug, Default, Serialize, Deserialize)]
 pub(super) struct Outcome {
     /// In `Mode::Build`, the selected derivations.
     pub(super) roots: Vec<Root>,
@@ -51,36 +49,13 @@ pub(super) struct Outcome {
     pub(super) sources: Vec<SourceUse>,
     pub(super) json: Option<String>,
     pub(super) attributes: Vec<Attribute>,
+    pub(super) uses: Vec<FileUse>,
 }
 
 #[derive(Serialize, Deserialize)]
 enum End {
     Failed(EvalError),
-    Made {
-        roots: Vec<WireRoot>,
-        wanted: Vec<String>,
-        sources: Vec<WireSource>,
-        json: Option<String>,
-        attributes: Vec<Attribute>,
-    },
-}
-
-#[derive(Serialize, Deserialize)]
-struct WireRoot {
-    attribute: String,
-    derivation: String,
-    output: Option<String>,
-    main: Option<String>,
-    #[serde(default)]
-    access: crate::access::Access,
-    description: Option<String>,
-}
-
-#[derive(Serialize, Deserialize)]
-struct WireSource {
-    path: PathBuf,
-    exclude: Vec<String>,
-    hash: String,
+    Made(Outcome),
 }
 
 /// An answer that is being written. Any thread can write to it.
@@ -129,8 +104,7 @@ impl<W: Write> Answer<W> {
         let json = match result {
             Err(error) => failed(error)?,
             Ok(outcome) => {
-                let json =
-                    serde_json::to_vec(&encode_outcome(outcome)).map_err(io::Error::other)?;
+                let json = serde_json::to_vec(&End::Made(outcome)).map_err(io::Error::other)?;
                 if writer.written + json.len() as u64 <= writer.limit {
                     json
                 } else {
@@ -153,29 +127,6 @@ impl<W: Write> Writer<W> {
                 self.failed = self.out.write_all(part).err();
             }
         }
-    }
-}
-
-fn encode_outcome(outcome: Outcome) -> End {
-    let root = |root: Root| WireRoot {
-        attribute: root.attribute,
-        derivation: root.derivation.to_string(),
-        output: root.output.as_ref().map(ToString::to_string),
-        main: root.main,
-        access: root.access,
-        description: root.description,
-    };
-    let source = |source: SourceUse| WireSource {
-        path: source.path,
-        exclude: source.exclude,
-        hash: source.hash.to_string(),
-    };
-    End::Made {
-        roots: outcome.roots.into_iter().map(root).collect(),
-        wanted: outcome.wanted.iter().map(ToString::to_string).collect(),
-        sources: outcome.sources.into_iter().map(source).collect(),
-        json: outcome.json,
-        attributes: outcome.attributes,
     }
 }
 
@@ -224,16 +175,16 @@ fn read_all(from: &mut impl Read) -> Result<Result<Evaluation, EvalError>, Strin
     }
     match serde_json::from_slice(&json).map_err(|e| e.to_string())? {
         End::Failed(error) => Ok(Err(error)),
-        End::Made { roots, wanted, sources, json, attributes } => {
-            let id = |text: String| text.parse().map_err(|e| format!("invalid id: {e}"));
-            let wanted = wanted.into_iter().map(id).collect::<Result<Vec<_>, _>>()?;
-            let roots = roots.into_iter().map(read_root).collect::<Result<Vec<_>, _>>()?;
-            let mut sources =
-                sources.into_iter().map(read_source).collect::<Result<Vec<_>, _>>()?;
+        End::Made(Outcome { mut roots, wanted, mut sources, json, attributes, uses }) => {
+            sources.iter().try_for_each(check_source)?;
             let needed = needed(&roots, wanted, &derivations)?;
             derivations.retain(|id, _| needed.derivations.contains(id));
             sources.retain(|source| needed.archives.contains(&source.hash));
-            Ok(Ok(Evaluation { roots, derivations, sources, json, attributes }))
+            for root in &mut roots {
+                root.name = derivations[&root.derivation].name().clone();
+            }
+            let derivations = derivations.into();
+            Ok(Ok(Evaluation { roots, derivations, sources, json, attributes, uses }))
         }
     }
 }
@@ -253,24 +204,12 @@ fn bytes<const N: usize>(from: &mut impl Read) -> Result<[u8; N], String> {
     Ok(bytes)
 }
 
-fn read_root(root: WireRoot) -> Result<Root, String> {
-    Ok(Root {
-        attribute: root.attribute,
-        derivation: root.derivation.parse().map_err(|e| format!("invalid root: {e}"))?,
-        output: root.output.map(Name::new).transpose().map_err(|e| format!("invalid root: {e}"))?,
-        main: root.main,
-        access: root.access,
-        description: root.description,
-    })
-}
-
-fn read_source(source: WireSource) -> Result<SourceUse, String> {
-    let hash: NarHash = source.hash.parse().map_err(|e| format!("invalid source: {e}"))?;
+fn check_source(source: &SourceUse) -> Result<(), String> {
     let plain = |c: std::path::Component<'_>| matches!(c, std::path::Component::Normal(_));
     if !source.path.components().all(plain) {
         return Err(format!("the source `{}` is not in the root directory", source.path.display()));
     }
-    Ok(SourceUse { path: source.path, exclude: source.exclude, hash })
+    Ok(())
 }
 
 /// The derivations and archives that an answer refers to.
@@ -321,6 +260,8 @@ fn needed(
 
 #[cfg(test)]
 mod tests {
+    use protocol::name::Name;
+
     use super::*;
 
     fn fetch(name: &str) -> Derivation {
@@ -338,6 +279,8 @@ mod tests {
             attribute: "a".into(),
             derivation: fetch("a").id(),
             output: Some(Name::out()),
+            name: Name::new("a").unwrap(),
+            version: None,
             main: None,
             access: [].into(),
             description: Some("d".into()),
@@ -366,7 +309,7 @@ mod tests {
         let bytes = written(&[fetch("a"), fetch("b")], outcome(), 1 << 20);
         let expected = Evaluation {
             roots: vec![root()],
-            derivations: BTreeMap::from([(fetch("a").id(), fetch("a"))]),
+            derivations: BTreeMap::from([(fetch("a").id(), fetch("a"))]).into(),
             json: Some("{}".into()),
             ..Evaluation::default()
         };

@@ -41,7 +41,7 @@ pub(super) struct Job {
     pub(super) answer_bytes: u64,
 }
 
-/// Maximum length of a job, in bytes. A job contains two paths and an attribute.
+/// Maximum length of a job, in bytes. A job contains some paths and an attribute.
 pub(super) const JOB_BYTES_MAX: u64 = 1 << 20;
 
 /// Stack size of the evaluation thread. Only the part that is actually used takes up memory.
@@ -123,7 +123,8 @@ fn read_job() -> Result<Job, String> {
         setrlimit(resource, both(limit)).map_err(|e| format!("cannot limit {resource:?}: {e}"))?;
     }
     set_parent_process_death_signal(Some(Signal::KILL)).map_err(|e| e.to_string())?;
-    sandbox::confine([&job.request.root], None).map_err(|e| e.to_string())?;
+    sandbox::confine(job.request.sets.values().chain([&job.request.root]), None)
+        .map_err(|e| e.to_string())?;
     Ok(job)
 }
 

@@ -8,7 +8,8 @@ use store::{Archive, roots};
 use super::{Installed, Profile};
 use crate::{
     access::{Permission, expand},
-    build::{Limits, ModuleError, Modules},
+    build::{Limits, ModuleError, Modules, Tier},
+    cache::Cache,
     process, program,
     run::{Ambiguous, Grants, ListenError, Listener, View},
 };
@@ -34,13 +35,18 @@ impl Profile {
     /// percentage.
     pub async fn code(
         &self,
+        cache: &Cache,
         program: &Installed,
         compiling: impl FnMut(u8),
     ) -> Result<PathBuf, LaunchError> {
-        let modules = Modules::new(&roots::modules_path(&self.home), &self.executable);
+        let modules = Modules::new(cache, &self.executable);
         if let Some(code) = modules.cached(&program.module) {
             return Ok(code);
         }
+        // Baseline code exists only if the configuration, which is not read here, has allowed it.
+        let has_baseline =
+            modules.path(&program.module, Tier::Baseline).is_ok_and(|it| it.exists());
+        let modules = modules.with_baseline(has_baseline);
         let archive = Archive::open(&roots::archive_path(&self.home, &program.nar)).ok();
         let wasm = archive.as_ref().and_then(|archive| program::read(archive, &program.path));
         let wasm = wasm.filter(|wasm| Modules::hash(wasm) == program.module);

@@ -226,7 +226,7 @@ fn clients_use_files_directly() {
     let (owner, _service) = serve(home.path());
     let client = client(home.path());
     assert_eq!(client.notices(), []);
-    assert_eq!((client.home(), client.modules_dir()), (owner.home(), owner.modules_dir()));
+    assert_eq!(client.home(), owner.home());
     let hash = client.add_archive(&archive(b"hello")[..], None, 1000).unwrap().hash;
     assert_eq!(owner.open_nar(&hash).unwrap().bytes(), archive(b"hello"));
     client.create_log(&action(1).id()).unwrap().write_all(b"log").unwrap();

@@ -32,12 +32,10 @@ pub(super) struct Machine {
 }
 
 impl Machine {
-    /// Creates a machine with a store in `dir`. All machines share their compiled modules.
+    /// Creates a machine with a store in `dir`.
     pub(super) fn new(name: &'static str, dir: &Path, config: &str) -> Result<Self, CliError> {
-        let (home, modules) = (dir.join(name), dir.join("modules"));
+        let home = dir.join(name);
         std::fs::create_dir_all(&home)?;
-        std::fs::create_dir_all(&modules)?;
-        std::os::unix::fs::symlink(modules, home.join("modules"))?;
         std::fs::write(home.join("config.jsonnet"), config)?;
         Ok(Self { name, home, project: dir.join("project"), node: None, address: String::new() })
     }
