@@ -11,7 +11,7 @@ use std::{
 use etcetera::BaseStrategy as _;
 use node::{
     profile::{LAUNCH, LaunchError, ProfileError},
-    run::RunError,
+    run::{Event, RunError},
 };
 use protocol::name::Name;
 
@@ -73,7 +73,15 @@ fn run(
     let code = runtime
         .block_on(profile.code(context.cache(), &program, compiling))
         .map_err(cannot_start)?;
-    let ended = runtime.block_on(node::run::run(&code, grants, || {}));
+    let teller = context.clone();
+    let on_event = move |event| match event {
+        Event::Refused(Some(rule)) => {
+            teller.tell(&format!("the package does not declare the network access `{rule}`"))
+        }
+        Event::RequestFailed(error) => program::tell_failed_request(&teller, &error),
+        Event::Listening { .. } | Event::Refused(None) => {}
+    };
+    let ended = runtime.block_on(node::run::run(&code, grants, on_event));
     if let Some(path) = view.and_then(|view| view.refused()).filter(|_| program::has_failed(&ended))
     {
         context.tell(&program::hint(&format!(

@@ -136,6 +136,15 @@ pub(crate) fn exit_code(
             return Err(CliError::from_error(Code::NotFound, &error)
                 .hint("choose an existing directory with `--dir PATH`"));
         }
+        Err(RunError::Listen(error)) => return Err(unavailable(error)),
+        Err(error @ RunError::NeedsComponent(_)) => {
+            return Err(CliError::from_error(Code::Usage, &error)
+                .hint("compile the program with `--target wasm32-wasip2`"));
+        }
+        Err(error @ RunError::NeedsAddress) => {
+            return Err(CliError::from_error(Code::Usage, &error)
+                .hint("use `assize run` with `--net 127.0.0.1:8080`"));
+        }
         Err(error) => return Err(CliError::from_error(Code::Failed, &error)),
     };
     error.report(json);
@@ -147,13 +156,17 @@ pub(crate) fn has_failed(ended: &Result<i32, RunError>) -> bool {
     !matches!(ended, Ok(0 | node::run::CLOSED_PIPE) | Err(_))
 }
 
+pub(crate) fn tell_failed_request(context: &Context, error: &RunError) {
+    context.tell(&output::plain(&format!("cannot handle a request: {error}")));
+}
+
 /// Formats a hint that is not attached to an error.
 pub(crate) fn hint(text: &str) -> String {
     format!("{}: {}", Style::Hint.paint("hint"), output::plain(text))
 }
 
 /// Converts a failure to listen on an address into a `CliError`.
-pub(crate) fn unavailable(error: ListenError) -> CliError {
+fn unavailable(error: ListenError) -> CliError {
     let hint = match error.source.kind() {
         io::ErrorKind::AddrInUse => "choose another port, or use port 0 for a free one",
         io::ErrorKind::PermissionDenied => "choose a port above 1023, or use port 0 for a free one",

@@ -10,6 +10,8 @@ use std::{
 use protocol::plain::is_plain;
 use serde::{Deserialize, Serialize};
 
+use crate::run::Destination;
+
 /// Maximum number of permissions per package. The user must be able to see all of them at once.
 pub(crate) const PERMISSIONS_MAX: usize = 16;
 
@@ -17,7 +19,7 @@ pub(crate) const PERMISSIONS_MAX: usize = 16;
 const VALUE_BYTES_MAX: usize = 128;
 
 /// The fields of `access` in a derivation.
-pub(crate) const KINDS: &[&str] = &["read", "write", "env", "listen"];
+pub(crate) const KINDS: &[&str] = &["read", "write", "env", "listen", "connect"];
 
 /// The set of permissions that a package declares.
 pub type Access = BTreeSet<Permission>;
@@ -30,6 +32,7 @@ pub enum Permission {
     Write(String),
     Env(String),
     Listen(SocketAddr),
+    Connect(#[serde(with = "crate::text")] Destination),
 }
 
 #[derive(Deserialize)]
@@ -63,6 +66,7 @@ impl Permission {
             ("write", _) if is_path => return Ok(Self::Write(value)),
             ("env", _) if is_variable => return Ok(Self::Env(value)),
             ("listen", Ok(address)) => return Ok(Self::Listen(address)),
+            ("connect", _) => return Ok(Self::Connect(value.parse()?)),
             ("read" | "write", _) => "a path such as `/a/b` or `~/a`, without `..`",
             ("env", _) => "the name of a variable",
             ("listen", _) => "an IP address and a port",
@@ -79,6 +83,7 @@ impl fmt::Display for Permission {
             Self::Write(path) => write!(f, "read and write {path}"),
             Self::Env(name) => write!(f, "read the variable {name}"),
             Self::Listen(address) => write!(f, "accept connections on {address}"),
+            Self::Connect(destination) => write!(f, "connect to {destination}"),
         }
     }
 }

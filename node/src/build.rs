@@ -63,7 +63,7 @@ pub use optimizer::optimize;
 pub use recorder::{Call, Region};
 pub use worker::{compile, main as worker_main};
 
-pub(crate) use aot::load as load_compiled;
+pub(crate) use aot::{load as load_compiled, load_component};
 pub(crate) use errno::Errno;
 pub(crate) use limits::Limiter;
 pub use wasi::function_name;
@@ -370,6 +370,12 @@ impl Builder {
             else {
                 continue;
             };
+            let unusable =
+                |source| BuildError::Module { step: n + 1, module: module.into(), source };
+            // The compiler accepts components, because `assize run` does.
+            if wasmparser::Parser::is_component(wasm) {
+                return Err(unusable(ModuleError::Refused(Refused::Component)));
+            }
             let compiling =
                 |percent| progress(Progress::Compiling { module, bytes: wasm.len(), percent });
             let begun = Instant::now();
@@ -382,11 +388,7 @@ impl Builder {
                 tail: String::new(),
             })?;
             time_left.compiled(wasm.len(), begun.elapsed());
-            let code = code.map_err(|source| BuildError::Module {
-                step: n + 1,
-                module: module.into(),
-                source,
-            })?;
+            let code = code.map_err(unusable)?;
             let metadata = fs::metadata(&code).map_err(io("read the size of a compiled module"))?;
             code_left = code_left.saturating_sub(metadata.len());
             compiled.insert(module.to_owned(), code);

@@ -68,4 +68,5 @@ pub mod shell;
 pub mod source;
 pub mod substitute;
 pub mod template;
+mod text;
 pub mod watch;

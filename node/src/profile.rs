@@ -71,7 +71,7 @@ pub struct Installed {
     /// The path of the module in the archive.
     pub path: String,
     /// The hash of the module.
-    #[serde(with = "text")]
+    #[serde(with = "crate::text")]
     pub module: blake3::Hash,
     /// The permissions that the user has granted.
     pub access: Access,
@@ -369,21 +369,4 @@ fn create(path: &Path, mode: u32, text: &str) -> io::Result<()> {
 
 fn sync(directory: &Path) -> io::Result<()> {
     File::open(directory)?.sync_all()
-}
-
-/// Serializes a hash as a string.
-mod text {
-    use std::{fmt::Display, str::FromStr};
-
-    use serde::{Deserialize as _, Deserializer, Serializer, de::Error as _};
-
-    pub(super) fn serialize<S: Serializer>(value: &impl Display, to: S) -> Result<S::Ok, S::Error> {
-        to.collect_str(value)
-    }
-
-    pub(super) fn deserialize<'de, T: FromStr<Err: Display>, D: Deserializer<'de>>(
-        from: D,
-    ) -> Result<T, D::Error> {
-        String::deserialize(from)?.parse().map_err(D::Error::custom)
-    }
 }

@@ -2,25 +2,29 @@
 //!
 //! Unlike a build, such a program need not be deterministic, so it uses wasmtime-wasi, the standard
 //! implementation of WASI. The program always gets stdin, stdout, stderr and its arguments.
-//! Directories, variables and listening sockets must be granted individually.
+//! Directories, variables and network access must be granted individually.
+//!
+//! Core modules get WASI preview 1 (`net.rs`). Components get WASI 0.2 (the `component` crate).
 
 mod net;
 mod view;
 
 use std::{
     fs,
+    net::SocketAddr,
     path::{Path, PathBuf},
-    sync::Arc,
+    sync::{Arc, Once},
 };
 
 use tokio::sync::oneshot;
-use wasmtime::{Linker, Module, Store, WasmBacktrace};
+use wasmtime::{Linker, Module, ResourceLimiter, Store, WasmBacktrace, component::Component};
 use wasmtime_wasi::{FsPerms, I32Exit, WasiCtxBuilder};
 
-pub use net::{ListenError, Listener};
+pub use component::{Destination, Rule};
+pub use net::ListenError;
 pub use view::{Ambiguous, View};
 
-use crate::build::{Abort, End, Limiter, load_compiled, stack_bytes, trap_message};
+use crate::build::{Abort, End, Limiter, load_compiled, load_component, stack_bytes, trap_message};
 
 /// The exit code that shells report for a program that was killed by `SIGPIPE`.
 pub const CLOSED_PIPE: i32 = 141;
@@ -46,8 +50,8 @@ pub struct Grants {
     pub directories: Vec<Grant>,
     /// The files that an installed program may access. If this is set, `directories` is ignored.
     pub view: Option<Arc<View>>,
-    /// Listening sockets. The program sees them as descriptors 3, 4 and so on.
-    pub listeners: Vec<Listener>,
+    /// Network access. A core module sees its TCP listeners as descriptors 3, 4 and so on.
+    pub network: Vec<Rule>,
     /// Maximum total size of linear memory and tables, in bytes.
     pub memory: u64,
 }
@@ -65,6 +69,11 @@ impl Grants {
                 read_only: !base.writable,
             })
             .collect()
+    }
+
+    /// Returns the directories to open for a component, whose paths a view cannot check.
+    fn for_component(&self) -> Vec<Grant> {
+        self.view.as_ref().map_or_else(|| self.directories.clone(), |view| view.whole_directories())
     }
 
     /// Also grants directories under their absolute paths, if an argument uses such a path.
@@ -125,25 +134,44 @@ pub enum RunError {
     Abort(Abort),
     #[error("cannot start the program: {0}")]
     Start(String),
+    #[error(transparent)]
+    Listen(#[from] ListenError),
+    #[error(
+        "`{0}` needs a component, because WASI preview 1 has no UDP and no outgoing connections"
+    )]
+    NeedsComponent(Rule),
+    #[error("the program handles HTTP requests, but has no address to listen on")]
+    NeedsAddress,
+}
+
+/// An event while a program runs.
+#[derive(Debug)]
+pub enum Event {
+    /// Assize is listening on behalf of the program. A core module gets the socket as `descriptor`.
+    Listening { address: SocketAddr, descriptor: u32 },
+    /// Network access was refused for the first time. Contains the missing rule, if it is known.
+    Refused(Option<Rule>),
+    /// The program failed to handle an HTTP request.
+    RequestFailed(RunError),
 }
 
 /// Runs compiled code to completion, and returns its exit code. Only one program can run at a time,
 /// because it uses this process's stdin.
 ///
 /// The program runs on its own thread, which stops only when the program or this process exits. A
-/// caller that drops the future must therefore exit. `refused` is called on that thread, at most
-/// once, if the program tries to accept a connection but has no listener.
+/// caller that drops the future must therefore exit.
 pub async fn run(
     compiled: &Path,
     grants: Grants,
-    refused: impl FnOnce() + Send + 'static,
+    on_event: impl Fn(Event) + Send + Sync + 'static,
 ) -> Result<i32, RunError> {
     let thread = std::thread::Builder::new().name("guest".into()).stack_size(stack_bytes());
     let compiled = compiled.to_owned();
+    let running = Running { grants, on_event: Box::new(on_event), refusal: Once::new() };
     let (sender, receiver) = oneshot::channel();
     let guest = thread.spawn(move || {
         // If the receiver is gone, this process is about to exit.
-        let _ = sender.send(run_on_thread(&compiled, grants, refused));
+        let _ = sender.send(Arc::new(running).run(&compiled));
     });
     let guest = guest.map_err(|e| RunError::Start(e.to_string()))?;
     if let Ok(result) = receiver.await {
@@ -155,66 +183,148 @@ pub async fn run(
     }
 }
 
-fn run_on_thread(
-    compiled: &Path,
+struct Running {
     grants: Grants,
-    refused: impl FnOnce() + Send + 'static,
-) -> Result<i32, RunError> {
-    let start = |e: wasmtime::Error| RunError::Start(format!("{e:#}"));
-    let module: Module = load_compiled(compiled).map_err(start)?;
-    let engine = module.engine();
-    let mut builder = WasiCtxBuilder::new();
-    builder.inherit_stdio().args(&grants.args).envs(&grants.env);
-    for (name, value) in net::listen_variables(&grants.listeners) {
-        if !grants.env.iter().any(|(given, _)| *given == name) {
-            builder.env(name, value);
+    on_event: Box<dyn Fn(Event) + Send + Sync>,
+    refusal: Once,
+}
+
+impl Running {
+    fn run(self: Arc<Self>, compiled: &Path) -> Result<i32, RunError> {
+        match load_component(compiled).map_err(cannot_start)? {
+            Some(component) => self.run_component(&component),
+            None => self.run_module(&load_compiled(compiled).map_err(cannot_start)?),
         }
     }
-    // The guest has this thread to itself.
-    builder.allow_blocking_current_thread(true);
-    let preopened = grants.preopened();
-    let visible = if grants.view.is_some() { 1 } else { preopened.len() };
-    for Grant { host, guest, read_only } in &preopened {
-        let perms = if *read_only { FsPerms::ReadOnly } else { FsPerms::ReadWrite };
-        builder.preopened_dir(host, guest, perms).map_err(|e| RunError::Directory {
-            path: host.clone(),
-            reason: e.root_cause().to_string(),
-        })?;
-    }
-    let mut linker = Linker::new(engine);
-    net::define(&mut linker).map_err(start)?;
-    if let Some(view) = &grants.view {
-        net::paths::define(&mut linker, view).map_err(start)?;
-    }
-    let guest = net::Guest::new(
-        Limiter::new(grants.memory),
-        builder.build_p1(),
-        grants.listeners,
-        preopened.into_iter().take(visible).map(|grant| grant.host).collect(),
-        refused,
-    )
-    .map_err(|e| start(e.into()))?;
-    let mut store = Store::new(engine, guest);
-    store.limiter(|guest| &mut guest.limiter);
-    // The program may exit as early as the module's start function.
-    let ended = match linker.instantiate_pre(&module).map_err(start)?.instantiate(&mut store) {
-        Ok(instance) => {
-            let main = instance.get_typed_func::<(), ()>(&mut store, "_start").map_err(start)?;
-            main.call(&mut store, ())
+
+    fn run_component(self: Arc<Self>, component: &Component) -> Result<i32, RunError> {
+        let program = component::Program::link(component).map_err(cannot_start)?;
+        // A server must report a missing directory before its first request.
+        self.context(&self.grants.for_component())?;
+        if !component::is_http_handler(component) {
+            return program.run(self).map(|ok| i32::from(!ok)).or_else(|error| ending(&error));
         }
-        Err(error) => Err(error),
-    };
-    let Err(error) = ended else { return Ok(0) };
+        let listeners: Vec<_> = self.listen()?.into_iter().map(|it| it.socket).collect();
+        if listeners.is_empty() {
+            return Err(RunError::NeedsAddress);
+        }
+        program.serve(self, listeners).map(|()| 0).map_err(cannot_start)
+    }
+
+    fn run_module(self: Arc<Self>, module: &Module) -> Result<i32, RunError> {
+        let Grants { env, view, network, memory, .. } = &self.grants;
+        if let Some(rule) = network.iter().find(|rule| !matches!(rule, Rule::Tcp(_))) {
+            return Err(RunError::NeedsComponent(rule.clone()));
+        }
+        let preopened = self.grants.preopened();
+        let (mut builder, listeners) = (self.context(&preopened)?, self.listen()?);
+        for (name, value) in net::listen_variables(&listeners) {
+            if !env.iter().any(|(given, _)| *given == name) {
+                builder.env(name, value);
+            }
+        }
+        let mut linker = Linker::new(module.engine());
+        net::define(&mut linker).map_err(cannot_start)?;
+        if let Some(view) = view {
+            net::paths::define(&mut linker, view).map_err(cannot_start)?;
+        }
+        let visible = if view.is_some() { 1 } else { preopened.len() };
+        let guest = net::Guest::new(
+            Limiter::new(*memory),
+            builder.build_p1(),
+            listeners,
+            preopened.into_iter().take(visible).map(|grant| grant.host).collect(),
+            move || (self.on_event)(Event::Refused(None)),
+        );
+        let mut store = Store::new(module.engine(), guest.map_err(|e| cannot_start(e.into()))?);
+        store.limiter(|guest| &mut guest.limiter);
+        // The program may exit as early as the module's start function.
+        let ended =
+            match linker.instantiate_pre(module).map_err(cannot_start)?.instantiate(&mut store) {
+                Ok(instance) => {
+                    let main = instance.get_typed_func::<(), ()>(&mut store, "_start");
+                    main.map_err(cannot_start)?.call(&mut store, ())
+                }
+                Err(error) => Err(error),
+            };
+        let Err(error) = ended else { return Ok(0) };
+        match store.data().limiter.failed_allocation(&error) {
+            Some(abort) => Err(RunError::Abort(abort)),
+            None => ending(&error),
+        }
+    }
+
+    fn context(&self, directories: &[Grant]) -> Result<WasiCtxBuilder, RunError> {
+        let mut builder = WasiCtxBuilder::new();
+        builder.inherit_stdio().args(&self.grants.args).envs(&self.grants.env);
+        // The guest has its thread to itself.
+        builder.allow_blocking_current_thread(true);
+        for Grant { host, guest, read_only } in directories {
+            let perms = if *read_only { FsPerms::ReadOnly } else { FsPerms::ReadWrite };
+            builder.preopened_dir(host, guest, perms).map_err(|e| RunError::Directory {
+                path: host.clone(),
+                reason: e.root_cause().to_string(),
+            })?;
+        }
+        Ok(builder)
+    }
+
+    /// Listens on all granted TCP addresses.
+    fn listen(&self) -> Result<Vec<net::Listener>, ListenError> {
+        let mut listeners = Vec::new();
+        for rule in &self.grants.network {
+            if let Rule::Tcp(address) = rule {
+                listeners.push(net::Listener::bind(*address)?);
+            }
+        }
+        for (descriptor, listener) in (3..).zip(&listeners) {
+            (self.on_event)(Event::Listening { address: listener.address, descriptor });
+        }
+        Ok(listeners)
+    }
+}
+
+impl component::Host for Running {
+    fn wasi(&self) -> wasmtime::Result<WasiCtxBuilder> {
+        Ok(self.context(&self.grants.for_component())?)
+    }
+
+    fn limiter(&self) -> Box<dyn ResourceLimiter> {
+        Box::new(Limiter::new(self.grants.memory))
+    }
+
+    fn stack_bytes(&self) -> usize {
+        stack_bytes()
+    }
+
+    fn rules(&self) -> &[Rule] {
+        &self.grants.network
+    }
+
+    fn refused(&self, missing: Rule) {
+        self.refusal.call_once(|| (self.on_event)(Event::Refused(Some(missing))));
+    }
+
+    fn failed(&self, error: wasmtime::Error) {
+        if let Err(error) = ending(&error) {
+            (self.on_event)(Event::RequestFailed(error));
+        }
+    }
+}
+
+fn cannot_start(error: wasmtime::Error) -> RunError {
+    RunError::Start(format!("{error:#}"))
+}
+
+/// Returns the exit code or the failure that an engine's error stands for.
+fn ending(error: &wasmtime::Error) -> Result<i32, RunError> {
     if let Some(I32Exit(code)) = error.downcast_ref() {
         return Ok(*code);
     }
     if let Some(End::Abort(abort)) = error.downcast_ref() {
         return Err(RunError::Abort(abort.clone()));
     }
-    if let Some(abort) = store.data().limiter.failed_allocation(&error) {
-        return Err(RunError::Abort(abort));
-    }
     let backtrace =
         error.downcast_ref::<WasmBacktrace>().map(crate::build::frames_of).unwrap_or_default();
-    Err(RunError::Trap { trap: trap_message(&error), backtrace })
+    Err(RunError::Trap { trap: trap_message(error), backtrace })
 }

@@ -6,7 +6,7 @@ use node::{
     build::Limits,
     eval::Mode,
     provenance::ProvenanceJudge,
-    run::{Grant, Grants, Listener},
+    run::{Event, Grant, Grants, Rule},
     shell::quote,
 };
 use protocol::name::Name;
@@ -19,7 +19,7 @@ use crate::{
     exit::{CliError, Code},
     network::Reach,
     output,
-    program::{self, Compiled, Package, hint, unavailable},
+    program::{self, Compiled, Package, hint},
     provenance, target,
     verdict::summary,
 };
@@ -57,13 +57,15 @@ pub(crate) struct Run {
     #[arg(long, value_name = "NAME[=VALUE]")]
     env: Vec<String>,
 
-    /// Accept TCP connections on an address, such as 127.0.0.1:8080; port 0 chooses a free port
+    /// Grant network access: ADDRESS:PORT or udp:ADDRESS:PORT to listen, connect:HOST[:PORT] to
+    /// connect
     ///
-    /// The first address is file descriptor 3, the second is 4, and so on. The descriptors of
-    /// granted directories come after these. The LISTEN_FDS variable contains the number of
-    /// addresses. Programs cannot open connections themselves, and cannot use UDP.
-    #[arg(long, value_name = "ADDRESS:PORT", value_parser = tcp_address)]
-    net: Vec<SocketAddr>,
+    /// Port 0 chooses a free port. The host `*` stands for all hosts, including this machine.
+    ///
+    /// Only components (WASI 0.2) can connect or use UDP. A core module gets its first listening
+    /// socket as file descriptor 3, the second as 4, and so on.
+    #[arg(long, value_name = "RULE")]
+    net: Vec<Rule>,
 
     /// Arguments for the program
     #[arg(last = true, value_name = "ARGS")]
@@ -81,18 +83,18 @@ impl Run {
         grants.args.insert(0, label.clone());
         grants.add_absolute_names();
         let missing = grants.missing_directory();
-        for (descriptor, address) in (3u32..).zip(&self.net) {
-            let listener = Listener::bind(*address).map_err(unavailable)?;
-            tell_listening(context, descriptor, listener.address());
-            grants.listeners.push(listener);
-        }
         let teller = context.clone();
-        let refused = move || {
-            teller.tell(&hint(
-                "the program tried to use the network, which was not granted; add `--net ADDRESS:PORT` to accept connections",
-            ));
+        let on_event = move |event| {
+            match event {
+            Event::Listening { address, descriptor } => tell_listening(&teller, descriptor, address),
+            Event::Refused(rule) => teller.tell(&hint(&format!(
+                "the program tried to use the network, which was not granted; add `--net {}` before `--`",
+                rule.map_or("127.0.0.1:8080".into(), |rule| quote(&rule.to_string()))
+            ))),
+            Event::RequestFailed(error) => program::tell_failed_request(&teller, &error),
+        }
         };
-        let ended = context.block_on(node::run::run(&program.code, grants, refused))?;
+        let ended = context.block_on(node::run::run(&program.code, grants, on_event))?;
         if let Some((file, directory)) = missing.filter(|_| program::has_failed(&ended)) {
             let directory = quote(&directory);
             context.tell(&hint(&format!(
@@ -152,7 +154,8 @@ impl Run {
     }
 
     fn grants(&self) -> Result<Grants, CliError> {
-        let mut grants = Grants { args: self.args.clone(), ..Grants::default() };
+        let mut grants =
+            Grants { args: self.args.clone(), network: self.net.clone(), ..Grants::default() };
         for text in &self.env {
             let (name, value) = match text.split_once('=') {
                 Some((name, value)) => (name, value.to_owned()),
@@ -185,19 +188,6 @@ impl Run {
     }
 }
 
-/// Parses `[tcp:]ADDRESS:PORT`. Host names are rejected, because other machines decide which
-/// address a name resolves to.
-fn tcp_address(text: &str) -> Result<SocketAddr, String> {
-    if text.starts_with("udp:") {
-        return Err("WASI preview 1 has no UDP".into());
-    }
-    text.strip_prefix("tcp:").unwrap_or(text).parse().map_err(|_| {
-        "expected an IP address and a port: 127.0.0.1:8080 or [::1]:8080 for this machine only, \
-         0.0.0.0:8080 for all networks"
-            .into()
-    })
-}
-
 /// Prints the address on which the program will listen.
 fn tell_listening(context: &Context, descriptor: u32, address: SocketAddr) {
     if context.json && !context.quiet {
@@ -206,31 +196,5 @@ fn tell_listening(context: &Context, descriptor: u32, address: SocketAddr) {
         output::print_error(&output::envelope("listening", &listening).to_string());
     } else {
         context.tell(&format!("listening on {address}"));
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn host_names_are_rejected() {
-        let address = |text: &str| tcp_address(text).map(|a| a.to_string());
-        for right in ["127.0.0.1:8080", "0.0.0.0:0", "[::1]:80", "[::]:65535"] {
-            assert_eq!(address(right), Ok(right.into()));
-            assert_eq!(address(&format!("tcp:{right}")), Ok(right.into()));
-        }
-        for wrong in [
-            "",
-            "8080",
-            ":8080",
-            "localhost:8080",
-            "127.0.0.1",
-            "::1:80",
-            "1.2.3.4:65536",
-            "udp:1.2.3.4:5",
-        ] {
-            assert!(address(wrong).is_err(), "{wrong}");
-        }
     }
 }

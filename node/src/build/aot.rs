@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use wasmtime::Module;
+use wasmtime::{Engine, Module, Precompiled, component::Component};
 
 use super::engine::Tier;
 
@@ -16,4 +16,15 @@ pub(crate) fn load(path: &Path) -> wasmtime::Result<Module> {
     // processes cannot write to the directory either, and data from peers is never stored there.
     // Wasmtime itself checks the version, the target and the configuration.
     unsafe { Module::deserialize_file(engine, path) }
+}
+
+/// Like [`load`], but for a component. Returns `None` if the file contains a core module.
+#[allow(unsafe_code)]
+pub(crate) fn load_component(path: &Path) -> wasmtime::Result<Option<Component>> {
+    if Engine::detect_precompiled_file(path)? != Some(Precompiled::Component) {
+        return Ok(None);
+    }
+    let engine = Tier::of(path).engine().map_err(wasmtime::Error::msg)?;
+    // SAFETY: the same as in `load`.
+    unsafe { Component::deserialize_file(engine, path) }.map(Some)
 }

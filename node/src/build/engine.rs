@@ -120,7 +120,7 @@ pub enum Refused {
         start: String,
     },
     /// The file is a component, not a core module.
-    #[error("it is a component, not a core module; compile it with `--target wasm32-wasip1`")]
+    #[error("it is a component, which builds cannot run; compile it with `--target wasm32-wasip1`")]
     Component,
     /// An import that is not a WASI preview 1 function.
     #[error(
@@ -181,11 +181,14 @@ pub(crate) fn compile(wasm: &[u8]) -> Result<Module, Refused> {
         .map_err(|e| Refused::from_compiler(&e))
 }
 
-/// Checks a module and compiles it to machine code that another process can load.
+/// Checks a module or a component, and compiles it to machine code that another process can load.
 pub(crate) fn precompile(wasm: &[u8], tier: Tier) -> Result<Vec<u8>, Refused> {
-    check(wasm)?;
     let engine = tier.engine().map_err(Refused::Invalid)?;
-    engine.precompile_module(wasm).map_err(|e| Refused::from_compiler(&e))
+    let compiled = match check(wasm) {
+        Err(Refused::Component) => engine.precompile_component(wasm),
+        checked => checked.map(|()| engine.precompile_module(wasm))?,
+    };
+    compiled.map_err(|e| Refused::from_compiler(&e))
 }
 
 /// Checks a module against the rules of SPEC §7.1 without compiling it, and reports the first

@@ -11,7 +11,7 @@ use crate::{
     build::{Limits, ModuleError, Modules, Tier},
     cache::Cache,
     process, program,
-    run::{Ambiguous, Grants, ListenError, Listener, View},
+    run::{Ambiguous, Grants, Rule, View},
 };
 
 /// The reason why an installed program cannot start.
@@ -25,8 +25,6 @@ pub enum LaunchError {
     Module(#[from] ModuleError),
     #[error(transparent)]
     Ambiguous(#[from] Ambiguous),
-    #[error(transparent)]
-    Listen(#[from] ListenError),
 }
 
 impl Profile {
@@ -80,7 +78,8 @@ impl Installed {
                 Permission::Env(name) => {
                     grants.env.extend(env::var(name).map(|value| (name.clone(), value)))
                 }
-                Permission::Listen(address) => grants.listeners.push(Listener::bind(*address)?),
+                Permission::Listen(address) => grants.network.push(Rule::Tcp(*address)),
+                Permission::Connect(to) => grants.network.push(Rule::Connect(to.clone())),
             }
         }
         view.add_arguments(&grants.args)?;

@@ -1,4 +1,4 @@
-//! Network access for a program: listening sockets that its user grants, and the connections that
+//! Network access for a core module: listening sockets that its user grants, and the connections that
 //! they accept.
 //!
 //! ```text
@@ -54,9 +54,10 @@ use stream::Stream;
 
 /// A listening TCP socket for a program.
 #[derive(Debug)]
-pub struct Listener {
-    socket: TcpListener,
-    address: SocketAddr,
+pub(super) struct Listener {
+    pub(super) socket: TcpListener,
+    /// The address, with the port that the system chose.
+    pub(super) address: SocketAddr,
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -73,18 +74,13 @@ impl Listener {
     /// # Errors
     ///
     /// Fails if the port is in use or reserved, or if the address does not belong to this machine.
-    pub fn bind(address: SocketAddr) -> Result<Self, ListenError> {
+    pub(super) fn bind(address: SocketAddr) -> Result<Self, ListenError> {
         let listen = || {
             let socket = TcpListener::bind(address)?;
             let address = socket.local_addr()?;
             Ok(Self { socket, address })
         };
         listen().map_err(|source| ListenError { address, source })
-    }
-
-    /// Returns the address of the socket, with the port that the system chose.
-    pub fn address(&self) -> SocketAddr {
-        self.address
     }
 }
 

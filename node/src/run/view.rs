@@ -12,7 +12,7 @@ use std::{
     sync::{Mutex, PoisonError},
 };
 
-use super::paths_in;
+use super::{Grant, paths_in};
 use crate::build::Errno;
 
 /// Maximum number of symlinks in one path, as on Linux.
@@ -235,6 +235,26 @@ impl View {
             }
             _ => Ok(()),
         }
+    }
+
+    /// Returns the granted directories that contain nothing which this view has to protect.
+    pub(super) fn whole_directories(&self) -> Vec<Grant> {
+        let mut grants = Vec::new();
+        for (path, base) in &self.granted {
+            let is_protected = self.is_hidden(path)
+                || self.fixed.iter().any(|at| at.starts_with(path))
+                || self.lasting.iter().any(|at| at != path && at.starts_with(path));
+            if path.is_dir() && !is_protected {
+                let names = path.to_str().into_iter().chain((*path == self.current).then_some("."));
+                let read_only = !self.bases[*base].writable;
+                grants.extend(names.map(|name| Grant {
+                    host: path.clone(),
+                    guest: name.into(),
+                    read_only,
+                }));
+            }
+        }
+        grants
     }
 
     /// Returns the bases. The first one is the current directory.
