@@ -12,24 +12,25 @@ local tools = assize.tools(stage0.files, stage0.unpack);
 
 local clang = import 'clang.libsonnet';
 local compiler = clang(assize, stage0, tools);
-local plain = assize.c {
-  clang:: compiler.clang,
-  sysroot:: compiler.sysroot,
-  tools:: tools,
-  module:: 'llvm.core.wasm',
-};
-// Programs from this compiler start in the `cwd` of their step.
-local cc = plain {
-  commonObjects:: [
-    plain.object({ name: 'cwd', src: assize.source('posix', exclude=['*.h']), file: 'cwd.c' }),
-  ],
-};
-local xz = (import 'xz/xz.libsonnet')(assize, cc, tools);
 
+// Packages refer to each other through `$`, so that an overlay applies to all of them.
 {
   // For use in other projects; see README.md.
   tools:: tools,
-  cc:: cc,
+  // Programs from this compiler start in the `cwd` of their step.
+  cc:: assize.c {
+    clang:: $.clang,
+    sysroot:: $.sysroot,
+    tools:: tools,
+    module:: 'llvm.core.wasm',
+    commonObjects:: [
+      self.object({ name: 'cwd', src: assize.source('posix', exclude=['*.h']), file: 'cwd.c' }),
+    ],
+  },
+
+  local cc = $.cc,
+  local plain = cc { commonObjects:: [] },
+  local xz = (import 'xz/xz.libsonnet')(assize, cc, tools),
 
   clang: compiler.clang,
   sysroot: compiler.sysroot,
@@ -37,7 +38,7 @@ local xz = (import 'xz/xz.libsonnet')(assize, cc, tools);
   // Builders have signed these packages without `cwd.c`, which would change their hashes.
   hello: (import 'hello/hello.libsonnet')(assize, plain),
   zlib: (import 'zlib/zlib.libsonnet')(assize, plain, tools),
-  minigzip: (import 'zlib/minigzip.libsonnet')(assize, plain, self.zlib),
+  minigzip: (import 'zlib/minigzip.libsonnet')(assize, plain, $.zlib),
   lua: (import 'lua/lua.libsonnet')(assize, plain, tools),
   sqlite: (import 'sqlite/sqlite.libsonnet')(assize, plain, tools),
 
@@ -51,6 +52,6 @@ local xz = (import 'xz/xz.libsonnet')(assize, cc, tools);
   numbers: (import 'numbers/numbers.libsonnet')(assize, stage0.wat),
 
   // Built by programs of this package set.
-  primes: (import 'lua/primes.libsonnet')(assize, self.lua),
-  calendar: (import 'python/calendar.libsonnet')(assize, self.python),
+  primes: (import 'lua/primes.libsonnet')(assize, $.lua),
+  calendar: (import 'python/calendar.libsonnet')(assize, $.python),
 }

@@ -22,7 +22,7 @@ fn builtin_packages_are_those_of_the_repository() {
     let packages = repository().join("packages");
     let expected = sandbox.ok(["eval", "-f", packages.to_str().unwrap()]);
     assert_eq!(sandbox.ok(["eval"]), expected);
-    let copy = fs::read_dir(sandbox.home().join("builtin")).unwrap().next().unwrap().unwrap();
+    let copy = fs::read_dir(sandbox.home().join("trees")).unwrap().next().unwrap().unwrap();
     fs::write(copy.path().join("hello/hello.c"), "").unwrap();
     fs::remove_file(copy.path().join("build.jsonnet")).unwrap();
     assert_eq!(sandbox.ok(["eval"]), expected);

@@ -27,7 +27,10 @@ mod nar;
 mod node;
 mod peer;
 mod policy;
+mod publish;
+mod releases;
 mod run;
+mod sets;
 mod shell;
 mod show;
 mod status;
@@ -95,11 +98,17 @@ enum Command {
     Rollback(installed::Rollback),
     Generations(installed::Generations),
     Init(init::Init),
+    Add(sets::Add),
+    Update(sets::Update),
     Shell(shell::Shell),
     Eval(eval::Eval),
     Show(show::Show),
     Log(log::Log),
     Status(status::Status),
+    Publish(publish::Publish),
+    Search(releases::Search),
+    Release(releases::Release),
+    Verify(releases::Verify),
     Why(why::Why),
     WhoCanFoolMe(fool::WhoCanFoolMe),
     #[command(subcommand)]
@@ -137,7 +146,7 @@ impl Cli {
         let mut command = Self::command();
         let matches = command.try_get_matches_from_mut(std::env::args_os());
         match matches.and_then(|matches| Ok((Self::from_arg_matches(&matches)?, matches))) {
-            Ok((cli, matches)) => cli.run(&Hints::new(&command, &matches)),
+            Ok((cli, matches)) => cli.run(&Hints::new(&command, &matches), is_offline(&matches)),
             // Clap reports `--help` as an error, too. Lay out the help only here, so that ordinary
             // commands avoid the cost.
             Err(error) => {
@@ -146,7 +155,7 @@ impl Cli {
         }
     }
 
-    fn run(self, hints: &Hints) -> ExitCode {
+    fn run(self, hints: &Hints, offline: bool) -> ExitCode {
         self.color.decide();
         if let Command::Worker(worker) = self.command {
             return worker.run();
@@ -155,12 +164,21 @@ impl Cli {
         let context = Context::new(self.home, json, self.quiet);
         let result = context.and_then(|mut context| {
             context.hints = hints.clone();
+            context.offline = offline;
             dispatch(self.command, &context)
         });
         match result {
             Ok(code) => code,
             Err(error) => error.complete_hint(hints).report(json),
         }
+    }
+}
+
+/// Returns `true` if the command has the option `--offline`, and it is given.
+fn is_offline(matches: &clap::ArgMatches) -> bool {
+    match matches.subcommand() {
+        Some((_, inner)) => is_offline(inner),
+        None => matches!(matches.try_get_one("offline"), Ok(Some(true))),
     }
 }
 
@@ -194,11 +212,17 @@ fn dispatch(command: Command, context: &Context) -> Result<ExitCode, CliError> {
         Command::Rollback(command) => command.run(context),
         Command::Generations(command) => command.run(context),
         Command::Init(command) => command.run(context),
+        Command::Add(command) => command.run(context),
+        Command::Update(command) => command.run(context),
         Command::Shell(command) => command.run(context),
         Command::Eval(command) => command.run(context),
         Command::Show(command) => command.run(context),
         Command::Log(command) => command.run(context),
         Command::Status(command) => command.run(context),
+        Command::Publish(command) => command.run(context),
+        Command::Search(command) => command.run(context),
+        Command::Release(command) => command.run(context),
+        Command::Verify(command) => command.run(context),
         Command::Why(command) => command.run(context),
         Command::WhoCanFoolMe(command) => command.run(context),
         Command::Attest(command) => command.run(context),

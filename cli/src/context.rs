@@ -17,7 +17,7 @@ use node::{
     key::{KeyFile, Keys},
     realise::{Observer, RealiseOptions, Realised, Realiser},
 };
-use protocol::id::DerivationId;
+use protocol::{evidence::Evidence, id::DerivationId};
 use store::{Notice, OpenError, Store, StoreEvent};
 
 pub(crate) use crate::project::Project;
@@ -33,6 +33,8 @@ pub(crate) struct Context {
     pub(crate) home: PathBuf,
     pub(crate) json: bool,
     pub(crate) quiet: bool,
+    /// `true` if package sets and releases must not be looked up on the network.
+    pub(crate) offline: bool,
     pub(crate) hints: Hints,
     executable: PathBuf,
     config_file: PathBuf,
@@ -66,6 +68,7 @@ impl Context {
             home,
             json,
             quiet,
+            offline: false,
             hints: Hints::default(),
             executable: std::env::current_exe()?,
             config_file,
@@ -186,74 +189,52 @@ impl Context {
         &self.config_file
     }
 
-    /// Evaluates an attribute of the project.
+    /// Evaluates an attribute of the project, or a release such as `alice/tally`. Also returns the
+    /// project's root directory, which is empty for a release.
     pub(crate) fn evaluate(
         &self,
         project: &Project,
         attribute: Option<&str>,
         mode: Mode,
     ) -> Result<(PathBuf, Evaluation), CliError> {
-        let missing = |path: &Path| {
-            let path = path.to_owned();
-            move |e: std::io::Error| {
-                CliError::unreadable(&path, &e).hint(
-                    "choose a Jsonnet file, or a directory with a `build.jsonnet`, with `-f PATH`",
-                )
-            }
-        };
-        // An empty attribute and `.` both mean the top-level value of the file.
-        let attribute = attribute.filter(|a| !matches!(*a, "" | "."));
-        let path = project.path(self, attribute.is_none() && mode == Mode::Build)?;
-        let mut file = path.canonicalize().map_err(missing(&path))?;
-        if file.is_dir() {
-            file.push("build.jsonnet");
-            file = file.canonicalize().map_err(missing(&file))?;
+        if project.file.is_none()
+            && let Some(Ok(reference)) = attribute.map(str::parse)
+        {
+            return Ok((PathBuf::new(), self.find_release(&reference)?.evaluate(self, mode)?));
         }
-        let root = match &project.root {
-            Some(root) => root.canonicalize().map_err(missing(root))?,
-            None => file.parent().unwrap_or(Path::new("/")).to_owned(),
-        };
-        let Ok(relative) = file.strip_prefix(&root) else {
-            let what = format!("`{}` is outside of `{}`", file.display(), root.display());
-            return Err(
-                CliError::new(Code::Usage, what).hint("choose a `--root` that contains the file")
-            );
-        };
-        let request = Request {
-            root: root.clone(),
-            sets: [].into(),
-            file: relative.to_owned(),
-            attribute: attribute.map(str::to_owned),
-            mode,
-        };
+        let request = project.request(self, attribute, mode)?;
+        self.evaluate_request(&request).map(|evaluation| (request.root, evaluation))
+    }
+
+    /// Evaluates a request. The sources in the result have absolute paths.
+    pub(crate) fn evaluate_request(&self, request: &Request) -> Result<Evaluation, CliError> {
         let trace = |line: &str| {
             self.tell(&format!("{} {}", Style::Dim.paint("trace:"), output::plain(line)))
         };
-        let mut evaluation =
-            eval::evaluate_cached(&self.executable, self.cache(), &request, trace)?;
+        let mut evaluation = eval::evaluate_cached(&self.executable, self.cache(), request, trace)?;
         for source in &mut evaluation.sources {
             source.path = request.host_path(&source.path);
         }
-        Ok((root, evaluation))
+        Ok(evaluation)
     }
 
     /// Evaluates several attributes of the project for a build. Returns the root directory, and one
-    /// evaluation with all packages.
+    /// evaluation with all packages. The directory is empty if there is a release among them.
     pub(crate) fn evaluate_all(
         &self,
         project: &Project,
         attributes: &[String],
     ) -> Result<(PathBuf, Evaluation), CliError> {
-        let mut root = PathBuf::new();
+        let mut roots = BTreeSet::new();
         let mut all = Evaluation::default();
         for attribute in attributes {
-            let evaluation;
-            (root, evaluation) = self.evaluate(project, Some(attribute), Mode::Build)?;
+            let (root, evaluation) = self.evaluate(project, Some(attribute), Mode::Build)?;
+            roots.insert(root);
             all.roots.extend(evaluation.roots);
             all.derivations.merge(evaluation.derivations);
             all.sources.extend(evaluation.sources);
         }
-        Ok((root, all))
+        Ok((roots.pop_first().unwrap_or_default(), all))
     }
 
     /// Adds the sources of an evaluation to the store.
@@ -303,13 +284,23 @@ impl Context {
         store: &Arc<Store>,
         policy: Option<serde_json::Value>,
     ) -> Result<TrustState, CliError> {
+        self.judgement_with(store, policy, &[])
+    }
+
+    /// Like [`Context::judgement`], but also considers the evidence in a release file.
+    pub(crate) fn judgement_with(
+        &self,
+        store: &Arc<Store>,
+        policy: Option<serde_json::Value>,
+        evidence: &[Evidence],
+    ) -> Result<TrustState, CliError> {
         let policy = match policy {
             Some(policy) => Some(policy),
             None => self.config()?.policy,
         };
         let own = self.keys().attester()?;
         let roster = self.roster().read()?;
-        Ok(TrustState::new(store.clone(), roster, policy.as_ref(), own)?)
+        Ok(TrustState::with_evidence(store.clone(), roster, policy.as_ref(), own, evidence)?)
     }
 
     pub(crate) fn builder(&self, store: &Arc<Store>) -> Builder {
@@ -349,6 +340,15 @@ impl Context {
         let realised = self.block_on(realiser.realise(&evaluation.derivations, &roots))??;
         let error = realised.failed.first().map(exit::execution_error);
         Ok((realised, error))
+    }
+
+    /// Runs a blocking function until it returns or the user presses Ctrl-C.
+    pub(crate) fn block_on_thread<T: Send + 'static>(
+        &self,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> Result<T, CliError> {
+        let ended = self.block_on(async { tokio::task::spawn_blocking(work).await })?;
+        Ok(ended.unwrap_or_else(|panic| std::panic::resume_unwind(panic.into_panic())))
     }
 
     /// Runs a future until it completes or the user presses Ctrl-C.

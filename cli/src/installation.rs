@@ -13,7 +13,7 @@ use node::{
     eval::{Evaluation, Mode, Root},
     profile::{Installed, Profile, ProfileError, Programs, Selection, Switch},
 };
-use protocol::{id::NarHash, name::Name, plain::escape_line};
+use protocol::{name::Name, plain::escape_line};
 use serde_json::json;
 use store::Store;
 
@@ -21,7 +21,10 @@ use crate::{
     build_args::BuildArgs,
     context::{Context, Project},
     exit::{CliError, Code},
-    output, program, target,
+    output,
+    program::{self, Package},
+    releases::Found,
+    target,
 };
 
 /// Maximum length of an installed program's description, in characters.
@@ -45,6 +48,7 @@ pub(crate) struct Candidate {
     directory: PathBuf,
     /// An evaluation with exactly one root.
     evaluation: Evaluation,
+    pub(crate) release: Option<Found>,
 }
 
 /// Packages, keyed by command name.
@@ -52,6 +56,9 @@ pub(crate) type Candidates = BTreeMap<Name, Candidate>;
 
 impl Candidate {
     pub(crate) fn evaluate(context: &Context, from: Selection) -> Result<Self, CliError> {
+        if let (None, Ok(reference)) = (&from.file, from.attribute.parse()) {
+            return Self::of_release(context, from, context.find_release(&reference)?);
+        }
         let builtin = from.file.is_none();
         let project = Project { file: from.file.clone(), root: from.root.clone(), builtin };
         let (directory, evaluation) =
@@ -61,7 +68,47 @@ impl Candidate {
                 evaluation.roots.iter().take(8).map(|r| r.attribute.as_str()).collect();
             error.hint(format!("the packages include {}", some.join(", ")))
         })?;
-        Ok(Self { from, directory, evaluation })
+        Ok(Self { from, directory, evaluation, release: None })
+    }
+
+    pub(crate) fn of_release(
+        context: &Context,
+        from: Selection,
+        found: Found,
+    ) -> Result<Self, CliError> {
+        let evaluation = found.evaluate(context, Mode::Build)?;
+        Ok(Self { from, directory: PathBuf::new(), evaluation, release: Some(found) })
+    }
+
+    /// Gets the output: from a release file or from peers if it is accepted, and otherwise by
+    /// building it.
+    fn realise(
+        &self,
+        context: &Context,
+        store: &Arc<Store>,
+        building: &BuildArgs,
+    ) -> Result<Package, CliError> {
+        let realise =
+            || program::realise(context, store, building, &self.directory, &self.evaluation);
+        let Some(found) = &self.release else { return realise() };
+        let judged = found.judge(context, store, &self.evaluation, None)?;
+        context.tell(&format!("{} was {}", found.label(), judged.reproduced_by()));
+        judged.objections().for_each(|line| context.tell(&line));
+        if !judged.resolution.is_complete() {
+            context
+                .tell("your policy does not accept the release, so it is built from its sources");
+        } else if let Some(file) = found.file.as_ref().filter(|_| !building.no_substitute) {
+            file.add_output(store).map_err(|e| CliError::from_error(Code::Failed, &e))?;
+            let Root { name, main, .. } = self.root().clone();
+            return Ok(Package {
+                label: found.label(),
+                name,
+                nar: found.package()?.output.nar,
+                main,
+            });
+        }
+        let package = realise()?;
+        found.check_output(package.nar).map(|()| package)
     }
 
     fn root(&self) -> &Root {
@@ -69,12 +116,13 @@ impl Candidate {
     }
 
     /// Returns the default command name, which is the name of the chosen program or, failing that,
-    /// the derivation name.
+    /// the name of the release or the derivation.
     pub(crate) fn name(&self) -> Name {
         let stem =
             self.from.program.as_ref().and_then(|path| Path::new(path).file_stem()?.to_str());
         let chosen = stem.and_then(|stem| Name::new(stem).ok());
-        chosen.unwrap_or_else(|| self.root().name.clone())
+        let released = self.release.as_ref().map(|found| found.release().name.clone());
+        chosen.or(released).unwrap_or_else(|| self.root().name.clone())
     }
 
     /// Adds this package to `all` as the command `name`.
@@ -110,14 +158,14 @@ impl InstallArgs {
         let mut programs = Programs::new();
         for (name, candidate) in candidates {
             let Root { access, description, .. } = candidate.root().clone();
-            let Candidate { from, directory, evaluation } = candidate;
-            let package =
-                program::realise(context, &store, &self.building, &directory, &evaluation)?;
+            let package = candidate.realise(context, &store, &self.building)?;
+            let Candidate { from, release, .. } = candidate;
             let compiled = package.compile(context, &store, from.program.as_deref(), limits)?;
             let program = Installed {
                 from,
                 description: description
                     .map(|text| text.chars().take(DESCRIPTION_CHARS_MAX).collect()),
+                version: release.map(|found| found.published.release.version),
                 nar: package.nar,
                 path: compiled.path,
                 module: compiled.module,
@@ -172,15 +220,16 @@ pub(crate) fn search_path() -> Vec<PathBuf> {
     env::var_os("PATH").map(|path| env::split_paths(&path).collect()).unwrap_or_default()
 }
 
-/// Returns the first few characters of a hash.
-pub(crate) fn short(nar: &NarHash) -> String {
-    nar.to_string()[..16].to_owned()
+/// Returns the version of a released program, or else the first few characters of its hash.
+pub(crate) fn short(program: &Installed) -> String {
+    program.version.as_ref().map_or_else(|| program.nar.to_string()[..16].into(), Name::to_string)
 }
 
 /// Describes a package and its project.
 pub(crate) fn describe(from: &Selection) -> String {
     escape_line(&match &from.file {
         Some(file) => format!("{} in {}", from.attribute, file.display()),
+        None if from.attribute.contains('/') => from.attribute.clone(),
         None => format!("built-in {}", from.attribute),
     })
 }
@@ -192,13 +241,17 @@ pub(crate) fn report(context: &Context, switch: &Switch) -> Result<(), CliError>
     let mut changes = Vec::new();
     let mut lines = Vec::new();
     for name in names.into_iter().filter(|name| before.get(*name) != after.get(*name)) {
-        let [old, new] = [before, after].map(|programs| programs.get(name).map(|p| p.nar));
-        changes.push(json!({ "name": name, "before": old, "after": new }));
+        let [old, new] = [before, after].map(|programs| programs.get(name));
+        changes.push(
+            json!({ "name": name, "before": old.map(|it| it.nar), "after": new.map(|it| it.nar) }),
+        );
         lines.push(match (old, new) {
             (_, None) => format!("removed {name}"),
-            (None, Some(new)) => format!("installed {name}  {}", short(&new)),
-            _ if old == new => format!("changed the settings of {name}"),
-            (Some(old), Some(new)) => format!("changed {name}  {} → {}", short(&old), short(&new)),
+            (None, Some(new)) => format!("installed {name}  {}", short(new)),
+            (Some(old), Some(new)) if (old.nar, &old.version) == (new.nar, &new.version) => {
+                format!("changed the settings of {name}")
+            }
+            (Some(old), Some(new)) => format!("changed {name}  {} → {}", short(old), short(new)),
         });
     }
     if context.json {

@@ -36,6 +36,8 @@ mod progress;
 mod project;
 mod provenance;
 mod rebuild;
+mod releases;
+mod sets;
 mod signing;
 mod statements;
 mod target;

@@ -121,6 +121,11 @@ impl Drop for LocalNode {
 }
 
 impl Context {
+    /// Returns the nodes that may be asked for releases and package sets.
+    pub(crate) fn reach(&self) -> Reach {
+        if self.offline { Reach::Offline } else { Reach::Peers }
+    }
+
     /// Returns the substituter, and the temporary node that it uses, if any. That node runs until
     /// it is dropped.
     pub(crate) fn substitutes(

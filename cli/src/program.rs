@@ -72,9 +72,9 @@ pub(crate) fn realise(
     Ok(Package { label, name: root.name.clone(), nar, main: root.main.clone() })
 }
 
-/// Returns the output `name`, or else `out`, or else the first output.
+/// Like [`program::choose_output`], but fails if there are no outputs.
 pub(crate) fn choose_output(outputs: &Outputs, name: Option<&Name>) -> Result<NarHash, CliError> {
-    let output = outputs.get(name.unwrap_or(&Name::out())).or(outputs.values().next());
+    let output = program::choose_output(outputs, name);
     Ok(output.ok_or_else(|| CliError::new(Code::NotFound, "the package has no outputs"))?.nar)
 }
 

@@ -8,7 +8,8 @@ use std::{
 
 use node::{
     builtin::Files,
-    eval::{BUILD_FILE, Mode},
+    eval::{BUILD_FILE, Mode, Request},
+    sets,
 };
 
 use crate::{
@@ -51,10 +52,78 @@ impl Project {
             return Ok(".".into());
         }
         context.create_home()?;
-        BUILTIN.in_store(&context.home).map_err(|e| {
+        BUILTIN.in_cache(context.cache()).map_err(|e| {
             CliError::new(Code::Failed, format!("cannot unpack the built-in packages: {e}"))
                 .hint("run `assize doctor` to check the free disk space")
         })
+    }
+
+    /// Returns the canonical root directory, and the file to evaluate relative to it.
+    pub(crate) fn locate(
+        &self,
+        context: &Context,
+        is_everything: bool,
+    ) -> Result<(PathBuf, PathBuf), CliError> {
+        let canonical = |path: &Path| {
+            path.canonicalize().map_err(|e| {
+                CliError::unreadable(path, &e).hint(
+                    "choose a Jsonnet file, or a directory with a `build.jsonnet`, with `-f PATH`",
+                )
+            })
+        };
+        let mut file = canonical(&self.path(context, is_everything)?)?;
+        if file.is_dir() {
+            file = canonical(&file.join(BUILD_FILE))?;
+        }
+        let root = match &self.root {
+            Some(root) => canonical(root)?,
+            None => file.parent().unwrap_or(Path::new("/")).to_owned(),
+        };
+        let Ok(relative) = file.strip_prefix(&root) else {
+            let what = format!("`{}` is outside of `{}`", file.display(), root.display());
+            return Err(
+                CliError::new(Code::Usage, what).hint("choose a `--root` that contains the file")
+            );
+        };
+        Ok((root, relative.into()))
+    }
+
+    /// Returns the root directory, for a command that changes or publishes the whole project.
+    pub(crate) fn own_root(&self, context: &Context) -> Result<PathBuf, CliError> {
+        if self.builtin {
+            return Err(CliError::new(
+                Code::Usage,
+                "this command needs a project, not `--builtin`",
+            )
+            .hint("run `assize init` to create a project"));
+        }
+        Ok(self.locate(context, true)?.0)
+    }
+
+    /// Returns the request that evaluates an attribute. Downloads missing package sets.
+    pub(crate) fn request(
+        &self,
+        context: &Context,
+        attribute: Option<&str>,
+        mode: Mode,
+    ) -> Result<Request, CliError> {
+        self.request_with(context, None, attribute, mode)
+    }
+
+    /// Like [`Project::request`], but `pins` replaces the lock file.
+    pub(crate) fn request_with(
+        &self,
+        context: &Context,
+        pins: Option<sets::Pins>,
+        attribute: Option<&str>,
+        mode: Mode,
+    ) -> Result<Request, CliError> {
+        // An empty attribute and `.` both mean the top-level value of the file.
+        let attribute = attribute.filter(|a| !matches!(*a, "" | ".")).map(str::to_owned);
+        let (root, file) = self.locate(context, attribute.is_none() && mode == Mode::Build)?;
+        let pins = pins.map_or_else(|| sets::read(&root), Ok)?;
+        let sets = sets::directories(&root, pins, |name, pin| context.pinned_set(name, pin))?;
+        Ok(Request { root, sets, file, attribute, mode })
     }
 
     /// Returns the project for running `attribute`. Built-in programs remain available inside a

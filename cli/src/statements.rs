@@ -58,6 +58,7 @@ pub(crate) fn describe(signed: &Signed) -> String {
             };
             format!("{} failed in step {} with {how}", failed.action, failed.step)
         }
+        Body::Release(release) => format!("releases {} {}", release.name, release.version),
         Body::Retract { first, last } if first == last => format!("retracts entry {first}"),
         Body::Retract { first, last } => format!("retracts entries {first} to {last}"),
         Body::Succeed { successor, .. } => format!("replaces the key with {successor}"),
@@ -90,6 +91,7 @@ pub(crate) fn to_json(signed: &Signed) -> Value {
             "action": failed.action.to_string(), "step": failed.step, "kind": failed.kind,
             "platform": failed.platform,
         }}),
+        Body::Release(release) => json!({ "release": release }),
         Body::Retract { first, last } => json!({ "retract": { "first": first, "last": last } }),
         Body::Succeed { successor, .. } => json!({ "succeed": { "successor": successor } }),
     };

@@ -117,10 +117,15 @@ pub fn key_statuses(
     for key in keys {
         store.key_evidence(&key)?.iter().for_each(|evidence| statuses.apply(evidence));
     }
+    check_anchors(store, &mut statuses)?;
+    Ok(statuses)
+}
+
+/// Compares the anchors of revocations with the feeds in the store.
+pub(crate) fn check_anchors(store: &Store, statuses: &mut KeyStatuses) -> Result<(), LookupError> {
     statuses.check_anchors(|key, seq| {
         store.statements(key, seq).next().map(|entry| entry.map(|signed| signed.id())).transpose()
-    })?;
-    Ok(statuses)
+    })
 }
 
 /// Reads the evidence about one key.

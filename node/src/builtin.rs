@@ -7,20 +7,23 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use crate::cache::{Cache, set_used};
+
 /// The files of a project, each with its relative path and its content. None of the files is
 /// executable.
 #[derive(Debug, Clone, Copy)]
 pub struct Files(pub &'static [(&'static str, &'static [u8])]);
 
 impl Files {
-    /// Returns a directory containing these files, inside the store at `home`. Each version of the
-    /// files has its own directory, so that several versions of the program can share a store.
-    pub fn in_store(self, home: &Path) -> io::Result<PathBuf> {
+    /// Returns a directory in the cache that contains these files. Each version of the
+    /// files has its own directory, so that several versions of the program can share the cache.
+    pub fn in_cache(self, cache: &Cache) -> io::Result<PathBuf> {
         let mut hasher = blake3::Hasher::new();
         for part in self.0.iter().flat_map(|(path, content)| [path.as_bytes(), content]) {
             hasher.update(&(part.len() as u64).to_le_bytes()).update(part);
         }
-        let directory = home.join("builtin").join(&hasher.finalize().to_hex()[..16]);
+        let directory = cache.trees().join(format!("builtin-{:.16}", hasher.finalize().to_hex()));
+        set_used(&directory);
         self.write(&directory)?;
         Ok(directory)
     }

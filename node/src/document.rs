@@ -2,9 +2,9 @@
 //! whole, by one process at a time.
 
 use std::{
-    fs::{DirBuilder, File, OpenOptions},
+    fs::{DirBuilder, File, OpenOptions, Permissions},
     io::{self, Read as _, Write as _},
-    os::unix::fs::DirBuilderExt as _,
+    os::unix::fs::{DirBuilderExt as _, PermissionsExt as _},
     path::Path,
 };
 
@@ -41,8 +41,19 @@ pub(crate) fn change<T, E>(
 
 /// Replaces a file atomically and durably. Only its owner can read the new file.
 pub fn write(path: &Path, content: &[u8]) -> io::Result<()> {
+    write_with_mode(path, content, 0o600)
+}
+
+/// Like [`write`], but for a file in a project, which keeps its permissions.
+pub(crate) fn write_source(path: &Path, text: &str) -> io::Result<()> {
+    let mode = path.metadata().map_or(0o666, |old| old.permissions().mode());
+    write_with_mode(path, text.as_bytes(), mode)
+}
+
+fn write_with_mode(path: &Path, content: &[u8], mode: u32) -> io::Result<()> {
     let dir = path.parent().unwrap_or(Path::new("/"));
-    let mut file = tempfile::NamedTempFile::new_in(dir)?;
+    let mut file =
+        tempfile::Builder::new().permissions(Permissions::from_mode(mode)).tempfile_in(dir)?;
     file.write_all(content)?;
     file.as_file().sync_all()?;
     file.persist(path).map_err(|e| e.error)?;

@@ -37,6 +37,7 @@ mod config;
 mod error;
 mod forward;
 mod http;
+pub mod newest;
 mod npm;
 mod partial;
 #[doc(hidden)]
@@ -105,12 +106,24 @@ pub fn fetch(
     progress: &mut dyn FnMut(Progress),
     cancel: &AtomicBool,
 ) -> Result<PathBuf, FetchError> {
+    fetch_with(
+        fetch,
+        Partial::open(work, &fetch.sri, cancel)?,
+        work,
+        Job { config, progress, cancel },
+    )
+}
+
+fn fetch_with<'a>(
+    fetch: &'a Fetch,
+    partial: Partial,
+    work: &'a Path,
+    job: Job<'a>,
+) -> Result<PathBuf, FetchError> {
     let locations =
         fetch.locations.iter().map(|text| text.parse()).collect::<Result<Vec<Location>, _>>();
-    let locations = locations.map_err(FetchError::Location)?;
-    let partial = Partial::open(work, &fetch.sri, cancel)?;
-    let mut fetching = Fetching { fetch, work, partial, job: Job { config, progress, cancel } };
-    let result = fetching.run(&locations);
+    let mut fetching = Fetching { fetch, work, partial, job };
+    let result = locations.map_err(FetchError::Location).and_then(|it| fetching.run(&it));
     fetching.partial.close();
     result
 }

@@ -11,9 +11,11 @@ use std::{
 use protocol::{
     action::Action,
     derivation::Derivation,
+    evidence::Evidence,
     id::{ActionId, DerivationId, NarHash},
     key::AttesterKey,
     name::Name,
+    statement::Signed,
 };
 use store::{LookupError, Realisation, Store};
 use trust::{
@@ -21,6 +23,7 @@ use trust::{
     key_status::KeyStatuses,
     ledger::{ActionClaim, CheckedProofs, Claims, Execution, Voters},
     policy::{Policy, PolicyError},
+    release::Releases,
     resolve::{self, KnownOutputs, OutputLookup, Resolution, ResolveError},
     roster::{Roster, RosterError},
     verdict::{Verdict, judge},
@@ -119,7 +122,11 @@ pub struct TrustState {
     policy: Policy,
     own: Option<AttesterKey>,
     retractions: Retractions,
+    /// Claims from a release file that are not in the store.
+    detached: Detached,
 }
+
+type Detached = BTreeMap<ActionId, Vec<ActionClaim>>;
 
 impl TrustState {
     /// Combines a roster and a policy with the store's evidence against keys. If `policy` is
@@ -129,6 +136,17 @@ impl TrustState {
         roster: Roster,
         policy: Option<&serde_json::Value>,
         own: Option<AttesterKey>,
+    ) -> Result<Self, TrustStateError> {
+        Self::with_evidence(store, roster, policy, own, &[])
+    }
+
+    /// Like [`TrustState::new`], but also considers the evidence in a release file (SPEC §12.2).
+    pub fn with_evidence(
+        store: Arc<Store>,
+        roster: Roster,
+        policy: Option<&serde_json::Value>,
+        own: Option<AttesterKey>,
+        evidence: &[Evidence],
     ) -> Result<Self, TrustStateError> {
         if let Some(own) = &own {
             roster.check_own(own).map_err(TrustStateError::Own)?;
@@ -142,14 +160,52 @@ impl TrustState {
         // Read the heads first, so that the statuses include every retraction up to these heads.
         let heads: Vec<_> =
             attesters.iter().map(|key| store.head(key)).collect::<Result<_, _>>()?;
-        let key_statuses = attest::key_statuses(&store, attesters)?;
+        let mut key_statuses = attest::key_statuses(&store, attesters)?;
+        let mut detached = Detached::new();
+        for item in evidence {
+            if let Evidence::Statement(signed) = item {
+                if !is_after_feed(&store, signed)? {
+                    continue;
+                }
+                if let Some(claim) = ActionClaim::from_statement(signed) {
+                    detached.entry(claim.action).or_default().push(claim);
+                }
+            }
+            key_statuses.apply(item);
+        }
+        attest::check_anchors(&store, &mut key_statuses)?;
         let mut voters = Voters::new(&roster, own, &key_statuses, now).with_heads(heads, now);
         let retractions = Retractions::load(&store, own.as_ref())?;
         if policy.needs_checked_proofs() {
-            let checked = checked(&mut Knowledge(&store, &retractions), &voters)?;
+            let checked = checked(&mut Knowledge(&store, &retractions, &detached), &voters)?;
             voters = voters.with_checked_proofs(checked);
         }
-        Ok(Self { store, roster, voters, key_statuses, policy, own, retractions })
+        Ok(Self { store, roster, voters, key_statuses, policy, own, retractions, detached })
+    }
+
+    fn knowledge(&self) -> Knowledge<'_> {
+        Knowledge(&self.store, &self.retractions, &self.detached)
+    }
+
+    /// Returns the releases of the publisher with these keys, which must be in their order of use.
+    /// `detached` is the release statement of a release file.
+    pub fn releases(
+        &self,
+        keys: &[AttesterKey],
+        detached: Option<&Signed>,
+    ) -> Result<Releases, LookupError> {
+        let mut releases = Releases::default();
+        for key in keys {
+            for signed in self.store.statements(key, 0) {
+                releases.add(signed?, &self.key_statuses);
+            }
+            if let Some(signed) = detached.filter(|signed| signed.statement().attester == *key)
+                && is_after_feed(&self.store, signed)?
+            {
+                releases.add(signed.clone(), &self.key_statuses);
+            }
+        }
+        Ok(releases)
     }
 
     pub fn roster(&self) -> &Roster {
@@ -185,7 +241,7 @@ impl TrustState {
         action: &ActionId,
         outputs: Option<&BTreeSet<Name>>,
     ) -> Result<Claims, LookupError> {
-        let mut knowledge = Knowledge(&self.store, &self.retractions);
+        let mut knowledge = self.knowledge();
         let (records, own) = (knowledge.claims(action)?, knowledge.execution(action)?);
         Ok(self.voters.claims(action, outputs, &records, own.as_ref()))
     }
@@ -212,7 +268,7 @@ impl TrustState {
         action: Option<&Action>,
         package: &Name,
     ) -> Result<(KnownOutputs, Verdict), LookupError> {
-        let mut knowledge = Knowledge(&self.store, &self.retractions);
+        let mut knowledge = self.knowledge();
         let names = action.map(Action::outputs);
         let package_policy = self.policy.for_package(package);
         resolve::outputs(id, names.as_ref(), &mut knowledge, &self.voters, &package_policy)
@@ -221,7 +277,7 @@ impl TrustState {
     /// Returns all claims about an action, grouped by side, and the severity of the disagreement,
     /// if any.
     pub fn dispute(&self, action: &ActionId) -> Result<Dispute, LookupError> {
-        let own = Knowledge(&self.store, &self.retractions).execution(action)?;
+        let own = self.knowledge().execution(action)?;
         Ok(audit::examine(
             &self.store.claims(action)?,
             &self.voters,
@@ -237,14 +293,15 @@ impl TrustState {
         derivations: &BTreeMap<DerivationId, Derivation>,
         roots: &BTreeSet<DerivationId>,
     ) -> Result<Resolution, ResolveError<LookupError>> {
-        resolve::resolve(
-            derivations,
-            roots,
-            &mut Knowledge(&self.store, &self.retractions),
-            &self.voters,
-            &self.policy,
-        )
+        resolve::resolve(derivations, roots, &mut self.knowledge(), &self.voters, &self.policy)
     }
+}
+
+/// Returns `true` if a statement comes after the local copy of its feed. For all earlier entries,
+/// the local copy decides, because a thief could have signed other versions of them.
+fn is_after_feed(store: &Store, signed: &Signed) -> Result<bool, LookupError> {
+    let head = store.head(&signed.statement().attester)?;
+    Ok(!head.has_ended() && signed.statement().seq >= head.len())
 }
 
 /// Returns the name of an action's package, which determines the part of the policy that applies.
@@ -262,13 +319,20 @@ pub fn displayed_name(store: &Store, action: &ActionId) -> Result<Name, LookupEr
 }
 
 /// Gives [`trust::resolve`] access to the store.
-struct Knowledge<'s>(&'s Store, &'s Retractions);
+struct Knowledge<'s>(&'s Store, &'s Retractions, &'s Detached);
 
 impl OutputLookup for Knowledge<'_> {
     type Error = LookupError;
 
     fn claims(&mut self, action: &ActionId) -> Result<Vec<ActionClaim>, LookupError> {
-        Ok(self.0.claims(action)?.iter().filter_map(ActionClaim::from_statement).collect())
+        let detached = self.2.get(action).into_iter().flatten().cloned();
+        Ok(self
+            .0
+            .claims(action)?
+            .iter()
+            .filter_map(ActionClaim::from_statement)
+            .chain(detached)
+            .collect())
     }
 
     fn execution(&mut self, action: &ActionId) -> Result<Option<Execution>, LookupError> {

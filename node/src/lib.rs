@@ -11,6 +11,8 @@
 //!
 //! * [`eval`]: evaluates Jsonnet files to derivations, in a separate process.
 //! * [`builtin`]: unpacks the packages that are embedded in the executable.
+//! * [`sets`]: pins the package sets that a project imports; [`tree`] keeps their files.
+//! * [`release`]: collects the sources of a release, and reads and writes release files.
 //! * [`template`]: creates a new project.
 //! * [`source`]: packs the source files of a project.
 //! * [`build`]: executes an action in a separate process.
@@ -59,14 +61,17 @@ pub mod program;
 pub mod provenance;
 pub mod realise;
 pub mod rebuild;
+pub mod release;
 pub mod run;
 pub mod running;
 pub mod sandbox;
 pub mod schedule;
+pub mod sets;
 pub mod sharing;
 pub mod shell;
 pub mod source;
 pub mod substitute;
 pub mod template;
 mod text;
+pub mod tree;
 pub mod watch;

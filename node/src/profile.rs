@@ -53,10 +53,12 @@ const SHELL: &str = "shell-";
 /// The location that a program was installed from. Upgrades look there for a new version.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Selection {
-    /// The absolute path of the project, or `None` for the built-in packages.
+    /// The absolute path of the project or the release file. `None` for the built-in packages and
+    /// for releases from a feed.
     pub file: Option<PathBuf>,
     /// The root directory of the project, if the user has chosen one.
     pub root: Option<PathBuf>,
+    /// The attribute, or the name of a release.
     pub attribute: String,
     /// The path of the program in the output, if the user has chosen one.
     pub program: Option<String>,
@@ -67,6 +69,8 @@ pub struct Selection {
 pub struct Installed {
     pub from: Selection,
     pub description: Option<String>,
+    /// The version of the release. `None` if the program does not come from a release.
+    pub version: Option<Name>,
     pub nar: NarHash,
     /// The path of the module in the archive.
     pub path: String,

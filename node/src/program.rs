@@ -1,7 +1,16 @@
 //! Finds the program in a package's output.
 
-use protocol::nar::Node;
+use protocol::{
+    name::Name,
+    nar::Node,
+    output::{Output, Outputs},
+};
 use store::Archive;
+
+/// Returns the output `name`, or else `out`, or else the first output.
+pub fn choose_output<'o>(outputs: &'o Outputs, name: Option<&Name>) -> Option<&'o Output> {
+    outputs.get(name.unwrap_or(&Name::out())).or(outputs.values().next())
+}
 
 /// Returns the content of the file at `path`. An empty path refers to the output itself.
 pub fn read<'a>(archive: &'a Archive, path: &str) -> Option<&'a [u8]> {

@@ -8,15 +8,19 @@ use std::{
 
 use protocol::name::Name;
 
-use crate::builtin::Files;
+use crate::{
+    eval::BUILD_FILE,
+    sets::{self, LOCK_FILE, Pin},
+};
 
 const BUILD: &str = "\
 local assize = import 'assize.libsonnet';
-local packages = import 'assize/packages/build.jsonnet';
+local packages = import '@packages';
 local cc = packages.cc;
 {
   'NAME': cc.program({
     name: 'NAME',
+    version: '0.1.0',
     description: 'a new program',
     objects: [cc.object({ name: 'main', src: assize.source('src'), file: 'main.c' })],
   }),
@@ -43,11 +47,11 @@ pub enum TemplateError {
     Io(#[from] io::Error),
 }
 
-/// Creates a project with a C program and a copy of `packages`. Never overwrites an existing file.
-pub fn create(directory: &Path, name: &Name, packages: Files) -> Result<(), TemplateError> {
-    let build = directory.join("build.jsonnet");
-    let copy = directory.join("assize");
-    if let Some(path) = [&build, &copy].into_iter().find(|path| path.symlink_metadata().is_ok()) {
+/// Creates a project with a C program, which imports `packages`. Never overwrites an existing file.
+pub fn create(directory: &Path, name: &Name, packages: Pin) -> Result<(), TemplateError> {
+    let build = directory.join(BUILD_FILE);
+    let lock = directory.join(LOCK_FILE);
+    if let Some(path) = [&build, &lock].into_iter().find(|path| path.symlink_metadata().is_ok()) {
         return Err(TemplateError::Exists(path.clone()));
     }
     fs::create_dir_all(directory.join("src"))?;
@@ -55,6 +59,7 @@ pub fn create(directory: &Path, name: &Name, packages: Files) -> Result<(), Temp
         Err(e) if e.kind() == io::ErrorKind::AlreadyExists => {}
         file => file?.write_all(MAIN.as_bytes())?,
     }
-    packages.write(&copy.join("packages"))?;
+    let pins = [(Name::new("packages").expect("the name is valid"), packages)];
+    sets::write(directory, pins.into()).map_err(io::Error::other)?;
     Ok(File::create_new(build)?.write_all(BUILD.replace("NAME", name.as_str()).as_bytes())?)
 }

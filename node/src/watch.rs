@@ -503,7 +503,7 @@ impl Scan {
                 match &signed.statement().body {
                     Body::Built(built) => _ = self.actions.insert(built.action),
                     Body::Failed(failed) => _ = self.actions.insert(failed.action),
-                    Body::Retract { .. } | Body::Succeed { .. } => {}
+                    Body::Release(_) | Body::Retract { .. } | Body::Succeed { .. } => {}
                 }
             }
         }

@@ -57,6 +57,7 @@ pub mod output;
 pub mod plain;
 pub mod rebuild_request;
 mod recipe;
+pub mod release;
 pub mod sri;
 pub mod statement;
 pub mod ticket;

@@ -50,6 +50,9 @@ pub const NAR_NODES_MAX: usize = 1 << 22;
 /// Maximum length of an encoded statement, in bytes. Large enough for an attestation of
 /// [`OUTPUTS_MAX`] outputs with names of maximum length.
 pub const STATEMENT_BYTES_MAX: usize = 256 << 10;
+
+/// Maximum length of the description and of the attribute in a release, in bytes.
+pub const RELEASE_TEXT_BYTES_MAX: usize = 256;
 const _: () = assert!(
     OUTPUTS_MAX * (NAME_BYTES_MAX + HASH_BYTES + 16) + 1024 <= STATEMENT_BYTES_MAX,
     "an attestation of all outputs fits"

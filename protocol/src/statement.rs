@@ -25,6 +25,7 @@ use crate::{
     limits,
     name::Name,
     output::{self, Outputs},
+    release::Release,
 };
 
 const ID_CONTEXT: &str = "assize 2026-11 statement";
@@ -59,6 +60,8 @@ pub enum Body {
     Built(Attestation),
     /// The attester executed an action, and it failed.
     Failed(Failure),
+    /// The attester publishes a version of a package or of a package set.
+    Release(Box<Release>),
     /// The attester withdraws its earlier statements with sequence numbers `first` through `last`.
     Retract {
         /// The first sequence number.
@@ -178,7 +181,7 @@ impl Statement {
             return Err(format!("the time {} is after the year 9999", self.time));
         }
         match &self.body {
-            Body::Built(_) | Body::Failed(_) => Ok(()),
+            Body::Built(_) | Body::Failed(_) | Body::Release(_) => Ok(()),
             Body::Retract { first, last } if first <= last && *last < self.seq => Ok(()),
             Body::Retract { first, last } => {
                 Err(format!("entry {} cannot retract entries {first} to {last}", self.seq))
@@ -325,6 +328,7 @@ impl Platform {
 
 const BUILT: &str = "built";
 const FAILED: &str = "failed";
+const RELEASE: &str = "release";
 const RETRACT: &str = "retract";
 const SUCCEED: &str = "succeed";
 
@@ -374,6 +378,9 @@ impl<C> Encode<C> for Body {
                 kind.encode(e, c)?;
                 platform.encode(e, c)
             }
+            Self::Release(release) => {
+                release.encode_fields(e.array(1 + Release::FIELDS)?.str(RELEASE)?)
+            }
             Self::Retract { first, last } => {
                 e.array(3)?.str(RETRACT)?.u64(*first)?.u64(*last)?.ok()
             }
@@ -406,6 +413,10 @@ impl<'b, C> minicbor::Decode<'b, C> for Body {
                     kind: FailureKind::decode(d, c)?,
                     platform: Platform::decode(d, c)?,
                 }))
+            }
+            RELEASE => {
+                expect_len(at, len, 1 + Release::FIELDS)?;
+                Ok(Self::Release(Box::new(Release::decode_fields(d)?)))
             }
             RETRACT => {
                 expect_len(at, len, 3)?;

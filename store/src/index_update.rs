@@ -106,7 +106,7 @@ impl Outcome {
         let (action, _) = match &statement.body {
             Body::Built(built) => (built.action, protocol::output::encode(&built.outputs, &mut e)),
             Body::Failed(failed) => (failed.action, e.encode((failed.step, failed.kind)).map(drop)),
-            Body::Retract { .. } | Body::Succeed { .. } => return None,
+            Body::Release(_) | Body::Retract { .. } | Body::Succeed { .. } => return None,
         };
         let hash = blake3::hash(e.writer());
         Some((action, Self(*hash.as_bytes().first_chunk().expect("a hash has 32 bytes"))))

@@ -84,7 +84,7 @@ impl KeyStatus {
     fn apply_statement(&mut self, signed: &Signed) {
         let statement = signed.statement();
         match &statement.body {
-            Body::Built(_) | Body::Failed(_) => {}
+            Body::Built(_) | Body::Failed(_) | Body::Release(_) => {}
             Body::Retract { first, last } => {
                 self.retractions.insert((statement.seq, *first, *last));
             }

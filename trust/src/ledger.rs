@@ -90,7 +90,7 @@ impl ActionClaim {
             Body::Failed(failed) => {
                 (failed.action, ClaimedResult::Failed { step: failed.step, kind: failed.kind })
             }
-            Body::Retract { .. } | Body::Succeed { .. } => return None,
+            Body::Release(_) | Body::Retract { .. } | Body::Succeed { .. } => return None,
         };
         Some(Self { action, attester: statement.attester, seq: statement.seq, result })
     }
@@ -416,6 +416,15 @@ impl Voters {
     /// these keys.
     pub fn keys(&self) -> impl Iterator<Item = (&AttesterKey, &Name)> {
         self.keys.iter().map(|(key, owner)| (key, &owner.name))
+    }
+
+    /// Returns the keys of a voter, oldest first. Returns none if the voter cannot vote.
+    pub fn keys_of(&self, name: &Name) -> Vec<AttesterKey> {
+        let is_eligible = !self.ineligible.contains_key(name);
+        let mut keys: Vec<_> =
+            self.keys.iter().filter(|(_, it)| is_eligible && it.name == *name).collect();
+        keys.sort_by_key(|(_, owner)| owner.predecessors);
+        keys.into_iter().map(|(key, _)| *key).collect()
     }
 
     /// Returns the voters that cannot vote, each with the reason.

@@ -37,6 +37,7 @@ pub mod policy;
 mod preset;
 pub mod provenance;
 pub mod rebuild;
+pub mod release;
 pub mod resolve;
 pub mod roster;
 mod suggest;

@@ -175,8 +175,9 @@ impl<'c> Line<'c> {
 
     fn values(&self, argument: &Arg, word: &str) -> Result<Vec<String>, CliError> {
         let home = self.options.iter().find(|(name, _)| *name == "home");
-        let context =
+        let mut context =
             Context::new(home.and_then(|(_, dir)| dir.as_ref()).map(Into::into), false, true)?;
+        context.offline = true;
         let attesters = || -> Result<Vec<_>, CliError> {
             Ok(context.roster().read()?.iter().map(|(name, _)| name.to_string()).collect())
         };

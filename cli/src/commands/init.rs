@@ -2,20 +2,19 @@
 
 use std::{path::PathBuf, process::ExitCode};
 
-use node::{shell::quote, template};
+use node::{sets::Origin, shell::quote, template};
 use protocol::name::Name;
 
 use crate::{
     context::Context,
     exit::{CliError, Code},
     output,
-    project::BUILTIN,
 };
 
 /// Create a project with a small C program
 ///
-/// The project gets its own copy of the built-in packages, so its compiler does not change when you
-/// update Assize. An existing `src/main.c` is kept.
+/// The project pins the built-in packages in `assize.lock`, so its compiler changes only when you
+/// run `assize update`. An existing `src/main.c` is kept.
 #[derive(clap::Args, Debug)]
 #[command(after_help = examples!("assize init greet"))]
 pub(crate) struct Init {
@@ -32,7 +31,8 @@ impl Init {
         let name = name.replace(|c: char| !c.is_ascii_alphanumeric() && c != '_', "-");
         let name =
             Name::new(name.trim_matches('-')).or(Name::new("main")).expect("`main` is a name");
-        template::create(&self.directory, &name, BUILTIN).map_err(|e| {
+        let packages = context.pin_newest(&name, &Origin::Builtin)?;
+        template::create(&self.directory, &name, packages).map_err(|e| {
             CliError::from_error(Code::Failed, &e)
                 .hint("choose a new directory with `assize init DIR`")
         })?;

@@ -7,7 +7,7 @@ use std::{
 
 use node::{
     eval::BUILD_FILE,
-    profile::{ProfileError, Programs, Selection},
+    profile::{Installed, ProfileError, Programs, Selection},
     shell::quote,
 };
 use protocol::name::Name;
@@ -17,6 +17,7 @@ use crate::{
     exit::{CliError, Code},
     installation::{Candidate, Candidates, InstallArgs, describe, report, search_path},
     program::hint,
+    releases,
 };
 
 /// Install programs, so that you can run them from any directory
@@ -29,7 +30,7 @@ use crate::{
 #[derive(clap::Args, Debug)]
 #[command(after_help = examples!("assize install numbers.numbers", "assize install -f . lua"))]
 pub(crate) struct Install {
-    /// Packages to install; `assize eval --builtin --list` lists the built-in ones
+    /// Packages, releases such as `alice/tally`, or release files; `assize search` lists packages
     #[arg(value_name = "ATTR", required = true)]
     attributes: Vec<String>,
 
@@ -81,7 +82,17 @@ impl Install {
         let root = self.root.as_deref().map(canonical).transpose()?;
         let from =
             Selection { file, root, attribute: attribute.into(), program: self.program.clone() };
-        let may_be_here = self.file.is_none() && Path::new(BUILD_FILE).exists();
+        if self.file.is_none() && releases::is_file(attribute) {
+            let found = context.open_release_file(attribute.as_ref())?;
+            let from = Selection {
+                file: Some(canonical(attribute.as_ref())?),
+                attribute: found.name(),
+                ..from
+            };
+            return Candidate::of_release(context, from, found);
+        }
+        let may_be_here =
+            self.file.is_none() && !attribute.contains('/') && Path::new(BUILD_FILE).exists();
         Candidate::evaluate(context, from).map_err(|error| match error.code {
             Code::NotFound if may_be_here => {
                 let attribute = quote(attribute);
@@ -98,12 +109,15 @@ impl Install {
         let from = &candidate.from;
         let name = self.name.clone().unwrap_or_else(|| candidate.name());
         let is_expected = self.name.is_some()
-            || self.file.is_none()
-            || from.attribute.rsplit('.').next() == Some(name.as_str());
+            || from.file.is_none()
+            || candidate.release.is_none()
+                && from.attribute.rsplit('.').next() == Some(name.as_str());
+        let is_same_package = |old: &Installed| match &candidate.release {
+            Some(found) => old.from.attribute.split('@').next() == Some(&found.name()),
+            None => (&old.from.file, &old.from.attribute) == (&from.file, &from.attribute),
+        };
         match (installed.get(&name), find_command(&name)) {
-            (Some(old), _)
-                if (&old.from.file, &old.from.attribute) != (&from.file, &from.attribute) =>
-            {
+            (Some(old), _) if !is_same_package(old) => {
                 let what = format!("`{name}` is already installed: {}", describe(&old.from));
                 Err(CliError::new(Code::Failed, what)
                     .hint(format!("run `assize remove {name}` first, or add `--as NAME`")))
@@ -143,8 +157,8 @@ fn check_path(context: &Context, bin: &Path, names: &[Name]) {
 
 /// Replace installed programs with the current versions of their packages
 ///
-/// Evaluates each project again. New versions of the built-in packages come with new versions of
-/// Assize. If any program cannot be upgraded, nothing changes.
+/// Evaluates each project again, and looks for new releases. New versions of the built-in packages
+/// come with new versions of Assize. If any program cannot be upgraded, nothing changes.
 #[derive(clap::Args, Debug)]
 #[command(after_help = examples!("assize upgrade", "assize upgrade lua"))]
 pub(crate) struct Upgrade {
@@ -166,6 +180,10 @@ impl Upgrade {
         for name in names {
             let old =
                 installed.get(&name).ok_or_else(|| ProfileError::NotInstalled(name.clone()))?;
+            if old.version.is_some() && old.from.file.is_some() {
+                context.tell(&format!("skipped `{name}`, which comes from a release file; install a newer file to upgrade it"));
+                continue;
+            }
             let candidate = Candidate::evaluate(context, old.from.clone()).map_err(|error| {
                 let from = describe(&old.from);
                 error.hint(format!(

@@ -26,13 +26,11 @@ impl List {
             return Ok(ExitCode::SUCCESS);
         }
         if programs.is_empty() {
-            context.tell(
-                "no programs are installed; run `assize eval --builtin --list` to see the packages",
-            );
+            context.tell("no programs are installed; run `assize search` to see the packages");
         }
         let width = programs.keys().map(|name| name.as_str().len()).max().unwrap_or(0);
         for (name, program) in &programs {
-            let mut columns = vec![format!("{:width$}", name.as_str()), short(&program.nar)];
+            let mut columns = vec![format!("{:width$}", name.as_str()), short(program)];
             columns.extend(program.description.as_deref().map(escape_line));
             output::say(&format!("{}  ({})", columns.join("  "), describe(&program.from)))?;
             for permission in &program.access {

@@ -18,8 +18,9 @@ use crate::{
 
 /// The groups in the list of commands. The first group contains all commands that are not named
 /// here.
-const GROUPS: [(&str, &[&str]); 4] = [
+const GROUPS: [(&str, &[&str]); 5] = [
     ("Package", &[]),
+    ("Release", &["publish", "search", "release", "verify"]),
     ("Trust", &["why", "who-can-fool-me", "trust", "policy", "attest", "audit", "watch", "key"]),
     ("Network", &["node", "peer", "dashboard"]),
     ("Other", &["demo", "store", "nar", "doctor", "completions", "man"]),
@@ -39,6 +40,7 @@ HTTPS_PROXY, NO_PROXY    proxies for fetches";
 
 const FILES: &str = "\
 build.jsonnet                      packages of a project
+assize.lock                        package sets of a project
 ~/.config/assize/config.jsonnet    settings, unless the store has some
 ~/.cache/assize/                   machine code, evaluations and package sets
 ~/.local/share/assize/             store, keys, roster and log";

@@ -70,13 +70,14 @@ impl Shell {
         for attribute in &self.attributes {
             let project = self.project.for_program(context, attribute)?;
             let evaluated = context.evaluate(&project, Some(attribute), Mode::Build);
-            let (_, evaluation) = evaluated.map_err(|error| match error.code {
+            let (directory, evaluation) = evaluated.map_err(|error| match error.code {
                 Code::NotFound if attribute == "shell" => {
                     error.hint("name the packages, as in `assize shell jq`")
                 }
                 _ => error,
             })?;
-            let file = Some(project.path(context, false)?);
+            let is_release = directory.as_os_str().is_empty();
+            let file = (!is_release).then(|| project.path(context, false)).transpose()?;
             for package in evaluation.roots {
                 let root = project.root.clone();
                 let from = Selection {

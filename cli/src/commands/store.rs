@@ -359,7 +359,7 @@ fn resolve_targets(
             }
             actions.insert(action);
         } else {
-            let (_, evaluation) = context.evaluate(project, Some(target), Mode::Build)?;
+            let (root, evaluation) = context.evaluate(project, Some(target), Mode::Build)?;
             context.add_sources(store, &evaluation)?;
             let building = BuildArgs { no_substitute: true, ..BuildArgs::default() };
             let display = Display::new(target.clone(), context.quiet, context.json);

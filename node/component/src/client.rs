@@ -94,7 +94,7 @@ async fn connect(firewall: &Firewall, uri: &Uri) -> Result<Box<dyn Connection>, 
 }
 
 fn connector() -> Result<TlsConnector, rustls::Error> {
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
     let config = rustls::ClientConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()?
         .with_platform_verifier()?;

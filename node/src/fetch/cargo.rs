@@ -45,16 +45,8 @@ pub(super) fn download(
     cancel: &AtomicBool,
 ) -> Result<(), FetchError> {
     let package = format!("{name}@{version}");
-    let client = Client {
-        name: NAME,
-        programs: &[&[NAME]],
-        dir: scratch,
-        env: &[("CARGO_TERM_COLOR", "never"), ("CARGO_TERM_PROGRESS_WHEN", "never")],
-        location: &format!("crate:{package}"),
-        timeout: config.client_timeout,
-    };
-    // An empty `[workspace]` table stops cargo from searching parent directories for a workspace.
-    write(scratch, "Cargo.toml", "[workspace]\n")?;
+    let location = format!("crate:{package}");
+    let client = client(&location, scratch, config)?;
     match client.run(&["info", "--", &package], cancel) {
         Err(error @ FetchError::ClientFailed { .. }) => {
             match download_yanked(&client, name, version, cancel) {
@@ -66,6 +58,38 @@ pub(super) fn download(
         }
         other => other.map(drop),
     }
+}
+
+/// Returns the newest version that is not yanked.
+pub(super) fn newest(
+    name: &str,
+    scratch: &Path,
+    config: &Config,
+    cancel: &AtomicBool,
+) -> Result<String, FetchError> {
+    let info =
+        client(&format!("crate:{name}"), scratch, config)?.run(&["info", "--", name], cancel)?;
+    // The line is `version: 1.0.0 (latest 2.0.0)` if the newest version needs a newer rustc.
+    let line = info.lines().rev().find_map(|line| line.strip_prefix("version: "));
+    let version = line.and_then(|line| line.rsplit("(latest ").next()?.split([' ', ')']).next());
+    version.map(Into::into).ok_or(FetchError::MissingResult { client: NAME, missing: "version" })
+}
+
+fn client<'a>(
+    location: &'a str,
+    scratch: &'a Path,
+    config: &Config,
+) -> Result<Client<'a>, FetchError> {
+    // An empty `[workspace]` table stops cargo from searching parent directories for a workspace.
+    write(scratch, "Cargo.toml", "[workspace]\n")?;
+    Ok(Client {
+        name: NAME,
+        programs: &[&[NAME]],
+        dir: scratch,
+        env: &[("CARGO_TERM_COLOR", "never"), ("CARGO_TERM_PROGRESS_WHEN", "never")],
+        location,
+        timeout: config.client_timeout,
+    })
 }
 
 /// Downloads a possibly yanked crate by listing it as a dependency and in a lock file.

@@ -24,22 +24,10 @@ pub(super) fn pack(
     config: &Config,
     cancel: &AtomicBool,
 ) -> Result<PathBuf, FetchError> {
-    // npm treats the nearest parent directory with a `package.json` as the project, and reads the
-    // project's `.npmrc`. With an empty `package.json`, `scratch` itself is the project, and has no
-    // `.npmrc`.
-    let (manifest, out) = (scratch.join("package.json"), scratch.join("out"));
-    fs::write(&manifest, "{}").map_err(disk_error(&manifest))?;
+    let out = scratch.join("out");
     fs::create_dir(&out).map_err(disk_error(&out))?;
     let package = format!("{name}@{version}");
-    let client = Client {
-        name: NAME,
-        programs: &[&[NAME]],
-        dir: scratch,
-        env: &[("NO_COLOR", "1"), ("npm_config_update_notifier", "false")],
-        location: &format!("npm:{package}"),
-        timeout: config.client_timeout,
-    };
-    client.run(
+    client(&format!("npm:{package}"), scratch, config)?.run(
         &["pack", "--ignore-scripts", "--json", "--pack-destination", "out", "--", &package],
         cancel,
     )?;
@@ -47,6 +35,37 @@ pub(super) fn pack(
     let entries = fs::read_dir(&out).map_err(disk_error(&out))?;
     let mut tarballs = entries.filter_map(|entry| Some(entry.ok()?.path())).filter(tarball);
     tarballs.next().ok_or(FetchError::MissingResult { client: NAME, missing: "tarball" })
+}
+
+/// Returns the version that has the tag `latest`.
+pub(super) fn newest(
+    name: &str,
+    scratch: &Path,
+    config: &Config,
+    cancel: &AtomicBool,
+) -> Result<String, FetchError> {
+    let args = ["view", "--", &format!("{name}@latest"), "version"];
+    Ok(client(&format!("npm:{name}"), scratch, config)?.run(&args, cancel)?.trim().into())
+}
+
+fn client<'a>(
+    location: &'a str,
+    scratch: &'a Path,
+    config: &Config,
+) -> Result<Client<'a>, FetchError> {
+    // npm treats the nearest parent directory with a `package.json` as the project, and reads the
+    // project's `.npmrc`. With an empty `package.json`, `scratch` itself is the project, and has no
+    // `.npmrc`.
+    let manifest = scratch.join("package.json");
+    fs::write(&manifest, "{}").map_err(disk_error(&manifest))?;
+    Ok(Client {
+        name: NAME,
+        programs: &[&[NAME]],
+        dir: scratch,
+        env: &[("NO_COLOR", "1"), ("npm_config_update_notifier", "false")],
+        location,
+        timeout: config.client_timeout,
+    })
 }
 
 /// Returns the file name that npm and registries use for a package's tarball.

@@ -42,6 +42,8 @@ pub(super) struct Origin {
 /// A file that is being fetched. Fetches that expect the same hash run one at a time.
 #[derive(Debug)]
 pub(super) struct Partial {
+    /// `true` if the hash is not known yet. Only the algorithm of `expected` is then used.
+    pub(super) accepts_any: bool,
     expected: Sri,
     whole: PathBuf,
     part: PathBuf,
@@ -68,6 +70,7 @@ impl Partial {
         let file = lock(&part, cancel)?;
         let length = file.metadata().map_err(disk_error(&part))?.len();
         Ok(Self {
+            accepts_any: false,
             expected: expected.clone(),
             whole: work.join(name),
             part,
@@ -81,15 +84,9 @@ impl Partial {
     /// Returns the path of the complete file if an earlier fetch left it in `work` and its hash is
     /// still correct.
     pub(super) fn verified(&self, cancel: &AtomicBool) -> Result<Option<PathBuf>, FetchError> {
-        match File::open(&self.whole) {
-            Ok(file) => {
-                let mut hasher = Hasher::new(self.expected.algorithm());
-                hash_file(file, &self.whole, &mut hasher, cancel)?;
-                Ok((hasher.finish() == self.expected).then(|| self.whole.clone()))
-            }
-            Err(e) if e.kind() == std::io::ErrorKind::NotFound => Ok(None),
-            Err(e) => Err(disk_error(&self.whole)(e)),
-        }
+        let is_correct = self.whole.exists()
+            && hash_path(self.expected.algorithm(), &self.whole, cancel)? == self.expected;
+        Ok(is_correct.then(|| self.whole.clone()))
     }
 
     pub(super) fn length(&self) -> u64 {
@@ -172,7 +169,7 @@ impl Partial {
     pub(super) fn verify(&mut self) -> Result<Result<PathBuf, Sri>, FetchError> {
         let found = self.hasher.take().expect("resume() or restart() has been called").finish();
         self.forget_origin()?;
-        if found != self.expected {
+        if found != self.expected && !self.accepts_any {
             self.file
                 .set_len(0)
                 .and_then(|()| self.file.rewind())
@@ -258,6 +255,16 @@ fn hash_file(
             n => hasher.update(&chunk[..n]),
         }
     }
+}
+
+pub(super) fn hash_path(
+    algorithm: Algorithm,
+    path: &Path,
+    cancel: &AtomicBool,
+) -> Result<Sri, FetchError> {
+    let mut hasher = Hasher::new(algorithm);
+    hash_file(File::open(path).map_err(disk_error(path))?, path, &mut hasher, cancel)?;
+    Ok(hasher.finish())
 }
 
 pub(super) fn hash(algorithm: Algorithm, bytes: &[u8]) -> Sri {

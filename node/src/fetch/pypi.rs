@@ -14,6 +14,7 @@ use std::{collections::BTreeMap, fs, path::Path, sync::Arc};
 
 use protocol::sri::Sri;
 use serde::Deserialize;
+use trust::release::Version;
 use ureq::tls::{PemItem, RootCerts, parse_pem};
 use url::Url;
 
@@ -53,6 +54,44 @@ pub(super) fn find(
     scratch: &Path,
     job: &mut Job,
 ) -> Result<(http::Client, Url), FetchError> {
+    select(wanted, scratch, job, choose)
+}
+
+/// Returns the newest final version that has a file like the wanted one, and the name of that file.
+/// If the wanted file does not exist, looks for a source distribution.
+pub(super) fn newest(
+    wanted: &Wanted,
+    scratch: &Path,
+    job: &mut Job,
+) -> Result<(String, String), FetchError> {
+    let newest = |files: &[Entry], wanted: &Wanted| {
+        let url = choose(files, wanted).ok();
+        let old = files.iter().find(|file| Some(&file.url) == url.as_ref());
+        // The part after the version names the format and the platform.
+        let end = |file: &Entry| {
+            let (name, version) = split_name(&file.name)?;
+            Some(file.name[name.len() + 1 + version.len()..].to_owned())
+        };
+        let wanted_end = old.and_then(end).or(Some(".tar.gz".into()));
+        let alike = files.iter().filter(|file| !file.is_yanked && end(file) == wanted_end);
+        let versions = alike.filter_map(|file| Some((split_name(&file.name)?.1, &file.name)));
+        let found = versions.max_by_key(|(text, _)| {
+            let version = Version::new(text);
+            (version.is_final, version)
+        });
+        let none = || FetchError::NoFile { location: wanted.location.to_owned(), found: vec![] };
+        found.map(|(version, file)| (version.to_owned(), file.clone())).ok_or_else(none)
+    };
+    Ok(select(wanted, scratch, job, newest)?.1)
+}
+
+/// Calls `choose` with the files of a package in all indexes. Also returns the client for them.
+fn select<T>(
+    wanted: &Wanted,
+    scratch: &Path,
+    job: &mut Job,
+    choose: impl Fn(&[Entry], &Wanted) -> Result<T, FetchError>,
+) -> Result<(http::Client, T), FetchError> {
     let pip = Client {
         name: NAME,
         programs: PROGRAMS,
@@ -90,7 +129,7 @@ pub(super) fn find(
         }
     }
     match choose(&files, wanted) {
-        Ok(url) => Ok((client, url)),
+        Ok(chosen) => Ok((client, chosen)),
         Err(error) => Err(failure.unwrap_or(error)),
     }
 }
@@ -187,6 +226,7 @@ pub(super) struct Entry {
     pub(super) url: Url,
     /// Hexadecimal digests, keyed by algorithm.
     hashes: BTreeMap<String, String>,
+    is_yanked: bool,
 }
 
 /// Returns every file that an index lists for a package, across all versions.
@@ -235,10 +275,17 @@ pub(super) fn json_page(bytes: &[u8], base: &Url) -> Result<Vec<Entry>, serde_js
         url: String,
         #[serde(default)]
         hashes: BTreeMap<String, String>,
+        /// A boolean, or the reason.
+        yanked: Option<serde_json::Value>,
     }
     let page: Page = serde_json::from_slice(bytes)?;
     let entry = |file: File| {
-        Some(Entry { name: file.filename, url: join(base, &file.url)?, hashes: file.hashes })
+        Some(Entry {
+            name: file.filename,
+            url: join(base, &file.url)?,
+            hashes: file.hashes,
+            is_yanked: file.yanked.is_some_and(|yanked| yanked != false),
+        })
     };
     Ok(page.files.into_iter().filter_map(entry).collect())
 }
@@ -258,7 +305,12 @@ pub(super) fn html_page(text: &str, base: &Url) -> Vec<Entry> {
             .map(|(algorithm, hex)| (algorithm.to_owned(), hex.to_owned()))
             .into_iter()
             .collect();
-        Some(Entry { name, url: join(base, &href)?, hashes })
+        Some(Entry {
+            name,
+            url: join(base, &href)?,
+            hashes,
+            is_yanked: attributes.contains("data-yanked"),
+        })
     });
     entries.collect()
 }
@@ -316,9 +368,9 @@ fn choose(files: &[Entry], wanted: &Wanted) -> Result<Url, FetchError> {
     }
 }
 
-/// Returns `true` if `file` is the name of a wheel or source distribution of the requested version.
-fn is_of_version(file: &str, wanted: &Wanted) -> bool {
-    let parts = match file.strip_suffix(".whl") {
+/// Returns the package and the version in the name of a wheel or source distribution.
+fn split_name(file: &str) -> Option<(&str, &str)> {
+    match file.strip_suffix(".whl") {
         Some(stem) => {
             let mut parts = stem.split('-');
             parts.next().zip(parts.next())
@@ -327,12 +379,16 @@ fn is_of_version(file: &str, wanted: &Wanted) -> bool {
             let endings = [".tar.gz", ".zip", ".tar.bz2", ".tgz", ".tar.xz"];
             endings.iter().find_map(|e| file.strip_suffix(e)).and_then(|stem| stem.rsplit_once('-'))
         }
-    };
+    }
+}
+
+/// Returns `true` if `file` is the name of a wheel or source distribution of the requested version.
+fn is_of_version(file: &str, wanted: &Wanted) -> bool {
     let same = |(name, version): (&str, &str)| {
         normalize_name(name) == normalize_name(wanted.name)
             && normalize_version(version) == normalize_version(wanted.version)
     };
-    parts.is_some_and(same)
+    split_name(file).is_some_and(same)
 }
 
 /// Normalizes a package name as defined by PEP 503.
@@ -421,7 +477,7 @@ global.trusted-host='t.example:8443'
     fn entry(name: &str, hash: Option<u8>) -> Entry {
         let hashes = hash.map(|n| ("sha256".to_owned(), format!("{n:02X}").repeat(32)));
         let url = format!("http://i.example/{name}").parse().unwrap();
-        Entry { name: name.to_owned(), url, hashes: hashes.into_iter().collect() }
+        Entry { is_yanked: false, name: name.to_owned(), url, hashes: hashes.into_iter().collect() }
     }
 
     fn name(files: &[Entry], hash: u8, file: Option<&str>) -> Result<String, FetchError> {

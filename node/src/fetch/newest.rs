@@ -1,0 +1,116 @@
+//! Finds new versions, and downloads files whose hashes are not known yet. Unlike a fetch, these
+//! functions have to trust the server.
+
+use std::{
+    path::{Path, PathBuf},
+    sync::atomic::AtomicBool,
+};
+
+use protocol::{
+    derivation::Fetch,
+    location::Location,
+    name::Name,
+    sri::{Algorithm, Sri},
+};
+use trust::release::Version;
+
+use super::{
+    Config, FetchError, cargo, fetch_with,
+    http::{self, Job},
+    npm,
+    partial::{self, Partial},
+    pypi,
+};
+
+/// Maximum length of the list of references in a Git repository, in bytes.
+const REFERENCES_BYTES_MAX: u64 = 64 << 20;
+
+static NEVER: AtomicBool = AtomicBool::new(false);
+
+/// Returns the name and the version of a registry package.
+pub fn package(location: &Location) -> Option<(&str, &str)> {
+    match location {
+        Location::Url(_) => None,
+        Location::Npm { name, version }
+        | Location::Crate { name, version }
+        | Location::Pypi { name, version, .. } => Some((name.as_str(), version.as_str())),
+    }
+}
+
+/// Returns the location of the newest version of a package, or `old` if there is no newer one.
+/// `hash` identifies the old file among those of its version.
+pub fn location(
+    old: &Location,
+    hash: Option<&Sri>,
+    config: &Config,
+    scratch: &Path,
+) -> Result<Location, FetchError> {
+    let Some((name, version)) = package(old) else { return Ok(old.clone()) };
+    check_online(config, name)?;
+    let (newest, file) = match old {
+        Location::Pypi { file, .. } => {
+            let unknown = partial::hash(Algorithm::Sha256, b"");
+            let (file, sri) = (file.as_ref().map(|file| file.as_str()), hash.unwrap_or(&unknown));
+            let wanted =
+                pypi::Wanted { name, version, file, sri, location: &format!("pypi:{name}") };
+            let mut job = Job { config, progress: &mut |_| {}, cancel: &NEVER };
+            let (version, file) = pypi::newest(&wanted, scratch, &mut job)?;
+            (version, format!("#{file}"))
+        }
+        Location::Npm { .. } => (npm::newest(name, scratch, config, &NEVER)?, String::new()),
+        _ => (cargo::newest(name, scratch, config, &NEVER)?, String::new()),
+    };
+    let new =
+        format!("{}:{name}@{newest}{file}", old.kind()).parse().map_err(FetchError::Location)?;
+    Ok(if Version::new(&newest) > Version::new(version) { new } else { old.clone() })
+}
+
+/// Returns the commit of a branch or tag, or `None` if the repository does not have it.
+pub fn commit(
+    repository: &str,
+    reference: &str,
+    config: &Config,
+) -> Result<Option<String>, FetchError> {
+    let is_commit = |text: &&str| text.len() == 40 && text.chars().all(|c| c.is_ascii_hexdigit());
+    if is_commit(&reference) {
+        return Ok(Some(reference.into()));
+    }
+    check_online(config, repository)?;
+    let url = http::parse(&format!("{repository}.git/info/refs?service=git-upload-pack"))?;
+    let mut job = Job { config, progress: &mut |_| {}, cancel: &NEVER };
+    let (list, ..) =
+        http::document(&http::Client::new(config), &url, "*/*", REFERENCES_BYTES_MAX, &mut job)?;
+    let list = String::from_utf8_lossy(&list);
+    // Each line is a length, a commit, a space and a name (gitprotocol-http(5)).
+    let find = |wanted: &String| {
+        let mut lines = list.lines().filter_map(|line| line.split('\0').next()?.split_once(' '));
+        let (start, _) = lines.find(|(_, name)| name == wanted)?;
+        start.get(start.len().checked_sub(40)?..).filter(is_commit)
+    };
+    let tag = format!("refs/tags/{reference}");
+    let names = [reference.into(), format!("{tag}^{{}}"), tag, format!("refs/heads/{reference}")];
+    Ok(names.iter().find_map(find).map(Into::into))
+}
+
+/// Downloads a file from the first location that has it, into the empty directory `scratch`.
+pub fn download(
+    locations: Vec<String>,
+    name: &Name,
+    config: &Config,
+    scratch: &Path,
+) -> Result<PathBuf, FetchError> {
+    let sri = partial::hash(Algorithm::Sha256, b"");
+    let mut partial = Partial::open(scratch, &sri, &NEVER)?;
+    partial.accepts_any = true;
+    let fetch = Fetch { name: name.clone(), locations, sri, executable: false };
+    fetch_with(&fetch, partial, scratch, Job { config, progress: &mut |_| {}, cancel: &NEVER })
+}
+
+/// Returns the hash of a downloaded file.
+pub fn hash(path: &Path, algorithm: Algorithm) -> Result<Sri, FetchError> {
+    partial::hash_path(algorithm, path, &NEVER)
+}
+
+fn check_online(config: &Config, name: &str) -> Result<(), FetchError> {
+    if config.offline { Err(FetchError::Offline { name: name.into() }) } else { Ok(()) }
+}

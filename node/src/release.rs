@@ -1,0 +1,176 @@
+//! Releases (SPEC §10.9): their names, their source trees, and who has reproduced them.
+//!
+//! The source tree of a package contains only the files that its evaluation uses:
+//!
+//! ```text
+//! project/    files of the project
+//! @a/         files of its package set `a`
+//! @a@b/       files of the set that `a` calls `b`
+//! ```
+
+mod file;
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fmt, fs, io,
+    path::{Path, PathBuf},
+    str::FromStr,
+};
+
+use protocol::{
+    action::Action,
+    graph::GraphNode,
+    id::{ActionId, NarHash},
+    key::AttesterKey,
+    name::Name,
+    output::{Output, Outputs},
+};
+use store::LookupError;
+
+pub use file::{ReleaseFile, ReleaseFileError};
+
+use crate::{
+    cache::Cache,
+    eval::{BUILD_FILE, Evaluation, FileUse, Mode, Request, Root},
+    judgement::TrustState,
+    schedule::{Known, Schedule, ScheduleError},
+    tree::{self, Tree},
+};
+
+/// The directory of the project in a source tree.
+const PROJECT: &str = "project";
+
+/// The name of a release: `alice/tally`, or `alice/tally@1.0`.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Reference {
+    /// A name in the roster, `self`, or a key.
+    pub publisher: String,
+    pub name: Name,
+    pub version: Option<Name>,
+}
+
+impl FromStr for Reference {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        const EXPECTED: &str = "expected PUBLISHER/NAME or PUBLISHER/NAME@VERSION";
+        let name = |text: &str| Name::new(text).map_err(|_| EXPECTED);
+        let (publisher, rest) = text.split_once('/').ok_or(EXPECTED)?;
+        if publisher.parse::<AttesterKey>().is_err() {
+            name(publisher)?;
+        }
+        let (rest, version) = rest.split_once('@').map_or((rest, None), |(a, b)| (a, Some(b)));
+        Ok(Self {
+            publisher: publisher.into(),
+            name: name(rest)?,
+            version: version.map(name).transpose()?,
+        })
+    }
+}
+
+impl fmt::Display for Reference {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}/{}", self.publisher, self.name)?;
+        self.version.iter().try_for_each(|version| write!(f, "@{version}"))
+    }
+}
+
+/// Creates a source tree from the files that an evaluation has used.
+pub fn collect(cache: &Cache, request: &Request, uses: &[FileUse]) -> io::Result<Tree> {
+    Tree::create(cache, |top| {
+        let target = |path: &Path| -> io::Result<PathBuf> {
+            if !request.contains(path) {
+                return Err(io::Error::other(format!("`{}` has changed", path.display())));
+            }
+            let (key, _, inside) = request.split(path);
+            let mut target = top.join(if key.is_empty() { PROJECT } else { key });
+            target.extend(inside);
+            fs::create_dir_all(target.parent().unwrap_or(top)).map(|()| target)
+        };
+        // In reverse order, files are copied before the paths that lead to them are considered.
+        for (n, used) in uses.iter().rev().enumerate() {
+            let (path, exclude) = match used {
+                FileUse::Source(source) => (&source.path, source.patterns()),
+                FileUse::Import { path, .. } => (path, Vec::new()),
+                // The path must exist, but its content is not needed.
+                FileUse::Path { resolved, .. } if !target(resolved)?.exists() => {
+                    fs::create_dir(target(resolved)?)?;
+                    continue;
+                }
+                FileUse::Path { .. } | FileUse::Failure => continue,
+            };
+            let (copy, target) = (top.with_file_name(n.to_string()), target(path)?);
+            tree::copy(cache, &request.host_path(path), &exclude, &copy)?;
+            merge(&copy, &target)?;
+        }
+        Ok(())
+    })
+}
+
+/// Moves `from` to `to`. Directories that exist in both are merged.
+fn merge(from: &Path, to: &Path) -> io::Result<()> {
+    if !tree::is_directory(from) || !tree::is_directory(to) {
+        return fs::rename(from, to);
+    }
+    let entries = fs::read_dir(from)?.collect::<io::Result<Vec<_>>>()?;
+    entries.iter().try_for_each(|entry| merge(&entry.path(), &to.join(entry.file_name())))
+}
+
+/// Returns the request that evaluates the package in a source tree.
+pub fn request(source: &Tree, attribute: &str, mode: Mode) -> io::Result<Request> {
+    let mut sets = BTreeMap::new();
+    for entry in fs::read_dir(&source.path)? {
+        let entry = entry?;
+        let name = entry.file_name().to_string_lossy().into_owned();
+        // A symlink would let the evaluation read any directory on this machine.
+        if !entry.file_type()?.is_dir() || name != PROJECT && !name.starts_with('@') {
+            return Err(io::Error::other(format!("{name:?} does not belong in a source tree")));
+        }
+        sets.insert(name, entry.path());
+    }
+    let root =
+        sets.remove(PROJECT).ok_or_else(|| io::Error::other("the source tree has no project"))?;
+    let attribute = (!attribute.is_empty()).then(|| attribute.into());
+    Ok(Request { root, sets, file: BUILD_FILE.into(), attribute, mode })
+}
+
+/// Returns the voters that have executed every action from the sources to `output`, each with
+/// these actions. A vote for the last action alone is not enough.
+pub fn reproducers(
+    trust: &TrustState,
+    evaluation: &Evaluation,
+    root: &Root,
+    output: &Output,
+) -> Result<BTreeMap<Name, BTreeSet<ActionId>>, ScheduleError<LookupError>> {
+    let mut reproducers = BTreeMap::new();
+    for voter in trust.voters().keys().map(|(_, name)| name).collect::<BTreeSet<_>>() {
+        let mut schedule =
+            Schedule::new(&evaluation.derivations, &[root.derivation].into(), false, false)?;
+        schedule.begin(&Votes { trust, voter })?;
+        if let Some((_, Some(outputs))) = schedule.state(&root.derivation)
+            && crate::program::choose_output(outputs, root.output.as_ref()) == Some(output)
+        {
+            reproducers
+                .insert(voter.clone(), schedule.actions().map(|(_, action)| action.id()).collect());
+        }
+    }
+    Ok(reproducers)
+}
+
+/// The outputs according to a single voter.
+struct Votes<'t> {
+    trust: &'t TrustState,
+    voter: &'t Name,
+}
+
+impl Known for Votes<'_> {
+    type Error = LookupError;
+
+    fn outputs(&self, action: &Action, _: &GraphNode<'_>) -> Result<Option<Outputs>, LookupError> {
+        Ok(self.trust.claims(&action.id())?.vote(self.voter).map(|vote| vote.outputs.clone()))
+    }
+
+    fn has(&self, _: &NarHash) -> bool {
+        true
+    }
+}

@@ -1,0 +1,66 @@
+//! Package sets that come as tar or zip archives. An archive is untrusted, so a build unpacks it.
+
+use std::{collections::BTreeMap, fs, io, path::Path};
+
+use protocol::{
+    action::BuildAction,
+    derivation::{Recipe, Step},
+    name::{GuestPath, Name},
+};
+
+use crate::{
+    build::{BuildError, Builder, Limits, Options},
+    source,
+    tree::{self, Tree},
+};
+
+/// Returns the locations at which forges offer the archive of a commit. The second one is GitLab's.
+pub fn forge_locations(repository: &str, commit: &str) -> Vec<String> {
+    vec![
+        format!("{repository}/archive/{commit}.tar.gz"),
+        format!("{repository}/-/archive/{commit}/{commit}.tar.gz"),
+    ]
+}
+
+/// Unpacks `archive` with the stage-0 tool in the file `unpack`. If the archive contains nothing but
+/// one directory, that directory becomes the tree.
+pub async fn unpack(builder: &Builder, unpack: &Path, archive: &Path) -> io::Result<Tree> {
+    let input = |name, path| -> io::Result<_> {
+        let nar = tree::measure(path)?.nar;
+        source::add(builder.store(), path, &[], nar).map_err(io::Error::other)?;
+        Ok((Name::new(name).expect("the name is valid"), nar))
+    };
+    let step = Step {
+        run: GuestPath::new("/in/unpack").expect("the path is valid"),
+        args: ["unpack", "/in/archive", "/out"].map(String::from).into(),
+        stdin: None,
+        stdout: None,
+        cwd: None,
+    };
+    let recipe = Recipe {
+        steps: vec![step],
+        env: [].into(),
+        stdin: "{}".into(),
+        outputs: [Name::out()].into(),
+        executable: [].into(),
+    };
+    let inputs = BTreeMap::from([input("unpack", unpack)?, input("archive", archive)?]);
+    let action = BuildAction { recipe, sources: inputs.keys().cloned().collect(), inputs };
+    let limits =
+        Limits { disk: tree::BYTES_MAX, files: tree::FILES_MAX as u64, ..Limits::default() };
+    let built = builder.build(&action, &Options { limits, keep_failed: None }, &|_| {}).await;
+    let built = built.map_err(|error| match error {
+        BuildError::Failed { tail, .. } if !tail.is_empty() => io::Error::other(tail),
+        error => io::Error::other(error),
+    })?;
+    let output =
+        builder.store().open_nar(&built.outputs[&Name::out()].nar).map_err(io::Error::other)?;
+    Tree::create(builder.modules().cache(), |to| {
+        let all = to.with_file_name("all");
+        tree::unpack(&output, &all)?;
+        match &fs::read_dir(&all)?.take(2).collect::<io::Result<Vec<_>>>()?[..] {
+            [only] if tree::is_directory(&only.path()) => fs::rename(only.path(), to),
+            _ => fs::rename(all, to),
+        }
+    })
+}

@@ -1,0 +1,116 @@
+//! Moves the fetches of a project to new versions, by replacing string literals in its files.
+
+use std::{
+    collections::BTreeMap,
+    io,
+    path::{Path, PathBuf},
+};
+
+use protocol::{
+    derivation::{Fetch, Kind},
+    location::Location,
+    sri::Sri,
+};
+
+use crate::{
+    document,
+    eval::{Evaluation, FileUse, Request},
+    fetch::{Config, FetchError, newest},
+};
+
+/// A fetch whose hash is written in the project itself, rather than in a package set.
+#[derive(Debug, Clone)]
+pub struct OwnFetch {
+    fetch: Fetch,
+    pub location: Location,
+    /// The files that contain the hash.
+    pub files: Vec<PathBuf>,
+    /// `false` if the version is computed, or if other locations would have to change with it.
+    pub is_editable: bool,
+}
+
+/// Returns the project's own fetches.
+pub fn find(request: &Request, evaluation: &Evaluation) -> Vec<OwnFetch> {
+    let text = |used: &FileUse| match used {
+        FileUse::Import { path, .. }
+            if request.split(path).0.is_empty() && request.contains(path) =>
+        {
+            Some((path.clone(), String::from_utf8(request.read(path).ok()?).ok()?))
+        }
+        _ => None,
+    };
+    let texts: BTreeMap<_, _> = evaluation.uses.iter().filter_map(text).collect();
+    let mut found = BTreeMap::new();
+    for derivation in evaluation.derivations.values() {
+        let Kind::Fetch(fetch) = derivation.kind() else { continue };
+        let Some(Ok(location)) = fetch.locations.first().map(|text| text.parse()) else { continue };
+        let has = |file: &PathBuf, literal: &String| {
+            quoted(literal).iter().any(|it| texts[file].contains(it))
+        };
+        let hash = fetch.sri.to_string();
+        let files: Vec<_> = texts.keys().filter(|file| has(file, &hash)).cloned().collect();
+        let literals = literals(&location);
+        let is_editable = (literals.is_empty() || fetch.locations.len() == 1)
+            && literals.iter().all(|literal| files.iter().all(|file| has(file, literal)));
+        if !files.is_empty() {
+            found.insert(
+                (location.clone(), hash),
+                OwnFetch { fetch: fetch.clone(), location, files, is_editable },
+            );
+        }
+    }
+    found.into_values().collect()
+}
+
+/// Returns the strings in a call to `assize.fetch` that depend on the version.
+fn literals(location: &Location) -> Vec<String> {
+    let package = newest::package(location).map(|(name, version)| format!("{name}@{version}"));
+    let file = if let Location::Pypi { file, .. } = location { file.as_ref() } else { None };
+    package.into_iter().chain(file.map(ToString::to_string)).collect()
+}
+
+fn quoted(text: &str) -> [String; 2] {
+    [format!("'{text}'"), format!("\"{text}\"")]
+}
+
+impl OwnFetch {
+    /// Returns the name of the registry package or, for a URL, the name of the derivation.
+    pub fn name(&self) -> &str {
+        newest::package(&self.location).map_or(self.fetch.name.as_str(), |(name, _)| name)
+    }
+
+    pub fn hash(&self) -> &Sri {
+        &self.fetch.sri
+    }
+
+    /// Returns the newest version with its hash, or `None` if nothing has changed. A URL is
+    /// downloaded again. The hash of an unchanged version of a package is never replaced.
+    pub fn newest(
+        &self,
+        config: &Config,
+        scratch: &Path,
+    ) -> Result<Option<(Location, Sri)>, FetchError> {
+        let location = newest::location(&self.location, Some(self.hash()), config, scratch)?;
+        if location == self.location && !matches!(location, Location::Url(_)) {
+            return Ok(None);
+        }
+        let file = newest::download(vec![location.to_string()], &self.fetch.name, config, scratch)?;
+        let hash = newest::hash(&file, self.hash().algorithm())?;
+        Ok((hash != *self.hash()).then_some((location, hash)))
+    }
+
+    /// Writes a new location and hash to the files of the project in `root`.
+    pub fn replace(&self, root: &Path, location: &Location, hash: &Sri) -> io::Result<()> {
+        let [old, new] =
+            [(&self.location, self.hash()), (location, hash)].map(|(location, hash)| {
+                let literals = [hash.to_string()].into_iter().chain(literals(location));
+                literals.flat_map(|literal| quoted(&literal)).collect::<Vec<_>>()
+            });
+        for path in self.files.iter().map(|file| root.join(file)) {
+            let text = std::fs::read_to_string(&path)?;
+            let text = old.iter().zip(&new).fold(text, |text, (old, new)| text.replace(old, new));
+            document::write_source(&path, &text)?;
+        }
+        Ok(())
+    }
+}
