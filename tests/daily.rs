@@ -156,16 +156,6 @@ fn downloads_and_new_node_work_beside_temporary_node() {
     wait_until(|| alice.sandbox.run(["why", "large"]).code == 0);
 }
 
-/// Runs a command line in a shell that has `assize` on its `PATH`.
-fn shell(sandbox: &Sandbox, line: &str) -> CommandOutput {
-    let model = sandbox.command([""; 0]);
-    let mut command = Command::new("bash");
-    command.envs(model.get_envs().filter_map(|(name, value)| Some((name, value?))));
-    command.arg("-c").arg(format!("PATH=\"${{0%/*}}:$PATH\"; {line}")).arg(ASSIZE);
-    command.current_dir(sandbox.project());
-    run_command(command)
-}
-
 #[test]
 fn report_contains_verifiable_evidence() {
     let sandbox = Sandbox::new(ASSIZE);
@@ -175,7 +165,7 @@ fn report_contains_verifiable_evidence() {
     let report = fs::read_to_string(sandbox.project().join("report.html")).expect("the report");
     let command =
         report.split(['<', '>']).find(|text| text.starts_with("sed ")).expect("a command");
-    let checked = shell(&sandbox, command);
+    let checked = sandbox.shell(command);
     assert!(checked.out.contains("! equivocated: entry "), "{checked:?}");
 
     let as_dave =
@@ -189,16 +179,16 @@ fn report_contains_verifiable_evidence() {
 fn pasted_hints_work_in_other_directory() {
     let machine = machine();
     let sandbox = &machine.sandbox;
-    shell(sandbox, "mkdir 'my files' && mv *.* 'my files'");
+    sandbox.shell("mkdir 'my files' && mv *.* 'my files'");
     for line in ["build --dry-run a", "show b", "log small", "show .", "policy test --policy one c"]
     {
-        let first = shell(sandbox, &format!("assize {line} -f 'my files'"));
+        let first = sandbox.shell(&format!("assize {line} -f 'my files'"));
         let hint = first.err.split('`').find(|part| part.starts_with("assize "));
-        let next = shell(sandbox, hint.unwrap_or_else(|| panic!("{line}: {first:?}")));
+        let next = sandbox.shell(hint.unwrap_or_else(|| panic!("{line}: {first:?}")));
         assert!(!next.out.is_empty() && !next.err.contains("error"), "{first:?}\n{next:?}");
     }
     assert_eq!(sandbox.ok(["store", "ls"]).lines().count(), 4, "`a` was not requested");
-    let full = shell(sandbox, "assize store ls > /dev/full");
+    let full = sandbox.shell("assize store ls > /dev/full");
     assert!(full.err.contains("hint: the disk is full"), "{full:?}");
 }
 
@@ -275,7 +265,7 @@ fn bash_completes_packages_and_names() {
             ". <(assize completions bash); compopt() {{ echo files; }}; COMP_WORDS=(assize {words})
              COMP_CWORD=$((${{#COMP_WORDS[@]}} - 1)); _assize; echo ${{COMPREPLY[@]}}"
         );
-        assert_eq!(shell(sandbox, &script).out.trim(), expected, "{words}");
+        assert_eq!(sandbox.shell(&script).out.trim(), expected, "{words}");
     }
 }
 
@@ -284,7 +274,7 @@ fn commands_in_operating_manual_work() {
     let people = ["m1", "m2", "m3", "alice"];
     let machines = people.map(|_| machine());
     // `assize policy use` does not replace a configuration that was written by hand.
-    shell(&machines[3].sandbox, "rm $XDG_CONFIG_HOME/assize/config.jsonnet");
+    machines[3].sandbox.shell("rm $XDG_CONFIG_HOME/assize/config.jsonnet");
     let project = machines[0].sandbox.project();
     for command in manual::commands(&page("operating.md"), &people) {
         let at = people.iter().position(|person| *person == command.person).expect("a person");
@@ -293,10 +283,10 @@ fn commands_in_operating_manual_work() {
             // The node takes a moment to pick up the newly added peers.
             wait_until(|| sandbox.ok(["node", "status"]).contains("connected  m2"));
         }
-        let output = shell(sandbox, &format!("cd '{}'; {}", project.display(), command.line));
+        let output = sandbox.shell(&format!("cd '{}'; {}", project.display(), command.line));
         assert!(command.matches(output.code, &output.out), "{command:?}\n{output:?}");
         if command.line.starts_with("assize policy use") {
-            shell(sandbox, "echo '+ { network: { mdns: false } }' >> $ASSIZE_HOME/config.jsonnet");
+            sandbox.shell("echo '+ { network: { mdns: false } }' >> $ASSIZE_HOME/config.jsonnet");
         }
     }
 }

@@ -151,7 +151,17 @@ def failed(step, *reason, platform=PLATFORM):
     return signed(statement(["failed", HASH, step, list(reason), platform]))
 
 
+def release(version="1.0", description="", package=None):
+    return signed(statement(["release", "tally", version, description, HASH, 96, package]))
+
+
 STATEMENTS = {
+    "ok_release_of_set": release(),
+    "ok_release_with_longest_texts": release(description="é" * 128, package=["a" * 256, HASH, 96]),
+    "release_with_long_description": release(description="é" * 128 + "a"),
+    "release_with_long_attribute": release(package=["a" * 257, HASH, 96]),
+    "release_without_version": release(version=""),
+    "release_without_size": release(package=["a", HASH]),
     "ok_step_4097": failed(4097, "exit", 1),
     "step_2_32": failed(2**32, "exit", 1),
     "ok_exit_256": failed(1, "exit", 256),

@@ -13,6 +13,7 @@ use std::{
 
 use tests::{
     Sandbox, cache, copy_dir,
+    machine::Machine,
     manual::{blocks, commands},
     repository, run_with_stdin,
 };
@@ -31,6 +32,7 @@ fn store_with_clang() -> &'static Path {
             );
         }
         let sandbox = Sandbox::new(env!("CARGO_BIN_EXE_assize")).with_home(&home);
+        sandbox.configure("{ baselineCompiler: false }");
         // Building `hello` runs clang. Before its first run, clang is compiled to machine code.
         sandbox.ok([
             "build",
@@ -43,6 +45,8 @@ fn store_with_clang() -> &'static Path {
             "xz",
             "quickjs",
         ]);
+        // The engine may have changed since these packages were built.
+        sandbox.ok(["build", "-f", &packages(), "--rebuild", "hello"]);
         home
     })
 }
@@ -60,6 +64,7 @@ fn store_with_packages() -> &'static Path {
         }
         copy_dir(store_with_clang(), &home);
         let sandbox = Sandbox::new(env!("CARGO_BIN_EXE_assize")).with_home(&home);
+        sandbox.configure("{ baselineCompiler: false }");
         let known =
             fs::read_to_string(repository().join("tests/outputs.txt")).expect("tests/outputs.txt");
         let known: Vec<_> = known.lines().filter_map(|line| line.split_once(' ')).collect();
@@ -246,18 +251,64 @@ fn compiled_programs_start_in_cwd() {
 fn example_project_has_documented_output() {
     let manual =
         fs::read_to_string(repository().join("packages/README.md")).expect("packages/README.md");
-    let [c, project, console] =
-        ["c", "jsonnet", "console"].map(|language| blocks(&manual, language).concat());
-    let (command, expected) =
-        console.strip_prefix("$ assize ").expect("a command").split_once('\n').expect("two lines");
+    let [c, project] = ["c", "jsonnet"].map(|language| blocks(&manual, language).concat());
     let sandbox = sandbox();
     for line in sandbox.ok(["eval", "-f", &packages(), "--list"]).lines() {
         let name = line.split_whitespace().next().expect("a name");
         assert!(manual.contains(&format!("`{name}`")), "packages/README.md does not name {name}");
     }
-    copy_dir(&repository().join("packages"), &sandbox.project().join("assize/packages"));
     sandbox.write("src/hello.c", c).write("build.jsonnet", project);
-    assert_eq!(sandbox.ok(words(command)), expected);
+    for command in commands(&manual, &[""]) {
+        let output = sandbox.shell(command.line);
+        assert!(command.matches(output.code, &output.out), "{command:?}\n{output:?}");
+    }
+}
+
+#[test]
+fn publishing_manual_has_documented_output() {
+    let manual = fs::read_to_string(repository().join("docs/publishing.md")).expect("the manual");
+    let people = ["alice", "bob", "carol", "dave"];
+    let machines = people.map(|_| Machine::new(env!("CARGO_BIN_EXE_assize")));
+    let [alice, bob, carol, dave] = machines.each_ref().map(|machine| &machine.sandbox);
+    for sandbox in [alice, bob, carol, dave] {
+        sandbox
+            .configure("{ share: [], network: { listen: ['/ip4/127.0.0.1/tcp/0'], mdns: false } }");
+    }
+    for builder in [alice, bob] {
+        copy_dir(store_with_clang(), builder.home());
+        builder.script("rm -r $ASSIZE_HOME/keys");
+    }
+    alice.write("tally/src/main.c", blocks(&manual, "c").concat());
+    for command in commands(&manual, &people) {
+        let at = people.iter().position(|person| *person == command.person).expect("a person");
+        let line = format!("cd '{}'; {}", alice.project().display(), command.line);
+        let output = machines[at].sandbox.shell(&line);
+        assert!(command.matches(output.code, &output.out), "{command:?}\n{output:?}");
+    }
+    for user in [carol, dave] {
+        assert_eq!(user.ok(["store", "ls"]), "", "users build nothing");
+    }
+}
+
+/// Builds again with baseline code. Assize fails if an output or a transcript differs from the
+/// recorded one, which is from optimized code.
+#[test]
+#[cfg(target_arch = "x86_64")]
+fn baseline_code_gives_same_results() {
+    let sandbox = sandbox();
+    sandbox
+        .write("src/a.c", "double f(double x) { return x * (0.0 / 0.0) + __builtin_sqrt(2.0); }")
+        .write(
+            "build.jsonnet",
+            "local assize = import 'assize.libsonnet', packages = import '@packages';
+         { object: packages.cc.object({ name: 'a', src: assize.source('src'), file: 'a.c' }),
+           link: packages.lua, python: packages.calendar }",
+        );
+    let built = sandbox.script("assize add packages builtin >&2; assize build");
+    // The optimizer waits for this lock, and ends when the cache is gone.
+    let again = "cd $ASSIZE_CACHE/modules; find . -size +8M -delete; flock -o key sh -c '
+        assize build --rebuild -f $OLDPWD; ls *-baseline.cwasm | wc -l; rm -r $PWD'";
+    assert_eq!(sandbox.script(&format!("export OLDPWD; {again}")), built + "2\n");
 }
 
 #[test]
@@ -273,6 +324,7 @@ fn install_manual_has_documented_output() {
     for command in commands {
         let mut process = shell.command(["-c", &format!("{profile}{}", command.line)]);
         process.env("PATH", &path).env("HOME", shell.project());
+        process.env("ASSIZE_CACHE", shell.project().join(".local/share/assize"));
         process.env_remove("ASSIZE_HOME").env_remove("XDG_DATA_HOME");
         let output = tests::run_command(process);
         assert!(command.matches(output.code, &output.out), "{}\n{output:#?}", command.line);
@@ -291,7 +343,9 @@ fn readme_commands_have_documented_output() {
     let mut subcommands = Vec::new();
     for command in commands(&readme, &[""]) {
         // Skip the other command, which would run the whole test suite, including this test.
-        let Some(line) = command.line.strip_prefix("cargo run -q -p cli -- ") else { continue };
+        let Some(line) = command.line.strip_prefix("cargo run -q --release -p cli -- ") else {
+            continue;
+        };
         let args = words(line);
         let mut process = sandbox.command(&args);
         process.current_dir(repository());

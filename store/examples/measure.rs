@@ -1,4 +1,4 @@
-//! Measures the speed of the store on this machine: `cargo run -p store --example measure -- HOME
+//! Measures the speed of the store on this machine: `cargo run -r -p store --example measure -- HOME
 //! [TREE]`.
 //!
 //! HOME is created and filled if it does not exist. If TREE is given, only the time to pack and

@@ -67,7 +67,7 @@ def main():
     assize = os.path.abspath(sys.argv[1])
     wanted = sys.argv[2:]
     cache = os.path.join(os.environ.get("XDG_CACHE_HOME", os.path.expanduser("~/.cache")), "assize-tests", "home")
-    os.environ["ASSIZE_HOME"] = cache
+    os.environ["ASSIZE_HOME"] = os.environ["ASSIZE_CACHE"] = cache
     with tempfile.TemporaryDirectory() as work:
         os.chdir(work)
         for name, bench in BENCHES.items():
@@ -216,7 +216,7 @@ def graph(assize, work):
         write(count)
         compare(
             f"evaluate {count:,} derivations: assize / nix",
-            f"{assize} -q eval -f graph",
+            f"rm -rf $ASSIZE_CACHE/evaluations; {assize} -q eval -f graph",
             nix,
             what="wall",
             runs=runs,

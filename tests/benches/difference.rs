@@ -2,7 +2,7 @@
 //! beyond the outputs themselves.
 //!
 //! ```text
-//! cargo bench --workspace --profile dev --bench difference [-- NAME...]
+//! cargo bench --workspace --bench difference [-- NAME...]
 //! ```
 
 use std::{

@@ -1,4 +1,4 @@
-//! Network benchmarks: `cargo bench --workspace --profile dev --bench network`.
+//! Network benchmarks: `cargo bench --workspace --bench network`.
 //!
 //! All nodes run in this process and use the loopback interface, so CPU times include both ends of
 //! each connection.

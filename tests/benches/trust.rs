@@ -2,7 +2,7 @@
 //! using a store with many statements.
 //!
 //! ```text
-//! cargo bench --workspace --profile dev --bench trust [-- NAME...]
+//! cargo bench --workspace --bench trust [-- NAME...]
 //! ```
 //!
 //! Unless stated otherwise, all figures are CPU time, summed over this process's threads.

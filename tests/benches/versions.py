@@ -37,6 +37,7 @@ def share(assize):
 def clang(assize):
     if not Path("build.jsonnet").exists():
         write_lvm_project(assize)
+    run("while pgrep -f '[w]orker optimize'; do sleep 1; done")
     return lambda: run(f"{assize} build {share(assize)} --rebuild lvm")[0]
 
 
@@ -89,7 +90,7 @@ def main():
     def inside(directory, function, *arguments):
         directory.mkdir(parents=True, exist_ok=True)
         os.chdir(directory)
-        os.environ["ASSIZE_HOME"] = str(directory / "home")
+        os.environ["ASSIZE_HOME"] = os.environ["ASSIZE_CACHE"] = str(directory / "home")
         return function(*arguments)
 
     for prepare, pairs in ((clang, 21), (up_to_date, 101), (statements, 21), (fetch, 11)):

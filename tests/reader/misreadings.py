@@ -44,6 +44,7 @@ MISREADINGS = {
     "exit codes": "10.2",
     "exit codes up to 255": "10.2",
     "signal 0": "10.2",
+    "characters in releases": "10.9",
     "numbers of traps": "10.2",
     "numbers of unstable": "10.2",
     "words of a platform": "10.2",

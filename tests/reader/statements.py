@@ -66,6 +66,16 @@ class Statement:
         for word in array(words, 3):
             text(word) if misread("words of a platform") else name(word)
 
+    def release(self, package_name, version, description, source, size, package):
+        name(package_name), name(version), raw(source, 32), uint(size)
+        texts = [text(description)]
+        if package is not None:
+            attribute, nar, size = array(package, 3)
+            raw(nar, 32), uint(size)
+            texts.append(text(attribute))
+        for each in texts:
+            need(len(each if misread("characters in releases") else each.encode()) <= 256, "a long text")
+
     def retract(self, first, last):
         need(uint(first) <= uint(last) < self.seq, "a range that is not before the retraction")
 
@@ -83,8 +93,9 @@ class Statement:
 
 BODIES = {
     "built": Statement.built, "failed": Statement.failed, "retract": Statement.retract, "succeed": Statement.succeed,
+    "release": Statement.release,
 }
-FIELDS = {"built": 5, "failed": 5, "retract": 3, "succeed": 3}
+FIELDS = {"built": 5, "failed": 5, "retract": 3, "succeed": 3, "release": 7}
 
 
 def evidence_item(value):

@@ -142,6 +142,24 @@ impl Sandbox {
         run_command(self.command(args))
     }
 
+    /// Runs a command line in a shell that has `assize` and the installed programs on its `PATH`.
+    pub fn shell(&self, line: &str) -> CommandOutput {
+        let model = self.command([""; 0]);
+        let mut command = Command::new("bash");
+        command.envs(model.get_envs().filter_map(|(name, value)| Some((name, value?))));
+        let script = format!("PATH=\"${{0%/*}}:$ASSIZE_HOME/bin:$PATH\"; {line}");
+        command.arg("-c").arg(script).arg(&self.executable).current_dir(self.project());
+        run_command(command)
+    }
+
+    /// Runs a shell script whose commands must all succeed, and returns its stdout.
+    #[track_caller]
+    pub fn script(&self, script: &str) -> String {
+        let output = self.shell(&format!("set -e; {script}"));
+        assert_eq!(output.code, 0, "{script}\n{}", output.err);
+        output.out
+    }
+
     /// Runs a command that must succeed, and returns its stdout.
     #[track_caller]
     pub fn ok<S: AsRef<OsStr>>(&self, args: impl IntoIterator<Item = S>) -> String {

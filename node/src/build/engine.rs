@@ -25,7 +25,7 @@ pub(crate) const MODULE_BYTES_MAX: u64 = 256 << 20;
 pub enum Tier {
     /// Winch, which compiles quickly but produces slower code. It lacks some features of the ABI.
     Baseline,
-    /// Cranelift.
+    /// Cranelift, which supports the whole ABI.
     Optimized,
 }
 

@@ -70,6 +70,8 @@ pub fn optimize(cache: &Path, memory: u64, code: u64, parent: u32) -> io::Result
     // Optimizers take turns, because each can need gigabytes of memory.
     let turn = File::open(modules.key_path())?;
     turn.lock()?;
+    // Do not create a cache again that was deleted in the meantime.
+    modules.key_path().metadata()?;
     let mut wasm = Vec::new();
     io::stdin().take(MODULE_BYTES_MAX).read_to_end(&mut wasm)?;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;

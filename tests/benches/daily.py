@@ -1,0 +1,99 @@
+#!/usr/bin/env python3
+"""Measures the waiting times of everyday use. docs/comparison.md explains the results.
+
+usage: daily.py ASSIZE [NAME...]
+
+`first` must run before `start`, `peers` and `busy`. `start` needs `wasmtime` on the PATH.
+"""
+
+import os
+import re
+import shutil
+import statistics
+import subprocess
+import sys
+import tempfile
+from pathlib import Path
+
+from compare import ALL, GRAPH, PACKAGES, compare, run
+
+PROGRAMS = {"lua": "lua -e 'print(1)'", "jq": "jq -n 1"}
+STOP_OPTIMIZER = 'pkill -f "[w]orker optimize $ASSIZE_CACHE" || true'
+
+
+def first():
+    """Builds and installs a program in a store that contains nothing but the downloads."""
+    for name, command in PROGRAMS.items():
+        recipes = "".join(Path(PACKAGES, f"{file}.libsonnet").read_text() for file in ("clang", f"{name}/{name}"))
+        fetches = enumerate(re.findall(r"assize\.fetch\(.*?\)", recipes, re.DOTALL))
+        fields = ",".join(f"f{n}: {fetch}" for n, fetch in fetches)
+        Path("fetches.jsonnet").write_text(f"local assize = import 'assize.libsonnet'; {{ {fields} }}")
+        run("rm -rf $ASSIZE_HOME $ASSIZE_CACHE; assize build -f fetches.jsonnet")
+        cpu, wall, _ = run(f"assize install {name} && {command}")
+        print(f"{name} from source to first output: {wall:.1f} s, {cpu:.1f} s of CPU time", flush=True)
+        run(STOP_OPTIMIZER)
+
+
+def start():
+    run("assize build jq -o jq")
+    compare("second start: assize / wasmtime run", PROGRAMS["jq"], "wasmtime run jq/bin/jq.wasm -n 1", "wall", 101)
+
+
+def peers():
+    """Installs jq from another node, with an empty store and an empty cache."""
+    run("assize build --share jq; assize node start --no-mdns --listen /ip4/127.0.0.1/tcp/0; assize peer invite > ticket")
+    user = "export ASSIZE_HOME=$PWD/user ASSIZE_CACHE=$PWD/user XDG_CONFIG_HOME=$PWD/user; set -e;"
+    times = []
+    for _ in range(5):
+        run(f"rm -rf user; {user} assize peer add $(<ticket); assize trust add a $(<ticket); assize policy use one")
+        times.append(run(f"{user} assize install jq; user/bin/jq -n 1")[1])
+    run("assize node stop")
+    print(f"jq from a peer to first output: {statistics.median(times):.1f} s", flush=True)
+
+
+def busy():
+    """Times commands without and with a build of SQLite in another process."""
+    reading = "list, generations, status, search jq, eval jq, show jq, log jq, why jq, who-can-fool-me, store ls, store df"
+    reading += ", store pins, attest list, audit list, trust list, policy show, peer list, key show, run jq -- -n 1"
+    commands = {PROGRAMS["jq"]: 100} | {f"assize {command}": 9 for command in reading.split(", ")}
+
+    def measure():
+        return [statistics.median(run(command)[1] for _ in range(runs)) for command, runs in commands.items()]
+
+    idle = measure()
+    with subprocess.Popen(["assize", "-q", "build", "sqlite"]) as build:
+        run("until assize status | grep -q sqlite-library; do sleep 1; done; sleep 5")
+        during = measure()
+        assert build.poll() is None, "the build ended too early"
+        build.kill()
+    for command, before, after in zip(commands, idle, during):
+        print(f"{command:<28} {before * 1000:5.0f} ms idle {after * 1000:5.0f} ms during the build", flush=True)
+
+
+def repeat():
+    """Repeats commands in an unchanged project."""
+    os.mkdir("graph")
+    shutil.copy(Path(PACKAGES, "stage0/seeds/files.wasm"), "graph")
+    Path("graph/graph.jsonnet").write_text(GRAPH.format(count=10000))
+    Path("graph/build.jsonnet").write_text(ALL.format(count=10000))
+    for command in ("eval", "build", "build --dry-run", "show .", "why"):
+        compare(f"{command} with 10,000 derivations", f"assize -q {command} -f graph", None, "wall")
+
+
+def main():
+    if len(sys.argv) < 2:
+        sys.exit(__doc__)
+    with tempfile.TemporaryDirectory() as work:
+        Path(work, "bin").mkdir()
+        Path(work, "bin/assize").symlink_to(Path(sys.argv[1]).resolve())
+        os.chdir(work)
+        path = f"{work}/bin:{work}/home/bin:{os.environ['PATH']}"
+        os.environ.update(ASSIZE_HOME=f"{work}/home", ASSIZE_CACHE=f"{work}/cache", XDG_CONFIG_HOME=work, PATH=path)
+        for bench in (first, start, peers, busy, repeat):
+            if bench.__name__ in (sys.argv[2:] or [bench.__name__]):
+                bench()
+                run(STOP_OPTIMIZER)
+
+
+if __name__ == "__main__":
+    main()
