@@ -92,22 +92,6 @@ impl Victim {
         (host.into(), format!("/{path}"))
     }
 
-    /// Connects to the node, and redials as real peers do. The pauses are too short for an
-    /// attacker's connections to expire.
-    async fn dial(&self, ip: &str, key: Keypair, responses: Responses) -> Option<HostilePeer> {
-        for _ in 0..3 {
-            let peer =
-                HostilePeer::connect_with_key(&self.address, ip, key.clone(), responses.clone())
-                    .await;
-            if peer.is_some() {
-                return peer;
-            }
-            eprintln!("a dial from {ip} failed");
-            tokio::time::sleep(Duration::from_millis(200)).await;
-        }
-        None
-    }
-
     fn process(&self) -> PathBuf {
         let id = self.machine.running.as_ref().expect("the node runs").id();
         Path::new("/proc").join(id.to_string())
@@ -130,7 +114,8 @@ impl Victim {
     /// Checks that the configured peer can connect, and that the node responds both to that peer
     /// and to commands.
     async fn check_service(&self) {
-        let friend = self.dial(FRIEND, self.friend.clone(), nothing()).await;
+        let key = self.friend.clone();
+        let friend = HostilePeer::connect_with_key(&self.address, FRIEND, key, nothing()).await;
         assert!(friend.is_some(), "the node does not serve the peer that its owner has named");
         self.machine.sandbox.ok(["node", "status"]);
     }
@@ -268,7 +253,7 @@ async fn wait_until(description: &str, mut condition: impl FnMut() -> bool) {
 }
 
 async fn connect(victim: &Victim, responses: Responses) -> HostilePeer {
-    let peer = victim.dial(ATTACKER, Keypair::generate_ed25519(), responses).await;
+    let peer = HostilePeer::connect(&victim.address, ATTACKER, responses).await;
     peer.expect("the node accepts unknown peers")
 }
 
@@ -332,7 +317,7 @@ async fn flood_with_heads(victim: &Victim) -> u64 {
 /// Six thousand revocations of one key, each superseding the last, stay within the per-key quota.
 async fn flood_with_revocations(victim: &Victim) -> u64 {
     // The first attack has exhausted the other address's quota.
-    let peer = victim.dial(ATTACKERS[0], Keypair::generate_ed25519(), nothing()).await;
+    let peer = HostilePeer::connect(&victim.address, ATTACKERS[0], nothing()).await;
     let peer = peer.expect("the node accepts unknown peers");
     for batch in 0..30_u64 {
         let revocation = |n| {

@@ -31,7 +31,7 @@ use protocol::{
 use replication::limits::{REBUILD_REQUEST_INTERVAL, UNKNOWN_REBUILD_REQUESTS_MAX};
 use store::{Fact, Realisation, Store};
 use tests::{
-    hostile::{QUERY, hostile_swarm, receive, send},
+    hostile::{QUERY, dial, hostile_swarm, receive, send},
     inside::{LocalNode, archive, attestation},
 };
 use tokio::time::{sleep, timeout};
@@ -216,7 +216,7 @@ async fn run_hostile_node(honest: Vec<Multiaddr>, about: AttesterKey, nar: NarHa
             tokio::spawn(flood_assize_protocols(control.clone(), peer, nar, size));
             tokio::spawn(flood_libp2p_protocols(control.clone(), peer, *swarm.local_peer_id()));
         }
-        swarm.dial(address).unwrap();
+        dial(&mut swarm, address);
     }
     let mut spam = tokio::time::interval(Duration::from_millis(5));
     let mut n = 0_u64;
@@ -361,7 +361,7 @@ struct UnknownPeer {
 impl UnknownPeer {
     async fn connect(node: &LocalNode) -> Self {
         let mut swarm = hostile_swarm("127.0.0.1");
-        swarm.dial(node.address.clone()).unwrap();
+        dial(&mut swarm, node.address.clone());
         let streams = swarm.behaviour().stream.new_control();
         tokio::spawn(async move {
             loop {
@@ -517,7 +517,7 @@ async fn private_network_refuses_unknown_nodes() {
     let home = tempfile::tempdir().unwrap();
     let node = LocalNode::start_in(home, std::slice::from_ref(&peer.address), config).await;
     let mut swarm = hostile_swarm("127.0.0.1");
-    swarm.dial(node.address.clone()).unwrap();
+    dial(&mut swarm, node.address.clone());
     let refused = async {
         loop {
             let event = swarm.select_next_some().await;

@@ -91,7 +91,7 @@ use crate::{
 /// before they report their results.
 const EVENTS_MAX: usize = 256;
 
-/// Maximum number of concurrent requests from peers.
+/// Maximum number of concurrent requests from peers. Configured peers are exempt.
 const REQUESTS_MAX: usize = 128;
 /// Maximum number of concurrent requests from one peer.
 const REQUESTS_PER_PEER_MAX: usize = 16;
@@ -611,9 +611,12 @@ impl Driver {
         let Some(node) = node_id::from_peer_id(&peer) else { return };
         let Some(link) = self.connected.get(&peer) else { return };
         let peer_slot = link.request_slots.clone().try_acquire_owned().ok();
-        let Some(slots) = peer_slot.zip(self.request_slots.clone().try_acquire_owned().ok()) else {
+        let shared_slot = self.request_slots.clone().try_acquire_owned().ok();
+        // Unknown peers must not lock out configured peers.
+        if peer_slot.is_none() || shared_slot.is_none() && !self.dials.contains(&peer) {
             return;
-        };
+        }
+        let slots = (peer_slot, shared_slot);
         let events = self.sender.clone();
         tokio::spawn(async move {
             let _places = slots;

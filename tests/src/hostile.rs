@@ -17,7 +17,7 @@ use libp2p::{
     gossipsub::{self, IdentTopic, MessageAuthenticity, MessageId, ValidationMode},
     multiaddr::Protocol,
     noise,
-    swarm::{NetworkBehaviour, SwarmEvent},
+    swarm::{NetworkBehaviour, SwarmEvent, dial_opts::DialOpts},
     tcp, yamux,
 };
 use protocol::{
@@ -50,7 +50,7 @@ pub struct HostileBehaviour {
     pub stream: libp2p_stream::Behaviour,
 }
 
-/// Creates a hostile node that listens on a loopback address, and connects from there.
+/// Creates a hostile node that listens on a loopback address.
 pub fn hostile_swarm(ip: &str) -> Swarm<HostileBehaviour> {
     hostile_swarm_with_key(ip, Keypair::generate_ed25519())
 }
@@ -89,6 +89,13 @@ fn hostile_swarm_with_key(ip: &str, key: Keypair) -> Swarm<HostileBehaviour> {
     let listen = format!("/ip4/{ip}/tcp/0").parse().expect("an address");
     swarm.listen_on(listen).expect("the address is available");
     swarm
+}
+
+/// Dials from a new port. By default, libp2p binds the listening port on all addresses. That bind
+/// fails if a socket on another loopback address has the same port.
+pub fn dial(swarm: &mut Swarm<HostileBehaviour>, address: Multiaddr) {
+    let options = DialOpts::unknown_peer_id().address(address).allocate_new_port().build();
+    swarm.dial(options).expect("the address is valid");
 }
 
 /// Receives a message of at most 1 MiB.
@@ -138,7 +145,7 @@ impl HostilePeer {
         let mut control = swarm.behaviour().stream.new_control();
         let requests = control.accept(QUERY).expect("nobody else accepts them");
         let via = forward(to, ip).await.expect("the address is available");
-        swarm.dial(via.with(Protocol::P2p(node))).expect("the address is valid");
+        dial(&mut swarm, via.with(Protocol::P2p(node)));
         loop {
             match swarm.select_next_some().await {
                 SwarmEvent::ConnectionEstablished { .. } => break,
