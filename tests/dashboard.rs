@@ -151,6 +151,8 @@ fn browser_shows_all_pages_without_errors() {
     asker.wait_for_text("/builds", "</span> double act:");
     asker.wait_for_text("/builds", "not watched: a ");
     asker.wait_for_text("/disagreements", "alice, self ≠ mallory");
+    // Carol has not built `a`, so its name comes from Alice.
+    asker.wait_for_text("/packages", ">a (according to a peer)<");
     let look = Script::new("browser", "look.mjs");
     let chromium = std::env::var_os("CHROMIUM")
         .map_or_else(|| PathBuf::from("/usr/bin/chromium"), PathBuf::from);

@@ -16,6 +16,7 @@ mod guard;
 mod listener;
 mod live;
 mod monitor;
+mod names;
 pub(crate) mod page;
 mod plot;
 mod survey;
@@ -51,6 +52,7 @@ pub(crate) use self::{live::Live, monitor::Monitor};
 use self::{
     guard::{Admission, Guard, HEADERS},
     listener::LimitedListener,
+    names::PeerNames,
     survey::Survey,
     views::{attesters, builds, disagreements, overview, packages, policy},
 };
@@ -85,6 +87,7 @@ struct DashboardState {
     monitor: Arc<Monitor>,
     guard: Guard,
     pages: Semaphore,
+    names: Arc<PeerNames>,
 }
 
 type SharedState = State<Arc<DashboardState>>;
@@ -134,8 +137,17 @@ impl Dashboard {
     ) -> io::Result<()> {
         let Self { listener, guard } = self;
         let pages = Semaphore::new(PAGES_RENDERED_MAX);
-        let shown =
-            Arc::new(DashboardState { context, store, node, watches, monitor, guard, pages });
+        let names = Arc::new(PeerNames::new(node.clone()));
+        let shown = Arc::new(DashboardState {
+            context,
+            store,
+            node,
+            watches,
+            monitor,
+            guard,
+            pages,
+            names,
+        });
         let router = Router::new()
             .route("/", get(show_overview))
             .route("/packages", get(list_packages))
@@ -303,8 +315,8 @@ async fn list_packages(
     State(shown): SharedState,
     query: QueryResult<packages::Wanted>,
 ) -> Response {
-    let make = move |_: &DashboardState, survey: &Survey| {
-        let body = packages::list(survey, &parse_query(query)?);
+    let make = move |shown: &DashboardState, survey: &Survey| {
+        let body = packages::list(survey, &shown.names, &parse_query(query)?);
         Ok(Page { title: "Packages".into(), section: "/packages", live: false, body })
     };
     shown.page(make).await

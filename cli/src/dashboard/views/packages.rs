@@ -4,16 +4,18 @@
 use std::{
     fs::File,
     io::{Read as _, Seek as _, SeekFrom},
+    sync::Arc,
 };
 
 use maud::{Markup, html};
-use protocol::id::ActionId;
+use protocol::{id::ActionId, name::Name};
 use serde::Deserialize;
 use store::Store;
 
 use super::{outcome, part};
 use crate::{
     dashboard::{
+        names::PeerNames,
         page::{self, Plain},
         survey::{Package, Survey},
     },
@@ -38,19 +40,33 @@ pub(in crate::dashboard) struct Wanted {
 }
 
 /// Renders the list of packages.
-pub(in crate::dashboard) fn list(survey: &Survey, wanted: &Wanted) -> Markup {
+pub(in crate::dashboard) fn list(
+    survey: &Survey,
+    names: &Arc<PeerNames>,
+    wanted: &Wanted,
+) -> Markup {
     const OUTCOMES: [&str; 4] = ["accepted", "pending", "disputed", "untrusted"];
+    let unknown = Name::unknown();
+    let peer_name =
+        |package: &Package| names.get(&package.action).filter(|_| package.name == unknown);
     let is_wanted = |package: &&Package| {
         (wanted.outcome.is_empty() || mark(&package.outcome).2 == wanted.outcome)
             && (wanted.q.is_empty()
                 || package.name.as_str().contains(&wanted.q)
+                || peer_name(package).is_some_and(|name| name.as_str().contains(&wanted.q))
                 || package.action.to_string().starts_with(&wanted.q))
     };
     let found: Vec<_> = survey.packages.iter().filter(is_wanted).collect();
     let (shown, number, of) = part(&found, wanted.part);
+    let unnamed = shown.iter().filter(|package| package.name == unknown);
+    names.look_up(unnamed.map(|package| package.action));
     let row = |package: &&Package| {
+        let name = match peer_name(package) {
+            Some(name) => html! { span.dim { (Plain(name.as_str())) " (according to a peer)" } },
+            None => page::package(&package.name),
+        };
         html! {
-            td { a href={ "/packages/" (package.action) } { (page::package(&package.name)) } }
+            td { a href={ "/packages/" (package.action) } { (name) } }
             td { (outcome(&package.outcome)) }
             td { (Plain(&package.verdict)) }
             td.number { (package.votes) }
@@ -74,7 +90,7 @@ pub(in crate::dashboard) fn list(survey: &Survey, wanted: &Wanted) -> Markup {
             }
             button { "Show" }
         }
-        p { (found.len()) " found. Votes contain no names, so a package is unnamed until this machine builds it." }
+        p { (found.len()) " found. Names from peers are not verified." }
         (page::table("Packages", &["Package", "Verdict", "Reason", "Votes", "Action"], &rows))
         (page::parts(&format!("/packages?{query}&part="), number, of))
     }
