@@ -168,6 +168,10 @@ fn installed_component_has_declared_access_only() {
     shell("sed -i \"s/name:/access: { connect: ['127.0.0.1'] }, &/\" build.jsonnet");
     assert_eq!(shell(&connect).out, "pong");
     assert_eq!(shell("echo a > a; p copy a b; cat b").out, "a\n");
+    for kind in ["link", "symlink"] {
+        assert!(shell(&format!("p {kind} a {kind}")).err.contains("PermissionDenied"), "{kind}");
+        assert_prints(&tool, &format!("--dir . -- {kind} a {kind}"), "");
+    }
     for theft in ["cd ..; p copy home/keys/attester b", "cd ../home/keys; p copy attester b"] {
         assert!(shell(theft).err.contains("NotFound"), "{theft}");
     }

@@ -3,16 +3,16 @@
 use std::{
     fs,
     io::{BufRead as _, BufReader, Read, Write as _},
-    process::{Child, Command},
+    process::Child,
     thread,
     time::{Duration, Instant},
 };
 
 use rustix::process::{Pid, Signal, kill_process};
 use tests::{
-    CommandOutput, Sandbox,
+    Sandbox,
     machine::{Machine, STEP_TIMEOUT},
-    manual, repository, run_command,
+    manual, repository,
 };
 
 const ASSIZE: &str = env!("CARGO_BIN_EXE_assize");

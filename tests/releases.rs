@@ -47,7 +47,11 @@ fn upgrade_follows_highest_valid_version() {
     alice.sandbox.fails(&["publish", "--version", "1.9"], 1, &["already published"]);
     bob.sandbox.fails(&["install", "alice/tool"], 4, &["not in your roster"]);
     follow(&bob, "alice", &alice);
-    assert_eq!(bob.sandbox.run(["verify", "alice/tool"]).code, 10);
+    // Only a rule that names the publisher applies to a release.
+    for (name, code) in [("alice+tool", 0), ("tool", 10)] {
+        bob.sandbox.write("policy.json", format!(r#"{{"preset": "majority", "overrides": [{{"package": "{name}", "rule": "alice"}}]}}"#));
+        assert_eq!(bob.sandbox.run(["verify", "alice/tool", "--policy", "policy.json"]).code, code);
+    }
     assert_eq!(runs("install alice/tool"), "9\n");
     let entry = publish(&alice, "1.10", 10);
     publish(&alice, "2.0-rc.1", 20);
@@ -56,6 +60,7 @@ fn upgrade_follows_highest_valid_version() {
     alice.sandbox.ok(["store", "gc"]);
     assert_eq!(runs("upgrade"), "10\n");
     alice.sandbox.ok(["attest", "retract", &entry]);
+    forge(&alice, &entry, "1.10", |_| {});
     assert_eq!(runs("upgrade"), "9\n");
     assert_eq!(runs("install alice/tool@1.2 >&2; assize upgrade"), "2\n");
     assert_eq!(bob.sandbox.run(["shell", "alice/tool@2.0-rc.1", "--", "tool"]).code, 20);
@@ -170,6 +175,7 @@ fn only_used_files_are_published() {
     let set = sandbox.ok(["publish", "--set", "x", "--version", "1", "--dry-run"]);
     assert!(set.contains("src/key") && !set.contains(".env"), "{set}");
     sandbox.fails(&["publish"], 100, &[]);
+    sandbox.write("src/.netrc", "").fails(&["publish"], 1, &["src/.netrc"]);
     assert_eq!(sandbox.script("ls $ASSIZE_HOME/shared"), "");
 }
 

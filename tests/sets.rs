@@ -79,6 +79,11 @@ fn sets_see_only_their_own_files_and_sets() {
     sandbox.fails(&["eval", "sibling"], 3, &["no package set `c`"]);
     let escape = sandbox.shell("tar cPf www/x.tar ../project/a; assize add x $URL/x.tar");
     assert!(escape.err.contains("cannot unpack `x`"), "{escape:?}");
+    sandbox.write("secret/build.jsonnet", "1");
+    sandbox.script("assize nar dump secret > s.nar; assize store import s.nar");
+    let pin = serde_json::json!({ "origin": "builtin", "nar": sandbox.json(&["nar", "hash", "secret"])["nar"], "size": 1 });
+    sandbox.write("assize.lock", format!(r#"{{"version": 1, "sets": {{"a": {pin}}}}}"#));
+    sandbox.fails(&["eval"], 1, &["private archive"]);
     sandbox.script("rm assize.lock; mkfifo assize.lock");
     sandbox.fails(&["eval"], 3, &["assize.lock"]);
 }

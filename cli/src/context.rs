@@ -80,8 +80,9 @@ impl Context {
     /// directory is used instead.
     pub(crate) fn cache(&self) -> &Cache {
         self.cache.get_or_init(|| {
+            // With a relative path, any checkout could supply machine code.
             let named =
-                std::env::var_os("ASSIZE_CACHE").and_then(|it| std::path::absolute(it).ok());
+                std::env::var_os("ASSIZE_CACHE").map(PathBuf::from).filter(|it| it.is_absolute());
             let usual = || Some(etcetera::choose_base_strategy().ok()?.cache_dir().join("assize"));
             let is_usable = |directory: &PathBuf| {
                 store::create_home(directory).is_ok()

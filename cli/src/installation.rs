@@ -88,9 +88,10 @@ impl Candidate {
         store: &Arc<Store>,
         building: &BuildArgs,
     ) -> Result<Package, CliError> {
-        let realise =
-            || program::realise(context, store, building, &self.directory, &self.evaluation);
-        let Some(found) = &self.release else { return realise() };
+        let realise = |building: &BuildArgs| {
+            program::realise(context, store, building, &self.directory, &self.evaluation)
+        };
+        let Some(found) = &self.release else { return realise(building) };
         let judged = found.judge(context, store, &self.evaluation, None)?;
         context.tell(&format!("{} was {}", found.label(), judged.reproduced_by()));
         judged.objections().for_each(|line| context.tell(&line));
@@ -107,7 +108,9 @@ impl Candidate {
                 main,
             });
         }
-        let package = realise()?;
+        // The substituter does not know the dissent that a file may contain.
+        let no_substitute = building.no_substitute || found.file.is_some();
+        let package = realise(&BuildArgs { no_substitute, ..building.clone() })?;
         found.check_output(package.nar).map(|()| package)
     }
 

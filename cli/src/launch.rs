@@ -79,7 +79,12 @@ fn run(
             teller.tell(&format!("the package does not declare the network access `{rule}`"))
         }
         Event::RequestFailed(error) => program::tell_failed_request(&teller, &error),
-        Event::Listening { .. } | Event::Refused(None) => {}
+        Event::NoCurrentDirectory if io::stderr().is_terminal() => {
+            teller.tell(
+                "note: the program cannot use this directory, because it contains protected files",
+            );
+        }
+        Event::NoCurrentDirectory | Event::Listening { .. } | Event::Refused(None) => {}
     };
     let ended = runtime.block_on(node::run::run(&code, grants, on_event));
     if let Some(path) = view.and_then(|view| view.refused()).filter(|_| program::has_failed(&ended))
@@ -105,7 +110,8 @@ fn own_files(context: &Context) -> Vec<PathBuf> {
         context.cache().directory().into(),
     ];
     paths.extend(env::current_exe());
-    let variables = ["ASSIZE_HOME", crate::signing::PASSPHRASE_FILE].map(env::var_os);
+    let variables =
+        ["ASSIZE_HOME", "ASSIZE_CACHE", crate::signing::PASSPHRASE_FILE].map(env::var_os);
     paths.extend(variables.into_iter().flatten().flat_map(std::path::absolute));
     let search_path = env::var_os("PATH").unwrap_or_default();
     let directories = env::split_paths(&search_path).filter(|dir| dir.is_absolute());

@@ -1,50 +1,6 @@
-//! The `assize` command-line tool. This is the only crate that prints anything.
-//!
-//! ```text
-//! commands.rs    one file for each command, in commands/; they do not use each other
-//! context.rs     the store, the evaluator and the builder, opened on demand
-//! dashboard.rs   the pages that a running node serves to a browser
-//! exit.rs        error ─▶ exit code, causes, hint
-//! launch.rs      starts installed programs
-//! output.rs      results on stdout, as text or as JSON
-//! progress.rs    live progress on a terminal, plain lines elsewhere
-//! ```
-//!
-//! The other files contain code that is shared by several commands, or by commands and the
-//! dashboard.
-#![forbid(unsafe_code)]
+//! The `assize` executable. Its code is in a library, which Cargo can compile while `node` is
+//! still being optimized.
 
-mod build_args;
-mod build_output;
-mod commands;
-mod comparison;
-mod context;
-mod dashboard;
-mod disputes;
-mod evidence_file;
-mod exit;
-mod file;
-mod hints;
-mod installation;
-mod launch;
-mod log_file;
-mod network;
-mod output;
-mod policy;
-mod program;
-mod progress;
-mod project;
-mod provenance;
-mod rebuild;
-mod releases;
-mod sets;
-mod signing;
-mod statements;
-mod target;
-mod verdict;
-
-use std::process::ExitCode;
-
-fn main() -> ExitCode {
-    exit::catch_panic(|| launch::main().unwrap_or_else(commands::Cli::main))
+fn main() -> std::process::ExitCode {
+    cli::main()
 }

@@ -18,6 +18,7 @@ use node::{
     tree::{self, Tree},
 };
 use protocol::{
+    evidence::Evidence,
     id::{ActionId, NarHash},
     key::AttesterKey,
     name::Name,
@@ -125,7 +126,7 @@ impl Context {
     pub(crate) fn open_release_file(&self, path: &Path) -> Result<Found, CliError> {
         let store = self.store()?;
         let file = File::open(path).map_err(|e| CliError::unreadable(path, &e))?;
-        let file = ReleaseFile::read(self.cache(), file).map_err(|error| {
+        let unusable = |error| {
             let code = match error {
                 ReleaseFileError::Mismatch(_) => Code::HashMismatch,
                 ReleaseFileError::Evidence(_) => Code::Key,
@@ -133,8 +134,15 @@ impl Context {
             };
             let what = format!("cannot use `{}`", path.display());
             CliError::new(code, what).caused_by(Some(&error)).hint("get a new copy of the file")
-        })?;
+        };
+        let file = ReleaseFile::read(self.cache(), file).map_err(unusable)?;
         let trust = self.judgement_with(&store, None, &file.evidence)?;
+        // Proofs against the keys of voters matter for all other packages, too.
+        let proofs = file.evidence.iter().filter(|item| {
+            !matches!(item, Evidence::Statement(_) | Evidence::Head(_))
+                && trust.voters().name_of(&item.attester()).is_some()
+        });
+        store.ingest(proofs.cloned())?;
         let Published { signed, release } = &file.published;
         let publisher = self.publisher(&trust, &signed.statement().attester.to_string())?;
         let valid = self.releases(&trust, &publisher, Some(signed))?;
@@ -150,7 +158,7 @@ impl Context {
         Ok(Found {
             publisher,
             published: file.published.clone(),
-            source: file.source.clone(),
+            source: file.unpack(self.cache()).map_err(unusable)?,
             file: Some(file),
         })
     }
@@ -168,6 +176,13 @@ impl Context {
             ));
         }
         let store = self.store()?;
+        // Otherwise, a hostile lock file could read any archive whose hash its author knows.
+        if store.contains(&archive.nar) && !store.is_shared_nar(&archive.nar) {
+            return Err(CliError::new(
+                Code::Failed,
+                format!("{} is a private archive", archive.nar),
+            ));
+        }
         Ok(Tree::unpack(self.cache(), &self.published_archive(&store, archive)?)?)
     }
 
@@ -222,6 +237,8 @@ impl Found {
         if mode == Mode::Build {
             target::single_root(&evaluation, &self.label())?;
             evaluation.roots[0].attribute = self.label();
+            release::qualify(&mut evaluation, &self.publisher)
+                .map_err(|e| CliError::from_error(Code::Evaluation, &e))?;
         }
         Ok(evaluation)
     }
@@ -260,7 +277,7 @@ impl Found {
         )
         .detail(format!("{} released {released}", self.publisher))
         .detail(format!("the sources give {built}"))
-        .hint(format!("run `assize why {}` to see the votes", self.label())))
+        .hint("do not use this release, and inform its publisher"))
     }
 }
 

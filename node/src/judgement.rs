@@ -15,7 +15,7 @@ use protocol::{
     id::{ActionId, DerivationId, NarHash},
     key::AttesterKey,
     name::Name,
-    statement::Signed,
+    statement::{Body, Signed, Statement},
 };
 use store::{LookupError, Realisation, Store};
 use trust::{
@@ -161,19 +161,11 @@ impl TrustState {
         let heads: Vec<_> =
             attesters.iter().map(|key| store.head(key)).collect::<Result<_, _>>()?;
         let mut key_statuses = attest::key_statuses(&store, attesters)?;
-        let mut detached = Detached::new();
-        for item in evidence {
-            if let Evidence::Statement(signed) = item {
-                if !is_after_feed(&store, signed)? {
-                    continue;
-                }
-                if let Some(claim) = ActionClaim::from_statement(signed) {
-                    detached.entry(claim.action).or_default().push(claim);
-                }
-            }
-            key_statuses.apply(item);
-        }
-        attest::check_anchors(&store, &mut key_statuses)?;
+        let detached = apply_detached(&store, evidence, &mut key_statuses)?;
+        // The age of a feed says nothing about statements that are not in it.
+        let undated: BTreeSet<_> =
+            detached.values().flatten().map(|claim| claim.attester).collect();
+        let heads = heads.into_iter().filter(|head| !undated.contains(&head.attester()));
         let mut voters = Voters::new(&roster, own, &key_statuses, now).with_heads(heads, now);
         let retractions = Retractions::load(&store, own.as_ref())?;
         if policy.needs_checked_proofs() {
@@ -295,6 +287,37 @@ impl TrustState {
     ) -> Result<Resolution, ResolveError<LookupError>> {
         resolve::resolve(derivations, roots, &mut self.knowledge(), &self.voters, &self.policy)
     }
+}
+
+/// Applies the evidence in a release file, and returns its claims. Its statements are not part of
+/// any feed here, so they can neither retract nor contradict statements in the store.
+fn apply_detached(
+    store: &Store,
+    evidence: &[Evidence],
+    statuses: &mut KeyStatuses,
+) -> Result<Detached, LookupError> {
+    let mut in_file = KeyStatuses::default();
+    evidence.iter().for_each(|item| in_file.apply(item));
+    let mut detached = Detached::new();
+    for item in evidence {
+        let Evidence::Statement(signed) = item else {
+            statuses.apply(item);
+            continue;
+        };
+        let Statement { attester, seq, body, .. } = signed.statement();
+        if !is_after_feed(store, signed)? {
+            continue;
+        }
+        if matches!(body, Body::Succeed { .. }) {
+            statuses.apply(item);
+        } else if let Some(claim) = ActionClaim::from_statement(signed)
+            && in_file.get(attester).is_none_or(|status| status.retraction(*seq).is_none())
+            && store.claims(&claim.action)?.iter().all(|it| it.statement().attester != *attester)
+        {
+            detached.entry(claim.action).or_default().push(claim);
+        }
+    }
+    attest::check_anchors(store, statuses).map(|()| detached)
 }
 
 /// Returns `true` if a statement comes after the local copy of its feed. For all earlier entries,

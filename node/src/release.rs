@@ -19,8 +19,9 @@ use std::{
 
 use protocol::{
     action::Action,
+    derivation::{Build, Derivation, DerivationError, Fetch, Kind},
     graph::GraphNode,
-    id::{ActionId, NarHash},
+    id::{ActionId, DerivationId, NarHash},
     key::AttesterKey,
     name::Name,
     output::{Output, Outputs},
@@ -132,6 +133,23 @@ pub fn request(source: &Tree, attribute: &str, mode: Mode) -> io::Result<Request
         sets.remove(PROJECT).ok_or_else(|| io::Error::other("the source tree has no project"))?;
     let attribute = (!attribute.is_empty()).then(|| attribute.into());
     Ok(Request { root, sets, file: BUILD_FILE.into(), attribute, mode })
+}
+
+/// Renames each derivation `NAME` to `PUBLISHER+NAME`. A policy can relax its rule for some names,
+/// so a publisher must not be able to choose them freely. Names are not part of actions.
+pub fn qualify(evaluation: &mut Evaluation, publisher: &Name) -> Result<(), DerivationError> {
+    let rename = |(id, derivation): (&DerivationId, &Derivation)| {
+        let name = Name::new(format!("{publisher}+{}", derivation.name()))
+            .unwrap_or_else(|_| Name::unknown());
+        let renamed = match derivation.kind().clone() {
+            Kind::Build(build) => Derivation::build(Build { name, ..build }),
+            Kind::Fetch(fetch) => Derivation::fetch(Fetch { name, ..fetch }),
+        };
+        renamed.map(|renamed| (*id, renamed))
+    };
+    let renamed: Result<BTreeMap<_, _>, _> = evaluation.derivations.iter().map(rename).collect();
+    evaluation.derivations = renamed?.into();
+    Ok(())
 }
 
 /// Returns the voters that have executed every action from the sources to `output`, each with

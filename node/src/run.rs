@@ -11,7 +11,7 @@ mod view;
 
 use std::{
     fs,
-    net::SocketAddr,
+    net::{IpAddr, SocketAddr},
     path::{Path, PathBuf},
     sync::{Arc, Once},
 };
@@ -151,6 +151,8 @@ pub enum Event {
     Listening { address: SocketAddr, descriptor: u32 },
     /// Network access was refused for the first time. Contains the missing rule, if it is known.
     Refused(Option<Rule>),
+    /// An installed component does not get the current directory, which contains protected files.
+    NoCurrentDirectory,
     /// The program failed to handle an HTTP request.
     RequestFailed(RunError),
 }
@@ -198,9 +200,14 @@ impl Running {
     }
 
     fn run_component(self: Arc<Self>, component: &Component) -> Result<i32, RunError> {
-        let program = component::Program::link(component).map_err(cannot_start)?;
+        let program = component::Program::link(component, self.grants.view.is_none())
+            .map_err(cannot_start)?;
         // A server must report a missing directory before its first request.
-        self.context(&self.grants.for_component())?;
+        let directories = self.grants.for_component();
+        self.context(&directories)?;
+        if self.grants.view.is_some() && directories.iter().all(|grant| grant.guest != ".") {
+            (self.on_event)(Event::NoCurrentDirectory);
+        }
         if !component::is_http_handler(component) {
             return program.run(self).map(|ok| i32::from(!ok)).or_else(|error| ending(&error));
         }
@@ -299,6 +306,10 @@ impl component::Host for Running {
 
     fn rules(&self) -> &[Rule] {
         &self.grants.network
+    }
+
+    fn is_private(&self, address: IpAddr) -> bool {
+        crate::address::private_network(address).is_some()
     }
 
     fn refused(&self, missing: Rule) {

@@ -21,8 +21,13 @@ use std::{
 
 use protocol::{id::NarHash, location::Location, name::Name};
 use serde::{Deserialize, Serialize};
+use trust::release::Version;
 
-use crate::{document, release::Reference, tree::Tree};
+use crate::{
+    document,
+    release::Reference,
+    tree::{self, Tree},
+};
 
 /// The name of the lock file in a project's root directory.
 pub const LOCK_FILE: &str = "assize.lock";
@@ -109,6 +114,12 @@ pub struct Pin {
 }
 
 impl Pin {
+    /// Returns `true` if this pin has a lower version. Commits have no order.
+    pub fn is_older_than(&self, other: &Self) -> bool {
+        let [own, other] = [self, other].map(|pin| pin.version.as_deref().map(Version::new));
+        !matches!(self.origin, Origin::Git { .. }) && own < other
+    }
+
     pub fn new(
         origin: Origin,
         version: Option<String>,
@@ -171,15 +182,20 @@ pub fn directories<E: From<LockError>>(
     pins: Pins,
     mut obtain: impl FnMut(&Name, &Pin) -> Result<Tree, E>,
 ) -> Result<BTreeMap<String, PathBuf>, E> {
-    let mut found = BTreeMap::new();
+    let (mut found, mut bytes) = (BTreeMap::new(), 0);
     let mut pending = vec![(String::new(), pins)];
     while let Some((parent, pins)) = pending.pop() {
         for (name, pin) in pins {
-            if found.len() == SETS_MAX {
-                let error = io::Error::other(format!("it leads to more than {SETS_MAX} sets"));
+            let Tree { path, archive } = obtain(&name, &pin)?;
+            bytes += archive.size;
+            if found.len() == SETS_MAX || bytes > tree::BYTES_MAX {
+                let error = io::Error::other(format!(
+                    "it leads to more than {SETS_MAX} sets or {} bytes",
+                    tree::BYTES_MAX
+                ));
                 return Err(LockError(root.into(), error).into());
             }
-            let (key, path) = (format!("{parent}@{name}"), obtain(&name, &pin)?.path);
+            let key = format!("{parent}@{name}");
             pending.push((key.clone(), read(&path)?));
             found.insert(key, path);
         }

@@ -16,6 +16,9 @@ fn main() -> Result<(), Box<dyn Error>> {
     let mut buffer = [0; 4];
     match args.iter().map(String::as_str).collect::<Vec<_>>()[..] {
         ["copy", from, to] => std::fs::write(to, std::fs::read(from)?)?,
+        ["link", from, to] => std::fs::hard_link(from, to)?,
+        #[expect(deprecated, reason = "the replacement is not stable for WASI")]
+        ["symlink", from, to] => std::fs::soft_link(from, to)?,
         ["lookup", name] => println!("{:?}", (name, 0).to_socket_addrs()?),
         ["tcp", to] => _ = io::copy(&mut TcpStream::connect(to)?, &mut io::stdout())?,
         ["serve-tcp", own] => {

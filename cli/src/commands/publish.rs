@@ -56,6 +56,10 @@ pub(crate) struct Publish {
     #[arg(long, value_name = "TEXT")]
     description: Option<String>,
 
+    /// Allow sources with names that begin with a dot, such as `.git` and `.env`
+    #[arg(long, conflicts_with = "set")]
+    hidden: bool,
+
     /// Only list the files that would become public
     #[arg(long)]
     dry_run: bool,
@@ -80,8 +84,16 @@ impl Publish {
             None => self.draft_package(context)?,
         };
         add_tree(&store, &draft.source)?;
+        let paths = files(&store, &draft.source)?;
         if self.dry_run {
-            return list_files(context, &store, &draft.source);
+            return print_files(context, &paths);
+        }
+        if let Some(path) = paths.iter().find(|path| path.contains("/.") && !self.hidden) {
+            return Err(CliError::new(
+                Code::Failed,
+                format!("the hidden file `{path}` would become public"),
+            )
+            .hint("exclude it, as in `assize.source('.', ['**/.*'])`, or add `--hidden`"));
         }
         let root = draft.evaluation.as_ref().map(|evaluation| &evaluation.roots[0]);
         let version =
@@ -199,21 +211,21 @@ fn check_unpublished(
     version: &Name,
 ) -> Result<(), CliError> {
     let own = Name::new(SELF).expect("the name is valid");
-    match context.releases(&context.judgement(store, None)?, &own, None)?.get(name, Some(version)) {
-        None => Ok(()),
-        Some(_) => {
-            Err(CliError::new(Code::Failed, format!("{name} {version} is already published"))
-                .hint("choose a new version"))
-        }
+    match context.releases(&context.judgement(store, None)?, &own, None)?.is_taken(name, version) {
+        false => Ok(()),
+        true => Err(CliError::new(Code::Failed, format!("{name} {version} is already published"))
+            .hint("choose a new version")),
     }
 }
 
-fn list_files(context: &Context, store: &Store, source: &Tree) -> Result<ExitCode, CliError> {
+fn files(store: &Store, source: &Tree) -> Result<BTreeSet<String>, CliError> {
     let archive = store.open_nar(&source.archive.nar)?;
     let mut entries = archive.index().walk(archive.bytes());
     entries.retain(|(_, id)| !matches!(archive.index().node_of(*id), Node::Directory(_)));
-    let paths: BTreeSet<_> =
-        entries.iter().map(|(path, _)| String::from_utf8_lossy(path)).collect();
+    Ok(entries.iter().map(|(path, _)| String::from_utf8_lossy(path).into()).collect())
+}
+
+fn print_files(context: &Context, paths: &BTreeSet<String>) -> Result<ExitCode, CliError> {
     match context.json {
         true => output::json("files", &paths)?,
         false => paths.iter().try_for_each(|path| output::say(&escape_line(path)))?,

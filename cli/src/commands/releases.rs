@@ -138,6 +138,14 @@ impl Release {
             _ => error,
         })?;
         let judged = found.judge(context, &store, &found.evaluate(context, Mode::Build)?, None)?;
+        // The publisher could have named a private archive of this machine as the output.
+        if !judged.resolution.is_complete() {
+            let error =
+                CliError::new(Code::Pending, format!("`{}` is not accepted", found.label()));
+            return Err(
+                error.hint(format!("run `assize verify {}` to see the votes", found.label()))
+            );
+        }
         // A reader's roster may contain an earlier key of any voter.
         let trust = context.judgement(&store, None)?;
         let voters = judged.reproducers.keys().chain([&found.publisher]);
@@ -211,7 +219,7 @@ impl Verify {
 fn print_verification(context: &Context, found: &Found, judged: &Judged) -> Result<(), CliError> {
     let statement = found.published.signed.statement();
     let accepted = judged.resolution.is_complete();
-    let sums = found.file.as_ref().map(|file| &file.sums);
+    let sums = found.file.as_ref().map(ReleaseFile::sums);
     let keys: BTreeSet<_> =
         found.file.iter().flat_map(|file| &file.evidence).map(Evidence::attester).collect();
     if context.json {

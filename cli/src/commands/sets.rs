@@ -79,7 +79,10 @@ impl Update {
         let mut changes = Vec::new();
         for (name, old) in pins.iter().filter(|(name, _)| self.selects(name.as_str())) {
             let new = context.pin_newest(name, &old.origin)?;
-            if new != *old {
+            if new.is_older_than(old) {
+                let add = format!("assize add {name} {}", old.origin);
+                context.tell(&format!("kept `{name}`, because only an older version is known here; `{add}` uses that one"));
+            } else if new != *old {
                 changes.push(Change::of_set(name, Some(old), &new));
                 changed.insert(name.clone(), new);
             }
@@ -138,7 +141,7 @@ impl Update {
             let is_selected = self.selects(fetch.name()) && !(is_url && self.names.is_empty());
             if is_selected && !fetch.is_editable {
                 context.tell(&format!(
-                    "skipped {}: it is not a single string literal beside its hash",
+                    "skipped {}: its version and its hash are not unique string literals",
                     fetch.location
                 ));
             }

@@ -71,14 +71,9 @@ impl Firewall {
     /// Extends the rules for `name` to one of its addresses.
     pub(crate) fn resolved(&self, name: &str, address: IpAddr) {
         let address = address.to_canonical();
-        // The owner of a domain must not be able to direct a program to this machine, or to the
-        // metadata service of a cloud.
-        let is_local = match address {
-            IpAddr::V4(v4) => v4.is_loopback() || v4.is_unspecified() || v4.is_link_local(),
-            IpAddr::V6(v6) => v6.is_loopback() || v6.is_unspecified() || v6.is_unicast_link_local(),
-        };
+        // The owner of a domain must not be able to direct a program into the local network.
         if let Some(host) = Hosts::one(name)
-            && (!is_local || name.eq_ignore_ascii_case("localhost"))
+            && (!self.host.is_private(address) || name.eq_ignore_ascii_case("localhost"))
         {
             remember(&mut self.seen().names, (host, address));
         }

@@ -12,11 +12,17 @@
 
 mod client;
 mod firewall;
+mod links;
 mod names;
 mod rule;
 mod server;
 
-use std::{collections::HashMap, future, net::TcpListener, sync::Arc};
+use std::{
+    collections::HashMap,
+    future,
+    net::{IpAddr, TcpListener},
+    sync::Arc,
+};
 
 use wasmtime::{
     Engine, ResourceLimiter, Result, Store,
@@ -31,6 +37,9 @@ pub use rule::{Destination, Rule};
 
 use firewall::Firewall;
 
+/// Maximum number of handles per instance. Each can hold buffers that the memory limit does not cover.
+const RESOURCES_MAX: usize = 8192;
+
 /// Everything that a component gets from the program that runs it.
 pub trait Host: Send + Sync {
     /// Returns the arguments, variables and directories for a new instance.
@@ -41,6 +50,8 @@ pub trait Host: Send + Sync {
     fn stack_bytes(&self) -> usize;
     /// Returns the granted network access.
     fn rules(&self) -> &[Rule];
+    /// Returns `true` for an address on this machine or in a private network.
+    fn is_private(&self, address: IpAddr) -> bool;
     /// Reports an operation that was refused, with the rule that would allow it.
     fn refused(&self, missing: Rule);
     /// Reports an HTTP request that the component failed to handle.
@@ -58,12 +69,16 @@ pub fn is_http_handler(component: &Component) -> bool {
 pub struct Program(wasmtime::component::InstancePre<Guest>);
 
 impl Program {
-    /// Fails if the component imports anything other than WASI 0.2.
-    pub fn link(component: &Component) -> Result<Self> {
+    /// Fails if the component imports anything other than WASI 0.2. `allows_links` lets it create
+    /// symlinks and hard links.
+    pub fn link(component: &Component, allows_links: bool) -> Result<Self> {
         let mut linker = Linker::new(component.engine());
         wasmtime_wasi::p2::add_to_linker_sync(&mut linker)?;
         wasmtime_wasi_http::p2::add_only_http_to_linker_sync(&mut linker)?;
         names::restrict(&mut linker)?;
+        if !allows_links {
+            links::forbid(&mut linker)?;
+        }
         linker.instantiate_pre(component).map(Self)
     }
 
@@ -98,7 +113,8 @@ fn new_store(engine: &Engine, host: Arc<dyn Host>) -> Result<Store<Guest>> {
     wasi.allow_tcp(true).allow_udp(true).allow_ip_name_lookup(true).socket_addr_check(
         move |address, usage| Box::pin(future::ready(checking.allows_socket(address, usage))),
     );
-    let (wasi, http, table) = (wasi.build(), WasiHttpCtx::new(), ResourceTable::new());
+    let (wasi, http, mut table) = (wasi.build(), WasiHttpCtx::new(), ResourceTable::new());
+    table.set_max_capacity(RESOURCES_MAX);
     let guest = Guest { wasi, http, table, limiter, firewall, lookups: HashMap::new() };
     let mut store = Store::new(engine, guest);
     store.limiter(|guest| &mut *guest.limiter);

@@ -84,6 +84,8 @@ fn new_engine(tier: Tier) -> Result<Engine, String> {
         // Large programs rarely use these, so they are not worth a second implementation.
         let rare = WasmFeatures::SIMD | WasmFeatures::MEMORY64 | WasmFeatures::MULTI_MEMORY;
         config.strategy(Strategy::Winch).wasm_features(unsupported | rare, false);
+        // Only debuggers and profilers need these tables.
+        config.native_unwind_info(false).debug_symbols(false);
     }
     Engine::new(&config).map_err(|e| format!("{e:#}"))
 }

@@ -222,6 +222,7 @@ impl Modules {
     /// Evicts the least recently used modules until the rest take up at most `max` bytes.
     pub fn remove_oldest(&self, max: u64) -> io::Result<()> {
         let mut modules = Vec::new();
+        fs::create_dir_all(&self.directory)?;
         for entry in fs::read_dir(&self.directory)? {
             let path = entry?.path();
             if path.extension().is_some_and(|extension| extension == "cwasm")

@@ -8,13 +8,19 @@ use std::{
     io::{self, Read as _, Seek as _, Write as _},
     os::unix::process::{CommandExt as _, parent_id},
     path::Path,
-    process::Stdio,
+    process::{Command, Stdio},
     thread,
     time::{Duration, Instant},
 };
 
-use super::{engine::MODULE_BYTES_MAX, modules::Modules};
-use crate::{cache::Cache, process};
+use super::{
+    engine::{MODULE_BYTES_MAX, Tier},
+    modules::Modules,
+};
+use crate::{
+    cache::{self, Cache},
+    process,
+};
 
 /// Maximum time for which the command has the processors to itself. Only a command that runs longer
 /// gains more from better code than the optimizer costs it.
@@ -22,6 +28,13 @@ const HEAD_START: Duration = Duration::from_secs(30);
 
 /// Maximum time for optimizing one module.
 const TIME_MAX: Duration = Duration::from_mins(30);
+
+/// The extension of the file that records a failure, and the time until the next attempt.
+const FAILURE: &str = "failed";
+const RETRY_INTERVAL: Duration = Duration::from_hours(7 * 24);
+
+/// The path of this program. It stays valid if Assize is upgraded in the meantime.
+const EXECUTABLE: &str = "/proc/self/exe";
 
 /// The nice value of an optimizer whose command has exited.
 const NICENESS: i32 = 10;
@@ -36,6 +49,10 @@ pub(super) fn start(
     memory: u64,
     code: u64,
 ) -> io::Result<()> {
+    let failure = baseline.with_extension(FAILURE);
+    if failure.exists() && !cache::is_unused_for(&failure, RETRY_INTERVAL) {
+        return Ok(());
+    }
     let claim = File::open(baseline)?;
     claim.try_lock()?;
     let mut module = tempfile::tempfile_in(cache.modules())?;
@@ -58,6 +75,12 @@ pub(super) fn start(
 /// Optimizes the module on stdin for the process `parent`. This function implements
 /// `assize worker optimize`.
 pub fn optimize(cache: &Path, memory: u64, code: u64, parent: u32) -> io::Result<()> {
+    // Inherited locks and pipes must not outlive the command. Without unsafe code, only `exec` can
+    // close them.
+    if close_fds::iter_open_fds(3).next().is_some() {
+        close_fds::set_fds_cloexec(3, &[]);
+        return Err(Command::new(EXECUTABLE).args(std::env::args_os().skip(1)).exec());
+    }
     let begun = Instant::now();
     while parent_id() == parent && begun.elapsed() < HEAD_START {
         thread::sleep(Duration::from_millis(200));
@@ -65,8 +88,7 @@ pub fn optimize(cache: &Path, memory: u64, code: u64, parent: u32) -> io::Result
     if parent_id() != parent {
         rustix::process::nice(NICENESS)?;
     }
-    // This path stays valid if Assize is upgraded in the meantime.
-    let modules = Modules::new(&Cache::new(cache), Path::new("/proc/self/exe"));
+    let modules = Modules::new(&Cache::new(cache), Path::new(EXECUTABLE));
     // Optimizers take turns, because each can need gigabytes of memory.
     let turn = File::open(modules.key_path())?;
     turn.lock()?;
@@ -76,6 +98,11 @@ pub fn optimize(cache: &Path, memory: u64, code: u64, parent: u32) -> io::Result
     io::stdin().take(MODULE_BYTES_MAX).read_to_end(&mut wasm)?;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let compiled = modules.compiled(&wasm, memory, code, |_| {});
-    let compiled = runtime.block_on(async { tokio::time::timeout(TIME_MAX, compiled).await })?;
-    compiled.map(drop).map_err(io::Error::other)
+    let compiled = runtime.block_on(async { tokio::time::timeout(TIME_MAX, compiled).await });
+    if !matches!(compiled, Ok(Ok(_))) {
+        let baseline =
+            modules.path(&Modules::hash(&wasm), Tier::Baseline).map_err(io::Error::other)?;
+        std::fs::write(baseline.with_extension(FAILURE), format!("{compiled:?}\n"))?;
+    }
+    Ok(())
 }

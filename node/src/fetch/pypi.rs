@@ -75,10 +75,7 @@ pub(super) fn newest(
         let wanted_end = old.and_then(end).or(Some(".tar.gz".into()));
         let alike = files.iter().filter(|file| !file.is_yanked && end(file) == wanted_end);
         let versions = alike.filter_map(|file| Some((split_name(&file.name)?.1, &file.name)));
-        let found = versions.max_by_key(|(text, _)| {
-            let version = Version::new(text);
-            (version.is_final, version)
-        });
+        let found = versions.max_by_key(|(text, _)| Version::new(text).preference());
         let none = || FetchError::NoFile { location: wanted.location.to_owned(), found: vec![] };
         found.map(|(version, file)| (version.to_owned(), file.clone())).ok_or_else(none)
     };

@@ -49,15 +49,13 @@ pub enum ReleaseFileError {
     Mismatch(&'static str),
 }
 
-/// A release file whose signatures and hashes are correct. Anyone may have signed it.
+/// A release file whose signatures are correct. Anyone may have signed it.
 pub struct ReleaseFile {
     pub published: Published,
     pub evidence: Vec<Evidence>,
-    pub source: Tree,
-    /// The SHA-256 of each file in the output, in the format of `sha256sum`.
-    pub sums: String,
     output: Output,
-    unpacked: TempDir,
+    archive: Archive,
+    scratch: TempDir,
 }
 
 impl ReleaseFile {
@@ -78,11 +76,11 @@ impl ReleaseFile {
         store::pack(scratch.path(), &[], to).map(drop).map_err(io::Error::other)
     }
 
-    /// Reads and checks a release file.
+    /// Reads a release file, and checks its signatures.
     pub fn read(cache: &Cache, from: fs::File) -> Result<Self, ReleaseFileError> {
-        let unpacked = tree::scratch(cache)?;
+        let scratch = tree::scratch(cache)?;
         // Work on a copy, which nobody can change between the checks.
-        let (copy, top) = (unpacked.path().join("file"), unpacked.path().join("top"));
+        let copy = scratch.path().join("file");
         io::copy(&mut from.take(FILE_BYTES_MAX), &mut fs::File::create(&copy)?)?;
         let archive = Archive::open(&copy).map_err(|_| ReleaseFileError::Format)?;
         let items = program::read(&archive, EVIDENCE).filter(|it| it.len() <= EVIDENCE_BYTES_MAX);
@@ -91,26 +89,36 @@ impl ReleaseFile {
         let evidence =
             items.map(|item| item.and_then(&mut verify)).collect::<Result<Vec<_>, _>>()?;
         let (published, output) = first_release(&evidence).ok_or(ReleaseFileError::Format)?;
-        tree::unpack(&archive, &top)?;
+        Ok(Self { published, evidence, output, archive, scratch })
+    }
+
+    /// Checks the files against the release, and returns the source tree. This can be expensive,
+    /// so check the publisher first.
+    pub fn unpack(&self, cache: &Cache) -> Result<Tree, ReleaseFileError> {
+        let top = self.scratch.path().join("top");
+        tree::unpack(&self.archive, &top)?;
         if fs::read_dir(&top)?.count() != [SUMS, EVIDENCE, OUTPUT, SOURCE].len() {
             return Err(ReleaseFileError::Format);
         }
-        for (name, signed) in [(OUTPUT, output), (SOURCE, published.release.source)] {
+        for (name, signed) in [(OUTPUT, self.output), (SOURCE, self.published.release.source)] {
             if top.join(name).is_symlink() || tree::measure(&top.join(name))? != signed {
                 return Err(ReleaseFileError::Mismatch(name));
             }
         }
-        let sums = sums(&archive, "");
-        if program::read(&archive, SUMS) != Some(sums.as_bytes()) {
+        if program::read(&self.archive, SUMS) != Some(self.sums().as_bytes()) {
             return Err(ReleaseFileError::Mismatch(SUMS));
         }
-        let source = Tree::create(cache, |to| fs::rename(top.join(SOURCE), to))?;
-        Ok(Self { published, evidence, source, sums, output, unpacked })
+        Ok(Tree::create(cache, |to| fs::rename(top.join(SOURCE), to))?)
     }
 
-    /// Adds the output to a store.
+    /// Returns the SHA-256 of each file in the output, in the format of `sha256sum`.
+    pub fn sums(&self) -> String {
+        sums(&self.archive, "")
+    }
+
+    /// Adds the output to a store, after [`ReleaseFile::unpack`].
     pub fn add_output(&self, store: &Store) -> Result<(), source::SourceError> {
-        source::add(store, &self.unpacked.path().join("top").join(OUTPUT), &[], self.output.nar)
+        source::add(store, &self.scratch.path().join("top").join(OUTPUT), &[], self.output.nar)
     }
 }
 

@@ -25,7 +25,7 @@ pub struct OwnFetch {
     pub location: Location,
     /// The files that contain the hash.
     pub files: Vec<PathBuf>,
-    /// `false` if the version is computed, or if other locations would have to change with it.
+    /// `false` if the version is computed, or if another location has the same hash.
     pub is_editable: bool,
 }
 
@@ -59,6 +59,9 @@ pub fn find(request: &Request, evaluation: &Evaluation) -> Vec<OwnFetch> {
             );
         }
     }
+    let mut hashes = BTreeMap::<_, usize>::new();
+    found.keys().for_each(|(_, hash)| *hashes.entry(hash.clone()).or_default() += 1);
+    found.iter_mut().for_each(|((_, hash), fetch)| fetch.is_editable &= hashes[hash] == 1);
     found.into_values().collect()
 }
 
