@@ -34,7 +34,7 @@ fn large_program_is_optimized_after_command_has_exited() {
     sandbox.build("p");
     let turn = std::fs::File::open(sandbox.home().join("modules/key")).unwrap();
     turn.lock().unwrap();
-    sandbox.script("assize install p; p; assize run p");
+    sandbox.script("assize install -f . p; p; assize run p");
     assert_eq!(compiled(&sandbox), (1, 1));
     drop(turn);
     let end = Instant::now() + STEP_TIMEOUT;

@@ -119,6 +119,9 @@ fn http_server_survives_traps() {
     let page = "0123456789".repeat(100_000);
     handler.write("site/a", &page).fails(&["run", "p"], 2, &["--net 127.0.0.1:8080"]);
     let server = Server::start(&handler, "--net 127.0.0.1:0 --dir site=/:ro");
+    handler.write("site/b", "a".repeat(1 << 20) + "trap");
+    let cut_off = run(&tool, &format!("--net connect:* -- http localhost:{} /b", server.1));
+    assert!(cut_off.code == 1 && cut_off.out.starts_with("200 a"), "{}", cut_off.err);
     for host in ["localhost", "127.0.0.1"] {
         let to = format!("{host}:{}", server.1);
         assert_refused(&tool, &format!("-- http {to} /a"), &format!("connect:{to}"));

@@ -296,19 +296,26 @@ fn publishing_manual_has_documented_output() {
 #[cfg(target_arch = "x86_64")]
 fn baseline_code_gives_same_results() {
     let sandbox = sandbox();
-    sandbox
-        .write("src/a.c", "double f(double x) { return x * (0.0 / 0.0) + __builtin_sqrt(2.0); }")
-        .write(
-            "build.jsonnet",
-            "local assize = import 'assize.libsonnet', packages = import '@packages';
-         { object: packages.cc.object({ name: 'a', src: assize.source('src'), file: 'a.c' }),
-           link: packages.lua, python: packages.calendar }",
-        );
-    let built = sandbox.script("assize add packages builtin >&2; assize build");
+    let program =
+        "template<class T> struct S { virtual T f(T x) { return x * (0.0 / 0.0); } }; S<double> s;";
+    sandbox.write("src/a.cpp", program).write(
+        "build.jsonnet",
+        "local assize = import 'assize.libsonnet', packages = import '@packages';
+         { link: packages.lua, python: packages.calendar,
+           cpp: packages.cc.object({ name: 'a', src: assize.source('src'), file: 'a.cpp' }) }",
+    );
+    sandbox.script(
+        "assize add packages builtin; assize build; find $ASSIZE_CACHE/modules -size +8M -delete",
+    );
     // The optimizer waits for this lock, and ends when the cache is gone.
-    let again = "cd $ASSIZE_CACHE/modules; find . -size +8M -delete; flock -o key sh -c '
-        assize build --rebuild -f $OLDPWD; ls *-baseline.cwasm | wc -l; rm -r $PWD'";
-    assert_eq!(sandbox.script(&format!("export OLDPWD; {again}")), built + "2\n");
+    let turn = fs::File::open(sandbox.home().join("modules/key")).expect("the secret");
+    turn.lock().expect("a lock");
+    // Linking needs only the usual part of clang. C++ needs the whole module.
+    for (attribute, files) in [("link", "1\n"), ("cpp", "2\n"), ("python", "3\n")] {
+        sandbox.ok(["build", "--rebuild", attribute]);
+        assert_eq!(sandbox.script("ls $ASSIZE_CACHE/modules/*-baseline.cwasm | wc -l"), files);
+    }
+    drop(sandbox);
 }
 
 #[test]

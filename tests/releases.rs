@@ -91,7 +91,7 @@ fn lying_publisher_is_refused() {
         release.source = Output { nar: protocol::id::NarHash::from_archive(b""), size: u64::MAX };
         release.description = "\u{1b}[2J\nlua".into();
     });
-    bob.sandbox.fails(&["install", "alice/tool"], 1, &["at most"]);
+    bob.sandbox.fails(&["install", "alice/tool"], 1, &["512.0 MiB"]);
     assert!(!bob.sandbox.ok(["search", "alice/"]).trim_end().contains(char::is_control));
     assert_eq!(bob.sandbox.ok(["list"]), "");
 }

@@ -174,7 +174,7 @@ impl Cli {
     }
 }
 
-/// Returns `true` if the command has the option `--offline`, and it is given.
+/// Returns `true` if `--offline` was passed to the command.
 fn is_offline(matches: &clap::ArgMatches) -> bool {
     match matches.subcommand() {
         Some((_, inner)) => is_offline(inner),

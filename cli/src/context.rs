@@ -89,7 +89,7 @@ impl Context {
                     && rustix::fs::access(directory, rustix::fs::Access::WRITE_OK).is_ok()
             };
             let found = named.or_else(usual).into_iter().chain([self.home.clone()]).find(is_usable);
-            // Nothing can be read or written below `/dev/null`. Opening the store reports the cause.
+            // Every access below `/dev/null` fails. Opening the store reports the cause.
             Cache::new(&found.and_then(|it| it.canonicalize().ok()).unwrap_or("/dev/null".into()))
         })
     }

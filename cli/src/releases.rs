@@ -172,7 +172,7 @@ impl Context {
             let [size, max] = [archive.size, tree::BYTES_MAX].map(output::bytes);
             return Err(CliError::new(
                 Code::Failed,
-                format!("the sources have {size}; at most {max} are allowed"),
+                format!("the size of the sources is {size}; the limit is {max}"),
             ));
         }
         let store = self.store()?;
@@ -244,7 +244,7 @@ impl Found {
     }
 
     /// Applies the policy to the result of [`Found::evaluate`]. Fails if the sources are known to
-    /// give another output than the released one.
+    /// give an output other than the released one.
     pub(crate) fn judge(
         &self,
         context: &Context,

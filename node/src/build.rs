@@ -14,6 +14,7 @@
 
 mod aot;
 mod content;
+mod coverage;
 mod engine;
 mod errno;
 mod estimate;
@@ -78,6 +79,7 @@ pub(crate) const fn stack_bytes() -> usize {
 use crate::{cache::Cache, process};
 use job::{Answer, Done, Frame, Job};
 use limits::TimeLeft;
+use modules::Extent;
 use recorder::Tracing;
 
 /// Maximum number of log lines included in a build error.
@@ -246,7 +248,13 @@ impl Builder {
         progress: &(dyn Fn(Progress<'_>) + Send + Sync),
     ) -> Result<Built, BuildError> {
         let begun = Instant::now();
-        let (scratch, result) = self.execute(build, options, None, progress).await?;
+        let mut extent = Extent::Partial;
+        let (mut scratch, mut result) =
+            self.execute(build, options, None, &mut extent, progress).await?;
+        if matches!(&result, Err(BuildError::Failed { failure, .. }) if extent.may_cause(failure)) {
+            (scratch, result) =
+                self.execute(build, options, None, &mut Extent::Whole, progress).await?;
+        }
         let done = result?;
         let outputs = self.store_outputs(build, scratch.path()).await?;
         let transcript = TranscriptHash::from_bytes(done.transcript);
@@ -266,8 +274,9 @@ impl Builder {
         progress: &(dyn Fn(Progress<'_>) + Send + Sync),
     ) -> Result<(Trace, Option<Call>), BuildError> {
         let options = Options { limits, keep_failed: None };
-        let (scratch, result) =
-            self.execute(build, &options, Some(Tracing { call }), progress).await?;
+        let (scratch, result) = self
+            .execute(build, &options, Some(Tracing { call }), &mut Extent::Whole, progress)
+            .await?;
         match result {
             Ok(_) => {}
             Err(BuildError::Failed { failure, .. }) if failure.reproducible_failure().is_some() => {
@@ -291,12 +300,14 @@ impl Builder {
         Ok((trace, call))
     }
 
-    /// Executes an action. Returns the scratch directory and the worker's result.
+    /// Executes an action. Returns the scratch directory and the worker's result. `extent` is
+    /// the allowed kind of code, and is set to the kind that was used.
     async fn execute(
         &self,
         build: &BuildAction,
         options: &Options,
         tracing: Option<Tracing>,
+        extent: &mut Extent,
         progress: &(dyn Fn(Progress<'_>) + Send + Sync),
     ) -> Result<(tempfile::TempDir, Result<Done, BuildError>), BuildError> {
         let action = Action::Build(build.clone());
@@ -312,7 +323,7 @@ impl Builder {
         let job = Job {
             action: action.to_bytes(),
             inputs,
-            modules: self.compile(build, options.limits, &mut time_left, progress).await?,
+            modules: self.compile(build, options.limits, &mut time_left, extent, progress).await?,
             limits: options.limits,
             scratch: scratch.path().to_owned(),
             keep_failed: options.keep_failed.is_some(),
@@ -330,8 +341,10 @@ impl Builder {
             Ok(Ok(Answer::Failed(failure))) => {
                 let kept = match &options.keep_failed {
                     // If the files cannot be kept, the failure itself is still reported.
-                    Some(to) => keep(scratch.path(), &unused(to)).ok(),
-                    None => None,
+                    Some(to) if !extent.may_cause(&failure) => {
+                        keep(scratch.path(), &unused(to)).ok()
+                    }
+                    _ => None,
                 };
                 Err(BuildError::Failed { failure, tail, kept })
             }
@@ -348,9 +361,11 @@ impl Builder {
         build: &BuildAction,
         limits: Limits,
         time_left: &mut TimeLeft,
+        extent: &mut Extent,
         progress: &(dyn Fn(Progress<'_>) + Send + Sync),
     ) -> Result<BTreeMap<String, PathBuf>, BuildError> {
         let mut compiled = BTreeMap::new();
+        let allowed = std::mem::replace(extent, Extent::Whole);
         let mut code_left = limits.code();
         for (n, step) in build.recipe.steps.iter().enumerate() {
             let module = step.run.as_str();
@@ -380,7 +395,7 @@ impl Builder {
                 |percent| progress(Progress::Compiling { module, bytes: wasm.len(), percent });
             let begun = Instant::now();
             let memory = limits.process_memory();
-            let code = self.modules.compiled(wasm, memory, code_left, compiling);
+            let code = self.modules.best(wasm, allowed, memory, code_left, compiling);
             let code = tokio::time::timeout(time_left.to_compile(wasm.len()), code).await;
             let code = code.map_err(|_| BuildError::TimedOut {
                 seconds: limits.seconds,
@@ -388,7 +403,10 @@ impl Builder {
                 tail: String::new(),
             })?;
             time_left.compiled(wasm.len(), begun.elapsed());
-            let code = code.map_err(unusable)?;
+            let (code, found) = code.map_err(unusable)?;
+            if found == Extent::Partial {
+                *extent = found;
+            }
             let metadata = fs::metadata(&code).map_err(io("read the size of a compiled module"))?;
             code_left = code_left.saturating_sub(metadata.len());
             compiled.insert(module.to_owned(), code);

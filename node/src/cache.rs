@@ -20,7 +20,7 @@ use store::Area;
 /// Default time after which an unused entry is removed. Compiling a module again can take minutes.
 const UNUSED_AGE: Duration = Duration::from_hours(30 * 24);
 
-/// Time for which an entry is always kept. A command in another store may be using it.
+/// Minimum time for which an unused entry is kept. A command in another store may still need it.
 pub(crate) const IN_USE_AGE: Duration = Duration::from_hours(1);
 
 /// A cache directory.

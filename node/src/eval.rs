@@ -63,7 +63,7 @@ pub struct Request {
     /// imported or used as sources.
     pub root: PathBuf,
     /// The canonical directory of each package set. The key is `@a` for the project's set `a`, and
-    /// `@a@b` for the set that `a` calls `b`. It is the first component of the set's paths.
+    /// `@a@b` for the set that `a` calls `b`. Each path in a set begins with its key.
     pub sets: BTreeMap<String, PathBuf>,
     /// The file to evaluate, relative to the root.
     pub file: PathBuf,

@@ -139,8 +139,9 @@ pub fn request(source: &Tree, attribute: &str, mode: Mode) -> io::Result<Request
 /// so a publisher must not be able to choose them freely. Names are not part of actions.
 pub fn qualify(evaluation: &mut Evaluation, publisher: &Name) -> Result<(), DerivationError> {
     let rename = |(id, derivation): (&DerivationId, &Derivation)| {
-        let name = Name::new(format!("{publisher}+{}", derivation.name()))
-            .unwrap_or_else(|_| Name::unknown());
+        let mut name = format!("{publisher}+{}", derivation.name());
+        name.truncate(protocol::limits::NAME_BYTES_MAX);
+        let name = Name::new(name).unwrap_or_else(|_| publisher.clone());
         let renamed = match derivation.kind().clone() {
             Kind::Build(build) => Derivation::build(Build { name, ..build }),
             Kind::Fetch(fetch) => Derivation::fetch(Fetch { name, ..fetch }),

@@ -103,10 +103,10 @@ impl fmt::Display for Origin {
 pub struct Pin {
     #[serde(with = "crate::text")]
     pub origin: Origin,
-    /// The version or the commit, for display.
+    /// The version or the commit.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub version: Option<String>,
-    /// The locations of an archive with these files. Without any, peers are asked.
+    /// The locations of an archive with these files. If empty, the files come from peers.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub locations: Vec<String>,
     pub nar: NarHash,

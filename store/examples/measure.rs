@@ -1,5 +1,5 @@
-//! Measures the speed of the store on this machine: `cargo run -r -p store --example measure -- HOME
-//! [TREE]`.
+//! Measures the speed of the store on this machine:
+//! `cargo run -r -p store --example measure -- HOME [TREE]`.
 //!
 //! HOME is created and filled if it does not exist. If TREE is given, only the time to pack and
 //! hash TREE is measured.

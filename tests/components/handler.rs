@@ -1,4 +1,5 @@
-//! An HTTP handler that responds with the file that the path names, and traps if there is none.
+//! An HTTP handler that responds with the file that the path names. It traps if there is none,
+//! and at a chunk that says so.
 
 use wasip2::http::types::{
     Fields, IncomingRequest, OutgoingBody, OutgoingResponse, ResponseOutparam,
@@ -14,9 +15,12 @@ impl wasip2::exports::http::incoming_handler::Guest for Handler {
         let response = OutgoingResponse::new(Fields::new());
         let body = response.body().unwrap();
         ResponseOutparam::set(out, Ok(response));
+        let stream = body.write().unwrap();
         for chunk in content.chunks(4096) {
-            body.write().unwrap().blocking_write_and_flush(chunk).unwrap();
+            assert_ne!(chunk, b"trap");
+            stream.blocking_write_and_flush(chunk).unwrap();
         }
+        drop(stream);
         OutgoingBody::finish(body, None).unwrap();
     }
 }

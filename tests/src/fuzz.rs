@@ -448,11 +448,13 @@ pub fn fact(data: &[u8]) -> bool {
 
 /// The valid statements in the test vectors. Nobody can create other valid statements without the
 /// secret keys.
-pub const VALID_STATEMENTS: [&[u8]; 9] = [
+pub const VALID_STATEMENTS: [&[u8]; 11] = [
     include_bytes!("../vectors/statement/ok_built.stm"),
     include_bytes!("../vectors/statement/ok_built_without_proof.stm"),
     include_bytes!("../vectors/statement/ok_exit_256.stm"),
     include_bytes!("../vectors/statement/ok_failed.stm"),
+    include_bytes!("../vectors/statement/ok_release_of_set.stm"),
+    include_bytes!("../vectors/statement/ok_release_with_longest_texts.stm"),
     include_bytes!("../vectors/statement/ok_retract.stm"),
     include_bytes!("../vectors/statement/ok_signature_of_mixed_key.stm"),
     include_bytes!("../vectors/statement/ok_step_4097.stm"),

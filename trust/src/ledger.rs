@@ -418,7 +418,7 @@ impl Voters {
         self.keys.iter().map(|(key, owner)| (key, &owner.name))
     }
 
-    /// Returns the keys of a voter, oldest first. Returns none if the voter cannot vote.
+    /// Returns the keys of a voter, oldest first. The list is empty if the voter cannot vote.
     pub fn keys_of(&self, name: &Name) -> Vec<AttesterKey> {
         let is_eligible = !self.ineligible.contains_key(name);
         let mut keys: Vec<_> =

@@ -78,7 +78,7 @@ impl<'t> Version<'t> {
         (self.is_final, self)
     }
 
-    /// Parses a version. Every text is accepted.
+    /// Parses a version. Any string is accepted.
     pub fn new(text: &'t str) -> Self {
         let text = text.split('+').next().unwrap_or(text).trim_start_matches('v');
         let end = text.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(text.len());

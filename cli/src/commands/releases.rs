@@ -111,7 +111,7 @@ fn print_matches(context: &Context, found: &[Match]) -> std::io::Result<()> {
 #[derive(clap::Args, Debug)]
 #[command(after_help = examples!("assize release lua -o lua.assize"))]
 pub(crate) struct Release {
-    /// One of your releases, or that of another publisher
+    /// Release to write; PUBLISHER defaults to `self`
     #[arg(value_name = "[PUBLISHER/]NAME[@VERSION]", value_parser = own_by_default)]
     release: Reference,
 

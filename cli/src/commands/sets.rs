@@ -60,7 +60,7 @@ impl Add {
 #[derive(clap::Args, Debug)]
 #[command(after_help = examples!("assize update --dry-run", "assize update packages"))]
 pub(crate) struct Update {
-    /// Package sets, registry packages, or names of fetches [default: all sets and registry packages]
+    /// Package sets, registry packages or fetches [default: all sets and registry packages]
     #[arg(value_name = "NAME")]
     names: Vec<String>,
 
@@ -82,6 +82,14 @@ impl Update {
             if new.is_older_than(old) {
                 let add = format!("assize add {name} {}", old.origin);
                 context.tell(&format!("kept `{name}`, because only an older version is known here; `{add}` uses that one"));
+            } else if new.nar != old.nar
+                && new.version.is_some()
+                && new.version == old.version
+                && old.origin != Origin::Builtin
+            {
+                let what = format!("the files of `{name}` have changed, but its version has not");
+                let hint = format!("if you expect this, run `assize add {name} {}`", old.origin);
+                return Err(CliError::new(Code::HashMismatch, what).hint(hint));
             } else if new != *old {
                 changes.push(Change::of_set(name, Some(old), &new));
                 changed.insert(name.clone(), new);

@@ -37,16 +37,16 @@ pub(crate) enum StoreCommand {
         #[arg(long)]
         repair: bool,
     },
-    /// Remove archives that are not pinned or installed, and old logs and compiled code
+    /// Remove archives that are not pinned or installed, and old logs and cache entries
     ///
-    /// Compiled code is kept until it has been unused for 30 days. Waits until no other command is
+    /// A cache entry is kept until it has been unused for 30 days. Waits until no other command is
     /// using the store.
     #[command(after_help = examples!("assize store gc --dry-run", "assize store gc --older-than 30"))]
     Gc {
         /// Only show what would be removed
         #[arg(long)]
         dry_run: bool,
-        /// Keep archives that were added, and compiled code that was used, in the last DAYS days
+        /// Keep archives that were added, and cache entries that were used, in the last DAYS days
         #[arg(long, value_name = "DAYS")]
         older_than: Option<u32>,
     },

@@ -19,7 +19,7 @@ pub(crate) enum Worker {
         #[arg(long)]
         baseline: bool,
     },
-    /// Add optimized code for a module read from stdin to the cache
+    /// Optimize a module read from stdin, and cache the code
     Optimize { cache: PathBuf, memory: u64, code: u64, parent: u32 },
 }
 

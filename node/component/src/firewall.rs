@@ -45,7 +45,7 @@ impl Firewall {
         self.seen.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Returns `true` if a rule allows connections to a host. `None` stands for any one port.
+    /// Returns `true` if a rule allows connecting to a host. A `port` of `None` matches any port.
     fn grants(&self, host: &Hosts, port: Option<u16>) -> bool {
         self.host.rules().iter().any(|rule| {
             matches!(rule, Rule::Connect(to) if [&Hosts::All, host].contains(&&to.host)
@@ -58,8 +58,8 @@ impl Firewall {
         false
     }
 
-    /// Returns `true` if a name may be looked up. A query for any other name could carry data to
-    /// the server of its domain.
+    /// Returns `true` if a name may be looked up. Lookups are restricted because a query can carry
+    /// data to the name server of its domain.
     pub(crate) fn allows_lookup(&self, name: &str, port: Option<u16>) -> bool {
         Hosts::one(name).is_some_and(|host| {
             matches!(host, Hosts::Address(_))

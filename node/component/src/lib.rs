@@ -7,7 +7,7 @@
 //!                  ─▶ server.rs                        incoming HTTP
 //! ```
 //!
-//! This is a separate crate because the bindings of WASI 0.2 take long to optimize.
+//! This is a separate crate because the bindings of WASI 0.2 are slow to optimize.
 #![forbid(unsafe_code)]
 
 mod client;
@@ -37,7 +37,7 @@ pub use rule::{Destination, Rule};
 
 use firewall::Firewall;
 
-/// Maximum number of handles per instance. Each can hold buffers that the memory limit does not cover.
+/// Maximum number of handles per instance. Each can hold buffers outside the memory limit.
 const RESOURCES_MAX: usize = 8192;
 
 /// Everything that a component gets from the program that runs it.
@@ -69,8 +69,8 @@ pub fn is_http_handler(component: &Component) -> bool {
 pub struct Program(wasmtime::component::InstancePre<Guest>);
 
 impl Program {
-    /// Fails if the component imports anything other than WASI 0.2. `allows_links` lets it create
-    /// symlinks and hard links.
+    /// Resolves the imports of a component. Fails if it imports anything other than WASI 0.2.
+    /// `allows_links` lets the component create symlinks and hard links.
     pub fn link(component: &Component, allows_links: bool) -> Result<Self> {
         let mut linker = Linker::new(component.engine());
         wasmtime_wasi::p2::add_to_linker_sync(&mut linker)?;

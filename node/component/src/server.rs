@@ -2,6 +2,7 @@
 
 use std::{convert::Infallible, future, net, sync::Arc, time::Duration};
 
+use http_body_util::BodyExt as _;
 use hyper::{
     Request, Response, StatusCode, body::Incoming, server::conn::http1, service::service_fn,
 };
@@ -12,7 +13,7 @@ use tokio::{
 };
 use wasmtime::Result;
 use wasmtime_wasi_http::{
-    WasiHttpView as _,
+    Error, WasiHttpView as _,
     p2::{
         bindings::{http::types::Scheme, sync::ProxyPre},
         body::HyperOutgoingBody,
@@ -85,6 +86,7 @@ impl Server {
         let place = self.instances.clone().acquire_owned().await;
         let (sender, response) = oneshot::channel();
         let request = request.map(|body| TimedBody::new(body, READ_TIMEOUT));
+        let (report_failure, mut failure) = oneshot::channel();
         tokio::task::spawn_blocking(move || {
             let handled =
                 new_store(self.handler.engine(), self.host.clone()).and_then(|mut store| {
@@ -92,15 +94,21 @@ impl Server {
                         store.data_mut().http().new_incoming_request(Scheme::Http, request)?;
                     let response = store.data_mut().http().new_response_outparam(sender)?;
                     let instance = self.handler.instantiate(&mut store)?;
-                    instance.wasi_http_incoming_handler().call_handle(&mut store, request, response)
+                    let ended = instance
+                        .wasi_http_incoming_handler()
+                        .call_handle(&mut store, request, response);
+                    // Dropping the store ends the body, which the client must not take as complete.
+                    ended.inspect_err(|_| _ = report_failure.send(Error::ConnectionTerminated))
                 });
             drop(place);
             handled.unwrap_or_else(|error| self.host.failed(error));
         });
-        Ok(response.await.ok().and_then(Result::ok).unwrap_or_else(|| {
-            let mut failure = Response::default();
-            *failure.status_mut() = StatusCode::INTERNAL_SERVER_ERROR;
-            failure
-        }))
+        let Ok(Ok(response)) = response.await else {
+            let mut response = Response::default();
+            *response.status_mut() = StatusCode::INTERNAL_SERVER_ERROR;
+            return Ok(response);
+        };
+        let end = async move { failure.try_recv().ok().map(Err) };
+        Ok(response.map(|body| body.with_trailers(end).boxed_unsync()))
     }
 }

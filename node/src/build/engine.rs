@@ -39,7 +39,7 @@ impl Tier {
         engine.as_ref().map_err(String::clone)
     }
 
-    /// Returns the end of the names of the files that contain code from this compiler.
+    /// Returns the file name suffix for code from this compiler.
     pub(super) fn suffix(self) -> Result<String, String> {
         let end = if self == Self::Baseline { BASELINE_SUFFIX } else { ".cwasm" };
         Ok(format!("-{}{end}", fingerprint(self.engine()?)))

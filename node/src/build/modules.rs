@@ -16,6 +16,7 @@
 //! verifies a file's digest before first use, and again whenever the file changes.
 
 use std::{
+    borrow::Cow,
     collections::HashMap,
     fs,
     io::{self, Write as _},
@@ -31,10 +32,11 @@ use tokio::{
 };
 
 use super::{
+    coverage::Coverage,
     engine::{Refused, Tier},
     estimate,
     frames::{self, FrameError},
-    job::Frame,
+    job::{Failure, Frame},
     optimizer,
 };
 use crate::{
@@ -85,14 +87,22 @@ pub struct Modules {
     executable: PathBuf,
     /// The verified version of each module in use. The inner lock is held while a module is being
     /// compiled, so that each is compiled only once.
-    verified: Mutex<HashMap<PathBuf, Arc<tokio::sync::Mutex<Verified>>>>,
+    verified: Mutex<HashMap<blake3::Hash, Arc<tokio::sync::Mutex<Option<Version>>>>>,
 }
 
-/// The files of one module that this process has verified.
-#[derive(Default)]
-struct Verified {
-    baseline: Option<Version>,
-    optimized: Option<Version>,
+/// The part of a module that has been compiled.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Extent {
+    Whole,
+    /// Some functions are replaced by traps (`coverage.rs`).
+    Partial,
+}
+
+impl Extent {
+    /// Returns `true` if a failure may be due to a missing function.
+    pub(super) fn may_cause(self, failure: &Failure) -> bool {
+        self == Self::Partial && matches!(failure, Failure::Trap { .. })
+    }
 }
 
 /// The inode of a file, and the time at which its content or metadata last changed.
@@ -150,49 +160,68 @@ impl Modules {
         wasm: &[u8],
         memory: u64,
         code: u64,
-        mut compiling: impl FnMut(u8),
+        compiling: impl FnMut(u8),
     ) -> Result<PathBuf, ModuleError> {
+        Ok(self.best(wasm, Extent::Whole, memory, code, compiling).await?.0)
+    }
+
+    /// Like [`Modules::compiled`], but may return partial code if `extent` allows it.
+    pub(super) async fn best(
+        &self,
+        wasm: &[u8],
+        extent: Extent,
+        memory: u64,
+        code: u64,
+        mut compiling: impl FnMut(u8),
+    ) -> Result<(PathBuf, Extent), ModuleError> {
         let hash = Self::hash(wasm);
         let path = self.path(&hash, Tier::Optimized)?;
         let verified = {
             let mut verified = self.verified.lock().unwrap_or_else(PoisonError::into_inner);
-            verified.entry(path.clone()).or_default().clone()
+            verified.entry(hash).or_default().clone()
         };
         let mut verified = verified.lock().await;
         if self.first == Tier::Baseline
             && wasm.len() >= BASELINE_BYTES_MIN
             && !path.exists()
-            && let Ok(path) = self.path(&hash, Tier::Baseline)
+            && let Ok(whole) = self.path(&hash, Tier::Baseline)
         {
-            let is_first_use = verified.baseline.is_none();
-            let known = &mut verified.baseline;
+            let coverage =
+                Coverage::of(&hash).filter(|_| extent == Extent::Partial && !whole.exists());
+            let path = coverage.map_or(Ok(whole), |it| self.path(&it.id(&hash), Tier::Baseline))?;
+            let source = || coverage.and_then(|it| it.reduce(wasm)).map_or(wasm.into(), Cow::Owned);
+            let is_first_use = verified.is_none();
             // Only the optimizing compiler decides that a module is refused.
-            if self.refresh(&path, known, wasm, memory, code, &mut compiling).await.is_ok() {
+            if self
+                .refresh(&path, &mut verified, source, memory, code, &mut compiling)
+                .await
+                .is_ok()
+            {
                 if is_first_use {
                     // If this fails, the next command tries again.
                     let _ =
                         optimizer::start(&self.executable, &self.cache, &path, wasm, memory, code);
                 }
-                return Ok(path);
+                return Ok((path, coverage.map_or(Extent::Whole, |_| Extent::Partial)));
             }
         }
-        self.refresh(&path, &mut verified.optimized, wasm, memory, code, compiling).await?;
-        Ok(path)
+        self.refresh(&path, &mut verified, || wasm.into(), memory, code, compiling).await?;
+        Ok((path, Extent::Whole))
     }
 
     /// Makes sure that `path` contains the code of a module. `known` is its last verified version.
-    async fn refresh(
+    async fn refresh<'w>(
         &self,
         path: &Path,
         known: &mut Option<Version>,
-        wasm: &[u8],
+        wasm: impl FnOnce() -> Cow<'w, [u8]>,
         memory: u64,
         code: u64,
         compiling: impl FnMut(u8),
     ) -> Result<(), ModuleError> {
         self.set_used(path);
         if known.is_none() || *known != version(path) {
-            *known = self.obtain(path, wasm, memory, code, compiling).await?;
+            *known = self.obtain(path, &wasm(), memory, code, compiling).await?;
         }
         // The limit also applies to cached code, because a build's outcome must not depend on the
         // cache.

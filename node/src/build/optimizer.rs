@@ -1,36 +1,32 @@
 //! Produces optimized code for a module that is running with baseline code.
 //!
 //! The optimizer is a separate process that outlives its command. Otherwise, a program that always
-//! exits quickly would never be optimized. It parses nothing: a confined worker compiles the module.
+//! exits quickly would never be optimized. Only a confined worker parses the module.
 
 use std::{
     fs::File,
     io::{self, Read as _, Seek as _, Write as _},
     os::unix::process::{CommandExt as _, parent_id},
-    path::Path,
+    path::{Path, PathBuf},
     process::{Command, Stdio},
     thread,
     time::{Duration, Instant},
 };
 
-use super::{
-    engine::{MODULE_BYTES_MAX, Tier},
-    modules::Modules,
-};
+use super::{engine::MODULE_BYTES_MAX, modules::Modules};
 use crate::{
     cache::{self, Cache},
     process,
 };
 
-/// Maximum time for which the command has the processors to itself. Only a command that runs longer
-/// gains more from better code than the optimizer costs it.
+/// Maximum time that the optimizer waits for its command to exit. Competing for the processors
+/// would cost a shorter command more time than optimized code saves.
 const HEAD_START: Duration = Duration::from_secs(30);
 
 /// Maximum time for optimizing one module.
 const TIME_MAX: Duration = Duration::from_mins(30);
 
-/// The extension of the file that records a failure, and the time until the next attempt.
-const FAILURE: &str = "failed";
+/// Time after which a failed optimization is tried again.
 const RETRY_INTERVAL: Duration = Duration::from_hours(7 * 24);
 
 /// The path of this program. It stays valid if Assize is upgraded in the meantime.
@@ -39,8 +35,8 @@ const EXECUTABLE: &str = "/proc/self/exe";
 /// The nice value of an optimizer whose command has exited.
 const NICENESS: i32 = 10;
 
-/// Starts the optimizer for the module whose baseline code is in `baseline`. Fails if it is
-/// already running.
+/// Starts the optimizer for the module whose baseline code is in `baseline`. Fails if that
+/// optimizer is already running.
 pub(super) fn start(
     executable: &Path,
     cache: &Cache,
@@ -49,7 +45,7 @@ pub(super) fn start(
     memory: u64,
     code: u64,
 ) -> io::Result<()> {
-    let failure = baseline.with_extension(FAILURE);
+    let failure = failure_path(cache, wasm);
     if failure.exists() && !cache::is_unused_for(&failure, RETRY_INTERVAL) {
         return Ok(());
     }
@@ -92,7 +88,7 @@ pub fn optimize(cache: &Path, memory: u64, code: u64, parent: u32) -> io::Result
     // Optimizers take turns, because each can need gigabytes of memory.
     let turn = File::open(modules.key_path())?;
     turn.lock()?;
-    // Do not create a cache again that was deleted in the meantime.
+    // Do not recreate a cache that was deleted in the meantime.
     modules.key_path().metadata()?;
     let mut wasm = Vec::new();
     io::stdin().take(MODULE_BYTES_MAX).read_to_end(&mut wasm)?;
@@ -100,9 +96,11 @@ pub fn optimize(cache: &Path, memory: u64, code: u64, parent: u32) -> io::Result
     let compiled = modules.compiled(&wasm, memory, code, |_| {});
     let compiled = runtime.block_on(async { tokio::time::timeout(TIME_MAX, compiled).await });
     if !matches!(compiled, Ok(Ok(_))) {
-        let baseline =
-            modules.path(&Modules::hash(&wasm), Tier::Baseline).map_err(io::Error::other)?;
-        std::fs::write(baseline.with_extension(FAILURE), format!("{compiled:?}\n"))?;
+        std::fs::write(failure_path(modules.cache(), &wasm), format!("{compiled:?}\n"))?;
     }
     Ok(())
+}
+
+fn failure_path(cache: &Cache, wasm: &[u8]) -> PathBuf {
+    cache.modules().join(format!("{}.failed", Modules::hash(wasm)))
 }

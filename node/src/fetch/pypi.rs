@@ -272,7 +272,7 @@ pub(super) fn json_page(bytes: &[u8], base: &Url) -> Result<Vec<Entry>, serde_js
         url: String,
         #[serde(default)]
         hashes: BTreeMap<String, String>,
-        /// A boolean, or the reason.
+        /// A boolean, or the reason why the file was yanked.
         yanked: Option<serde_json::Value>,
     }
     let page: Page = serde_json::from_slice(bytes)?;

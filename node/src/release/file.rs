@@ -49,7 +49,7 @@ pub enum ReleaseFileError {
     Mismatch(&'static str),
 }
 
-/// A release file whose signatures are correct. Anyone may have signed it.
+/// A release file whose signatures are valid. The signers are not necessarily in the roster.
 pub struct ReleaseFile {
     pub published: Published,
     pub evidence: Vec<Evidence>,

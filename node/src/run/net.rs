@@ -1,5 +1,5 @@
-//! Network access for a core module: listening sockets that its user grants, and the connections that
-//! they accept.
+//! Network access for a core module: listening sockets that its user grants, and the connections
+//! that they accept.
 //!
 //! ```text
 //! --net ─▶ Listener ─▶ descriptors.rs   0 1 2 │ listeners │ directories │ opened files, connections

@@ -237,7 +237,7 @@ impl View {
         }
     }
 
-    /// Returns the granted directories that contain nothing which this view has to protect.
+    /// Returns the granted directories that contain no protected files.
     pub(super) fn whole_directories(&self) -> Vec<Grant> {
         let mut grants = Vec::new();
         for (path, base) in &self.granted {

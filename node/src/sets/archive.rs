@@ -22,7 +22,7 @@ pub fn forge_locations(repository: &str, commit: &str) -> Vec<String> {
     ]
 }
 
-/// Unpacks `archive` with the stage-0 tool in the file `unpack`. If the archive contains nothing but
+/// Unpacks `archive` with the stage-0 tool in the file `unpack`. If the archive contains only
 /// one directory, that directory becomes the tree.
 pub async fn unpack(builder: &Builder, unpack: &Path, archive: &Path) -> io::Result<Tree> {
     let input = |name, path| -> io::Result<_> {

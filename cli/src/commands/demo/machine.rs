@@ -75,6 +75,7 @@ impl Machine {
             .stdin(Stdio::null())
             .stdout(Stdio::piped())
             .stderr(Stdio::piped())
+            .env("ASSIZE_CACHE", self.home.with_file_name("cache"))
             .env("NO_COLOR", "1");
         command
     }
