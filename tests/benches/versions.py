@@ -6,6 +6,8 @@ usage: versions.py NEW OLD DIRECTORY [NAME...]
 Each version has stores of its own in DIRECTORY. They are kept, because clang takes minutes to compile.
 """
 
+import contextlib
+import ctypes
 import os
 import shutil
 import statistics
@@ -15,6 +17,7 @@ from pathlib import Path
 
 from compare import ALL, GRAPH, PACKAGES, run, write_lvm_project
 
+PR_SET_CHILD_SUBREAPER = 36
 FILES = Path(PACKAGES, "stage0/seeds/files.wasm")
 LARGE = """
 local assize = import 'assize.libsonnet';
@@ -38,7 +41,19 @@ def clang(assize):
     if not Path("build.jsonnet").exists():
         write_lvm_project(assize)
     run("while pgrep -f '[w]orker optimize'; do sleep 1; done")
-    return lambda: run(f"{assize} build {share(assize)} --rebuild lvm")[0]
+    command = f"{assize} build {share(assize)} --rebuild lvm"
+    # Older versions may exit without waiting for their worker, whose CPU time then goes to this process.
+    ctypes.CDLL(None).prctl(PR_SET_CHILD_SUBREAPER, 1)
+
+    def measure():
+        seconds = run(command)[0]
+        with contextlib.suppress(ChildProcessError):
+            while True:
+                usage = os.wait3(0)[2]
+                seconds += usage.ru_utime + usage.ru_stime
+        return seconds
+
+    return measure
 
 
 def up_to_date(assize):
@@ -93,7 +108,7 @@ def main():
         os.environ["ASSIZE_HOME"] = os.environ["ASSIZE_CACHE"] = str(directory / "home")
         return function(*arguments)
 
-    for prepare, pairs in ((clang, 21), (up_to_date, 101), (statements, 21), (fetch, 11)):
+    for prepare, pairs in ((clang, 41), (up_to_date, 101), (statements, 21), (fetch, 11)):
         name = prepare.__name__
         if name not in (sys.argv[4:] or [name]):
             continue

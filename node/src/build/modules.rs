@@ -221,7 +221,7 @@ impl Modules {
     ) -> Result<(), ModuleError> {
         self.set_used(path);
         if known.is_none() || *known != version(path) {
-            *known = self.obtain(path, &wasm(), memory, code, compiling).await?;
+            *known = self.obtain(path, wasm, memory, code, compiling).await?;
         }
         // The limit also applies to cached code, because a build's outcome must not depend on the
         // cache.
@@ -274,10 +274,10 @@ impl Modules {
     }
 
     /// Verifies or compiles the module at `path`, and returns its version.
-    async fn obtain(
+    async fn obtain<'w>(
         &self,
         path: &Path,
-        wasm: &[u8],
+        wasm: impl FnOnce() -> Cow<'w, [u8]>,
         memory: u64,
         code: u64,
         compiling: impl FnMut(u8),
@@ -291,7 +291,7 @@ impl Modules {
         }
         let mut new =
             tempfile::NamedTempFile::new_in(&self.directory).map_err(failed(&self.directory))?;
-        self.compile(wasm, Tier::of(path), memory, code, &mut new, compiling).await?;
+        self.compile(&wasm(), Tier::of(path), memory, code, &mut new, compiling).await?;
         let hash = keyed_digest(&key, path, new.path()).map_err(failed(new.path()))?;
         // Another process may have compiled the module, too. Its file must stay, because the sandbox
         // of a worker allows one inode, not a path.
