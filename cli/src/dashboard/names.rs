@@ -66,7 +66,7 @@ impl PeerNames {
         let Ok(slot) = self.slot.clone().try_acquire_owned() else { return };
         let missing: Vec<_> = actions.filter(|action| self.is_due(action)).collect();
         let names = Arc::clone(self);
-        let (sender, finished) = mpsc::channel();
+        let (sender, finished) = mpsc::sync_channel(1);
         tokio::spawn(async move {
             for action in missing {
                 let Ok(known) = names.node.lookup(action).await else { break };
