@@ -179,3 +179,27 @@ fn installed_component_has_declared_access_only() {
         assert!(shell(theft).err.contains("NotFound"), "{theft}");
     }
 }
+
+#[test]
+fn installed_component_gets_only_the_files_in_its_arguments() {
+    let tool = project("tool");
+    let shell =
+        |line: &str| tool.run(["shell", "p", "--", "bash", "-ec", &format!("cd work; {line}")]);
+    tool.script("mkdir -p work/sub other; echo a > other/a; echo secret > other/secret");
+    for (line, expected) in [
+        ("p copy ../other/a $OLDPWD/other/b; cat ../other/b", "a\n"),
+        ("p move ../other/b sub/c; p list sub; p list ../other", "1\n2\n"),
+        ("p copy <(echo piped) /dev/stdout | p copy /dev/stdin /dev/stdout", "piped\n"),
+        ("printf sub/c > name; p indirect name", "a\n"),
+    ] {
+        let output = shell(line);
+        assert_eq!(output.out, expected, "{line}: {}", output.err);
+    }
+    for path in ["../other/secret", "$OLDPWD/other/secret", "link", "sub/../../other/a"] {
+        let line = format!(
+            "ln -sf ../other/secret link; printf {path} > ../other/name; p indirect ../other/name"
+        );
+        assert!(shell(&line).err.contains("NotFound"), "{path}");
+    }
+    assert!(shell("p copy sub/c link").err.contains("PermissionDenied"));
+}

@@ -79,12 +79,7 @@ fn run(
             teller.tell(&format!("the package does not declare the network access `{rule}`"))
         }
         Event::RequestFailed(error) => program::tell_failed_request(&teller, &error),
-        Event::NoCurrentDirectory if io::stderr().is_terminal() => {
-            teller.tell(
-                "note: the program cannot use this directory, because it contains protected files",
-            );
-        }
-        Event::NoCurrentDirectory | Event::Listening { .. } | Event::Refused(None) => {}
+        Event::Listening { .. } | Event::Refused(None) => {}
     };
     let ended = runtime.block_on(node::run::run(&code, grants, on_event));
     if let Some(path) = view.and_then(|view| view.refused()).filter(|_| program::has_failed(&ended))

@@ -6,6 +6,7 @@
 //!
 //! Core modules get WASI preview 1 (`net.rs`). Components get WASI 0.2 (the `component` crate).
 
+mod files;
 mod net;
 mod view;
 
@@ -71,9 +72,10 @@ impl Grants {
             .collect()
     }
 
-    /// Returns the directories to open for a component, whose paths a view cannot check.
-    fn for_component(&self) -> Vec<Grant> {
-        self.view.as_ref().map_or_else(|| self.directories.clone(), |view| view.whole_directories())
+    /// Returns the directories that the program can see.
+    fn visible(&self) -> Vec<Grant> {
+        let count = if self.view.is_some() { 1 } else { self.directories.len() };
+        self.preopened().into_iter().take(count).collect()
     }
 
     /// Also grants directories under their absolute paths, if an argument uses such a path.
@@ -151,8 +153,6 @@ pub enum Event {
     Listening { address: SocketAddr, descriptor: u32 },
     /// Network access was refused for the first time. Contains the missing rule, if it is known.
     Refused(Option<Rule>),
-    /// An installed component does not get the current directory, which contains protected files.
-    NoCurrentDirectory,
     /// The program failed to handle an HTTP request.
     RequestFailed(RunError),
 }
@@ -200,14 +200,10 @@ impl Running {
     }
 
     fn run_component(self: Arc<Self>, component: &Component) -> Result<i32, RunError> {
-        let program = component::Program::link(component, self.grants.view.is_none())
-            .map_err(cannot_start)?;
+        let files = self.grants.view.clone().map(|view| view as _);
+        let program = component::Program::link(component, files).map_err(cannot_start)?;
         // A server must report a missing directory before its first request.
-        let directories = self.grants.for_component();
-        self.context(&directories)?;
-        if self.grants.view.is_some() && directories.iter().all(|grant| grant.guest != ".") {
-            (self.on_event)(Event::NoCurrentDirectory);
-        }
+        self.context(&self.grants.visible())?;
         if !component::is_http_handler(component) {
             return program.run(self).map(|ok| i32::from(!ok)).or_else(|error| ending(&error));
         }
@@ -235,12 +231,11 @@ impl Running {
         if let Some(view) = view {
             net::paths::define(&mut linker, view).map_err(cannot_start)?;
         }
-        let visible = if view.is_some() { 1 } else { preopened.len() };
         let guest = net::Guest::new(
             Limiter::new(*memory),
             builder.build_p1(),
             listeners,
-            preopened.into_iter().take(visible).map(|grant| grant.host).collect(),
+            self.grants.visible().into_iter().map(|grant| grant.host).collect(),
             move || (self.on_event)(Event::Refused(None)),
         );
         let mut store = Store::new(module.engine(), guest.map_err(|e| cannot_start(e.into()))?);
@@ -293,7 +288,7 @@ impl Running {
 
 impl component::Host for Running {
     fn wasi(&self) -> wasmtime::Result<WasiCtxBuilder> {
-        Ok(self.context(&self.grants.for_component())?)
+        Ok(self.context(&self.grants.visible())?)
     }
 
     fn limiter(&self) -> Box<dyn ResourceLimiter> {

@@ -16,6 +16,9 @@ fn main() -> Result<(), Box<dyn Error>> {
     let mut buffer = [0; 4];
     match args.iter().map(String::as_str).collect::<Vec<_>>()[..] {
         ["copy", from, to] => std::fs::write(to, std::fs::read(from)?)?,
+        ["move", from, to] => std::fs::rename(from, to)?,
+        ["list", directory] => println!("{}", std::fs::read_dir(directory)?.count()),
+        ["indirect", name] => print!("{}", std::fs::read_to_string(std::fs::read_to_string(name)?)?),
         ["link", from, to] => std::fs::hard_link(from, to)?,
         #[expect(deprecated, reason = "the replacement is not stable for WASI")]
         ["symlink", from, to] => std::fs::soft_link(from, to)?,

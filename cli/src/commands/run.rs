@@ -91,7 +91,6 @@ impl Run {
                 "the program tried to use the network, which was not granted; add `--net {}` before `--`",
                 rule.map_or("127.0.0.1:8080".into(), |rule| quote(&rule.to_string()))
             ))),
-            Event::NoCurrentDirectory => {}
             Event::RequestFailed(error) => program::tell_failed_request(&teller, &error),
         }
         };

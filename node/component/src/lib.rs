@@ -12,8 +12,8 @@
 
 mod client;
 mod firewall;
-mod links;
 mod names;
+mod paths;
 mod rule;
 mod server;
 
@@ -33,6 +33,7 @@ use wasmtime_wasi_http::{
     WasiHttpCtx, WasiHttpCtxView, WasiHttpView, p2::bindings::sync::ProxyPre,
 };
 
+pub use paths::{Entry, Files, Lookup, Place, Purpose};
 pub use rule::{Destination, Rule};
 
 use firewall::Firewall;
@@ -70,14 +71,14 @@ pub struct Program(wasmtime::component::InstancePre<Guest>);
 
 impl Program {
     /// Resolves the imports of a component. Fails if it imports anything other than WASI 0.2.
-    /// `allows_links` lets the component create symlinks and hard links.
-    pub fn link(component: &Component, allows_links: bool) -> Result<Self> {
+    /// If `files` is given, it decides on each path.
+    pub fn link(component: &Component, files: Option<Arc<dyn Files>>) -> Result<Self> {
         let mut linker = Linker::new(component.engine());
         wasmtime_wasi::p2::add_to_linker_sync(&mut linker)?;
         wasmtime_wasi_http::p2::add_only_http_to_linker_sync(&mut linker)?;
         names::restrict(&mut linker)?;
-        if !allows_links {
-            links::forbid(&mut linker)?;
+        if let Some(files) = files {
+            paths::restrict(&mut linker, &files)?;
         }
         linker.instantiate_pre(component).map(Self)
     }
@@ -104,6 +105,8 @@ struct Guest {
     firewall: Firewall,
     /// The name that each DNS lookup asks for, by its index in `table`.
     lookups: HashMap<u32, String>,
+    /// The descriptors that `paths.rs` has opened, by their indices in `table`.
+    opened: HashMap<u32, paths::Opened>,
 }
 
 fn new_store(engine: &Engine, host: Arc<dyn Host>) -> Result<Store<Guest>> {
@@ -115,7 +118,15 @@ fn new_store(engine: &Engine, host: Arc<dyn Host>) -> Result<Store<Guest>> {
     );
     let (wasi, http, mut table) = (wasi.build(), WasiHttpCtx::new(), ResourceTable::new());
     table.set_max_capacity(RESOURCES_MAX);
-    let guest = Guest { wasi, http, table, limiter, firewall, lookups: HashMap::new() };
+    let guest = Guest {
+        wasi,
+        http,
+        table,
+        limiter,
+        firewall,
+        lookups: HashMap::new(),
+        opened: HashMap::new(),
+    };
     let mut store = Store::new(engine, guest);
     store.limiter(|guest| &mut *guest.limiter);
     Ok(store)

@@ -1,18 +1,25 @@
 //! Decides which host files an installed program can use (docs/install.md).
 //!
 //! WASI can grant only whole directories. The program therefore gets a single directory, `/`, and
-//! this module resolves each path that the program uses. `net/paths.rs` then performs the call.
+//! this module resolves each path that the program uses. `net/paths.rs` or `files.rs` then performs
+//! the call.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
     ffi::OsString,
     fs::{self, Metadata},
-    os::unix::fs::FileTypeExt as _,
+    os::{
+        fd::OwnedFd,
+        unix::fs::{FileTypeExt as _, MetadataExt as _},
+    },
     path::{Component, Path, PathBuf},
     sync::{Mutex, PoisonError},
 };
 
-use super::{Grant, paths_in};
+use component::{Lookup, Purpose};
+use rustix::stdio::{stderr, stdin, stdout};
+
+use super::paths_in;
 use crate::build::Errno;
 
 /// Maximum number of symlinks in one path, as on Linux.
@@ -60,16 +67,6 @@ pub(super) struct Base {
     pub(super) writable: bool,
 }
 
-/// The purpose for which a program uses a path.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Purpose {
-    Read,
-    /// Creating a file or directory, or changing its content.
-    Write,
-    /// Removing the path, or using it as the source or destination of a rename.
-    Move,
-}
-
 /// The object that a path resolves to.
 #[derive(Debug)]
 pub(super) enum Target<'v> {
@@ -82,6 +79,26 @@ pub(super) enum Target<'v> {
     Stdio(usize),
     /// A pipe or device, with the metadata that it had when the program started.
     Stream(&'v Path, &'v Metadata),
+}
+
+impl Target<'_> {
+    /// Opens a pipe or a device, unless it has been replaced since it was granted.
+    pub(super) fn open_stream(&self, reads: bool, writes: bool) -> Result<OwnedFd, Errno> {
+        let identity = |m: &Metadata| (m.dev(), m.ino(), m.file_type());
+        match self {
+            Self::Stdio(number) => [stdin(), stdout(), stderr()][*number]
+                .try_clone_to_owned()
+                .map_err(|_| Errno::Mfile),
+            Self::Stream(path, granted) => {
+                let file = fs::File::options().read(reads).append(writes).open(path).ok();
+                let is_same = |file: &fs::File| {
+                    file.metadata().is_ok_and(|it| identity(&it) == identity(granted))
+                };
+                file.filter(is_same).map(Into::into).ok_or(Errno::Perm)
+            }
+            Self::File { .. } | Self::Passage(_) => Err(Errno::Perm),
+        }
+    }
 }
 
 /// An error returned when a program could not tell two path arguments apart.
@@ -237,36 +254,32 @@ impl View {
         }
     }
 
-    /// Returns the granted directories that contain no protected files.
-    pub(super) fn whole_directories(&self) -> Vec<Grant> {
-        let mut grants = Vec::new();
-        for (path, base) in &self.granted {
-            let is_protected = self.is_hidden(path)
-                || self.fixed.iter().any(|at| at.starts_with(path))
-                || self.lasting.iter().any(|at| at != path && at.starts_with(path));
-            if path.is_dir() && !is_protected {
-                let names = path.to_str().into_iter().chain((*path == self.current).then_some("."));
-                let read_only = !self.bases[*base].writable;
-                grants.extend(names.map(|name| Grant {
-                    host: path.clone(),
-                    guest: name.into(),
-                    read_only,
-                }));
-            }
-        }
-        grants
-    }
-
     /// Returns the bases. The first one is the current directory.
     pub(super) fn bases(&self) -> &[Base] {
         &self.bases
+    }
+
+    /// Resolves and checks a path that a program has passed.
+    pub(super) fn look_up(&self, lookup: Lookup<'_>) -> Result<Target<'_>, Errno> {
+        let Lookup { from, path: text, follows, purpose } = lookup;
+        let path = match from {
+            _ if text.is_empty() => return Err(Errno::Noent),
+            _ if text.len() > PATH_BYTES_MAX => return Err(Errno::Nametoolong),
+            Some(directory) => directory.join(text),
+            None => self.absolute(Path::new(text)),
+        };
+        let is_directory = text.ends_with('/') || text.ends_with("/.");
+        match self.target(&path, follows || is_directory && purpose == Purpose::Read, purpose)? {
+            Target::File { path, .. } if is_directory && path.is_file() => Err(Errno::Notdir),
+            target => Ok(target),
+        }
     }
 
     /// Returns the absolute form of a path that a program has passed relative to its `/` directory.
     ///
     /// wasi-libc turns both `/a/b` and `a/b` into `a/b`, so this function has to guess which was
     /// meant. A wrong guess cannot grant access, because [`View::target`] checks the result.
-    pub(super) fn absolute(&self, path: &Path) -> PathBuf {
+    fn absolute(&self, path: &Path) -> PathBuf {
         let passed = as_passed(path);
         let exists_in = |dir: &Path, path: &Path| dir.join(path).symlink_metadata().is_ok();
         let root = Path::new("/");
@@ -284,12 +297,7 @@ impl View {
     }
 
     /// Resolves and checks an absolute path. Files that are not granted appear not to exist.
-    pub(super) fn target(
-        &self,
-        path: &Path,
-        follow: bool,
-        purpose: Purpose,
-    ) -> Result<Target<'_>, Errno> {
+    fn target(&self, path: &Path, follow: bool, purpose: Purpose) -> Result<Target<'_>, Errno> {
         if let Some(number) = STDIO.iter().position(|stdio| path == Path::new(stdio)) {
             return Ok(Target::Stdio(number));
         }

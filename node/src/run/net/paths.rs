@@ -7,15 +7,9 @@
 //! Programs cannot create links. A link could preserve access to a file for later runs, or
 //! redirect the writes of other programs.
 
-use std::{
-    collections::BTreeMap,
-    fs::{File, Metadata},
-    os::{fd::OwnedFd, unix::fs::MetadataExt as _},
-    path::{Path, PathBuf},
-    sync::Arc,
-};
+use std::{collections::BTreeMap, path::PathBuf, sync::Arc};
 
-use rustix::stdio::{stderr, stdin, stdout};
+use component::{Lookup, Purpose};
 use wasmtime::{Caller, Linker};
 use wasmtime_wasi::{p1::wasi_snapshot_preview1 as theirs, runtime::in_tokio};
 use wiggle::GuestMemory;
@@ -26,7 +20,7 @@ use super::{
 };
 use crate::{
     build::{MODULE, Mem},
-    run::view::{PATH_BYTES_MAX, Purpose, Target, View},
+    run::view::{PATH_BYTES_MAX, Target, View},
 };
 
 /// The wasmtime-wasi descriptor numbers for the program's `/` and for the view's first base
@@ -187,20 +181,10 @@ impl<'c> Call<'c> {
             return Err(Errno::Nametoolong);
         }
         let text = str::from_utf8(self.memory.slice(at, len)?).map_err(|_| Errno::Inval)?;
-        let path = match self.guest.opened.get(number) {
-            _ if text.is_empty() => return Err(Errno::Noent),
-            Some(directory) if *number == ROOT && *directory == self.view.bases()[0].path => {
-                self.view.absolute(Path::new(text))
-            }
-            Some(directory) => directory.join(text),
-            None => return Err(Errno::Notdir),
-        };
-        let is_directory = text.ends_with('/') || text.ends_with("/.");
-        let follow = lookup & FOLLOW != 0 || is_directory && purpose == Purpose::Read;
-        match self.view.target(&path, follow, purpose)? {
-            Target::File { path, .. } if is_directory && path.is_file() => Err(Errno::Notdir),
-            target => Ok(target),
-        }
+        let directory = self.guest.opened.get(number).ok_or(Errno::Notdir)?;
+        let is_root = *number == ROOT && *directory == self.view.bases()[0].path;
+        let from = (!is_root).then_some(directory.as_path());
+        self.view.look_up(Lookup { from, path: text, follows: lookup & FOLLOW != 0, purpose })
     }
 
     /// Opens a file's parent directory and writes the file name to address `at`. Returns the
@@ -267,23 +251,11 @@ impl<'c> Call<'c> {
                 return Err(Errno::Perm.into());
             }
             _ if oflags & DIRECTORY != 0 => return Err(Errno::Notdir.into()),
-            Target::Stdio(number) => {
-                let fd = [stdin(), stdout(), stderr()][*number].try_clone_to_owned();
-                Descriptor::Stream(Stream(fd.map_err(|_| Errno::Mfile)?))
-            }
-            Target::Stream(path, granted) => {
-                Descriptor::Stream(Stream(open_stream(path, granted, rights).ok_or(Errno::Perm)?))
-            }
+            Target::Stdio(_) | Target::Stream(..) => Descriptor::Stream(Stream(
+                target.open_stream(rights & READ != 0, rights & WRITE != 0)?,
+            )),
         };
         self.guest.descriptors.open(number, descriptor);
         Ok(self.memory.put_u32(to, number)?)
     }
-}
-
-/// Opens a pipe or device, unless it has been replaced since it was granted.
-fn open_stream(path: &Path, granted: &Metadata, rights: u64) -> Option<OwnedFd> {
-    let file =
-        File::options().read(rights & READ != 0).append(rights & WRITE != 0).open(path).ok()?;
-    let identity = |m: &Metadata| (m.dev(), m.ino(), m.file_type());
-    (identity(&file.metadata().ok()?) == identity(granted)).then(|| file.into())
 }
