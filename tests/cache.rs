@@ -113,3 +113,33 @@ fn repeated_build_notices_sharing_collection_and_retraction() {
     sandbox.script("assize attest retract 0; assize attest retract 1");
     assert_eq!(sandbox.executed("small"), ["large", "small"]);
 }
+
+#[test]
+fn repeated_commands_notice_changes_to_votes_and_policy() {
+    let machine = Machine::new(ASSIZE);
+    let sandbox = &machine.sandbox;
+    let news = "assize --home a attest export -o news; assize attest import news";
+    let trust =
+        "assize trust add a $(assize --home a key show | grep -o 'key:[a-z2-7]*' | head -1)";
+    sandbox.configure("{ policy: 'one' }").script(&format!(
+        "assize --home a build --share small; {trust}; {news}
+         assize --home a store export small -o - | assize store import -"
+    ));
+    let assert_accepted = || {
+        for _ in 0..2 {
+            assert_eq!(sandbox.run(["why", "small"]).code, 0);
+            assert!(sandbox.executed("small").is_empty());
+        }
+    };
+    assert_accepted();
+    // Only the verdict on the dependency changes.
+    sandbox.configure(
+        "{ policy: { rule: 'one', overrides: [{ packages: ['large'], rule: 'self' }] } }",
+    );
+    assert_ne!(sandbox.run(["why", "small"]).code, 0);
+    sandbox.configure("{ policy: 'one' }");
+    assert_accepted();
+    sandbox.script(&format!("assize --home a attest retract 0; {news}"));
+    assert_ne!(sandbox.run(["why", "small"]).code, 0);
+    assert_eq!(sandbox.executed("small"), ["large"]);
+}

@@ -24,14 +24,16 @@ use trust::{
     ledger::{ActionClaim, CheckedProofs, Claims, Execution, Voters},
     policy::{Policy, PolicyError},
     release::Releases,
-    resolve::{self, KnownOutputs, OutputLookup, Resolution, ResolveError},
+    resolve::{self, KnownOutputs, NodeState, OutputLookup, Resolution, ResolveError},
     roster::{Roster, RosterError},
     verdict::{Verdict, judge},
 };
 
 use crate::{
     attest::{self, Retractions},
+    cache::{Cache, Memo},
     document,
+    eval::Derivations,
 };
 
 /// Maximum number of bytes that are read from `trust.json`. [`Roster::parse`] has a lower limit, so
@@ -276,6 +278,34 @@ impl TrustState {
             &self.key_statuses,
             own.as_ref(),
         ))
+    }
+
+    /// Describes everything that outcomes depend on, apart from the facts in the store.
+    pub(crate) fn conditions(&self) -> String {
+        let policy = self.policy.conditions(&self.voters);
+        format!("{policy} {:?} {:?}", self.retractions, self.detached)
+    }
+
+    /// Returns the action of a derivation, or `None` if the outputs of a dependency are unknown.
+    pub fn action_of(
+        &self,
+        cache: &Cache,
+        derivations: &Derivations,
+        root: DerivationId,
+    ) -> Result<Option<Action>, ResolveError<LookupError>> {
+        let memo = Memo::new(cache, &self.store, &format!("action of {root}"), &self.conditions());
+        if let Some(action) = memo.get().and_then(|bytes| Action::from_bytes(&bytes).ok()) {
+            return Ok(Some(action));
+        }
+        let resolution = self.resolve(derivations, &[root].into())?;
+        let accepted = resolution.nodes.iter().filter_map(|node| match &node.state {
+            NodeState::Accepted { outputs, .. } => Some((node.derivation, outputs)),
+            NodeState::Execute { .. } | NodeState::Blocked { .. } => None,
+        });
+        let accepted: BTreeMap<_, _> = accepted.collect();
+        let action =
+            derivations[&root].resolve(|id, output| Some(accepted.get(id)?.get(output)?.nar));
+        Ok(action.ok().inspect(|action| memo.put(&action.to_bytes())))
     }
 
     /// Determines the outputs of a graph from hashes alone. Also determines the downloads and

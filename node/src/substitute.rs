@@ -103,6 +103,10 @@ impl Substituter {
         Self { judgement, node }
     }
 
+    pub(crate) fn trust(&self) -> &TrustState {
+        &self.judgement
+    }
+
     pub fn node(&self) -> Option<&NodeClient> {
         self.node.as_ref()
     }

@@ -16,7 +16,9 @@ use crate::{
 };
 
 /// One output of an execution.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, serde::Serialize)]
+#[derive(
+    Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, serde::Serialize, serde::Deserialize,
+)]
 pub struct Output {
     /// The hash of the archive.
     pub nar: NarHash,

@@ -342,6 +342,10 @@ impl Client {
         }
     }
 
+    pub(crate) fn revision(&self) -> Result<Option<[u8; 32]>, ServedError> {
+        Ok(self.request_ids(&Request::Revision, |bytes| bytes)?.pop())
+    }
+
     pub(crate) fn attesters(&self) -> Result<Vec<AttesterKey>, ServedError> {
         self.request_ids(&Request::Attesters, AttesterKey::from_bytes)
     }

@@ -120,6 +120,18 @@ impl Store {
         }
     }
 
+    /// Returns a value that changes whenever a fact is added or removed, or `None` if there are no
+    /// facts. Later lookups see at least the facts of this revision.
+    pub fn revision(&self) -> Result<Option<[u8; 32]>, LookupError> {
+        match &self.backend {
+            Backend::Local(local) => {
+                let applied = local.read_index(|index| index.applied())?;
+                Ok(applied.map(|it| blake3::hash(format!("{it:?}").as_bytes()).into()))
+            }
+            Backend::Remote(client) => Ok(client.revision()?),
+        }
+    }
+
     /// Returns all known attesters, sorted by key.
     pub fn attesters(&self) -> Result<Vec<AttesterKey>, LookupError> {
         match &self.backend {

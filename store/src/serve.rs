@@ -298,6 +298,7 @@ fn answer(
         Request::LastStatement(attester) => {
             facts(local.last_statement(&attester)?.map(statement_fact))
         }
+        Request::Revision => ids(store.revision()?.into_iter()),
         Request::Attesters => ids(store.attesters()?.iter().map(|key| *key.as_bytes())),
         Request::Statements(attester, from) => facts(first_few(
             local.statements(attester, from).map(|signed| Ok(statement_fact(signed?))),

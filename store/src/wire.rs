@@ -40,7 +40,7 @@ use crate::{
 
 /// Version of the protocol. It must be incremented whenever the messages below or the encoding of
 /// facts change.
-pub(crate) const VERSION: u32 = 3;
+pub(crate) const VERSION: u32 = 4;
 
 /// Maximum length of a frame, in bytes. Large enough for one fact of any length, or for many
 /// shorter items.
@@ -104,6 +104,7 @@ pub(crate) enum Request {
     /// The last statement of a feed.
     LastStatement(AttesterKey),
     Attesters,
+    Revision,
     /// The statements of a feed, starting at a sequence number. The response may contain only the
     /// first few of them, and is empty at the end of the feed.
     Statements(AttesterKey, u64),
@@ -283,6 +284,7 @@ impl Encode<()> for Request {
             Self::Ingest(evidence) => put(e.array(2)?.u8(10)?, evidence, put_bytes),
             Self::AppendStatements(statements) => put(e.array(2)?.u8(11)?, statements, put_bytes),
             Self::LastStatement(attester) => e.array(2)?.u8(12)?.encode(attester)?.ok(),
+            Self::Revision => e.array(1)?.u8(23)?.ok(),
             Self::Attesters => e.array(1)?.u8(13)?.ok(),
             Self::Statements(attester, from) => {
                 e.array(3)?.u8(14)?.encode(attester)?.u64(*from)?.ok()
@@ -326,6 +328,7 @@ impl<'b> Decode<'b, ()> for Request {
             (Some(1), 20) => Self::Reindex,
             (Some(1), 21) => Self::DisputedActions,
             (Some(2), 22) => Self::Forget(d.decode()?),
+            (Some(1), 23) => Self::Revision,
             (_, kind) => {
                 return Err(refuse(
                     at,
@@ -644,6 +647,7 @@ mod tests {
             Request::AppendStatements(vec![]),
             Request::LastStatement(attester),
             Request::Attesters,
+            Request::Revision,
             Request::Statements(attester, u64::MAX),
             Request::Claims(id),
             Request::AttestedActions,

@@ -61,13 +61,18 @@ def busy():
         return [statistics.median(run(command)[1] for _ in range(runs)) for command, runs in commands.items()]
 
     idle = measure()
+    # Any busy process slows the others down.
+    with subprocess.Popen(["sha256sum", "/dev/zero"]) as unrelated:
+        control = measure()
+        unrelated.kill()
     with subprocess.Popen(["assize", "-q", "build", "sqlite"]) as build:
         run("until assize status | grep -q sqlite-library; do sleep 1; done; sleep 5")
         during = measure()
         assert build.poll() is None, "the build ended too early"
         build.kill()
-    for command, before, after in zip(commands, idle, during):
-        print(f"{command:<28} {before * 1000:5.0f} ms idle {after * 1000:5.0f} ms during the build", flush=True)
+    print("milliseconds                    idle  loaded   build")
+    for command, *times in zip(commands, idle, control, during):
+        print(f"{command:<28}" + "".join(f"{time * 1000:8.0f}" for time in times), flush=True)
 
 
 def repeat():
@@ -78,6 +83,12 @@ def repeat():
     Path("graph/build.jsonnet").write_text(ALL.format(count=10000))
     for command in ("eval", "build", "build --dry-run", "show .", "why"):
         compare(f"{command} with 10,000 derivations", f"assize -q {command} -f graph", None, "wall")
+    run("assize build --share -f graph; assize attest export -o votes; assize store export -f graph . -o root")
+    user = "XDG_CONFIG_HOME=$PWD/voter assize --home voter -q"
+    run(f"{user} trust add a $(assize key show | grep -om1 'key:[a-z2-7]*'); {user} policy use one")
+    run(f"{user} attest import votes; {user} store import root")
+    for command in ("build", "why"):
+        compare(f"{command} with 10,000 derivations that others built", f"{user} {command} -f graph", None, "wall")
 
 
 def main():

@@ -400,6 +400,12 @@ impl Voters {
         Self { as_of: Arc::new(as_of), ..self }
     }
 
+    /// Returns a copy that only records which feeds were complete at or after `since`.
+    pub(crate) fn without_times(&self, since: u64) -> Self {
+        let fresh = self.as_of.iter().filter(|(_, time)| **time >= since);
+        Self { as_of: Arc::new(fresh.map(|(name, _)| (name.clone(), 0)).collect()), ..self.clone() }
+    }
+
     /// Adds the results of earlier execution proof checks. From then on, the status of an
     /// unchecked proof is [`ProofStatus::Known`] if its voter is [known](CheckedProofs::is_known).
     #[must_use]

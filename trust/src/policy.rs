@@ -25,6 +25,7 @@ use serde_json::Value;
 pub use crate::preset::{Dissent, Preset, ProofRule};
 use crate::{
     date::Day,
+    ledger::Voters,
     roster::{self, Roster, did_you_mean},
     voter_index::VoterIndex,
 };
@@ -393,6 +394,13 @@ impl Policy {
     pub fn default_for(roster: &Roster, now: u64) -> Self {
         let value = Value::from(Preset::Majority.name());
         Self::compile(&value, roster, now).expect("`majority` compiles with every roster")
+    }
+
+    /// Describes everything that outcomes depend on, apart from the claims. The passing of time
+    /// changes the description only when a voter, a feed or an exemption expires.
+    pub fn conditions(&self, voters: &Voters) -> String {
+        let since = self.fresh.map_or(u64::MAX, |age| self.now.saturating_sub(age.as_secs()));
+        format!("{:?} {:?}", Self { now: 0, ..self.clone() }, voters.without_times(since))
     }
 
     /// Returns the part of the policy that applies to a package. The first exemption whose pattern

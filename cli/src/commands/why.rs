@@ -75,22 +75,19 @@ impl Subject {
         }
         let (_, evaluation) = context.evaluate(&self.project, Some(&self.target), Mode::Build)?;
         let only = single_root(&evaluation, &self.target)?;
-        let resolution = judgement.resolve(&evaluation.derivations, &[only.derivation].into())?;
-        if all {
-            return print_all(context, &resolution);
-        }
-        // Derivations come after their dependencies, so the root is the last one.
-        let root = resolution
-            .nodes
-            .last()
-            .ok_or_else(|| CliError::new(Code::NotFound, "found nothing to explain"))?;
-        let (action, package, verdict) = match &root.state {
-            NodeState::Accepted { action, verdict, .. }
-            | NodeState::Execute { action, verdict } => {
-                (*action, root.name.clone(), verdict.clone())
+        let action = match all {
+            true => None,
+            false => {
+                judgement.action_of(context.cache(), &evaluation.derivations, only.derivation)?
             }
-            NodeState::Blocked { .. } => return print_all(context, &resolution),
         };
+        let Some(action) = action else {
+            let roots = [only.derivation].into();
+            return print_all(context, &judgement.resolve(&evaluation.derivations, &roots)?);
+        };
+        let package = only.name.clone();
+        let verdict = judgement.judge(&action, &package)?;
+        let action = action.id();
         if context.json {
             let data =
                 json!({ "action": action.to_string(), "package": package, "verdict": verdict });

@@ -2,7 +2,8 @@
 //! one lookup per root instead of one per derivation.
 //!
 //! The id of a derivation covers its whole graph, and local results change only if they are
-//! retracted. A verdict can change at any time, so builds that may depend on votes are left out.
+//! retracted. A verdict can change with any statement, so all other results are remembered only
+//! until the store or the policy changes.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,9 +14,12 @@ use protocol::{
 use serde::{Deserialize, Serialize};
 
 use super::{Knowledge, Realiser};
-use crate::attest::{self, Attested, Attester};
+use crate::{
+    attest::{self, Attested, Attester},
+    cache,
+};
 
-type Roots = BTreeMap<DerivationId, (ActionId, Outputs)>;
+pub(super) type Roots = BTreeMap<DerivationId, (ActionId, Outputs)>;
 
 #[derive(Serialize, Deserialize)]
 struct Memo {
@@ -26,6 +30,24 @@ struct Memo {
 }
 
 impl Realiser {
+    /// Returns the memo for the result of `operation` with the current facts and options.
+    pub(super) fn short_memo(
+        &self,
+        operation: &str,
+        roots: &BTreeSet<DerivationId>,
+    ) -> cache::Memo<'_> {
+        let own = self.options.attester.as_ref().map(Attester::public);
+        let trust = self.options.substituter.as_ref().map(|it| it.trust().conditions());
+        let subject = format!("{operation} {}", blake3::hash(&self.memo_key(roots)));
+        let conditions = format!("{own:?} {} {trust:?}", self.options.share);
+        cache::Memo::new(
+            self.builder.modules().cache(),
+            self.builder.store(),
+            &subject,
+            &conditions,
+        )
+    }
+
     fn memo_key(&self, roots: &BTreeSet<DerivationId>) -> Vec<u8> {
         let own = self.options.attester.as_ref().map(Attester::public);
         let mut key = format!("{:?} {own:?} ", self.builder.store().home()).into_bytes();
