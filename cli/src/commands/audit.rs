@@ -14,7 +14,7 @@ use crate::{context::Context, exit::CliError};
 
 /// Find out who disagrees about a build, where the outputs differ, and who is right
 #[derive(clap::Subcommand, Debug)]
-#[command(after_help = examples!("assize audit list"))]
+#[command(after_help = examples!("assize audit list", "assize audit list --package lua"))]
 pub(crate) enum AuditCommand {
     List(list::List),
     Show(show::Show),

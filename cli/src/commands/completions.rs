@@ -51,7 +51,7 @@ complete -c assize -f -a '(__assize_complete)'
 ///
 /// In bash, fish and zsh, the completions include packages, attesters, presets, pins and peers.
 #[derive(clap::Args, Debug)]
-#[command(after_help = examples!("assize completions bash >> ~/.bash_completion"))]
+#[command(after_help = examples!("assize completions bash >> ~/.bash_completion", "assize completions fish > assize.fish"))]
 pub(crate) struct Completions {
     /// Shell that will load the completions
     shell: Shell,

@@ -18,7 +18,7 @@ use crate::{
 
 /// Check this machine and the store for problems, and suggest fixes
 #[derive(clap::Args, Debug)]
-#[command(after_help = examples!("assize doctor"))]
+#[command(after_help = examples!("assize doctor", "assize doctor --json"))]
 pub(crate) struct Doctor {}
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]

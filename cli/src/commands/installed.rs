@@ -15,7 +15,7 @@ use crate::{
 
 /// List the installed programs, and the access that you have granted them
 #[derive(clap::Args, Debug)]
-#[command(after_help = examples!("assize list"))]
+#[command(after_help = examples!("assize list", "assize list --json"))]
 pub(crate) struct List {}
 
 impl List {

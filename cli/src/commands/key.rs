@@ -46,10 +46,10 @@ const SETTINGS_BYTES_MAX: u64 = 64 << 20;
 /// The key is created on first use. It is kept in the store directory, where only you can read
 /// it.
 #[derive(clap::Subcommand, Debug)]
-#[command(after_help = examples!("assize key show"))]
+#[command(after_help = examples!("assize key show", "assize key show --json"))]
 pub(crate) enum KeyCommand {
     /// Print the public key, which others need in order to trust your builds
-    #[command(after_help = examples!("assize key show"))]
+    #[command(after_help = examples!("assize key show", "assize key show --json"))]
     Show,
     /// Encrypt the secret key with a passphrase
     ///
@@ -97,7 +97,7 @@ pub(crate) enum KeyCommand {
     /// sign. If you signed them all, SEQ is the number of entries. Revoke the key with
     /// `--now --since SEQ`, so that earlier entries still count. Then run `assize key rotate` and
     /// `assize attest publish`.
-    #[command(after_help = examples!("assize key revoke -o revocation.evidence"))]
+    #[command(after_help = examples!("assize key revoke -o revocation.evidence", "assize key revoke --since 1 -o later.evidence"))]
     Revoke {
         /// First entry that no longer counts [default: 0, the whole feed]
         #[arg(long, value_name = "SEQ", default_value_t = 0, hide_default_value = true)]

@@ -24,7 +24,7 @@ use crate::{
 ///
 /// On a terminal, control characters are escaped.
 #[derive(clap::Args, Debug)]
-#[command(after_help = examples!("assize log lua"))]
+#[command(after_help = examples!("assize log lua", "assize log lua --follow"))]
 pub(crate) struct Log {
     /// Attribute, or action (`act:…`, or a prefix of it) [default: the top-level value of the
     /// file]

@@ -24,12 +24,12 @@ use crate::{
 
 /// Create, read and compare NAR archives
 #[derive(clap::Subcommand, Debug)]
-#[command(after_help = examples!("assize nar hash result"))]
+#[command(after_help = examples!("assize nar hash result", "assize nar hash --hex result"))]
 pub(crate) enum NarCommand {
     /// Write a file or directory to stdout as a NAR archive
     ///
     /// The result is identical to that of `nix-store --dump`.
-    #[command(after_help = examples!("assize nar dump result > result.nar"))]
+    #[command(after_help = examples!("assize nar dump result > result.nar", "assize nar dump result | assize store import -"))]
     Dump {
         /// File, directory or symlink
         path: PathBuf,
@@ -43,7 +43,7 @@ pub(crate) enum NarCommand {
         to: PathBuf,
     },
     /// Print the NAR hash of a file or directory
-    #[command(after_help = examples!("assize nar hash result"))]
+    #[command(after_help = examples!("assize nar hash result", "assize nar hash --hex result"))]
     Hash {
         /// File, directory or symlink
         path: PathBuf,
@@ -52,7 +52,7 @@ pub(crate) enum NarCommand {
         hex: bool,
     },
     /// List the contents of an archive
-    #[command(after_help = examples!("assize nar ls result.nar"))]
+    #[command(after_help = examples!("assize nar ls result.nar", "assize nar ls result.nar --json"))]
     Ls {
         /// Archive file, hash of an archive in the store (`nar:…`), or `-` for stdin
         archive: OsString,
@@ -63,7 +63,7 @@ pub(crate) enum NarCommand {
     /// Show where two archives differ
     ///
     /// Exits with 1 if they differ.
-    #[command(after_help = examples!("assize nar diff old.nar new.nar"))]
+    #[command(after_help = examples!("assize nar diff old.nar new.nar", "assize nar diff old.nar new.nar --json"))]
     Diff {
         /// Archive file, or hash of an archive in the store (`nar:…`)
         left: OsString,

@@ -55,7 +55,7 @@ pub(crate) enum NodeCommand {
     ///
     /// Prints its addresses, which others can pass to `assize peer add`. Listens on port 4720 by
     /// default. Press Ctrl-C to stop it.
-    #[command(after_help = examples!("assize node run"))]
+    #[command(after_help = examples!("assize node run", "assize node run --no-mdns --no-dashboard"))]
     Run(Run),
     /// Start a node in the background
     ///
@@ -63,7 +63,7 @@ pub(crate) enum NodeCommand {
     #[command(after_help = examples!("assize node start", "assize node start --watch"))]
     Start(Run),
     /// Show the running node's addresses, peers and feeds
-    #[command(after_help = examples!("assize node status"))]
+    #[command(after_help = examples!("assize node status", "assize node status --json"))]
     Status,
     /// Stop the running node
     #[command(after_help = examples!("assize node stop"))]

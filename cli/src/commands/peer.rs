@@ -30,7 +30,7 @@ use crate::{
 /// Connecting to a node does not mean trusting it. To choose whose builds count, use `assize
 /// trust`.
 #[derive(clap::Subcommand, Debug)]
-#[command(after_help = examples!("assize peer list"))]
+#[command(after_help = examples!("assize peer list", "assize peer list --json"))]
 pub(crate) enum PeerCommand {
     /// Print a ticket that lets others connect to your running node
     #[command(after_help = examples!("assize peer invite", "assize peer invite --qr"))]
@@ -47,7 +47,7 @@ pub(crate) enum PeerCommand {
         address: String,
     },
     /// List the nodes to connect to
-    #[command(after_help = examples!("assize peer list"))]
+    #[command(after_help = examples!("assize peer list", "assize peer list --json"))]
     List,
     /// Remove a node from the list
     #[command(after_help = examples!("assize peer remove 12D3KooWK99VoVxNE7XzyBwXEzW7xhK7Gpv85r9F3V3fyKSUKPH5"))]

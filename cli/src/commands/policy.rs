@@ -16,10 +16,10 @@ use crate::{
 
 /// Show the policy, choose a preset, or test another policy
 #[derive(clap::Subcommand, Debug)]
-#[command(after_help = examples!("assize policy show"))]
+#[command(after_help = examples!("assize policy show", "assize policy show --json"))]
 pub(crate) enum PolicyCommand {
     /// Show the current policy, and any notes about it
-    #[command(after_help = examples!("assize policy show"))]
+    #[command(after_help = examples!("assize policy show", "assize policy show --json"))]
     Show,
     /// Switch to a preset or a simple rule, unless you have written a configuration yourself
     #[command(after_help = examples!("assize policy use majority"))]
@@ -32,7 +32,7 @@ pub(crate) enum PolicyCommand {
     /// Explain the verdict that another policy would give
     ///
     /// The output and exit codes are the same as for `assize why`.
-    #[command(after_help = examples!("assize policy test lua --policy one"))]
+    #[command(after_help = examples!("assize policy test lua --policy one", "assize policy test lua --policy local-only"))]
     Test {
         #[command(flatten)]
         subject: Subject,
@@ -41,7 +41,7 @@ pub(crate) enum PolicyCommand {
         policy: String,
     },
     /// List the verdicts that another policy would change
-    #[command(after_help = examples!("assize policy diff majority"))]
+    #[command(after_help = examples!("assize policy diff majority", "assize policy diff two-thirds"))]
     Diff {
         /// Preset, or JSON file with a policy
         #[arg(value_name = "PRESET|FILE")]

@@ -14,7 +14,7 @@ use crate::{
 
 /// Show an action: its inputs, its steps and its outputs
 #[derive(clap::Args, Debug)]
-#[command(after_help = examples!("assize show lua"))]
+#[command(after_help = examples!("assize show lua", "assize show lua --json"))]
 pub(crate) struct Show {
     /// Attribute, or action (`act:…`, or a prefix of it) [default: the top-level value of the
     /// file]

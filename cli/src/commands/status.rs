@@ -13,7 +13,7 @@ use crate::{context::Context, exit::CliError, output};
 ///
 /// To follow a build's log, pass its action to `assize log --follow`.
 #[derive(clap::Args, Debug)]
-#[command(after_help = examples!("assize status"))]
+#[command(after_help = examples!("assize status", "assize status --json"))]
 pub(crate) struct Status;
 
 impl Status {

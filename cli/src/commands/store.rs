@@ -22,16 +22,16 @@ use crate::{
 
 /// Manage the store: disk usage, pins, integrity, export and import
 #[derive(clap::Subcommand, Debug)]
-#[command(after_help = examples!("assize store df"))]
+#[command(after_help = examples!("assize store df", "assize store df --json"))]
 pub(crate) enum StoreCommand {
     /// Show how much disk space is used, and for what
-    #[command(after_help = examples!("assize store df"))]
+    #[command(after_help = examples!("assize store df", "assize store df --json"))]
     Df,
     /// List the outputs of local builds, newest first
-    #[command(after_help = examples!("assize store ls"))]
+    #[command(after_help = examples!("assize store ls", "assize store ls --json"))]
     Ls,
     /// Check the whole store for corruption
-    #[command(after_help = examples!("assize store verify"))]
+    #[command(after_help = examples!("assize store verify", "assize store verify --repair"))]
     Verify {
         /// Quarantine corrupted archives, remove corrupted code, and repair the index
         #[arg(long)]
@@ -68,12 +68,12 @@ pub(crate) enum StoreCommand {
         name: String,
     },
     /// List the pins
-    #[command(after_help = examples!("assize store pins"))]
+    #[command(after_help = examples!("assize store pins", "assize store pins --json"))]
     Pins,
     /// Write archives to a file that another store can import
     ///
     /// For a package or an action, the file contains the action and its outputs, but not its inputs.
-    #[command(after_help = examples!("assize store export lua -o lua.bundle"))]
+    #[command(after_help = examples!("assize store export lua -o lua.bundle", "assize store export lua -o - | gzip > lua.bundle.gz"))]
     Export {
         /// Attributes, which are built if necessary, or hashes (`nar:…`, `act:…`)
         #[arg(required = true, value_name = "ATTR|nar:…|act:…")]
@@ -87,7 +87,7 @@ pub(crate) enum StoreCommand {
     /// Import archives from a file, checking every hash
     ///
     /// Accepts files from `assize store export`, and single NAR archives.
-    #[command(after_help = examples!("assize store import lua.bundle"))]
+    #[command(after_help = examples!("assize store import lua.bundle", "assize store import - < lua.bundle"))]
     Import {
         /// File to read, or `-` for stdin
         file: PathBuf,

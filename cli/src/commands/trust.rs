@@ -32,7 +32,7 @@ const ACTIONS_SHOWN_MAX: usize = 10;
 /// You give each attester a name, which nobody else can change. Connecting to a peer does not mean
 /// trusting it. The policy (`assize policy`) sets how many trusted attesters must agree.
 #[derive(clap::Subcommand, Debug)]
-#[command(after_help = examples!("assize trust list"))]
+#[command(after_help = examples!("assize trust list", "assize trust list --json"))]
 pub(crate) enum TrustCommand {
     /// Trust an attester, under a name of your choice
     #[command(after_help = examples!("assize trust add alice key:rkeohxlubhyzl7ks3mwtzos5olfgocn7dwkbeg7toseadnapn5ois7qm"))]
@@ -56,7 +56,7 @@ pub(crate) enum TrustCommand {
         note: Option<String>,
     },
     /// List the attesters that you trust
-    #[command(after_help = examples!("assize trust list"))]
+    #[command(after_help = examples!("assize trust list", "assize trust list --json"))]
     List,
     /// Stop trusting an attester, and list the actions that are no longer accepted
     #[command(after_help = examples!("assize trust remove alice"))]

@@ -17,7 +17,7 @@ const SUCCESSIONS_MAX: usize = 64;
 
 /// List all known feeds, or the statements of one attester
 #[derive(clap::Args, Debug)]
-#[command(after_help = examples!("assize attest list self"))]
+#[command(after_help = examples!("assize attest list self", "assize attest list self --from 1"))]
 pub(crate) struct List {
     /// Attester: a name from `assize trust list`, `self`, or a key
     #[arg(value_name = "NAME|key:…")]

@@ -15,7 +15,7 @@ use crate::{
 /// Also signs the feed's head together with the current time, so that other nodes know their copy
 /// is up to date. A running node does this every hour.
 #[derive(clap::Args, Debug)]
-#[command(after_help = examples!("assize attest publish"))]
+#[command(after_help = examples!("assize attest publish", "assize attest publish --retracted"))]
 pub(crate) struct Publish {
     /// Declare that this store has everything that its key has signed, without asking any peer
     ///

@@ -21,7 +21,7 @@ use crate::{
 
 /// Check the signatures in a file and show its contents, without using the store
 #[derive(clap::Args, Debug)]
-#[command(after_help = examples!("assize attest verify builds.evidence"))]
+#[command(after_help = examples!("assize attest verify builds.evidence", "assize attest verify builds.evidence --json"))]
 pub(crate) struct Verify {
     /// File to read, or `-` for stdin
     file: PathBuf,

@@ -24,7 +24,7 @@ use crate::{
 
 /// Write all disagreements to an HTML file, or to a JSON file with --json
 #[derive(clap::Args, Debug)]
-#[command(after_help = examples!("assize audit report -o disagreements.html"))]
+#[command(after_help = examples!("assize audit report -o disagreements.html", "assize audit report --package lua -o lua.html"))]
 pub(crate) struct Report {
     #[command(flatten)]
     filter: Filter,

@@ -40,7 +40,7 @@ use crate::{
 /// Signs the result unless it is private. Exits with 0 if the build succeeds, with 100 if it fails,
 /// and with 104 if the results differ between executions.
 #[derive(clap::Args, Debug)]
-#[command(after_help = examples!("assize audit reproduce lua"))]
+#[command(after_help = examples!("assize audit reproduce lua", "assize audit reproduce lua --times 3"))]
 pub(crate) struct Reproduce {
     /// Attribute of the project, or action (`act:…`)
     #[arg(value_name = "ATTR|act:…")]

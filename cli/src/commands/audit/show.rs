@@ -10,7 +10,7 @@ use crate::{
 
 /// Show all statements about an action
 #[derive(clap::Args, Debug)]
-#[command(after_help = examples!("assize audit show lua"))]
+#[command(after_help = examples!("assize audit show lua", "assize audit show lua --json"))]
 pub(crate) struct Show {
     /// Attribute of the project, or action (`act:…`)
     #[arg(value_name = "ATTR|act:…")]
