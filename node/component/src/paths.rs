@@ -35,8 +35,6 @@ const INTERFACE: &str = "wasi:filesystem/types@0.2.12";
 /// Maximum number of bytes in one operation on a pipe.
 const PIPE_BYTES_MAX: usize = 64 << 10;
 
-const NO_FOLLOW: PathFlags = PathFlags::empty();
-
 /// The purpose for which a program uses a path.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Purpose {
@@ -124,40 +122,41 @@ macro_rules! pass_on {
 /// Replaces all functions that take a path.
 pub(crate) fn restrict(linker: &mut Linker<Guest>, files: &Arc<dyn Files>) -> Result<()> {
     use Purpose::{Move, Read, Write};
+    let no_follow = PathFlags::empty();
     let mut interface = linker.allow_shadowing(true).instance(INTERFACE)?;
     define! { interface files guest:
         "symlink-at"(_: Fd, _: String, _: String) => refusal::<()>();
         "link-at"(_: Fd, _: PathFlags, _: String, _: Fd, _: String) => refusal::<()>();
         "create-directory-at"(fd: Fd, path: String) =>
-            pass_on!(guest.create_directory_at(files.find(guest.lookup(&fd, NO_FOLLOW, &path, Write))?));
+            pass_on!(guest.create_directory_at(files.find(guest.lookup(&fd, no_follow, &path, Write))?));
         "remove-directory-at"(fd: Fd, path: String) =>
-            pass_on!(guest.remove_directory_at(files.find(guest.lookup(&fd, NO_FOLLOW, &path, Move))?));
+            pass_on!(guest.remove_directory_at(files.find(guest.lookup(&fd, no_follow, &path, Move))?));
         "unlink-file-at"(fd: Fd, path: String) =>
-            pass_on!(guest.unlink_file_at(files.find(guest.lookup(&fd, NO_FOLLOW, &path, Move))?));
+            pass_on!(guest.unlink_file_at(files.find(guest.lookup(&fd, no_follow, &path, Move))?));
         "readlink-at"(fd: Fd, path: String) =>
-            match files.find(guest.lookup(&fd, NO_FOLLOW, &path, Read))? {
+            match files.find(guest.lookup(&fd, no_follow, &path, Read))? {
                 place @ Place::Entry(_) => pass_on!(guest.readlink_at(place)),
                 _ => Err(io::Error::from(io::ErrorKind::InvalidInput).into()),
             };
         "set-times-at"(fd: Fd, how: PathFlags, path: String, read: NewTimestamp, written: NewTimestamp) => {
             let place = files.find(guest.lookup(&fd, how, &path, Write))?;
-            pass_on!(guest.set_times_at(place, NO_FOLLOW; read, written))
+            pass_on!(guest.set_times_at(place, no_follow; read, written))
         };
         "stat-at"(fd: Fd, how: PathFlags, path: String) =>
             match files.find(guest.lookup(&fd, how, &path, Read))? {
                 Place::Passage => Ok(only_type(DescriptorType::Directory)),
                 Place::Stream(_) => Ok(only_type(DescriptorType::Unknown)),
-                place => pass_on!(guest.stat_at(place, NO_FOLLOW)),
+                place => pass_on!(guest.stat_at(place, no_follow)),
             };
         // wasi-libc calls this for each entry of a listing, which must not fail at a hidden one.
         "metadata-hash-at"(fd: Fd, how: PathFlags, path: String) =>
             match files.find(guest.lookup(&fd, how, &path, Read)) {
-                Ok(place @ Place::Entry(_)) => pass_on!(guest.metadata_hash_at(place, NO_FOLLOW)),
+                Ok(place @ Place::Entry(_)) => pass_on!(guest.metadata_hash_at(place, no_follow)),
                 _ => Ok(MetadataHashValue { lower: 0, upper: 0 }),
             };
         "rename-at"(fd: Fd, old: String, new_fd: Fd, new: String) => {
-            let old = guest.lookup(&fd, NO_FOLLOW, &old, Move);
-            let new = guest.lookup(&new_fd, NO_FOLLOW, &new, Move);
+            let old = guest.lookup(&fd, no_follow, &old, Move);
+            let new = guest.lookup(&new_fd, no_follow, &new, Move);
             files.check_move(old, new)?;
             let [old, new] = [files.find(old)?, files.find(new)?];
             guest.enter(new, |guest, to, name| pass_on!(guest.rename_at(old; to, name)))
@@ -233,7 +232,7 @@ impl Guest {
         let (opened, fd) = match place {
             Place::Entry(ref entry) => (
                 Opened::Path(entry.path.clone()),
-                pass_on!(self.open_at(place, NO_FOLLOW; open, flags))?,
+                pass_on!(self.open_at(place, PathFlags::empty(); open, flags))?,
             ),
             Place::Stream(open) => {
                 // Only `Pipe` writes to it, so that a redirected stdout cannot be truncated.
