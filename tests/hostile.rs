@@ -547,3 +547,46 @@ fn extreme_timeouts_and_cookies_are_harmless() {
     );
     sandbox(&body, "").ok(["build"]);
 }
+
+#[test]
+fn misused_children_and_plugins_abort_without_a_statement() {
+    let run = |len, fd| {
+        format!(
+            "(drop (call $run (i32.const 0) (i32.const {len}) (i32.const 0) (i32.const 0) (i32.const {fd}) (i32.const 1) (i32.const 2)))"
+        )
+    };
+    let load = |len| format!("(drop (call $load (i32.const 0) (i32.const {len})))");
+    let call = |instance| format!("(drop (call $call (i32.const {instance}) (i64.const 0)))");
+    let read = "(call $read (i32.const 0) (i32.const 65535) (i32.const 0) (i32.const 2))";
+    let grow = "(drop (memory.grow (i32.const 600)))";
+    for (body, message) in [
+        (run(6, 0), "at most 2 ancestors"),
+        (run(5, 0), "no final NUL"),
+        (run(6, 9), "is not open"),
+        (run(-1, 0), "at most 4194304"),
+        (format!("{grow} {}", run(6, 0)), "the memory limit"),
+        (format!("{grow} {}", load(5)), "the memory limit"),
+        (load(5), "at most 256 plugins"),
+        (load(2), "`/i` cannot be used: it does not exist"),
+        (call(0), "stack exhausted"),
+        (call(1), "instance 1 does not exist"),
+        (read.into(), "is the caller"),
+        (format!("(if (call $close (i32.const 0)) (then {read})) {}", load(5)), "out of bounds"),
+    ] {
+        let module = format!(
+            r#"(import "assize" "process_run" (func $run (param i32 i32 i32 i32 i32 i32 i32) (result i32)))
+               (import "assize" "plugin_load" (func $load (param i32 i32) (result i32)))
+               (import "assize" "plugin_call" (func $call (param i32 i64) (result i64)))
+               (import "assize" "plugin_read" (func $read (param i32 i32 i32 i32)))
+               (import "{WASI}" "fd_close" (func $close (param i32) (result i32)))
+               (memory (export "memory") 1) (data (i32.const 0) "/in/x\00")
+               (func (export "_call") (param i64) (result i64) {} (i64.const 0))
+               (func (export "_start") {body})"#,
+            call(0)
+        );
+        let sandbox = sandbox(&module, "memory: 64 * 1024 * 1024");
+        assert_build_fails(&sandbox, 100, &[message]);
+        sandbox.run(["attest", "rebuild", "."]);
+        assert_eq!(sandbox.run(["attest", "list", "self"]).out, "", "{body}");
+    }
+}

@@ -425,5 +425,70 @@ def working_directory():
     program.write("working_directory")
 
 
-for make in (beginning, changes, errors, files, names, waiting, directories, clocks, working_directory):
+class Family(Program):
+    """A module that runs itself as a child, and as a plugin. `calls` is only the expected transcript."""
+
+    def module(self):
+        def call(function, *arguments):
+            return b"".join(a if isinstance(a, bytes) else constant(a, False) for a in arguments) + b"\x10" + leb(list(imports).index(function))
+
+        def case(value, body):
+            return load(0) + constant(value, False) + b"\x46\x04\x40" + body + b"\x0b"
+
+        def load(address):
+            return constant(address, False) + b"\x28\2\0"
+
+        def show(value):
+            return call("fd_close", value + constant(100, False) + b"\x6a") + drop
+
+        drop, wrap, path = b"\x1a", b"\xa7", self.put(b"/in/program\0x\0")
+        imports = {
+            "args_sizes_get": ([I32] * 2, [I32]), "fd_close": ([I32], [I32]), "proc_exit": ([I32], []),
+            "process_run": ([I32] * 7, [I32]), "plugin_load": ([I32] * 2, [I32]),
+            "plugin_call": ([I32, I64], [I64]), "plugin_read": ([I32] * 4, []),
+        }
+        start = b"".join([
+            call("args_sizes_get", 0, 4) + drop,
+            case(2, call("fd_close", 3) + drop + call("proc_exit", 7)),  # only the child has two arguments
+            call("fd_close", 0) + b"\x0d\0",  # only the plugin finds descriptor 0 closed, and returns
+            show(call("process_run", path, 14, 0, 0, 1, 1, 2)),
+            call("fd_close", 3) + drop,
+            show(call("plugin_load", path, 11)),
+            show(call("plugin_call", 1, constant(42, True)) + wrap),
+            show(load(8)),
+            call("plugin_read", 1, 8, 8, 4) + show(load(8)),
+        ])
+        store_argument = constant(8, False) + b"\x20\0\x37\3\0" + constant(5, True)
+        types = [*imports.values(), ([], []), ([I64], [I64])]
+        modules = ["wasi_snapshot_preview1" if function in FUNCTIONS else "assize" for function in imports]
+        return b"\0asm\1\0\0\0" + b"".join([
+            section(1, [b"\x60" + vector(parameters) + vector(results) for parameters, results in types]),
+            section(2, [name(modules[n]) + name(function) + b"\0" + leb(n) for n, function in enumerate(imports)]),
+            section(3, [b"\7", b"\x08"]),
+            section(5, [b"\0\x01"]),
+            section(7, [name("memory") + b"\x02\0", name("_start") + b"\0\7", name("_call") + b"\0\x08"]),
+            section(10, [leb(len(body) + 2) + b"\0" + body + b"\x0b" for body in (start, store_argument)]),
+            section(11, [b"\0\x41\0\x0b" + leb(len(self.memory)) + bytes(self.memory)]),
+        ])
+
+
+def family():
+    """A child has its own descriptors, and a plugin has its own memory (SPEC §7.8)."""
+    program = Family()
+    own_arguments = [number(1), number(len(b"program\0"))]
+    program.call("args_sizes_get", 0, 4, regions=own_arguments)
+    program.call("fd_close", 0)
+    program.call("args_sizes_get", 0, 4, regions=[number(2), number(14)])
+    program.call("fd_close", 3)
+    program.call("proc_exit", 7)
+    program.call("fd_close", 100 + 7, errno=EBADF)
+    program.call("fd_close", 3)
+    program.call("args_sizes_get", 0, 4, regions=own_arguments)
+    program.call("fd_close", 0, errno=EBADF)
+    for shown in (1, 5, 0, 42):
+        program.call("fd_close", 100 + shown, errno=EBADF)
+    program.write("family")
+
+
+for make in (family, beginning, changes, errors, files, names, waiting, directories, clocks, working_directory):
     make()

@@ -141,7 +141,7 @@ async fn executions_have_expected_transcripts() {
         assert_eq!(found.as_bytes(), read("expect"), "{}", path.display());
         executed += 1;
     }
-    assert!(executed >= 9, "only {executed} vectors were found");
+    assert!(executed >= 10, "only {executed} vectors were found");
 }
 
 /// The reader is a separate program, written from `SPEC.md`. It can also deliberately misread the

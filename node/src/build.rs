@@ -26,12 +26,13 @@ mod optimizer;
 #[doc(hidden)]
 pub mod probe;
 mod recorder;
+mod spawn;
 mod vfs;
 mod wasi;
 mod worker;
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, VecDeque},
     fmt, fs,
     io::{self, Read as _},
     path::{Path, PathBuf},
@@ -44,7 +45,8 @@ use protocol::{
     action::{Action, BuildAction},
     execution_proof::TranscriptHash,
     id::ActionId,
-    name::Name,
+    name::{GuestPath, Name},
+    nar::{Node, NodeId},
     output::Output,
     trace::Trace,
 };
@@ -87,6 +89,9 @@ const TAIL_LINES_MAX: usize = 25;
 
 /// Maximum number of log bytes included in a build error.
 const TAIL_BYTES_MAX: usize = 16 << 10;
+
+/// Maximum number of modules that are compiled because a step might load them.
+const FURTHER_MODULES_MAX: usize = 256;
 
 /// An event during a build.
 #[derive(Debug)]
@@ -367,9 +372,14 @@ impl Builder {
         let mut compiled = BTreeMap::new();
         let allowed = std::mem::replace(extent, Extent::Whole);
         let mut code_left = limits.code();
-        for (n, step) in build.recipe.steps.iter().enumerate() {
-            let module = step.run.as_str();
-            let Some((input, path)) = step.run.in_input() else { continue };
+        // The modules that steps may load come last, and have no step.
+        let steps = build.recipe.steps.iter().enumerate();
+        let mut queue: VecDeque<_> =
+            steps.map(|(n, step)| (Some(n + 1), step.run.clone())).collect();
+        let mut has_further = false;
+        while let Some((step, run)) = queue.pop_front() {
+            let module = run.as_str();
+            let Some((input, path)) = run.in_input() else { continue };
             if compiled.contains_key(module) {
                 continue;
             }
@@ -385,17 +395,26 @@ impl Builder {
             else {
                 continue;
             };
-            let unusable =
-                |source| BuildError::Module { step: n + 1, module: module.into(), source };
-            // The compiler accepts components, because `assize run` does.
-            if wasmparser::Parser::is_component(wasm) {
-                return Err(unusable(ModuleError::Refused(Refused::Component)));
+            let spawns = engine::spawns(wasm);
+            if spawns && !std::mem::replace(&mut has_further, true) {
+                queue.extend(self.further_modules(build)?.into_iter().map(|path| (None, path)));
             }
-            let compiling =
-                |percent| progress(Progress::Compiling { module, bytes: wasm.len(), percent });
+            let allowed = if spawns || step.is_none() { Extent::Optimized } else { allowed };
+            // A Cargo workspace has dozens of small further modules.
+            let compiling = |percent| {
+                if step.is_some() {
+                    progress(Progress::Compiling { module, bytes: wasm.len(), percent });
+                }
+            };
             let begun = Instant::now();
             let memory = limits.process_memory();
-            let code = self.modules.best(wasm, allowed, memory, code_left, compiling);
+            let code = async {
+                // The compiler accepts components, because `assize run` does.
+                if wasmparser::Parser::is_component(wasm) {
+                    return Err(ModuleError::Refused(Refused::Component));
+                }
+                self.modules.best(wasm, allowed, memory, code_left, compiling).await
+            };
             let code = tokio::time::timeout(time_left.to_compile(wasm.len()), code).await;
             let code = code.map_err(|_| BuildError::TimedOut {
                 seconds: limits.seconds,
@@ -403,7 +422,14 @@ impl Builder {
                 tail: String::new(),
             })?;
             time_left.compiled(wasm.len(), begun.elapsed());
-            let (code, found) = code.map_err(unusable)?;
+            let (code, found) = match (code, step) {
+                (Ok(code), _) => code,
+                (Err(source), Some(step)) => {
+                    return Err(BuildError::Module { step, module: module.into(), source });
+                }
+                // The build may never load this file.
+                (Err(_), None) => continue,
+            };
             if found == Extent::Partial {
                 *extent = found;
             }
@@ -412,6 +438,27 @@ impl Builder {
             compiled.insert(module.to_owned(), code);
         }
         Ok(compiled)
+    }
+
+    /// Returns the files `/in/*/*.wasm`, which are compiled in advance so that their code is cached.
+    fn further_modules(&self, build: &BuildAction) -> Result<Vec<GuestPath>, BuildError> {
+        let mut paths = Vec::new();
+        for (input, hash) in &build.inputs {
+            let archive = self.store.open_nar(hash);
+            let archive =
+                archive.map_err(|source| BuildError::Input { input: input.clone(), source })?;
+            let index = archive.index();
+            let Node::Directory(top) = index.node_of(NodeId::ROOT) else { continue };
+            let names = index
+                .children(top)
+                .iter()
+                .flat_map(|id| str::from_utf8(index.name(*id, archive.bytes())));
+            let names = names
+                .filter(|name| name.ends_with(".wasm"))
+                .take(FURTHER_MODULES_MAX - paths.len());
+            paths.extend(names.flat_map(|name| GuestPath::new(format!("/in/{input}/{name}"))));
+        }
+        Ok(paths)
     }
 
     /// Runs a worker process and returns its answer.

@@ -8,11 +8,11 @@ use std::{path::Path, sync::LazyLock};
 use wasmparser::{ExternalKind, Parser, Payload, TypeRef};
 use wasmtime::{Config, Engine, Module, Strategy, WasmFeatures};
 
-use super::wasi;
+use super::{spawn, wasi};
 
 /// Maximum native stack size of WebAssembly code. A stack overflow aborts the build, so guests
 /// cannot observe this size. Clang needs less than 8 MiB.
-const WASM_STACK_BYTES: usize = 64 << 20;
+pub(super) const WASM_STACK_BYTES: usize = 64 << 20;
 
 /// Stack size of the thread on which a guest runs.
 pub(crate) const THREAD_STACK_BYTES: usize = 256 << 20;
@@ -217,10 +217,12 @@ pub fn check(wasm: &[u8]) -> Result<(), Refused> {
                 }
                 for import in imports.into_imports() {
                     let import = import.map_err(invalid)?;
-                    let known = import.module == wasi::MODULE
-                        && wasi::FUNCTIONS.contains(&import.name)
-                        && matches!(import.ty, TypeRef::Func(_));
-                    if !known {
+                    let known = match import.module {
+                        wasi::MODULE => wasi::FUNCTIONS,
+                        spawn::MODULE => &spawn::FUNCTIONS,
+                        _ => &[],
+                    };
+                    if !known.contains(&import.name) || !matches!(import.ty, TypeRef::Func(_)) {
                         let (module, name) = (import.module.into(), import.name.into());
                         return Err(Refused::Import { module, name });
                     }
@@ -250,6 +252,15 @@ pub fn check(wasm: &[u8]) -> Result<(), Refused> {
         (false, _) => Err(Refused::Export { name: "_start".into() }),
         (_, false) => Err(Refused::Export { name: "memory".into() }),
     }
+}
+
+/// Returns `true` if a module imports a function for child processes or plugins.
+pub(super) fn spawns(wasm: &[u8]) -> bool {
+    let imports = Parser::new(0).parse_all(wasm).map_while(Result::ok).find_map(|it| match it {
+        Payload::ImportSection(imports) => Some(imports.into_imports()),
+        _ => None,
+    });
+    imports.into_iter().flatten().map_while(Result::ok).any(|it| it.module == spawn::MODULE)
 }
 
 /// Rejects a module that is too large to compile.

@@ -112,6 +112,7 @@ const TABLE_ELEMENT_BYTES: u64 = 8;
 /// Counts the bytes in linear memory and tables. Growth beyond a module's declared maximum fails,
 /// as the WebAssembly standard requires. Growth beyond the limit, or beyond the host's memory,
 /// aborts the build.
+#[derive(Clone)]
 pub(crate) struct Limiter {
     limit: u64,
     used: u64,
@@ -137,6 +138,11 @@ impl Limiter {
     /// Returns the peak number of bytes in use.
     pub(crate) fn peak(&self) -> u64 {
         self.peak
+    }
+
+    /// Takes over the peak of a clone that has counted for a child process.
+    pub(super) fn include_peak(&mut self, child: &Self) {
+        self.peak = self.peak.max(child.peak);
     }
 
     fn grow(&mut self, from: u64, to: u64, maximum: Option<u64>) -> wasmtime::Result<bool> {

@@ -94,6 +94,9 @@ pub struct Modules {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Extent {
     Whole,
+    /// The whole module, and never with the baseline compiler. A program and its plugins must
+    /// come from the same compiler.
+    Optimized,
     /// Some functions are replaced by traps (`coverage.rs`).
     Partial,
 }
@@ -183,6 +186,7 @@ impl Modules {
         let mut verified = verified.lock().await;
         if self.first == Tier::Baseline
             && wasm.len() >= BASELINE_BYTES_MIN
+            && extent != Extent::Optimized
             && !path.exists()
             && let Ok(whole) = self.path(&hash, Tier::Baseline)
         {

@@ -17,10 +17,11 @@ use super::{
     errno::{Abort, CallError, Errno},
     limits::Limiter,
     recorder::Recorder,
-    vfs::{FileType, Id, ROOT, Stat, Vfs},
+    spawn::Instances,
+    vfs::{FileType, Id, Quota, ROOT, Stat, Vfs},
 };
 
-/// The only module a guest may import from.
+/// The module from which guests import these functions.
 pub(crate) const MODULE: &str = "wasi_snapshot_preview1";
 
 /// The timestamp of all inputs, in nanoseconds since the Unix epoch. The virtual clock starts one
@@ -69,11 +70,13 @@ pub(crate) trait Log {
     fn write(&mut self, bytes: &[u8]) -> Result<(), Abort>;
 }
 
+#[derive(Clone)]
 enum Target {
     Log,
     Node { id: Id, at: u64 },
 }
 
+#[derive(Clone)]
 struct Descriptor {
     target: Target,
     /// The path of a preopened directory, as the guest sees it.
@@ -120,6 +123,19 @@ impl World {
         Self { vfs, log, recorder, elapsed: 1_000_000_000, random }
     }
 
+    /// Returns a state that stands in for one that a child process is using.
+    fn absent() -> Self {
+        struct Silent;
+        impl Log for Silent {
+            fn write(&mut self, _: &[u8]) -> Result<(), Abort> {
+                Ok(())
+            }
+        }
+        let action = ActionId::from_bytes([0; 32]);
+        let vfs = Vfs::new(EPOCH, Quota { bytes: 0, files: 0 }, "".as_ref());
+        Self::new(vfs, Box::new(Silent), &action, Recorder::new(&action, None))
+    }
+
     /// Returns the current time without advancing the clock.
     pub(crate) fn now(&self) -> u64 {
         EPOCH + self.elapsed
@@ -143,14 +159,21 @@ pub(crate) struct Start {
 pub(crate) struct Guest {
     pub(crate) world: World,
     pub(crate) limiter: Limiter,
+    /// The memory of the running instance. `None` during its start function.
     pub(crate) memory: Option<Memory>,
+    pub(crate) instances: Instances,
     args: Vec<Vec<u8>>,
     env: Vec<Vec<u8>>,
     descriptors: Vec<Option<Descriptor>>,
 }
 
 impl Guest {
-    pub(crate) fn new(mut world: World, limiter: Limiter, start: Start) -> Self {
+    pub(crate) fn new(
+        mut world: World,
+        limiter: Limiter,
+        instances: Instances,
+        start: Start,
+    ) -> Self {
         let string = |text: String| [text.as_bytes(), b"\0"].concat();
         let stdout = start.stdout.map_or_else(Descriptor::log, |id| Descriptor::node(id, RIGHTS));
         let mut descriptors = vec![
@@ -167,10 +190,39 @@ impl Guest {
             world,
             limiter,
             memory: None,
+            instances,
             args: start.args.into_iter().map(string).collect(),
             env: start.env.into_iter().map(|(k, v)| string(format!("{k}={v}"))).collect(),
             descriptors,
         }
+    }
+
+    /// Creates a child process, which has the world until [`Guest::join`]. `lists` contains its
+    /// arguments and its variables. Returns `None` if a descriptor is not open.
+    pub(super) fn fork(
+        &mut self,
+        instances: Instances,
+        lists: &[String; 2],
+        stdio: [u32; 3],
+    ) -> Option<Self> {
+        let copy = |fd| Some(Descriptor { preopen: None, ..self.descriptor(fd).ok()?.clone() });
+        let stdio: Vec<_> = stdio.into_iter().map(copy).collect::<Option<_>>()?;
+        let [args, env] =
+            lists.each_ref().map(|it| it.split_inclusive('\0').map(Into::into).collect());
+        let world = std::mem::replace(&mut self.world, World::absent());
+        let limiter = self.limiter.clone();
+        let mut child =
+            Self { world, limiter, memory: None, instances, args, env, descriptors: Vec::new() };
+        let root = Descriptor { preopen: Some("/".into()), ..Descriptor::node(ROOT, RIGHTS) };
+        for descriptor in stdio.into_iter().chain([root]) {
+            child.open(descriptor).expect("the table is empty");
+        }
+        Some(child)
+    }
+
+    pub(super) fn join(&mut self, child: Self) {
+        self.limiter.include_peak(&child.limiter);
+        self.world = child.into_world();
     }
 
     /// Closes all descriptors and returns the state for the next step.

@@ -8,11 +8,11 @@
 //! access to all files except those in its job. It exits when its parent exits.
 
 use std::{
-    collections::BTreeMap,
     fs::File,
     io::{self, Read as _, Write as _},
     path::Path,
     process::ExitCode,
+    sync::Arc,
 };
 
 use protocol::{
@@ -21,15 +21,15 @@ use protocol::{
     glob::Glob,
     name::GuestPath,
 };
-use wasmtime::{Linker, Module, Store, ThrownException, Trap, WasmBacktrace};
+use wasmtime::{Module, Store, ThrownException, Trap, WasmBacktrace};
 
 use super::{
-    aot,
     engine::{self, MODULE_BYTES_MAX, THREAD_STACK_BYTES, Tier},
     errno::Abort,
     job::{Answer, Done, Failure, Frame, Job, Usage, send},
     limits::{Limiter, Limits},
     recorder::Recorder,
+    spawn::{self, Instances, LoadError, Loader},
     vfs::{Id, Quota, ROOT, Vfs},
     wasi::{self, EPOCH, End, Guest, Start, World, preopens},
 };
@@ -94,12 +94,12 @@ fn build(job: &Job) -> Result<Done> {
     let log = Box::new(Pipe { left: job.limits.log, limit: job.limits.log });
     let mut world = World::new(vfs, log, &id, Recorder::new(&id, job.tracing));
     let mut usage = Usage::default();
-    let mut loaded = BTreeMap::new();
+    let loader = Arc::new(Loader::new(job.modules.clone()));
     for (n, step) in build.recipe.steps.iter().enumerate() {
         world.recorder.step(n as u32);
         let _ = send(&mut io::stdout(), Frame::Step, (n + 1).to_string().as_bytes());
         let run = Run { step, number: n + 1, build, job };
-        let (after, result) = run.run(world, &mut loaded, &mut usage);
+        let (after, result) = run.run(world, &loader, &mut usage);
         world = after;
         usage.disk = usage.disk.max(world.vfs.peak_bytes());
         if let Err(failure) = result {
@@ -250,10 +250,10 @@ impl Run<'_> {
     fn run(
         &self,
         mut world: World,
-        loaded: &mut BTreeMap<GuestPath, Module>,
+        loader: &Arc<Loader>,
         usage: &mut Usage,
     ) -> (World, Result<()>) {
-        let module = match self.module(&world.vfs, loaded) {
+        let module = match self.module(&world.vfs, loader) {
             Ok(module) => module,
             Err(failure) => return (world, Err(failure)),
         };
@@ -262,7 +262,8 @@ impl Run<'_> {
             Err(failure) => return (world, Err(failure)),
         };
         let limiter = Limiter::new(self.job.limits.memory);
-        let mut store = Store::new(module.engine(), Guest::new(world, limiter, start));
+        let mut store =
+            Store::new(module.engine(), Guest::new(world, limiter, Instances::new(loader), start));
         store.limiter(|guest| &mut guest.limiter);
         let result = call_start(&mut store, &module);
         let guest = store.into_data();
@@ -271,27 +272,14 @@ impl Run<'_> {
         (guest.into_world(), result)
     }
 
-    /// Returns the step's module. The parent has already compiled the modules that come from
-    /// inputs. A module that an earlier step has written is compiled here.
-    fn module(&self, vfs: &Vfs, loaded: &mut BTreeMap<GuestPath, Module>) -> Result<Module> {
-        let path = &self.step.run;
-        if let Some(module) = loaded.get(path) {
-            return Ok(module.clone());
-        }
-        if let Some(compiled) = self.job.modules.get(path.as_str()) {
-            let module = aot::load(compiled).map_err(|e| setup(format!("{e:#}")))?;
-            loaded.insert(path.clone(), module.clone());
-            return Ok(module);
-        }
-        let (step, path) = (self.number, path.to_string());
-        let refused = |refused| Box::new(Failure::Refused { step, path: path.clone(), refused });
-        let id = vfs.find(ROOT, &path.as_bytes()[1..], true);
-        // Check the size before the module is read into memory.
-        engine::check_size(id.map_or(0, |id| vfs.len(id))).map_err(refused)?;
-        let bytes = id.map_err(Into::into).and_then(|id| vfs.read_all(id));
-        let bytes = bytes.map_err(|_| Box::new(Failure::NoModule { step, path: path.clone() }))?;
-        // Not cached, because a later step may write another module to the same path.
-        engine::compile(&bytes).map_err(refused)
+    fn module(&self, vfs: &Vfs, loader: &Loader) -> Result<Module> {
+        let step = self.number;
+        let path = self.step.run.to_string();
+        loader.load(vfs, &path).map_err(|error| match error {
+            LoadError::Missing => Box::new(Failure::NoModule { step, path }),
+            LoadError::Refused(refused) => Box::new(Failure::Refused { step, path, refused }),
+            LoadError::Code(_) => setup(error),
+        })
     }
 
     fn start(&self, world: &mut World) -> Result<Start> {
@@ -400,14 +388,7 @@ fn create_stdout(
 
 /// Calls `_start`. Returning from it is the same as exiting with code 0.
 fn call_start(store: &mut Store<Guest>, module: &Module) -> wasmtime::Result<()> {
-    let mut linker = Linker::new(module.engine());
-    wasi::define(&mut linker)?;
-    let run = |store: &mut Store<Guest>| {
-        let instance = linker.instantiate(&mut *store, module)?;
-        store.data_mut().memory = instance.get_memory(&mut *store, "memory");
-        instance.get_typed_func::<(), ()>(&mut *store, "_start")?.call(&mut *store, ())
-    };
-    match run(store) {
+    match spawn::start(store, module) {
         Err(error) if matches!(error.downcast_ref(), Some(End::Exit(0))) => Ok(()),
         other => other,
     }
