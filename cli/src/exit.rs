@@ -156,7 +156,7 @@ impl CliError {
                 "code": self.code as u8,
                 "message": self.message,
                 "causes": self.causes,
-                "details": self.details,
+                "details": Vec::from_iter(self.details.iter().map(|it| output::without_colours(it))),
                 "hint": self.hint,
             });
             output::print_error(&output::envelope("error", &error).to_string());
@@ -177,7 +177,7 @@ impl CliError {
                 output::print_error(&format!(
                     "  {} {}",
                     Style::Dim.paint("│"),
-                    output::plain(detail)
+                    output::log_text(detail)
                 ));
             }
             if let Some(hint) = &self.hint {

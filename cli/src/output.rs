@@ -139,6 +139,36 @@ pub(crate) fn plain(text: &str) -> String {
     plain
 }
 
+/// Splits a log into texts, each with the escape sequence for its colour. Sequences that could hide
+/// text or move the cursor remain part of the texts.
+fn colour_runs(log: &str) -> impl Iterator<Item = (&str, &str)> {
+    let is_colour =
+        |code: &str| matches!(code.as_bytes(), [b'0' | b'1'] | [b'3' | b'9', b'1'..=b'6']);
+    let starts = [0].into_iter().chain(log.match_indices('\x1b').map(|(at, _)| at));
+    starts.clone().zip(starts.skip(1).chain([log.len()])).map(move |(start, end)| {
+        let run = &log[start..end];
+        match run.strip_prefix("\x1b[").and_then(|rest| rest.split_once('m')) {
+            Some((codes, text)) if codes.split(';').all(is_colour) => {
+                run.split_at(run.len() - text.len())
+            }
+            _ => ("", run),
+        }
+    })
+}
+
+pub(crate) fn without_colours(log: &str) -> String {
+    colour_runs(log).map(|(_, text)| text).collect()
+}
+
+/// Like [`plain`], but keeps the colours of a build log if colours are on.
+pub(crate) fn log_text(log: &str) -> String {
+    if COLOURS.get() != Some(&true) || colour_runs(log).all(|(colour, _)| colour.is_empty()) {
+        return plain(&without_colours(log));
+    }
+    colour_runs(log).map(|(colour, text)| colour.to_owned() + &plain(text)).collect::<String>()
+        + "\x1b[0m"
+}
+
 /// Wraps data in the versioned envelope that all commands use.
 pub(crate) fn envelope(kind: &str, data: &impl Serialize) -> serde_json::Value {
     serde_json::json!({ "v": 1, "kind": kind, "data": data })
@@ -244,5 +274,12 @@ mod tests {
             [duration(seconds(3)), duration(seconds(42)), duration(seconds(65))],
             ["3.0 s", "42 s", "1 min 05 s"]
         );
+    }
+
+    #[test]
+    fn only_harmless_colours_are_recognised() {
+        let log = "a\x1b[1;91mb\x1b[0m\x1b[8mc\x1b[2Jm\x1b[+1m\x1b";
+        assert_eq!(without_colours(log), "ab\x1b[8mc\x1b[2Jm\x1b[+1m\x1b");
+        assert!(!log_text(log).contains('\x1b'));
     }
 }

@@ -99,7 +99,7 @@ impl Log {
         } else if self.raw || !io::stdout().is_terminal() {
             io::copy(&mut log, &mut to)?;
         } else {
-            for_each_piece(log, |text| to.write_all(output::plain(text).as_bytes()))?;
+            for_each_piece(log, |text| to.write_all(output::log_text(text).as_bytes()))?;
         }
         to.flush()?;
         Ok(ExitCode::SUCCESS)

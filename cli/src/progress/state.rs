@@ -16,7 +16,7 @@ use super::{
     meter::{compiling, compiling_begins},
 };
 use crate::{
-    output::{Style, bytes, duration, plain},
+    output::{Style, bytes, duration, plain, without_colours},
     verdict::summary,
 };
 
@@ -271,7 +271,7 @@ impl Running {
 
 /// Converts a log line to text that is safe for a terminal. Returns `None` if the line is empty.
 fn printable_line(line: &[u8]) -> Option<String> {
-    let text = String::from_utf8_lossy(line).replace('\t', " ");
+    let text = without_colours(&String::from_utf8_lossy(line)).replace('\t', " ");
     let text = text.trim_end();
     (!text.is_empty()).then(|| plain(text))
 }
