@@ -1,0 +1,109 @@
+//! A code generator that lets `rustc_codegen_llvm` build IR, and then writes that IR as text.
+//!
+//! `--emit=llvm-ir=NAME.ll` also writes `NAME.link`, with the arguments for wasm-ld. The object
+//! file of a library is expected next to its metadata.
+
+use std::{
+    any::Any,
+    fs::{self, File},
+    io::{self, BufWriter},
+    path::Path,
+};
+
+use rustc_codegen_llvm::LlvmCodegenBackend;
+use rustc_codegen_ssa::{
+    CodegenResults, CrateInfo, TargetConfig, base,
+    traits::{CodegenBackend, ExtraBackendMethods as _},
+};
+use rustc_data_structures::fx::FxIndexMap;
+use rustc_hir::def_id::LOCAL_CRATE;
+use rustc_metadata::EncodedMetadata;
+use rustc_middle::{
+    dep_graph::{WorkProduct, WorkProductId},
+    ty::TyCtxt,
+    util::Providers,
+};
+use rustc_session::{
+    Session,
+    config::{OutputFilenames, OutputType},
+};
+use rustc_span::{Symbol, sym};
+
+const LLVM: LlvmCodegenBackend = LlvmCodegenBackend(());
+
+pub(crate) struct Backend;
+
+impl CodegenBackend for Backend {
+    fn name(&self) -> &'static str {
+        LLVM.name()
+    }
+
+    fn init(&self, sess: &Session) {
+        LLVM.init(sess);
+    }
+
+    fn target_config(&self, sess: &Session) -> TargetConfig {
+        LLVM.target_config(sess)
+    }
+
+    fn provide(&self, providers: &mut Providers) {
+        LLVM.provide(providers);
+    }
+
+    fn replaced_intrinsics(&self) -> Vec<Symbol> {
+        LLVM.replaced_intrinsics()
+    }
+
+    fn thin_lto_supported(&self) -> bool {
+        false
+    }
+
+    fn codegen_crate(&self, tcx: TyCtxt<'_>) -> Box<dyn Any> {
+        for unit in tcx.collect_and_partition_mono_items(()).codegen_units {
+            LLVM.compile_codegen_unit(tcx, unit.name());
+        }
+        if let Some(kind) = base::allocator_kind_for_codegen(tcx) {
+            LLVM.codegen_allocator(tcx, "allocator", &base::allocator_shim_contents(tcx, kind));
+        }
+        let macros = tcx.sess.generate_proc_macro_decls_symbol(tcx.stable_crate_id(LOCAL_CRATE));
+        llvm_text::add_alias("PROC_MACROS", &macros);
+        tcx.dcx().abort_if_errors();
+
+        let crate_info = CrateInfo::new(tcx, "generic".into());
+        let path = tcx.output_filenames(()).path(OutputType::LlvmAssembly);
+        if let Err(error) = write(tcx, &crate_info, path.as_path()) {
+            tcx.dcx().fatal(format!("cannot write `{}`: {error}", path.as_path().display()));
+        }
+        Box::new(CodegenResults { modules: Vec::new(), allocator_module: None, crate_info })
+    }
+
+    fn join_codegen(
+        &self,
+        _: Box<dyn Any>,
+        _: &Session,
+        _: &OutputFilenames,
+    ) -> (CodegenResults, FxIndexMap<WorkProductId, WorkProduct>) {
+        unreachable!("`codegen_crate` returns finished results")
+    }
+
+    fn link(&self, _: &Session, _: CodegenResults, _: EncodedMetadata, _: &OutputFilenames) {}
+}
+
+fn write(tcx: TyCtxt<'_>, info: &CrateInfo, path: &Path) -> io::Result<()> {
+    llvm_text::write(BufWriter::with_capacity(1 << 20, File::create(path)?))?;
+    let quoted = link_arguments(tcx, info).into_iter().map(|argument| format!("{argument:?}\n"));
+    fs::write(path.with_extension("link"), quoted.collect::<String>())
+}
+
+fn link_arguments(tcx: TyCtxt<'_>, info: &CrateInfo) -> Vec<String> {
+    let mut arguments = Vec::new();
+    // The standard library depends on both panic runtimes.
+    for number in info.used_crates.iter().filter(|it| info.crate_name[*it] != sym::panic_unwind) {
+        let metadata = info.used_crate_source[number].paths().next().expect("a crate has a file");
+        let archive = metadata.with_extension("rlib");
+        let code = if archive.exists() { archive } else { metadata.with_extension("o") };
+        arguments.push(code.display().to_string());
+    }
+    arguments.extend(tcx.sess.opts.cg.link_args.iter().cloned());
+    arguments
+}

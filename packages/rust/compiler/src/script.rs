@@ -1,0 +1,129 @@
+//! Runs a build script, and then the compiler with the settings that the script has printed.
+//!
+//! ```text
+//! rustc --build-script SCRIPT [NAME=VALUE | DEPENDENCY]… -- RUSTC ARGUMENT…
+//! ```
+//!
+//! Only the script sees the variables. `DEPENDENCY` is the output of a package with `links`.
+
+use std::{
+    collections::BTreeMap,
+    env,
+    fs::{self, File},
+    io,
+    os::fd::AsRawFd as _,
+};
+
+use crate::process;
+
+const STDOUT: &str = "/tmp/script-output";
+const STDERR: &str = "/tmp/script-errors";
+
+/// The file in which the script's runtime names a program that it could not start.
+const MISSING_PROGRAM: &str = "/tmp/missing-program";
+
+/// The file in an output that has the `DEP_…` variables for the scripts of dependent packages.
+const EXPORTED: &str = "script-variables";
+
+type Variables = BTreeMap<String, String>;
+
+fn assign(variables: &mut Variables, text: &str) {
+    variables.extend(text.split_once('=').map(|(name, value)| (name.into(), value.into())));
+}
+
+/// Returns the exit code of the compiler.
+pub(crate) fn run_and_compile(args: &[String]) -> io::Result<i32> {
+    let mut parts = args.splitn(2, |arg| arg == "--");
+    let (Some([script, settings @ ..]), Some(command)) = (parts.next(), parts.next()) else {
+        return Err(io::Error::other("expected `--build-script SCRIPT … -- RUSTC …`"));
+    };
+    let mut compiler = Compiler { args: command.into(), env: env::vars().collect() };
+    let mut variables = compiler.env.clone();
+    for setting in settings {
+        if setting.starts_with('/') {
+            let exported = fs::read_to_string(format!("{setting}/{EXPORTED}")).unwrap_or_default();
+            let moved = exported.replace("=/out/", &format!("={setting}/"));
+            moved.lines().for_each(|line| assign(&mut variables, line));
+        } else {
+            assign(&mut variables, setting);
+        }
+    }
+    let output = run(script, &variables)?;
+    let mut exported = String::new();
+    for line in output.lines() {
+        if let Some((name, value)) = compiler.apply(line)?
+            && let Some(links) = variables.get("CARGO_MANIFEST_LINKS")
+        {
+            let name = format!("DEP_{links}_{name}").to_uppercase().replace('-', "_");
+            exported += &format!("{name}={value}\n");
+        }
+    }
+    if !exported.is_empty() && compiler.has("--crate-type=lib") {
+        fs::write(format!("/out/{EXPORTED}"), exported)?;
+    }
+    Ok(process::run(&compiler.args, compiler.env, [0, 1, 2]))
+}
+
+/// Returns the output of the script. Its errors are shown only if it fails, because most are from
+/// probes for features.
+fn run(script: &String, variables: &Variables) -> io::Result<String> {
+    variables.get("OUT_DIR").map_or(Ok(()), fs::create_dir_all)?;
+    let [stdout, stderr] = [File::create(STDOUT)?, File::create(STDERR)?];
+    let code = process::run(&[script], variables, [0, stdout.as_raw_fd(), stderr.as_raw_fd()]);
+    let output = String::from_utf8_lossy(&fs::read(STDOUT)?).into_owned();
+    if code == 0 {
+        return Ok(output);
+    }
+    output.lines().filter(|line| !line.contains(":rerun-if-")).for_each(|line| eprintln!("{line}"));
+    io::copy(&mut File::open(STDERR)?, &mut io::stderr())?;
+    let package = env::var("CARGO_PKG_NAME").unwrap_or_default();
+    Err(io::Error::other(match fs::read_to_string(MISSING_PROGRAM) {
+        Ok(program) => format!(
+            "the build script of `{package}` needs `{program}`, but can run only rustc\n\
+             help: compile its C code with `cc.library`, and replace the script:\n      \
+             overrides: {{ '{package}': {{ script: false, libraries: [LIBRARY] }} }}"
+        ),
+        Err(_) => format!("the build script of `{package}` exited with code {code}"),
+    }))
+}
+
+struct Compiler {
+    args: Vec<String>,
+    env: Variables,
+}
+
+impl Compiler {
+    fn has(&self, argument: &str) -> bool {
+        self.args.iter().any(|it| it == argument)
+    }
+
+    /// Applies a line of the script's output. Returns the metadata in that line, if any.
+    fn apply<'l>(&mut self, line: &'l str) -> io::Result<Option<(&'l str, &'l str)>> {
+        let instruction = line.trim().strip_prefix("cargo:").map(|it| it.trim_start_matches(':'));
+        let Some((key, value)) = instruction.and_then(|it| it.split_once('=')) else {
+            return Ok(None);
+        };
+        let program = self.env.get("CARGO_BIN_NAME").filter(|_| !self.has("--test"));
+        let for_linker = match key {
+            "rustc-link-arg" => Some(value),
+            "rustc-link-arg-bins" => program.and(Some(value)),
+            "rustc-link-arg-bin" => {
+                program.and_then(|name| value.strip_prefix(&format!("{name}=")))
+            }
+            "rustc-link-arg-tests" => self.has("--test").then_some(value),
+            _ => None,
+        };
+        self.args.extend(for_linker.map(|value| format!("-Clink-arg={value}")));
+        match key {
+            "rustc-cfg" => self.args.push(format!("--cfg={value}")),
+            "rustc-env" => assign(&mut self.env, value),
+            "rustc-link-lib" => eprintln!("warning: to link `{value}`, add it to `libraries`"),
+            "warning" => eprintln!("warning: {value}"),
+            "error" => return Err(io::Error::other(value)),
+            "metadata" => return Ok(value.split_once('=')),
+            _ if key.starts_with("rustc-") || key.starts_with("rerun-if-") => {}
+            _ => return Ok(Some((key, value))),
+        }
+        Ok(None)
+    }
+}
