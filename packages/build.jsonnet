@@ -28,6 +28,9 @@ local compiler = clang(assize, stage0, tools);
     ],
   },
 
+  // Hidden, because no registry has the compiler; see rust/README.md.
+  rust:: (import 'rust/rust.libsonnet')(assize, $.cc, tools),
+
   local cc = $.cc,
   local plain = cc { commonObjects:: [] },
   local xz = (import 'xz/xz.libsonnet')(assize, cc, tools),

@@ -133,9 +133,8 @@ fn repeated_commands_notice_changes_to_votes_and_policy() {
     };
     assert_accepted();
     // Only the verdict on the dependency changes.
-    sandbox.configure(
-        "{ policy: { rule: 'one', overrides: [{ packages: ['large'], rule: 'self' }] } }",
-    );
+    sandbox
+        .configure("{ policy: { rule: 'one', overrides: [{ package: 'large', rule: 'self' }] } }");
     assert_ne!(sandbox.run(["why", "small"]).code, 0);
     sandbox.configure("{ policy: 'one' }");
     assert_accepted();

@@ -69,6 +69,8 @@ TEXTS = {
     "url_with_fragment.location": "https://example.org/#a",
     "url_port_0.location": "https://example.org:0/",
     "npm_without_version.location": "npm:lodash",
+    "ok_archive.location": f"nar:{'a' * 52}+120",
+    "archive_size_with_zero.location": f"nar:{'a' * 52}+0120",
     "crate_range.location": "crate:serde@^1.0.0",
     "scheme_unknown.location": "file:///etc/passwd",
 }

@@ -22,10 +22,16 @@ use store::{Notice, OpenError, Store, StoreEvent};
 
 pub(crate) use crate::project::Project;
 use crate::{
+    build_args::BuildArgs,
     exit::{self, CliError, Code},
     hints::Hints,
     output::{self, Style},
+    progress::Display,
 };
+
+/// Maximum number of times that one request is evaluated. Each round reaches one more level of a
+/// Cargo workspace's dependencies.
+const EVALUATION_ROUNDS_MAX: usize = 256;
 
 /// The paths and global options that are passed to every command.
 #[derive(Clone)]
@@ -35,6 +41,8 @@ pub(crate) struct Context {
     pub(crate) quiet: bool,
     /// `true` if package sets and releases must not be looked up on the network.
     pub(crate) offline: bool,
+    /// `false` if an evaluation must fail instead of fetching and unpacking crates.
+    pub(crate) may_build: bool,
     pub(crate) hints: Hints,
     executable: PathBuf,
     config_file: PathBuf,
@@ -69,6 +77,7 @@ impl Context {
             json,
             quiet,
             offline: false,
+            may_build: true,
             hints: Hints::default(),
             executable: std::env::current_exe()?,
             config_file,
@@ -212,11 +221,47 @@ impl Context {
         let trace = |line: &str| {
             self.tell(&format!("{} {}", Style::Dim.paint("trace:"), output::plain(line)))
         };
-        let mut evaluation = eval::evaluate_cached(&self.executable, self.cache(), request, trace)?;
-        for source in &mut evaluation.sources {
-            source.path = request.host_path(&source.path);
+        let request = Request { outlines: Some(self.cache().outlines()), ..request.clone() };
+        for _ in 0..EVALUATION_ROUNDS_MAX {
+            let mut evaluation =
+                eval::evaluate_cached(&self.executable, self.cache(), &request, trace)?;
+            for source in &mut evaluation.sources {
+                source.path = request.host_path(&source.path);
+            }
+            if !evaluation.is_incomplete {
+                return Ok(evaluation);
+            }
+            self.save_outlines(&evaluation)?;
         }
-        Ok(evaluation)
+        let what =
+            format!("the evaluation still needs more crates after {EVALUATION_ROUNDS_MAX} rounds");
+        Err(CliError::new(Code::Evaluation, what).hint("run the command again to continue"))
+    }
+
+    /// Builds the outputs that an incomplete evaluation needs to read.
+    fn save_outlines(&self, needed: &Evaluation) -> Result<(), CliError> {
+        if !self.may_build {
+            return Err(CliError::new(Code::Evaluation, "some crates have not been fetched yet"));
+        }
+        let store = self.store()?;
+        self.add_sources(&store, needed)?;
+        let args = BuildArgs { offline: self.offline, ..BuildArgs::default() };
+        // Evaluations are cached for all stores and policies, so they must not depend on votes.
+        let (substituter, _node) = args.substitutes(self, &store, needed)?;
+        let substituter = substituter.map(|it| it.only_for_fetches().into());
+        let options = RealiseOptions { substituter, ..args.realise_options(self, None, false)? };
+        let display = Display::new("sources of crates".into(), self.quiet, self.json);
+        let realised = self.realise(&self.realiser(&store, options, display.observer()), needed)?;
+        for root in &needed.roots {
+            let outputs = realised.roots.get(&root.derivation).map(|(_, outputs)| outputs);
+            if let Some((name, output)) =
+                outputs.and_then(|it| it.get_key_value(root.output.as_ref()?))
+            {
+                let archive = store.open_nar(&output.nar)?;
+                eval::save_outline(&self.cache().outlines(), &root.derivation, name, &archive)?;
+            }
+        }
+        Ok(())
     }
 
     /// Evaluates several attributes of the project for a build. Returns the root directory, and one

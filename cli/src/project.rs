@@ -123,7 +123,7 @@ impl Project {
         let (root, file) = self.locate(context, attribute.is_none() && mode == Mode::Build)?;
         let pins = pins.map_or_else(|| sets::read(&root), Ok)?;
         let sets = sets::directories(&root, pins, |name, pin| context.pinned_set(name, pin))?;
-        Ok(Request { root, sets, file, attribute, mode })
+        Ok(Request { root, sets, outlines: None, file, attribute, mode })
     }
 
     /// Returns the project for running `attribute`. Built-in programs remain available inside a

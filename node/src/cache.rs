@@ -3,10 +3,11 @@
 //! ```text
 //! modules/        machine code (`build/modules.rs`)
 //! evaluations/    results of evaluations, and the actions of their roots
+//! outlines/       the manifests of crates (`eval/cargo.rs`)
 //! trees/          the files of package sets and releases (`tree.rs`)
 //! ```
 //!
-//! Nothing here is synced. Each entry is checked against a hash before it is used.
+//! Nothing here is synced. Each entry is checked before it is used.
 
 use std::{
     fs::{self, File},
@@ -43,6 +44,10 @@ impl Cache {
 
     pub(crate) fn trees(&self) -> PathBuf {
         self.0.join("trees")
+    }
+
+    pub fn outlines(&self) -> PathBuf {
+        self.0.join("outlines")
     }
 
     fn evaluations(&self) -> PathBuf {
@@ -95,7 +100,9 @@ impl Cache {
     }
 
     fn entries(&self) -> impl Iterator<Item = PathBuf> {
-        [self.modules(), self.evaluations(), self.trees()].into_iter().flat_map(children)
+        [self.modules(), self.evaluations(), self.outlines(), self.trees()]
+            .into_iter()
+            .flat_map(children)
     }
 }
 

@@ -72,6 +72,7 @@ impl Config {
         let request = Request {
             root: root.into(),
             sets: [].into(),
+            outlines: None,
             file: file.into(),
             attribute: None,
             mode: Mode::Json,

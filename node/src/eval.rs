@@ -29,6 +29,7 @@ use serde::{Deserialize, Serialize};
 
 mod attribute;
 mod cached;
+mod cargo;
 mod error;
 mod files;
 mod handle;
@@ -48,6 +49,7 @@ mod wire;
 mod worker;
 
 pub use cached::{Derivations, evaluate_cached};
+pub use cargo::save_outline;
 pub use error::{EvalError, Fault, SourceLocation};
 pub use files::FileUse;
 pub use parent::evaluate;
@@ -65,6 +67,8 @@ pub struct Request {
     /// The canonical directory of each package set. The key is `@a` for the project's set `a`, and
     /// `@a@b` for the set that `a` calls `b`. Each path in a set begins with its key.
     pub sets: BTreeMap<String, PathBuf>,
+    /// The directory with the outlines of outputs (`cargo.rs`). If `None`, outputs cannot be read.
+    pub outlines: Option<PathBuf>,
     /// The file to evaluate, relative to the root.
     pub file: PathBuf,
     /// The attribute to select, such as `a.b.c` or `a."x y".b`. `None` selects the whole value of
@@ -118,6 +122,8 @@ pub struct Evaluation {
     pub attributes: Vec<Attribute>,
     /// Everything that the result depends on, apart from the request.
     pub uses: Vec<FileUse>,
+    /// `true` if `roots` is not the result, but lists outputs that the evaluation needs to read.
+    pub is_incomplete: bool,
 }
 
 /// A selected derivation.

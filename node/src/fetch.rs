@@ -188,6 +188,7 @@ impl Fetching<'_> {
         let mirrors = &self.job.config.mirrors;
         let (template, name, version, file) = match location {
             Location::Url(url) => return mirrors.rewrite(url.as_str()),
+            Location::Archive(_) => return Some(mirrors.archive.as_ref()?.join(&self.fetch.name)),
             Location::Npm { name, version } => (
                 &mirrors.npm,
                 name,
@@ -209,6 +210,10 @@ impl Fetching<'_> {
 
     fn fetch_location(&mut self, location: &Location) -> Result<PathBuf, FetchError> {
         match location {
+            // The caller has already asked the peers.
+            Location::Archive(archive) => {
+                Err(FetchError::NoArchive { name: self.fetch.name.to_string(), nar: archive.nar })
+            }
             Location::Url(url) => {
                 let url = http::parse(url.as_str())?;
                 self.fetch_url(&http::Client::new(self.job.config), &url)

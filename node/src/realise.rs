@@ -23,12 +23,13 @@ use std::{
 };
 
 use protocol::{
-    action::Action,
+    action::{Action, FetchAction},
     derivation::{Derivation, Fetch, Kind},
     execution_proof::TranscriptHash,
     graph::GraphNode,
     id::{ActionId, DerivationId, NarHash},
     key::AttesterKey,
+    location::Location,
     name::Name,
     nar,
     output::{Output, Outputs},
@@ -41,6 +42,7 @@ use crate::{
     attest::{self, AttestError, Attested, Attester, Retractions},
     build::{self, BuildError, Builder, Limits},
     cache::Memo,
+    control::NodeClient,
     eval::Derivations,
     fetch::{self, FetchError},
     running::{ActionLock, Activity},
@@ -220,7 +222,8 @@ impl Known for Knowledge<'_> {
         if let Some(known) = self.retractions.valid_result(self.store, &action.id())? {
             return Ok(Some(known.outputs));
         }
-        let Some(substituter) = self.substituter else { return Ok(None) };
+        let applies = |it: &&Substituter| it.accepts_builds || matches!(action, Action::Fetch(_));
+        let Some(substituter) = self.substituter.filter(applies) else { return Ok(None) };
         let name = node.derivation.name();
         let verdict = substituter.judge(action, name)?;
         // Outputs that are already in the store are used without a download. The check that
@@ -614,6 +617,14 @@ async fn execute(
             Ok(Executed { outputs: built.outputs, transcript: built.transcript })
         }
         (_, Kind::Fetch(fetch)) => {
+            let progress = |done, total| {
+                observer.on_event(&task.derivation, Event::Substituting { done, total })
+            };
+            if let Some(outputs) =
+                named_archive(builder.store(), realise_options, fetch, progress).await
+            {
+                return fetched(builder.store(), outputs);
+            }
             // If this future is dropped, the guard is dropped, too. The thread then stops before it
             // reads the next part of the file.
             let cancel = Cancel(Arc::new(AtomicBool::new(false)));
@@ -629,6 +640,29 @@ async fn execute(
         }
         (Action::Fetch(_), Kind::Build(_)) => unreachable!("a build resolves to a build"),
     }
+}
+
+/// Looks for the archive in a `nar:` location, first in the store and then at all peers. This needs
+/// no votes, because the file is checked against its hash (SPEC §5.3).
+async fn named_archive(
+    store: &Store,
+    options: &RealiseOptions,
+    fetch: &Fetch,
+    progress: impl Fn(u64, u64),
+) -> Option<Outputs> {
+    let Output { nar, size } = fetch.locations.iter().find_map(|text| match text.parse() {
+        Ok(Location::Archive(archive)) => Some(archive),
+        _ => None,
+    })?;
+    if !store.contains(&nar) && !options.fetch.offline && size <= options.fetch.limit {
+        let node = options.substituter.as_ref().and_then(|it| it.node().cloned());
+        let node = node.or_else(|| NodeClient::connect(store.home()).ok());
+        substitute::download(node.as_ref(), &[(nar, size)].into(), progress).await.ok()?;
+    }
+    let archive = store.open_nar(&nar).ok()?;
+    let action = FetchAction { sri: fetch.sri.clone(), executable: fetch.executable };
+    let output = Output { nar, size: archive.bytes().len() as u64 };
+    fetch::output_matches(&action, &archive).then(|| [(Name::out(), output)].into())
 }
 
 /// Sets its flag when it is dropped.

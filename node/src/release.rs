@@ -132,7 +132,7 @@ pub fn request(source: &Tree, attribute: &str, mode: Mode) -> io::Result<Request
     let root =
         sets.remove(PROJECT).ok_or_else(|| io::Error::other("the source tree has no project"))?;
     let attribute = (!attribute.is_empty()).then(|| attribute.into());
-    Ok(Request { root, sets, file: BUILD_FILE.into(), attribute, mode })
+    Ok(Request { root, sets, outlines: None, file: BUILD_FILE.into(), attribute, mode })
 }
 
 /// Renames each derivation `NAME` to `PUBLISHER+NAME`. A policy can relax its rule for some names,

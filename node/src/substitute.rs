@@ -88,6 +88,7 @@ fn describe(why: DownloadError) -> &'static str {
 pub struct Substituter {
     judgement: TrustState,
     node: Option<NodeClient>,
+    pub(crate) accepts_builds: bool,
 }
 
 impl fmt::Debug for Substituter {
@@ -100,7 +101,13 @@ impl Substituter {
     /// Creates a substituter that downloads through `node`. Without a node, only outputs that are
     /// already in the store can be used.
     pub fn new(judgement: TrustState, node: Option<NodeClient>) -> Self {
-        Self { judgement, node }
+        Self { judgement, node, accepts_builds: true }
+    }
+
+    /// Returns a substituter that downloads only files whose hashes are known in advance.
+    #[must_use]
+    pub fn only_for_fetches(&self) -> Self {
+        Self { judgement: self.judgement.clone(), node: self.node.clone(), accepts_builds: false }
     }
 
     pub(crate) fn trust(&self) -> &TrustState {

@@ -30,6 +30,12 @@ local cc = packages.cc;
 }
 ";
 
+const CARGO_BUILD: &str = "\
+local assize = import 'assize.libsonnet';
+local packages = import '@packages';
+packages.rust.workspace({ src: assize.source('.') })
+";
+
 const MAIN: &str = r#"#include <stdio.h>
 
 int main(void) {
@@ -47,19 +53,29 @@ pub enum TemplateError {
     Io(#[from] io::Error),
 }
 
-/// Creates a project with a C program, which imports `packages`. Never overwrites an existing file.
+/// Returns `true` if `directory` has a Cargo workspace, which needs no example program.
+pub fn is_cargo(directory: &Path) -> bool {
+    directory.join("Cargo.toml").exists()
+}
+
+/// Creates a project that imports `packages`. Never overwrites an existing file.
 pub fn create(directory: &Path, name: &Name, packages: Pin) -> Result<(), TemplateError> {
     let build = directory.join(BUILD_FILE);
     let lock = directory.join(LOCK_FILE);
     if let Some(path) = [&build, &lock].into_iter().find(|path| path.symlink_metadata().is_ok()) {
         return Err(TemplateError::Exists(path.clone()));
     }
-    fs::create_dir_all(directory.join("src"))?;
-    match File::create_new(directory.join("src/main.c")) {
-        Err(e) if e.kind() == io::ErrorKind::AlreadyExists => {}
-        file => file?.write_all(MAIN.as_bytes())?,
-    }
+    let text = if is_cargo(directory) {
+        CARGO_BUILD.into()
+    } else {
+        fs::create_dir_all(directory.join("src"))?;
+        match File::create_new(directory.join("src/main.c")) {
+            Err(e) if e.kind() == io::ErrorKind::AlreadyExists => {}
+            file => file?.write_all(MAIN.as_bytes())?,
+        }
+        BUILD.replace("NAME", name.as_str())
+    };
     let pins = [(Name::new("packages").expect("the name is valid"), packages)];
     sets::write(directory, pins.into()).map_err(io::Error::other)?;
-    Ok(File::create_new(build)?.write_all(BUILD.replace("NAME", name.as_str()).as_bytes())?)
+    Ok(File::create_new(build)?.write_all(text.as_bytes())?)
 }

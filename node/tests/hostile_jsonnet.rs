@@ -335,7 +335,14 @@ fn run(
 ) -> Result<Evaluation, EvalError> {
     let root = fs::canonicalize(root).expect("the directory exists");
     let attribute = attribute.map(str::to_owned);
-    let request = Request { sets: [].into(), root, file: "build.jsonnet".into(), attribute, mode };
+    let request = Request {
+        sets: [].into(),
+        outlines: None,
+        root,
+        file: "build.jsonnet".into(),
+        attribute,
+        mode,
+    };
     let exe = std::env::current_exe().expect("this program has a path");
     evaluate(&exe, &request, &limits(), on_trace)
 }
@@ -402,6 +409,7 @@ fn missing_worker_is_an_error() {
     let root = project("1");
     let request = Request {
         sets: [].into(),
+        outlines: None,
         root: root.path().into(),
         file: "build.jsonnet".into(),
         attribute: None,

@@ -1,10 +1,11 @@
-//! Locations from which a file can be fetched (SPEC §5.3): URLs and registry packages.
+//! Locations from which a file can be fetched (SPEC §5.3): URLs, registry packages and peers.
 //!
 //! ```text
 //! https://example.org/a.tar.gz              any http or https URL, without user name or fragment
 //! npm:is-number@7.0.0   npm:@types/node@20.1.0
 //! pypi:six@1.16.0       pypi:six@1.16.0#six-1.16.0.tar.gz
 //! crate:itoa@1.0.11
+//! nar:l2wq…v33q+1024                        an archive with its size
 //! ```
 //!
 //! A package location does not name a registry. The machine that fetches the file chooses one. The
@@ -17,13 +18,15 @@
 
 use std::{fmt, str::FromStr};
 
-use crate::limits;
+use crate::{limits, output::Output};
 
 /// A location from which a file can be fetched.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Location {
     /// An `http://` or `https://` URL.
     Url(LocationPart),
+    /// The archive of the file, which any peer may have.
+    Archive(Output),
     /// The tarball of an npm package.
     Npm {
         /// The package name, including any scope: `@types/node`.
@@ -63,7 +66,7 @@ pub enum LocationError {
         found: usize,
     },
     /// The location does not begin with a known prefix.
-    #[error("`{start}` must begin with `https://`, `http://`, `npm:`, `pypi:` or `crate:`")]
+    #[error("`{start}` must begin with `https://`, `http://`, `npm:`, `pypi:`, `crate:` or `nar:`")]
     Kind {
         /// The first few characters of the location, escaped.
         start: String,
@@ -124,6 +127,18 @@ impl FromStr for Location {
                 let (name, version) = split_version("crate", package)?;
                 Ok(Self::Crate { name: crate_name(name)?, version: semantic(version)? })
             }
+            Some(("nar", _)) => {
+                let parse = |(nar, size): (&str, &str)| {
+                    Some(Self::Archive(Output { nar: nar.parse().ok()?, size: size.parse().ok()? }))
+                };
+                let parsed =
+                    text.split_once('+').and_then(parse).filter(|it| it.to_string() == text);
+                parsed.ok_or(LocationError::Part {
+                    part: "archive",
+                    start: start(text),
+                    rule: "`nar:HASH+SIZE`",
+                })
+            }
             _ => Err(LocationError::Kind { start: start(text) }),
         }
     }
@@ -142,6 +157,7 @@ impl Location {
             Self::Crate { name, version } | Self::Pypi { name, version, file: None } => {
                 format!("{name}-{version}")
             }
+            Self::Archive(_) => String::new(),
             Self::Pypi { file: Some(file), .. } => file.0.clone(),
         };
         let plain = |c: char| if c.is_ascii_alphanumeric() || "_.+-".contains(c) { c } else { '-' };
@@ -153,6 +169,7 @@ impl Location {
     pub fn kind(&self) -> &'static str {
         match self {
             Self::Url(_) => "url",
+            Self::Archive(_) => "nar",
             Self::Npm { .. } => "npm",
             Self::Pypi { .. } => "pypi",
             Self::Crate { .. } => "crate",
@@ -164,6 +181,7 @@ impl fmt::Display for Location {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Url(url) => write!(f, "{url}"),
+            Self::Archive(Output { nar, size }) => write!(f, "{nar}+{size}"),
             Self::Pypi { name, version, file: Some(file) } => {
                 write!(f, "pypi:{name}@{version}#{file}")
             }

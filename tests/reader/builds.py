@@ -125,6 +125,7 @@ PACKAGES = re.compile(
     rf"npm:(?=.[^@]{{0,213}}@)(?:@{NPM_PART}/)?{NPM_PART}@{VERSION}"
     r"|pypi:(?=[^@]{1,214}@)[A-Za-z0-9](?:[A-Za-z0-9_.-]*[A-Za-z0-9])?@[0-9][A-Za-z0-9_.+!-]{0,255}"
     r"(?:#[A-Za-z0-9_][A-Za-z0-9_.+!-]{0,254})?"
+    r"|nar:[a-z2-7]{51}[aq]\+(0|[1-9][0-9]{0,18})"
     rf"|crate:[A-Za-z][A-Za-z0-9_-]{{0,63}}@{VERSION}"
 )
 

@@ -402,7 +402,7 @@ pub fn location(data: &[u8]) -> bool {
     let Ok(location) = text.parse::<Location>() else { return false };
     assert_eq!(location.to_string(), text);
     let words = match &location {
-        Location::Url(_) => vec![],
+        Location::Url(_) | Location::Archive(_) => vec![],
         Location::Npm { name, version } | Location::Crate { name, version } => vec![name, version],
         Location::Pypi { name, version, file } => {
             [Some(name), Some(version), file.as_ref()].into_iter().flatten().collect()

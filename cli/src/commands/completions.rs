@@ -221,6 +221,8 @@ impl<'c> Line<'c> {
             parser.try_get_matches_from(words).and_then(|it| Project::from_arg_matches(&it));
         let project = project.map_err(|e| CliError::from_error(Code::Usage, &e))?;
         let parent = word.rsplit_once('.').map(|(parent, _)| parent);
+        let mut context = context.clone();
+        context.may_build = false;
         let (_, listed) = context.evaluate(&project, parent, Mode::List)?;
         Ok(listed.attributes.into_iter().map(|attribute| attribute.path).collect())
     }

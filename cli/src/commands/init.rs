@@ -11,7 +11,7 @@ use crate::{
     output,
 };
 
-/// Create a project with a small C program
+/// Create a project for a Cargo workspace, or with a small C program
 ///
 /// The project pins the built-in packages in `assize.lock`, so its compiler changes only when you
 /// run `assize update`. An existing `src/main.c` is kept.
@@ -41,9 +41,11 @@ impl Init {
             output::json("init", &serde_json::json!({ "directory": directory, "name": name }))?;
         } else {
             let directory = output::plain(&quote(&self.directory.to_string_lossy()));
-            context.tell(&format!(
-                "created a project; try it with `assize run -f {directory} {name}`"
-            ));
+            let command = match template::is_cargo(&self.directory) {
+                true => format!("assize build -f {directory}"),
+                false => format!("assize run -f {directory} {name}"),
+            };
+            context.tell(&format!("created a project; try it with `{command}`"));
         }
         Ok(ExitCode::SUCCESS)
     }

@@ -235,6 +235,168 @@ local c = {
     )),
 };
 
+// A Rust compiler for Cargo workspaces. Its manual is docs/rust.md.
+local rust = {
+  local this = self,
+  local unset(field) = error "rust: `%s` is not set; use `(import '@packages').rust`" % field,
+
+  rustc:: unset('rustc'),
+  std:: unset('std'),
+  // The crates `host` and `plugin`, for code that runs during a build.
+  runtime:: unset('runtime'),
+  // The result of `assize.c` whose clang compiles the IR.
+  cc:: unset('cc'),
+  // Flags for all code that does not run during the build.
+  rustflags:: [],
+
+  local tools = this.cc.tools,
+  local llvm(tool, args) = { run: below('/in/clang', this.cc.module), args: this.cc.argv(tool) + args },
+  local libc = '/in/std/lib/rustlib/wasm32-wasip1/lib/self-contained',
+
+  // The inputs and the steps that compile one crate to `object`.
+  toolchain:: { rustc: this.rustc, std: this.std, clang: this.cc.clang },
+  compile(flags, object, optLevel, before=[]):: [
+    {
+      run: '/in/rustc',
+      args: ['rustc'] + before + flags +
+            ['--color=always', '--out-dir=/build', '--emit=llvm-ir=/build/crate.ll', '-Csymbol-mangling-version=v0'],
+    },
+    llvm('clang', ['-O' + optLevel, '-x', 'ir', '-c', '/build/crate.ll', '-o', object]),
+  ],
+
+  local link(flags, to) = llvm('wasm-ld', [
+    '-zstack-size=%d' % (8 * 1024 * 1024),
+    '--stack-first',
+    libc + '/crt1-command.o',
+    '/build/crate.o',
+    '@/build/crate.link',
+  ] + flags + ['-L' + libc, '-lc', '-o', to]),
+
+  local options = ['packages', 'features', 'noDefaultFeatures', 'profile'],
+  local fields = options + ['env', 'limits', 'overrides', 'access'],
+
+  local overrideOf(args, package) =
+    local override = get(get(args, 'overrides', {}), package.name, {});
+    assert native.check(
+      'overrides.' + package.name, override, ['src', 'patches', 'files', 'script', 'flags', 'env', 'libraries'], []
+    );
+    { patches: [], files: [], script: true, flags: [], env: {}, libraries: [] } + override,
+
+  // The source of a package that is not in the workspace.
+  local fetched(args, package) =
+    local override = overrideOf(args, package);
+    local name = '%(name)s-%(version)s' % package;
+    local src = get(
+      override,
+      'src',
+      if package.hash == null
+      then error 'rust: `%(name)s` comes from Git, and has no hash; set `overrides.%(name)s.src`' % package
+      else tools.unpack({
+        name: name + '-source',
+        archive: native.fetch({ name: name + '.crate', crate: '%(name)s@%(version)s' % package, hash: package.hash }),
+        strip: 1,
+      })
+    );
+    if override.patches == [] then src else tools.tree({ name: name + '-patched', src: src, patches: override.patches }),
+
+  // The fields of a unit's derivation. `units` has all units with their sources and derivations.
+  local recipe(args, units, unit) =
+    local needs = [units[n] for n in unit.needs];
+    local script = if unit.script != null && unit.override.script then units[unit.script];
+    local stem = '/out/lib' + unit.id;
+    local isLinked = unit.kind != 'library';
+    local program = if unit.kind == 'program' then 'bin/%s.wasm' % unit.name;
+    local libraries = [l for u in [unit] + needs if isLinked && u.kind != 'script' for l in u.override.libraries];
+    {
+      name: if program != null then unit.name else '%(name)s-%(version)s' % unit.from +
+        get({ script: '-script', test: '-test-' + unit.name }, unit.kind, if unit.isHost then '-host' else ''),
+      version: unit.from.version,
+      description: unit.env.CARGO_PKG_DESCRIPTION,
+      mainProgram: program,
+      env: unit.env + get(args, 'env', {}) + unit.override.env,
+      inputs: this.toolchain + numbered('library', libraries) + { [u.id]: u.derivation for u in needs } + {
+        src: unit.src,
+        [if unit.isHost then 'runtime']: this.runtime,
+        [if script != null then 'script']: script.derivation,
+        [if program != null then 'files']: tools.files,
+      },
+      steps:
+        this.compile(
+          unit.flags + (if unit.kind == 'script' then [] else unit.override.flags) +
+          (if unit.isHost then ['--extern=std=/in/runtime/libhost.rmeta', '-Ldependency=/in/runtime'] else this.rustflags) +
+          (if !isLinked || unit.kind == 'macro' then ['--emit=metadata=%s.rmeta' % stem] else []),
+          if isLinked then '/build/crate.o' else stem + '.o',
+          unit.optLevel,
+          if script == null then []
+          else ['--build-script', '/in/script/lib%s.wasm' % script.id] + unit.scriptSettings + ['--', '/in/rustc'],
+        ) +
+        (if program == null then [] else [{ run: '/in/files', args: ['files', 'mkdir', '/out/bin'] }]) +
+        if !isLinked then [] else [link(
+          unit.ldflags + std.mapWithIndex(function(n, l) '/in/library%d/%s' % [n, l.library], libraries) +
+          (if unit.isHost then ['--wrap=stat'] else []) +
+          (if unit.kind == 'macro' then ['/in/runtime/libplugin.o', '--export=_call'] else []),
+          if program != null then '/out/' + program else stem + '.wasm',
+        )],
+    } + only(args, ['limits', 'access']),
+
+  // The units that Cargo would be asked for, each with its derivation and those that it needs.
+  local roots(at, args, tests=false) =
+    local planned = native.cargo(args.src, only(args, options) { tests: tests }, function(it) fetched(args, it));
+    local packages = planned.plan.packages;
+    // Each package gets only its own files, so that a change does not rebuild the others.
+    local parts = split(at, tools.files, {
+      name: 'workspace-files',
+      from: planned.src,
+      parts: { ['%(name)s-%(version)s' % it]: it.files + overrideOf(args, it).files for it in packages if it.files != [] },
+    });
+    local sources = [if it.source == null then parts['%(name)s-%(version)s' % it] else fetched(args, it) for it in packages];
+    local units = [
+      unit {
+        from: packages[unit.package],
+        src: sources[unit.package],
+        override: overrideOf(args, self.from),
+        recipe: recipe(args, units, self),
+        derivation: native.derivationAt(at, self.recipe),
+        dependencies: [units[n].derivation for n in unit.needs],
+      }
+      for unit in planned.plan.units
+    ];
+    [units[n] for n in planned.plan.roots],
+
+  local check(at, args, unit) = native.derivationAt(at, {
+    name: '%s-check-%s' % [unit.from.name, unit.name],
+    inputs: { test: unit.derivation, src: unit.src },
+    env: unit.recipe.env,
+    // A panic aborts, so captured output would be lost.
+    steps: [{
+      run: '/in/test/lib%s.wasm' % unit.id,
+      args: [unit.name, '--nocapture'] + get(args, 'testArgs', []),
+      cwd: unit.env.CARGO_MANIFEST_DIR,
+    }],
+  } + only(args, ['limits'])),
+
+  // Returns an object with the programs of a workspace, and the hidden fields `lib` and `checks`.
+  workspace:: located('rust.workspace', function(at, args)
+    assert native.check('rust.workspace', args, fields + ['testArgs'], ['src']);
+    local all = roots(at, args);
+    {
+      lib:: { [it.from.name]: it.derivation { dependencies:: it.dependencies } for it in all if it.kind != 'program' },
+      // The first flag is the root of the crate.
+      checks:: { [it.flags[0][std.length('/in/src/'):]]: check(at, args, it) for it in roots(at, args, tests=true) },
+    } + { [it.name]::: it.derivation for it in all if it.kind == 'program' }),
+
+  // Returns one program of a workspace. Listing it fetches nothing.
+  program:: located('rust.program', function(at, args)
+    assert native.check('rust.program', args, fields + ['description'], ['name', 'src']);
+    local programs = { [it.name]: it.recipe for it in roots(at, args) if it.kind == 'program' };
+    local found = get(programs, args.name, error 'rust: no program `%s` among %s' % [args.name, std.objectFields(programs)]);
+    native.derivationAt(
+      at,
+      { [field]: found[field] for field in ['version', 'mainProgram', 'env', 'inputs', 'steps'] } +
+      only(args, ['name', 'description', 'limits', 'access'])
+    )),
+};
+
 {
   derivation:: native.derivation,
   source:: native.source,
@@ -249,4 +411,5 @@ local c = {
     run(at, args)),
   tools:: tools,
   c:: c,
+  rust:: rust,
 }

@@ -92,7 +92,10 @@ pub fn evaluate_cached(
         has_traced = true;
         on_trace(line);
     })?;
-    if !has_traced && let Some(entry) = write(&evaluation, identity) {
+    if !has_traced
+        && !evaluation.is_incomplete
+        && let Some(entry) = write(&evaluation, identity)
+    {
         cache.put(&key, &entry);
     }
     Ok(evaluation)

@@ -78,8 +78,19 @@ const STEP: &[&str] = &["run", "args", "stdin", "stdout", "cwd"];
 const LIMITS: &[&str] = &["memory", "seconds", "disk"];
 
 /// The fields that `assize.fetch` accepts.
-const FETCH: &[&str] =
-    &["name", "url", "urls", "npm", "pypi", "crate", "file", "hash", "executable", "description"];
+const FETCH: &[&str] = &[
+    "name",
+    "url",
+    "urls",
+    "npm",
+    "pypi",
+    "crate",
+    "archive",
+    "file",
+    "hash",
+    "executable",
+    "description",
+];
 
 /// Maximum length of a chain of derivations. A longer chain is treated as infinite recursion.
 const CHAIN_MAX: usize = 50_000;
@@ -175,7 +186,9 @@ impl Token {
     ///
     /// Fails if the handle refers to a derivation with several outputs, none of which is named
     /// `out`.
-    fn output(&self) -> std::result::Result<Option<(&Rc<LazyDerivation>, Name)>, String> {
+    pub(super) fn output(
+        &self,
+    ) -> std::result::Result<Option<(&Rc<LazyDerivation>, Name)>, String> {
         match self {
             Self::Source(_) => Ok(None),
             Self::Output(node, output) => Ok(Some((node, output.clone()))),
@@ -610,6 +623,9 @@ fn read_fetch(fields: &Fields<'_>) -> Result<Fetch> {
         locations.push(location);
         Ok(())
     };
+    if let Some(archive) = fields.optional_text("archive")? {
+        add("archive", format!("nar:{}", archive.trim_start_matches("nar:")))?;
+    }
     if let Some(package) = fields.optional_text("npm")? {
         add("npm", format!("npm:{package}"))?;
     }
@@ -636,9 +652,10 @@ fn read_fetch(fields: &Fields<'_>) -> Result<Fetch> {
         add("url", url)?;
     }
     let Some(first) = locations.first() else {
-        return Err(
-            fields.rule_error("url", "one of `url`, `urls`, `npm`, `pypi` and `crate` is required")
-        );
+        return Err(fields.rule_error(
+            "url",
+            "one of `url`, `urls`, `npm`, `pypi`, `crate` and `archive` is required",
+        ));
     };
     let name = match fields.optional_text("name")? {
         Some(name) => Name::new(name).map_err(|e| fields.rule_error("name", e))?,

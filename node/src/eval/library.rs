@@ -105,6 +105,7 @@ fn natives(session: &Rc<Session>) -> Val {
     });
     put("source", &["path", "?exclude"], source);
     put("check", &["what", "args", "known", "required"], check);
+    put("cargo", &["src", "options", "fetch"], super::cargo::plan);
     put("located", &["name", "helper"], located);
     Val::Obj(object.build())
 }

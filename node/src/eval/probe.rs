@@ -6,12 +6,13 @@ use super::{Evaluation, error::Fault, nesting, wire};
 /// Decodes a worker's answer and encodes it again. Fails if the answer is invalid or reports an
 /// error.
 pub fn answer(bytes: &[u8]) -> Result<Vec<u8>, super::EvalError> {
-    let Evaluation { roots, derivations, sources, json, attributes, uses } = wire::read(bytes)?;
+    let Evaluation { roots, derivations, sources, json, attributes, uses, is_incomplete } =
+        wire::read(bytes)?;
     let mut again = Vec::new();
     let answer = wire::Answer::new(&mut again, u64::MAX);
     derivations.values().for_each(|derivation| answer.derivation(&derivation.to_bytes()));
     let wanted = derivations.keys().copied().collect();
-    let outcome = wire::Outcome { roots, wanted, sources, json, attributes, uses };
+    let outcome = wire::Outcome { roots, wanted, sources, json, attributes, uses, is_incomplete };
     answer.end(Ok(outcome)).map_err(|e| Fault::Worker { why: e.to_string() })?;
     drop(answer);
     Ok(again)

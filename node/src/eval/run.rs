@@ -42,7 +42,28 @@ pub(super) fn run(
     let session = Rc::new(Session::new(request.clone(), pack, watch, made));
     let _limit = limit_stack_depth(CALL_DEPTH_MAX);
     let mut run = Run { session: session.clone(), at: Path::default() };
-    run.request(request).map_err(|error| {
+    let result = run.request(request);
+    let unbuilt = session.unbuilt.take();
+    if !unbuilt.is_empty() {
+        let root = |(derivation, output)| Root {
+            attribute: String::new(),
+            derivation,
+            name: Name::unknown(),
+            output: Some(output),
+            main: None,
+            access: [].into(),
+            description: None,
+            version: None,
+        };
+        let roots = unbuilt.into_iter().map(root).collect();
+        return Ok(Outcome {
+            roots,
+            sources: session.sources(),
+            is_incomplete: true,
+            ..Outcome::default()
+        });
+    }
+    result.map_err(|error| {
         let attribute = run.at.to_string();
         let mut error = session.explain(&error, Some(attribute.as_str()).filter(|a| !a.is_empty()));
         error.at.get_or_insert_with(|| locate_attribute(request, &run.at));

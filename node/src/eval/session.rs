@@ -45,7 +45,9 @@ pub(super) type OnDerivation = Box<dyn FnMut(&[u8])>;
 
 /// The state of one evaluation.
 pub(super) struct Session {
-    request: Request,
+    pub(super) request: Request,
+    /// The outputs whose outlines were missing.
+    pub(super) unbuilt: RefCell<BTreeSet<(DerivationId, Name)>>,
     uses: RefCell<BTreeSet<FileUse>>,
     pub(super) watch: Arc<Activity>,
     pack: Pack,
@@ -66,6 +68,7 @@ impl Session {
     ) -> Self {
         Self {
             request,
+            unbuilt: RefCell::default(),
             uses: RefCell::default(),
             watch,
             pack,

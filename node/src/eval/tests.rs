@@ -36,8 +36,14 @@ impl Project {
     fn run(&self, attribute: &str, mode: Mode) -> Result<Evaluation, EvalError> {
         let attribute = (!attribute.is_empty()).then(|| attribute.to_owned());
         let root = fs::canonicalize(&self.root).unwrap();
-        let request =
-            Request { sets: [].into(), root, file: "build.jsonnet".into(), attribute, mode };
+        let request = Request {
+            sets: [].into(),
+            outlines: None,
+            root,
+            file: "build.jsonnet".into(),
+            attribute,
+            mode,
+        };
         evaluate_here(&request)
     }
 
@@ -425,7 +431,7 @@ fn fetch_arguments_become_locations() {
         let error = fetch(args).unwrap_err().to_string();
         assert!(error.contains(expected), "{error}");
     };
-    bad("", "one of `url`, `urls`, `npm`, `pypi` and `crate` is required");
+    bad("", "one of `url`, `urls`, `npm`, `pypi`, `crate` and `archive` is required");
     bad("uri: 'https://a/b'", "fetch: unknown field `uri`");
     bad("url: 'ftp://a/b'", "must begin with `https://`");
     bad("url: 'npm:a@1.0.0'", "must begin with `https://`");
@@ -671,6 +677,7 @@ fn project_directory_does_not_change_ids() {
     let root = fs::canonicalize(nested.root.join("deeper/and deeper")).unwrap();
     let request = Request {
         sets: [].into(),
+        outlines: None,
         root,
         file: "build.jsonnet".into(),
         attribute: None,

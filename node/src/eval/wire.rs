@@ -50,6 +50,8 @@ pub(super) struct Outcome {
     pub(super) json: Option<String>,
     pub(super) attributes: Vec<Attribute>,
     pub(super) uses: Vec<FileUse>,
+    #[serde(default)]
+    pub(super) is_incomplete: bool,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -175,7 +177,15 @@ fn read_all(from: &mut impl Read) -> Result<Result<Evaluation, EvalError>, Strin
     }
     match serde_json::from_slice(&json).map_err(|e| e.to_string())? {
         End::Failed(error) => Ok(Err(error)),
-        End::Made(Outcome { mut roots, wanted, mut sources, json, attributes, uses }) => {
+        End::Made(Outcome {
+            mut roots,
+            wanted,
+            mut sources,
+            json,
+            attributes,
+            uses,
+            is_incomplete,
+        }) => {
             sources.iter().try_for_each(check_source)?;
             let needed = needed(&roots, wanted, &derivations)?;
             derivations.retain(|id, _| needed.derivations.contains(id));
@@ -184,7 +194,15 @@ fn read_all(from: &mut impl Read) -> Result<Result<Evaluation, EvalError>, Strin
                 root.name = derivations[&root.derivation].name().clone();
             }
             let derivations = derivations.into();
-            Ok(Ok(Evaluation { roots, derivations, sources, json, attributes, uses }))
+            Ok(Ok(Evaluation {
+                roots,
+                derivations,
+                sources,
+                json,
+                attributes,
+                uses,
+                is_incomplete,
+            }))
         }
     }
 }

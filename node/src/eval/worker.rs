@@ -123,7 +123,8 @@ fn read_job() -> Result<Job, String> {
         setrlimit(resource, both(limit)).map_err(|e| format!("cannot limit {resource:?}: {e}"))?;
     }
     set_parent_process_death_signal(Some(Signal::KILL)).map_err(|e| e.to_string())?;
-    sandbox::confine(job.request.sets.values().chain([&job.request.root]), None)
+    let outlines = job.request.outlines.iter().filter(|directory| directory.exists());
+    sandbox::confine(job.request.sets.values().chain([&job.request.root]).chain(outlines), None)
         .map_err(|e| e.to_string())?;
     Ok(job)
 }

@@ -64,6 +64,8 @@ pub struct Mirrors {
     /// Template for `crate:` locations.
     #[serde(rename = "crate")]
     pub crates: Option<Template>,
+    /// The directory with the files for `nar:` locations, under the names of their fetches.
+    pub archive: Option<Prefix>,
     /// Replacements for URL prefixes. If several prefixes match, the longest one applies.
     pub url: BTreeMap<Prefix, Prefix>,
 }
@@ -146,6 +148,10 @@ impl TryFrom<String> for Template {
 }
 
 impl Prefix {
+    pub(super) fn join(&self, name: &protocol::name::Name) -> String {
+        format!("{}{name}", self.0)
+    }
+
     /// Creates a prefix after validating its scheme and its trailing `/`.
     pub fn new(text: impl Into<String>) -> Result<Self, MirrorError> {
         let text = text.into();

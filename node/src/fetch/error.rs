@@ -6,7 +6,7 @@
 
 use std::{fmt, path::PathBuf, time::Duration};
 
-use protocol::{location::LocationError, plain::is_plain, sri::Sri};
+use protocol::{id::NarHash, location::LocationError, plain::is_plain, sri::Sri};
 
 /// The reason for a failed fetch.
 #[derive(Debug, thiserror::Error)]
@@ -24,6 +24,9 @@ pub enum FetchError {
         /// Name of the derivation.
         name: String,
     },
+
+    #[error("neither the store nor a connected peer has the file as {nar}")]
+    NoArchive { name: String, nar: NarHash },
 
     /// The hash of the received file does not match the hash in the derivation (SPEC §5.3). The
     /// file has been deleted.
@@ -204,6 +207,9 @@ impl FetchError {
             Self::Offline { .. } => {
                 Some("run again without `--offline`, or unset `fetch.offline` in the configuration".into())
             }
+            Self::NoArchive { name, .. } => Some(format!(
+                "connect to a peer that has it, or make the file as its package describes and run `assize nar dump {name} | assize store import -`"
+            )),
             Self::Hash { found, .. } => Some(format!(
                 "find out why the file has changed; if the change is intended, use the hash `{found}` in the derivation"
             )),

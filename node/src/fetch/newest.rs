@@ -30,7 +30,7 @@ static NEVER: AtomicBool = AtomicBool::new(false);
 /// Returns the name and the version of a registry package.
 pub fn package(location: &Location) -> Option<(&str, &str)> {
     match location {
-        Location::Url(_) => None,
+        Location::Url(_) | Location::Archive(_) => None,
         Location::Npm { name, version }
         | Location::Crate { name, version }
         | Location::Pypi { name, version, .. } => Some((name.as_str(), version.as_str())),

@@ -37,7 +37,11 @@ impl Realiser {
         roots: &BTreeSet<DerivationId>,
     ) -> cache::Memo<'_> {
         let own = self.options.attester.as_ref().map(Attester::public);
-        let trust = self.options.substituter.as_ref().map(|it| it.trust().conditions());
+        let trust = self
+            .options
+            .substituter
+            .as_ref()
+            .map(|it| (it.accepts_builds, it.trust().conditions()));
         let subject = format!("{operation} {}", blake3::hash(&self.memo_key(roots)));
         let conditions = format!("{own:?} {} {trust:?}", self.options.share);
         cache::Memo::new(

@@ -1,0 +1,255 @@
+//! Finds the packages that a build needs, and their features, by the rules of Cargo's resolver 2.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    path::Path,
+    rc::Rc,
+};
+
+use protocol::glob::Glob;
+use serde_json::Value;
+
+use crate::{
+    Error, Kind, Locked, Options, Outline, Result,
+    lock::Lock,
+    manifest::{self, Dependency, Manifest, Phase},
+    outline::{entries, join, strings},
+};
+
+/// A package has one set of features for code that runs during the build, and one for all other
+/// code.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Key {
+    /// The position in the lock file.
+    pub(crate) package: usize,
+    pub(crate) is_host: bool,
+}
+
+pub(crate) struct Node {
+    pub(crate) manifest: Rc<Manifest>,
+    pub(crate) features: BTreeSet<String>,
+    /// The enabled dependencies, by their positions in the manifest.
+    pub(crate) dependencies: BTreeMap<usize, Key>,
+    /// Everything that has been requested of this node, in the syntax of `[features]`.
+    requests: BTreeSet<String>,
+}
+
+pub(crate) struct Graph {
+    pub(crate) lock: Lock,
+    pub(crate) nodes: BTreeMap<Key, Node>,
+    pub(crate) roots: Vec<Key>,
+}
+
+/// The request that enables all dependencies that are not optional.
+const REQUIRED: &str = "";
+
+struct Resolver<'r> {
+    graph: Graph,
+    workspace: &'r Outline,
+    root: &'r Value,
+    options: &'r Options,
+    fetch: &'r mut dyn FnMut(&Locked) -> Option<Outline>,
+    /// `None` for a package that has not been fetched.
+    manifests: BTreeMap<usize, Option<Rc<Manifest>>>,
+    queue: Vec<(Key, String)>,
+}
+
+impl Graph {
+    pub(crate) fn resolve(
+        workspace: &Outline,
+        root: &Value,
+        options: &Options,
+        fetch: &mut dyn FnMut(&Locked) -> Option<Outline>,
+    ) -> Result<Self> {
+        let graph = Self { lock: Lock::read(workspace)?, nodes: [].into(), roots: vec![] };
+        let mut resolver = Resolver {
+            graph,
+            workspace,
+            root,
+            options,
+            fetch,
+            manifests: [].into(),
+            queue: vec![],
+        };
+        resolver.add_roots()?;
+        while let Some((key, request)) = resolver.queue.pop() {
+            if resolver.node(key).requests.insert(request.clone()) {
+                resolver.apply(key, &request)?;
+            }
+        }
+        let is_complete = resolver.manifests.values().all(Option::is_some);
+        if is_complete { Ok(resolver.graph) } else { Err(Error::Incomplete) }
+    }
+}
+
+/// Finds a package by its name. Manifests that are invalid may be test data, and are skipped.
+fn find(outline: &Outline, workspace: &Value, name: &str) -> Result<Manifest> {
+    let mut manifests = outline.packages().flat_map(|at| Manifest::read(outline, at, workspace));
+    manifests.find(|manifest| manifest.name() == name).ok_or_else(|| Error::NoPackage(name.into()))
+}
+
+impl Resolver<'_> {
+    fn node(&mut self, key: Key) -> &mut Node {
+        self.graph.nodes.get_mut(&key).expect("a key is created with its node")
+    }
+
+    fn local(&self, directory: &str) -> Result<Manifest> {
+        Manifest::read(self.workspace, directory, &self.root["workspace"])
+    }
+
+    fn selected(&self) -> Result<Vec<Manifest>> {
+        let table = &self.root["workspace"];
+        if !self.options.packages.is_empty() {
+            return self
+                .options
+                .packages
+                .iter()
+                .map(|name| find(self.workspace, table, name))
+                .collect();
+        }
+        let members = match table.get("default-members") {
+            None if self.root["package"].is_object() => return Ok(vec![self.local("")?]),
+            members => members.unwrap_or(&table["members"]),
+        };
+        let is_in = |patterns, at: &str| {
+            let mut patterns = strings(patterns).into_iter().map(|it| join("", &it));
+            patterns.any(|it| {
+                it == at
+                    || !at.is_empty() && Glob::new(it).is_ok_and(|it| it.matches(at.as_bytes()))
+            })
+        };
+        let directories = self
+            .workspace
+            .packages()
+            .filter(|at| is_in(members, at) && !is_in(&table["exclude"], at));
+        directories.map(|directory| self.local(directory)).collect()
+    }
+
+    fn add_roots(&mut self) -> Result<()> {
+        let mut unused: BTreeSet<_> = self.options.features.iter().collect();
+        let mut names = Vec::new();
+        for manifest in self.selected()? {
+            let manifest = Rc::new(Manifest { is_member: true, ..manifest });
+            let package = self.graph.lock.local(manifest.name(), manifest.version())?;
+            let key = self.add(package, &manifest, false);
+            self.graph.roots.push(key);
+            self.queue.extend((!self.options.no_default_features).then(|| (key, "default".into())));
+            for feature in &self.options.features {
+                let request = match feature.split_once('/') {
+                    Some((name, own)) if name == manifest.name() => own,
+                    Some((name, _)) if manifest.dependencies.iter().any(|it| it.name == name) => {
+                        feature
+                    }
+                    None if manifest.features.contains_key(feature) => feature,
+                    _ => continue,
+                };
+                self.queue.push((key, request.into()));
+                unused.remove(feature);
+            }
+            names.push(manifest.name().to_owned());
+        }
+        match unused.pop_first() {
+            Some(feature) => {
+                Err(Error::NoFeature { package: names.join(", "), feature: feature.clone() })
+            }
+            None => Ok(()),
+        }
+    }
+
+    fn add(&mut self, package: usize, manifest: &Rc<Manifest>, is_host: bool) -> Key {
+        let key = Key { package, is_host: is_host || manifest.find(&[Kind::Macro]).is_some() };
+        self.graph.nodes.entry(key).or_insert_with(|| Node {
+            manifest: manifest.clone(),
+            features: [].into(),
+            dependencies: [].into(),
+            requests: [].into(),
+        });
+        self.queue.push((key, REQUIRED.into()));
+        key
+    }
+
+    fn apply(&mut self, key: Key, request: &str) -> Result<()> {
+        let manifest = self.node(key).manifest.clone();
+        if request == REQUIRED {
+            self.enable(key, |it| !it.is_optional)
+        } else if let Some(name) = request.strip_prefix("dep:") {
+            self.enable(key, |it| it.name == name)
+        } else if let Some((name, _)) = request.split_once('/') {
+            // `name?/feature` matches no dependency here.
+            if manifest.dependencies.iter().any(|it| it.name == name && it.is_optional) {
+                self.queue.push((key, format!("dep:{name}")));
+                self.queue.extend(manifest.features.get(name).map(|_| (key, name.into())));
+            }
+            self.forward(key, request);
+            Ok(())
+        } else if let Some(implied) = manifest.features.get(request) {
+            self.node(key).features.insert(request.into());
+            self.queue.extend(implied.iter().map(|it| (key, it.clone())));
+            Ok(())
+        } else if request == "default" {
+            Ok(())
+        } else {
+            Err(Error::NoFeature { package: manifest.name().into(), feature: request.into() })
+        }
+    }
+
+    /// Passes a request such as `serde/std` on to the dependencies that are enabled so far.
+    fn forward(&mut self, key: Key, request: &str) {
+        let Some((name, feature)) = request.split_once('/') else { return };
+        let node = &self.graph.nodes[&key];
+        for (position, child) in &node.dependencies {
+            if node.manifest.dependencies[*position].name == name.trim_end_matches('?') {
+                self.queue.push((*child, feature.into()));
+            }
+        }
+    }
+
+    fn enable(&mut self, key: Key, is_wanted: impl Fn(&Dependency) -> bool) -> Result<()> {
+        let manifest = self.node(key).manifest.clone();
+        let is_tested = self.options.tests && self.graph.roots.contains(&key);
+        for (position, dependency) in manifest.dependencies.iter().enumerate() {
+            if !is_wanted(dependency) || dependency.phase == Phase::Development && !is_tested {
+                continue;
+            }
+            let package = self.graph.lock.chosen(key.package, dependency)?;
+            if !self.manifests.contains_key(&package) {
+                let manifest = self.load(package, dependency)?;
+                self.manifests.insert(package, manifest.map(Rc::new));
+            }
+            let Some(manifest) = self.manifests[&package].clone() else { continue };
+            let child =
+                self.add(package, &manifest, key.is_host || dependency.phase == Phase::Build);
+            self.node(key).dependencies.insert(position, child);
+            self.queue.extend(dependency.features.iter().map(|it| (child, it.clone())));
+        }
+        self.node(key).requests.clone().iter().for_each(|request| self.forward(key, request));
+        Ok(())
+    }
+
+    fn load(&mut self, package: usize, dependency: &Dependency) -> Result<Option<Manifest>> {
+        let locked = &self.graph.lock.0[package];
+        if locked.source.is_some() {
+            let Some(outline) = (self.fetch)(locked) else { return Ok(None) };
+            return Ok(Some(match locked.hash {
+                Some(_) => Manifest::read(&outline, "", &Value::Null)?,
+                None => {
+                    let root = outline.toml(manifest::FILE).unwrap_or_default();
+                    find(&outline, &root["workspace"], &locked.name)?
+                }
+            }));
+        }
+        let patches = entries(&self.root["patch"]).flat_map(|(_, table)| entries(table));
+        let patches = patches.filter_map(|(_, patch)| Some(join("", patch["path"].as_str()?)));
+        for directory in dependency.path.clone().into_iter().chain(patches) {
+            let manifest = self.local(&directory)?;
+            if manifest.name() == locked.name && manifest.version() == locked.version {
+                let excluded = strings(&self.root["workspace"]["exclude"]);
+                let is_member = dependency.path.is_some()
+                    && self.root["workspace"].is_object()
+                    && !excluded.iter().any(|it| Path::new(&directory).starts_with(it));
+                return Ok(Some(Manifest { is_member, ..manifest }));
+            }
+        }
+        Err(Error::Outdated(locked.name.clone()))
+    }
+}

@@ -1,0 +1,96 @@
+//! The part of a source tree that a plan depends on.
+
+use std::{collections::BTreeMap, rc::Rc};
+
+use protocol::nar::{Index, Node, NodeId};
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use crate::{Error, Result, lock, manifest};
+
+/// Maximum total length of the paths and manifests in a tree, in bytes.
+const BYTES_MAX: usize = 32 << 20;
+
+/// The paths of all Rust files, and the paths and texts of all manifests and of the lock file.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct Outline(BTreeMap<String, String>);
+
+impl Outline {
+    pub fn of_archive(index: &Index, archive: &[u8]) -> Result<Self> {
+        let mut files = BTreeMap::new();
+        let mut total = 0;
+        let mut pending = vec![(Rc::from(""), NodeId::ROOT)];
+        while let Some((parent, id)) = pending.pop() {
+            let path = join(&parent, &String::from_utf8_lossy(index.name(id, archive)));
+            let is_read = path == lock::FILE || directory_of(&path).is_some();
+            let text = index.content(id, archive).filter(|_| is_read);
+            total += path.len() + text.map_or(0, <[u8]>::len);
+            if total > BYTES_MAX {
+                return Err(Error::TooLarge { limit: BYTES_MAX });
+            }
+            if let Node::Directory(children) = index.node_of(id) {
+                let path = Rc::<str>::from(path);
+                pending.extend(index.children(children).iter().map(|id| (path.clone(), *id)));
+            } else if is_read || path.ends_with(".rs") {
+                files.insert(path, String::from_utf8_lossy(text.unwrap_or_default()).into_owned());
+            }
+        }
+        Ok(Self(files))
+    }
+
+    pub(crate) fn has(&self, path: &str) -> bool {
+        self.0.contains_key(path)
+    }
+
+    /// Returns the paths below a directory, relative to it.
+    pub(crate) fn below(&self, directory: &str) -> impl Iterator<Item = &str> + use<'_> {
+        let prefix = if directory.is_empty() { String::new() } else { format!("{directory}/") };
+        self.0.range(prefix.clone()..).map_while(move |(path, _)| path.strip_prefix(&prefix))
+    }
+
+    /// Returns the directories that contain a manifest.
+    pub(crate) fn packages(&self) -> impl Iterator<Item = &str> {
+        self.0.keys().filter_map(|path| directory_of(path))
+    }
+
+    pub(crate) fn toml(&self, path: &str) -> Result<Value> {
+        let text = self.0.get(path).ok_or_else(|| Error::NoFile(path.into()))?;
+        toml::from_str(text).map_err(|error: toml::de::Error| {
+            let before = text.bytes().take(error.span().unwrap_or_default().start);
+            let line = before.filter(|byte| *byte == b'\n').count() + 1;
+            Error::Invalid { file: path.into(), why: format!("line {line}: {}", error.message()) }
+        })
+    }
+}
+
+pub(crate) fn directory_of(path: &str) -> Option<&str> {
+    let (directory, name) = path.rsplit_once('/').unwrap_or(("", path));
+    (name == manifest::FILE).then_some(directory)
+}
+
+/// Joins two paths, and removes `.` and `..` where possible.
+pub(crate) fn join(directory: &str, path: &str) -> String {
+    let mut names = Vec::new();
+    for name in directory.split('/').chain(path.split('/')) {
+        match name {
+            "" | "." => {}
+            ".." if names.pop_if(|last| *last != "..").is_some() => {}
+            name => names.push(name),
+        }
+    }
+    names.join("/")
+}
+
+/// Returns the entries of a table, or nothing for any other value.
+pub(crate) fn entries(table: &Value) -> impl Iterator<Item = (&String, &Value)> {
+    table.as_object().into_iter().flatten()
+}
+
+/// Returns the elements of an array, or nothing for any other value.
+pub(crate) fn elements(array: &Value) -> impl Iterator<Item = &Value> {
+    array.as_array().into_iter().flatten()
+}
+
+pub(crate) fn strings(array: &Value) -> Vec<String> {
+    elements(array).filter_map(Value::as_str).map(Into::into).collect()
+}

@@ -1,0 +1,162 @@
+//! Compares plans with Cargo's own unit graphs.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    path::Path,
+    process::Command,
+};
+
+use cargo_plan::{Error, Kind, Options, Outline};
+use protocol::{glob::Glob, nar::Index};
+use serde_json::{Value, json};
+
+fn outline(directory: &Path) -> Outline {
+    try_outline(directory).unwrap()
+}
+
+fn try_outline(directory: &Path) -> Result<Outline, Error> {
+    let mut archive = Vec::new();
+    let exclude = ["**/target", ".git"].map(|it| Glob::new(it).unwrap());
+    store::pack(directory, &exclude, &mut archive).unwrap();
+    Outline::of_archive(&Index::read(&archive).unwrap(), &archive)
+}
+
+fn cargo(directory: &Path, line: &str) -> Value {
+    let mut command = Command::new("cargo");
+    command.current_dir(directory).env("RUSTC_BOOTSTRAP", "1").args(line.split_whitespace());
+    let output = command.arg("--locked").output().unwrap();
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    serde_json::from_slice(&output.stdout).unwrap()
+}
+
+fn list(value: &Value) -> &[Value] {
+    value.as_array().unwrap()
+}
+
+fn text(value: &Value) -> &str {
+    value.as_str().unwrap()
+}
+
+/// Leaves out code that runs during the build, which Cargo plans for another platform.
+fn compare(workspace: &str, command: &str, options: Value) {
+    let directory = Path::new("../..").join(workspace);
+    let graph = cargo(
+        &directory,
+        &format!("{command} --target wasm32-wasip1 --unit-graph -Zunstable-options"),
+    );
+    let is_compiled =
+        |unit: &&Value| !unit["platform"].is_null() && unit["mode"] != "run-custom-build";
+    let describe = |unit: &Value| {
+        let externs = list(&unit["dependencies"]).iter().map(|it| text(&it["extern_crate_name"]));
+        let externs: BTreeSet<_> = externs.filter(|it| !it.starts_with("build_script_")).collect();
+        let version = text(&unit["pkg_id"]).rsplit(['@', '#']).next();
+        let target = &unit["target"];
+        json!([
+            target["name"],
+            version,
+            [target["edition"]],
+            unit["features"],
+            externs,
+            unit["profile"]["opt_level"]
+        ])
+        .to_string()
+    };
+    let expected: BTreeSet<_> =
+        list(&graph["units"]).iter().filter(is_compiled).map(describe).collect();
+
+    let metadata = cargo(&directory, "metadata --format-version=1 --filter-platform=wasm32-wasip1");
+    let manifests: BTreeMap<_, _> = (list(&metadata["packages"]).iter())
+        .map(|it| {
+            ((text(&it["name"]), text(&it["version"])), Path::new(text(&it["manifest_path"])))
+        })
+        .collect();
+    let options = serde_json::from_value(options).unwrap();
+    let plan = cargo_plan::plan(&outline(&directory), &options, &mut |it| {
+        manifests[&(&*it.name, &*it.version)].parent().map(outline)
+    });
+    let plan = plan.unwrap();
+    let found = plan.units.iter().filter(|unit| !unit.is_host).map(|unit| {
+        let values = |prefix| -> Vec<_> {
+            unit.flags
+                .iter()
+                .filter_map(|it| it.strip_prefix(prefix)?.split(['"', '=']).next())
+                .collect()
+        };
+        let version = &plan.packages[unit.package].locked.version;
+        json!([
+            unit.name,
+            version,
+            values("--edition="),
+            values("--cfg=feature=\""),
+            values("--extern="),
+            unit.opt_level
+        ])
+        .to_string()
+    });
+    let found: BTreeSet<_> = found.collect();
+    assert!(
+        !found.is_empty() && found == expected,
+        "{:#?}",
+        found.symmetric_difference(&expected).collect::<Vec<_>>()
+    );
+}
+
+#[test]
+fn units_equal_those_of_cargo() {
+    compare("tests/rust", "build --release", json!({}));
+    compare("tests/rust", "build -p app", json!({ "packages": ["app"], "profile": "dev" }));
+    compare(
+        "tests/rust",
+        "build --release -p shapes --no-default-features -F derive",
+        json!({ "packages": ["shapes"], "noDefaultFeatures": true, "features": ["derive"] }),
+    );
+    compare("packages/stage0", "build --release", json!({}));
+    compare("", "build --release -p cli", json!({ "packages": ["cli"] }));
+    compare(
+        "",
+        "test --tests -p trust",
+        json!({ "packages": ["trust"], "tests": true, "profile": "test" }),
+    );
+}
+
+fn plan(manifest: &str, lock: &str, options: &Options) -> Result<Vec<Kind>, String> {
+    let files = json!({
+        "Cargo.toml": format!("[package]\nname = 'a'\n{manifest}"),
+        "Cargo.lock": format!("[[package]]\nname = 'a'\nversion = '0.0.0'\n{lock}"),
+        "src/lib.rs": "",
+    });
+    let plan = cargo_plan::plan(&serde_json::from_value(files).unwrap(), options, &mut |_| None);
+    plan.map(|plan| plan.units.iter().map(|unit| unit.kind).collect()).map_err(|e| e.to_string())
+}
+
+#[test]
+fn invalid_workspaces_are_explained() {
+    let options = Options::default();
+    let cyclic_features = "[features]\ndefault = ['x']\nx = ['default']";
+    assert_eq!(plan(cyclic_features, "", &options), Ok(vec![Kind::Library]));
+    for (manifest, lock, message) in [
+        ("[", "", "`Cargo.toml` is invalid: line 3"),
+        ("[dependencies]\nb = '1'", "", "`b 1` is missing"),
+        ("[dependencies]\na.path = '.'", "dependencies = ['a']", "`a` depends on itself"),
+        (
+            "[dependencies]\na.path = '../..'",
+            "dependencies = ['a']",
+            "`../../Cargo.toml` does not exist",
+        ),
+        ("[features]\ndefault = ['x']", "", "`a` has no feature `x`"),
+        ("[target.'cfg(('.dependencies]", "", "`Cargo.toml` is invalid"),
+        ("", "checksum = 'x'", "`x` is not a checksum"),
+    ] {
+        let error = plan(manifest, lock, &options).unwrap_err();
+        assert!(error.contains(message), "{error}");
+    }
+    let options = Options { profile: Some("x".into()), ..options };
+    assert!(plan("[profile.x]\ninherits = 'x'", "", &options).unwrap_err().contains("profile `x`"));
+}
+
+#[test]
+fn huge_manifest_is_refused() {
+    let directory = tempfile::tempdir().unwrap();
+    std::fs::write(directory.path().join("Cargo.toml"), vec![b' '; 32 << 20]).unwrap();
+    assert!(matches!(try_outline(directory.path()), Err(Error::TooLarge { .. })));
+}

@@ -1,0 +1,201 @@
+//! Builds Rust programs. The ignored tests need the compiler in the cache, which
+//! `packages/rust/rebuild` makes; docs/testing.md has the commands.
+
+use std::{fs, path::PathBuf, sync::LazyLock};
+
+use tests::{
+    Sandbox, cache, copy_dir,
+    machine::Machine,
+    manual::{blocks, commands},
+    repository,
+};
+
+const ASSIZE: &str = env!("CARGO_BIN_EXE_assize");
+
+/// A store with the compiler, and with the dependencies of `rust/`. It persists between runs.
+static STORE: LazyLock<PathBuf> = LazyLock::new(|| {
+    let home = cache().join("rust/home");
+    assert!(home.exists(), "the compiler is missing; see docs/testing.md");
+    let sandbox = project(Sandbox::new(ASSIZE).with_home(&home), "");
+    copy_workspace(&sandbox).ok(["build", "app"]);
+    home
+});
+
+/// Writes a build file for the Cargo workspace in the project. `fields` are further arguments.
+fn project(sandbox: Sandbox, fields: &str) -> Sandbox {
+    sandbox.configure("{ baselineCompiler: false, share: [] }").write(
+        "build.jsonnet",
+        format!(
+            "local assize = import 'assize.libsonnet', packages = import '@packages';
+             packages.rust.workspace({{ src: assize.source('.'), {fields} }})"
+        ),
+    );
+    sandbox.script("rm -f assize.lock; assize add packages builtin");
+    sandbox
+}
+
+fn with_compiler(fields: &str) -> Sandbox {
+    let sandbox = Sandbox::new(ASSIZE);
+    copy_dir(&STORE, sandbox.home());
+    project(sandbox, fields)
+}
+
+fn copy_workspace(sandbox: &Sandbox) -> &Sandbox {
+    sandbox.script(&format!("cp -r '{}'/tests/rust/. .", repository().display()));
+    sandbox
+}
+
+/// Writes the package `one`. `manifest` is appended to its manifest.
+fn write_package(sandbox: &Sandbox, manifest: &str, main: &str) {
+    let manifest = format!("[package]\nname = 'one'\nedition = '2024'\n{manifest}");
+    sandbox
+        .write("Cargo.toml", manifest)
+        .write("src/main.rs", main)
+        .script("cargo generate-lockfile");
+}
+
+/// Like [`Sandbox::fails`], which would mistake the panic of a guest for one of Assize.
+#[track_caller]
+fn assert_panics(sandbox: &Sandbox, args: &[&str], code: i32, messages: &[&str]) {
+    let output = sandbox.run(args);
+    assert!(
+        output.code == code && messages.iter().all(|it| output.err.contains(it)),
+        "{}",
+        output.err
+    );
+}
+
+#[test]
+fn evaluation_fetches_crates_once_and_needs_no_compiler() {
+    let sandbox = project(Sandbox::new(ASSIZE), "");
+    assert!(copy_workspace(&sandbox).run(["eval", "app.drv"]).err.contains("serde"));
+    let before = sandbox.ok(["eval", "app.drv"]);
+    let again = sandbox.write("target/debug/app", "").run(["eval", "app.drv"]);
+    assert_eq!((again.out, again.err), (before, String::new()));
+    sandbox.script("echo 'regex = \"1\"' >> crates/shapes/Cargo.toml");
+    let error = sandbox.run(["eval", "app.drv"]).err;
+    assert!(error.contains("`regex 1` is missing") && error.contains("cargo update"), "{error}");
+}
+
+#[test]
+fn named_archive_comes_from_any_peer_but_must_match_its_hash() {
+    let [owner, user] = [(); 2].map(|()| Machine::new(ASSIZE).start());
+    let nar = owner.sandbox.script("printf abc > file; assize nar hash file");
+    let build = format!(
+        "local fetch(hash) = (import 'assize.libsonnet').fetch({{ name: 'file', archive: '{}+120', hash: hash }});
+         {{ right: fetch('sha256-ungWv48Bz+pBQUDeXa4iI7ADYaOWF3qctBD/YfIAFa0='),
+            wrong: fetch('sha256-47DEQpj8HBSa+/TImW+5JCeuQeRkm5NMpJWZG3hSuFU=') }}",
+        nar.trim()
+    );
+    let import = "assize nar dump file | assize store import -";
+    owner.sandbox.write("build.jsonnet", &build).fails(
+        &["build", "--offline", "right"],
+        1,
+        &["not on this"],
+    );
+    owner.sandbox.script(&format!("{import}; assize build right"));
+    user.sandbox.write("build.jsonnet", &build).ok(["peer", "add", &owner.address]);
+    user.wait_for_event("connected");
+    assert_eq!(user.sandbox.build("right"), nar.trim());
+    user.sandbox.fails(&["build", "wrong"], 1, &[import]);
+}
+
+#[test]
+#[ignore = "needs the compiler"]
+fn workspace_with_macros_and_scripts_is_reproducible() {
+    let sandbox = with_compiler("");
+    let output = copy_workspace(&sandbox).ok(["run", "app", "--", "--size", "3"]);
+    assert_eq!(output, "{\"size\":3}\nno size 3 4 patched\nrc.1\n");
+    // Every machine must get this hash.
+    assert_eq!(sandbox.build("app"), "nar:dsadklpaismbd5eap2rbbcvmal2n2fytqr2ucwtyqub4a7ajdarq");
+    sandbox.ok(["build", "--rebuild", "app", "lib.shout"]);
+    assert!(
+        sandbox
+            .script("assize build checks; assize log 'checks.\"crates/shapes/src/lib.rs\"'")
+            .contains("1 passed")
+    );
+}
+
+#[test]
+#[ignore = "needs the compiler"]
+fn change_rebuilds_crates_until_an_output_is_equal() {
+    let sandbox = with_compiler("");
+    copy_workspace(&sandbox).write("patched/README", "");
+    assert_eq!(sandbox.executed("app"), ["fnv-1.0.99", "workspace-files"]);
+    sandbox.script("sed -i s/patched/changed/ patched/src/lib.rs");
+    assert_eq!(sandbox.executed("app"), ["app", "fnv-1.0.99", "workspace-files"]);
+}
+
+#[test]
+#[ignore = "needs the compiler"]
+fn errors_have_locations_and_colours() {
+    let mut sandbox = with_compiler("");
+    copy_workspace(&sandbox).script("sed -i 's/(sides)/(corners)/' crates/app/src/main.rs");
+    let messages =
+        ["error: proc macro panicked", "--> crates/app/src/main.rs:18:", "no such variable"];
+    assert_panics(&sandbox, &["build", "app"], 100, &messages);
+    write_package(&sandbox, "", "fn main() { unsafe { std::arch::asm!(\"nop\") } }");
+    sandbox.fails(
+        &["build"],
+        100,
+        &["error[E0658]: inline assembly is not stable", "aborting due to"],
+    );
+    sandbox.set_env("TERM", "xterm");
+    let terminal = sandbox.shell("env -u NO_COLOR script -qc 'assize build' /dev/null").out;
+    assert!(terminal.contains("\x1b[91merror[E0658]"), "{terminal:?}");
+}
+
+#[test]
+#[ignore = "needs the compiler"]
+fn generated_code_runs_and_has_debug_information() {
+    for level in [0, 3] {
+        let sandbox = with_compiler("");
+        let profile = format!("[profile.release]\nopt-level = {level}\ndebug = true");
+        write_package(&sandbox, &profile, include_str!("rust/codegen.rs"));
+        assert_panics(
+            &sandbox,
+            &["run", "one"],
+            134,
+            &["panicked at src/main.rs:41:5", "one::out_of_bounds"],
+        );
+        // clang drops invalid debug information with a warning.
+        assert!(!sandbox.ok(["log", "one"]).contains("debug info"));
+        sandbox.ok(["build", "one", "-o", "result"]);
+        let entry = sandbox.script("llvm-dwarfdump -c --name=out_of_bounds result/bin/one.wasm");
+        assert!(
+            ["src/main.rs", "(40)", "\"index\"", "usize"].iter().all(|it| entry.contains(it)),
+            "{entry}"
+        );
+    }
+}
+
+#[test]
+#[ignore = "needs the compiler"]
+fn c_code_of_a_build_script_can_be_declared() {
+    let sandbox = with_compiler("");
+    let main = "unsafe extern \"C\" { safe fn f() -> i32; } fn main() { print!(\"{}\", f()) }";
+    write_package(&sandbox, "[build-dependencies]\ncc = '1'", main);
+    sandbox.write("c/f.c", "int f(void) { return 42; }");
+    sandbox.write("build.rs", "fn main() { cc::Build::new().file(\"c/f.c\").compile(\"f\") }");
+    sandbox.fails(&["build"], 100, &["can run only rustc", "'one': { script: false"]);
+    let object = "packages.cc.object({ name: 'f', src: assize.source('c'), file: 'f.c' })";
+    let library = format!("packages.cc.library({{ name: 'f', objects: [{object}] }})");
+    let sandbox = project(
+        sandbox,
+        &format!("overrides: {{ one: {{ script: false, libraries: [{library}] }} }}"),
+    );
+    assert_eq!(sandbox.ok(["run", "one"]), "42");
+}
+
+#[test]
+#[ignore = "needs the compiler"]
+fn manual_has_documented_output() {
+    let manual = fs::read_to_string(repository().join("docs/rust.md")).expect("the manual");
+    let sandbox = with_compiler("");
+    sandbox.script("rm assize.lock build.jsonnet");
+    for command in commands(&manual, &[""]) {
+        let output = sandbox.shell(command.line);
+        assert!(command.matches(output.code, &output.out), "{command:?}\n{output:?}");
+    }
+    assert_eq!(sandbox.script("cat build.jsonnet"), blocks(&manual, "jsonnet")[0]);
+}

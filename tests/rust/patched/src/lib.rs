@@ -1,0 +1,1 @@
+pub const ORIGIN: &str = "patched";
