@@ -362,8 +362,8 @@ pub(super) mod tests {
         log(&mut state, 1, "o\n\n  \n");
         assert_eq!(doing(&state), "two");
         assert_eq!(state.running[&id(1)].tail, ["one", "two"]);
-        log(&mut state, 1, "\x1b[31mred\ttape\r\n");
-        assert_eq!(doing(&state), "\\u{1b}[31mred tape");
+        log(&mut state, 1, "\x1b[31m\x1b[2Jred\ttape\r\n");
+        assert_eq!(doing(&state), "\\u{1b}[2Jred tape");
         for n in 0..100 {
             log(&mut state, 1, &format!("{n}\n"));
         }
