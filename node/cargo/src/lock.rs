@@ -1,4 +1,4 @@
-//! `Cargo.lock`.
+//! Reads `Cargo.lock`, and finds the version that it has chosen for each dependency.
 
 use data_encoding::{BASE64, HEXLOWER};
 use semver::{Version, VersionReq};
