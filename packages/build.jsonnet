@@ -56,3 +56,7 @@ local assize = import 'assize.libsonnet';
   primes: (import 'lua/primes.libsonnet')(assize, $.lua),
   calendar: (import 'python/calendar.libsonnet')(assize, $.python),
 }
++ (import 'sets/c.libsonnet')
++ (import 'sets/apps.libsonnet')
++ (import 'sets/prebuilt.libsonnet')
++ (import 'sets/go.libsonnet')

@@ -1,0 +1,6 @@
+// Modules that were compiled outside Assize.
+local assize = import 'assize.libsonnet';
+
+{
+  local packages = self,
+}
