@@ -415,6 +415,7 @@ fn record_build(store: &Store, source: &[u8]) -> (Action, Realisation) {
     let name = Name::new("src").unwrap();
     let run = GuestPath::new("/in/src").unwrap();
     let recipe = Recipe {
+        abi: Default::default(),
         steps: vec![Step { run, args: vec!["src".into()], stdin: None, stdout: None, cwd: None }],
         env: [].into(),
         stdin: "{}".into(),

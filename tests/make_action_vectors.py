@@ -10,6 +10,7 @@ import cbor2
 
 HERE = Path(__file__).parent / "vectors" / "action"
 STEPS = [["/in/a/x.wasm", ["x", "-v"], None, None, None]]
+NULL = [["/in/a/x.wasm", [], "/dev/null", "/dev/null", None]]
 NAR = bytes([1]) * 32
 
 
@@ -25,6 +26,10 @@ VECTORS = {
     "ok_build": build(),
     "ok_inputs": build(inputs=(["a", NAR, True], ["b", NAR, False])),
     "ok_fetch": fetch(bytes([3]) * 32),
+    "ok_null": build(abi="wasi-p1/2", steps=NULL),
+    "ok_fetch_module": cbor2.dumps(["fetch/1", "h1", bytes([3]) * 32, False]),
+    "null_in_first_abi": build(steps=NULL),
+    "run_null": build(abi="wasi-p1/2", steps=[["/dev/null", [], None, None, None]]),
     "abi_unknown": build(abi="wasi-p2/1"),
     "fetch_digest_long": fetch(bytes([3]) * 33),
     "input_unresolved": build(inputs=(["a", [NAR], True],)),

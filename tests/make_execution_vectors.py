@@ -104,11 +104,11 @@ class Program:
             section(11, [b"\0\x41\0\x0b" + leb(len(self.memory)) + bytes(self.memory)]),
         ])
 
-    def write(self, condition):
+    def write(self, condition, abi="wasi-p1/1"):
         module = self.module()
         inputs = [["program", blake3(archive(module)), True], ["tree", blake3(TREE), True]]
         steps = [["/in/program", ["program"], None, stdout, cwd] for stdout, cwd in self.steps]
-        action = encode(["wasi-p1/1", steps, [], "{}", inputs, ["out"], []])
+        action = encode([abi, steps, [], "{}", inputs, ["out"], []])
         action_id = derive("action", action)
         calls = [line for step in range(len(self.steps)) for line in self.transcript(step, action_id)]
         transcript = derive("transcript", action_id + b"".join(data for _, data in calls))
@@ -425,6 +425,28 @@ def working_directory():
     program.write("working_directory")
 
 
+def null():
+    """`/dev/null` stays empty, and exists only in the second abi (SPEC §7.2)."""
+    program = Program()
+    program.path("path_filestat_get", (3, 0), "dev", program.put(bytes(64)), errno=ENOENT)
+    program.write("no_null")
+
+    program = Program()
+    result = program.put(bytes(64))
+    buffer = program.put(pack("<II", program.put(b"hello"), 5))
+    program.path("path_filestat_get", (3, 0), "dev", result, regions=[status(11, DIRECTORY)])
+    program.path("path_open", (3, 0), "dev/null", 9, ALL_RIGHTS, ALL_RIGHTS, 0, result, regions=[number(4)])
+    program.call("fd_write", 4, buffer, 1, result, regions=[b"hello", number(5)])
+    program.call("fd_tell", 4, result, regions=[pack("<Q", 5)])
+    program.call("fd_filestat_set_size", 4, 1 << 50)
+    program.call("fd_pread", 4, buffer, 1, 0, result, regions=[b"", number(0)])
+    program.call("fd_filestat_get", 4, result, regions=[status(12, 2)])
+    program.path("path_unlink_file", (3,), "dev/null", errno=EROFS)
+    program.path("path_create_directory", (3,), "dev/d", errno=EROFS)
+    program.path("path_link", (3, 0), "dev/null", 3, program.put(b"out/n"), 5, errno=EXDEV)
+    program.write("null", "wasi-p1/2")
+
+
 class Family(Program):
     """A module that runs itself as a child, and as a plugin. `calls` is only the expected transcript."""
 
@@ -490,5 +512,5 @@ def family():
     program.write("family")
 
 
-for make in (family, beginning, changes, errors, files, names, waiting, directories, clocks, working_directory):
+for make in (family, beginning, changes, errors, files, names, waiting, directories, clocks, working_directory, null):
     make()

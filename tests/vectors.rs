@@ -19,6 +19,7 @@ use protocol::{
     statement::Unverified,
     ticket::Ticket,
     trace::Trace,
+    wrapper::Wrapper,
 };
 use tests::{check_vectors, error_chain, repository};
 
@@ -74,6 +75,9 @@ fn decode(path: &Path, kind: &str, bytes: Vec<u8>) -> Option<String> {
         "id" => parse::<NarHash>(&bytes),
         "key" => parse::<AttesterKey>(&bytes),
         "location" => parse::<Location>(&bytes),
+        "wrapper" => {
+            Wrapper::parse(&bytes).map(|it| assert!(it.is_some())).map_err(|e| error_chain(&e))
+        }
         "secret" => {
             parse_secret(str::from_utf8(&bytes).unwrap()).map(drop).map_err(|e| error_chain(&e))
         }

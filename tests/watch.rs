@@ -99,6 +99,7 @@ fn store_action(store: &Store, program: &str) -> Action {
     let run = GuestPath::new("/in/program").expect("a path");
     Action::Build(BuildAction {
         recipe: Recipe {
+            abi: Default::default(),
             steps: vec![Step {
                 run,
                 args: vec!["program".into()],

@@ -234,14 +234,14 @@ impl Context {
             self.save_outlines(&evaluation)?;
         }
         let what =
-            format!("the evaluation still needs more crates after {EVALUATION_ROUNDS_MAX} rounds");
+            format!("the evaluation still needs more sources after {EVALUATION_ROUNDS_MAX} rounds");
         Err(CliError::new(Code::Evaluation, what).hint("run the command again to continue"))
     }
 
     /// Builds the outputs that an incomplete evaluation needs to read.
     fn save_outlines(&self, needed: &Evaluation) -> Result<(), CliError> {
         if !self.may_build {
-            return Err(CliError::new(Code::Evaluation, "some crates have not been fetched yet"));
+            return Err(CliError::new(Code::Evaluation, "some sources have not been fetched yet"));
         }
         let store = self.store()?;
         self.add_sources(&store, needed)?;
@@ -250,15 +250,13 @@ impl Context {
         let (substituter, _node) = args.substitutes(self, &store, needed)?;
         let substituter = substituter.map(|it| it.only_for_fetches().into());
         let options = RealiseOptions { substituter, ..args.realise_options(self, None, false)? };
-        let display = Display::new("sources of crates".into(), self.quiet, self.json);
+        let display = Display::new("sources".into(), self.quiet, self.json);
         let realised = self.realise(&self.realiser(&store, options, display.observer()), needed)?;
         for root in &needed.roots {
             let outputs = realised.roots.get(&root.derivation).map(|(_, outputs)| outputs);
-            if let Some((name, output)) =
-                outputs.and_then(|it| it.get_key_value(root.output.as_ref()?))
-            {
+            if let Some(output) = outputs.and_then(|it| it.get(root.output.as_ref()?)) {
                 let archive = store.open_nar(&output.nar)?;
-                eval::save_outline(&self.cache().outlines(), &root.derivation, name, &archive)?;
+                eval::save_answer(&self.cache().outlines(), root, &archive)?;
             }
         }
         Ok(())
@@ -270,11 +268,12 @@ impl Context {
         &self,
         project: &Project,
         attributes: &[String],
+        mode: Mode,
     ) -> Result<(PathBuf, Evaluation), CliError> {
         let mut roots = BTreeSet::new();
         let mut all = Evaluation::default();
         for attribute in attributes {
-            let (root, evaluation) = self.evaluate(project, Some(attribute), Mode::Build)?;
+            let (root, evaluation) = self.evaluate(project, Some(attribute), mode)?;
             roots.insert(root);
             all.roots.extend(evaluation.roots);
             all.derivations.merge(evaluation.derivations);

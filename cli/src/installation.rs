@@ -171,6 +171,7 @@ impl InstallArgs {
                 version: release.map(|found| found.published.release.version),
                 nar: package.nar,
                 path: compiled.path,
+                wrapper: compiled.wrapper,
                 module: compiled.module,
                 access,
                 memory: limits.memory,

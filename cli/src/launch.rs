@@ -60,7 +60,9 @@ fn run(
             _ => described(Code::Failed),
         }
     };
-    let grants = program.grants(args, &own_files(&context)).map_err(cannot_start)?;
+    let grants = profile
+        .grants(context.cache(), &program, args, &own_files(&context))
+        .map_err(cannot_start)?;
     let view = grants.view.clone();
     let compiling = |percent| {
         if percent == 0 && io::stderr().is_terminal() {

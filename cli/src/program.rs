@@ -10,11 +10,11 @@ use std::{
 use node::{
     build::{Limits, Modules},
     eval::Evaluation,
-    program,
+    program::{self, ProgramError},
     realise::RealiseOptions,
     run::{ListenError, RunError},
 };
-use protocol::{id::NarHash, name::Name, output::Outputs};
+use protocol::{id::NarHash, name::Name, output::Outputs, wrapper::Wrapper};
 use store::{Archive, Store};
 
 use crate::{
@@ -44,8 +44,9 @@ pub(crate) struct Package {
 pub(crate) struct Compiled {
     /// The file containing the machine code.
     pub(crate) code: PathBuf,
-    /// The path of the module in the output.
+    /// The path of the program in the output.
     pub(crate) path: String,
+    pub(crate) wrapper: Option<Wrapper>,
     /// The hash of the module.
     pub(crate) module: blake3::Hash,
 }
@@ -95,17 +96,18 @@ impl Package {
         let path = path
             .or_else(|| program::guess(&archive, self.name.as_str()))
             .ok_or_else(|| missing(format!("`{label}` has no main program")))?;
-        let wasm = program::read(&archive, &path)
-            .ok_or_else(|| missing(format!("there is no file `{path}` in `{label}`")))?;
+        let cannot_run = || CliError::new(Code::Failed, format!("cannot run `{label}`"));
+        let (wasm, wrapper) = program::resolve(&archive, &path).map_err(|error| match error {
+            ProgramError::NoFile(_) => missing(format!("{error} in `{label}`")),
+            _ => cannot_run().caused_by(Some(&error)),
+        })?;
         let compiling =
             Meter::compiling(context, if path.is_empty() { label } else { &path }, wasm.len());
         let builder = context.builder(store).with_baseline(context.config()?.uses_baseline());
         let memory = limits.process_memory();
         let code = builder.modules().compiled(wasm, memory, limits.code(), compiling);
-        let code = context.block_on(code)?.map_err(|e| {
-            CliError::new(Code::Failed, format!("cannot run `{label}`")).caused_by(Some(&e))
-        })?;
-        Ok(Compiled { code, path, module: Modules::hash(wasm) })
+        let code = context.block_on(code)?.map_err(|e| cannot_run().caused_by(Some(&e)))?;
+        Ok(Compiled { code, path, wrapper, module: Modules::hash(wasm) })
     }
 }
 

@@ -4,7 +4,7 @@
 
 pub(crate) use node::judgement::{displayed_name, package_name};
 
-use node::eval::{Evaluation, Mode, Root};
+use node::eval::{About, Evaluation, Mode, Root};
 use protocol::{action::Action, id::ActionId};
 use store::{PrefixMatch, Store};
 
@@ -23,6 +23,7 @@ pub(crate) struct Target {
     pub(crate) action: Option<ActionId>,
     /// The action, if only votes name the hashes of its inputs. The store may not have it.
     pub(crate) voted: Option<Action>,
+    pub(crate) about: About,
 }
 
 /// Resolves `text` to an action. `text` is an action id, an unambiguous id prefix, or an attribute.
@@ -32,7 +33,12 @@ pub(crate) fn find(
     project: &Project,
     text: &str,
 ) -> Result<Target, CliError> {
-    let by_id = |action| Target { label: text.into(), action: Some(action), voted: None };
+    let by_id = |action| Target {
+        label: text.into(),
+        action: Some(action),
+        voted: None,
+        about: About::default(),
+    };
     // Accept a complete id even if the store has no record of the action, because failed actions
     // have logs, too.
     if let Ok(action) = text.parse() {
@@ -61,11 +67,21 @@ pub(crate) fn find(
     );
     let known = realiser.known(&evaluation.derivations, &[only.derivation].into())?;
     if let Some((action @ Some(_), _)) = known.get(&only.derivation) {
-        return Ok(Target { label: label(only), action: *action, voted: None });
+        return Ok(Target {
+            label: label(only),
+            action: *action,
+            voted: None,
+            about: only.about.clone(),
+        });
     }
     let judgement = context.judgement(store, None)?;
     let voted = judgement.action_of(context.cache(), &evaluation.derivations, only.derivation)?;
-    Ok(Target { label: label(only), action: voted.as_ref().map(Action::id), voted })
+    Ok(Target {
+        label: label(only),
+        action: voted.as_ref().map(Action::id),
+        voted,
+        about: only.about.clone(),
+    })
 }
 
 /// Returns the derivation of an attribute. Fails if there are several.

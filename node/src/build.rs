@@ -49,6 +49,7 @@ use protocol::{
     nar::{Node, NodeId},
     output::Output,
     trace::Trace,
+    wrapper::Wrapper,
 };
 use store::Store;
 use tokio::{
@@ -395,6 +396,17 @@ impl Builder {
             else {
                 continue;
             };
+            // The worker reports invalid wrappers. Only steps run wrappers, so there is no cycle.
+            if let Some(wrapper) = Wrapper::parse(wasm).transpose() {
+                if let Ok(wrapper) = wrapper
+                    && step.is_some_and(|n| build.recipe.steps[n - 1].run == run)
+                    && let Ok(module) = GuestPath::new(spawn::wrapped_path(&run, &wrapper.module))
+                    && module != run
+                {
+                    queue.push_front((step, module));
+                }
+                continue;
+            }
             let spawns = engine::spawns(wasm);
             if spawns && !std::mem::replace(&mut has_further, true) {
                 queue.extend(self.further_modules(build)?.into_iter().map(|path| (None, path)));

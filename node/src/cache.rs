@@ -3,7 +3,7 @@
 //! ```text
 //! modules/        machine code (`build/modules.rs`)
 //! evaluations/    results of evaluations, and the actions of their roots
-//! outlines/       the manifests of crates (`eval/cargo.rs`)
+//! outlines/       the parts of outputs that evaluations read (`eval/contents.rs`)
 //! trees/          the files of package sets and releases (`tree.rs`)
 //! ```
 //!

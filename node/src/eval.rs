@@ -30,6 +30,7 @@ use serde::{Deserialize, Serialize};
 mod attribute;
 mod cached;
 mod cargo;
+mod contents;
 mod error;
 mod files;
 mod handle;
@@ -49,7 +50,7 @@ mod wire;
 mod worker;
 
 pub use cached::{Derivations, evaluate_cached};
-pub use cargo::save_outline;
+pub use contents::{Question, save_answer};
 pub use error::{EvalError, Fault, SourceLocation};
 pub use files::FileUse;
 pub use parent::evaluate;
@@ -67,7 +68,7 @@ pub struct Request {
     /// The canonical directory of each package set. The key is `@a` for the project's set `a`, and
     /// `@a@b` for the set that `a` calls `b`. Each path in a set begins with its key.
     pub sets: BTreeMap<String, PathBuf>,
-    /// The directory with the outlines of outputs (`cargo.rs`). If `None`, outputs cannot be read.
+    /// The directory with answers about outputs (`contents.rs`). If `None`, outputs cannot be read.
     pub outlines: Option<PathBuf>,
     /// The file to evaluate, relative to the root.
     pub file: PathBuf,
@@ -83,6 +84,8 @@ pub enum Mode {
     /// The derivations in the value: the value itself, or all derivations in its visible fields,
     /// including nested ones.
     Build,
+    /// The same as `Build`, and the derivations in the `check` field of each.
+    All,
     /// The whole value as JSON. Each handle becomes an object with its id and name.
     Json,
     /// The names and kinds of the visible fields. Derivations are not evaluated.
@@ -142,6 +145,18 @@ pub struct Root {
     pub access: crate::access::Access,
     pub description: Option<String>,
     pub version: Option<String>,
+    pub about: About,
+    /// In an incomplete evaluation, the part of the output that is needed.
+    pub question: Option<Question>,
+}
+
+/// The fields of `assize.package` that only inform people.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct About {
+    pub license: Option<String>,
+    pub homepage: Option<String>,
+    /// The origin of code that was compiled outside Assize.
+    pub prebuilt: Option<String>,
 }
 
 /// A project file or directory used as an input to a derivation.

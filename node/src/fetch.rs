@@ -24,6 +24,7 @@ use protocol::{
     derivation::Fetch,
     location::Location,
     nar::{Node, NodeId},
+    sri::Algorithm,
 };
 
 use self::{
@@ -34,8 +35,10 @@ use self::{
 mod cargo;
 mod client;
 mod config;
+mod debian;
 mod error;
 mod forward;
+mod go;
 mod http;
 pub mod newest;
 mod npm;
@@ -91,7 +94,8 @@ pub enum Progress {
 /// calling thread. `cancel` is checked several times a second.
 ///
 /// Returns the path of the verified file, which is in `work` and is named after its hash. The
-/// caller must store the file and then remove it from `work`.
+/// caller must store the file and then remove it from `work`. The file of a Go module is the archive
+/// of its directory.
 ///
 /// # Errors
 ///
@@ -132,6 +136,9 @@ fn fetch_with<'a>(
 /// executable bit (SPEC §5.3). Outputs from other builders are untrusted, just like files from a
 /// server.
 pub fn output_matches(action: &FetchAction, archive: &store::Archive) -> bool {
+    if action.sri.algorithm() == Algorithm::GoModule {
+        return go::hash(archive).as_ref() == Some(&action.sri);
+    }
     let Node::File { executable, .. } = archive.index().node_of(NodeId::ROOT) else { return false };
     let content = archive.index().content(NodeId::ROOT, archive.bytes());
     executable == action.executable
@@ -189,6 +196,12 @@ impl Fetching<'_> {
         let (template, name, version, file) = match location {
             Location::Url(url) => return mirrors.rewrite(url.as_str()),
             Location::Archive(_) => return Some(mirrors.archive.as_ref()?.join(&self.fetch.name)),
+            Location::Debian { source, file } => {
+                return Some(
+                    mirrors.debian.as_ref()?.join(&debian::path(source.as_str(), file.as_str())),
+                );
+            }
+            Location::Go { .. } => return None,
             Location::Npm { name, version } => (
                 &mirrors.npm,
                 name,
@@ -227,6 +240,15 @@ impl Fetching<'_> {
             }
             Location::Crate { name, version } => {
                 self.fetch_crate(name.as_str(), version.as_str(), location)
+            }
+            Location::Debian { source, file } => {
+                let scratch = self.prepare_client(debian::NAME, location)?;
+                let Job { config, cancel, .. } = self.job;
+                let mirror = debian::mirror(&location.to_string(), scratch.path(), config, cancel)?;
+                self.fetch_mirror(&(mirror + &debian::path(source.as_str(), file.as_str())))
+            }
+            Location::Go { name, version } => {
+                self.fetch_module(&format!("{name}@{version}"), location)
             }
         }
     }
@@ -278,6 +300,19 @@ impl Fetching<'_> {
         let scratch = self.prepare_client(cargo::NAME, location)?;
         cargo::download(name, version, scratch.path(), self.job.config, self.job.cancel)?;
         self.copy_cached_crate(name, version, location)
+    }
+
+    fn fetch_module(&mut self, module: &str, location: &Location) -> Result<PathBuf, FetchError> {
+        let scratch = self.prepare_client(go::NAME, location)?;
+        let (archive, found) =
+            go::download(module, scratch.path(), self.job.config, self.job.cancel)?;
+        if found != self.fetch.sri {
+            let (expected, location) = (self.fetch.sri.clone(), location.to_string());
+            return Err(FetchError::Hash { expected, found, location });
+        }
+        let path = scratch.path().with_extension("nar");
+        std::fs::rename(archive, &path).map_err(disk_error(&path))?;
+        Ok(path)
     }
 
     /// Copies the crate from cargo's cache if a copy there has the expected hash.

@@ -23,7 +23,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use protocol::{id::NarHash, name::Name};
+use protocol::{id::NarHash, name::Name, wrapper::Wrapper};
 use serde::{Deserialize, Serialize};
 use store::roots;
 
@@ -72,8 +72,10 @@ pub struct Installed {
     /// The version of the release. `None` if the program does not come from a release.
     pub version: Option<Name>,
     pub nar: NarHash,
-    /// The path of the module in the archive.
+    /// The path of the program in the archive.
     pub path: String,
+    /// The content of that file, if it is a wrapper.
+    pub wrapper: Option<Wrapper>,
     /// The hash of the module.
     #[serde(with = "crate::text")]
     pub module: blake3::Hash,

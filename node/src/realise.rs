@@ -691,10 +691,14 @@ fn obtain(
     fs::create_dir_all(&work).map_err(io("create the directory for fetched files"))?;
     let mut progress = |progress| observer.on_event(id, Event::Fetching(progress));
     let path = fetch::fetch(fetch, config, &work, &mut progress, cancel)?;
-    let file = fs::File::open(&path).map_err(io("open the fetched file"))?;
+    let mut file = fs::File::open(&path).map_err(io("open the fetched file"))?;
     let len = file.metadata().map_err(io("open the fetched file"))?.len();
     let mut archive = store.temp().map_err(io("create a temporary file"))?;
-    nar::dump_file(&mut archive, fetch.executable, len, file).map_err(RealiseError::Archive)?;
+    if fetch.sri.algorithm() == protocol::sri::Algorithm::GoModule {
+        std::io::copy(&mut file, &mut archive).map_err(io("copy the fetched module"))?;
+    } else {
+        nar::dump_file(&mut archive, fetch.executable, len, file).map_err(RealiseError::Archive)?;
+    }
     let admitted = store.add_archive_file(archive, None).map_err(RealiseError::Store)?;
     fs::remove_file(&path).map_err(io("remove the fetched file"))?;
     fetched(

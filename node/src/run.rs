@@ -11,12 +11,14 @@ mod net;
 mod view;
 
 use std::{
-    fs,
+    fs, io,
     net::{IpAddr, SocketAddr},
     path::{Path, PathBuf},
     sync::{Arc, Once},
 };
 
+use protocol::{id::NarHash, wrapper::Wrapper};
+use store::Archive;
 use tokio::sync::oneshot;
 use wasmtime::{Linker, Module, ResourceLimiter, Store, WasmBacktrace, component::Component};
 use wasmtime_wasi::{FsPerms, I32Exit, WasiCtxBuilder};
@@ -25,7 +27,11 @@ pub use component::{Destination, Rule};
 pub use net::ListenError;
 pub use view::{Ambiguous, View};
 
-use crate::build::{Abort, End, Limiter, load_compiled, load_component, stack_bytes, trap_message};
+use crate::{
+    build::{Abort, End, Limiter, load_compiled, load_component, stack_bytes, trap_message},
+    cache::Cache,
+    tree::Tree,
+};
 
 /// The exit code that shells report for a program that was killed by `SIGPIPE`.
 pub const CLOSED_PIPE: i32 = 141;
@@ -49,6 +55,8 @@ pub struct Grants {
     /// they are set here.
     pub env: Vec<(String, String)>,
     pub directories: Vec<Grant>,
+    /// The directories of the program's own package.
+    pub mounts: Vec<Grant>,
     /// The files that an installed program may access. If this is set, `directories` is ignored.
     pub view: Option<Arc<View>>,
     /// Network access. A core module sees its TCP listeners as descriptors 3, 4 and so on.
@@ -57,25 +65,55 @@ pub struct Grants {
     pub memory: u64,
 }
 
+/// Returns the directories that a wrapper in the archive `nar` mounts. Calls `open` and unpacks the
+/// archive unless its files are in the cache.
+pub fn mounts(
+    cache: &Cache,
+    wrapper: &Wrapper,
+    nar: &NarHash,
+    open: impl FnOnce() -> io::Result<Archive>,
+) -> io::Result<Vec<Grant>> {
+    if wrapper.mounts.is_empty() {
+        return Ok(Vec::new());
+    }
+    let tree = Tree::find(cache, nar).map_or_else(|| Tree::unpack(cache, &open()?), Ok)?;
+    if tree.archive.nar != *nar {
+        return Err(io::Error::other(format!("the archive {nar} is corrupted")));
+    }
+    let root = tree.path.canonicalize()?;
+    let grant = |(guest, path): (&String, _)| Grant {
+        host: root.join(path),
+        guest: guest.clone(),
+        read_only: true,
+    };
+    Ok(wrapper.mounts.iter().map(grant).collect())
+}
+
 impl Grants {
-    /// Returns the directories to open. If there is a view, these are the program's `/` and the
-    /// view's base directories.
-    fn preopened(&self) -> Vec<Grant> {
-        let Some(view) = &self.view else { return self.directories.clone() };
-        let bases = view.bases().iter().take(1).chain(view.bases());
-        bases
-            .map(|base| Grant {
-                host: base.path.clone(),
-                guest: "/".into(),
-                read_only: !base.writable,
-            })
-            .collect()
+    /// Adds the arguments and the variables of a wrapper. This must be the last change, so that a
+    /// package cannot use its own arguments to get access to files.
+    pub fn apply(&mut self, wrapper: &Wrapper) {
+        self.args = wrapper.arguments(&self.args);
+        self.env = wrapper.variables(std::mem::take(&mut self.env));
     }
 
-    /// Returns the directories that the program can see.
+    fn bases(&self) -> impl Iterator<Item = Grant> {
+        self.view.iter().flat_map(|view| view.bases()).map(|base| Grant {
+            host: base.path.clone(),
+            guest: "/".into(),
+            read_only: !base.writable,
+        })
+    }
+
+    /// Returns the directories to open: the visible ones, and the base directories of the view.
+    fn preopened(&self) -> Vec<Grant> {
+        self.visible().into_iter().chain(self.bases()).collect()
+    }
+
+    /// Returns the directories that the program can see. With a view, the first one is its `/`.
     fn visible(&self) -> Vec<Grant> {
-        let count = if self.view.is_some() { 1 } else { self.directories.len() };
-        self.preopened().into_iter().take(count).collect()
+        let granted = self.bases().next().map_or_else(|| self.directories.clone(), |it| vec![it]);
+        [granted, self.mounts.clone()].concat()
     }
 
     /// Also grants directories under their absolute paths, if an argument uses such a path.
@@ -200,6 +238,11 @@ impl Running {
     }
 
     fn run_component(self: Arc<Self>, component: &Component) -> Result<i32, RunError> {
+        if !self.grants.mounts.is_empty() {
+            return Err(RunError::Start(
+                "its wrapper has mounts, which a component cannot use".into(),
+            ));
+        }
         let files = self.grants.view.clone().map(|view| view as _);
         let program = component::Program::link(component, files).map_err(cannot_start)?;
         // A server must report a missing directory before its first request.
@@ -231,6 +274,8 @@ impl Running {
         if let Some(view) = view {
             net::paths::define(&mut linker, view).map_err(cannot_start)?;
         }
+        // A view has its own `/dev/null`.
+        let has_null = view.is_some();
         let guest = net::Guest::new(
             Limiter::new(*memory),
             builder.build_p1(),
@@ -238,6 +283,7 @@ impl Running {
             self.grants.visible().into_iter().map(|grant| grant.host).collect(),
             move || (self.on_event)(Event::Refused(None)),
         );
+        let guest = guest.and_then(|it| if has_null { Ok(it) } else { it.with_null() });
         let mut store = Store::new(module.engine(), guest.map_err(|e| cannot_start(e.into()))?);
         store.limiter(|guest| &mut guest.limiter);
         // The program may exit as early as the module's start function.

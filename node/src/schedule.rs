@@ -379,6 +379,7 @@ mod tests {
         Derivation::build(Build {
             name: Name::new(name).unwrap(),
             recipe: Recipe {
+                abi: Default::default(),
                 steps: vec![Step {
                     run: GuestPath::new("/build/x").unwrap(),
                     args: vec![name.into(), salt.into()],

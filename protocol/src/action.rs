@@ -16,7 +16,7 @@ use crate::{
     id::{ActionId, NarHash},
     limits,
     name::Name,
-    recipe::{ABI, FETCH, Recipe, decode_sri, encode_sri},
+    recipe::{Abi, FETCH, Recipe, decode_sri, encode_sri},
     sri::Sri,
 };
 
@@ -113,7 +113,7 @@ impl<C> Encode<C> for Action {
     fn encode<W: Write>(&self, e: &mut Encoder<W>, _: &mut C) -> Result<(), WriteFailed<W::Error>> {
         match self {
             Self::Build(build) => {
-                e.array(7)?.str(ABI)?;
+                e.array(7)?.str(build.recipe.abi.name())?;
                 build.recipe.encode_head(e)?;
                 let input = |(name, nar)| (name, nar, build.sources.contains(name));
                 list::encode(e, build.inputs.iter().map(input))?;
@@ -133,10 +133,10 @@ impl<'b, C> minicbor::Decode<'b, C> for Action {
         let at = d.position();
         let len = d.array()?;
         match d.str()? {
-            ABI => {
+            name if let Some(abi) = Abi::from_name(name) => {
                 expect_len(at, len, 7)?;
                 let (recipe, read): (Recipe, Vec<(Name, NarHash, bool)>) =
-                    Recipe::decode(d, |d| list::decode(d, limits::INPUTS_MAX))?;
+                    Recipe::decode(abi, d, |d| list::decode(d, limits::INPUTS_MAX))?;
                 let is_source = |(name, _, source): &(Name, _, bool)| source.then(|| name.clone());
                 let sources = read.iter().filter_map(is_source).collect();
                 let inputs = read.into_iter().map(|(name, nar, _)| (name, nar)).collect();
@@ -164,6 +164,7 @@ mod tests {
         let run = GuestPath::new("/in/a/x.wasm").unwrap();
         BuildAction {
             recipe: Recipe {
+                abi: Default::default(),
                 steps: vec![Step { run, args: vec![], stdin: None, stdout: None, cwd: None }],
                 env: BTreeMap::new(),
                 stdin: stdin.into(),

@@ -16,14 +16,14 @@ use minicbor::{
     encode::{Error as WriteFailed, Write},
 };
 
-pub use crate::recipe::{DerivationError, Recipe, Step};
+pub use crate::recipe::{Abi, DerivationError, Recipe, Step};
 use crate::{
     action::{Action, BuildAction, FetchAction},
     encode::{self, DecodeError, expect_array, expect_len, list, refuse},
     id::{DerivationId, NarHash},
     limits,
     name::Name,
-    recipe::{ABI, FETCH, at_most, decode_sri, encode_sri},
+    recipe::{FETCH, at_most, decode_sri, encode_sri},
     sri::Sri,
 };
 
@@ -271,7 +271,7 @@ impl<C> Encode<C> for Derivation {
     fn encode<W: Write>(&self, e: &mut Encoder<W>, _: &mut C) -> Result<(), WriteFailed<W::Error>> {
         match &self.0 {
             Kind::Build(build) => {
-                e.array(9)?.str(ABI)?.encode(&build.name)?;
+                e.array(9)?.str(build.recipe.abi.name())?.encode(&build.name)?;
                 build.recipe.encode_head(e)?;
                 list::encode(e, build.inputs.iter())?;
                 build.recipe.encode_tail(e)?;
@@ -293,10 +293,11 @@ impl<'b, C> minicbor::Decode<'b, C> for Derivation {
         let at = d.position();
         let len = d.array()?;
         let derivation = match d.str()? {
-            ABI => {
+            name if let Some(abi) = Abi::from_name(name) => {
                 expect_len(at, len, 9)?;
                 let name = d.decode()?;
-                let (recipe, inputs) = Recipe::decode(d, |d| list::decode(d, limits::INPUTS_MAX))?;
+                let (recipe, inputs) =
+                    Recipe::decode(abi, d, |d| list::decode(d, limits::INPUTS_MAX))?;
                 expect_array(d, 3)?;
                 let limits =
                     Limits { memory: d.decode()?, seconds: d.decode()?, disk: d.decode()? };
@@ -327,6 +328,7 @@ pub(crate) mod tests {
         Build {
             name: Name::new("hello").unwrap(),
             recipe: Recipe {
+                abi: Default::default(),
                 steps: vec![Step {
                     run: path("/in/clang/clang.wasm"),
                     args: vec!["clang".into(), "-c".into()],

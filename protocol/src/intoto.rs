@@ -11,7 +11,6 @@ use crate::{
     action::Action,
     id::NarHash,
     key::{Context, Signer, SignerError},
-    recipe::ABI,
     statement::{Body, Signed},
 };
 
@@ -54,13 +53,17 @@ fn statement(signed: &Signed, action: Option<&Action>, files: &[OutputFile]) -> 
             .collect(),
         Some(Action::Fetch(_)) | None => vec![],
     };
+    let build_type = match action {
+        Some(Action::Build(build)) => build.recipe.abi.name(),
+        Some(Action::Fetch(_)) | None => "action",
+    };
     json!({
         "_type": "https://in-toto.io/Statement/v1",
         "subject": subject,
         "predicateType": "https://slsa.dev/provenance/v1",
         "predicate": {
             "buildDefinition": {
-                "buildType": format!("urn:assize:{ABI}"),
+                "buildType": format!("urn:assize:{build_type}"),
                 "externalParameters": { "action": built.action.to_string() },
                 "resolvedDependencies": dependencies,
             },
@@ -168,7 +171,7 @@ mod tests {
         for (at, expected) in [
             ("/subject/0/name", "out".to_owned()),
             ("/subject/0/digest/blake3", nar.to_hex()),
-            ("/predicate/buildDefinition/buildType", format!("urn:assize:{ABI}")),
+            ("/predicate/buildDefinition/buildType", "urn:assize:wasi-p1/1".into()),
             ("/predicate/buildDefinition/externalParameters/action", action.id().to_string()),
             ("/predicate/buildDefinition/resolvedDependencies/0/name", "clang".into()),
             ("/predicate/buildDefinition/resolvedDependencies/0/digest/blake3", clang.to_hex()),

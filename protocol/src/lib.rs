@@ -63,3 +63,4 @@ pub mod statement;
 pub mod ticket;
 pub mod time;
 pub mod trace;
+pub mod wrapper;

@@ -21,6 +21,12 @@ pub const INPUTS_MAX: usize = 16_384;
 /// file system.
 pub const OUTPUTS_MAX: usize = 1024;
 
+/// Maximum length of a wrapper, in bytes.
+pub const WRAPPER_BYTES_MAX: usize = 64 << 10;
+
+/// Maximum number of mounts in a wrapper.
+pub const MOUNTS_MAX: usize = 64;
+
 /// Maximum length of a name, in bytes.
 pub const NAME_BYTES_MAX: usize = 128;
 

@@ -5,6 +5,8 @@
 //! npm:is-number@7.0.0   npm:@types/node@20.1.0
 //! pypi:six@1.16.0       pypi:six@1.16.0#six-1.16.0.tar.gz
 //! crate:itoa@1.0.11
+//! debian:xz-utils/xz-utils_5.8.1.orig.tar.xz
+//! go:rsc.io/quote@v1.5.2
 //! nar:l2wq…v33q+1024                        an archive with its size
 //! ```
 //!
@@ -50,6 +52,20 @@ pub enum Location {
         /// A full semantic version.
         version: LocationPart,
     },
+    /// A file in the pool of Debian's main archive.
+    Debian {
+        /// The name of the source package.
+        source: LocationPart,
+        /// The name of the file.
+        file: LocationPart,
+    },
+    /// The files of a Go module.
+    Go {
+        /// The module path.
+        name: LocationPart,
+        /// A full semantic version, after a `v`.
+        version: LocationPart,
+    },
 }
 
 /// A validated part of a [`Location`]. It can only be created by parsing a location.
@@ -66,7 +82,9 @@ pub enum LocationError {
         found: usize,
     },
     /// The location does not begin with a known prefix.
-    #[error("`{start}` must begin with `https://`, `http://`, `npm:`, `pypi:`, `crate:` or `nar:`")]
+    #[error(
+        "`{start}` must begin with `https://`, `http://`, `npm:`, `pypi:`, `crate:`, `debian:`, `go:` or `nar:`"
+    )]
     Kind {
         /// The first few characters of the location, escaped.
         start: String,
@@ -127,6 +145,24 @@ impl FromStr for Location {
                 let (name, version) = split_version("crate", package)?;
                 Ok(Self::Crate { name: crate_name(name)?, version: semantic(version)? })
             }
+            Some(("debian", path)) => {
+                let (source, file) = path.split_once('/').unwrap_or((path, ""));
+                let rule = "made of letters, digits and `._+~-`, as in `debian:SOURCE/FILE`";
+                let part = |part, text| {
+                    check_part(part, text, plain(text, "._+~-", limits::NAR_NAME_BYTES_MAX), rule)
+                };
+                Ok(Self::Debian { source: part("name", source)?, file: part("file", file)? })
+            }
+            Some(("go", module)) => {
+                let (name, version) = split_version("go", module)?;
+                let good = name.len() <= PACKAGE_BYTES_MAX
+                    && !name.contains("...")
+                    && name.split('/').all(|it| plain(it, "._~-", PACKAGE_BYTES_MAX));
+                let name = check_part("name", name, good, "a module path, such as `rsc.io/quote`")?;
+                let good = version.strip_prefix('v').is_some_and(|it| semantic(it).is_ok());
+                let version = check_part("version", version, good, "a version, such as `v1.2.3`")?;
+                Ok(Self::Go { name, version })
+            }
             Some(("nar", _)) => {
                 let parse = |(nar, size): (&str, &str)| {
                     Some(Self::Archive(Output { nar: nar.parse().ok()?, size: size.parse().ok()? }))
@@ -154,11 +190,13 @@ impl Location {
                 path.rsplit('/').find(|part| !part.is_empty()).unwrap_or("").to_owned()
             }
             Self::Npm { name, version } => format!("{}-{version}", name.0.trim_start_matches('@')),
-            Self::Crate { name, version } | Self::Pypi { name, version, file: None } => {
+            Self::Crate { name, version }
+            | Self::Go { name, version }
+            | Self::Pypi { name, version, file: None } => {
                 format!("{name}-{version}")
             }
             Self::Archive(_) => String::new(),
-            Self::Pypi { file: Some(file), .. } => file.0.clone(),
+            Self::Pypi { file: Some(file), .. } | Self::Debian { file, .. } => file.0.clone(),
         };
         let plain = |c: char| if c.is_ascii_alphanumeric() || "_.+-".contains(c) { c } else { '-' };
         let text: String = text.chars().map(plain).take(limits::NAME_BYTES_MAX).collect();
@@ -173,6 +211,8 @@ impl Location {
             Self::Npm { .. } => "npm",
             Self::Pypi { .. } => "pypi",
             Self::Crate { .. } => "crate",
+            Self::Debian { .. } => "debian",
+            Self::Go { .. } => "go",
         }
     }
 }
@@ -185,7 +225,9 @@ impl fmt::Display for Location {
             Self::Pypi { name, version, file: Some(file) } => {
                 write!(f, "pypi:{name}@{version}#{file}")
             }
+            Self::Debian { source, file } => write!(f, "debian:{source}/{file}"),
             Self::Npm { name, version }
+            | Self::Go { name, version }
             | Self::Pypi { name, version, file: None }
             | Self::Crate { name, version } => write!(f, "{}:{name}@{version}", self.kind()),
         }
@@ -403,6 +445,8 @@ mod tests {
             ("pypi:six@1.16.0", "pypi"),
             ("pypi:zope.interface@1!2.0.post1+cpu#zope.interface-5.0-cp39-none-any.whl", "pypi"),
             ("pypi:PyYAML@6", "pypi"),
+            ("debian:zip/zip_3.0+dfsg~1.orig.tar.gz", "debian"),
+            ("go:example.org/A/v2@v2.0.0-20240101-abc+incompatible", "go"),
             ("crate:itoa@1.0.11", "crate"),
             ("crate:serde_json@1.0.0-alpha-2", "crate"),
         ] {
@@ -462,6 +506,12 @@ mod tests {
         for name in ["-q", "1a", "_a", "a.b", "a/b", "a\"b"] {
             broken("name", &format!("crate:{name}@1.0.0"));
         }
+        for name in ["-a", "/a", "a/../b", "a//b", "a/b...", "a b"] {
+            broken("name", &format!("go:{name}@v1.0.0"));
+        }
+        for file in ["", "../a", "a/b", "a?b"] {
+            broken("file", &format!("debian:a/{file}"));
+        }
         for file in ["", "-a", ".a", "a/b", "a\\b", "a b", "a#b"] {
             broken("file", &format!("pypi:a@1.0#{file}"));
         }
@@ -516,7 +566,7 @@ mod tests {
     proptest::proptest! {
         /// SPEC §5.3: every string is either rejected, or parsed and displayed unchanged.
         #[test]
-        fn accepted_text_round_trips(text in "(https?://|npm:|pypi:|crate:)?[a-z0-9@:/.#%+!\\[\\] -]{0,24}") {
+        fn accepted_text_round_trips(text in "(https?://|npm:|pypi:|crate:|debian:|go:)?[a-z0-9@:/.#%+!\\[\\] -]{0,24}") {
             if let Ok(location) = text.parse::<Location>() {
                 proptest::prop_assert_eq!(location.to_string(), text);
             }

@@ -16,10 +16,35 @@ use crate::{
     sri::{Algorithm, Sri},
 };
 
-/// The identifier of the execution environment that SPEC §7 defines.
-pub(crate) const ABI: &str = "wasi-p1/1";
+/// A version of the execution environment that SPEC §7 defines.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum Abi {
+    /// The first version, which lacks `/dev/null`.
+    V1,
+    /// The version for new derivations.
+    #[default]
+    V2,
+}
 
-/// The first element of an encoded fetch, in place of [`ABI`].
+impl Abi {
+    /// Returns the name that encodings and build files use.
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::V1 => "wasi-p1/1",
+            Self::V2 => "wasi-p1/2",
+        }
+    }
+
+    /// Returns the version with the given name.
+    pub fn from_name(name: &str) -> Option<Self> {
+        [Self::V1, Self::V2].into_iter().find(|abi| abi.name() == name)
+    }
+}
+
+/// The path of the file that is always empty.
+const NULL: &str = "/dev/null";
+
+/// The first element of an encoded fetch, in place of an [`Abi`].
 pub(crate) const FETCH: &str = "fetch/1";
 
 /// One execution of a WebAssembly module (SPEC §5.2).
@@ -41,6 +66,8 @@ pub struct Step {
 /// The fields that a build and its action have in common.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Recipe {
+    /// The execution environment.
+    pub abi: Abi,
     /// The steps, which are executed in order in the same file system. At least one and at most
     /// [`limits::STEPS_MAX`].
     pub steps: Vec<Step>,
@@ -184,12 +211,13 @@ impl Recipe {
     fn check_step(&self, step: &Step) -> Result<(), NameError> {
         let outside =
             |path: &GuestPath, allowed| Err(NameError::Outside { path: path.to_string(), allowed });
-        for path in [Some(&step.run), step.stdin.as_ref()].into_iter().flatten() {
+        let is_file = |path: &&GuestPath| self.abi == Abi::V1 || path.as_str() != NULL;
+        for path in [Some(&step.run), step.stdin.as_ref().filter(is_file)].into_iter().flatten() {
             if path.in_input().is_none() && !self.writable(path) {
                 return outside(path, "an input, `/build/`, `/tmp/` or an output");
             }
         }
-        match &step.stdout {
+        match step.stdout.as_ref().filter(is_file) {
             Some(path) if !self.writable(path) => outside(path, WRITABLE),
             _ => Ok(()),
         }
@@ -267,6 +295,7 @@ impl Recipe {
     /// Reads `steps, env, stdin`, then calls `inputs` to read the inputs, then reads `outputs,
     /// executable`.
     pub(crate) fn decode<'b, I>(
+        abi: Abi,
         d: &mut Decoder<'b>,
         inputs: impl FnOnce(&mut Decoder<'b>) -> Result<I, Malformed>,
     ) -> Result<(Self, I), Malformed> {
@@ -276,7 +305,7 @@ impl Recipe {
         let inputs = inputs(d)?;
         let outputs = list::decode(d, limits::OUTPUTS_MAX)?;
         let executable = list::decode(d, limits::DERIVATION_BYTES_MAX)?;
-        Ok((Self { steps, env, stdin, outputs, executable }, inputs))
+        Ok((Self { abi, steps, env, stdin, outputs, executable }, inputs))
     }
 }
 

@@ -12,6 +12,8 @@ pub enum Algorithm {
     Sha512,
     /// BLAKE3 with a 32-byte digest.
     Blake3,
+    /// The hash of a directory that `go.sum` uses.
+    GoModule,
 }
 
 impl Algorithm {
@@ -21,20 +23,23 @@ impl Algorithm {
             Self::Sha256 => "sha256",
             Self::Sha512 => "sha512",
             Self::Blake3 => "blake3",
+            Self::GoModule => "h1",
         }
     }
 
     /// Returns the length of a digest, in bytes.
     pub const fn digest_bytes(self) -> usize {
         match self {
-            Self::Sha256 | Self::Blake3 => 32,
+            Self::Sha256 | Self::Blake3 | Self::GoModule => 32,
             Self::Sha512 => 64,
         }
     }
 
     /// Returns the algorithm with the given name.
     pub fn from_name(name: &str) -> Option<Self> {
-        [Self::Sha256, Self::Sha512, Self::Blake3].into_iter().find(|a| a.name() == name)
+        [Self::Sha256, Self::Sha512, Self::Blake3, Self::GoModule]
+            .into_iter()
+            .find(|a| a.name() == name)
     }
 }
 
@@ -48,7 +53,7 @@ pub struct Sri {
 /// An error in the text form of a hash.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum SriError {
-    /// The name before the dash is not one of the three hash functions.
+    /// The name before the dash is not a known hash function.
     #[error("expected `sha256-`, `sha512-` or `blake3-` and base64, found `{found}`")]
     Algorithm {
         /// The first few characters of the text.
@@ -93,6 +98,20 @@ impl Sri {
     /// Returns the digest, which is [`Algorithm::digest_bytes`] bytes long.
     pub fn digest(&self) -> &[u8] {
         &self.digest
+    }
+
+    /// Parses the text form, or one of the forms in lock files: `sha256:HEX` and `h1:BASE64`.
+    pub fn from_lock_file(text: &str) -> Result<Self, SriError> {
+        match text.split_once(':') {
+            Some(("h1", digest)) => format!("h1-{digest}").parse(),
+            Some((name, hex))
+                if let Some(algorithm) = Algorithm::from_name(name)
+                    && let Ok(digest) = data_encoding::HEXLOWER.decode(hex.as_bytes()) =>
+            {
+                Self::new(algorithm, digest)
+            }
+            _ => text.parse(),
+        }
     }
 }
 

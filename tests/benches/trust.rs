@@ -354,6 +354,7 @@ fn graph(count: usize) -> (BTreeMap<DerivationId, Derivation>, DerivationId) {
             cwd: None,
         };
         let recipe = Recipe {
+            abi: Default::default(),
             steps: vec![step],
             env: BTreeMap::new(),
             stdin: "{}".into(),

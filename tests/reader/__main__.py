@@ -71,6 +71,7 @@ READERS = {
     "key": lambda data: parse_key(data.decode()),
     "secret": lambda data: parse_key(data.decode(), "secret"),
     "location": builds.location,
+    "wrapper": builds.wrapper,
     "roster": roster,
     "policy": lambda data: policy_case(json.loads(data)),
     "verdict": lambda data: verdict(json.loads(data)),

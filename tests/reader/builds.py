@@ -1,5 +1,6 @@
 """Derivations, actions and archives (SPEC §5, §6, §8)."""
 
+import json
 import re
 from ipaddress import AddressValueError, IPv6Address
 from struct import unpack_from
@@ -8,7 +9,7 @@ from documents import document_fields
 from encoding import Rejected, array, ascending, boolean, decode, name, need, pattern, raw, text, uint
 from misreadings import limit, misread
 
-DIGESTS = {"sha256": 32, "sha512": 64, "blake3": 32}
+DIGESTS = {"sha256": 32, "sha512": 64, "blake3": 32, "h1": 32}
 
 
 def derivation(data):
@@ -62,7 +63,7 @@ def derivation_input(fields):
 
 
 def build(abi, steps, env, stdin, inputs, outputs, executable, check_input):
-    need(abi == "wasi-p1/1", "another abi")
+    need(abi in ("wasi-p1/1", "wasi-p1/2"), "another abi")
     for variable, value in (array(pair, 2) for pair in array(env, 0, 4 << 20)):
         need(text(variable) and not set(variable) & set("=\0") and "\0" not in text(value), "a variable")
     ascending([pair[0] for pair in env])
@@ -75,7 +76,9 @@ def build(abi, steps, env, stdin, inputs, outputs, executable, check_input):
     ascending([pattern(element) for element in array(executable, 0, 4 << 20)])
     names = {entry[0] for entry in inputs}
     for fields in array(steps, 1, limit("number of steps", 4096)):
-        step(*array(fields, 5), names, set(outputs))
+        run, args, *streams, cwd = array(fields, 5)
+        streams = [None if (abi, path) == ("wasi-p1/2", "/dev/null") else path for path in streams]
+        step(run, args, *streams, cwd, names, set(outputs))
 
 
 def step(run, args, stdin, stdout, cwd, inputs, outputs):
@@ -85,6 +88,26 @@ def step(run, args, stdin, stdout, cwd, inputs, outputs):
     if cwd is not None and not misread("cwd of any form"):
         guest_path(cwd)
     need(all("\0" not in text(arg) for arg in array(args, 0, 4 << 20)), "an argument with a NUL")
+
+
+def wrapper(data):
+    """Checks a wrapper (SPEC §7.9)."""
+    need(len(data) <= 64 << 10, "a long wrapper")
+    objects = []
+    try:
+        fields = json.loads(data, object_pairs_hook=lambda pairs: objects.append(pairs) or dict(pairs))
+    except ValueError:
+        raise Rejected("no JSON") from None
+    need(len(fields) == len(objects[-1]), "a repeated field")
+    need({"module"} <= set(fields) <= {"module", "args", "env", "mounts"}, "other fields")
+    env, mounts = fields.get("env", {}), fields.get("mounts", {})
+    need(isinstance(env, dict) and isinstance(mounts, dict) and len(mounts) <= 64, "the variables or the mounts")
+    need(all("\0" not in text(it) for it in [*array(fields.get("args", []), 0, len(data)), *env.values()]), "a NUL")
+    need(all(variable and not set(variable) & set("=\0") for variable in env), "a variable")
+    for path in [fields["module"], *mounts.values()]:
+        need(guest_path("/" + text(path)) != "/", "an empty path")
+    for top in (guest_path(path).split("/")[1] for path in mounts):
+        need(top not in ("", "build", "dev", "in", "out", "tmp") and not top.startswith("out-"), "a reserved path")
 
 
 def guest_path(path):
@@ -125,6 +148,8 @@ PACKAGES = re.compile(
     rf"npm:(?=.[^@]{{0,213}}@)(?:@{NPM_PART}/)?{NPM_PART}@{VERSION}"
     r"|pypi:(?=[^@]{1,214}@)[A-Za-z0-9](?:[A-Za-z0-9_.-]*[A-Za-z0-9])?@[0-9][A-Za-z0-9_.+!-]{0,255}"
     r"(?:#[A-Za-z0-9_][A-Za-z0-9_.+!-]{0,254})?"
+    r"|debian:[A-Za-z0-9_][A-Za-z0-9_.+~-]{0,254}/[A-Za-z0-9_][A-Za-z0-9_.+~-]{0,254}"
+    rf"|go:(?=[^@]{{1,214}}@)(?![^@]*\.\.\.){NPM_PART}(?:/{NPM_PART})*@v{VERSION}"
     r"|nar:[a-z2-7]{51}[aq]\+(0|[1-9][0-9]{0,18})"
     rf"|crate:[A-Za-z][A-Za-z0-9_-]{{0,63}}@{VERSION}"
 )

@@ -403,7 +403,10 @@ pub fn location(data: &[u8]) -> bool {
     assert_eq!(location.to_string(), text);
     let words = match &location {
         Location::Url(_) | Location::Archive(_) => vec![],
-        Location::Npm { name, version } | Location::Crate { name, version } => vec![name, version],
+        Location::Debian { source, file } => vec![source, file],
+        Location::Npm { name, version }
+        | Location::Crate { name, version }
+        | Location::Go { name, version } => vec![name, version],
         Location::Pypi { name, version, file } => {
             [Some(name), Some(version), file.as_ref()].into_iter().flatten().collect()
         }

@@ -265,6 +265,7 @@ mod tests {
     fn build(sources: &[u8], built: &[u8]) -> Action {
         let name = |n: &u8| Name::new(format!("in-{n}")).unwrap();
         let recipe = Recipe {
+            abi: Default::default(),
             steps: vec![],
             env: [].into(),
             stdin: "{}".into(),

@@ -2,7 +2,11 @@
 
 use std::{path::Path, process::ExitCode, sync::Arc};
 
-use node::{eval::Evaluation, realise::RealiseOptions, shell::quote};
+use node::{
+    eval::{Evaluation, Mode},
+    realise::RealiseOptions,
+    shell::quote,
+};
 use store::Store;
 
 use crate::{
@@ -35,6 +39,10 @@ pub(crate) struct Build {
     #[command(flatten)]
     to: OutputArgs,
 
+    /// Also build the check of each package
+    #[arg(long)]
+    all: bool,
+
     /// Build again even if the outputs exist, and compare the results
     #[arg(long, conflicts_with = "check")]
     rebuild: bool,
@@ -53,7 +61,8 @@ impl Build {
         let everything = [String::new()];
         let attributes =
             if self.attributes.is_empty() { &everything[..] } else { &self.attributes };
-        let (root, evaluation) = context.evaluate_all(&self.project, attributes)?;
+        let mode = if self.all { Mode::All } else { Mode::Build };
+        let (root, evaluation) = context.evaluate_all(&self.project, attributes, mode)?;
         if evaluation.roots.is_empty() {
             return Err(CliError::new(Code::NotFound, "found nothing to build")
                 .hint("run `assize eval --list` to list the attributes"));

@@ -156,7 +156,8 @@ impl Fetch {
         if attributes.is_empty() && actions.is_empty() {
             attributes.push(String::new());
         }
-        let (_, evaluation) = context.evaluate_all(&self.project, &attributes)?;
+        let (_, evaluation) =
+            context.evaluate_all(&self.project, &attributes, node::eval::Mode::Build)?;
         let store = context.store()?;
         let actions = actions
             .iter()

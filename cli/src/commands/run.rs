@@ -78,11 +78,12 @@ impl Run {
         let limits = context.config()?.limits;
         // `prepare` closes the store before it returns, so that other commands can use the store
         // while the program runs.
-        let (label, program) = self.prepare(context, limits)?;
+        let (label, program) = self.prepare(context, limits, &mut grants)?;
         grants.memory = limits.memory;
         grants.args.insert(0, label.clone());
         grants.add_absolute_names();
         let missing = grants.missing_directory();
+        program.wrapper.iter().for_each(|wrapper| grants.apply(wrapper));
         let teller = context.clone();
         let on_event = move |event| {
             match event {
@@ -104,8 +105,14 @@ impl Run {
         program::exit_code(&label, ended, context.json)
     }
 
-    /// Builds the package and compiles its program. Also returns the name of the package.
-    fn prepare(&self, context: &Context, limits: Limits) -> Result<(String, Compiled), CliError> {
+    /// Builds the package, compiles its program and grants its mounts. Also returns the name of the
+    /// package.
+    fn prepare(
+        &self,
+        context: &Context,
+        limits: Limits,
+        grants: &mut Grants,
+    ) -> Result<(String, Compiled), CliError> {
         let store;
         let package = if self.attribute.starts_with("act:") {
             store = context.store()?;
@@ -119,6 +126,10 @@ impl Run {
             program::realise(context, &store, &self.building, &root, &evaluation)?
         };
         let program = package.compile(context, &store, self.program.as_deref(), limits)?;
+        if let Some(wrapper) = &program.wrapper {
+            let open = || store.open_nar(&package.nar).map_err(std::io::Error::other);
+            grants.mounts = node::run::mounts(context.cache(), wrapper, &package.nar, open)?;
+        }
         Ok((package.label, program))
     }
 

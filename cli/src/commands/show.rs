@@ -2,6 +2,7 @@
 
 use std::process::ExitCode;
 
+use node::eval::About;
 use protocol::action::Action;
 use serde_json::{Value, json};
 
@@ -61,6 +62,7 @@ impl Show {
                     "derivation": realisation.as_ref().and_then(|r| r.derivation).map(|d| d.to_string()),
                     "finished": realisation.as_ref().map(|r| r.finished),
                     "millis": realisation.as_ref().map(|r| r.duration.as_millis() as u64),
+                    "about": target.about,
                     "what": described,
                     "outputs": outputs,
                 }),
@@ -69,6 +71,11 @@ impl Show {
         }
         let name = realisation.as_ref().map_or(target.label.clone(), |r| r.name.to_string());
         output::say(&format!("{}  {id}", Style::Bold.paint(&name)))?;
+        let About { license, homepage, prebuilt } = &target.about;
+        for (name, text) in [("license", license), ("homepage", homepage), ("prebuilt", prebuilt)] {
+            text.iter()
+                .try_for_each(|it| output::say(&output::plain(&format!("  {name}: {it}"))))?;
+        }
         for (name, nar) in inputs(&action) {
             output::say(&format!("  in   {name}  {nar}"))?;
         }
@@ -114,6 +121,7 @@ fn describe(action: &Action) -> Value {
     match action {
         Action::Build(build) => json!({
             "kind": "build",
+            "abi": build.recipe.abi.name(),
             "inputs": build.inputs.iter().map(|(n, h)| (n.to_string(), json!(h.to_string()))).collect::<serde_json::Map<_, _>>(),
             "steps": build.recipe.steps.iter().map(|step| json!({
                 "run": step.run.as_str(),

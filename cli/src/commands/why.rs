@@ -75,6 +75,11 @@ impl Subject {
         }
         let (_, evaluation) = context.evaluate(&self.project, Some(&self.target), Mode::Build)?;
         let only = single_root(&evaluation, &self.target)?;
+        let prebuilt = &only.about.prebuilt;
+        if let Some(origin) = prebuilt.as_ref().filter(|_| !context.json) {
+            let note = format!("prebuilt: {origin}. Votes do not prove that it matches its source");
+            output::say(&output::plain(&note))?;
+        }
         let action = match all {
             true => None,
             false => {
@@ -89,8 +94,7 @@ impl Subject {
         let verdict = judgement.judge(&action, &package)?;
         let action = action.id();
         if context.json {
-            let data =
-                json!({ "action": action.to_string(), "package": package, "verdict": verdict });
+            let data = json!({ "action": action.to_string(), "package": package, "prebuilt": prebuilt, "verdict": verdict });
             output::json("why", &data)?;
         } else {
             explain(&action, &package, &verdict).iter().try_for_each(Line::print_data)?;

@@ -20,7 +20,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 pub use lock::Locked;
-pub use outline::Outline;
+pub use outline::{Outline, parse_toml};
 
 /// The equivalent of Cargo's command line.
 #[derive(Debug, Clone, Default, Deserialize)]

@@ -55,12 +55,17 @@ impl Outline {
 
     pub(crate) fn toml(&self, path: &str) -> Result<Value> {
         let text = self.0.get(path).ok_or_else(|| Error::NoFile(path.into()))?;
-        toml::from_str(text).map_err(|error: toml::de::Error| {
-            let before = text.bytes().take(error.span().unwrap_or_default().start);
-            let line = before.filter(|byte| *byte == b'\n').count() + 1;
-            Error::Invalid { file: path.into(), why: format!("line {line}: {}", error.message()) }
-        })
+        parse_toml(text).map_err(|why| Error::Invalid { file: path.into(), why })
     }
+}
+
+/// Parses a TOML document. An error begins with the number of its line.
+pub fn parse_toml(text: &str) -> std::result::Result<Value, String> {
+    toml::from_str(text).map_err(|error: toml::de::Error| {
+        let before = text.bytes().take(error.span().unwrap_or_default().start);
+        let line = before.filter(|byte| *byte == b'\n').count() + 1;
+        format!("line {line}: {}", error.message())
+    })
 }
 
 pub(crate) fn directory_of(path: &str) -> Option<&str> {

@@ -70,6 +70,8 @@ fn new_engine(tier: Tier) -> Result<Engine, String> {
         .wasm_reference_types(true)
         .wasm_tail_call(true)
         .wasm_exceptions(true)
+        // Atomic instructions are deterministic, because `check` refuses shared memories.
+        .wasm_threads(true)
         .wasm_gc(false)
         .wasm_function_references(false)
         .wasm_wide_arithmetic(false)
@@ -82,7 +84,10 @@ fn new_engine(tier: Tier) -> Result<Engine, String> {
         let unsupported =
             WasmFeatures::TAIL_CALL | WasmFeatures::EXCEPTIONS | WasmFeatures::GC_TYPES;
         // Large programs rarely use these, so they are not worth a second implementation.
-        let rare = WasmFeatures::SIMD | WasmFeatures::MEMORY64 | WasmFeatures::MULTI_MEMORY;
+        let rare = WasmFeatures::SIMD
+            | WasmFeatures::MEMORY64
+            | WasmFeatures::MULTI_MEMORY
+            | WasmFeatures::THREADS;
         config.strategy(Strategy::Winch).wasm_features(unsupported | rare, false);
         // Only debuggers and profilers need these tables.
         config.native_unwind_info(false).debug_symbols(false);
@@ -126,7 +131,7 @@ pub enum Refused {
     Component,
     /// An import that is not a WASI preview 1 function.
     #[error(
-        "it imports `{module}` `{name}`; only functions of `wasi_snapshot_preview1` are available, so compile it with `--target wasm32-wasip1`"
+        "it imports `{module}` `{name}`; only functions of `wasi_snapshot_preview1` are available, so compile it with `--target wasm32-wasip1`, or adapt it with `tools.command`"
     )]
     Import {
         /// The module to import from.
@@ -140,7 +145,7 @@ pub enum Refused {
     SharedMemory,
     /// A required export is missing: the entry point or the memory.
     #[error(
-        "it does not export `{name}`, so it is not a program; compile a `main` function with `--target wasm32-wasip1`"
+        "it does not export `{name}`, so it is not a program; compile a `main` function with `--target wasm32-wasip1`, or adapt it with `tools.command`"
     )]
     Export {
         /// The name of the missing export.
@@ -153,7 +158,7 @@ pub enum Refused {
     )]
     RelaxedSimd,
     #[error(
-        "it uses legacy exception instructions; compile it with `-mllvm -wasm-use-legacy-eh=false`"
+        "it uses legacy exception instructions; compile it with `-mllvm -wasm-use-legacy-eh=false`, or translate it with `tools.command`"
     )]
     LegacyExceptions,
     /// The module is invalid, or uses a feature that is not part of the ABI.

@@ -124,7 +124,7 @@ pub enum Failure {
     Place {
         /// The step number, starting at 1.
         step: usize,
-        /// The purpose of the path: `stdin`, `stdout` or `working directory`.
+        /// The purpose of the path: `stdin`, `stdout`, `wrapper` or `working directory`.
         role: String,
         path: String,
         why: String,

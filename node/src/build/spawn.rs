@@ -8,6 +8,7 @@ use std::{
     sync::{Arc, Mutex, PoisonError},
 };
 
+use protocol::{limits::WRAPPER_BYTES_MAX, name::GuestPath, wrapper::Wrapper};
 use wasmtime::{
     AsContextMut, Caller, Linker, Memory, Module, Result, Store, ThrownException, Trap, TypedFunc,
     ensure, error::Context as _,
@@ -82,6 +83,21 @@ impl Loader {
             _ => self.load(vfs, path),
         }
     }
+}
+
+/// Returns the wrapper at an absolute path, or `None` for any other file.
+pub(super) fn wrapper(vfs: &Vfs, path: &GuestPath) -> Result<Option<Wrapper>, Refused> {
+    let Ok(id) = vfs.find(ROOT, &path.as_str().as_bytes()[1..], true) else { return Ok(None) };
+    let mut file = vec![0; vfs.len(id).min(WRAPPER_BYTES_MAX as u64 + 1) as usize];
+    let length = vfs.read(id, 0, &mut file).unwrap_or(0);
+    Wrapper::parse(&file[..length]).map_err(|e| Refused::Invalid(e.to_string()))
+}
+
+/// Returns the absolute form of a path in the wrapper at `run` (SPEC §7.9).
+pub(super) fn wrapped_path(run: &GuestPath, path: &str) -> String {
+    let root: Vec<_> =
+        run.components().take(if run.in_input().is_some() { 2 } else { 1 }).collect();
+    format!("/{}/{path}", root.join("/"))
 }
 
 fn read(vfs: &Vfs, path: &str) -> Result<Vec<u8>, LoadError> {

@@ -5,6 +5,7 @@
 //! /                          fixed
 //! /in/<name>                 Packed: nodes of a mapped archive
 //! /out /out-… /build /tmp    Made: nodes in memory, contents in memory or on disk
+//! /dev/null                  fixed
 //! ```
 //!
 //! Everything that a guest can observe here depends only on the action. Directory entries are in
@@ -13,7 +14,7 @@
 //! directory descriptor, such as `openat`. Paths are byte strings and cannot escape their base
 //! directory.
 //!
-//! Permissions, owners, devices and access time updates are intentionally not supported.
+//! Permissions, owners and access time updates are intentionally not supported.
 
 use std::{collections::BTreeMap, ops::Bound, path::Path};
 
@@ -51,6 +52,7 @@ pub(crate) const ROOT: Id = Id::Made(0);
 #[repr(u8)]
 pub(crate) enum FileType {
     Unknown = 0,
+    Device = 2,
     Directory = 3,
     Regular = 4,
     Symlink = 7,
@@ -114,6 +116,7 @@ enum Body {
     Directory { entries: BTreeMap<Box<[u8]>, Id>, parent: Id, fixed: bool },
     File(Content),
     Symlink(Box<[u8]>),
+    Null,
 }
 
 struct Mount {
@@ -190,6 +193,17 @@ impl Vfs {
         let id = self.insert(Body::Directory { entries: BTreeMap::new(), parent, fixed }, epoch);
         self.attach(ROOT, name.as_bytes(), id);
         id
+    }
+
+    /// Creates `/dev/null`.
+    pub(crate) fn add_null(&mut self) {
+        let directory = self.fixture("dev", true);
+        let null = self.insert(Body::Null, self.epoch);
+        self.attach(directory, b"null", null);
+    }
+
+    fn is_null(&self, id: Id) -> bool {
+        self.file_type(id) == FileType::Device
     }
 
     /// Mounts an archive under `name` in the directory `at`, which must come from [`Vfs::fixture`].
@@ -276,6 +290,7 @@ impl Vfs {
                 Body::Directory { .. } => FileType::Directory,
                 Body::File(_) => FileType::Regular,
                 Body::Symlink(_) => FileType::Symlink,
+                Body::Null => FileType::Device,
             },
             Id::Packed(mount, node) => match self.packed(mount, node) {
                 nar::Node::Directory(_) => FileType::Directory,
@@ -304,7 +319,7 @@ impl Vfs {
             Id::Made(_) => {
                 let made = self.made(id);
                 let size = match &made.body {
-                    Body::Directory { .. } => 0,
+                    Body::Directory { .. } | Body::Null => 0,
                     Body::File(content) => content.len(),
                     Body::Symlink(target) => target.len() as u64,
                 };
@@ -563,7 +578,9 @@ impl Vfs {
             return Err(Errno::Perm.into());
         }
         self.check_writable(place.parent)?;
-        let Id::Made(_) = id else { return Err(Errno::Xdev.into()) };
+        if matches!(id, Id::Packed(..)) || self.is_null(id) {
+            return Err(Errno::Xdev.into());
+        }
         if self.made(id).links == 0 {
             return Err(Errno::Noent.into());
         }
@@ -727,6 +744,7 @@ impl Vfs {
         match id {
             Id::Made(_) => match &self.made(id).body {
                 Body::File(content) => Ok(content.read(at, to)?),
+                Body::Null => Ok(0),
                 _ => Err(Errno::Isdir.into()),
             },
             Id::Packed(mount, node) => {
@@ -749,6 +767,9 @@ impl Vfs {
         }
         let end = at.checked_add(from.len() as u64).filter(|e| *e <= i64::MAX as u64);
         let Some(end) = end else { return Err(Errno::Inval.into()) };
+        if self.is_null(id) {
+            return Ok(());
+        }
         if end > self.len(id) {
             self.charge(end - self.len(id), 0)?;
         }
@@ -762,6 +783,9 @@ impl Vfs {
     pub(crate) fn resize(&mut self, id: Id, to: u64, now: u64) -> Result<()> {
         if to > i64::MAX as u64 {
             return Err(Errno::Inval.into());
+        }
+        if self.is_null(id) {
+            return Ok(());
         }
         let old = self.len(id);
         if to > old {

@@ -545,9 +545,16 @@ define! { linker:
 ///
 /// For a step without `cwd`, only the root is preopened. For a step with `cwd`, each directory in
 /// the root is preopened under its own path, so that absolute paths work. The last preopened
-/// directory is `cwd` itself, under the name `.`, for relative paths.
-pub(crate) fn preopens(vfs: &Vfs, cwd: Option<&str>) -> Result<Vec<(Id, String)>, Errno> {
-    let Some(cwd) = cwd.filter(|cwd| *cwd != "/") else { return Ok(vec![(ROOT, "/".into())]) };
+/// directory is `cwd` itself, under the name `.`, for relative paths. The `mounts` of a
+/// wrapper come before it.
+pub(crate) fn preopens(
+    vfs: &Vfs,
+    cwd: Option<&str>,
+    mounts: Vec<(Id, String)>,
+) -> Result<Vec<(Id, String)>, Errno> {
+    let Some(cwd) = cwd.filter(|cwd| *cwd != "/") else {
+        return Ok([vec![(ROOT, "/".into())], mounts].concat());
+    };
     let cwd_id = vfs.find(ROOT, cwd.trim_start_matches('/').as_bytes(), true)?;
     if vfs.file_type(cwd_id) != FileType::Directory {
         return Err(Errno::Notdir);
@@ -555,6 +562,7 @@ pub(crate) fn preopens(vfs: &Vfs, cwd: Option<&str>) -> Result<Vec<(Id, String)>
     let top = vfs.entries(ROOT, None);
     let mut preopens: Vec<_> =
         top.map(|(name, id)| (id, format!("/{}", String::from_utf8_lossy(name)))).collect();
+    preopens.extend(mounts);
     preopens.push((cwd_id, ".".into()));
     Ok(preopens)
 }

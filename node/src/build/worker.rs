@@ -17,9 +17,10 @@ use std::{
 
 use protocol::{
     action::{Action, BuildAction},
-    derivation::Step,
+    derivation::{Abi, Step},
     glob::Glob,
     name::GuestPath,
+    wrapper::Wrapper,
 };
 use wasmtime::{Module, Store, ThrownException, Trap, WasmBacktrace};
 
@@ -30,7 +31,7 @@ use super::{
     limits::{Limiter, Limits},
     recorder::Recorder,
     spawn::{self, Instances, LoadError, Loader},
-    vfs::{Id, Quota, ROOT, Vfs},
+    vfs::{FileType, Id, Quota, ROOT, Vfs},
     wasi::{self, EPOCH, End, Guest, Start, World, preopens},
 };
 use crate::{process, sandbox};
@@ -119,7 +120,7 @@ fn build(job: &Job) -> Result<Done> {
     Ok(Done { usage, transcript: *world.recorder.finish().as_bytes() })
 }
 
-/// Creates the file system with the inputs, the outputs, `/build` and `/tmp` (SPEC §7.2).
+/// Creates the file system with the inputs, the outputs and the other directories (SPEC §7.2).
 fn mount(build: &BuildAction, job: &Job) -> Result<(Vfs, Vec<(String, Id)>)> {
     let quota = Quota { bytes: job.limits.disk, files: job.limits.files };
     let mut vfs = Vfs::new(EPOCH, quota, &job.scratch);
@@ -138,6 +139,9 @@ fn mount(build: &BuildAction, job: &Job) -> Result<(Vfs, Vec<(String, Id)>)> {
     for name in &build.recipe.outputs {
         let id = vfs.fixture(&name.output_mount()[1..], false);
         outputs.push((name.to_string(), id));
+    }
+    if build.recipe.abi != Abi::V1 {
+        vfs.add_null();
     }
     Ok((vfs, outputs))
 }
@@ -164,7 +168,7 @@ fn archive(
 /// `kept-<directory>.nar`.
 fn keep_files(vfs: &Vfs, scratch: &Path, limits: &Limits) -> io::Result<()> {
     for (name, id) in vfs.entries(ROOT, None) {
-        if name == b"in" {
+        if name == b"in" || name == b"dev" {
             continue;
         }
         let path = scratch.join(format!("kept-{}.nar", String::from_utf8_lossy(name)));
@@ -253,11 +257,11 @@ impl Run<'_> {
         loader: &Arc<Loader>,
         usage: &mut Usage,
     ) -> (World, Result<()>) {
-        let module = match self.module(&world.vfs, loader) {
-            Ok(module) => module,
+        let (module, wrapper) = match self.module(&world.vfs, loader) {
+            Ok(found) => found,
             Err(failure) => return (world, Err(failure)),
         };
-        let start = match self.start(&mut world) {
+        let start = match self.start(&mut world, wrapper.as_ref()) {
             Ok(start) => start,
             Err(failure) => return (world, Err(failure)),
         };
@@ -272,22 +276,42 @@ impl Run<'_> {
         (guest.into_world(), result)
     }
 
-    fn module(&self, vfs: &Vfs, loader: &Loader) -> Result<Module> {
+    fn module(&self, vfs: &Vfs, loader: &Loader) -> Result<(Module, Option<Wrapper>)> {
         let step = self.number;
-        let path = self.step.run.to_string();
-        loader.load(vfs, &path).map_err(|error| match error {
+        let run = &self.step.run;
+        let wrapper = spawn::wrapper(vfs, run).map_err(|refused| Failure::Refused {
+            step,
+            path: run.to_string(),
+            refused,
+        })?;
+        let path =
+            wrapper.as_ref().map_or(run.to_string(), |it| spawn::wrapped_path(run, &it.module));
+        loader.load(vfs, &path).map(|module| (module, wrapper)).map_err(|error| match error {
             LoadError::Missing => Box::new(Failure::NoModule { step, path }),
             LoadError::Refused(refused) => Box::new(Failure::Refused { step, path, refused }),
             LoadError::Code(_) => setup(error),
         })
     }
 
-    fn start(&self, world: &mut World) -> Result<Start> {
+    /// Finds the directories that a wrapper mounts.
+    fn mounts(&self, vfs: &Vfs, wrapper: Option<&Wrapper>) -> Result<Vec<(Id, String)>> {
+        let run = &self.step.run;
+        let find = |(guest, path): (&String, &String)| {
+            let found = vfs.find(ROOT, &spawn::wrapped_path(run, path).as_bytes()[1..], true).ok();
+            let found = found.filter(|id| vfs.file_type(*id) == FileType::Directory);
+            let missing = || format!("it mounts {path:?}, which is not a directory");
+            Ok((found.ok_or_else(|| self.path_failure("wrapper", run, missing()))?, guest.clone()))
+        };
+        wrapper.iter().flat_map(|it| &it.mounts).map(find).collect()
+    }
+
+    fn start(&self, world: &mut World, wrapper: Option<&Wrapper>) -> Result<Start> {
         let step = self.step;
         let below = |path: &GuestPath| path.as_str().as_bytes()[1..].to_vec();
         let cwd = step.cwd.as_ref();
-        let preopens = preopens(&world.vfs, cwd.map(GuestPath::as_str))
-            .map_err(|e| self.path_failure("working directory", cwd.unwrap_or(&step.run), e))?;
+        let preopens =
+            preopens(&world.vfs, cwd.map(GuestPath::as_str), self.mounts(&world.vfs, wrapper)?)
+                .map_err(|e| self.path_failure("working directory", cwd.unwrap_or(&step.run), e))?;
         let stdin = match &step.stdin {
             None => {
                 let document = self.build.stdin_document().into_bytes();
@@ -307,14 +331,17 @@ impl Run<'_> {
                     .map_err(|e| self.path_failure("stdout", path, e))?,
             ),
         };
-        let mut env: Vec<_> =
-            self.build.recipe.env.iter().map(|(k, v)| (k.clone(), v.clone())).collect();
+        let env = self.build.recipe.env.clone();
+        let (args, mut env) = match wrapper {
+            Some(wrapper) => (wrapper.arguments(&step.args), wrapper.variables(env)),
+            None => (step.args.clone(), env.into_iter().collect()),
+        };
         if let Some(cwd) = cwd.filter(|cwd| cwd.as_str() != "/")
-            && !self.build.recipe.env.contains_key("PWD")
+            && env.iter().all(|(name, _)| name != "PWD")
         {
             env.push(("PWD".into(), cwd.to_string()));
         }
-        Ok(Start { args: step.args.clone(), env, stdin, stdout, preopens })
+        Ok(Start { args, env, stdin, stdout, preopens })
     }
 
     fn failure(&self, error: &wasmtime::Error, limiter: &Limiter) -> Failure {
@@ -352,7 +379,9 @@ fn is_deterministic(error: &wasmtime::Error) -> bool {
             | Trap::NullReference
             | Trap::IntegerOverflow
             | Trap::IntegerDivisionByZero
-            | Trap::BadConversionToInteger,
+            | Trap::BadConversionToInteger
+            | Trap::HeapMisaligned
+            | Trap::AtomicWaitNonSharedMemory,
         ) => true,
         Some(_) => false,
         // An exception that the module does not catch.

@@ -19,10 +19,15 @@ local stem(path) =
   local parts = std.split(basename(path), '.');
   if std.length(parts) == 1 then parts[0] else std.join('.', parts[:std.length(parts) - 1]);
 
+// The path of `args.program` or of the main program, if `args.tool` is mounted at `/in/tool`.
+local programOf(args) =
+  local main = native.mainProgram(args.tool);
+  below('/in/tool', get(args, 'program', if main == null then '' else main));
+
 // A derivation with one step, which runs `program` from the input `tool`.
 local run(at, args) =
   local inputs = get(args, 'inputs', {});
-  local program = below('/in/tool', get(args, 'program', ''));
+  local program = programOf(args);
   assert !std.objectHas(inputs, 'tool') : 'run: the input `tool` is the program itself; use another name for yours';
   native.derivationAt(at, {
     name: args.name,
@@ -44,6 +49,9 @@ local split(at, files, args) =
 
 // Numbered inputs: `prefix0`, `prefix1`, …
 local numbered(prefix, handles) = { [prefix + i]: handles[i] for i in std.range(0, std.length(handles) - 1) };
+
+// The arguments for `files` that copy `from` to a path in the output. The path `.` merges a directory.
+local copyTo(path, from) = ['copy'] + if path == '.' then [from + '/.', '/out'] else [from, '/out/' + path];
 
 // Common tasks of shell scripts, done by two small WebAssembly tools: `files` and `unpack`.
 local tools(files, unpack) = {
@@ -94,7 +102,7 @@ local tools(files, unpack) = {
     local patches = get(args, 'patches', []);
     local added = std.objectFields(get(args, 'add', {}));
     local step(command) = { run: '/in/files', args: ['files'] + command };
-    local add(i, path) = step(['copy'] + if path == '.' then ['/in/add%d/.' % i, '/out'] else ['/in/add%d' % i, '/out/' + path]);
+    local add(i, path) = step(copyTo(path, '/in/add%d' % i));
     native.derivationAt(at, {
       name: args.name,
       inputs: numbered('patch', patches) + numbered('add', [args.add[path] for path in added]) +
@@ -103,6 +111,48 @@ local tools(files, unpack) = {
              [step(['patch', '/out', '/in/patch%d' % i]) for i in std.range(0, std.length(patches) - 1)] +
              std.mapWithIndex(add, added),
     } + only(args, common))),
+
+  // Copies `src` and `add` as `tree` does, and writes the wrapper `bin/<name>` for each of `programs`.
+  wrap:: located('tools.wrap', function(at, args)
+    assert native.check('tools.wrap', args, ['src', 'add', 'mainProgram', 'access', 'version', 'description'], ['name', 'programs']);
+    local add = get(args, 'add', {});
+    local added = std.objectFields(add);
+    local programs = std.objectFields(args.programs);
+    local step(command) = { run: '/in/files', args: ['files'] + command };
+    local wrapper(name) =
+      assert native.check('programs.' + name, args.programs[name], ['args', 'env', 'mounts'], ['module']);
+      std.manifestJsonEx(args.programs[name], '  ') + '\n';
+    native.derivationAt(at, {
+      name: args.name,
+      mainProgram: 'bin/' + if std.member(programs, args.name) then args.name else programs[0],
+      inputs: numbered('add', [add[path] for path in added]) + only(args, ['src']) + { files: files },
+      stdin: { ['bin/' + name]: wrapper(name) for name in programs },
+      steps: (if std.objectHasAll(args, 'src') then [step(['copy', '/in/src/.', '/out'])] else []) +
+             std.mapWithIndex(function(i, path) step(copyTo(path, '/in/add%d' % i)), added) +
+             [step(['write', '--json-field', 'bin/' + name, '/out/bin/' + name]) for name in programs],
+    } + only(args, common))),
+
+  // Runs a program, and fails unless its stdout or `file` contains each text in `contains`.
+  expect:: located('tools.expect', function(at, args)
+    assert native.check(
+      'tools.expect', args, ['program', 'args', 'inputs', 'env', 'stdin', 'cwd', 'file', 'limits', 'description'], ['name', 'tool', 'contains']
+    );
+    assert args.contains != [] : 'tools.expect: `contains` is empty, so the check cannot fail';
+    local program = programOf(args);
+    local step(command) = { run: '/in/files', args: ['files'] + command };
+    native.derivationAt(at, {
+      name: args.name,
+      inputs: get(args, 'inputs', {}) { tool: args.tool, files: files },
+      stdin: { text: get(args, 'stdin', '') },
+      steps: [
+        step(['write', '--json-field', 'text', '/tmp/stdin']),
+        { run: program, args: [stem(program)] + get(args, 'args', []), stdin: '/tmp/stdin', stdout: '/out/stdout' } +
+        only(args, ['cwd']),
+        // `substitute` fails if a text is missing.
+        step(['substitute', '--in', get(args, 'file', '/out/stdout'), '--out', '/tmp/found'] +
+             std.flatMap(function(text) ['--replace', text, text], args.contains)),
+      ],
+    } + only(args, ['env', 'limits', 'description']))),
 
   // Unpacks an archive. `strip` is the number of leading directories to remove, `only` selects files by globs.
   unpack:: located('tools.unpack', function(at, args)
@@ -329,6 +379,8 @@ local rust = {
     {
       name: if program != null then unit.name else '%(name)s-%(version)s' % unit.from +
         get({ script: '-script', test: '-test-' + unit.name }, unit.kind, if unit.isHost then '-host' else ''),
+      // A newer abi would invalidate the votes for every crate.
+      abi: 'wasi-p1/1',
       version: unit.from.version,
       description: unit.env.CARGO_PKG_DESCRIPTION,
       mainProgram: program,
@@ -362,7 +414,7 @@ local rust = {
   // The derivation of a unit, and the one that is enough to compile dependent libraries.
   local builds(at, unit) =
     local recipe = unit.recipe;
-    local part(suffix, fields) = native.derivationAt(at, only(recipe, ['limits']) + fields { name: recipe.name + suffix });
+    local part(suffix, fields) = native.derivationAt(at, only(recipe, ['abi', 'limits']) + fields { name: recipe.name + suffix });
     local step(n, ir) = recipe.steps[n] { args: [std.strReplace(it, '/build/crate.ll', ir) for it in super.args] };
     local front = part('-ir', recipe { outputs: ['out', 'ir'], steps: [step(0, '/out-ir/crate.ll')] });
     local back = part('-object', { inputs: { clang: this.cc.clang, ir: front.ir }, steps: [step(1, '/in/ir/crate.ll')] });
@@ -427,12 +479,36 @@ local rust = {
     local found = get(programs, args.name, error 'rust: no program `%s` among %s' % [args.name, std.objectFields(programs)]);
     native.derivationAt(
       at,
-      { [field]: found[field] for field in ['version', 'mainProgram', 'env', 'inputs', 'steps'] } +
+      { [field]: found[field] for field in ['abi', 'version', 'mainProgram', 'env', 'inputs', 'steps'] } +
       only(args, ['name', 'description', 'version', 'limits', 'access'])
     )),
 };
 
+// The base of all packages. A package is a handle of its `build`, and is changed by inheritance.
+local package = {
+  local this = self,
+
+  name:: error 'package: set `name`',
+  build:: error 'package: set `build`, the derivation',
+  patches:: [],
+  flags:: [],
+
+  // A library can be used in place of its `build`.
+  library:: this.build.library,
+  headers:: this.build.headers,
+
+  '$assize':: native.package(this.build, this),
+  '$text': this.build['$text'],
+  drv:: (this.build { '$assize':: this['$assize'] }).drv,
+  outputs:: this.build.outputs,
+  out:: this.build.out,
+};
+
 {
+  package:: package,
+  glob:: native.glob,
+  read:: native.read,
+  parseToml:: native.parseToml,
   derivation:: native.derivation,
   source:: native.source,
   fetch:: native.fetch,

@@ -1,51 +1,23 @@
 //! Plans Cargo workspaces, whose manifests may be in the outputs of derivations.
-//!
-//! The evaluator cannot build. If it lacks the outline of an output, its answer lists that output
-//! instead of the result. The caller builds the output, saves its outline, and evaluates again.
 
-use std::{
-    fs,
-    io::{self, Write as _},
-    path::{Path, PathBuf},
-    rc::Rc,
-};
+use std::rc::Rc;
 
 use cargo_plan::{Options, Outline};
 use jrsonnet_evaluator::{Error, ObjValueBuilder, Result, Val};
-use protocol::{glob::Glob, id::DerivationId, name::Name, nar::Index};
+use protocol::glob::Glob;
 use serde::Serialize;
 
 use super::{
+    contents::{self, Question},
     error::Fault,
     handle::{self, Token},
     json, library,
     native::Call,
-    read::describe,
     session::Session,
 };
 
 /// The parts of a project's directory that are never sources.
 const NOT_SOURCES: [&str; 2] = ["target", "**/.git"];
-
-fn outline_path(directory: &Path, derivation: &DerivationId, output: &Name) -> PathBuf {
-    directory.join(format!("{}-{output}", derivation.to_hex()))
-}
-
-/// Saves the outline of an output in the directory [`super::Request::outlines`].
-pub fn save_outline(
-    directory: &Path,
-    derivation: &DerivationId,
-    output: &Name,
-    archive: &store::Archive,
-) -> io::Result<()> {
-    let outline =
-        Outline::of_archive(archive.index(), archive.bytes()).map_err(io::Error::other)?;
-    fs::create_dir_all(directory)?;
-    let mut file = tempfile::NamedTempFile::new_in(directory)?;
-    file.write_all(&serde_json::to_vec(&outline)?)?;
-    file.persist(outline_path(directory, derivation, output))?;
-    Ok(())
-}
 
 fn failed(session: &Session, why: impl std::fmt::Display, hint: Option<&str>) -> Error {
     session.fail(Fault::Runtime { message: format!("rust: {why}"), hint: hint.map(Into::into) })
@@ -53,31 +25,7 @@ fn failed(session: &Session, why: impl std::fmt::Display, hint: Option<&str>) ->
 
 /// Returns the outline of a handle, or `None` if it must be built first.
 fn outline(session: &Session, handle: &Val) -> Result<Option<Outline>> {
-    let fail = |why: &dyn std::fmt::Display| failed(session, why, None);
-    let Some(token) = handle::token(handle)? else {
-        return Err(fail(&format!(
-            "`src` must be a source or a derivation, not {}",
-            describe(handle)
-        )));
-    };
-    if let Token::Source(source) = &token {
-        // This makes the evaluation depend on the files.
-        handle::pack(session, source)?;
-        let mut archive = Vec::new();
-        let path = session.request.host_path(&source.path);
-        store::pack(&path, &source.exclude, &mut archive).map_err(|e| fail(&e))?;
-        let index = Index::read(&archive).map_err(|e| fail(&e))?;
-        return Outline::of_archive(&index, &archive).map(Some).map_err(|e| fail(&e));
-    }
-    let (node, output) = token.output().map_err(|e| fail(&e))?.expect("it is not a source");
-    let derivation = handle::resolve(session, node)?;
-    let Some(directory) = &session.request.outlines else { return Ok(None) };
-    let saved = fs::read(outline_path(directory, &derivation, &output)).ok();
-    let outline = saved.and_then(|json| serde_json::from_slice(&json).ok());
-    if outline.is_none() {
-        session.unbuilt.borrow_mut().insert((derivation, output));
-    }
-    Ok(outline)
+    contents::ask(session, "rust", handle, Question::Outline)
 }
 
 fn to_jsonnet(value: &impl Serialize) -> Val {

@@ -29,11 +29,12 @@ use jrsonnet_evaluator::{
 };
 use jrsonnet_gcmodule::Trace;
 use protocol::{
-    derivation::{Build, Derivation, DerivationError, Fetch, Input, Limits, Recipe, Step},
+    derivation::{Abi, Build, Derivation, DerivationError, Fetch, Input, Limits, Recipe, Step},
     glob::Glob,
     id::{DerivationId, NarHash},
     location::Location,
     name::Name,
+    sri::Sri,
 };
 
 use super::{
@@ -58,6 +59,7 @@ const RESERVED: [&str; 3] = ["name", "drv", "outputs"];
 /// The fields that `assize.derivation` accepts.
 const BUILD: &[&str] = &[
     "name",
+    "abi",
     "steps",
     "inputs",
     "env",
@@ -85,6 +87,8 @@ const FETCH: &[&str] = &[
     "npm",
     "pypi",
     "crate",
+    "debian",
+    "go",
     "archive",
     "file",
     "hash",
@@ -109,6 +113,8 @@ pub(super) enum Token {
 pub(super) struct LazyDerivation {
     kind: Kind,
     args: ObjValue,
+    /// The package whose `build` this is. Its name and its metadata replace those in `args`.
+    package: Option<ObjValue>,
     /// The call that created the derivation.
     at: Option<Span>,
     outputs: Rc<BTreeSet<Name>>,
@@ -214,18 +220,18 @@ impl LazyDerivation {
     /// Returns the name for use in messages, or `?` if it is unknown. The name is not checked, so
     /// it may be invalid.
     pub(super) fn display_name(&self) -> String {
-        name_of(&self.args).unwrap_or_else(|| "?".into())
+        name_of(self.package.as_ref().unwrap_or(&self.args)).unwrap_or_else(|| "?".into())
     }
 
     /// Returns a string field that does not become part of the derivation, such as `description`.
     pub(super) fn metadata(&self, session: &Session, field: &str) -> Result<Option<String>> {
-        self.fields(session).optional_text(field)
+        self.owner(session, field)?.optional_text(field)
     }
 
     /// Returns the permissions in the `access` field, which is not part of the derivation.
     pub(super) fn access(&self, session: &Session) -> Result<Access> {
         let mut all = Access::new();
-        let Some(fields) = self.fields(session).object("access", access::KINDS)? else {
+        let Some(fields) = self.owner(session, "access")?.object("access", access::KINDS)? else {
             return Ok(all);
         };
         for kind in access::KINDS {
@@ -238,6 +244,17 @@ impl LazyDerivation {
             }
         }
         Ok(all)
+    }
+
+    /// Returns the fields of the package if it sets `field`, and otherwise those of the derivation.
+    fn owner<'a>(&self, session: &'a Session, field: &str) -> Result<Fields<'a>> {
+        if let Some(package) = &self.package {
+            let fields = Fields::checked(session, "package", package.clone(), &["name"]);
+            if fields.optional(field)?.is_some() {
+                return Ok(fields);
+            }
+        }
+        Ok(self.fields(session))
     }
 
     fn fields<'a>(&self, session: &'a Session) -> Fields<'a> {
@@ -265,6 +282,23 @@ pub(super) fn fetch(session: &Rc<Session>, at: Option<&Span>, args: ObjValue) ->
     node(session, Kind::Fetch, at, args)
 }
 
+/// Returns the token of a package. It represents `build`, with the metadata of the package.
+pub(super) fn package(session: &Session, build: &Val, package: ObjValue) -> Result<Val> {
+    let Some(Token::Derivation(node)) = token(build)? else {
+        let fields = Fields::checked(session, "package", package, &["name"]);
+        let rule = format!("expected a derivation, found {}", describe(build));
+        return Err(fields.rule_error("build", rule));
+    };
+    Ok(Opaque::hide(Token::Derivation(Rc::new(LazyDerivation {
+        kind: node.kind,
+        args: node.args.clone(),
+        package: Some(package),
+        at: node.at.clone(),
+        outputs: node.outputs.clone(),
+        state: Cell::new(State::Waiting),
+    }))))
+}
+
 fn node(session: &Rc<Session>, kind: Kind, at: Option<&Span>, args: ObjValue) -> Result<Val> {
     let (function, known) = kind.fields();
     let fields = Fields::new(session, function, args.clone(), known)?;
@@ -277,7 +311,7 @@ fn node(session: &Rc<Session>, kind: Kind, at: Option<&Span>, args: ObjValue) ->
     }
     let base = session.base(outputs.unwrap_or_else(|| BTreeSet::from([Name::out()])), base);
     let (at, outputs, state) = (at.cloned(), base.outputs, Cell::new(State::Waiting));
-    let node = Rc::new(LazyDerivation { kind, args, at, outputs, state });
+    let node = Rc::new(LazyDerivation { kind, args, package: None, at, outputs, state });
     let mut handle = ObjValueBuilder::with_capacity(1);
     handle.with_super(base.object);
     handle.field(TOKEN_FIELD.with(IStr::clone)).hide().value(Opaque::hide(Token::Derivation(node)));
@@ -526,8 +560,10 @@ fn begin(session: &Session, node: &Rc<LazyDerivation>) -> Result<Begun> {
         let name = fetch.name.clone();
         return Ok(Begun::Done(register(session, &name, Derivation::fetch(fetch))?));
     }
-    let name = fields.name("name")?;
+    let name = node.owner(session, "name")?.name("name")?;
+    let abi = fields.optional_text("abi")?.map_or(Some(Abi::default()), |it| Abi::from_name(&it));
     let recipe = Recipe {
+        abi: abi.ok_or_else(|| fields.rule_error("abi", "expected `wasi-p1/1` or `wasi-p1/2`"))?,
         steps: read_steps(&fields)?,
         env: fields.text_map("env")?,
         stdin: read_stdin(session, &fields)?,
@@ -641,8 +677,10 @@ fn read_fetch(fields: &Fields<'_>) -> Result<Fetch> {
         }
         None => {}
     }
-    if let Some(package) = fields.optional_text("crate")? {
-        add("crate", format!("crate:{package}"))?;
+    for kind in ["crate", "debian", "go"] {
+        if let Some(package) = fields.optional_text(kind)? {
+            add(kind, format!("{kind}:{package}"))?;
+        }
     }
     for url in fields.optional_text("url")?.into_iter().chain(fields.texts("urls")?) {
         if !(url.starts_with("https://") || url.starts_with("http://")) {
@@ -654,7 +692,7 @@ fn read_fetch(fields: &Fields<'_>) -> Result<Fetch> {
     let Some(first) = locations.first() else {
         return Err(fields.rule_error(
             "url",
-            "one of `url`, `urls`, `npm`, `pypi`, `crate` and `archive` is required",
+            "one of `url`, `urls`, `npm`, `pypi`, `crate`, `debian`, `go` and `archive` is required",
         ));
     };
     let name = match fields.optional_text("name")? {
@@ -666,7 +704,8 @@ fn read_fetch(fields: &Fields<'_>) -> Result<Fetch> {
     Ok(Fetch {
         name,
         locations: locations.iter().map(ToString::to_string).collect(),
-        sri: fields.text("hash")?.parse().map_err(|e| fields.rule_error("hash", e))?,
+        sri: Sri::from_lock_file(&fields.text("hash")?)
+            .map_err(|e| fields.rule_error("hash", e))?,
         executable: fields.flag("executable")?,
     })
 }

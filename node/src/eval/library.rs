@@ -18,6 +18,7 @@ use jrsonnet_stdlib::{ContextInitializer as Std, TracePrinter};
 use protocol::glob::Glob;
 
 use super::{
+    contents,
     error::Fault,
     handle,
     imports::{LIBRARY, project_file},
@@ -106,6 +107,19 @@ fn natives(session: &Rc<Session>) -> Val {
     put("source", &["path", "?exclude"], source);
     put("check", &["what", "args", "known", "required"], check);
     put("cargo", &["src", "options", "fetch"], super::cargo::plan);
+    put("glob", &["src", "patterns", "?exclude"], contents::glob);
+    put("read", &["src", "path"], contents::read);
+    put("parseToml", &["text"], contents::parse_toml);
+    put("package", &["build", "package"], |session, call| {
+        let package = object_arg(session, "package", &call.value(1)?)?;
+        handle::package(session, &call.value(0)?, package)
+    });
+    put("mainProgram", &["handle"], |session, call| match handle::token(&call.value(0)?)? {
+        Some(handle::Token::Derivation(node)) => {
+            Ok(node.metadata(session, "mainProgram")?.map_or(Val::Null, Val::from))
+        }
+        _ => Ok(Val::Null),
+    });
     put("located", &["name", "helper"], located);
     Val::Obj(object.build())
 }

@@ -4,7 +4,7 @@
 use std::{rc::Rc, sync::Arc};
 
 use super::{
-    Attribute, Mode, Pack, Request, Root,
+    About, Attribute, Mode, Pack, Request, Root,
     attribute::Path,
     error::{EvalError, Fault, SourceLocation, nearest},
     handle::{self, Token},
@@ -45,7 +45,7 @@ pub(super) fn run(
     let result = run.request(request);
     let unbuilt = session.unbuilt.take();
     if !unbuilt.is_empty() {
-        let root = |(derivation, output)| Root {
+        let root = |(derivation, output, question)| Root {
             attribute: String::new(),
             derivation,
             name: Name::unknown(),
@@ -54,6 +54,8 @@ pub(super) fn run(
             access: [].into(),
             description: None,
             version: None,
+            about: About::default(),
+            question: Some(question),
         };
         let roots = unbuilt.into_iter().map(root).collect();
         return Ok(Outcome {
@@ -90,7 +92,7 @@ impl Run {
         let whole = call_if_function(state.import(&request.file)?)?;
         let selected = self.select(whole, &path)?;
         let outcome = match request.mode {
-            Mode::Build => self.build(&selected, &path),
+            Mode::Build | Mode::All => self.build(&selected, &path),
             Mode::Json => self.json(&selected),
             Mode::List => self.list(&selected, &path),
         }?;
@@ -141,16 +143,28 @@ impl Run {
                 Token::Output(node, output) => (node, Some(output)),
                 Token::Source(_) => continue,
             };
+            let derivation = match handle::resolve(&self.session, &node) {
+                // The result is incomplete. The other roots can ask their questions in this round.
+                Err(_) if !self.session.unbuilt.borrow().is_empty() => continue,
+                result => result?,
+            };
+            let text = |field| node.metadata(&self.session, field);
             roots.push(Root {
                 attribute: path.to_string(),
-                derivation: handle::resolve(&self.session, &node)?,
+                derivation,
                 // The parent takes the name from the derivation.
                 name: Name::unknown(),
-                version: node.metadata(&self.session, "version")?,
+                version: text("version")?,
                 output,
-                main: node.metadata(&self.session, "mainProgram")?,
+                main: text("mainProgram")?,
                 access: node.access(&self.session)?,
-                description: node.metadata(&self.session, "description")?,
+                description: text("description")?,
+                about: About {
+                    license: text("license")?,
+                    homepage: text("homepage")?,
+                    prebuilt: text("prebuilt")?,
+                },
+                question: None,
             });
         }
         Ok(Outcome { roots, sources: self.session.sources(), ..Outcome::default() })
@@ -164,6 +178,12 @@ impl Run {
             (Some(Token::Source(_)), _) => Ok(()),
             (Some(token), _) => {
                 into.push((path.clone(), token));
+                if let (Mode::All, Val::Obj(package)) = (self.session.request.mode, val)
+                    && path.0.len() < SEARCH_DEPTH_MAX
+                    && let Some(check) = package.get("check".into())?
+                {
+                    self.collect(&check, &path.join("check"), into)?;
+                }
                 Ok(())
             }
             (None, Val::Obj(object)) => {

@@ -46,8 +46,8 @@ pub(super) type OnDerivation = Box<dyn FnMut(&[u8])>;
 /// The state of one evaluation.
 pub(super) struct Session {
     pub(super) request: Request,
-    /// The outputs whose outlines were missing.
-    pub(super) unbuilt: RefCell<BTreeSet<(DerivationId, Name)>>,
+    /// The questions about outputs that have no saved answers.
+    pub(super) unbuilt: RefCell<BTreeSet<(DerivationId, Name, super::Question)>>,
     uses: RefCell<BTreeSet<FileUse>>,
     pub(super) watch: Arc<Activity>,
     pack: Pack,

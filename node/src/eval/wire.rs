@@ -302,6 +302,8 @@ mod tests {
             main: None,
             access: [].into(),
             description: Some("d".into()),
+            about: Default::default(),
+            question: None,
         }
     }
 
@@ -385,6 +387,7 @@ mod tests {
         let build = Derivation::build(protocol::derivation::Build {
             name: Name::new("b").unwrap(),
             recipe: protocol::derivation::Recipe {
+                abi: Default::default(),
                 steps: vec![step],
                 env: BTreeMap::new(),
                 stdin: "{}".into(),

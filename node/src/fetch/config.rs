@@ -64,6 +64,8 @@ pub struct Mirrors {
     /// Template for `crate:` locations.
     #[serde(rename = "crate")]
     pub crates: Option<Template>,
+    /// The directory that contains `pool/`, for `debian:` locations.
+    pub debian: Option<Prefix>,
     /// The directory with the files for `nar:` locations, under the names of their fetches.
     pub archive: Option<Prefix>,
     /// Replacements for URL prefixes. If several prefixes match, the longest one applies.
@@ -148,7 +150,7 @@ impl TryFrom<String> for Template {
 }
 
 impl Prefix {
-    pub(super) fn join(&self, name: &protocol::name::Name) -> String {
+    pub(super) fn join(&self, name: &dyn std::fmt::Display) -> String {
         format!("{}{name}", self.0)
     }
 

@@ -121,6 +121,9 @@ pub enum FetchError {
     #[error("{client} not found; it is needed to fetch {location}")]
     MissingClient { client: &'static str, location: String },
 
+    #[error("apt uses no Debian mirror; one is needed to fetch {location}")]
+    NoDebianMirror { location: String },
+
     /// The package manager could not be started.
     #[error("cannot run {client}")]
     Client {
@@ -241,6 +244,10 @@ impl FetchError {
             }
             Self::Downgrade { .. } => Some("replace the location with an https URL that leads directly to the file".into()),
             Self::InvalidProxy { variable } => Some(format!("set {variable} to `http://HOST:PORT`, or unset it")),
+            Self::NoDebianMirror { .. } | Self::MissingClient { client: super::debian::NAME, .. } => {
+                Some("set `fetch.mirrors.debian` to the URL of a Debian mirror".into())
+            }
+            Self::MissingClient { client: super::go::NAME, .. } => Some("install Go".into()),
             Self::MissingClient { client, .. } => {
                 let (install, mirror) = match *client {
                     "npm" => ("Node.js, which includes npm", "npm"),

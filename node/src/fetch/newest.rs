@@ -27,10 +27,12 @@ const REFERENCES_BYTES_MAX: u64 = 64 << 20;
 
 static NEVER: AtomicBool = AtomicBool::new(false);
 
-/// Returns the name and the version of a registry package.
+/// Returns the name and the version of a package whose registry can name newer versions.
 pub fn package(location: &Location) -> Option<(&str, &str)> {
     match location {
-        Location::Url(_) | Location::Archive(_) => None,
+        Location::Url(_) | Location::Archive(_) | Location::Debian { .. } | Location::Go { .. } => {
+            None
+        }
         Location::Npm { name, version }
         | Location::Crate { name, version }
         | Location::Pypi { name, version, .. } => Some((name.as_str(), version.as_str())),

@@ -284,7 +284,8 @@ enum Hasher {
 impl Hasher {
     fn new(algorithm: Algorithm) -> Self {
         match algorithm {
-            Algorithm::Sha256 => Self::Sha256(sha2::Sha256::new()),
+            // The result names SHA-256, so a single file never matches the hash of a module.
+            Algorithm::Sha256 | Algorithm::GoModule => Self::Sha256(sha2::Sha256::new()),
             Algorithm::Sha512 => Self::Sha512(sha2::Sha512::new()),
             Algorithm::Blake3 => Self::Blake3(Box::default()),
         }

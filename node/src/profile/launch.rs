@@ -11,7 +11,7 @@ use crate::{
     build::{Limits, ModuleError, Modules, Tier},
     cache::Cache,
     process, program,
-    run::{Ambiguous, Grants, Rule, View},
+    run::{self, Ambiguous, Grants, Rule, View},
 };
 
 /// The reason why an installed program cannot start.
@@ -21,6 +21,8 @@ pub enum LaunchError {
     Archive(NarHash),
     #[error("cannot find the current directory")]
     Directory(#[source] io::Error),
+    #[error("cannot unpack its files")]
+    Unpack(#[source] io::Error),
     #[error(transparent)]
     Module(#[from] ModuleError),
     #[error(transparent)]
@@ -45,26 +47,35 @@ impl Profile {
         let has_baseline =
             modules.path(&program.module, Tier::Baseline).is_ok_and(|it| it.exists());
         let modules = modules.with_baseline(has_baseline);
-        let archive = Archive::open(&roots::archive_path(&self.home, &program.nar)).ok();
-        let wasm = archive.as_ref().and_then(|archive| program::read(archive, &program.path));
+        let archive = self.archive(program).ok();
+        let wasm =
+            archive.as_ref().and_then(|it| Some(program::resolve(it, &program.path).ok()?.0));
         let wasm = wasm.filter(|wasm| Modules::hash(wasm) == program.module);
         let wasm = wasm.ok_or(LaunchError::Archive(program.nar))?;
         let limits = Limits { memory: program.memory, ..Limits::default() };
         Ok(modules.compiled(wasm, limits.process_memory(), limits.code(), compiling).await?)
     }
-}
 
-impl Installed {
+    fn archive(&self, program: &Installed) -> io::Result<Archive> {
+        Archive::open(&roots::archive_path(&self.home, &program.nar)).map_err(io::Error::other)
+    }
+
     /// Returns the grants for a single run with the given arguments. The program cannot use the
     /// directories in `hidden`, even if it is started in one of them.
-    pub fn grants(&self, args: Vec<String>, hidden: &[PathBuf]) -> Result<Grants, LaunchError> {
+    pub fn grants(
+        &self,
+        cache: &Cache,
+        program: &Installed,
+        args: Vec<String>,
+        hidden: &[PathBuf],
+    ) -> Result<Grants, LaunchError> {
         // Every directory that contains a granted file needs an open descriptor.
         process::raise_descriptors();
         let current = env::current_dir().map_err(LaunchError::Directory)?;
         let user_home = env::home_dir().filter(|home| home.is_absolute());
         let mut view = View::new(&current, user_home.as_deref(), hidden);
-        let mut grants = Grants { args, memory: self.memory, ..Grants::default() };
-        for permission in &self.access {
+        let mut grants = Grants { args, memory: program.memory, ..Grants::default() };
+        for permission in &program.access {
             match permission {
                 Permission::Read(path) | Permission::Write(path) => {
                     let Some(path) = expand(path, user_home.as_deref()) else { continue };
@@ -83,6 +94,12 @@ impl Installed {
             }
         }
         view.add_arguments(&grants.args)?;
+        if let Some(wrapper) = &program.wrapper {
+            let mounts = run::mounts(cache, wrapper, &program.nar, || self.archive(program));
+            grants.mounts = mounts.map_err(LaunchError::Unpack)?;
+            grants.mounts.iter().for_each(|mount| view.add_mount(&mount.host));
+            grants.apply(wrapper);
+        }
         Ok(Grants { view: Some(Arc::new(view)), ..grants })
     }
 }

@@ -122,9 +122,16 @@ impl Guest {
         let sockets = listeners.into_iter().map(|listener| listener.socket.into());
         let mut descriptors = Descriptors::new(sockets, directories.len());
         for (number, fd) in [(1, rustix::stdio::stdout()), (2, rustix::stdio::stderr())] {
-            descriptors.open(number, Descriptor::Stream(Stream(fd.try_clone_to_owned()?)));
+            descriptors.open(number, Descriptor::Stream(Stream::new(fd.try_clone_to_owned()?)));
         }
         Ok(Self { limiter, wasi, descriptors, opened: (3..).zip(directories).collect(), refused })
+    }
+
+    /// Adds `/dev/null` after the directories.
+    pub(super) fn with_null(mut self) -> io::Result<Self> {
+        let number = self.descriptors.lowest_free().map_err(|_| rustix::io::Errno::MFILE)?;
+        self.descriptors.open(number, Descriptor::Stream(Stream::null(true)?));
+        Ok(self)
     }
 }
 

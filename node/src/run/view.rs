@@ -57,6 +57,8 @@ pub struct View {
     leading: BTreeSet<PathBuf>,
     /// Pipes and devices. Their paths may contain symlinks.
     streams: BTreeMap<PathBuf, Metadata>,
+    /// The mounted directories of the program's own package, each with an index into `bases`.
+    mounts: Vec<usize>,
     refused: Mutex<Option<PathBuf>>,
 }
 
@@ -143,6 +145,31 @@ impl View {
                 self.grant_resolved(&resolved, visited, writable);
             }
         }
+    }
+
+    /// Grants read access to a directory of the program's own package, although it is hidden. The
+    /// program can reach it only through its descriptor.
+    pub fn add_mount(&mut self, directory: &Path) {
+        self.mounts.push(self.bases.len());
+        self.bases.push(Base { path: directory.into(), writable: false });
+    }
+
+    pub(super) fn mount_count(&self) -> usize {
+        self.mounts.len()
+    }
+
+    /// Returns the base of the mount that contains `path`.
+    fn mount_of(&self, path: &Path) -> Option<usize> {
+        self.mounts.iter().copied().find(|base| path.starts_with(&self.bases[*base].path))
+    }
+
+    /// Resolves and checks a path that begins in a mount, and must stay in the mounts.
+    fn mounted(&self, path: &Path, follow: bool, purpose: Purpose) -> Result<Target<'_>, Errno> {
+        let leads_to_mount =
+            |at: &Path| self.mounts.iter().any(|it| self.bases[*it].path.starts_with(at));
+        let path = resolve(path, follow, |at| leads_to_mount(at) || self.mount_of(at).is_some())?;
+        let base = self.mount_of(&path).ok_or(Errno::Noent)?;
+        if purpose == Purpose::Read { Ok(Target::File { base, path }) } else { Err(Errno::Rofs) }
     }
 
     /// Grants access to the files named in a program's arguments. The files need not exist yet.
@@ -269,7 +296,12 @@ impl View {
             None => self.absolute(Path::new(text)),
         };
         let is_directory = text.ends_with('/') || text.ends_with("/.");
-        match self.target(&path, follows || is_directory && purpose == Purpose::Read, purpose)? {
+        let follow = follows || is_directory && purpose == Purpose::Read;
+        let target = match from.and_then(|directory| self.mount_of(directory)) {
+            Some(_) => self.mounted(&path, follow, purpose)?,
+            None => self.target(&path, follow, purpose)?,
+        };
+        match target {
             Target::File { path, .. } if is_directory && path.is_file() => Err(Errno::Notdir),
             target => Ok(target),
         }

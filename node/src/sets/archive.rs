@@ -38,6 +38,7 @@ pub async fn unpack(builder: &Builder, unpack: &Path, archive: &Path) -> io::Res
         cwd: None,
     };
     let recipe = Recipe {
+        abi: Default::default(),
         steps: vec![step],
         env: [].into(),
         stdin: "{}".into(),

@@ -189,6 +189,7 @@ fn files_of_executed_programs_are_found() {
             cwd: None,
         };
         let recipe = Recipe {
+            abi: Default::default(),
             steps: steps.iter().map(step).collect(),
             env: BTreeMap::new(),
             stdin: "{}".into(),

@@ -63,6 +63,7 @@ fn build(build_name: &str, args: &str, inputs: &[DerivationId]) -> Derivation {
     Derivation::build(Build {
         name: name(build_name),
         recipe: Recipe {
+            abi: Default::default(),
             steps: vec![Step {
                 run: GuestPath::new("/in/src/x.wasm").unwrap(),
                 args: vec![args.into()],

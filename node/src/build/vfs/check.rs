@@ -24,6 +24,7 @@ impl Vfs {
                 }
                 Body::Symlink(target) => assert!(!target.is_empty(), "{id:?} has no target"),
                 Body::File(_) => {}
+                Body::Null => continue,
             }
             // Each hard link counts towards the quota. A node without links counts once while it is
             // open.

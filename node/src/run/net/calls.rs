@@ -120,6 +120,7 @@ macro_rules! define {
                     Ok(Descriptor::Wasi(number)) => *number,
                     Ok(Descriptor::Stream(stream)) => return on_stream(stream),
                     Ok(Descriptor::Socket($socket)) => {
+                        #[allow(unused_variables, reason = "some calls need it only for streams")]
                         let $memory = &mut Mem::new(bytes);
                         return Ok(answer($ours));
                     }
@@ -163,8 +164,8 @@ fn define_waiting(linker: &mut Linker<Guest>) -> wasmtime::Result<()> {
             socket, memory => socket.send(memory, vectors, count, 0, to),
             stream => stream.write(memory, vectors, count, to);
         path_create_directory(fd: u32, path: u32, len: u32) [fd] _, _ => Err(Errno::Notdir);
-        path_filestat_get(fd: u32, lookup: u32, path: u32, len: u32, to: u32) [fd]
-            _, _ => Err(Errno::Notdir);
+        path_filestat_get(fd: u32, lookup: u32, path: u32, len: u32, to: u32) [fd] _, memory => Err(Errno::Notdir),
+            stream => stream.find(memory, path, len).and_then(|()| stream.attributes(memory, to));
         path_filestat_set_times(
             fd: u32, lookup: u32, path: u32, len: u32, accessed: u64, modified: u64, flags: u32
         ) [fd] _, _ => Err(Errno::Notdir);
@@ -191,9 +192,9 @@ fn define_immediate(linker: &mut Linker<Guest>) -> wasmtime::Result<()> {
             _ => Err(Errno::Notsup);
         fd_fdstat_set_rights(fd: u32, rights: u64, inheriting: u64) [fd] _, _ => Err(Errno::Notsup);
         fd_prestat_get(fd: u32, to: u32) [fd] socket, memory => socket.preopened(memory, to),
-            _ => Err(Errno::Badf);
-        fd_prestat_dir_name(fd: u32, to: u32, len: u32) [fd] socket, _ => socket.preopened_name(),
-            _ => Err(Errno::Notdir);
+            stream => stream.preopened(memory, to);
+        fd_prestat_dir_name(fd: u32, to: u32, len: u32) [fd] socket, memory => socket.preopened_name(),
+            stream => stream.name(memory, to, len);
         fd_tell(fd: u32, to: u32) [fd] _, _ => Err(Errno::Spipe);
         sock_recv(fd: u32, vectors: u32, count: u32, flags: u32, to: u32, out_flags: u32) [fd]
             // A stream never truncates a message, so no flag is set.
@@ -241,6 +242,11 @@ fn define_opening(linker: &mut Linker<Guest>) -> wasmtime::Result<()> {
             let (memory, guest) = enter(&mut caller)?;
             let directory = match guest.descriptors.get(fd) {
                 Ok(Descriptor::Wasi(directory)) => *directory,
+                Ok(Descriptor::Stream(stream)) => {
+                    let memory = &mut Mem::new(memory);
+                    let found = stream.find(memory, path, len);
+                    return Ok(answer(found.and_then(|()| open_null(guest, memory, to))));
+                }
                 other => return Ok(other.err().unwrap_or(Errno::Notdir) as i32),
             };
             let number = match guest.descriptors.lowest_free() {
@@ -283,6 +289,14 @@ fn define_opening(linker: &mut Linker<Guest>) -> wasmtime::Result<()> {
             poll::poll_oneoff(guest, &mut Mem::new(memory), subscriptions, events, count, to)
         },
     )?;
+    Ok(())
+}
+
+fn open_null(guest: &mut Guest, memory: &mut Mem<'_>, to: u32) -> Result<(), Errno> {
+    let number = guest.descriptors.lowest_free()?;
+    let null = Stream::null(false).map_err(|_| Errno::Mfile)?;
+    memory.put_u32(to, number)?;
+    guest.descriptors.open(number, Descriptor::Stream(null));
     Ok(())
 }
 

@@ -23,10 +23,9 @@ use crate::{
     run::view::{PATH_BYTES_MAX, Target, View},
 };
 
-/// The wasmtime-wasi descriptor numbers for the program's `/` and for the view's first base
-/// directory. The program has no descriptors for the bases.
+/// The wasmtime-wasi descriptor number for the program's `/`. The mounts follow, and then the view's
+/// base directories. The program has no descriptors for the bases.
 const ROOT: u32 = 3;
-const FIRST_BASE: u32 = 4;
 
 /// The WASI flag `lookupflags::symlink_follow`.
 const FOLLOW: u32 = 1;
@@ -200,7 +199,7 @@ impl<'c> Call<'c> {
         let inside = path.strip_prefix(&self.view.bases()[*base].path);
         let mut names = inside.expect("a base contains its files").iter();
         let last = names.next_back().unwrap_or(".".as_ref());
-        let mut dir = FIRST_BASE + *base as u32;
+        let mut dir = ROOT + 1 + (self.view.mount_count() + base) as u32;
         for name in names {
             Mem::new(self.scratch.memory()).put(at as u32, name.as_encoded_bytes())?;
             pass_on!(self.path_open(dir, 0, at, name.len(), DIRECTORY, READ, 0, 0, 0))?;
@@ -251,7 +250,7 @@ impl<'c> Call<'c> {
                 return Err(Errno::Perm.into());
             }
             _ if oflags & DIRECTORY != 0 => return Err(Errno::Notdir.into()),
-            Target::Stdio(_) | Target::Stream(..) => Descriptor::Stream(Stream(
+            Target::Stdio(_) | Target::Stream(..) => Descriptor::Stream(Stream::new(
                 target.open_stream(rights & READ != 0, rights & WRITE != 0)?,
             )),
         };

@@ -4,7 +4,8 @@
 //! only seekable files.
 
 use std::{
-    io::{IoSlice, IsTerminal as _},
+    fs::File,
+    io::{self, IoSlice, IsTerminal as _},
     os::fd::{AsFd, BorrowedFd, OwnedFd},
 };
 
@@ -23,16 +24,57 @@ const CHARACTER_DEVICE: u8 = 2;
 /// The rights to read, to write, to get attributes and to poll.
 const RIGHTS: u64 = 1 << 1 | 1 << 6 | 1 << 21 | 1 << 27;
 
+const NULL: &str = "/dev/null";
+
 #[derive(Debug)]
-pub(super) struct Stream(pub(super) OwnedFd);
+pub(super) struct Stream {
+    fd: OwnedFd,
+    /// `true` if the stream poses as a preopened directory with the name [`NULL`]. A libc opens that
+    /// path as `.` in this directory. Preopening `/dev` would hide the relative path `dev`.
+    is_preopened: bool,
+}
 
 impl AsFd for Stream {
     fn as_fd(&self) -> BorrowedFd<'_> {
-        self.0.as_fd()
+        self.fd.as_fd()
     }
 }
 
 impl Stream {
+    pub(super) fn new(fd: OwnedFd) -> Self {
+        Self { fd, is_preopened: false }
+    }
+
+    pub(super) fn null(is_preopened: bool) -> io::Result<Self> {
+        Ok(Self { fd: File::options().read(true).write(true).open(NULL)?.into(), is_preopened })
+    }
+
+    /// `fd_prestat_get`.
+    pub(super) fn preopened(&self, memory: &mut Mem<'_>, to: u32) -> Result<(), Errno> {
+        if !self.is_preopened {
+            return Err(Errno::Badf);
+        }
+        memory.put_u64(to, (NULL.len() as u64) << 32)
+    }
+
+    /// `fd_prestat_dir_name`.
+    pub(super) fn name(&self, memory: &mut Mem<'_>, to: u32, len: u32) -> Result<(), Errno> {
+        match self.is_preopened {
+            false => Err(Errno::Notdir),
+            true if (len as usize) < NULL.len() => Err(Errno::Nametoolong),
+            true => memory.put(to, NULL.as_bytes()),
+        }
+    }
+
+    /// Checks that a path names the preopened stream itself.
+    pub(super) fn find(&self, memory: &Mem<'_>, path: u32, len: u32) -> Result<(), Errno> {
+        if self.is_preopened && memory.slice(path, len)? == b"." {
+            Ok(())
+        } else {
+            Err(Errno::Notdir)
+        }
+    }
+
     /// `fd_read`: fills only the first buffer, because a second read could block.
     pub(super) fn read(
         &self,
@@ -44,7 +86,7 @@ impl Stream {
         memory.slice(to, 4)?;
         let (at, len) = buffers(memory, vectors, count)?.first().copied().unwrap_or_default();
         let buffer = memory.slice_mut(at, len)?;
-        let bytes = retry_on_intr(|| read(&self.0, &mut *buffer)).map_err(errno)?;
+        let bytes = retry_on_intr(|| read(&self.fd, &mut *buffer)).map_err(errno)?;
         memory.put_u32(to, bytes as u32)
     }
 
@@ -60,7 +102,7 @@ impl Stream {
         let buffers = buffers(memory, vectors, count)?.into_iter();
         let slices = buffers.map(|(at, len)| memory.slice(at, len).map(IoSlice::new));
         let slices = slices.collect::<Result<Vec<_>, _>>()?;
-        let bytes = retry_on_intr(|| writev(&self.0, &slices)).map_err(errno)?;
+        let bytes = retry_on_intr(|| writev(&self.fd, &slices)).map_err(errno)?;
         memory.put_u32(to, bytes as u32)
     }
 
@@ -80,6 +122,6 @@ impl Stream {
     }
 
     fn file_type(&self) -> u8 {
-        if self.0.is_terminal() { CHARACTER_DEVICE } else { 0 }
+        if self.fd.is_terminal() { CHARACTER_DEVICE } else { 0 }
     }
 }
