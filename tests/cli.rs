@@ -524,10 +524,10 @@ fn programs_get_only_granted_resources() {
         (drop (call $env (i32.const 16) (i32.const 20)))
         (call $exit (i32.add
           (i32.mul (i32.load (i32.const 16)) (i32.const 10))
-          (i32.eqz (call $prestat (i32.const 3) (i32.const 24)))))))";
+          (i32.eqz (call $prestat (i32.const 4) (i32.const 24)))))))";
     let sandbox = program_project(cat);
     // The program's exit code is 10 times the number of environment variables, plus 1 if the
-    // program can access a directory.
+    // program can access a directory. The last preopened descriptor is `/dev/null`.
     let run = |args: &[&str]| {
         let output =
             run_with_stdin(sandbox.command(["run", "-q", "x"].iter().chain(args)), b"through");

@@ -40,7 +40,7 @@ fn wrapped_program_finds_its_data_everywhere() {
         assert_eq!(sandbox.cat(&sandbox.build(attribute), "x"), "hello\n");
     }
     assert_eq!(sandbox.script("assize run greet --dir . -- one; cat one"), "hello\n");
-    sandbox.ok(["install", "greet"]);
+    sandbox.ok(["install", "-f", ".", "greet"]);
     assert_eq!(sandbox.script("greet two; cat two"), "hello\n");
     // The unpacked files are only a cache.
     let damage = "sed -i s/hello/evil/ $ASSIZE_CACHE/trees/*/data/a/greeting";
@@ -60,7 +60,7 @@ fn mounts_are_read_only_and_closed() {
     link(&sandbox.project().join("secret"), "absolute");
     link(Path::new("../../../modules/key"), "relative");
     sandbox.fails(&["build", "build"], 100, &["exited with code 1"]);
-    sandbox.ok(["install", "w"]);
+    sandbox.ok(["install", "-f", ".", "w"]);
     // In `/`, the current directory contains the cache.
     for start in ["assize run w --dir . --", "w", "cd /; w"] {
         let run = |args: &str| sandbox.shell(&format!("{start} {args}")).code;
@@ -92,7 +92,7 @@ fn wrapper_cannot_grant_itself_access() {
          run: {{ [it]: assize.run({{ name: 'run', tool: $[it] }}) for it in ['reserved', 'missing', 'cycle'] }}"
     ));
     std::os::unix::fs::symlink(outside.path(), sandbox.project().join("data/link")).unwrap();
-    assert_eq!(sandbox.shell("assize install argument && argument").code, 1);
+    assert_eq!(sandbox.shell("assize install -f . argument && argument").code, 1);
     assert!(!fs::read(sandbox.project().join("stolen")).is_ok_and(|it| it == b"secret"));
     sandbox.fails(&["run", "link"], 1, &["mounts `data/link`, which is not a directory"]);
     for (name, message) in [
@@ -182,7 +182,7 @@ fn packages_are_changed_by_inheritance() {
     for command in ["show", "why"] {
         assert!(sandbox.ok([command, "tool"]).contains("prebuilt: Compiled by Alice"));
     }
-    sandbox.script("assize install twice; command -v twice");
+    sandbox.script("assize install -f . twice; command -v twice");
     sandbox.fails(&["build", "broken"], 3, &["package `tool`", "expected a derivation"]);
 }
 
