@@ -51,6 +51,14 @@ pub(crate) fn die_with_parent() {
     let _ = set_parent_process_death_signal(Some(Signal::KILL));
 }
 
+/// Lowers the priority of this thread and of those that it starts. Workers can occupy all processors,
+/// which would double the time that other commands take.
+pub(crate) fn lower_priority() {
+    const NICENESS: i32 = 10;
+    // A failure only leaves other commands slower.
+    let _ = rustix::process::nice(NICENESS);
+}
+
 /// Limits the private writable memory of this process to `memory` bytes, and disables core dumps.
 ///
 /// `RLIMIT_AS` is unsuitable, because wasmtime reserves gigabytes of address space that it never

@@ -35,9 +35,6 @@ const RETRY_INTERVAL: Duration = Duration::from_hours(7 * 24);
 /// The path of this program. It stays valid if Assize is upgraded in the meantime.
 const EXECUTABLE: &str = "/proc/self/exe";
 
-/// The nice value of an optimizer whose command has exited.
-const NICENESS: i32 = 10;
-
 /// Starts the optimizer for the module whose baseline code is in `baseline`. Fails if that
 /// optimizer is already running.
 pub(super) fn start(
@@ -96,7 +93,7 @@ pub fn optimize(cache: &Path, memory: u64, code: u64, parent: u32) -> io::Result
         thread::sleep(Duration::from_millis(200));
     }
     if parent_id() != parent {
-        rustix::process::nice(NICENESS)?;
+        process::lower_priority();
     }
     // Optimizers take turns, because each can need gigabytes of memory.
     let turn = File::open(modules.key_path())?;

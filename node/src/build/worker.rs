@@ -46,6 +46,7 @@ const BACKTRACE_FRAMES_MAX: usize = 32;
 /// Reads a job from stdin and runs it. This function implements `assize worker build`.
 pub fn main() -> ExitCode {
     process::die_with_parent();
+    process::lower_priority();
     let mut text = Vec::new();
     if io::stdin().take(JOB_BYTES_MAX).read_to_end(&mut text).is_err() {
         return ExitCode::FAILURE;
@@ -451,6 +452,7 @@ pub(crate) fn backtrace_frames(backtrace: &WasmBacktrace) -> Vec<String> {
 /// system access.
 pub fn compile(memory: u64, tier: Tier) -> ExitCode {
     process::die_with_parent();
+    process::lower_priority();
     process::limit_self(memory);
     let mut wasm = Vec::new();
     if sandbox::confine::<&Path>([], None).is_err()
