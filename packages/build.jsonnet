@@ -26,8 +26,9 @@ local assize = import 'assize.libsonnet';
 
   // Hidden, because no registry has the compiler; see rust/README.md.
   rust:: (import 'rust/rust.libsonnet')(assize, $.cc, tools),
-  rg:: (import 'ripgrep/ripgrep.libsonnet')(assize, $.rust, tools),
-  typst:: (import 'typst/typst.libsonnet')(assize, $.rust, tools),
+  rg:: (import 'ripgrep/ripgrep.libsonnet')(assize, $),
+  typst:: (import 'typst/typst.libsonnet')(assize, $),
+  catalogue:: (import 'catalogue.libsonnet')($),
 
   local cc = $.cc,
   local plain = cc { commonObjects:: [] },

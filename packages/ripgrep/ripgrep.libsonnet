@@ -1,11 +1,28 @@
-function(assize, rust, tools) rust.program({
-  name: 'rg',
-  version: '15.2.0',
-  description: 'ripgrep, which searches directories for a regular expression',
-  src: tools.unpack({
+function(assize, packages) assize.package {
+  local this = self,
+  local tools = packages.tools,
+
+  name:: 'rg',
+  version:: '15.2.0',
+  description:: 'Searches directories for a regular expression (ripgrep)',
+  license:: 'Unlicense OR MIT',
+  homepage:: 'https://github.com/BurntSushi/ripgrep',
+  updates:: 'crate:ripgrep',
+  src:: tools.unpack({
     name: 'ripgrep-source',
     archive: assize.fetch({ crate: 'ripgrep@15.2.0', hash: 'sha256-owdQttB0O/3SZW67r0VVqieMQxRLhLw4m8v6OZSF7HE=' }),
     strip: 1,
   }),
-  profile: 'release-lto',
-})
+  build:: packages.rust { rustflags+:: this.flags }.program({
+    name: 'rg',
+    src: tools.tree({ name: 'ripgrep-patched', src: this.src, patches: this.patches }),
+    profile: 'release-lto',
+  }),
+  check:: tools.expect({
+    name: 'rg-check',
+    tool: this,
+    inputs: { src: this.src },
+    args: ['--threads=1', '--glob=*.toml', '^name = "rip\\w+"', '/in/src'],
+    contains: ['/in/src/Cargo.toml:name = "ripgrep"'],
+  }),
+}
