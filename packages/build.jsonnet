@@ -5,7 +5,10 @@ local assize = import 'assize.libsonnet';
 // Packages refer to each other through `$`, so that an overlay applies to all of them.
 {
   // The tools with which all builds begin. stage0/README.md is their manual.
-  stage0:: { [name]: assize.source('stage0/seeds/%s.wasm' % name) for name in ['files', 'graft', 'unpack', 'wat'] },
+  stage0:: {
+    [name]: assize.source('stage0/seeds/%s.wasm' % name)
+    for name in ['files', 'graft', 'includes', 'unpack', 'wat']
+  },
 
   local stage0 = $.stage0,
   local tools = assize.tools(stage0.files, stage0.unpack),
@@ -19,8 +22,11 @@ local assize = import 'assize.libsonnet';
     sysroot:: $.sysroot,
     tools:: tools,
     module:: 'llvm.core.wasm',
+    scanner:: stage0.includes,
+    posixHeaders:: assize.source('posix', exclude=['*.c']),
+    libcxx:: $.libcxx,
     commonObjects:: [
-      self.object({ name: 'cwd', src: assize.source('posix', exclude=['*.h']), file: 'cwd.c' }),
+      $.cc.object({ name: 'cwd', src: assize.source('posix', exclude=['*.h', 'sys']), file: 'cwd.c' }),
     ],
   },
 
@@ -30,24 +36,9 @@ local assize = import 'assize.libsonnet';
   typst:: (import 'typst/typst.libsonnet')(assize, $),
   catalogue:: (import 'catalogue.libsonnet')($),
 
-  local cc = $.cc,
-  local plain = cc { commonObjects:: [] },
-  local xz = (import 'xz/xz.libsonnet')(assize, cc, tools),
-
   clang: compiler.clang,
   sysroot: compiler.sysroot,
 
-  // Builders have signed these packages without `cwd.c`, which would change their hashes.
-  hello: (import 'hello/hello.libsonnet')(assize, plain),
-  zlib: (import 'zlib/zlib.libsonnet')(assize, plain, tools),
-  minigzip: (import 'zlib/minigzip.libsonnet')(assize, plain, $.zlib),
-  lua: (import 'lua/lua.libsonnet')(assize, plain, tools),
-  sqlite: (import 'sqlite/sqlite.libsonnet')(assize, plain, tools),
-
-  jq: (import 'jq/jq.libsonnet')(assize, cc, tools),
-  quickjs: (import 'quickjs/quickjs.libsonnet')(assize, cc, tools),
-  liblzma: xz.liblzma,
-  xz: xz.xz,
   python: (import 'python/python.libsonnet')(assize, tools),
 
   // Needs only stage 0: a program in WebAssembly text, and the lists that it prints.

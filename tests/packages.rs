@@ -2,7 +2,7 @@
 //! WebAssembly.
 //!
 //! clang is downloaded and compiled to machine code only once, and kept in a persistent directory.
-//! jq, xz and QuickJS are also kept there, and are rebuilt only when their inputs change.
+//! jq, xz, QuickJS and libc++ are also kept there, and are rebuilt only when their inputs change.
 //! Everything else is rebuilt on every test run.
 
 use std::{
@@ -44,6 +44,7 @@ fn store_with_clang() -> &'static Path {
             "jq",
             "xz",
             "quickjs",
+            "libcxx",
         ]);
         // The engine may have changed since these packages were built.
         sandbox.ok(["build", "-f", &packages(), "--rebuild", "hello"]);
@@ -175,30 +176,25 @@ fn python_builds() {
     assert_eq!(index.as_object().map(serde_json::Map::len), Some(3));
 }
 
-/// Builds a program from two source files and a header. The program is in a separate project, which
-/// uses clang from the package set.
+/// Writes a build file in which `cc` is the packaged compiler, and `src` is the directory `src`.
+fn write_c_project(sandbox: &Sandbox, value: &str) {
+    copy_dir(&repository().join("packages"), &sandbox.project().join("packages"));
+    sandbox.write(
+        "build.jsonnet",
+        format!(
+            "local assize = import 'assize.libsonnet', packages = import 'packages/build.jsonnet';
+             local cc = packages.cc, src = assize.source('src');
+             local program(cc, name, files) =
+               cc.program({{ name: name, objects: cc.units({{ name: name, src: src, files: files }}) }});
+             {value}"
+        ),
+    );
+}
+
 #[test]
 fn changed_file_is_compiled_alone() {
     let sandbox = sandbox();
-    let seeds = repository().join("packages/stage0/seeds");
-    for seed in ["files.wasm", "unpack.wasm"] {
-        sandbox.write(seed, fs::read(seeds.join(seed)).expect("the seed"));
-    }
-    let clang = fs::read(repository().join("packages/clang.libsonnet")).expect("the package");
-    sandbox.write("clang.libsonnet", clang).write(
-        "build.jsonnet",
-        "local assize = import 'assize.libsonnet';
-         local stage0 = { files: assize.source('files.wasm'), unpack: assize.source('unpack.wasm') };
-         local tools = assize.tools(stage0.files, stage0.unpack);
-         local compiler = (import 'clang.libsonnet')(assize, stage0, tools);
-         local cc = assize.c {
-           clang:: compiler.clang, sysroot:: compiler.sysroot, tools:: tools, module:: 'llvm.core.wasm',
-         };
-         { sum: cc.program({
-             name: 'sum',
-             objects: cc.units({ name: 'sum', src: assize.source('src'), files: ['main.c', 'add.c'] }),
-         }) }",
-    );
+    write_c_project(&sandbox, "{ sum: program(cc, 'sum', ['main.c', 'add.c']) }");
     let main = "#include \"add.h\"\nint main(void) { return add(40, 2); }\n";
     sandbox.write("src/main.c", main).write("src/add.h", "int add(int, int);\n");
     sandbox.write("src/add.c", "#include \"add.h\"\nint add(int a, int b) { return a + b; }\n");
@@ -219,10 +215,92 @@ fn changed_file_is_compiled_alone() {
 }
 
 #[test]
+fn changed_comment_in_header_recompiles_only_its_readers() {
+    let sandbox = sandbox();
+    write_c_project(
+        &sandbox,
+        "local lib = cc.library({
+           name: 'x',
+           objects: cc.units({ name: 'x', src: assize.source('x'), files: ['x.c'] }),
+           headers: assize.source('x/api'),
+         });
+         { sum: cc.program({ name: 'sum', libraries: [lib], objects: cc.units({
+           name: 'sum', src: src, files: ['main.c', '*/*.c'], exclude: ['*/old.c'],
+           include: ['inc'], dependencies: [lib],
+         }) }) }",
+    );
+    let files = [
+        ("src/main.c", "int a(void), b(void); int main(void) { return a() + b(); }"),
+        ("src/lib/a.c", "#include <a.h>\nint a(void) { return A; }"),
+        ("src/lib/b.c", "#include <x.h>\nint b(void) { return x(); }"),
+        ("src/lib/old.c", "#error excluded"),
+        ("src/inc/a.h", "#include \"../deep.inc\""),
+        ("src/deep.inc", "#define A 40"),
+        ("x/x.c", "int x(void) { return 2; }"),
+        ("x/api/x.h", "int x(void);"),
+    ];
+    for (path, text) in files {
+        sandbox.write(path, text);
+    }
+    assert_eq!(sandbox.run(["run", "-q", "sum"]).code, 42);
+    sandbox.write("src/deep.inc", "// A comment.\n#define A 40");
+    assert_eq!(sandbox.executed("sum"), ["sum-a", "sum-files"]);
+    sandbox.write("x/api/x.h", "int x(void); // A comment.");
+    assert_eq!(sandbox.executed("sum"), ["sum-b", "sum-files", "x-files"]);
+    sandbox.write("src/deep.inc", "#define A 41");
+    assert_eq!(sandbox.run(["run", "-q", "sum"]).code, 43);
+}
+
+#[test]
+fn pattern_without_match_fails() {
+    let sandbox = sandbox();
+    write_c_project(&sandbox, "{ a: program(cc, 'a', ['*.c', '*.cc']) }");
+    sandbox.write("src/a.c", "").fails(&["build", "a"], 3, &["no file matches `*.cc`"]);
+}
+
+#[test]
+fn stack_is_large_and_overflow_traps() {
+    let sandbox = sandbox();
+    write_c_project(&sandbox, "{ deep: program(cc, 'deep', ['deep.c']) }");
+    let program = "#include <stdlib.h>
+        int deep(int n) {
+          volatile char kib[1024];
+          kib[n & 1023] = 0;
+          return n && deep(n - 1) + kib[n & 1023];
+        }
+        int main(int argc, char **argv) { return deep(atoi(argv[1])); }";
+    sandbox.write("src/deep.c", program).ok(["run", "deep", "--", "1024"]);
+    sandbox.fails(&["run", "deep", "--", "-1"], 134, &["out of bounds memory access"]);
+}
+
+#[test]
+fn features_of_a_library_reach_the_linker() {
+    let sandbox = sandbox();
+    write_c_project(
+        &sandbox,
+        "local full = cc { setjmp:: true, posix:: true, exceptions:: true };
+         local objects(cc, files) = cc.units({ name: 'a', src: src, files: files });
+         local lib = assize.package {
+           name:: 'lib',
+           build:: cc.library({ name: 'a', objects: objects(full, ['jump.c', 'throw.cpp']) }),
+         };
+         { all: cc.program({ name: 'all', objects: objects(cc, ['main.c']), libraries: [lib] }),
+           plain: program(cc, 'plain', ['throw.cpp']) }",
+    );
+    let jump = "#include <setjmp.h>
+        #include <unistd.h>
+        int jump(void) { jmp_buf b; if (setjmp(b)) return 40 + getuid(); longjmp(b, getpid()); }";
+    let throw = r#"#include <string>
+        extern "C" int caught() { try { return std::stoi("x"); } catch (...) { return 2; } }"#;
+    sandbox.write("src/jump.c", jump).write("src/throw.cpp", throw);
+    sandbox.write("src/main.c", "int jump(), caught(); int main() { return jump() + caught(); }");
+    assert_eq!(sandbox.run(["run", "-q", "all"]).code, 42);
+    sandbox.fails(&["build", "plain"], 100, &["exceptions disabled"]);
+}
+
+#[test]
 fn compiled_programs_start_in_cwd() {
     let sandbox = sandbox();
-    copy_dir(&repository().join("packages"), &sandbox.project().join("packages"));
-    // Build a C++ program with the flags from packages/README.md.
     let program = r#"#include <stdio.h>
         #include <sys/stat.h>
         #include <unistd.h>
@@ -231,13 +309,9 @@ fn compiled_programs_start_in_cwd() {
           if (access("/build/a/out/x", F_OK) || access("../a/out/x", F_OK)) return 2;
           puts(getcwd(new char[99], 99));
         }"#;
-    sandbox.write("src/main.cpp", program).write(
-        "build.jsonnet",
-        "local assize = import 'assize.libsonnet', cc = (import 'packages/build.jsonnet').cc;
-         local main = cc.object({
-           name: 'main', src: assize.source('src'), file: 'main.cpp', flags: ['-fno-exceptions'],
-         });
-         local pwd = cc.program({ name: 'pwd', objects: [main], libraries: ['c++', 'c++abi'] });
+    write_c_project(
+        sandbox.write("src/main.cpp", program),
+        "local pwd = program(cc, 'pwd', ['main.cpp']);
          assize.derivation({ name: 'x', inputs: { pwd: pwd, files: cc.tools.files }, steps: [
            { run: '/in/files', args: ['files', 'mkdir', '/build/a'] },
            { run: '/in/pwd/bin/pwd.wasm', cwd: '/build/a', stdout: '/out/pwd' },

@@ -1,7 +1,23 @@
 // The smallest program in C.
-function(assize, cc)
-  cc.program({
-    name: 'hello',
-    description: 'a program that says hello',
-    objects: [cc.object({ name: 'hello-object', src: assize.source('.', exclude=['*.libsonnet']), file: 'hello.c' })],
-  })
+function(assize, packages) assize.package {
+  local this = self,
+  local cc = packages.cc,
+  name:: 'hello',
+  version:: '1.0',
+  description:: 'Prints a greeting',
+  license:: 'MIT OR Apache-2.0',
+  src:: assize.source('.', exclude=['*.libsonnet']),
+  local src =
+    if this.patches == [] then this.src
+    else packages.tools.tree({ name: 'hello-patched', src: this.src, patches: this.patches }),
+  build:: cc.program({
+    name: this.name,
+    objects: [cc.object({ name: 'hello-object', src: src, file: 'hello.c', flags: this.flags })],
+  }),
+  check:: packages.tools.expect({
+    name: 'hello-check',
+    tool: this,
+    args: ['Alice'],
+    contains: ['hello from wasm\nand to Alice\n'],
+  }),
+}

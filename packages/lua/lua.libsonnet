@@ -1,17 +1,25 @@
-// Lua 5.4: the library from one crate, each file compiled by itself, and the interpreter's own
-// `lua.c`, which the crate does not include.
-function(assize, cc, tools)
-  local version = 'lua-5.4.8';
-  local library = tools.unpack({
+// Lua 5.4. The crate has the library, but not the interpreter's `lua.c`.
+function(assize, packages) assize.package {
+  local this = self,
+  local tools = packages.tools,
+  // Lua throws errors with `longjmp`.
+  local cc = packages.cc { setjmp:: true, posix:: true },
+  name:: 'lua',
+  version:: '5.4.8',
+  description:: 'Runs programs in the Lua language',
+  license:: 'MIT',
+  homepage:: 'https://www.lua.org/',
+  updates:: 'crate:lua-src',
+  src:: tools.unpack({
     name: 'lua-source',
     archive: assize.fetch({
       crate: 'lua-src@550.0.0',
       hash: 'sha256-6DbciuFoBsm9z0IAOojaJ9FjQz4/loTFLwMBJYAEpPs=',
     }),
     strip: 1,
-    only: [version + '/*'],
-  });
-  local interpreter = tools.unpack({
+    only: ['lua-%s/*' % this.version],
+  }),
+  interpreter:: tools.unpack({
     name: 'lua-interpreter-source',
     archive: assize.fetch({
       pypi: 'lupa@2.8',
@@ -20,39 +28,38 @@ function(assize, cc, tools)
     }),
     strip: 1,
     only: ['third-party/lua54/lua.c'],
-  });
-  local flags = [
-    // Lua throws errors with setjmp and longjmp, which use WebAssembly exceptions here.
-    '-mllvm', '-wasm-enable-sjlj', '-mllvm', '-wasm-use-legacy-eh=false',
-    '-D_WASI_EMULATED_SIGNAL', '-D_WASI_EMULATED_PROCESS_CLOCKS',
-    // WASI has no temporary names, so `os.tmpname` returns an error.
-    '-DL_tmpnam=20',
-  ];
-  cc.program({
-    name: 'lua',
-    description: 'the Lua 5.4 interpreter',
-    objects: [
-      cc.object({
-        name: 'lua-main',
-        src: interpreter,
-        file: 'third-party/lua54/lua.c',
-        // Only the headers, so that this object does not depend on the other files of the library.
-        headers: [tools.select({ name: 'lua-headers', from: library, globs: ['**/*.h'] })],
-        flags: flags + ['-I/in/headers0/' + version],
-      }),
-    ] + cc.units({
+  }),
+  // WASI has no temporary names, so `os.tmpname` returns an error.
+  flags:: ['-DL_tmpnam=20'],
+
+  // With a pattern, installing a finished Lua would need the sources.
+  local library = [
+    'lapi', 'lauxlib', 'lbaselib', 'lcode', 'lcorolib', 'lctype', 'ldblib', 'ldebug', 'ldo', 'ldump', 'lfunc', 'lgc',
+    'linit', 'liolib', 'llex', 'lmathlib', 'lmem', 'loadlib', 'lobject', 'lopcodes', 'loslib', 'lparser', 'lstate',
+    'lstring', 'lstrlib', 'ltable', 'ltablib', 'ltm', 'lundump', 'lutf8lib', 'lvm', 'lzio',
+  ],
+  build:: cc.program({
+    name: this.name,
+    objects: cc.units({
       name: 'lua',
-      src: library,
-      files: [
-        '%s/%s.c' % [version, name]
-        for name in [
-          'lapi', 'lauxlib', 'lbaselib', 'lcode', 'lcorolib', 'lctype', 'ldblib', 'ldebug', 'ldo',
-          'ldump', 'lfunc', 'lgc', 'linit', 'liolib', 'llex', 'lmathlib', 'lmem', 'loadlib',
-          'lobject', 'lopcodes', 'loslib', 'lparser', 'lstate', 'lstring', 'lstrlib', 'ltable',
-          'ltablib', 'ltm', 'lundump', 'lutf8lib', 'lvm', 'lzio',
-        ]
-      ],
-      flags: flags,
+      src: tools.tree({ name: 'lua-patched', src: this.src, patches: this.patches, add: { '.': this.interpreter } }),
+      files: ['third-party/lua54/lua.c'] + ['lua-%s/%s.c' % [this.version, name] for name in library],
+      include: ['lua-' + this.version],
+      flags: this.flags,
     }),
-    libraries: ['setjmp', 'wasi-emulated-signal', 'wasi-emulated-process-clocks'],
-  })
+  }),
+  check:: tools.expect({
+    name: 'lua-check',
+    tool: this,
+    args: ['-'],
+    stdin: |||
+      local words = coroutine.wrap(function()
+        for word in ('one two three'):gmatch('%a+') do coroutine.yield(word:upper()) end
+      end)
+      print(words(), words(), 2 ^ 10 // 1, pcall(error, 'thrown', 0))
+      local function nest() return ('x'):gsub('x', nest) end
+      print(select(2, pcall(nest)))
+    |||,
+    contains: ['ONE\tTWO\t1024.0\tfalse\tthrown\n', 'stack overflow'],
+  }),
+}

@@ -1,28 +1,42 @@
 // The JavaScript engine QuickJS-ng, from the sources in a crate.
-function(assize, cc, tools)
-  cc.program({
+function(assize, packages) assize.package {
+  local this = self,
+  local cc = packages.cc { posix:: true },
+  name:: 'quickjs',
+  version:: '0.18.0',
+  description:: 'Runs JavaScript programs with the engine QuickJS-ng',
+  license:: 'MIT',
+  homepage:: 'https://quickjs-ng.github.io/quickjs/',
+  updates:: 'crate:rquickjs-sys',
+  src:: packages.tools.unpack({
+    name: 'quickjs-source',
+    archive: assize.fetch({
+      crate: 'rquickjs-sys@0.15.0',
+      hash: 'sha256-oCBNjYV2TD5SxYdkqRz82WLU8+63y6bzf1cOhtTDqUA=',
+    }),
+    strip: 2,
+    only: ['*.c', '*.h', 'gen/*.c', 'tests/*.js'],
+  }),
+  flags:: ['-std=c11', '-D_GNU_SOURCE', '-DQUICKJS_NG_BUILD'],
+  build:: cc.program({
     name: 'qjs',
-    description: 'QuickJS-ng, a JavaScript engine',
     objects: cc.units({
       name: 'quickjs',
-      src: tools.unpack({
-        name: 'quickjs-source',
-        archive: assize.fetch({
-          crate: 'rquickjs-sys@0.15.0',
-          hash: 'sha256-oCBNjYV2TD5SxYdkqRz82WLU8+63y6bzf1cOhtTDqUA=',
-        }),
-        strip: 2,
-        only: ['*.c', '*.h', 'gen/*.c'],
-      }),
-      flags: [
-        '-std=c11', '-D_GNU_SOURCE', '-DQUICKJS_NG_BUILD', '-D_WASI_EMULATED_PROCESS_CLOCKS',
-        '-D_WASI_EMULATED_SIGNAL',
-      ],
+      src: packages.tools.tree({ name: 'quickjs-patched', src: this.src, patches: this.patches }),
       files: [
         'dtoa.c', 'libregexp.c', 'libunicode.c', 'quickjs.c', 'quickjs-libc.c', 'qjs.c', 'gen/repl.c',
         'gen/standalone.c',
       ],
+      flags: this.flags,
     }),
-    libraries: ['wasi-emulated-signal', 'wasi-emulated-process-clocks'],
-    ldflags: ['-z', 'stack-size=2097152', '--stack-first'],
-  })
+  }),
+  // The release's tests of the language. A failed assertion fails the build.
+  check:: assize.derivation({
+    name: 'quickjs-check',
+    inputs: { qjs: this, src: this.src },
+    steps: [
+      { run: '/in/qjs/bin/qjs.wasm', args: ['qjs', '/in/src/tests/test_%s.js' % test], stdout: '/out/%s.log' % test }
+      for test in ['bigint', 'builtin', 'closure', 'language', 'loop']
+    ],
+  }),
+}

@@ -1,39 +1,47 @@
-// SQLite: the amalgamation as one file, and a small program that runs statements.
-function(assize, cc, tools)
-  local source = tools.unpack({
+// The SQLite shell, from the amalgamation.
+function(assize, packages) assize.package {
+  local this = self,
+  local cc = packages.cc { posix:: true },
+  name:: 'sqlite',
+  version:: '3.49.1',
+  description:: 'Runs SQL on SQLite databases, with JSON and full-text search',
+  license:: 'blessing',
+  homepage:: 'https://sqlite.org/',
+  updates:: 'crate:sqlite3-src',
+  src:: packages.tools.unpack({
     name: 'sqlite-source',
-    archive: assize.fetch({
-      crate: 'libsqlite3-sys@0.38.2',
-      hash: 'sha256-8dIL7xf1E7mzAEUyIzGHdpzQcteQlx9OTaDjRutkAeg=',
+    archive: assize.fetch({ crate: 'sqlite3-src@0.7.1', hash: 'sha256-Jzm6xOHKZSc5FpgWexOSMy0AEjyfwR7KFjESkdtoKfM=' }),
+    strip: 2,
+    only: ['*.c', '*.h'],
+  }),
+  flags:: [
+    '-DSQLITE_ENABLE_FTS5', '-DSQLITE_ENABLE_MATH_FUNCTIONS',
+    // WASI has no threads, processes, shared libraries or shared memory.
+    '-DSQLITE_THREADSAFE=0', '-DSQLITE_OMIT_POPEN', '-DSQLITE_NOHAVE_SYSTEM', '-DSQLITE_OMIT_LOAD_EXTENSION',
+    '-DSQLITE_OMIT_WAL',
+  ],
+  build:: cc.program({
+    name: this.name,
+    objects: cc.units({
+      name: 'sqlite',
+      src: packages.tools.tree({ name: 'sqlite-patched', src: this.src, patches: this.patches }),
+      files: ['sqlite3.c', 'shell.c'],
+      flags: this.flags,
     }),
-    strip: 1,
-    only: ['sqlite3/sqlite3.c', 'sqlite3/sqlite3.h'],
-  });
-  local parts = tools.split({
-    name: 'sqlite-files',
-    from: source,
-    parts: { unit: ['sqlite3/sqlite3.c'], headers: ['sqlite3/sqlite3.h'] },
-  });
-  cc.program({
-    name: 'sqlite',
-    description: 'a program that runs SQL statements: sqlite FILE STATEMENTS',
-    objects: [
-      cc.object({
-        name: 'sqlite-library',
-        src: parts.unit,
-        file: 'sqlite3/sqlite3.c',
-        flags: [
-          '-DSQLITE_THREADSAFE=0', '-DSQLITE_OMIT_LOAD_EXTENSION', '-DSQLITE_OMIT_WAL',
-          '-D_WASI_EMULATED_MMAN', '-D_WASI_EMULATED_GETPID', '-DHAVE_UTIME=0',
-        ],
-      }),
-      cc.object({
-        name: 'sqlite-main',
-        src: assize.source('.', exclude=['*.libsonnet']),
-        file: 'main.c',
-        headers: [parts.headers],
-        flags: ['-I/in/headers0/sqlite3'],
-      }),
-    ],
-    libraries: ['wasi-emulated-mman', 'wasi-emulated-getpid'],
-  })
+  }),
+  check:: packages.tools.expect({
+    name: 'sqlite-check',
+    tool: this,
+    args: ['-bail', '/build/notes.db'],
+    stdin: |||
+      create virtual table notes using fts5(text);
+      insert into notes values ('wasm runs everywhere'), ('builds are deterministic');
+      .open /build/notes.db
+      select 'found', highlight(notes, 0, '[', ']') from notes where notes match 'determ*';
+      .mode json
+      select sum(value) as sum, sqrt(16) as root from json_each('[1, 2, 39]');
+      pragma integrity_check;
+    |||,
+    contains: ['found|builds are [deterministic]', '{"sum":42,"root":4.0}', '{"integrity_check":"ok"}'],
+  }),
+}

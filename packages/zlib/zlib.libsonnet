@@ -1,27 +1,40 @@
-// zlib, with each file compiled separately.
-function(assize, cc, tools)
-  local source = tools.unpack({
+// zlib, from the sources in a crate.
+function(assize, packages) assize.package {
+  local this = self,
+  local cc = packages.cc,
+  local tools = packages.tools,
+  name:: 'zlib',
+  version:: '1.3.1',
+  description:: 'A library for the deflate and gzip formats',
+  license:: 'Zlib',
+  homepage:: 'https://zlib.net/',
+  updates:: 'crate:libz-sys',
+  src:: assize.run({
     name: 'zlib-source',
-    archive: assize.fetch({
-      crate: 'libz-sys@1.1.24',
-      hash: 'sha256-RzXpy95arISlzliPayOpC5sLUo9sWo24pK/zAEY6CDk=',
-    }),
-    strip: 1,
-    only: ['src/zlib/*.c', 'src/zlib/*.h'],
-  });
-  cc.library({
+    tool: packages.stage0.unpack,
+    args: ['/in/archive', '/out', '--strip', '1', '--only', 'src/zlib/*', '--rename', 'src/zlib=.'],
+    inputs: {
+      archive: assize.fetch({ crate: 'libz-sys@1.1.24', hash: 'sha256-RzXpy95arISlzliPayOpC5sLUo9sWo24pK/zAEY6CDk=' }),
+    },
+  }),
+  flags:: ['-DHAVE_UNISTD_H', '-DHAVE_STDARG_H'],
+
+  local src = tools.tree({ name: 'zlib-patched', src: this.src, patches: this.patches }),
+  build:: cc.library({
     name: 'z',
-    description: 'zlib, the compression library',
     objects: cc.units({
       name: 'zlib',
-      src: source,
+      src: src,
       files: [
-        'src/zlib/%s.c' % name
+        name + '.c'
         for name in [
-          'adler32', 'compress', 'crc32', 'deflate', 'gzclose', 'gzlib', 'gzread', 'gzwrite',
-          'infback', 'inffast', 'inflate', 'inftrees', 'trees', 'uncompr', 'zutil',
+          'adler32', 'compress', 'crc32', 'deflate', 'gzclose', 'gzlib', 'gzread', 'gzwrite', 'infback', 'inffast',
+          'inflate', 'inftrees', 'trees', 'uncompr', 'zutil',
         ]
       ],
-      flags: ['-DHAVE_UNISTD_H', '-DHAVE_STDARG_H'],
+      flags: this.flags,
     }),
-  }) { headers:: source }
+    headers: tools.select({ name: 'zlib-headers', from: src, globs: ['zlib.h', 'zconf.h'] }),
+  }),
+  check:: packages.minigzip { zlib:: this }.check,
+}

@@ -66,7 +66,7 @@ def busy():
         control = measure()
         unrelated.kill()
     with subprocess.Popen(["assize", "-q", "build", "sqlite"]) as build:
-        run("until assize status | grep -q sqlite-library; do sleep 1; done; sleep 5")
+        run("until assize status | grep -q sqlite-sqlite3; do sleep 1; done; sleep 5")
         during = measure()
         assert build.poll() is None, "the build ended too early"
         build.kill()

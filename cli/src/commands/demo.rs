@@ -51,7 +51,7 @@ local stage0 = { files: assize.source('files.wasm'), unpack: assize.source('unpa
 local tools = assize.tools(stage0.files, stage0.unpack);
 local compiler = (import 'clang.libsonnet')(assize, stage0, tools);
 local cc = assize.c { clang:: compiler.clang, sysroot:: compiler.sysroot, tools:: tools, module:: 'llvm.core.wasm' };
-(import 'numbers.libsonnet')(assize, assize.source('wat.wasm')) + { hello: (import 'hello/hello.libsonnet')(assize, cc) }
+(import 'numbers.libsonnet')(assize, assize.source('wat.wasm')) + { hello: (import 'hello/hello.libsonnet')(assize, { cc: cc }) }
 ",
     ),
     ("clang.libsonnet", include_bytes!("../../../packages/clang.libsonnet")),

@@ -177,6 +177,14 @@ local c = {
   clang:: error 'c: set `clang`, the compiler: assize.c { clang:: …, sysroot:: … }',
   sysroot:: error 'c: set `sysroot`: assize.c { clang:: …, sysroot:: … }',
   tools:: error 'c: set `tools`, for `units` and `program`: assize.c { tools:: assize.tools(files, unpack) }',
+  scanner:: error 'c: set `scanner`, for `units`, to the seed `includes.wasm`, or use `packages.cc`',
+  posixHeaders:: error 'c: set `posixHeaders`, for `posix`, or use `packages.cc`',
+  libcxx:: error 'c: set `libcxx`, for `exceptions`, or use `packages.cc`',
+
+  // Features that need flags for the compiler and libraries for the linker.
+  setjmp:: false,
+  exceptions:: false,
+  posix:: false,
 
   // The path of the module inside `clang`, or '' if `clang` is the module itself.
   module:: '',
@@ -186,6 +194,7 @@ local c = {
   target:: 'wasm32-wasip1',
   cflags:: ['-O2'],
   ldflags:: [],
+  stackSize:: 8 * 1024 * 1024,
   // The locations of clang's own headers (`include`), the headers of the C library (`include/<target>`)
   // and clang's runtime (`lib`).
   where:: [
@@ -193,6 +202,9 @@ local c = {
     '--sysroot=/in/sysroot',
     '-resource-dir=/in/sysroot',
   ],
+  // The directories that `where` makes clang search, for C and additionally for C++.
+  systemDirs:: ['/in/sysroot/include', '/in/sysroot/include/' + this.target],
+  cxxDirs:: ['/in/sysroot/include/c++/v1'],
   libraryDirs:: ['/in/sysroot/lib/wasm32-unknown-wasip1', '/in/sysroot/lib/' + this.target],
   startup:: ['/in/sysroot/lib/%s/crt1-command.o' % this.target],
   runtime:: ['-lc', '/in/sysroot/lib/wasm32-unknown-wasip1/libclang_rt.builtins.a'],
@@ -208,53 +220,119 @@ local c = {
 
   local shared = ['clang', 'sysroot', 'limits', 'description'],
 
-  local object(at, args) =
-    assert native.check('c.object', args, shared + ['headers', 'flags'], ['name', 'src', 'file']);
-    local headers = get(args, 'headers', []);
+  local when(condition, list) = if condition then list else [],
+  local isCxx(file) = std.any([std.endsWith(file, '.' + it) for it in ['cpp', 'cc', 'cxx', 'c++', 'C']]),
+  local features = std.set(
+    when(this.setjmp, ['setjmp']) + when(this.exceptions, ['exceptions']) + when(this.posix, ['posix'])
+  ),
+  local emulated = ['signal', 'mman', 'getpid', 'process-clocks'],
+
+  // The flags for every C file, or for every C++ file.
+  flagsFor(cxx)::
+    this.where + this.cflags +
+    when(this.setjmp, ['-mllvm', '-wasm-enable-sjlj']) +
+    (if this.exceptions then ['-fwasm-exceptions'] else when(cxx, ['-fno-exceptions'])) +
+    // Assize refuses the legacy instructions, which are the default.
+    when(this.setjmp || this.exceptions, ['-mllvm', '-wasm-use-legacy-eh=false']) +
+    when(this.posix, ['-D_WASI_EMULATED_' + std.asciiUpper(std.strReplace(it, '-', '_')) for it in emulated]),
+
+  // The features that objects and libraries were compiled with. A package has them in its `build`.
+  local needsOf(handles) = std.set(std.flattenArrays([get(get(it, 'build', it), 'needs', []) for it in handles])),
+  local headersOf(handle) = get(handle, 'headers', error 'c: `dependencies` must be libraries with `headers`'),
+  local dependenciesOf(args) =
+    [headersOf(it) for it in get(args, 'dependencies', [])] + when(this.posix, [this.posixHeaders]),
+
+  // The flags of one call. The headers of its dependencies are in `prefix0`, `prefix1`, …
+  local ownFlags(args, prefix) =
+    get(args, 'flags', []) + ['-I/in/src' + if dir == '.' then '' else '/' + dir for dir in get(args, 'include', [])] +
+    std.flattenArrays(std.mapWithIndex(function(i, _) ['-isystem', prefix + i], dependenciesOf(args))),
+
+  local compile(at, args, flags, inputs) =
     local out = stem(args.file) + '.o';
-    local dirs = ['/in/src'] + ['/in/headers%d' % i for i in std.range(0, std.length(headers) - 1)];
-    // Search all inputs as if they were one tree: first the file's directory, then the top directory.
-    local beside = if dirname(args.file) == '' then [] else [below(dir, dirname(args.file)) for dir in dirs[1:]];
     call(
       at,
       args,
       'clang',
-      this.where + this.cflags + get(args, 'flags', []) + ['-I' + dir for dir in beside + dirs] +
-      ['-c', below('/in/src', args.file), '-o', '/out/' + out],
-      numbered('headers', headers) { src: args.src, sysroot: get(args, 'sysroot', this.sysroot) },
-    ) { object:: out },
+      this.flagsFor(isCxx(args.file)) + flags + ['-c', below('/in/src', args.file), '-o', '/out/' + out],
+      inputs { src: args.src, sysroot: get(args, 'sysroot', this.sysroot) },
+    ) { object:: out, needs:: features + when(isCxx(args.file), ['c++']) },
+
+  local compiling = shared + ['headers', 'flags', 'include', 'dependencies'],
 
   // Compiles one file to `/out/<stem>.o`.
-  object:: located('c.object', object),
+  object:: located('c.object', function(at, args)
+    assert native.check('c.object', args, compiling, ['name', 'src', 'file']);
+    local headers = get(args, 'headers', []);
+    local dirs = ['/in/src'] + ['/in/headers%d' % i for i in std.range(0, std.length(headers) - 1)];
+    // Search all inputs as if they were one tree: first the file's directory, then the top directory.
+    local beside = if dirname(args.file) == '' then [] else [below(dir, dirname(args.file)) for dir in dirs[1:]];
+    compile(
+      at,
+      args,
+      ownFlags(args, '/in/dependency') + ['-I' + dir for dir in beside + dirs],
+      numbered('headers', headers) + numbered('dependency', dependenciesOf(args)),
+    )),
 
-  // Compiles the files of one tree separately. A change to a source file recompiles only that file.
-  // A change to a header recompiles all files. Returns an array of objects.
+  // Replaces the patterns in `files` by their matches. Plain names need no build.
+  local expand(args) =
+    local isPattern(file) = std.member(file, '*') || std.member(file, '?');
+    local matches(pattern) =
+      local found = native.glob(args.src, [pattern], get(args, 'exclude', []));
+      assert found != [] : 'c.units `%s`: no file matches `%s`' % [args.name, pattern];
+      found;
+    local names = [it for it in args.files if !isPattern(it)];
+    names + std.setDiff(std.set(std.flatMap(matches, std.filter(isPattern, args.files))), std.set(names)),
+
+  // Maximum number of files in one scan. Each file needs an output, and memory for copies of its headers.
+  local scanned = 128,
+
+  // Compiles the files of one tree separately, and returns an array of objects. Each compilation gets only the
+  // files that it may read, so that other changes do not repeat it.
   units:: located('c.units', function(at, args)
-    assert native.check('c.units', args, shared + ['headers', 'flags'], ['name', 'src', 'files']);
-    local parts = split(at, this.tools.files, {
-      name: args.name + '-files',
-      from: args.src,
-      parts: { headers: get(args, 'headers', ['**/*.h']) } +
-             { ['unit%d' % i]: [args.files[i]] for i in std.range(0, std.length(args.files) - 1) },
-    });
-    [
-      object(at, {
-        name: args.name + '-' + stem(args.files[i]),
-        src: parts['unit%d' % i],
-        file: args.files[i],
-        headers: [parts.headers],
-      } + only(args, shared + ['flags']))
-      for i in std.range(0, std.length(args.files) - 1)
-    ]),
+    assert native.check('c.units', args, compiling + ['exclude'], ['name', 'src', 'files']);
+    local files = expand(args);
+    local dependencies = dependenciesOf(args);
+    // The implied directories come last, so that a `time.h` in them does not hide the system's.
+    local flags(prefix, dirs) =
+      [std.strReplace(it, '/in/headers0', '/in/src') for it in ownFlags(args, prefix)] +
+      ['-idirafter' + below('/in/src', dir) for dir in std.reverse(std.set(dirs + ['']))];
+    local scan(part) =
+      local cxx = std.any(std.map(isCxx, part));
+      local outputs = ['unit%d' % i for i in std.range(0, std.length(part) - 1)];
+      run(at, {
+        name: args.name + '-files',
+        tool: this.scanner,
+        inputs: numbered('dependency', dependencies) { src: args.src, sysroot: get(args, 'sysroot', this.sysroot) },
+        outputs: outputs,
+        args: std.flattenArrays(
+          [['--tree', '/in/src', '.']] +
+          std.mapWithIndex(function(i, _) ['--tree', '/in/dependency%d' % i, '.dependency%d' % i], dependencies) +
+          [['--headers', it] for it in get(args, 'headers', ['**/*.h', '**/*.hpp'])] +
+          std.mapWithIndex(function(i, file) ['--unit', '/in/src/' + file, '/out-' + outputs[i]], part)
+        ) + ['--'] + this.cflags + flags('/in/dependency', std.map(dirname, part)) +
+              this.systemDirs + when(cxx, this.cxxDirs),
+      });
+    local scans = [scan(files[i:i + scanned]) for i in std.range(0, std.length(files) - 1) if i % scanned == 0];
+    std.mapWithIndex(function(i, file) compile(
+      at,
+      only(args, shared) {
+        name: args.name + '-' + stem(file),
+        src: scans[std.floor(i / scanned)]['unit%d' % (i % scanned)],
+        file: file,
+      },
+      flags('/in/src/.dependency', [dirname(file)]),
+      {},
+    ), files)),
 
   local paths(prefix, handles, inside) =
     ['/in/%s%d/%s' % [prefix, i, inside(handles[i])] for i in std.range(0, std.length(handles) - 1)],
   local objectOf(handle) = get(handle, 'object', error 'c: `objects` must be results of `c.object` or `c.units`'),
   local libraryOf(handle) = get(handle, 'library', error 'c: `libraries` must be results of `c.library`, or names'),
 
-  // Creates the static library `/out/lib/lib<name>.a` from objects.
+  // Creates the static library `/out/lib/lib<name>.a` from objects. `headers` is the tree that dependent code gets on
+  // its include path.
   library:: located('c.library', function(at, args)
-    assert native.check('c.library', args, shared, ['name', 'objects']);
+    assert native.check('c.library', args, shared + ['headers'], ['name', 'objects']);
     local out = 'lib/lib%s.a' % args.name;
     call(
       at,
@@ -263,13 +341,26 @@ local c = {
       ['rcsD', '/out/' + out] + paths('object', args.objects, objectOf),
       numbered('object', args.objects) { files: this.tools.files },
       before=[{ run: '/in/files', args: ['files', 'mkdir', '/out/lib'] }],
-    ) { library:: out }),
+    ) {
+      library:: out,
+      needs:: needsOf(args.objects),
+      [if std.objectHasAll(args, 'headers') then 'headers']:: args.headers,
+    }),
+
+  // The libraries that code with the given features needs.
+  librariesFor(needs)::
+    local has(need) = std.member(needs + features, need);
+    (if has('c++') && has('exceptions') then [this.libcxx] else when(has('c++'), ['c++', 'c++abi'])) +
+    when(has('setjmp'), ['setjmp']) + when(has('posix'), ['wasi-emulated-' + it for it in emulated]),
 
   // Links the program `/out/bin/<name>.wasm`. `libraries` contains results of `c.library` and names
   // of libraries in the sysroot.
   program:: located('c.program', function(at, args)
-    assert native.check('c.program', args, shared + ['libraries', 'ldflags', 'mainProgram', 'access', 'version'], ['name', 'objects']);
-    local libraries = get(args, 'libraries', []);
+    assert native.check(
+      'c.program', args, shared + ['libraries', 'ldflags', 'mainProgram', 'access', 'version'], ['name', 'objects']
+    );
+    local given = get(args, 'libraries', []);
+    local libraries = given + this.librariesFor(needsOf(args.objects + [l for l in given if !std.isString(l)]));
     local archives = [l for l in libraries if !std.isString(l)];
     local objects = this.commonObjects + args.objects;
     local out = 'bin/%s.wasm' % args.name;
@@ -277,13 +368,42 @@ local c = {
       at,
       { mainProgram: out } + args,
       'wasm-ld',
-      ['-m', 'wasm32'] + ['-L' + dir for dir in this.libraryDirs] + this.ldflags + get(args, 'ldflags', []) +
+      // The stack grows downwards. At the start of the memory, an overflow traps instead of overwriting data.
+      ['-m', 'wasm32', '--stack-first', '-z', 'stack-size=%d' % this.stackSize] +
+      ['-L' + dir for dir in this.libraryDirs] + this.ldflags + get(args, 'ldflags', []) +
       this.startup + paths('object', objects, objectOf) + paths('archive', archives, libraryOf) +
       ['-l' + l for l in libraries if std.isString(l)] + this.runtime + ['-o', '/out/' + out],
       numbered('object', objects) + numbered('archive', archives) +
       { files: this.tools.files, sysroot: get(args, 'sysroot', this.sysroot) },
       before=[{ run: '/in/files', args: ['files', 'mkdir', '/out/bin'] }],
     )),
+
+  // Combines programs, libraries and headers in one output. `headers` maps paths below `include/` to paths in `src`.
+  // The result stands for its first program and its first library.
+  bundle:: located('c.bundle', function(at, args)
+    assert native.check('c.bundle', args, ['programs', 'libraries', 'src', 'headers', 'description'], ['name']);
+    local programs = get(args, 'programs', []);
+    local libraries = get(args, 'libraries', []);
+    local headers = get(args, 'headers', {});
+    local step(command) = { run: '/in/files', args: ['files'] + command };
+    local include = native.derivationAt(at, {
+      name: args.name + '-headers',
+      inputs: only(args, ['src']) { files: this.tools.files },
+      steps: [step(['mkdir', '/out'])] +
+             [step(['copy', '/in/src/' + headers[path], '/out/' + path]) for path in std.objectFields(headers)],
+    });
+    local parts = numbered('part', programs + libraries);
+    native.derivationAt(at, {
+      name: args.name,
+      mainProgram: if std.length(programs) > 0 then native.mainProgram(programs[0]),
+      inputs: parts { files: this.tools.files, include: include },
+      steps: [step(['copy', '/in/%s/.' % part, '/out']) for part in std.objectFields(parts)] +
+             when(headers != {}, [step(['copy', '/in/include', '/out/include'])]),
+    } + only(args, ['description'])) {
+      library:: if std.length(libraries) == 0 then error 'c: `%s` has no library' % args.name else libraries[0].library,
+      headers:: include,
+      needs:: needsOf(libraries),
+    }),
 };
 
 // A Rust compiler for Cargo workspaces. Its manual is docs/rust.md.

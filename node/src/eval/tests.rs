@@ -730,7 +730,7 @@ fn commands(evaluation: &Evaluation) -> Vec<String> {
 const TOOLS: &str = "
     local fetch(name) = assize.fetch({ name: name, url: 'https://example.org/' + name, hash: h });
     local tools = assize.tools(fetch('files'), fetch('unpack'));
-    local cc = assize.c { clang:: fetch('clang'), sysroot:: fetch('sysroot'), tools:: tools };
+    local cc = assize.c { clang:: fetch('clang'), sysroot:: fetch('sysroot'), tools:: tools, scanner:: fetch('scan') };
     local src = fetch('src');
 ";
 
@@ -815,7 +815,7 @@ fn c_compiler_creates_its_commands() {
     assert_eq!(
         first("second"),
         format!(
-            "/in/clang yowasp-llvm clang {target} -O2 -DA -I/in/headers0/sub -I/in/src -I/in/headers0 -c /in/src/sub/x.y.c -o /out/x.y.o"
+            "/in/clang yowasp-llvm clang {target} -O2 -DA -idirafter/in/src/sub -idirafter/in/src -c /in/src/sub/x.y.c -o /out/x.y.o"
         )
     );
     assert!(
@@ -833,7 +833,8 @@ fn c_compiler_creates_its_commands() {
     assert_eq!(
         commands(&project.build("prog"))[1],
         format!(
-            "/in/clang yowasp-llvm wasm-ld -m wasm32 -L{lib}/wasm32-unknown-wasip1 -L{lib}/wasm32-wasip1 -s \
+            "/in/clang yowasp-llvm wasm-ld -m wasm32 --stack-first -z stack-size=8388608 \
+             -L{lib}/wasm32-unknown-wasip1 -L{lib}/wasm32-wasip1 -s \
              {lib}/wasm32-wasip1/crt1-command.o /in/object0/b.o /in/archive0/lib/liblua.a -lm -lc \
              {lib}/wasm32-unknown-wasip1/libclang_rt.builtins.a -o /out/bin/lua.wasm"
         )
@@ -846,7 +847,6 @@ fn c_compiler_creates_its_commands() {
             Input::Output { derivation, output } => (derivation, output.to_string()),
             Input::Nar(_) => panic!("a source"),
         };
-    assert_eq!(part("first", "headers0"), part("second", "headers0"));
     assert_eq!(part("first", "src").0, part("second", "src").0);
     assert_eq!([part("first", "src").1, part("second", "src").1], ["unit0", "unit1"]);
     let error = project.run("no_clang", Mode::Build).unwrap_err().to_string();
@@ -873,6 +873,7 @@ fn manual_examples_are_valid() {
             "files.wasm",
             "unpack.wasm",
             "clang.wasm",
+            "includes.wasm",
             "sysroot/a",
             "src/a",
             "src.tar.gz",
