@@ -36,7 +36,7 @@ function(assize, packages) assize.package {
     inputs: { qjs: this, src: this.src },
     steps: [
       { run: '/in/qjs/bin/qjs.wasm', args: ['qjs', '/in/src/tests/test_%s.js' % test], stdout: '/out/%s.log' % test }
-      for test in ['bigint', 'builtin', 'closure', 'language', 'loop']
+      for test in ['base64', 'bigint', 'closure', 'language', 'loop', 'queue_microtask']
     ],
   }),
 }
