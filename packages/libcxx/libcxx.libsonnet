@@ -19,6 +19,7 @@ function(assize, packages) assize.package {
     strip: 2,
     only: ['libcxx/src/**', 'libcxx/libc/**', 'libcxxabi/**', 'libunwind/**'],
   }),
+  patches:: [assize.source('wasi.patch')],
 
   local src = packages.tools.tree({ name: 'libcxx-patched', src: this.src, patches: this.patches }),
   local units(name, flags, files) = cc.units({
@@ -45,7 +46,7 @@ function(assize, packages) assize.package {
     'ryu/d2s', 'ryu/f2s', 'shared_mutex', 'stdexcept', 'string', 'strstream', 'system_error', 'thread', 'typeinfo',
     'valarray', 'variant', 'vector', 'verbose_abort',
   ],
-  local own = assize.source('.', exclude=['*.libsonnet']),
+  local own = assize.source('.', exclude=['*.libsonnet', '*.patch']),
   build:: cc.library({
     name: 'c++',
     objects:
