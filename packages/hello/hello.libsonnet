@@ -1,11 +1,10 @@
-// The smallest program in C.
+// The smallest program in C. As an example, it is not in the catalogue.
 function(assize, packages) assize.package {
   local this = self,
   local cc = packages.cc,
   name:: 'hello',
   version:: '1.0',
   description:: 'Prints a greeting',
-  license:: 'MIT OR Apache-2.0',
   src:: assize.source('.', exclude=['*.libsonnet']),
   local src =
     if this.patches == [] then this.src

@@ -2,7 +2,7 @@
 function(assize, packages) assize.package {
   local this = self,
   local cc = packages.cc { posix:: true },
-  name:: 'quickjs',
+  name:: 'qjs',
   version:: '0.18.0',
   description:: 'Runs JavaScript programs with the engine QuickJS-ng',
   license:: 'MIT',
@@ -19,7 +19,7 @@ function(assize, packages) assize.package {
   }),
   flags:: ['-std=c11', '-D_GNU_SOURCE', '-DQUICKJS_NG_BUILD'],
   build:: cc.program({
-    name: 'qjs',
+    name: this.name,
     objects: cc.units({
       name: 'quickjs',
       src: packages.tools.tree({ name: 'quickjs-patched', src: this.src, patches: this.patches }),

@@ -1,11 +1,10 @@
-// A gzip program of forty lines, based on zlib.
+// A gzip program of forty lines, based on zlib. As an example, it is not in the catalogue.
 function(assize, packages) assize.package {
   local this = self,
   local cc = packages.cc,
   name:: 'minigzip',
   version:: '1.0',
   description:: 'Compresses stdin to stdout as gzip does, or decompresses it with -d',
-  license:: 'MIT OR Apache-2.0',
   src:: assize.source('.', exclude=['*.libsonnet']),
   zlib:: packages.zlib,
   build:: cc.program({
