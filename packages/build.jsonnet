@@ -39,14 +39,11 @@ local assize = import 'assize.libsonnet';
   clang: compiler.clang,
   sysroot: compiler.sysroot,
 
-  python: (import 'python/python.libsonnet')(assize, tools),
-
   // Needs only stage 0: a program in WebAssembly text, and the lists that it prints.
   numbers: (import 'numbers/numbers.libsonnet')(assize, stage0.wat),
 
   // Built by programs of this package set.
   primes: (import 'lua/primes.libsonnet')(assize, $.lua),
-  calendar: (import 'python/calendar.libsonnet')(assize, $.python),
 }
 + (import 'sets/c.libsonnet')
 + (import 'sets/apps.libsonnet')

@@ -1,10 +1,9 @@
 // A package that a Python script writes. The script reads its input as JSON from stdin.
-function(assize, python)
+function(assize, packages)
   assize.run({
     name: 'calendar',
     description: 'calendars of three years, written by a Python script',
-    tool: python,
-    program: 'python-3.12.0.wasm',
+    tool: packages.python,
     args: ['/in/script'],
     inputs: { script: assize.source('calendar_pages.py') },
     stdin: { years: [1969, 2000, 2026] },

@@ -1,0 +1,91 @@
+// JavaScript applications on QuickJS. docs/lock-files.md describes `app`.
+function(assize, packages) {
+  local js = self,
+  local tools = packages.tools,
+  local quickjs = packages.quickjs,
+  local npm = import 'npm.libsonnet',
+
+  // A directory with the `node_modules` for the packages at `roots`.
+  local modules(name, lock, roots, ignoreScripts=[]) =
+    local paths = [it for it in lock.closure(roots) if it != '' && !std.get(lock.entry(it), 'inBundle', false)];
+    local input(i) = 'tarball%d' % i;
+    local unpack(i, path) = { run: '/in/unpack', args: ['unpack', '/in/' + input(i), '/out/' + path, '--strip', '1'] };
+    local indices = std.range(0, std.length(paths) - 1);
+    assize.derivation({
+      name: name + '-modules',
+      inputs: { unpack: packages.stage0.unpack, files: tools.files } +
+              { [input(i)]: assize.fetch(lock.tarball(paths[i], ignoreScripts)) for i in indices },
+      steps: [{ run: '/in/files', args: ['files', 'mkdir', '/out/node_modules'] }] + std.mapWithIndex(unpack, paths),
+    }),
+
+  // The engine, with system calls and hooks for modules. It shares its objects with `qjs`.
+  host::
+    local cc = packages.cc { posix:: true };
+    local src = tools.tree({ name: 'quickjs-patched', src: quickjs.src, patches: quickjs.patches });
+    local files = ['dtoa.c', 'libregexp.c', 'libunicode.c', 'quickjs.c'];
+    cc.program({
+      name: 'host',
+      objects: [cc.object({ name: 'host', src: assize.source('host'), file: 'host.c', headers: [src] })] +
+               cc.units({ name: 'quickjs', src: src, files: files, flags: quickjs.flags }),
+    }),
+
+  // The modules of Node.js.
+  runtime::
+    local lock = npm(import 'package-lock.json');
+    tools.tree({
+      name: 'js-runtime',
+      src: assize.source('node'),
+      add: { '.': modules('js-runtime', lock, ['']) },
+    }),
+
+  app(args):: assize.package {
+    local this = self,
+    local lock = npm(this.lock),
+    local root = if this.src == null then lock.find(this.package) else '',
+    local programs = std.get(lock.entry(root), 'bin', {}),
+    local tree = modules(this.name, lock, [root] + std.map(lock.find, this.plugins), this.ignoreScripts),
+
+    lock:: error 'js.app: set `lock`, the value of package-lock.json',
+    package:: self.name,
+    program:: self.name,
+    plugins:: [],
+    ignoreScripts:: [],
+    src:: null,
+    env:: {},
+
+    version:: std.get(lock.entry(root), 'version', '0'),
+    description:: 'The JavaScript application ' + self.package,
+    updates:: 'npm:' + self.package,
+    mainProgram:: 'bin/' + self.program,
+    build:: tools.wrap({
+      name: this.name,
+      mainProgram: this.mainProgram,
+      add: {
+        libexec: js.host,
+        runtime: js.runtime,
+        app:
+          if this.src == null && this.patches == [] then tree
+          else tools.tree({
+            name: this.name + '-files',
+            src: tree,
+            patches: this.patches,
+            add: { [if this.src != null then '.']: this.src },
+          }),
+      },
+      programs:
+        if programs == {} then error '`%s` has no program `%s`; it is a library' % [this.package, this.program]
+        else if !std.objectHas(programs, this.program) then
+          error '`%s` has no program `%s`; set `program` to one of: %s' %
+                [this.package, this.program, std.join(', ', std.objectFields(programs))]
+        else std.mapWithKey(function(name, script) {
+          module: 'libexec/bin/host.wasm',
+          args: ['/.node/start.js', std.join('/', std.filter(function(it) it != '', ['/.app', root, script]))],
+          env: this.env,
+          mounts: { '/.app': 'app', '/.node': 'runtime' },
+        }, programs),
+    }),
+  } + args,
+
+  // Fails if a lock file is misread, or if the runtime differs from Node.js.
+  tests:: (import 'tests/tests.libsonnet')(assize, packages),
+}

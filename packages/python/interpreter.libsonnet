@@ -1,0 +1,83 @@
+// The base of the Python packages. docs/lock-files.md describes `app`.
+function(assize, packages) assize.package {
+  local python = self,
+  local tools = packages.tools,
+
+  // The files of the package by their paths. They include `libexec/python.wasm`.
+  files:: error 'python: set `files`',
+  // The packages with machine code that are part of the module.
+  provides:: [],
+  // The directory in which Python finds the files of site/.
+  sitePackages:: '/usr/local/lib/python%s.%s/site-packages' % std.split(self.version, '.')[:2],
+  wrapper:: {
+    module: 'libexec/python.wasm',
+    args: [],
+    // A home directory must exist. It is read-only, so that no cache ends up among the user's files.
+    env: { HOME: python.sitePackages },
+    mounts: { [python.sitePackages]: 'site' },
+  },
+
+  homepage:: 'https://www.python.org/',
+  mainProgram:: 'bin/' + self.name,
+  build:: tools.wrap({
+    name: python.name,
+    add: python.files { site: assize.source('site') },
+    programs: { [python.name]: python.wrapper },
+  }),
+
+  app(args):: assize.package {
+    local this = self,
+    local uv = (import 'uv.libsonnet')(assize, this.lock, this.python.version),
+    local root = uv.find(this.package),
+    local isProject = this.src != null,
+    local requirement = this.package + if this.extras == [] then '' else '[%s]' % std.join(',', this.extras),
+    local wheels = {
+      ['wheel-' + it.name]: assize.fetch(uv.wheel(it, this.pure))
+      for it in std.objectValues(uv.closure([requirement] + this.plugins, this.python.provides))
+      if !isProject || it.name != root.name
+    },
+
+    python:: python,
+    lock:: error 'python.app: set `lock`, the text of uv.lock',
+    package:: self.name,
+    program:: self.name,
+    extras:: [],
+    plugins:: [],
+    // These packages fall back to Python code if their extension modules are missing.
+    pure:: ['markupsafe', 'pyyaml', 'watchdog'],
+    src:: null,
+    env:: {},
+
+    version:: std.get(root, 'version', '0'),
+    description:: 'The Python application ' + self.package,
+    updates:: 'pypi:' + self.package,
+    prebuilt:: 'Runs on the package `%s`, whose module is prebuilt' % self.python.name,
+    mainProgram:: 'bin/' + self.program,
+    build:: assize.derivation({
+      name: this.name,
+      mainProgram: this.mainProgram,
+      inputs: wheels {
+        files: tools.files,
+        unpack: packages.stage0.unpack,
+        python: this.python,
+        install: assize.source('install.py'),
+        [if isProject then 'src']: this.src,
+      } + { ['patch%d' % i]: this.patches[i] for i in std.range(0, std.length(this.patches) - 1) },
+      stdin: {
+        package: root.name,
+        version: this.version,
+        program: this.program,
+        wrapper: this.python.wrapper { env+: this.env },
+      },
+      steps:
+        local files(args) = { run: '/in/files', args: ['files'] + args };
+        [files(['copy', '/in/python/.', '/out']), files(['remove', '/out/bin'])] +
+        std.flatMap(function(input) [
+          { run: '/in/unpack', args: ['unpack', '/in/' + input, '/build/' + input, '--only', '!**/*.so'] },
+          files(['copy', '/build/%s/.' % input, '/out/app/lib/']),
+        ], std.objectFields(wheels)) +
+        [files(['patch', '/out/app/lib', '/in/patch%d' % i]) for i in std.range(0, std.length(this.patches) - 1)] +
+        [{ run: '/in/python/' + this.python.mainProgram, args: ['python', '/in/install'] }],
+    }),
+  } + args,
+}
