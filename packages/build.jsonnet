@@ -36,8 +36,8 @@ local assize = import 'assize.libsonnet';
   typst:: (import 'typst/typst.libsonnet')(assize, $),
   catalogue:: (import 'catalogue.libsonnet')($),
 
-  clang: compiler.clang,
-  sysroot: compiler.sysroot,
+  clang: compiler.clang { check:: $.hello.check },
+  sysroot: compiler.sysroot { check:: $.hello.check },
 
   // Needs only stage 0: a program in WebAssembly text, and the lists that it prints.
   numbers: (import 'numbers/numbers.libsonnet')(assize, stage0.wat),

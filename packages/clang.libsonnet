@@ -5,25 +5,33 @@ function(assize, stage0, tools)
     npm: '@yowasp/clang@22.0.0-git20542-10',
     hash: 'sha512-V31/z9GrJECKeACTDUyvg2llbEUiFi3bxtL5HSg7H/6sydSxdI/AoVAD9F5ozrfLjotWl0B9rghR87m+DUM/zg==',
   });
+  local release = assize.package {
+    version:: '22.0.0-git20542',
+    license:: 'Apache-2.0 WITH LLVM-exception',
+    homepage:: 'https://llvm.org',
+    updates:: 'npm:@yowasp/clang',
+    prebuilt:: 'The code is compiled by YoWASP',
+  };
   {
-    clang: tools.unpack({
-      name: 'clang',
-      archive: archive,
-      strip: 2,
-      only: ['llvm.core.wasm'],
-      description: 'C and C++ compiler and linker for WebAssembly (LLVM 22)',
-    }),
+    clang: release {
+      name:: 'clang',
+      description:: 'Compiles and links C and C++ for WebAssembly',
+      build:: tools.unpack({ name: 'clang', archive: archive, strip: 2, only: ['llvm.core.wasm'] }),
+    },
 
-    sysroot: assize.derivation({
-      name: 'wasi-sysroot',
-      description: 'C and C++ headers and libraries for wasm32-wasip1',
-      inputs: { unpack: stage0.unpack, archive: archive },
-      steps: [
-        {
-          run: '/in/unpack',
-          args: ['unpack', '/in/archive', '/build', '--strip', '2', '--only', 'llvm-resources.tar'],
-        },
-        { run: '/in/unpack', args: ['unpack', '/build/llvm-resources.tar', '/out'] },
-      ],
-    }),
+    sysroot: release {
+      name:: 'wasi-sysroot',
+      description:: 'Headers and libraries of C and C++ for wasm32-wasip1',
+      build:: assize.derivation({
+        name: 'wasi-sysroot',
+        inputs: { unpack: stage0.unpack, archive: archive },
+        steps: [
+          {
+            run: '/in/unpack',
+            args: ['unpack', '/in/archive', '/build', '--strip', '2', '--only', 'llvm-resources.tar'],
+          },
+          { run: '/in/unpack', args: ['unpack', '/build/llvm-resources.tar', '/out'] },
+        ],
+      }),
+    },
   }

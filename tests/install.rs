@@ -20,12 +20,12 @@ fn exiting(code: i32) -> Vec<u8> {
 fn builtin_packages_are_those_of_the_repository() {
     let sandbox = Sandbox::new(ASSIZE);
     let packages = repository().join("packages");
-    let expected = sandbox.ok(["eval", "-f", packages.to_str().unwrap()]);
-    assert_eq!(sandbox.ok(["eval"]), expected);
+    let expected = sandbox.ok(["eval", "-f", packages.to_str().unwrap(), "hello"]);
+    assert_eq!(sandbox.ok(["eval", "hello"]), expected);
     let copy = fs::read_dir(sandbox.home().join("trees")).unwrap().next().unwrap().unwrap();
     fs::write(copy.path().join("hello/hello.c"), "").unwrap();
     fs::remove_file(copy.path().join("build.jsonnet")).unwrap();
-    assert_eq!(sandbox.ok(["eval"]), expected);
+    assert_eq!(sandbox.ok(["eval", "hello"]), expected);
     sandbox.fails(&["build"], 4, &["build.jsonnet"]);
 }
 

@@ -320,6 +320,35 @@ fn compiled_programs_start_in_cwd() {
     assert_eq!(sandbox.cat(&sandbox.build("."), "pwd"), "/build/a\n");
 }
 
+/// Listing the packages must not fetch anything, so this test runs offline in an empty store.
+#[test]
+fn catalogue_is_up_to_date() {
+    let sandbox = Sandbox::new(env!("CARGO_BIN_EXE_assize"));
+    sandbox.configure("{ fetch: { offline: true } }");
+    let read = |path| fs::read_to_string(repository().join(path)).expect("a file");
+    let catalogue = sandbox.cat(&build(&sandbox, "catalogue"), "catalogue.md");
+    assert!(catalogue == read("docs/catalogue.md"), "see packages/README.md for the command");
+    let (pages, hashes) = (catalogue + &read("packages/README.md"), read("tests/set.txt"));
+    for package in sandbox.json(&["eval", "-f", &packages(), "--list"]).as_array().expect("a list")
+    {
+        let name = package["path"].as_str().expect("a name").trim_matches('"');
+        assert!(package["kind"] != "error" && pages.contains(&format!("`{name}`")), "{package}");
+        assert!(hashes.lines().any(|line| line.starts_with(&format!("{name} "))), "{name}");
+    }
+}
+
+#[test]
+fn overlay_reaches_dependent_packages() {
+    let sandbox = Sandbox::new(env!("CARGO_BIN_EXE_assize"));
+    sandbox.write(
+        "build.jsonnet",
+        "local old = import '@packages', new = old { zlib+: { flags+:: ['-g'] } };
+         { [name]: old[name].drv == new[name].drv for name in ['minigzip', 'lua'] }",
+    );
+    let found = sandbox.script("assize add packages builtin >&2; assize eval | tr -d ' \\n'");
+    assert_eq!(found, r#"{"lua":true,"minigzip":false}"#);
+}
+
 /// Builds the example project in packages/README.md.
 #[test]
 fn example_project_has_documented_output() {
@@ -327,10 +356,6 @@ fn example_project_has_documented_output() {
         fs::read_to_string(repository().join("packages/README.md")).expect("packages/README.md");
     let [c, project] = ["c", "jsonnet"].map(|language| blocks(&manual, language).concat());
     let sandbox = sandbox();
-    for line in sandbox.ok(["eval", "-f", &packages(), "--list"]).lines() {
-        let name = line.split_whitespace().next().expect("a name");
-        assert!(manual.contains(&format!("`{name}`")), "packages/README.md does not name {name}");
-    }
     sandbox.write("src/hello.c", c).write("build.jsonnet", project);
     for command in commands(&manual, &[""]) {
         let output = sandbox.shell(command.line);

@@ -309,6 +309,7 @@ mod large {
     fn ripgrep_searches_a_directory() {
         let sandbox = sandbox();
         assert_reproduced(&sandbox, "rg");
+        sandbox.build("rg.check");
         sandbox.write("a/b", "hay\nneedle 7\n").write("a/c", "needle 8\n").write("a/.ignore", "c");
         let found = sandbox.script(r"assize install rg >&2; rg -n 'needle \d' a");
         assert_eq!(found, "a/b:2:needle 7\n");

@@ -153,5 +153,5 @@ fn manual_has_documented_output() {
         assert!(command.matches(output.code, &output.out), "{command:?}\n{output:?}");
     }
     sandbox.write("build.jsonnet", "import '@packages'");
-    assert_eq!(sandbox.ok(["eval"]), sandbox.ok(["eval", "--builtin"]));
+    assert_eq!(sandbox.ok(["eval", "lua"]), sandbox.ok(["eval", "--builtin", "lua"]));
 }

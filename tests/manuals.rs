@@ -1,0 +1,58 @@
+//! Follows the manuals that need large packages. `.ci/run` builds those packages in the cache, and
+//! then runs these tests.
+
+use std::fs;
+
+use tests::{Sandbox, cache, manual::commands, repository};
+
+/// Creates the files that a manual shows, and runs its commands, in the order of the text.
+fn follow(path: &str, store: &str) {
+    let manual = fs::read_to_string(repository().join(path)).expect("the manual");
+    let sandbox = Sandbox::new(env!("CARGO_BIN_EXE_assize")).with_home(&cache().join(store));
+    sandbox.configure("{ baselineCompiler: false, share: [] }");
+    let parts: Vec<_> = manual.split("```").collect();
+    let mut executed = 0;
+    for [text, block] in parts.as_chunks().0 {
+        let request = text.trim_end().lines().last().unwrap_or_default();
+        let file = ["Create `", "Replace `"].into_iter().find_map(|it| request.strip_prefix(it));
+        if let Some(file) = file.and_then(|it| it.strip_suffix("`:")) {
+            sandbox.write(file, block.split_once('\n').expect("a language").1);
+        }
+        for command in commands(&format!("```{block}```"), &[""]) {
+            let output = sandbox.shell(command.line);
+            assert!(command.matches(output.code, &output.out), "{command:?}\n{output:#?}");
+            executed += 1;
+        }
+    }
+    assert!(executed > 0, "{path} has no commands");
+}
+
+#[test]
+#[ignore = "needs the package set, and uv"]
+fn set_builds_from_lock_files() {
+    follow("docs/lock-files.md", "set");
+}
+
+#[test]
+#[ignore = "needs the package set"]
+fn set_draws_figure() {
+    follow("docs/examples/figure.md", "set");
+}
+
+#[test]
+#[ignore = "needs the package set"]
+fn set_writes_bitstream() {
+    follow("docs/examples/bitstream.md", "set");
+}
+
+#[test]
+#[ignore = "needs the Go tools"]
+fn go_builds_module() {
+    follow("docs/go.md", "set");
+}
+
+#[test]
+#[ignore = "needs the Rust compiler"]
+fn rust_builds_typst() {
+    follow("docs/examples/pdf.md", "rust/home");
+}
