@@ -1,0 +1,46 @@
+// Each check is a build that fails if the result is wrong.
+function(assize, packages, go)
+  local sample(name, fields={}) = go.program({ name: name, src: assize.source('samples/' + name) } + fields);
+  local prints(program, texts) =
+    packages.tools.expect({ name: 'go-check-' + program.name, tool: program, contains: texts });
+  local features = { package: './cmd/features', tags: ['extra'], ldflags: ['-X=main.stamp=set'] };
+  local linux = { os: 'linux', arch: 'amd64' };
+
+  {
+    hello: prints(sample('hello'), ['hello from go%s on wasip1/wasm' % go.version]),
+    vendored: prints(sample('vendored'), ['example.org/greeting@v1.2.3/greeting.go']),
+    features: prints(sample('features', features), [
+      'embed: [text/shown.txt] [text/_hidden.txt text/shown.txt]',
+      'assembly: 42',
+      'tags: extra',
+      'ldflags: set',
+      'old loops: true',
+      'file: example.org/features/cmd/features/main.go',
+      'zone: 1970-01-01 09:00:00 +0900 JST',
+      'dep\texample.org/old\tv1.0.0\n=>\t./old\t(devel)',
+      'asynctimerchan=1',
+      'recovered: <nil>',
+    ]),
+
+    // The pinned tools build themselves.
+    fixpoint: {
+      [name]: assize.derivation({
+        name: 'go-fixpoint-' + name,
+        inputs: { files: packages.tools.files, pinned: go.toolchain[name].input, next: go.next.toolchain[name].input },
+        steps: [{
+          run: '/in/files',
+          args: ['files', 'test-equal', '/in/pinned' + go.toolchain[name].module, '/in/next/bin/%s.wasm' % name],
+        }],
+      })
+      for name in std.objectFields(go.toolchain)
+    },
+
+    // Builds cannot run native programs. `.ci/go` runs these, and compares them with those of `go build`.
+    programs:: {
+      hello: sample('hello'),
+      features: sample('features', features),
+      vendored: sample('vendored'),
+      helloLinux: sample('hello', linux),
+      featuresLinux: sample('features', features + linux),
+    },
+  }
