@@ -39,6 +39,9 @@ const LAST: [&str; 8] = [
 /// directory.
 const IN_EMPTY_HOME: [&str; 2] = ["key restore", "policy use"];
 
+/// Commands whose examples need clang. `port.rs` runs them.
+const WITH_CLANG: [&str; 1] = ["port"];
+
 /// A shell in a project with the package `lua`, whose program ignores its arguments and does
 /// nothing.
 struct Shell(Sandbox);
@@ -154,6 +157,7 @@ fn examples_in_help_texts_succeed() {
     let mut examples = Vec::new();
     collect_examples(&shell, "", &mut examples);
     assert!(examples.len() > 60, "only {examples:?}");
+    examples.retain(|(command, _)| !WITH_CLANG.contains(&command.as_str()));
     let position = |list: &[&str], command: &str| list.iter().position(|name| *name == command);
     // The sort is stable, so all other commands keep the order in which the help lists them.
     examples.sort_by_key(|(command, _)| match position(&FIRST, command) {

@@ -27,6 +27,7 @@ mod nar;
 mod node;
 mod peer;
 mod policy;
+mod port;
 mod publish;
 mod releases;
 mod run;
@@ -98,6 +99,9 @@ enum Command {
     Rollback(installed::Rollback),
     Generations(installed::Generations),
     Init(init::Init),
+    Port(port::Port),
+    #[command(hide = true)]
+    PortTool(port::PortTool),
     Add(sets::Add),
     Update(sets::Update),
     Shell(shell::Shell),
@@ -212,6 +216,8 @@ fn dispatch(command: Command, context: &Context) -> Result<ExitCode, CliError> {
         Command::Rollback(command) => command.run(context),
         Command::Generations(command) => command.run(context),
         Command::Init(command) => command.run(context),
+        Command::Port(command) => command.run(context),
+        Command::PortTool(command) => command.run(),
         Command::Add(command) => command.run(context),
         Command::Update(command) => command.run(context),
         Command::Shell(command) => command.run(context),
