@@ -14,6 +14,7 @@ function(assize, packages) assize.package {
     strip: 2,
     only: ['*.c', '*.h'],
   }),
+  patches:: [assize.source('home.patch')],
   flags:: [
     '-DSQLITE_ENABLE_FTS5', '-DSQLITE_ENABLE_MATH_FUNCTIONS',
     // WASI has no threads, processes, shared libraries or shared memory.
