@@ -3,4 +3,24 @@ local assize = import 'assize.libsonnet';
 
 {
   local packages = self,
+  local fpga = (import '../fpga/nextpnr.libsonnet')(assize, packages),
+
+  tools+:: { command:: (import '../command.libsonnet')(assize, packages.stage0) },
+
+  boolector: (import '../boolector/boolector.libsonnet')(assize, packages),
+  dot: (import '../graphviz/dot.libsonnet')(assize, packages),
+  flite: (import '../flite/flite.libsonnet')(assize, packages),
+  perl: (import '../perl/perl.libsonnet')(assize, packages),
+
+  yosys: (import '../fpga/yosys.libsonnet')(assize, packages),
+  'nextpnr-ecp5': fpga.ecp5,
+  'nextpnr-gatemate': fpga.gatemate,
+  'nextpnr-gowin': fpga.gowin,
+  'nextpnr-ice40': fpga.ice40,
+  'nextpnr-machxo2': fpga.machxo2,
+  'nextpnr-nexus': fpga.nexus,
+  ecppack: fpga.ecppack,
+  gmpack: fpga.gmpack,
+  icepack: fpga.icepack,
+  prjoxide: fpga.prjoxide,
 }
