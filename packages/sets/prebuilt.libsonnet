@@ -10,7 +10,10 @@ local assize = import 'assize.libsonnet';
   boolector: (import '../boolector/boolector.libsonnet')(assize, packages),
   dot: (import '../graphviz/dot.libsonnet')(assize, packages),
   flite: (import '../flite/flite.libsonnet')(assize, packages),
+  pandoc: (import '../pandoc/pandoc.libsonnet')(assize, packages),
   perl: (import '../perl/perl.libsonnet')(assize, packages),
+  resvg: (import '../resvg/resvg.libsonnet')(assize, packages),
+  ruby: (import '../ruby/ruby.libsonnet')(assize, packages),
 
   yosys: (import '../fpga/yosys.libsonnet')(assize, packages),
   'nextpnr-ecp5': fpga.ecp5,
