@@ -7,6 +7,7 @@ local assize = import 'assize.libsonnet';
 
   tools+:: { command:: (import '../command.libsonnet')(assize, packages.stage0) },
 
+  'avr-gcc': (import '../avr/avr.libsonnet')(assize, packages),
   boolector: (import '../boolector/boolector.libsonnet')(assize, packages),
   dot: (import '../graphviz/dot.libsonnet')(assize, packages),
   flite: (import '../flite/flite.libsonnet')(assize, packages),

@@ -1,0 +1,3 @@
+template <class T> T sum(T a, T b) { return a + b; }
+
+extern "C" int twice(int n) { return sum(n, n); }
