@@ -188,7 +188,9 @@ impl Run {
                 Some(text) => (text, true),
                 None => (text.as_str(), false),
             };
-            let (host, guest) = text.split_once('=').unwrap_or((text, text));
+            // To a C library, `.` and `/` are the same name. Go finds only the second.
+            let default = if text == "." { "/" } else { text };
+            let (host, guest) = text.split_once('=').unwrap_or((text, default));
             grants.directories.push(Grant {
                 host: PathBuf::from(host),
                 guest: guest.into(),
