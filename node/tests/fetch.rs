@@ -291,13 +291,16 @@ fn concurrent_fetches_download_file_once() {
 fn mirrors_are_tried_first_and_verified() {
     let mirror = serve(|_, request, out| match request.line.split(' ').nth(1).unwrap() {
         "/m/@a/b/b-1.0.0.tgz" | "/c/a/1.0.0" | "/u/x.tar" => write_file(request, out, "1", &body()),
-        "/p/a-1.0.tar.gz" | "/a/file" => write_file(request, out, "1", &body()),
+        "/d/pool/main/libx/libxy/a" | "/p/a-1.0.tar.gz" | "/a/file" => {
+            write_file(request, out, "1", &body())
+        }
         _ => write_response(out, "200 OK", "", b"a wrong file"),
     });
     let origin = serve(|_, request, out| write_file(request, out, "1", &body()));
     let template = |path: &str| Some(Template::new(mirror.url(path)).unwrap());
     let prefix = |url: String| Prefix::new(url).unwrap();
     let mirrors = Mirrors {
+        debian: Some(prefix(mirror.url("/d/"))),
         archive: Some(prefix(mirror.url("/a/"))),
         npm: template("/m/{name}/{file}"),
         pypi: template("/p/{file}"),
@@ -306,8 +309,14 @@ fn mirrors_are_tried_first_and_verified() {
     };
     let here = origin.url("/x.tar");
     let archive = format!("nar:{}+1", "a".repeat(52));
-    for location in ["npm:@a/b@1.0.0", "pypi:a@1.0#a-1.0.tar.gz", "crate:a@1.0.0", &here, &archive]
-    {
+    for location in [
+        "npm:@a/b@1.0.0",
+        "pypi:a@1.0#a-1.0.tar.gz",
+        "crate:a@1.0.0",
+        "debian:libxy/a",
+        &here,
+        &archive,
+    ] {
         let mut fetching = Fetching::new(&[location]);
         fetching.config.mirrors = mirrors.clone();
         fetching.run().unwrap_or_else(|e| panic!("{location}: {e:?}"));
