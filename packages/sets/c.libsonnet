@@ -14,4 +14,18 @@ local assize = import 'assize.libsonnet';
   sqlite: (import '../sqlite/sqlite.libsonnet')(assize, packages),
   xz: (import '../xz/xz.libsonnet')(assize, packages),
   zlib: (import '../zlib/zlib.libsonnet')(assize, packages),
+
+  // Unix software from Debian's copies of the releases.
+  unix:: (import '../unix/unix.libsonnet')(assize, packages),
+  local bzip2 = (import '../bzip2/bzip2.libsonnet')(assize, packages),
+  local zip = (import '../zip/zip.libsonnet')(assize, packages),
+  local zstd = (import '../zstd/zstd.libsonnet')(assize, packages),
+
+  brotli: (import '../brotli/brotli.libsonnet')(assize, packages),
+  bzip2: bzip2.bzip2,
+  libbz2: bzip2.libbz2,
+  libzstd: zstd.libzstd,
+  unzip: zip.unzip,
+  zip: zip.zip,
+  zstd: zstd.zstd,
 }
