@@ -21,11 +21,16 @@ local assize = import 'assize.libsonnet';
   local zip = (import '../zip/zip.libsonnet')(assize, packages),
   local zstd = (import '../zstd/zstd.libsonnet')(assize, packages),
 
+  awk: (import '../awk/awk.libsonnet')(assize, packages),
   brotli: (import '../brotli/brotli.libsonnet')(assize, packages),
   bzip2: bzip2.bzip2,
+  figlet: (import '../figlet/figlet.libsonnet')(assize, packages),
   libbz2: bzip2.libbz2,
+  libpng: (import '../libpng/libpng.libsonnet')(assize, packages),
   libzstd: zstd.libzstd,
+  tree: (import '../tree/tree.libsonnet')(assize, packages),
   unzip: zip.unzip,
+  yacc: (import '../yacc/yacc.libsonnet')(assize, packages),
   zip: zip.zip,
   zstd: zstd.zstd,
 }
