@@ -18,6 +18,7 @@ local assize = import 'assize.libsonnet';
   // Unix software from Debian's copies of the releases.
   unix:: (import '../unix/unix.libsonnet')(assize, packages),
   local bzip2 = (import '../bzip2/bzip2.libsonnet')(assize, packages),
+  local git = (import '../git/git.libsonnet')(assize, packages),
   local zip = (import '../zip/zip.libsonnet')(assize, packages),
   local zstd = (import '../zstd/zstd.libsonnet')(assize, packages),
 
@@ -25,7 +26,9 @@ local assize = import 'assize.libsonnet';
   brotli: (import '../brotli/brotli.libsonnet')(assize, packages),
   bzip2: bzip2.bzip2,
   figlet: (import '../figlet/figlet.libsonnet')(assize, packages),
+  git: git.git,
   libbz2: bzip2.libbz2,
+  libgit2: git.libgit2,
   libpng: (import '../libpng/libpng.libsonnet')(assize, packages),
   libzstd: zstd.libzstd,
   tree: (import '../tree/tree.libsonnet')(assize, packages),
