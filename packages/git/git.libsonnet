@@ -41,9 +41,8 @@ function(assize, packages)
         'src/libgit2/*.c',
         'src/libgit2/streams/registry.c',
       ] + unix.paths('src/util/%s.c', '* allocators/* hash/builtin hash/collisiondetect hash/*/* unix/realpath'),
-      include:: ['include', 'src/libgit2', 'deps/xdiff'],
-      // With `-I`, src/util/posix.h would hide the header of `cc.posix`.
-      flags:: ['-DNO_MMAP', '-Wno-incompatible-pointer-types', '-iquote', '/in/src/src/util'],
+      include:: ['include', 'src/libgit2', 'src/util', 'deps/xdiff'],
+      flags:: ['-DNO_MMAP', '-Wno-incompatible-pointer-types'],
       public:: ['include/.'],
       check:: packages.git.check,
     },

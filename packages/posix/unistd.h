@@ -1,2 +1,2 @@
-#include <posix.h>
+#include "posix.h"
 #include_next <unistd.h>

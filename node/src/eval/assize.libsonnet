@@ -292,10 +292,12 @@ local c = {
     assert native.check('c.units', args, compiling + ['exclude'], ['name', 'src', 'files']);
     local files = expand(args);
     local dependencies = dependenciesOf(args);
-    // The implied directories come last, so that a `time.h` in them does not hide the system's.
+    // The implied directories come last, so that a `time.h` in them does not hide the system's. clang
+    // would ignore the `-I` of a directory that is also among them.
+    local included = std.set([if dir == '.' then '' else dir for dir in get(args, 'include', [])]);
     local flags(prefix, dirs) =
       [std.strReplace(it, '/in/headers0', '/in/src') for it in ownFlags(args, prefix)] +
-      ['-idirafter' + below('/in/src', dir) for dir in std.reverse(std.set(dirs + ['']))];
+      ['-idirafter' + below('/in/src', dir) for dir in std.reverse(std.setDiff(std.set(dirs + ['']), included))];
     local scan(part) =
       local cxx = std.any(std.map(isCxx, part));
       local outputs = ['unit%d' % i for i in std.range(0, std.length(part) - 1)];
