@@ -46,9 +46,15 @@ fn set_writes_bitstream() {
 }
 
 #[test]
+#[ignore = "needs the package set"]
+fn set_has_unix_programs() {
+    follow("packages/unix/README.md", "set");
+}
+
+#[test]
 #[ignore = "needs the Go tools"]
 fn go_builds_module() {
-    follow("docs/go.md", "set");
+    follow("docs/go.md", "go/home");
 }
 
 #[test]
