@@ -171,7 +171,7 @@ mod tests {
         for (at, expected) in [
             ("/subject/0/name", "out".to_owned()),
             ("/subject/0/digest/blake3", nar.to_hex()),
-            ("/predicate/buildDefinition/buildType", "urn:assize:wasi-p1/1".into()),
+            ("/predicate/buildDefinition/buildType", "urn:assize:wasi-p1/2".into()),
             ("/predicate/buildDefinition/externalParameters/action", action.id().to_string()),
             ("/predicate/buildDefinition/resolvedDependencies/0/name", "clang".into()),
             ("/predicate/buildDefinition/resolvedDependencies/0/digest/blake3", clang.to_hex()),

@@ -431,7 +431,10 @@ fn fetch_arguments_become_locations() {
         let error = fetch(args).unwrap_err().to_string();
         assert!(error.contains(expected), "{error}");
     };
-    bad("", "one of `url`, `urls`, `npm`, `pypi`, `crate` and `archive` is required");
+    bad(
+        "",
+        "one of `url`, `urls`, `npm`, `pypi`, `crate`, `debian`, `go` and `archive` is required",
+    );
     bad("uri: 'https://a/b'", "fetch: unknown field `uri`");
     bad("url: 'ftp://a/b'", "must begin with `https://`");
     bad("url: 'npm:a@1.0.0'", "must begin with `https://`");
@@ -862,7 +865,7 @@ fn manual_examples_are_valid() {
     let manual = include_str!("../../../docs/jsonnet.md");
     let examples: Vec<&str> =
         manual.split("```jsonnet\n").skip(1).map(|e| e.split("```").next().unwrap()).collect();
-    assert_eq!(examples.len(), 8);
+    assert_eq!(examples.len(), 10);
     for example in examples {
         let project = Project::new(&[
             ("lib/build.jsonnet", example),
