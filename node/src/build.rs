@@ -37,14 +37,14 @@ use std::{
     io::{self, Read as _},
     path::{Path, PathBuf},
     process::{ExitStatus, Stdio},
-    sync::Arc,
+    sync::{Arc, Mutex, PoisonError},
     time::{Duration, Instant},
 };
 
 use protocol::{
     action::{Action, BuildAction},
     execution_proof::TranscriptHash,
-    id::ActionId,
+    id::{ActionId, NarHash},
     name::{GuestPath, Name},
     nar::{Node, NodeId},
     output::Output,
@@ -93,6 +93,9 @@ const TAIL_BYTES_MAX: usize = 16 << 10;
 
 /// Maximum number of modules that are compiled because a step might load them.
 const FURTHER_MODULES_MAX: usize = 256;
+
+/// Maximum number of remembered hashes of modules.
+const HASHES_MAX: usize = 1024;
 
 /// An event during a build.
 #[derive(Debug)]
@@ -212,6 +215,9 @@ pub struct Builder {
     store: Arc<Store>,
     modules: Modules,
     executable: PathBuf,
+    /// The hashes of modules, by archive and path. Hashing clang takes longer than compiling a small
+    /// file.
+    hashes: Mutex<BTreeMap<(NarHash, String), blake3::Hash>>,
 }
 
 /// Options for [`Builder::build`].
@@ -227,7 +233,12 @@ impl Builder {
     /// Creates a builder for `store`. `executable` is the path to this program, which also serves
     /// as the worker process.
     pub fn new(store: Arc<Store>, cache: &Cache, executable: &Path) -> Self {
-        Self { store, modules: Modules::new(cache, executable), executable: executable.into() }
+        Self {
+            store,
+            modules: Modules::new(cache, executable),
+            executable: executable.into(),
+            hashes: Mutex::default(),
+        }
     }
 
     /// Lets large modules start with baseline code.
@@ -425,7 +436,8 @@ impl Builder {
                 if wasmparser::Parser::is_component(wasm) {
                     return Err(ModuleError::Refused(Refused::Component));
                 }
-                self.modules.best(wasm, allowed, memory, code_left, compiling).await
+                let hash = self.module_hash(hash, path, wasm);
+                self.modules.best(wasm, hash, allowed, memory, code_left, compiling).await
             };
             let code = tokio::time::timeout(time_left.to_compile(wasm.len()), code).await;
             let code = code.map_err(|_| BuildError::TimedOut {
@@ -450,6 +462,14 @@ impl Builder {
             compiled.insert(module.to_owned(), code);
         }
         Ok(compiled)
+    }
+
+    fn module_hash(&self, nar: &NarHash, path: &str, wasm: &[u8]) -> blake3::Hash {
+        let mut hashes = self.hashes.lock().unwrap_or_else(PoisonError::into_inner);
+        if hashes.len() >= HASHES_MAX {
+            hashes.clear();
+        }
+        *hashes.entry((*nar, path.into())).or_insert_with(|| Modules::hash(wasm))
     }
 
     /// Returns the files `/in/*/*.wasm`, which are compiled in advance so that their code is cached.

@@ -165,19 +165,19 @@ impl Modules {
         code: u64,
         compiling: impl FnMut(u8),
     ) -> Result<PathBuf, ModuleError> {
-        Ok(self.best(wasm, Extent::Whole, memory, code, compiling).await?.0)
+        Ok(self.best(wasm, Self::hash(wasm), Extent::Whole, memory, code, compiling).await?.0)
     }
 
     /// Like [`Modules::compiled`], but may return partial code if `extent` allows it.
     pub(super) async fn best(
         &self,
         wasm: &[u8],
+        hash: blake3::Hash,
         extent: Extent,
         memory: u64,
         code: u64,
         mut compiling: impl FnMut(u8),
     ) -> Result<(PathBuf, Extent), ModuleError> {
-        let hash = Self::hash(wasm);
         let path = self.path(&hash, Tier::Optimized)?;
         let verified = {
             let mut verified = self.verified.lock().unwrap_or_else(PoisonError::into_inner);
