@@ -7,6 +7,7 @@ The downloads and clang's machine code are there before the measurement. Assize'
 evaluation, the unpacking and the store's server.
 """
 
+import base64
 import json
 import os
 import shlex
@@ -22,8 +23,7 @@ RUNS = 3
 
 
 def assize(*args):
-    done = subprocess.run([ASSIZE, "--json", *args], capture_output=True, text=True, check=True)
-    return [json.loads(line)["data"] for line in (done.stderr + done.stdout).splitlines()]
+    return subprocess.run([ASSIZE, "-q", *args], stdout=subprocess.PIPE, check=True).stdout
 
 
 def server_seconds():
@@ -39,20 +39,22 @@ def build(store):
     assize("build", "-f", PACKAGES, "clang", "sysroot", "xz.src")
     before = server_seconds()
     cpu, _, _ = run(f"{ASSIZE} --json build -j2 -f {PACKAGES} xz 2> events")
-    events = [json.loads(line)["data"] for line in Path("events").read_text().splitlines()]
-    return cpu + server_seconds() - before, [it["action"] for it in events if it.get("event") == "began"]
+    lines = map(json.loads, Path("events").read_text().splitlines())
+    events = [line["data"] for line in lines if line["kind"] == "progress"]
+    return cpu + server_seconds() - before, [it["action"] for it in events if it["event"] == "began"]
 
 
 def makefile(actions):
     """Returns a rule for each call of LLVM. Each has the inputs that the call had in Assize."""
     rules = []
     for action in actions:
-        what = assize("show", action)[0]["what"]
-        _, tool, *args = what["steps"][-1]["args"]
-        if tool not in TOOLS:
+        what = json.loads(assize("--json", "show", action))["data"]["what"]
+        if "clang" not in what.get("inputs", {}):
             continue
+        _, tool, *args = what["steps"][-1]["args"]
         for nar in set(what["inputs"].values()) - set(os.listdir()):
-            assize("nar", "restore", nar, f"./{nar}")
+            digits = base64.b32decode(nar[4:].upper() + "====").hex()
+            assize("nar", "restore", f"{os.environ['ASSIZE_HOME']}/cas/{digits[:2]}/{digits[2:]}.nar", f"./{nar}")
         for name, nar in sorted(what["inputs"].items(), reverse=True):
             args = [arg.replace(f"/in/{name}", f"./{nar}") for arg in args]
         out = f"out/{len(rules)}"
