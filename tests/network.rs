@@ -199,7 +199,8 @@ fn server_echoes_data() {
     let sandbox = server(
         "(local $c i32)
          (local.set $c (call $connection (i32.const 3)))
-         (call $is (i32.const 1) (local.get $c) (i32.const 4))
+         ;; Descriptor 4 is `/dev/null`.
+         (call $is (i32.const 1) (local.get $c) (i32.const 5))
          (call $put (local.get $c) (call $got (local.get $c)))
          (call $is (i32.const 2) (call $shutdown (local.get $c) (i32.const 0)) (i32.const 28))
          (call $is (i32.const 3) (call $shutdown (local.get $c) (i32.const 4)) (i32.const 28))
@@ -215,7 +216,7 @@ fn server_echoes_data() {
          (call $is (i32.const 8) (call $close (local.get $c)) (i32.const 0))
          (call $is (i32.const 9) (call $close (local.get $c)) (i32.const 8))
          ;; The descriptor number is free again.
-         (call $is (i32.const 10) (call $connection (i32.const 3)) (i32.const 4))",
+         (call $is (i32.const 10) (call $connection (i32.const 3)) (i32.const 5))",
     );
     let running = Running::start(&sandbox, 1, &[]);
     let mut client = running.connect(0);
@@ -391,7 +392,7 @@ fn stdin_and_sockets_can_be_polled_together() {
 fn listeners_precede_preopened_directories() {
     let sandbox = server(
         "(local $c i32)
-         ;; Both listeners are preopened, but are not directories. The directory follows as the last one.
+         ;; Both listeners are preopened, but are not directories. The directory and `/dev/null` follow.
          (call $is (i32.const 1) (call $prestat (i32.const 3) (i32.const 1024)) (i32.const 0))
          (call $is (i32.const 2) (i32.load8_u (i32.const 1024)) (i32.const 1))
          (call $is (i32.const 3) (i32.load (i32.const 1028)) (i32.const 0))
@@ -401,6 +402,8 @@ fn listeners_precede_preopened_directories() {
          (call $is (i32.const 7) (call $prestat (i32.const 5) (i32.const 1024)) (i32.const 0))
          (call $is (i32.const 8) (i32.load8_u (i32.const 1024)) (i32.const 0))
          (call $is (i32.const 9) (i32.load (i32.const 1028)) (i32.const 4))
+         (call $is (i32.const 31) (call $prestat (i32.const 6) (i32.const 1024)) (i32.const 0))
+         (call $is (i32.const 32) (call $close (i32.const 6)) (i32.const 0))
          (call $is (i32.const 10) (call $prestat (i32.const 6) (i32.const 1024)) (i32.const 8))
          ;; A file and a connection each get the lowest free number.
          (call $is (i32.const 11)
@@ -460,7 +463,7 @@ fn missing_network_grant_is_refused_with_hint() {
     let sandbox = server(
         "(call $is (i32.const 1) (call $environ_sizes (i32.const 8) (i32.const 12)) (i32.const 0))
          (call $is (i32.const 2) (i32.load (i32.const 8)) (i32.const 0))
-         (call $is (i32.const 3) (call $accept (i32.const 3) (i32.const 0) (i32.const 12)) (i32.const 8))
+         (call $is (i32.const 3) (call $accept (i32.const 4) (i32.const 0) (i32.const 12)) (i32.const 8))
          (call $is (i32.const 4) (call $accept (i32.const 0) (i32.const 0) (i32.const 12)) (i32.const 57))
          (call $is (i32.const 5) (call $shutdown (i32.const 0) (i32.const 1)) (i32.const 57))",
     );
