@@ -29,7 +29,9 @@ fn collect(directory: &str, files: &mut Vec<String>) -> io::Result<()> {
         let entry = entry?;
         let name = entry.file_name().to_string_lossy().into_owned();
         let is_source_of_seeds = directory == "stage0/" && name != "seeds";
-        if is_source_of_seeds || name.starts_with('.') || name.ends_with(".md") {
+        // Markdown files in deeper directories are inputs of checks.
+        let is_manual = name.ends_with(".md") && directory.matches('/').count() <= 1;
+        if is_source_of_seeds || is_manual || name.starts_with('.') {
             continue;
         }
         match entry.file_type()?.is_dir() {

@@ -23,6 +23,11 @@ fn builtin_packages_are_those_of_the_repository() {
     let expected = sandbox.ok(["eval", "-f", packages.to_str().unwrap(), "hello"]);
     assert_eq!(sandbox.ok(["eval", "hello"]), expected);
     let copy = fs::read_dir(sandbox.home().join("trees")).unwrap().next().unwrap().unwrap();
+    // Evaluating all packages would fetch their sources, so compare the files.
+    let files = "find . -type f ! -name '.*' ! -regex './\\([^/]*/\\)?[^/]*[.]md' \
+        \\( ! -path './stage0/*' -o -path './stage0/seeds/*' \\) | sort | xargs sha256sum";
+    let list = |directory: &Path| sandbox.script(&format!("cd {directory:?}; {files}"));
+    assert_eq!(list(&copy.path()), list(&packages));
     fs::write(copy.path().join("hello/hello.c"), "").unwrap();
     fs::remove_file(copy.path().join("build.jsonnet")).unwrap();
     assert_eq!(sandbox.ok(["eval", "hello"]), expected);

@@ -52,6 +52,16 @@ fn set_has_unix_programs() {
 }
 
 #[test]
+#[ignore = "needs the package set"]
+fn set_is_built_in() {
+    let sandbox = Sandbox::new(env!("CARGO_BIN_EXE_assize")).with_home(&cache().join("set"));
+    let packages = repository().join("packages");
+    assert_eq!(sandbox.ok(["eval"]), sandbox.ok(["eval", "-f", packages.to_str().unwrap()]));
+    let checks = sandbox.ok(["build", "--builtin", "--all", "--dry-run"]);
+    assert!(checks.contains("mkdocs.check") && !checks.contains("to build"), "{checks}");
+}
+
+#[test]
 #[ignore = "needs the Go tools"]
 fn go_builds_module() {
     follow("docs/go.md", "go/home");
