@@ -52,9 +52,8 @@ fn store_with_clang() -> &'static Path {
     })
 }
 
-/// Returns a store in which this test run has built the whole package set. The outputs depend only
-/// on their sources, so they must match those in `outputs.txt`, which were built on another
-/// machine.
+/// Returns a store in which this test run has built the packages that the tests use. Their hashes
+/// must match those in `set.txt`.
 fn store_with_packages() -> &'static Path {
     static BUILT: OnceLock<PathBuf> = OnceLock::new();
     BUILT.get_or_init(|| {
@@ -66,9 +65,11 @@ fn store_with_packages() -> &'static Path {
         copy_dir(store_with_clang(), &home);
         let sandbox = Sandbox::new(env!("CARGO_BIN_EXE_assize")).with_home(&home);
         sandbox.configure("{ baselineCompiler: false }");
-        let known =
-            fs::read_to_string(repository().join("tests/outputs.txt")).expect("tests/outputs.txt");
-        let known: Vec<_> = known.lines().filter_map(|line| line.split_once(' ')).collect();
+        let used = "hello minigzip lua sqlite primes calendar jq jq.check xz quickjs";
+        let hashes = fs::read_to_string(repository().join("tests/set.txt")).expect("the hashes");
+        let find =
+            |name| hashes.lines().filter_map(|it| it.split_once(' ')).find(|it| it.0 == name);
+        let known: Vec<_> = used.split(' ').map(|name| find(name).expect("a hash")).collect();
         let mut args =
             vec!["build".to_owned(), "-f".into(), packages(), "--json".into(), "-q".into()];
         args.extend(known.iter().map(|(attribute, _)| (*attribute).to_owned()));
