@@ -407,7 +407,7 @@ impl Builder {
             else {
                 continue;
             };
-            // The worker reports invalid wrappers. Only steps run wrappers, so there is no cycle.
+            // The worker reports invalid wrappers. Only the file at a step's `run` can be one.
             if let Some(wrapper) = Wrapper::parse(wasm).transpose() {
                 if let Ok(wrapper) = wrapper
                     && step.is_some_and(|n| build.recipe.steps[n - 1].run == run)

@@ -9,7 +9,7 @@
 //!
 //! Only the hash (SPEC §5.3) is trusted. Servers, mirrors, registries and package managers may all
 //! be dishonest. Receiving the wrong file only wastes one attempt: the fetch moves on to the next
-//! location. This module never executes, unpacks or parses a fetched file.
+//! location. This module never executes a fetched file. Only Go modules are unpacked (`go.rs`).
 //!
 //! The code is deliberately blocking, because a fetch is a single thread that mostly waits.
 //! Registry addresses are not built in. They come from the package managers' configuration.

@@ -50,6 +50,9 @@ local split(at, files, args) =
 // Numbered inputs: `prefix0`, `prefix1`, …
 local numbered(prefix, handles) = { [prefix + i]: handles[i] for i in std.range(0, std.length(handles) - 1) };
 
+// A step that runs the input `files`.
+local filesStep(args) = { run: '/in/files', args: ['files'] + args };
+
 // The arguments for `files` that copy `from` to a path in the output. The path `.` merges a directory.
 local copyTo(path, from) = ['copy'] + if path == '.' then [from + '/.', '/out'] else [from, '/out/' + path];
 
@@ -101,14 +104,13 @@ local tools(files, unpack) = {
     assert native.check('tools.tree', args, ['patches', 'add', 'description'], ['name', 'src']);
     local patches = get(args, 'patches', []);
     local added = std.objectFields(get(args, 'add', {}));
-    local step(command) = { run: '/in/files', args: ['files'] + command };
-    local add(i, path) = step(copyTo(path, '/in/add%d' % i));
+    local add(i, path) = filesStep(copyTo(path, '/in/add%d' % i));
     native.derivationAt(at, {
       name: args.name,
       inputs: numbered('patch', patches) + numbered('add', [args.add[path] for path in added]) +
               { files: files, src: args.src },
-      steps: [step(['copy', '/in/src/.', '/out'])] +
-             [step(['patch', '/out', '/in/patch%d' % i]) for i in std.range(0, std.length(patches) - 1)] +
+      steps: [filesStep(['copy', '/in/src/.', '/out'])] +
+             [filesStep(['patch', '/out', '/in/patch%d' % i]) for i in std.range(0, std.length(patches) - 1)] +
              std.mapWithIndex(add, added),
     } + only(args, common))),
 
@@ -118,7 +120,6 @@ local tools(files, unpack) = {
     local add = get(args, 'add', {});
     local added = std.objectFields(add);
     local programs = std.objectFields(args.programs);
-    local step(command) = { run: '/in/files', args: ['files'] + command };
     local wrapper(name) =
       assert native.check('programs.' + name, args.programs[name], ['args', 'env', 'mounts'], ['module']);
       std.manifestJsonEx(args.programs[name], '  ') + '\n';
@@ -127,9 +128,9 @@ local tools(files, unpack) = {
       mainProgram: 'bin/' + if std.member(programs, args.name) then args.name else programs[0],
       inputs: numbered('add', [add[path] for path in added]) + only(args, ['src']) + { files: files },
       stdin: { ['bin/' + name]: wrapper(name) for name in programs },
-      steps: (if std.objectHasAll(args, 'src') then [step(['copy', '/in/src/.', '/out'])] else []) +
-             std.mapWithIndex(function(i, path) step(copyTo(path, '/in/add%d' % i)), added) +
-             [step(['write', '--json-field', 'bin/' + name, '/out/bin/' + name]) for name in programs],
+      steps: (if std.objectHasAll(args, 'src') then [filesStep(['copy', '/in/src/.', '/out'])] else []) +
+             std.mapWithIndex(function(i, path) filesStep(copyTo(path, '/in/add%d' % i)), added) +
+             [filesStep(['write', '--json-field', 'bin/' + name, '/out/bin/' + name]) for name in programs],
     } + only(args, common))),
 
   // Runs a program, and fails unless its stdout or `file` contains each text in `contains`.
@@ -139,17 +140,16 @@ local tools(files, unpack) = {
     );
     assert args.contains != [] : 'tools.expect: `contains` is empty, so the check cannot fail';
     local program = programOf(args);
-    local step(command) = { run: '/in/files', args: ['files'] + command };
     native.derivationAt(at, {
       name: args.name,
       inputs: get(args, 'inputs', {}) { tool: args.tool, files: files },
       stdin: { text: get(args, 'stdin', '') },
       steps: [
-        step(['write', '--json-field', 'text', '/tmp/stdin']),
+        filesStep(['write', '--json-field', 'text', '/tmp/stdin']),
         { run: program, args: [stem(program)] + get(args, 'args', []), stdin: '/tmp/stdin', stdout: '/out/stdout' } +
         only(args, ['cwd']),
         // `substitute` fails if a text is missing.
-        step(['substitute', '--in', get(args, 'file', '/out/stdout'), '--out', '/tmp/found'] +
+        filesStep(['substitute', '--in', get(args, 'file', '/out/stdout'), '--out', '/tmp/found'] +
              std.flatMap(function(text) ['--replace', text, text], args.contains)),
       ],
     } + only(args, ['env', 'limits', 'description']))),
@@ -342,7 +342,7 @@ local c = {
       'ar',
       ['rcsD', '/out/' + out] + paths('object', args.objects, objectOf),
       numbered('object', args.objects) { files: this.tools.files },
-      before=[{ run: '/in/files', args: ['files', 'mkdir', '/out/lib'] }],
+      before=[filesStep(['mkdir', '/out/lib'])],
     ) {
       library:: out,
       needs:: needsOf(args.objects),
@@ -377,7 +377,7 @@ local c = {
       ['-l' + l for l in libraries if std.isString(l)] + this.runtime + ['-o', '/out/' + out],
       numbered('object', objects) + numbered('archive', archives) +
       { files: this.tools.files, sysroot: get(args, 'sysroot', this.sysroot) },
-      before=[{ run: '/in/files', args: ['files', 'mkdir', '/out/bin'] }],
+      before=[filesStep(['mkdir', '/out/bin'])],
     )),
 
   // Combines programs, libraries and headers in one output. `headers` maps paths below `include/` to paths in `src`.
@@ -387,20 +387,19 @@ local c = {
     local programs = get(args, 'programs', []);
     local libraries = get(args, 'libraries', []);
     local headers = get(args, 'headers', {});
-    local step(command) = { run: '/in/files', args: ['files'] + command };
     local include = native.derivationAt(at, {
       name: args.name + '-headers',
       inputs: only(args, ['src']) { files: this.tools.files },
-      steps: [step(['mkdir', '/out'])] +
-             [step(['copy', '/in/src/' + headers[path], '/out/' + path]) for path in std.objectFields(headers)],
+      steps: [filesStep(['mkdir', '/out'])] +
+             [filesStep(['copy', '/in/src/' + headers[path], '/out/' + path]) for path in std.objectFields(headers)],
     });
     local parts = numbered('part', programs + libraries);
     native.derivationAt(at, {
       name: args.name,
       mainProgram: if std.length(programs) > 0 then native.mainProgram(programs[0]),
       inputs: parts { files: this.tools.files, include: include },
-      steps: [step(['copy', '/in/%s/.' % part, '/out']) for part in std.objectFields(parts)] +
-             when(headers != {}, [step(['copy', '/in/include', '/out/include'])]),
+      steps: [filesStep(['copy', '/in/%s/.' % part, '/out']) for part in std.objectFields(parts)] +
+             when(headers != {}, [filesStep(['copy', '/in/include', '/out/include'])]),
     } + only(args, ['description'])) {
       library:: if std.length(libraries) == 0 then error 'c: `%s` has no library' % args.name else libraries[0].library,
       headers:: include,
@@ -428,7 +427,6 @@ local rust = {
 
   local tools = this.cc.tools,
   local llvm(tool, args) = { run: below('/in/clang', this.cc.module), args: this.cc.argv(tool) + args },
-  local files(args) = { run: '/in/files', args: ['files'] + args },
   local rustc = below('/in/rustc', this.module),
   local libc = '/in/std/lib/rustlib/wasm32-wasip1/lib/self-contained',
 
@@ -523,7 +521,7 @@ local rust = {
           if script == null then []
           else ['--build-script', '/in/script/lib%s.wasm' % script.id] + unit.scriptSettings + ['RUSTC=' + rustc, '--', rustc],
         ) +
-        (if program == null then [] else [files(['mkdir', '/out/bin'])]) +
+        (if program == null then [] else [filesStep(['mkdir', '/out/bin'])]) +
         if !isLinked then [] else [this.link(
           unit.ldflags + std.mapWithIndex(function(n, l) '/in/library%d/%s' % [n, l.library], libraries) +
           std.mapWithIndex(function(n, o) '/in/object%d/%s' % [n, o.object], objects) +
@@ -544,7 +542,7 @@ local rust = {
       metadata: front.out,
       whole: part('', {
         inputs: { files: tools.files, front: front.out, back: back },
-        steps: [files(['copy', '/in/front/.', '/in/back/.', '/out'])],
+        steps: [filesStep(['copy', '/in/front/.', '/in/back/.', '/out'])],
       }),
     } else { metadata: self.whole, whole: part('', recipe) },
 

@@ -49,7 +49,7 @@ impl Stream {
         Ok(Self { fd: File::options().read(true).write(true).open(NULL)?.into(), is_preopened })
     }
 
-    /// `fd_prestat_get`.
+    /// `fd_prestat_get`: reports a directory, and the length of its name.
     pub(super) fn preopened(&self, memory: &mut Mem<'_>, to: u32) -> Result<(), Errno> {
         if !self.is_preopened {
             return Err(Errno::Badf);
@@ -57,7 +57,7 @@ impl Stream {
         memory.put_u64(to, (NULL.len() as u64) << 32)
     }
 
-    /// `fd_prestat_dir_name`.
+    /// `fd_prestat_dir_name`: reports the name [`NULL`].
     pub(super) fn name(&self, memory: &mut Mem<'_>, to: u32, len: u32) -> Result<(), Errno> {
         match self.is_preopened {
             false => Err(Errno::Notdir),
