@@ -211,6 +211,25 @@ fn evaluation_reads_sources_and_outputs() {
     sandbox.fails(&["eval", "deep"], 3, &["parseToml: line 1"]);
 }
 
+#[test]
+fn read_ends_at_its_limit() {
+    let sandbox = project("length: std.length(assize.read(assize.source('data'), 'large'))");
+    let limit = 32 << 20;
+    assert_eq!(
+        sandbox.write("data/large", "a".repeat(limit)).ok(["eval", "length"]),
+        format!("{limit}\n")
+    );
+    sandbox.write("data/large", "a".repeat(limit + 1));
+    sandbox.fails(&["eval", "length"], 3, &[&format!("`large` exceeds {limit} bytes")]);
+}
+
+#[test]
+fn component_cannot_have_mounts() {
+    let sandbox = project("c: wrap('c', { module: 'c.wasm' }, { 'c.wasm': assize.source('c') })");
+    sandbox.write("c", wat::parse_str("(component)").unwrap());
+    sandbox.fails(&["run", "c"], 1, &["a component cannot use"]);
+}
+
 /// The hash comes from a `go.sum` that `go` has written.
 #[test]
 fn go_module_is_checked_against_go_sum() {

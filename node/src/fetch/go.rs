@@ -103,3 +103,31 @@ pub(super) fn hash(archive: &Archive) -> Option<Sri> {
     }
     Sri::new(Algorithm::GoModule, list.finalize().to_vec()).ok()
 }
+
+#[cfg(test)]
+mod tests {
+    use std::os::unix::fs::{PermissionsExt as _, symlink};
+
+    use super::*;
+
+    /// Returns the hash of a directory with the file `a`, after `change`.
+    fn hash_after(change: impl FnOnce(&Path) -> io::Result<()>) -> Option<Sri> {
+        let directory = tempfile::tempdir().unwrap();
+        fs::write(directory.path().join("a"), "text").unwrap();
+        change(directory.path()).unwrap();
+        let mut file = tempfile::NamedTempFile::new().unwrap();
+        store::pack(directory.path(), &[], &mut file).unwrap();
+        hash(&Archive::open(file.path()).unwrap())
+    }
+
+    /// A peer could otherwise send several different outputs for one hash (SPEC §5.3).
+    #[test]
+    fn archive_with_unhashed_parts_has_no_hash() {
+        assert!(hash_after(|_| Ok(())).is_some());
+        assert_eq!(hash_after(|at| fs::create_dir(at.join("b"))), None);
+        assert_eq!(hash_after(|at| symlink("a", at.join("b"))), None);
+        assert_eq!(hash_after(|at| fs::write(at.join("b\nc"), "")), None);
+        let executable = fs::Permissions::from_mode(0o755);
+        assert_eq!(hash_after(|at| fs::set_permissions(at.join("a"), executable)), None);
+    }
+}
