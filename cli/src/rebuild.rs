@@ -31,7 +31,7 @@ pub(crate) fn rebuilder(
     node: Option<NodeClient>,
     limits: Limits,
 ) -> Result<Rebuilder, CliError> {
-    node::sandbox::check().map_err(|e| {
+    node::confine::check().map_err(|e| {
         CliError::new(Code::Failed, "cannot execute the builds of others without a sandbox")
             .caused_by(Some(&e))
             .hint("run `assize doctor` to see how to enable it")

@@ -4,7 +4,7 @@
 //! ```text
 //! realise.rs, rebuild.rs
 //!   └─▶ Builder::build ─▶ modules.rs   compiled code of the steps
-//!                      ─▶ worker.rs    a confined child process: vfs.rs, wasi.rs, engine.rs
+//!                      ─▶ worker.rs    a confined child process: engine.rs, the crate `sandbox`
 //!                      ─▶ store        the archives of the outputs, hashed again
 //! ```
 //!
@@ -13,22 +13,18 @@
 //! allowed to vary between machines.
 
 mod aot;
-mod content;
 mod coverage;
 mod engine;
-mod errno;
 mod estimate;
+mod files;
 mod frames;
+mod instance;
 mod job;
 mod limits;
 mod modules;
 mod optimizer;
 #[doc(hidden)]
 pub mod probe;
-mod recorder;
-mod spawn;
-mod vfs;
-mod wasi;
 mod worker;
 
 use std::{
@@ -51,27 +47,30 @@ use protocol::{
     trace::Trace,
     wrapper::Wrapper,
 };
+use sandbox::{execution::wrapped_path, module::spawns, recorder::Tracing};
 use store::Store;
 use tokio::{
     io::{AsyncRead, AsyncWriteExt},
     process::Command,
 };
 
-pub use engine::{Refused, Tier, check, fingerprint};
-pub use errno::Abort;
+pub use engine::{Tier, fingerprint};
 pub use frames::FrameError;
-pub use job::{Failure, Usage};
+pub use job::Usage;
 pub use limits::Limits;
 pub use modules::{ModuleError, Modules};
 pub use optimizer::optimize;
-pub use recorder::{Call, Region};
+pub use sandbox::{
+    errno::Abort,
+    failure::Failure,
+    module::{Refused, check},
+    recorder::{Call, Region},
+    wasi::function_name,
+};
 pub use worker::{compile, main as worker_main};
 
 pub(crate) use aot::{load as load_compiled, load_component};
-pub(crate) use errno::Errno;
 pub(crate) use limits::Limiter;
-pub use wasi::function_name;
-pub(crate) use wasi::{End, MODULE, Mem};
 pub(crate) use worker::{backtrace_frames as frames_of, trap_message};
 
 /// Returns the stack size of a thread that runs WebAssembly, in bytes.
@@ -83,7 +82,6 @@ use crate::{cache::Cache, process};
 use job::{Answer, Done, Frame, Job};
 use limits::TimeLeft;
 use modules::Extent;
-use recorder::Tracing;
 
 /// Maximum number of log lines included in a build error.
 const TAIL_LINES_MAX: usize = 25;
@@ -411,14 +409,14 @@ impl Builder {
             if let Some(wrapper) = Wrapper::parse(wasm).transpose() {
                 if let Ok(wrapper) = wrapper
                     && step.is_some_and(|n| build.recipe.steps[n - 1].run == run)
-                    && let Ok(module) = GuestPath::new(spawn::wrapped_path(&run, &wrapper.module))
+                    && let Ok(module) = GuestPath::new(wrapped_path(&run, &wrapper.module))
                     && module != run
                 {
                     queue.push_front((step, module));
                 }
                 continue;
             }
-            let spawns = engine::spawns(wasm);
+            let spawns = spawns(wasm);
             if spawns && !std::mem::replace(&mut has_further, true) {
                 queue.extend(self.further_modules(build)?.into_iter().map(|path| (None, path)));
             }

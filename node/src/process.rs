@@ -1,5 +1,5 @@
 //! Spawns worker processes, and provides the limits that they impose on themselves before handling
-//! untrusted data. `sandbox.rs` drops their remaining privileges.
+//! untrusted data. `confine.rs` drops their remaining privileges.
 
 use std::{
     io,

@@ -25,10 +25,11 @@ use wasmtime_wasi::{FsPerms, I32Exit, WasiCtxBuilder};
 
 pub use component::{Destination, Rule};
 pub use net::ListenError;
+use sandbox::wasi::End;
 pub use view::{Ambiguous, View};
 
 use crate::{
-    build::{Abort, End, Limiter, load_compiled, load_component, stack_bytes, trap_message},
+    build::{Abort, Limiter, load_compiled, load_component, stack_bytes, trap_message},
     cache::Cache,
     tree::Tree,
 };

@@ -824,8 +824,7 @@ pub fn paths(data: &[u8]) -> bool {
     let scratch = scratch();
     let file = scratch.path().join("nar");
     std::fs::write(&file, archive).expect("an archive");
-    let mounted = build::probe::Mounted::open(&file, scratch.path())
-        .expect("the reader accepted the archive");
+    let mounted = build::probe::Mounted::open(&file).expect("the reader accepted the archive");
     let is_symlink = |id: NodeId| matches!(index.node_of(id), Node::Symlink { .. });
     let mut accepted = false;
     for follow in [false, true] {

@@ -97,7 +97,7 @@ fn engine() -> Check {
 }
 
 fn sandbox() -> Check {
-    match node::sandbox::check() {
+    match node::confine::check() {
         Ok(()) => Check::good("sandbox", "the kernel confines builds and evaluations"),
         Err(why) => Check::problem(
             State::Warning,

@@ -1,14 +1,12 @@
-//! Configures wasmtime and validates modules before they run (SPEC §7.1).
+//! Configures wasmtime (SPEC §7.1).
 //!
 //! Every setting that affects what a guest can observe is set explicitly rather than left at its
 //! default. These settings are part of the ABI, so changing one of them defines a new ABI.
 
 use std::{path::Path, sync::LazyLock};
 
-use wasmparser::{ExternalKind, Parser, Payload, TypeRef};
+use sandbox::module::{Refused, check};
 use wasmtime::{Config, Engine, Module, Strategy, WasmFeatures};
-
-use super::{spawn, wasi};
 
 /// Maximum native stack size of WebAssembly code. A stack overflow aborts the build, so guests
 /// cannot observe this size. Clang needs less than 8 MiB.
@@ -16,9 +14,6 @@ pub(super) const WASM_STACK_BYTES: usize = 64 << 20;
 
 /// Stack size of the thread on which a guest runs.
 pub(crate) const THREAD_STACK_BYTES: usize = 256 << 20;
-
-/// Maximum size of a module, in bytes. Clang is 75 MB.
-pub(crate) const MODULE_BYTES_MAX: u64 = 256 << 20;
 
 /// A compiler. Guests cannot observe which one has compiled them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -117,75 +112,22 @@ pub fn fingerprint(engine: &Engine) -> String {
     format!("{:016x}", hasher.finish())
 }
 
-/// The reason why a module cannot be run.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error, serde::Serialize, serde::Deserialize)]
-pub enum Refused {
-    /// The file is not a WebAssembly module.
-    #[error("not a wasm module: it begins with `{start}`")]
-    NotWasm {
-        /// The first few bytes of the file, escaped.
-        start: String,
-    },
-    /// The file is a component, not a core module.
-    #[error("it is a component, which builds cannot run; compile it with `--target wasm32-wasip1`")]
-    Component,
-    /// An import that is not a WASI preview 1 function.
-    #[error(
-        "it imports `{module}` `{name}`; only functions of `wasi_snapshot_preview1` are available, so compile it with `--target wasm32-wasip1`, or adapt it with `tools.command`"
-    )]
-    Import {
-        /// The module to import from.
-        module: String,
-        /// The name of the import.
-        name: String,
-    },
-    #[error(
-        "it needs threads and shared memory, which are not supported; compile it with `--target wasm32-wasip1` and without `-pthread`"
-    )]
-    SharedMemory,
-    /// A required export is missing: the entry point or the memory.
-    #[error(
-        "it does not export `{name}`, so it is not a program; compile a `main` function with `--target wasm32-wasip1`, or adapt it with `tools.command`"
-    )]
-    Export {
-        /// The name of the missing export.
-        name: String,
-    },
-    #[error("it has {bytes} bytes; at most {MODULE_BYTES_MAX} are allowed")]
-    TooLarge { bytes: u64 },
-    #[error(
-        "it uses relaxed SIMD instructions, whose results depend on the processor; compile it without `-mrelaxed-simd`"
-    )]
-    RelaxedSimd,
-    #[error(
-        "it uses legacy exception instructions; compile it with `-mllvm -wasm-use-legacy-eh=false`, or translate it with `tools.command`"
-    )]
-    LegacyExceptions,
-    /// The module is invalid, or uses a feature that is not part of the ABI.
-    #[error("{0}")]
-    Invalid(String),
-}
-
-impl Refused {
-    /// Converts a compiler error.
-    fn from_compiler(error: &wasmtime::Error) -> Self {
-        let text = format!("{error:#}");
-        // There is no error code, so only the message identifies the missing feature.
-        if text.contains("relaxed SIMD support is not enabled") {
-            Self::RelaxedSimd
-        } else if text.contains("legacy_exceptions") || text.contains("legacy exceptions") {
-            Self::LegacyExceptions
-        } else {
-            Self::Invalid(text)
-        }
+fn refusal(error: &wasmtime::Error) -> Refused {
+    let text = format!("{error:#}");
+    // There is no error code, so only the message identifies the missing feature.
+    if text.contains("relaxed SIMD support is not enabled") {
+        Refused::RelaxedSimd
+    } else if text.contains("legacy_exceptions") || text.contains("legacy exceptions") {
+        Refused::LegacyExceptions
+    } else {
+        Refused::Invalid(text)
     }
 }
 
 /// Checks and compiles a module for use in this process.
 pub(crate) fn compile(wasm: &[u8]) -> Result<Module, Refused> {
     check(wasm)?;
-    Module::new(Tier::Optimized.engine().map_err(Refused::Invalid)?, wasm)
-        .map_err(|e| Refused::from_compiler(&e))
+    Module::new(Tier::Optimized.engine().map_err(Refused::Invalid)?, wasm).map_err(|e| refusal(&e))
 }
 
 /// Checks a module or a component, and compiles it to machine code that another process can load.
@@ -195,86 +137,13 @@ pub(crate) fn precompile(wasm: &[u8], tier: Tier) -> Result<Vec<u8>, Refused> {
         Err(Refused::Component) => engine.precompile_component(wasm),
         checked => checked.map(|()| engine.precompile_module(wasm))?,
     };
-    compiled.map_err(|e| Refused::from_compiler(&e))
-}
-
-/// Checks a module against the rules of SPEC §7.1 without compiling it, and reports the first
-/// violation. Only the compiler detects invalid code.
-pub fn check(wasm: &[u8]) -> Result<(), Refused> {
-    check_size(wasm.len() as u64)?;
-    let start = || Refused::NotWasm { start: wasm[..wasm.len().min(8)].escape_ascii().to_string() };
-    match wasm.get(..8) {
-        Some(b"\0asm\x01\0\0\0") => {}
-        Some(b"\0asm\x0d\0\x01\0") => return Err(Refused::Component),
-        _ => return Err(start()),
-    }
-    let invalid = |e: wasmparser::BinaryReaderError| Refused::Invalid(e.to_string());
-    let (mut entry, mut memory) = (false, false);
-    for payload in Parser::new(0).parse_all(wasm) {
-        match payload.map_err(invalid)? {
-            Payload::ImportSection(imports) => {
-                // Check for threads first. If a module uses threads, that is also the cause of its
-                // other unknown imports.
-                for import in imports.clone().into_imports() {
-                    if matches!(import.map_err(invalid)?.ty, TypeRef::Memory(ty) if ty.shared) {
-                        return Err(Refused::SharedMemory);
-                    }
-                }
-                for import in imports.into_imports() {
-                    let import = import.map_err(invalid)?;
-                    let known = match import.module {
-                        wasi::MODULE => wasi::FUNCTIONS,
-                        spawn::MODULE => &spawn::FUNCTIONS,
-                        _ => &[],
-                    };
-                    if !known.contains(&import.name) || !matches!(import.ty, TypeRef::Func(_)) {
-                        let (module, name) = (import.module.into(), import.name.into());
-                        return Err(Refused::Import { module, name });
-                    }
-                }
-            }
-            Payload::MemorySection(memories) => {
-                for memory in memories {
-                    if memory.map_err(invalid)?.shared {
-                        return Err(Refused::SharedMemory);
-                    }
-                }
-            }
-            Payload::ExportSection(exports) => {
-                for export in exports {
-                    let export = export.map_err(invalid)?;
-                    entry |= export.name == "_start" && export.kind == ExternalKind::Func;
-                    memory |= export.name == "memory" && export.kind == ExternalKind::Memory;
-                }
-            }
-            // Wasmtime validates the code when it compiles the module.
-            Payload::CodeSectionStart { .. } => break,
-            _ => {}
-        }
-    }
-    match (entry, memory) {
-        (true, true) => Ok(()),
-        (false, _) => Err(Refused::Export { name: "_start".into() }),
-        (_, false) => Err(Refused::Export { name: "memory".into() }),
-    }
-}
-
-/// Returns `true` if a module imports a function for child processes or plugins.
-pub(super) fn spawns(wasm: &[u8]) -> bool {
-    let imports = Parser::new(0).parse_all(wasm).map_while(Result::ok).find_map(|it| match it {
-        Payload::ImportSection(imports) => Some(imports.into_imports()),
-        _ => None,
-    });
-    imports.into_iter().flatten().map_while(Result::ok).any(|it| it.module == spawn::MODULE)
-}
-
-/// Rejects a module that is too large to compile.
-pub(crate) fn check_size(bytes: u64) -> Result<(), Refused> {
-    if bytes > MODULE_BYTES_MAX { Err(Refused::TooLarge { bytes }) } else { Ok(()) }
+    compiled.map_err(|e| refusal(&e))
 }
 
 #[cfg(test)]
 mod tests {
+    use sandbox::{module::MODULE_BYTES_MAX, rewrite::rewrite, wasi};
+
     use super::*;
 
     #[track_caller]
@@ -353,30 +222,43 @@ mod tests {
         wat::parse_str(format!("(module {text})")).unwrap()
     }
 
-    #[test]
-    #[cfg(target_arch = "x86_64")]
-    fn tiers_give_the_same_nan_bits() {
+    /// Returns the result of each instruction for all pairs of special values.
+    fn float_results(engine: &Engine, wasm: &[u8]) -> Vec<String> {
         // Zero, one, infinity, and quiet and signalling NaNs with payloads, with both signs.
         let singles = [0, 0x3f80_0000, 0x7f80_0000, 0x7fc0_1234, 0x7f80_0001];
         let doubles = [0, 0x3ff << 52, 0x7ff << 52, 0x7ff8_1234 << 32, 0x7ff << 52 | 1];
         let values: Vec<u64> =
             [singles, singles.map(|x| x | 1 << 31), doubles, doubles.map(|x| x | 1 << 63)].concat();
-        let [baseline, optimized] = [Tier::Baseline, Tier::Optimized].map(|tier| {
-            let module = Module::new(tier.engine().unwrap(), float_instructions()).unwrap();
-            let mut store = wasmtime::Store::new(module.engine(), ());
-            let instance = wasmtime::Instance::new(&mut store, &module, &[]).unwrap();
-            let mut results = Vec::new();
-            for name in module.exports().map(|export| export.name()) {
-                let function = instance.get_typed_func::<_, u64>(&mut store, name).unwrap();
-                for pair in values.iter().flat_map(|a| values.iter().map(|b| (*a, *b))) {
-                    let result = function.call(&mut store, pair).unwrap();
-                    results.push(format!("{name} {pair:x?} = {result:x}"));
-                }
+        let module = Module::new(engine, wasm).unwrap();
+        let mut store = wasmtime::Store::new(engine, ());
+        let instance = wasmtime::Instance::new(&mut store, &module, &[]).unwrap();
+        let mut results = Vec::new();
+        for name in module.exports().map(|export| export.name()) {
+            let function = instance.get_typed_func::<_, u64>(&mut store, name).unwrap();
+            for pair in values.iter().flat_map(|a| values.iter().map(|b| (*a, *b))) {
+                let result = function.call(&mut store, pair).unwrap();
+                results.push(format!("{name} {pair:x?} = {result:x}"));
             }
-            results
-        });
+        }
+        results
+    }
+
+    #[test]
+    #[cfg(target_arch = "x86_64")]
+    fn tiers_give_the_same_nan_bits() {
+        let [baseline, optimized] = [Tier::Baseline, Tier::Optimized]
+            .map(|tier| float_results(tier.engine().unwrap(), &float_instructions()));
         assert!(baseline.contains(&"f32.div (0, 0) = 7fc00000".into()));
         baseline.iter().zip(&optimized).for_each(|(one, other)| assert_eq!(one, other));
+    }
+
+    #[test]
+    fn rewriting_gives_the_same_nan_bits_on_a_plain_engine() {
+        let (wasm, plain) = (float_instructions(), Engine::default());
+        let expected = float_results(Tier::Optimized.engine().unwrap(), &wasm);
+        assert!(float_results(&plain, &wasm) != expected);
+        let rewritten = float_results(&plain, &rewrite(&wasm).unwrap().wasm);
+        rewritten.iter().zip(&expected).for_each(|(one, other)| assert_eq!(one, other));
     }
 
     #[test]

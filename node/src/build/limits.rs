@@ -3,10 +3,9 @@
 
 use std::time::Duration;
 
+use sandbox::{errno::Abort, wasi::End};
 use serde::{Deserialize, Serialize};
 use wasmtime::Trap;
-
-use super::errno::Abort;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
@@ -151,7 +150,7 @@ impl Limiter {
         }
         self.used = self.used.saturating_sub(from).saturating_add(to);
         if self.used > self.limit {
-            return Err(super::wasi::End::Abort(Abort::Memory { limit: self.limit }).into());
+            return Err(End::Abort(Abort::Memory { limit: self.limit }).into());
         }
         self.peak = self.peak.max(self.used);
         Ok(true)
@@ -179,11 +178,11 @@ impl wasmtime::ResourceLimiter for Limiter {
     }
 
     fn memory_grow_failed(&mut self, error: wasmtime::Error) -> wasmtime::Result<()> {
-        Err(super::wasi::End::Abort(Abort::Host(error.to_string())).into())
+        Err(End::Abort(Abort::Host(error.to_string())).into())
     }
 
     fn table_grow_failed(&mut self, error: wasmtime::Error) -> wasmtime::Result<()> {
-        Err(super::wasi::End::Abort(Abort::Host(error.to_string())).into())
+        Err(End::Abort(Abort::Host(error.to_string())).into())
     }
 }
 

@@ -32,11 +32,12 @@ use tokio::{
 };
 
 use super::{
+    Failure, Refused,
     coverage::Coverage,
-    engine::{Refused, Tier},
+    engine::Tier,
     estimate,
     frames::{self, FrameError},
-    job::{Failure, Frame},
+    job::Frame,
     optimizer,
 };
 use crate::{

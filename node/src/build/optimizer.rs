@@ -13,7 +13,9 @@ use std::{
     time::{Duration, Instant, SystemTime},
 };
 
-use super::{engine::MODULE_BYTES_MAX, modules::Modules};
+use sandbox::module::MODULE_BYTES_MAX;
+
+use super::modules::Modules;
 use crate::{
     cache::{self, Cache},
     process,

@@ -8,12 +8,12 @@ use std::{
     task::{Context, Poll, Waker},
 };
 
-use store::Archive;
+use sandbox::vfs::{Id, Quota, ROOT, Vfs};
 
 use super::{
+    files::open_archive,
     frames::{self, FrameError},
     job::{Answer, Frame},
-    vfs::{Id, Quota, ROOT, Vfs},
 };
 
 /// Parses the complete output of a worker. Returns the kind and the bytes of each frame.
@@ -40,9 +40,9 @@ pub struct Mounted {
 
 impl Mounted {
     /// Opens the archive file at `path` and mounts it.
-    pub fn open(path: &Path, scratch: &Path) -> io::Result<Self> {
-        let archive = Archive::open(path).map_err(io::Error::other)?;
-        let mut vfs = Vfs::new(0, Quota { bytes: 1 << 20, files: 100 }, scratch);
+    pub fn open(path: &Path) -> io::Result<Self> {
+        let archive = open_archive(path)?;
+        let mut vfs = Vfs::new(0, Quota { bytes: 1 << 20, files: 100 }, None);
         let directory = vfs.fixture("in", true);
         vfs.mount(directory, "x", archive);
         let root = vfs.find(ROOT, b"in/x", false).map_err(|e| io::Error::other(e.to_string()))?;

@@ -30,7 +30,7 @@ use super::{
     session::Activity,
     wire::Answer,
 };
-use crate::sandbox;
+use crate::confine;
 
 /// The job that the parent sends to the worker.
 #[derive(Debug, Serialize, Deserialize)]
@@ -124,7 +124,7 @@ fn read_job() -> Result<Job, String> {
     }
     set_parent_process_death_signal(Some(Signal::KILL)).map_err(|e| e.to_string())?;
     let outlines = job.request.outlines.iter().filter(|directory| directory.exists());
-    sandbox::confine(job.request.sets.values().chain([&job.request.root]).chain(outlines), None)
+    confine::confine(job.request.sets.values().chain([&job.request.root]).chain(outlines), None)
         .map_err(|e| e.to_string())?;
     Ok(job)
 }

@@ -9,7 +9,7 @@ use rustix::{
 };
 
 use super::view::{Target, View};
-use crate::build::Errno;
+use sandbox::errno::Errno;
 
 impl Files for View {
     fn find(&self, lookup: Lookup<'_>) -> io::Result<Place<'_>> {

@@ -34,6 +34,7 @@
 
 mod calls;
 mod descriptors;
+mod memory;
 pub(super) mod paths;
 mod poll;
 mod socket;
@@ -45,10 +46,11 @@ use std::{
     path::PathBuf,
 };
 
+use sandbox::{errno::Errno, wasi::MODULE};
 use wasmtime::Linker;
 use wasmtime_wasi::{I32Exit, p1::WasiP1Ctx};
 
-use crate::build::{Errno, Limiter, MODULE};
+use crate::build::Limiter;
 use descriptors::{Descriptor, Descriptors};
 use stream::Stream;
 

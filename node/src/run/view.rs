@@ -20,7 +20,7 @@ use component::{Lookup, Purpose};
 use rustix::stdio::{stderr, stdin, stdout};
 
 use super::paths_in;
-use crate::build::Errno;
+use sandbox::errno::Errno;
 
 /// Maximum number of symlinks in one path, as on Linux.
 const SYMLINKS_MAX: usize = 40;

@@ -14,11 +14,8 @@ use wasmtime_wasi::{
 };
 use wiggle::GuestMemory;
 
-use super::{Descriptor, Errno, Guest, Stream, poll};
-use crate::{
-    build::{MODULE, Mem},
-    run::{CLOSED_PIPE, view::PATH_BYTES_MAX},
-};
+use super::{Descriptor, Errno, Guest, MODULE, Stream, memory::Mem, poll};
+use crate::run::{CLOSED_PIPE, view::PATH_BYTES_MAX};
 
 /// The reason why a call fails: an error that the program can handle, or a trap.
 pub(super) enum CallError {

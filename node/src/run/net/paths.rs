@@ -15,13 +15,11 @@ use wasmtime_wasi::{p1::wasi_snapshot_preview1 as theirs, runtime::in_tokio};
 use wiggle::GuestMemory;
 
 use super::{
-    Descriptor, Errno, Guest, Stream,
+    Descriptor, Errno, Guest, MODULE, Stream,
     calls::{AlignedMemory, CallError, enter},
+    memory::Mem,
 };
-use crate::{
-    build::{MODULE, Mem},
-    run::view::{PATH_BYTES_MAX, Target, View},
-};
+use crate::run::view::{PATH_BYTES_MAX, Target, View};
 
 /// The wasmtime-wasi descriptor number for the program's `/`. The mounts follow, and then the view's
 /// base directories. The program has no descriptors for the bases.

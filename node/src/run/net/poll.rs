@@ -23,10 +23,10 @@ use super::{
     Descriptor, Errno, Guest,
     calls::{AlignedMemory, CallError},
     descriptors::Descriptors,
+    memory::Mem,
     socket::{Socket, errno},
     stream::Stream,
 };
-use crate::build::Mem;
 
 /// Maximum number of subscriptions in one call to `poll_oneoff`.
 const SUBSCRIPTIONS_MAX: u32 = 65_536;

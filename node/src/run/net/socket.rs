@@ -17,8 +17,7 @@ use rustix::{
     },
 };
 
-use super::Errno;
-use crate::build::Mem;
+use super::{Errno, memory::Mem};
 
 /// Maximum number of buffers in one vectored read or write, like `IOV_MAX`.
 const VECTORS_MAX: u32 = 1024;

@@ -13,9 +13,9 @@ use rustix::io::{read, retry_on_intr, writev};
 
 use super::{
     Errno,
+    memory::Mem,
     socket::{buffers, errno},
 };
-use crate::build::Mem;
 
 /// The WASI file type `filetype::character_device`. Programs treat a file of this type as a
 /// terminal.

@@ -4,7 +4,7 @@
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(u16)]
 #[allow(missing_docs, reason = "the names come from POSIX")]
-pub(crate) enum Errno {
+pub enum Errno {
     Again = 6,
     Badf = 8,
     Connaborted = 13,
@@ -67,7 +67,7 @@ impl std::fmt::Display for CallError {
 /// The error type of a WASI call: either an error code for the guest, or the reason for aborting
 /// the build.
 #[derive(Debug)]
-pub(crate) enum CallError {
+pub enum CallError {
     /// The call returns this error code to the guest, which continues to run.
     Errno(Errno),
     /// The build is aborted. The error depends on this machine, so the guest must not see it.

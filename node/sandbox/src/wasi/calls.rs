@@ -3,6 +3,8 @@
 //! Each function takes the guest, its memory, and the arguments that the standard defines. An error
 //! is either the call's `errno` or the reason for aborting the build.
 
+use std::borrow::Cow;
+
 use super::*;
 
 const FOLLOW: u32 = 1;
@@ -96,12 +98,12 @@ pub(super) fn fd_datasync(g: &mut Guest, _: &mut Mem<'_>, fd: u32) -> Result<()>
 }
 
 pub(super) fn fd_fdstat_get(g: &mut Guest, m: &mut Mem<'_>, fd: u32, to: u32) -> Result<()> {
-    let Descriptor { target, flags, rights, inheriting, .. } = g.descriptor(fd)?;
-    let (flags, rights, inheriting) = (*flags, *rights, *inheriting);
-    let file_type = match *target {
+    let Descriptor { target, flags, rights, inheriting, .. } = g.descriptor(fd)?.clone();
+    let file_type = match target {
         // The log is not reported as a character device, because programs would mistake it for a
         // terminal.
-        Target::Log => FileType::Unknown,
+        Target::Log if g.world.terminal.is_none() => FileType::Unknown,
+        Target::Log => FileType::Device,
         Target::Node { id, .. } => g.world.vfs.file_type(id),
     };
     let mut bytes = [0; 24];
@@ -207,9 +209,10 @@ fn read(g: &Guest, m: &mut Mem<'_>, id: Id, vectors: u32, count: u32, at: u64) -
     let mut done = 0u32;
     for n in 0..count {
         let (to, len) = m.vector(vectors, n)?;
-        let buffer = m.slice_mut(to, len)?;
-        let got = g.world.vfs.read(id, at.saturating_add(u64::from(done)), buffer)? as u32;
-        m.record_region(to, got);
+        m.check(to, len)?;
+        let (vfs, from) = (&g.world.vfs, at.saturating_add(u64::from(done)));
+        let got = vfs.len(id).saturating_sub(from).min(len.into()) as u32;
+        m.fill(to, got, |offset, piece| vfs.read(id, from + u64::from(offset), piece).map(drop))?;
         done = done.checked_add(got).ok_or(Errno::Inval)?;
         if got < len {
             break;
@@ -229,7 +232,7 @@ fn write(g: &mut Guest, m: &Mem<'_>, id: Id, vectors: u32, count: u32, at: u64) 
         let (from, len) = m.vector(vectors, n)?;
         let after = done.checked_add(len).ok_or(Errno::Inval)?;
         let bytes = m.read_argument(from, len)?;
-        g.world.vfs.write(id, at.saturating_add(u64::from(done)), bytes, now)?;
+        g.world.vfs.write(id, at.saturating_add(u64::from(done)), &bytes, now)?;
         done = after;
     }
     Ok(done)
@@ -295,6 +298,14 @@ pub(super) fn fd_read(
     count: u32,
     to: u32,
 ) -> Result<()> {
+    if let Some(terminal) = g.terminal(fd) {
+        let mut buffers = (0..count.min(IO_VECTORS_MAX)).map(|n| m.vector(vectors, n));
+        let first = buffers.find(|buffer| !matches!(buffer, Ok((_, 0))));
+        let Some((at, len)) = first.transpose()? else { return Ok(m.put_u32(to, 0)?) };
+        let input = terminal.read(len);
+        m.put(at, &input)?;
+        return Ok(m.put_u32(to, input.len() as u32)?);
+    }
     if matches!(g.descriptor(fd)?.target, Target::Log) {
         return Err(Errno::Badf.into());
     }
@@ -315,7 +326,7 @@ pub(super) fn fd_readdir(
 ) -> Result<()> {
     let id = g.directory(fd)?;
     let listed = g.descriptor(fd)?.last_listed.take();
-    let room = m.slice_mut(buffer, len)?;
+    m.check(buffer, len)?;
     let vfs = &g.world.vfs;
     // `.` and `..` have the cookies 0 and 1. If this call continues the previous one, the listing
     // starts after the last name that was returned. Otherwise, entries are skipped one by one.
@@ -331,7 +342,7 @@ pub(super) fn fd_readdir(
         let stat = vfs.stat(id);
         (name, stat.inode, stat.file_type)
     });
-    let mut used = 0;
+    let mut listing = Vec::new();
     let mut last = None;
     for (n, (name, inode, file_type)) in
         dots.skip(cookie.min(2) as usize).chain(entries).enumerate()
@@ -343,23 +354,22 @@ pub(super) fn fd_readdir(
         entry.extend_from_slice(&(name.len() as u32).to_le_bytes());
         entry.extend_from_slice(&[file_type as u8, 0, 0, 0]);
         entry.extend_from_slice(name);
-        let fits = entry.len().min(room.len() - used);
-        room[used..used + fits].copy_from_slice(&entry[..fits]);
-        used += fits;
+        let fits = entry.len().min(len as usize - listing.len());
+        listing.extend_from_slice(&entry[..fits]);
         if fits < entry.len() {
             break;
         }
         if next > 2 {
             last = Some((next, name));
         }
-        if used == room.len() {
+        if listing.len() == len as usize {
             break;
         }
     }
     let last = last.map(|(next, name)| (next, name.into())).or(listed);
     g.descriptor(fd)?.last_listed = last;
-    m.record_region(buffer, used as u32);
-    Ok(m.put_u32(to, used as u32)?)
+    m.put(buffer, &listing)?;
+    Ok(m.put_u32(to, listing.len() as u32)?)
 }
 
 pub(super) fn fd_renumber(g: &mut Guest, _: &mut Mem<'_>, from: u32, to: u32) -> Result<()> {
@@ -434,7 +444,7 @@ fn write_log(g: &mut Guest, m: &Mem<'_>, vectors: u32, count: u32) -> Result<u32
         let (from, len) = m.vector(vectors, n)?;
         let bytes = m.read_argument(from, len)?;
         done = done.checked_add(len).ok_or(Errno::Inval)?;
-        g.world.log.write(bytes)?;
+        g.world.log.write(&bytes)?;
     }
     Ok(done)
 }
@@ -446,7 +456,7 @@ fn path<'m>(
     fd: u32,
     path: u32,
     len: u32,
-) -> Result<(Id, &'m [u8]), Errno> {
+) -> Result<(Id, Cow<'m, [u8]>), Errno> {
     Ok((g.directory(fd)?, m.read_argument(path, len)?))
 }
 
@@ -458,7 +468,7 @@ pub(super) fn path_create_directory(
     len: u32,
 ) -> Result<()> {
     let (base, path) = self::path(g, m, fd, path, len)?;
-    let (place, now) = (g.world.vfs.resolve_name(base, path)?, g.world.now());
+    let (place, now) = (g.world.vfs.resolve_name(base, &path)?, g.world.now());
     g.world.vfs.make_directory(&place, now).map(drop)
 }
 
@@ -472,7 +482,7 @@ pub(super) fn path_filestat_get(
     to: u32,
 ) -> Result<()> {
     let (base, path) = self::path(g, m, fd, path, len)?;
-    let id = g.world.vfs.find(base, path, lookup & FOLLOW != 0)?;
+    let id = g.world.vfs.find(base, &path, lookup & FOLLOW != 0)?;
     Ok(m.put_stat(to, &g.world.vfs.stat(id))?)
 }
 
@@ -488,7 +498,7 @@ pub(super) fn path_filestat_set_times(
     flags: u32,
 ) -> Result<()> {
     let (base, path) = self::path(g, m, fd, path, len)?;
-    let id = g.world.vfs.find(base, path, lookup & FOLLOW != 0)?;
+    let id = g.world.vfs.find(base, &path, lookup & FOLLOW != 0)?;
     let (accessed, modified) = times(g, accessed, modified, flags)?;
     let now = g.world.now();
     g.world.vfs.set_times(id, accessed, modified, now)
@@ -506,9 +516,9 @@ pub(super) fn path_link(
     new_len: u32,
 ) -> Result<()> {
     let (base, path) = self::path(g, m, fd, path, len)?;
-    let id = g.world.vfs.find(base, path, lookup & FOLLOW != 0)?;
+    let id = g.world.vfs.find(base, &path, lookup & FOLLOW != 0)?;
     let (base, path) = self::path(g, m, new_fd, new_path, new_len)?;
-    let (place, now) = (g.world.vfs.resolve_name(base, path)?, g.world.now());
+    let (place, now) = (g.world.vfs.resolve_name(base, &path)?, g.world.now());
     g.world.vfs.link(id, &place, now)
 }
 
@@ -539,7 +549,7 @@ pub(super) fn path_open(
     let follow = lookup & FOLLOW != 0 && !(set(CREATE) && set(EXCLUSIVE));
     let now = g.world.now();
     let vfs = &mut g.world.vfs;
-    let place = vfs.resolve(base, path, follow)?;
+    let place = vfs.resolve(base, &path, follow)?;
     let rights = rights & granted;
     let id = match place.node {
         None if set(CREATE) => vfs.create(&place, now)?,
@@ -583,7 +593,7 @@ pub(super) fn path_readlink(
     to: u32,
 ) -> Result<()> {
     let (base, path) = self::path(g, m, fd, path, len)?;
-    let id = g.world.vfs.find(base, path, false)?;
+    let id = g.world.vfs.find(base, &path, false)?;
     let target = g.world.vfs.target(id).ok_or(Errno::Inval)?;
     let n = target.len().min(room as usize);
     m.put(buffer, &target[..n])?;
@@ -598,7 +608,7 @@ pub(super) fn path_remove_directory(
     len: u32,
 ) -> Result<()> {
     let (base, path) = self::path(g, m, fd, path, len)?;
-    let (place, now) = (g.world.vfs.resolve_name(base, path)?, g.world.now());
+    let (place, now) = (g.world.vfs.resolve_name(base, &path)?, g.world.now());
     g.world.vfs.remove_directory(&place, now)
 }
 
@@ -613,9 +623,9 @@ pub(super) fn path_rename(
     new_len: u32,
 ) -> Result<()> {
     let (base, path) = self::path(g, m, fd, path, len)?;
-    let from = g.world.vfs.resolve_name(base, path)?;
+    let from = g.world.vfs.resolve_name(base, &path)?;
     let (base, path) = self::path(g, m, new_fd, new_path, new_len)?;
-    let (to, now) = (g.world.vfs.resolve_name(base, path)?, g.world.now());
+    let (to, now) = (g.world.vfs.resolve_name(base, &path)?, g.world.now());
     g.world.vfs.rename(&from, &to, now)
 }
 
@@ -630,8 +640,8 @@ pub(super) fn path_symlink(
 ) -> Result<()> {
     let (base, path) = self::path(g, m, fd, path, len)?;
     let target = m.read_argument(target, target_len)?;
-    let (place, now) = (g.world.vfs.resolve_name(base, path)?, g.world.now());
-    g.world.vfs.make_symlink(&place, target, now)
+    let (place, now) = (g.world.vfs.resolve_name(base, &path)?, g.world.now());
+    g.world.vfs.make_symlink(&place, &target, now)
 }
 
 pub(super) fn path_unlink_file(
@@ -642,7 +652,7 @@ pub(super) fn path_unlink_file(
     len: u32,
 ) -> Result<()> {
     let (base, path) = self::path(g, m, fd, path, len)?;
-    let (place, now) = (g.world.vfs.resolve_name(base, path)?, g.world.now());
+    let (place, now) = (g.world.vfs.resolve_name(base, &path)?, g.world.now());
     g.world.vfs.unlink(&place, now)
 }
 
@@ -668,19 +678,23 @@ pub(super) fn poll_oneoff(
     if count == 0 || count > SUBSCRIPTIONS_MAX {
         return Err(Errno::Inval.into());
     }
-    m.slice(subscriptions, count * 48)?;
-    m.slice(events, count * 32)?;
+    m.check(subscriptions, count * 48)?;
+    m.check(events, count * 32)?;
     let mut waits = Vec::new();
     for n in 0..count {
         let at = subscriptions + n * 48;
-        waits.push((m.u64(at)?, m.slice(at + 8, 1)?[0], wait(g, m, at)?));
+        waits.push((m.u64(at)?, m.u8(at + 8)?, wait(g, m, at)?));
     }
     if waits.iter().all(|(_, _, wait)| matches!(wait, Wait::Until(_))) {
         let first = waits.iter().filter_map(|(_, _, wait)| match wait {
             Wait::Until(time) => Some(*time),
             _ => None,
         });
-        g.world.elapsed = g.world.elapsed.max(first.min().unwrap_or(0).min(CLOCK_MAX));
+        let first = first.min().unwrap_or(0).clamp(g.world.elapsed, CLOCK_MAX);
+        if let Some(terminal) = &mut g.world.terminal {
+            terminal.sleep(first - g.world.elapsed);
+        }
+        g.world.elapsed = first;
     }
     let mut happened = 0;
     for (userdata, kind, wait) in waits {
@@ -706,7 +720,7 @@ fn wait(g: &mut Guest, m: &Mem<'_>, at: u32) -> Result<Wait, Errno> {
     const CLOCK: u8 = 0;
     const READ: u8 = 1;
     const WRITE: u8 = 2;
-    let ready = match m.slice(at + 8, 1)?[0] {
+    let ready = match m.u8(at + 8)? {
         CLOCK => {
             let (clock, time) = (m.u32(at + 16)?, m.u64(at + 24)?);
             let absolute = m.u32(at + 40)? & ABSOLUTE != 0;
@@ -717,6 +731,7 @@ fn wait(g: &mut Guest, m: &Mem<'_>, at: u32) -> Result<Wait, Errno> {
                 _ => Wait::Error(Errno::Inval),
             });
         }
+        READ if g.terminal(m.u32(at + 16)?).is_some() => Ok(1),
         READ => match g.file(m.u32(at + 16)?, RIGHT_READ) {
             Ok((id, offset)) => Ok(g.world.vfs.len(id).saturating_sub(offset)),
             Err(errno) => Err(errno),
@@ -735,10 +750,10 @@ pub(super) fn sched_yield(_: &mut Guest, _: &mut Mem<'_>) -> Result<()> {
 }
 
 pub(super) fn random_get(g: &mut Guest, m: &mut Mem<'_>, to: u32, len: u32) -> Result<()> {
-    let buffer = m.slice_mut(to, len)?;
-    g.world.random.fill(buffer);
-    m.record_region(to, len);
-    Ok(())
+    m.fill(to, len, |_, piece| {
+        g.world.random.fill(piece);
+        Ok(())
+    })
 }
 
 /// Fails for every descriptor, because there are no sockets.

@@ -2,31 +2,29 @@
 //! that advances only when it is read, and random numbers derived from the action.
 //!
 //! All functions are synchronous. Their results depend only on their arguments and on earlier calls
-//! by the guest. Each call is added to the transcript (SPEC §11.1). For this purpose, [`Mem`]
+//! by the guest. Each call is added to the transcript (SPEC §11.1). For this purpose, `Mem`
 //! records the regions that the function reads and writes.
 
 #[allow(clippy::too_many_arguments, reason = "the standard defines the signatures")]
 mod calls;
 
-use std::{cell::RefCell, iter, ops::Range};
+use std::iter;
 
 use protocol::id::ActionId;
-use wasmtime::{Caller, Linker, Memory};
 
-use super::{
+use crate::{
     errno::{Abort, CallError, Errno},
-    limits::Limiter,
+    memory::{Mem, Memory},
     recorder::Recorder,
-    spawn::Instances,
     vfs::{FileType, Id, Quota, ROOT, Stat, Vfs},
 };
 
 /// The module from which guests import these functions.
-pub(crate) const MODULE: &str = "wasi_snapshot_preview1";
+pub const MODULE: &str = "wasi_snapshot_preview1";
 
 /// The timestamp of all inputs, in nanoseconds since the Unix epoch. The virtual clock starts one
 /// second later, so that everything a build creates is newer than its inputs.
-pub(crate) const EPOCH: u64 = 1_000_000_000_000_000_000;
+pub const EPOCH: u64 = 1_000_000_000_000_000_000;
 
 /// Number of nanoseconds by which the clock advances each time it is read.
 const TICK: u64 = 1000;
@@ -53,21 +51,33 @@ const FLAGS: u16 = 0b1_1111;
 
 type Result<T, E = CallError> = std::result::Result<T, E>;
 
-/// The reason why a guest terminated: an exit, a signal or an abort. Host functions return it as an
-/// error, which ends the execution.
+/// The reason why a guest terminated. If a host function returns it, the engine must end the guest
+/// in a way that the guest cannot catch.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum End {
+pub enum End {
     #[error("exit {0}")]
     Exit(u32),
     #[error("signal {0}")]
     Signal(u8),
     #[error("{0}")]
     Abort(Abort),
+    /// See [`crate::failure::Failure::Trap`].
+    #[error("{trap}")]
+    Trap { trap: String, backtrace: Vec<String>, deterministic: bool },
 }
 
 /// The destination of a build's log.
-pub(crate) trait Log {
+pub trait Log {
     fn write(&mut self, bytes: &[u8]) -> Result<(), Abort>;
+}
+
+/// A person's input, and the real time. Builds have no terminal.
+pub trait Terminal {
+    /// Waits for input, and returns at most `len` bytes. Returns none at the end of the input.
+    fn read(&mut self, len: u32) -> Vec<u8>;
+    /// Returns the nanoseconds since the Unix epoch.
+    fn now(&self) -> u64;
+    fn sleep(&mut self, nanoseconds: u64);
 }
 
 #[derive(Clone)]
@@ -102,25 +112,34 @@ impl Descriptor {
 }
 
 /// The state that all steps of a build share.
-pub(crate) struct World {
-    pub(crate) vfs: Vfs,
-    pub(crate) log: Box<dyn Log + Send>,
-    pub(crate) recorder: Recorder,
+pub struct World {
+    pub vfs: Vfs,
+    log: Box<dyn Log + Send>,
+    pub recorder: Recorder,
+    terminal: Option<Box<dyn Terminal + Send>>,
     elapsed: u64,
     random: blake3::OutputReader,
 }
 
 impl World {
     /// Creates the state. All random numbers are derived from `action`, the id of the action.
-    pub(crate) fn new(
-        vfs: Vfs,
-        log: Box<dyn Log + Send>,
-        action: &ActionId,
-        recorder: Recorder,
-    ) -> Self {
+    pub fn new(vfs: Vfs, log: Box<dyn Log + Send>, action: &ActionId, recorder: Recorder) -> Self {
         let mut random = blake3::Hasher::new_derive_key("assize 2026-11 random");
         let random = random.update(action.as_bytes()).finalize_xof();
-        Self { vfs, log, recorder, elapsed: 1_000_000_000, random }
+        Self { vfs, log, recorder, terminal: None, elapsed: 1_000_000_000, random }
+    }
+
+    /// Connects stdin and the clocks to a terminal, which makes the execution irreproducible.
+    #[must_use]
+    pub fn with_terminal(mut self, terminal: Box<dyn Terminal + Send>) -> Self {
+        self.terminal = Some(terminal);
+        self.tick();
+        self
+    }
+
+    fn tick(&mut self) {
+        let real = self.terminal.as_ref().map_or(0, |it| it.now().saturating_sub(EPOCH));
+        self.elapsed = (self.elapsed + TICK).max(real).min(CLOCK_MAX);
     }
 
     /// Returns a state that stands in for one that a child process is using.
@@ -132,55 +151,48 @@ impl World {
             }
         }
         let action = ActionId::from_bytes([0; 32]);
-        let vfs = Vfs::new(EPOCH, Quota { bytes: 0, files: 0 }, "".as_ref());
+        let vfs = Vfs::new(EPOCH, Quota { bytes: 0, files: 0 }, None);
         Self::new(vfs, Box::new(Silent), &action, Recorder::new(&action, None))
     }
 
     /// Returns the current time without advancing the clock.
-    pub(crate) fn now(&self) -> u64 {
+    pub fn now(&self) -> u64 {
         EPOCH + self.elapsed
     }
 }
 
 /// The initial state of the guest that runs a step.
 pub(crate) struct Start {
-    pub(crate) args: Vec<String>,
-    pub(crate) env: Vec<(String, String)>,
+    pub args: Vec<String>,
+    pub env: Vec<(String, String)>,
     /// The file for stdin, which stays open until the step ends.
-    pub(crate) stdin: Id,
+    pub stdin: Id,
     /// The file for stdout, which stays open until the step ends. If `None`, stdout is written to
     /// the log.
-    pub(crate) stdout: Option<Id>,
+    pub stdout: Option<Id>,
     /// The preopened directories and the paths under which the guest sees them.
-    pub(crate) preopens: Vec<(Id, String)>,
+    pub preopens: Vec<(Id, String)>,
 }
 
 /// The state of a guest. Each step runs in a new guest.
-pub(crate) struct Guest {
-    pub(crate) world: World,
-    pub(crate) limiter: Limiter,
-    /// The memory of the running instance. `None` during its start function.
-    pub(crate) memory: Option<Memory>,
-    pub(crate) instances: Instances,
+pub struct Guest {
+    pub world: World,
+    /// The number of processes that wait for this one.
+    pub(crate) ancestors: usize,
     args: Vec<Vec<u8>>,
     env: Vec<Vec<u8>>,
     descriptors: Vec<Option<Descriptor>>,
 }
 
 impl Guest {
-    pub(crate) fn new(
-        mut world: World,
-        limiter: Limiter,
-        instances: Instances,
-        start: Start,
-    ) -> Self {
+    pub(crate) fn new(mut world: World, start: Start) -> Self {
         let string = |text: String| [text.as_bytes(), b"\0"].concat();
         let stdout = start.stdout.map_or_else(Descriptor::log, |id| Descriptor::node(id, RIGHTS));
-        let mut descriptors = vec![
-            Some(Descriptor::node(start.stdin, RIGHTS & !RIGHT_WRITE)),
-            Some(stdout),
-            Some(Descriptor::log()),
-        ];
+        let stdin = match world.terminal {
+            Some(_) => Descriptor { rights: RIGHTS_OF_LOG | RIGHT_READ, ..Descriptor::log() },
+            None => Descriptor::node(start.stdin, RIGHTS & !RIGHT_WRITE),
+        };
+        let mut descriptors = vec![Some(stdin), Some(stdout), Some(Descriptor::log())];
         for (id, name) in start.preopens {
             world.vfs.hold(id);
             descriptors
@@ -188,9 +200,7 @@ impl Guest {
         }
         Self {
             world,
-            limiter,
-            memory: None,
-            instances,
+            ancestors: 0,
             args: start.args.into_iter().map(string).collect(),
             env: start.env.into_iter().map(|(k, v)| string(format!("{k}={v}"))).collect(),
             descriptors,
@@ -199,20 +209,14 @@ impl Guest {
 
     /// Creates a child process, which has the world until [`Guest::join`]. `lists` contains its
     /// arguments and its variables. Returns `None` if a descriptor is not open.
-    pub(super) fn fork(
-        &mut self,
-        instances: Instances,
-        lists: &[String; 2],
-        stdio: [u32; 3],
-    ) -> Option<Self> {
+    pub(crate) fn fork(&mut self, lists: &[String; 2], stdio: [u32; 3]) -> Option<Self> {
         let copy = |fd| Some(Descriptor { preopen: None, ..self.descriptor(fd).ok()?.clone() });
         let stdio: Vec<_> = stdio.into_iter().map(copy).collect::<Option<_>>()?;
         let [args, env] =
             lists.each_ref().map(|it| it.split_inclusive('\0').map(Into::into).collect());
         let world = std::mem::replace(&mut self.world, World::absent());
-        let limiter = self.limiter.clone();
-        let mut child =
-            Self { world, limiter, memory: None, instances, args, env, descriptors: Vec::new() };
+        let ancestors = self.ancestors + 1;
+        let mut child = Self { world, ancestors, args, env, descriptors: Vec::new() };
         let root = Descriptor { preopen: Some("/".into()), ..Descriptor::node(ROOT, RIGHTS) };
         for descriptor in stdio.into_iter().chain([root]) {
             child.open(descriptor).expect("the table is empty");
@@ -220,8 +224,8 @@ impl Guest {
         Some(child)
     }
 
-    pub(super) fn join(&mut self, child: Self) {
-        self.limiter.include_peak(&child.limiter);
+    /// Takes the world back from a child process that has ended.
+    pub fn join(&mut self, child: Self) {
         self.world = child.into_world();
     }
 
@@ -296,8 +300,15 @@ impl Guest {
         Ok(fd as u32)
     }
 
+    /// Returns the terminal if `fd` reads from it.
+    fn terminal(&mut self, fd: u32) -> Option<&mut Box<dyn Terminal + Send>> {
+        let Descriptor { target, rights, .. } = self.descriptor(fd).ok()?;
+        let is_input = matches!(target, Target::Log) && *rights & RIGHT_READ != 0;
+        self.world.terminal.as_mut().filter(|_| is_input)
+    }
+
     fn read_clock(&mut self, clock: u32) -> Result<u64, Errno> {
-        self.world.elapsed = (self.world.elapsed + TICK).min(CLOCK_MAX);
+        self.world.tick();
         match clock {
             0 => Ok(self.world.now()),
             1..=3 => Ok(self.world.elapsed),
@@ -306,71 +317,7 @@ impl Guest {
     }
 }
 
-/// The memory of a guest. Out-of-bounds access fails with [`Errno::Fault`].
-pub(crate) struct Mem<'m> {
-    bytes: &'m mut [u8],
-    /// The regions that the call has read or written, for the transcript.
-    regions: RefCell<Vec<Range<usize>>>,
-}
-
-fn range(at: u32, len: u32) -> Range<usize> {
-    at as usize..at as usize + len as usize
-}
-
-impl<'m> Mem<'m> {
-    pub(crate) fn new(bytes: &'m mut [u8]) -> Self {
-        Self { bytes, regions: RefCell::default() }
-    }
-
-    pub(crate) fn slice(&self, at: u32, len: u32) -> Result<&[u8], Errno> {
-        self.bytes.get(range(at, len)).ok_or(Errno::Fault)
-    }
-
-    pub(crate) fn slice_mut(&mut self, at: u32, len: u32) -> Result<&mut [u8], Errno> {
-        self.bytes.get_mut(range(at, len)).ok_or(Errno::Fault)
-    }
-
-    /// Records a region that the call has read or written.
-    pub(crate) fn record_region(&self, at: u32, len: u32) {
-        self.regions.borrow_mut().push(range(at, len));
-    }
-
-    /// Returns bytes that the guest passes to the call, such as a path, and records their region.
-    pub(crate) fn read_argument(&self, at: u32, len: u32) -> Result<&[u8], Errno> {
-        let bytes = self.slice(at, len)?;
-        self.record_region(at, len);
-        Ok(bytes)
-    }
-
-    pub(crate) fn put(&mut self, at: u32, bytes: &[u8]) -> Result<(), Errno> {
-        self.slice_mut(at, bytes.len() as u32)?.copy_from_slice(bytes);
-        self.record_region(at, bytes.len() as u32);
-        Ok(())
-    }
-
-    pub(crate) fn u32(&self, at: u32) -> Result<u32, Errno> {
-        let bytes = self.slice(at, 4)?;
-        Ok(u32::from_le_bytes([bytes[0], bytes[1], bytes[2], bytes[3]]))
-    }
-
-    pub(crate) fn u64(&self, at: u32) -> Result<u64, Errno> {
-        Ok(u64::from(self.u32(at)?) | u64::from(self.u32(at.wrapping_add(4))?) << 32)
-    }
-
-    pub(crate) fn put_u32(&mut self, at: u32, value: u32) -> Result<(), Errno> {
-        self.put(at, &value.to_le_bytes())
-    }
-
-    pub(crate) fn put_u64(&mut self, at: u32, value: u64) -> Result<(), Errno> {
-        self.put(at, &value.to_le_bytes())
-    }
-
-    /// Returns the address and length of buffer `n` in the list at `at`.
-    pub(crate) fn vector(&self, at: u32, n: u32) -> Result<(u32, u32), Errno> {
-        let at = at.checked_add(n * 8).ok_or(Errno::Fault)?;
-        Ok((self.u32(at)?, self.u32(at.wrapping_add(4))?))
-    }
-
+impl Mem<'_> {
     fn put_stat(&mut self, at: u32, stat: &Stat) -> Result<(), Errno> {
         let mut bytes = [0; 64];
         let fields = [
@@ -403,8 +350,20 @@ impl<'m> Mem<'m> {
 
 /// Returns the number that identifies a function in transcripts: its position among the 46 names in
 /// alphabetical order.
-fn number(name: &str) -> u8 {
-    FUNCTIONS.iter().filter(|other| **other < name).count() as u8
+const fn number(name: &str) -> u8 {
+    const fn is_less(one: &[u8], other: &[u8]) -> bool {
+        match (one, other) {
+            ([a, one @ ..], [b, other @ ..]) if *a == *b => is_less(one, other),
+            ([a, ..], [b, ..]) => *a < *b,
+            (_, other) => !other.is_empty(),
+        }
+    }
+    let (mut number, mut rest) = (0, FUNCTIONS);
+    while let [other, after @ ..] = rest {
+        number += is_less(other.as_bytes(), name.as_bytes()) as u8;
+        rest = after;
+    }
+    number
 }
 
 /// Returns the name of the function that `number` identifies in transcripts (SPEC §11.1).
@@ -414,132 +373,113 @@ pub fn function_name(number: u8) -> Option<&'static str> {
     names.get(usize::from(number)).copied()
 }
 
-/// Performs a call and records it.
-fn called(
-    caller: &mut Caller<'_, Guest>,
-    number: u8,
-    arguments: &[u64],
-    call: impl FnOnce(&mut Guest, &mut Mem<'_>) -> Result<()>,
-) -> wasmtime::Result<u32> {
-    let known = caller.data().memory;
-    // The memory is not known yet if the module's start function makes the call.
-    let found = || caller.get_export("memory").and_then(wasmtime::Extern::into_memory);
-    let Some(memory) = known.or_else(found) else {
-        let errno = Errno::Fault as u16;
-        caller.data_mut().world.recorder.call(number, arguments, errno, iter::empty());
-        return Ok(u32::from(errno));
-    };
-    let (bytes, guest) = memory.data_and_store_mut(caller);
-    let mut mem = Mem::new(bytes);
-    let errno = match call(guest, &mut mem) {
-        Ok(()) => 0,
-        Err(CallError::Errno(errno)) => {
-            // The standard does not define which memory a failing call reads, so no regions are
-            // recorded.
-            mem.regions.get_mut().clear();
-            errno as u16
-        }
-        Err(CallError::Abort(abort)) => return Err(End::Abort(abort).into()),
-    };
-    let regions = mem.regions.take();
-    let regions = regions.into_iter().filter_map(|region| mem.bytes.get(region));
-    guest.world.recorder.call(number, arguments, errno, regions);
-    Ok(u32::from(errno))
+impl Guest {
+    /// Performs a call and records it.
+    fn call(
+        &mut self,
+        memory: &mut dyn Memory,
+        number: u8,
+        arguments: &[u64],
+        call: &dyn Fn(&mut Self, &mut Mem<'_>) -> Result<()>,
+    ) -> Result<u32, End> {
+        let mut mem = Mem::new(memory);
+        let (errno, regions) = match call(self, &mut mem) {
+            Ok(()) => (0, mem.regions()),
+            // The standard does not define which memory a failing call reads.
+            Err(CallError::Errno(errno)) => (errno as u16, Vec::new()),
+            Err(CallError::Abort(abort)) => return Err(End::Abort(abort)),
+        };
+        self.world.recorder.call(number, arguments, errno, regions.iter().map(|it| &**it));
+        Ok(errno.into())
+    }
+
+    pub fn proc_exit(&mut self, code: u32) -> End {
+        self.world.recorder.call(const { number("proc_exit") }, &[code.into()], 0, iter::empty());
+        End::Exit(code)
+    }
+
+    pub fn proc_raise(&mut self, signal: u32) -> Result<u32, End> {
+        let errno = match signal {
+            0 => 0,
+            1..=30 => return Err(End::Signal(signal as u8)),
+            _ => Errno::Inval as u16,
+        };
+        let number = const { number("proc_raise") };
+        self.world.recorder.call(number, &[signal.into()], errno, iter::empty());
+        Ok(errno.into())
+    }
 }
 
-/// Defines the 46 functions. Each `name(args)` calls [`calls`]`::name(guest, memory, args)`.
-macro_rules! define {
-    ($linker:ident: $($name:ident($($arg:ident: $type:ty),*);)*) => {
+macro_rules! define_methods {
+    ($($name:ident($($arg:ident: $type:ty),*);)*) => {
         /// The names of the functions that a guest may import from [`MODULE`].
-        pub(crate) const FUNCTIONS: &[&str] = &["proc_exit", "proc_raise", $(stringify!($name)),*];
+        pub const FUNCTIONS: &[&str] = &["proc_exit", "proc_raise", $(stringify!($name)),*];
 
-        /// Adds all functions to the linker.
-        pub(crate) fn define($linker: &mut Linker<Guest>) -> wasmtime::Result<()> {
-            let exit = number("proc_exit");
-            $linker.func_wrap(
-                MODULE,
-                "proc_exit",
-                move |mut caller: Caller<'_, Guest>, code: u32| -> wasmtime::Result<()> {
-                    caller.data_mut().world.recorder.call(exit, &[u64::from(code)], 0, iter::empty());
-                    Err(End::Exit(code).into())
-                },
-            )?;
-            let raise = number("proc_raise");
-            $linker.func_wrap(
-                MODULE,
-                "proc_raise",
-                move |mut caller: Caller<'_, Guest>, signal: u32| -> wasmtime::Result<u32> {
-                    let errno = match signal {
-                        0 => 0,
-                        1..=30 => return Err(End::Signal(signal as u8).into()),
-                        _ => Errno::Inval as u16,
-                    };
-                    caller.data_mut().world.recorder.call(raise, &[u64::from(signal)], errno, iter::empty());
-                    Ok(u32::from(errno))
-                },
-            )?;
-            $({
-                let number = number(stringify!($name));
-                $linker.func_wrap(
-                    MODULE,
-                    stringify!($name),
-                    move |mut caller: Caller<'_, Guest>, $($arg: $type),*| -> wasmtime::Result<u32> {
-                        let arguments: &[u64] = &[$($arg as u64),*];
-                        called(&mut caller, number, arguments, |guest, mem| calls::$name(guest, mem, $($arg),*))
-                    },
-                )?;
-            })*
-            Ok(())
+        #[allow(clippy::too_many_arguments, reason = "the standard defines the signatures")]
+        impl Guest {$(
+            pub fn $name(&mut self, memory: &mut dyn Memory, $($arg: $type),*) -> Result<u32, End> {
+                let number = const { number(stringify!($name)) };
+                self.call(memory, number, &[$($arg as u64),*], &|guest, mem| calls::$name(guest, mem, $($arg),*))
+            }
+        )*}
+    };
+}
+
+/// Passes the signatures of all functions except `proc_exit` and `proc_raise` to another macro. Each
+/// function is a method of [`Guest`], and returns an error number.
+#[macro_export]
+macro_rules! with_functions {
+    ($define:ident) => {
+        $define! {
+            args_get(table: u32, data: u32);
+            args_sizes_get(count: u32, bytes: u32);
+            environ_get(table: u32, data: u32);
+            environ_sizes_get(count: u32, bytes: u32);
+            clock_res_get(clock: u32, to: u32);
+            clock_time_get(clock: u32, precision: u64, to: u32);
+            fd_advise(fd: u32, at: u64, len: u64, advice: u32);
+            fd_allocate(fd: u32, at: u64, len: u64);
+            fd_close(fd: u32);
+            fd_datasync(fd: u32);
+            fd_fdstat_get(fd: u32, to: u32);
+            fd_fdstat_set_flags(fd: u32, flags: u32);
+            fd_fdstat_set_rights(fd: u32, rights: u64, inheriting: u64);
+            fd_filestat_get(fd: u32, to: u32);
+            fd_filestat_set_size(fd: u32, size: u64);
+            fd_filestat_set_times(fd: u32, accessed: u64, modified: u64, flags: u32);
+            fd_pread(fd: u32, vectors: u32, count: u32, at: u64, to: u32);
+            fd_prestat_get(fd: u32, to: u32);
+            fd_prestat_dir_name(fd: u32, to: u32, len: u32);
+            fd_pwrite(fd: u32, vectors: u32, count: u32, at: u64, to: u32);
+            fd_read(fd: u32, vectors: u32, count: u32, to: u32);
+            fd_readdir(fd: u32, buffer: u32, len: u32, cookie: u64, to: u32);
+            fd_renumber(from: u32, to: u32);
+            fd_seek(fd: u32, by: i64, whence: u32, to: u32);
+            fd_sync(fd: u32);
+            fd_tell(fd: u32, to: u32);
+            fd_write(fd: u32, vectors: u32, count: u32, to: u32);
+            path_create_directory(fd: u32, path: u32, len: u32);
+            path_filestat_get(fd: u32, lookup: u32, path: u32, len: u32, to: u32);
+            path_filestat_set_times(fd: u32, lookup: u32, path: u32, len: u32, accessed: u64, modified: u64, flags: u32);
+            path_link(fd: u32, lookup: u32, path: u32, len: u32, new_fd: u32, new_path: u32, new_len: u32);
+            path_open(fd: u32, lookup: u32, path: u32, len: u32, how: u32, rights: u64, inheriting: u64, flags: u32, to: u32);
+            path_readlink(fd: u32, path: u32, len: u32, buffer: u32, room: u32, to: u32);
+            path_remove_directory(fd: u32, path: u32, len: u32);
+            path_rename(fd: u32, path: u32, len: u32, new_fd: u32, new_path: u32, new_len: u32);
+            path_symlink(target: u32, target_len: u32, fd: u32, path: u32, len: u32);
+            path_unlink_file(fd: u32, path: u32, len: u32);
+            poll_oneoff(subscriptions: u32, events: u32, count: u32, to: u32);
+            sched_yield();
+            random_get(to: u32, len: u32);
+            sock_accept(fd: u32, flags: u32, to: u32);
+            sock_recv(fd: u32, vectors: u32, count: u32, flags: u32, to: u32, out_flags: u32);
+            sock_send(fd: u32, vectors: u32, count: u32, flags: u32, to: u32);
+            sock_shutdown(fd: u32, how: u32);
         }
     };
 }
 
-define! { linker:
-    args_get(table: u32, data: u32);
-    args_sizes_get(count: u32, bytes: u32);
-    environ_get(table: u32, data: u32);
-    environ_sizes_get(count: u32, bytes: u32);
-    clock_res_get(clock: u32, to: u32);
-    clock_time_get(clock: u32, precision: u64, to: u32);
-    fd_advise(fd: u32, at: u64, len: u64, advice: u32);
-    fd_allocate(fd: u32, at: u64, len: u64);
-    fd_close(fd: u32);
-    fd_datasync(fd: u32);
-    fd_fdstat_get(fd: u32, to: u32);
-    fd_fdstat_set_flags(fd: u32, flags: u32);
-    fd_fdstat_set_rights(fd: u32, rights: u64, inheriting: u64);
-    fd_filestat_get(fd: u32, to: u32);
-    fd_filestat_set_size(fd: u32, size: u64);
-    fd_filestat_set_times(fd: u32, accessed: u64, modified: u64, flags: u32);
-    fd_pread(fd: u32, vectors: u32, count: u32, at: u64, to: u32);
-    fd_prestat_get(fd: u32, to: u32);
-    fd_prestat_dir_name(fd: u32, to: u32, len: u32);
-    fd_pwrite(fd: u32, vectors: u32, count: u32, at: u64, to: u32);
-    fd_read(fd: u32, vectors: u32, count: u32, to: u32);
-    fd_readdir(fd: u32, buffer: u32, len: u32, cookie: u64, to: u32);
-    fd_renumber(from: u32, to: u32);
-    fd_seek(fd: u32, by: i64, whence: u32, to: u32);
-    fd_sync(fd: u32);
-    fd_tell(fd: u32, to: u32);
-    fd_write(fd: u32, vectors: u32, count: u32, to: u32);
-    path_create_directory(fd: u32, path: u32, len: u32);
-    path_filestat_get(fd: u32, lookup: u32, path: u32, len: u32, to: u32);
-    path_filestat_set_times(fd: u32, lookup: u32, path: u32, len: u32, accessed: u64, modified: u64, flags: u32);
-    path_link(fd: u32, lookup: u32, path: u32, len: u32, new_fd: u32, new_path: u32, new_len: u32);
-    path_open(fd: u32, lookup: u32, path: u32, len: u32, how: u32, rights: u64, inheriting: u64, flags: u32, to: u32);
-    path_readlink(fd: u32, path: u32, len: u32, buffer: u32, room: u32, to: u32);
-    path_remove_directory(fd: u32, path: u32, len: u32);
-    path_rename(fd: u32, path: u32, len: u32, new_fd: u32, new_path: u32, new_len: u32);
-    path_symlink(target: u32, target_len: u32, fd: u32, path: u32, len: u32);
-    path_unlink_file(fd: u32, path: u32, len: u32);
-    poll_oneoff(subscriptions: u32, events: u32, count: u32, to: u32);
-    sched_yield();
-    random_get(to: u32, len: u32);
-    sock_accept(fd: u32, flags: u32, to: u32);
-    sock_recv(fd: u32, vectors: u32, count: u32, flags: u32, to: u32, out_flags: u32);
-    sock_send(fd: u32, vectors: u32, count: u32, flags: u32, to: u32);
-    sock_shutdown(fd: u32, how: u32);
-}
+with_functions!(define_methods);
 
 /// Returns a step's preopened directories and their names (SPEC §7.2).
 ///

@@ -14,6 +14,7 @@ use rustix::{
 };
 
 use super::*;
+use crate::content::tests::TemporaryFiles;
 
 #[derive(Debug, Clone)]
 enum Op {
@@ -186,7 +187,9 @@ fn our_tree(vfs: &Vfs, base: Id, prefix: &str, tree: &mut Tree) {
             (_, Some(target)) => {
                 drop(tree.insert(path, ('l', target.to_vec(), vfs.stat(id).links)))
             }
-            _ => drop(tree.insert(path, ('f', vfs.read_all(id).unwrap(), vfs.stat(id).links))),
+            _ => {
+                drop(tree.insert(path, ('f', vfs.read_all(id).unwrap().into(), vfs.stat(id).links)))
+            }
         }
     }
 }
@@ -222,8 +225,8 @@ fn errors_match(op: &Op, ours: Errno, host: Host) -> bool {
     path.ends_with(['/', '.']) || known.contains(&(ours, host))
 }
 
-fn empty(scratch: &Path) -> (Vfs, Id) {
-    let mut vfs = Vfs::new(0, Quota { bytes: 1 << 30, files: 1 << 20 }, scratch);
+fn empty() -> (Vfs, Id) {
+    let mut vfs = Vfs::new(0, Quota { bytes: 1 << 30, files: 1 << 20 }, TemporaryFiles::disk());
     let base = vfs.fixture("build", false);
     (vfs, base)
 }
@@ -244,11 +247,11 @@ proptest! {
         let base_path = directory.path().join("p/".repeat(50)).join("base");
         std::fs::create_dir_all(&base_path).unwrap();
         let base = fs::open(&base_path, OFlags::DIRECTORY | OFlags::CLOEXEC, Mode::empty()).unwrap();
-        let (mut vfs, root) = empty(directory.path());
+        let (mut vfs, root) = empty();
         if tight {
             // These limits are so low that even small files are moved to disk, either to the shared
             // file or to separate ones.
-            vfs.spill = Spill::with_limits(directory.path(), 60, 200);
+            vfs.spill = Spill::with_limits(TemporaryFiles::disk(), 60, 200);
         }
         for op in &ops {
             let found = run_on_vfs(op, &mut vfs, root);
@@ -278,8 +281,7 @@ proptest! {
     fn removing_all_files_frees_the_quota(
         ops in prop::collection::vec((op(), any::<bool>()), 1..60)
     ) {
-        let directory = tempfile::tempdir().unwrap();
-        let (mut vfs, root) = empty(directory.path());
+        let (mut vfs, root) = empty();
         let mut open = Vec::new();
         for (op, opens) in &ops {
             let _ = run_on_vfs(op, &mut vfs, root);
@@ -312,8 +314,7 @@ proptest! {
 
 #[test]
 fn unlinked_file_exists_until_closed() {
-    let directory = tempfile::tempdir().unwrap();
-    let (mut vfs, root) = empty(directory.path());
+    let (mut vfs, root) = empty();
     let place = vfs.resolve_name(root, b"f").unwrap();
     let id = vfs.create(&place, 0).unwrap();
     vfs.check();
@@ -324,7 +325,7 @@ fn unlinked_file_exists_until_closed() {
     let place = vfs.resolve_name(root, b"f").unwrap();
     vfs.unlink(&place, 0).unwrap();
     vfs.check();
-    assert_eq!(vfs.read_all(id).unwrap(), b"hello");
+    assert_eq!(*vfs.read_all(id).unwrap(), *b"hello");
     assert_eq!(vfs.stat(id).links, 0);
     vfs.release(id);
     vfs.check();
@@ -333,8 +334,7 @@ fn unlinked_file_exists_until_closed() {
 
 #[test]
 fn removed_directory_accepts_no_files() {
-    let directory = tempfile::tempdir().unwrap();
-    let (mut vfs, root) = empty(directory.path());
+    let (mut vfs, root) = empty();
     let place = vfs.resolve_name(root, b"d").unwrap();
     let id = vfs.make_directory(&place, 0).unwrap();
     vfs.check();
@@ -353,8 +353,7 @@ fn removed_directory_accepts_no_files() {
 
 #[test]
 fn directory_can_be_moved_but_not_into_itself() {
-    let directory = tempfile::tempdir().unwrap();
-    let (mut vfs, root) = empty(directory.path());
+    let (mut vfs, root) = empty();
     let rename = |from: &str, to: &str| Op::Rename { from: from.into(), to: to.into() };
     for (op, succeeds) in [
         (Op::MakeDirectory("a".into()), true),
@@ -369,8 +368,7 @@ fn directory_can_be_moved_but_not_into_itself() {
 
 #[test]
 fn large_and_sparse_files_are_stored_on_disk() {
-    let directory = tempfile::tempdir().unwrap();
-    let mut vfs = Vfs::new(0, Quota { bytes: 8 << 30, files: 10 }, directory.path());
+    let mut vfs = Vfs::new(0, Quota { bytes: 8 << 30, files: 10 }, TemporaryFiles::disk());
     let root = vfs.fixture("build", false);
     let place = vfs.resolve_name(root, b"f").unwrap();
     let id = vfs.create(&place, 0).unwrap();
@@ -383,14 +381,13 @@ fn large_and_sparse_files_are_stored_on_disk() {
     assert_eq!(&end, b"\0\0end");
     vfs.resize(id, 1, 0).unwrap();
     vfs.check();
-    assert_eq!(vfs.read_all(id).unwrap(), [0]);
+    assert_eq!(*vfs.read_all(id).unwrap(), [0]);
     assert!(matches!(vfs.resize(id, 9 << 30, 0), Err(CallError::Abort(Abort::Disk { .. }))));
 }
 
 #[test]
 fn mounted_archive_equals_packed_directory() {
-    let directory = tempfile::tempdir().unwrap();
-    let (mut vfs, root) = empty(directory.path());
+    let (mut vfs, root) = empty();
     for op in [
         Op::MakeDirectory("d".into()),
         Op::Create { path: "d/f".into(), exclusive: true },
@@ -401,9 +398,9 @@ fn mounted_archive_equals_packed_directory() {
     }
     let inputs = vfs.fixture("in", true);
     for name in ["x", "y"] {
-        let path = directory.path().join(name);
-        vfs.pack(root, std::fs::File::create(&path).unwrap(), |_| false).unwrap();
-        vfs.mount(inputs, name, Archive::open(&path).unwrap());
+        let mut archive = Vec::new();
+        vfs.pack(root, &mut archive, |_| false).unwrap();
+        vfs.mount(inputs, name, Arc::new(OwnedArchive::new(archive).unwrap()));
         vfs.check();
         let mounted = vfs.find(inputs, name.as_bytes(), false).unwrap();
         let (mut packed_tree, mut mounted_tree) = (Tree::new(), Tree::new());
@@ -415,8 +412,7 @@ fn mounted_archive_equals_packed_directory() {
 
 #[test]
 fn loops_and_escapes_are_refused() {
-    let directory = tempfile::tempdir().unwrap();
-    let (mut vfs, root) = empty(directory.path());
+    let (mut vfs, root) = empty();
     for (name, target) in [("a", "b"), ("b", "a"), ("up", ".."), ("abs", "/build")] {
         let place = vfs.resolve_name(root, name.as_bytes()).unwrap();
         vfs.make_symlink(&place, target.as_bytes(), 0).unwrap();

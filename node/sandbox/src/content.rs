@@ -10,14 +10,7 @@
 //! Guests cannot observe where contents are stored, so moving them to disk never affects the result
 //! of a build.
 
-use std::{
-    collections::BTreeSet,
-    fs::File,
-    io,
-    os::unix::fs::FileExt,
-    path::{Path, PathBuf},
-    sync::Arc,
-};
+use std::{collections::BTreeSet, io, sync::Arc};
 
 /// Maximum size of a file in the arena. A larger file is stored separately on disk. Only a few
 /// hundred files of that size fit within the disk limit, so they need few descriptors.
@@ -38,9 +31,22 @@ const PIECE_SIZES: usize = 40;
 /// Size of the buffer for copying and zeroing.
 const COPY_BUFFER_BYTES: usize = 256 << 10;
 
+/// Storage for contents that are too large for memory.
+pub trait Disk: Send {
+    /// Creates an empty file, which is deleted when it is dropped.
+    fn create(&self) -> io::Result<Arc<dyn DiskFile>>;
+}
+
+/// A file on a [`Disk`]. The methods behave like those of `std::fs::File`.
+pub trait DiskFile: Send + Sync {
+    fn read_exact_at(&self, to: &mut [u8], at: u64) -> io::Result<()>;
+    fn write_all_at(&self, from: &[u8], at: u64) -> io::Result<()>;
+    fn set_len(&self, len: u64) -> io::Result<()>;
+}
+
 /// The storage that all files of a build share, and its limits.
-pub(super) struct Spill {
-    directory: PathBuf,
+pub(crate) struct Spill {
+    disk: Option<Box<dyn Disk>>,
     memory_limit: u64,
     arena_file_max: u64,
     in_memory: u64,
@@ -48,28 +54,32 @@ pub(super) struct Spill {
 }
 
 impl Spill {
-    /// Creates the storage. Its unnamed files are created in `directory`.
-    pub(super) fn new(directory: &Path) -> Self {
-        Self::with_limits(directory, MEMORY_BYTES_MAX, ARENA_FILE_BYTES_MAX)
+    /// Creates the storage. Without a disk, all contents stay in memory.
+    pub(crate) fn new(disk: Option<Box<dyn Disk>>) -> Self {
+        match disk {
+            Some(_) => Self::with_limits(disk, MEMORY_BYTES_MAX, ARENA_FILE_BYTES_MAX),
+            None => Self::with_limits(disk, isize::MAX as u64, isize::MAX as u64),
+        }
     }
 
-    /// Like [`Spill::new`], but with custom limits instead of [`MEMORY_BYTES_MAX`] and
-    /// [`ARENA_FILE_BYTES_MAX`].
-    pub(super) fn with_limits(directory: &Path, memory_limit: u64, arena_file_max: u64) -> Self {
+    pub(crate) fn with_limits(
+        disk: Option<Box<dyn Disk>>,
+        memory_limit: u64,
+        arena_file_max: u64,
+    ) -> Self {
         let arena = Arena { file: None, end: 0, free: [const { BTreeSet::new() }; PIECE_SIZES] };
-        Self { directory: directory.to_owned(), memory_limit, arena_file_max, in_memory: 0, arena }
+        Self { disk, memory_limit, arena_file_max, in_memory: 0, arena }
     }
 
     /// Returns empty content that is stored on disk and has room for `len` bytes.
     fn allocate(&mut self, len: u64) -> io::Result<Content> {
+        let disk = self.disk.as_ref().ok_or(io::ErrorKind::OutOfMemory)?;
         if len > self.arena_file_max {
-            return Ok(Content::Disk { file: tempfile::tempfile_in(&self.directory)?, len: 0 });
+            return Ok(Content::Disk { file: disk.create()?, len: 0 });
         }
         let file = match &self.arena.file {
             Some(file) => file.clone(),
-            None => {
-                self.arena.file.insert(Arc::new(tempfile::tempfile_in(&self.directory)?)).clone()
-            }
+            None => self.arena.file.insert(disk.create()?).clone(),
         };
         Ok(Content::Arena { file, piece: self.arena.take(len), len: 0 })
     }
@@ -82,7 +92,7 @@ impl Spill {
 /// can be used for pieces of any size. The disk limit applies to the contents, not to the pieces.
 /// Every piece above the minimum size is less than twice as large as its content.
 struct Arena {
-    file: Option<Arc<File>>,
+    file: Option<Arc<dyn DiskFile>>,
     end: u64,
     /// Offsets of the free pieces, indexed by size.
     free: [BTreeSet<u64>; PIECE_SIZES],
@@ -90,7 +100,7 @@ struct Arena {
 
 /// A piece of the arena. Its length is `PIECE_BYTES_MIN << size` bytes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Piece {
+pub(crate) struct Piece {
     at: u64,
     size: usize,
 }
@@ -139,18 +149,18 @@ impl Arena {
 }
 
 /// The content of one file.
-pub(super) enum Content {
+pub(crate) enum Content {
     Memory(Vec<u8>),
-    Arena { file: Arc<File>, piece: Piece, len: u64 },
-    Disk { file: File, len: u64 },
+    Arena { file: Arc<dyn DiskFile>, piece: Piece, len: u64 },
+    Disk { file: Arc<dyn DiskFile>, len: u64 },
 }
 
 impl Content {
-    pub(super) const fn empty() -> Self {
+    pub(crate) const fn empty() -> Self {
         Self::Memory(Vec::new())
     }
 
-    pub(super) fn len(&self) -> u64 {
+    pub(crate) fn len(&self) -> u64 {
         match self {
             Self::Memory(bytes) => bytes.len() as u64,
             Self::Arena { len, .. } | Self::Disk { len, .. } => *len,
@@ -158,7 +168,7 @@ impl Content {
     }
 
     /// Reads from offset `at`. Returns fewer bytes than requested only at the end of the file.
-    pub(super) fn read(&self, at: u64, to: &mut [u8]) -> io::Result<usize> {
+    pub(crate) fn read(&self, at: u64, to: &mut [u8]) -> io::Result<usize> {
         let left = self.len().saturating_sub(at);
         let n = left.min(to.len() as u64) as usize;
         match self {
@@ -171,7 +181,7 @@ impl Content {
     }
 
     /// Writes at offset `at`. If `at` is beyond the end of the file, the gap is filled with zeros.
-    pub(super) fn write(&mut self, at: u64, from: &[u8], spill: &mut Spill) -> io::Result<()> {
+    pub(crate) fn write(&mut self, at: u64, from: &[u8], spill: &mut Spill) -> io::Result<()> {
         if at > self.len() {
             self.resize(at, spill)?;
         }
@@ -198,7 +208,7 @@ impl Content {
     }
 
     /// Truncates the content, or extends it with zeros.
-    pub(super) fn resize(&mut self, to: u64, spill: &mut Spill) -> io::Result<()> {
+    pub(crate) fn resize(&mut self, to: u64, spill: &mut Spill) -> io::Result<()> {
         self.make_room(to, spill)?;
         let old = self.len();
         match self {
@@ -273,7 +283,7 @@ impl Content {
     }
 
     /// Releases the memory or the piece of the arena that holds the content.
-    pub(super) fn release(&self, spill: &mut Spill) {
+    pub(crate) fn release(&self, spill: &mut Spill) {
         match self {
             Self::Memory(bytes) => spill.in_memory -= bytes.len() as u64,
             Self::Arena { piece, .. } => spill.arena.give_back(*piece),
@@ -283,9 +293,9 @@ impl Content {
 }
 
 /// Implements [`io::Read`] for a [`Content`].
-pub(super) struct Reader<'c> {
-    pub(super) content: &'c Content,
-    pub(super) at: u64,
+pub(crate) struct Reader<'c> {
+    pub(crate) content: &'c Content,
+    pub(crate) at: u64,
 }
 
 impl io::Read for Reader<'_> {
@@ -297,10 +307,40 @@ impl io::Read for Reader<'_> {
 }
 
 #[cfg(test)]
-mod tests {
+pub(crate) mod tests {
+    use std::{fs::File, os::unix::fs::FileExt};
+
     use proptest::prelude::*;
 
     use super::*;
+
+    pub(crate) struct TemporaryFiles;
+
+    impl TemporaryFiles {
+        pub(crate) fn disk() -> Option<Box<dyn Disk>> {
+            Some(Box::new(Self))
+        }
+    }
+
+    impl Disk for TemporaryFiles {
+        fn create(&self) -> io::Result<Arc<dyn DiskFile>> {
+            Ok(Arc::new(tempfile::tempfile()?))
+        }
+    }
+
+    impl DiskFile for File {
+        fn read_exact_at(&self, to: &mut [u8], at: u64) -> io::Result<()> {
+            FileExt::read_exact_at(self, to, at)
+        }
+
+        fn write_all_at(&self, from: &[u8], at: u64) -> io::Result<()> {
+            FileExt::write_all_at(self, from, at)
+        }
+
+        fn set_len(&self, len: u64) -> io::Result<()> {
+            File::set_len(self, len)
+        }
+    }
 
     const MEMORY: u64 = 3000;
     const SINGLE: u64 = 4096;
@@ -336,8 +376,7 @@ mod tests {
         /// stays within the limit, and that arena pieces do not overlap.
         #[test]
         fn random_writes_read_back_unchanged(ops in prop::collection::vec(op(), 1..150)) {
-            let scratch = tempfile::tempdir().unwrap();
-            let mut spill = Spill::with_limits(scratch.path(), MEMORY, SINGLE);
+            let mut spill = Spill::with_limits(TemporaryFiles::disk(), MEMORY, SINGLE);
             let mut files: Vec<_> = (0..FILES).map(|_| (Content::empty(), Vec::<u8>::new())).collect();
             for op in &ops {
                 match op {
@@ -386,8 +425,7 @@ mod tests {
     /// are reused.
     #[test]
     fn many_small_files_share_one_descriptor() {
-        let scratch = tempfile::tempdir().unwrap();
-        let mut spill = Spill::with_limits(scratch.path(), MEMORY, SINGLE);
+        let mut spill = Spill::with_limits(TemporaryFiles::disk(), MEMORY, SINGLE);
         let descriptors = || std::fs::read_dir("/proc/self/fd").unwrap().count();
         let before = descriptors();
         let mut files: Vec<_> = (0..4000).map(|_| Content::empty()).collect();

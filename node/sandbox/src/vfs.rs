@@ -16,13 +16,12 @@
 //!
 //! Permissions, owners and access time updates are intentionally not supported.
 
-use std::{collections::BTreeMap, ops::Bound, path::Path};
+use std::{borrow::Cow, collections::BTreeMap, ops::Bound, sync::Arc};
 
 use protocol::{limits, nar};
-use store::Archive;
 
-use super::{
-    content::{Content, Reader, Spill},
+use crate::{
+    content::{Content, Disk, Reader, Spill},
     errno::{Abort, CallError, Errno},
 };
 
@@ -38,19 +37,19 @@ type Result<T, E = CallError> = std::result::Result<T, E>;
 
 /// A node: either created by the build, or part of a mounted archive.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub(crate) enum Id {
+pub enum Id {
     /// An index into the table of created nodes.
     Made(u32),
     /// The index of a mount, and a node in its archive.
     Packed(u32, nar::NodeId),
 }
 
-pub(crate) const ROOT: Id = Id::Made(0);
+pub const ROOT: Id = Id::Made(0);
 
 /// The type of a node, with the number that WASI assigns to it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(u8)]
-pub(crate) enum FileType {
+pub enum FileType {
     Unknown = 0,
     Device = 2,
     Directory = 3,
@@ -60,40 +59,40 @@ pub(crate) enum FileType {
 
 /// The attributes of a node, as returned by `stat`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Stat {
-    pub(crate) inode: u64,
-    pub(crate) file_type: FileType,
-    pub(crate) links: u64,
-    pub(crate) size: u64,
-    pub(crate) times: Times,
+pub struct Stat {
+    pub inode: u64,
+    pub file_type: FileType,
+    pub links: u64,
+    pub size: u64,
+    pub times: Times,
 }
 
 /// Timestamps in nanoseconds since the Unix epoch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Times {
-    pub(crate) accessed: u64,
-    pub(crate) modified: u64,
-    pub(crate) changed: u64,
+pub struct Times {
+    pub accessed: u64,
+    pub modified: u64,
+    pub changed: u64,
 }
 
 impl Times {
-    pub(crate) const fn all(time: u64) -> Self {
+    pub const fn all(time: u64) -> Self {
         Self { accessed: time, modified: time, changed: time }
     }
 }
 
 /// The result of resolving a path.
 #[derive(Debug)]
-pub(crate) struct Place {
+pub struct Place {
     /// The directory that contains the last component, or would contain it. If the path ends in `.`
     /// or `..`, this is the directory itself.
     parent: Id,
     /// The last component. Empty if the path ends in `.` or `..` or refers to the base directory.
     name: Box<[u8]>,
     /// The node, if it exists.
-    pub(crate) node: Option<Id>,
+    pub node: Option<Id>,
     /// `true` if the path ends in `/`.
-    pub(crate) slash: bool,
+    pub slash: bool,
 }
 
 impl Place {
@@ -119,23 +118,51 @@ enum Body {
     Null,
 }
 
+/// A valid archive with its index.
+pub trait Archive: Send + Sync {
+    fn bytes(&self) -> &[u8];
+    fn index(&self) -> &nar::Index;
+}
+
+/// An archive in memory.
+pub struct OwnedArchive {
+    bytes: Vec<u8>,
+    index: nar::Index,
+}
+
+impl OwnedArchive {
+    pub fn new(bytes: Vec<u8>) -> Result<Self, nar::ReadError> {
+        Ok(Self { index: nar::Index::read(&bytes)?, bytes })
+    }
+}
+
+impl Archive for OwnedArchive {
+    fn bytes(&self) -> &[u8] {
+        &self.bytes
+    }
+
+    fn index(&self) -> &nar::Index {
+        &self.index
+    }
+}
+
 struct Mount {
-    archive: Archive,
+    archive: Arc<dyn Archive>,
     /// The inode number of the archive's root.
     inode: u64,
 }
 
 /// Limits for the files that a build writes.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Quota {
+pub struct Quota {
     /// Maximum total size of contents and nodes, in bytes.
-    pub(crate) bytes: u64,
+    pub bytes: u64,
     /// Maximum number of nodes.
-    pub(crate) files: u64,
+    pub files: u64,
 }
 
 /// The file system of one build.
-pub(crate) struct Vfs {
+pub struct Vfs {
     mounts: Vec<Mount>,
     made: Vec<Option<Made>>,
     free: Vec<u32>,
@@ -150,15 +177,15 @@ pub(crate) struct Vfs {
 
 impl Vfs {
     /// Creates a file system with an empty root. `epoch` is the timestamp of everything that exists
-    /// before the first step. Contents that are too large for memory are stored in `scratch`.
-    pub(crate) fn new(epoch: u64, quota: Quota, scratch: &Path) -> Self {
+    /// before the first step. Contents that are too large for memory are stored on `disk`.
+    pub fn new(epoch: u64, quota: Quota, disk: Option<Box<dyn Disk>>) -> Self {
         let mut vfs = Self {
             mounts: Vec::new(),
             made: Vec::new(),
             free: Vec::new(),
             next_inode: 1,
             epoch,
-            spill: Spill::new(scratch),
+            spill: Spill::new(disk),
             quota,
             used_bytes: 0,
             used_files: 0,
@@ -185,10 +212,9 @@ impl Vfs {
         }
     }
 
-    /// Creates a directory in the root, for mounts or for the build's files. The worker calls this
-    /// function before the first guest runs. Guests cannot add or remove entries in a `fixed`
-    /// directory.
-    pub(crate) fn fixture(&mut self, name: &str, fixed: bool) -> Id {
+    /// Creates a directory in the root, for mounts or for the build's files. Guests cannot add or
+    /// remove entries in a `fixed` directory.
+    pub fn fixture(&mut self, name: &str, fixed: bool) -> Id {
         let (parent, epoch) = (ROOT, self.epoch);
         let id = self.insert(Body::Directory { entries: BTreeMap::new(), parent, fixed }, epoch);
         self.attach(ROOT, name.as_bytes(), id);
@@ -196,7 +222,7 @@ impl Vfs {
     }
 
     /// Creates `/dev/null`.
-    pub(crate) fn add_null(&mut self) {
+    pub fn add_null(&mut self) {
         let directory = self.fixture("dev", true);
         let null = self.insert(Body::Null, self.epoch);
         self.attach(directory, b"null", null);
@@ -207,7 +233,7 @@ impl Vfs {
     }
 
     /// Mounts an archive under `name` in the directory `at`, which must come from [`Vfs::fixture`].
-    pub(crate) fn mount(&mut self, at: Id, name: &str, archive: Archive) {
+    pub fn mount(&mut self, at: Id, name: &str, archive: Arc<dyn Archive>) {
         let inode = self.next_inode;
         self.next_inode += archive.index().len() as u64;
         self.mounts.push(Mount { archive, inode });
@@ -220,7 +246,7 @@ impl Vfs {
 
     /// Creates an unnamed file for a step's stdin. It has one open descriptor, as if
     /// [`Vfs::hold`] had been called.
-    pub(crate) fn anonymous(&mut self, content: Vec<u8>) -> Result<Id> {
+    pub fn anonymous(&mut self, content: Vec<u8>) -> Result<Id> {
         let mut body = Content::empty();
         body.write(0, &content, &mut self.spill)?;
         let id = self.insert(Body::File(body), self.epoch);
@@ -277,14 +303,18 @@ impl Vfs {
         Ok(())
     }
 
+    pub(crate) fn quota(&self) -> Quota {
+        self.quota
+    }
+
     /// Returns the peak disk usage, in bytes.
-    pub(crate) fn peak_bytes(&self) -> u64 {
+    pub fn peak_bytes(&self) -> u64 {
         self.peak_bytes
     }
 
     // ---- Queries ----
 
-    pub(crate) fn file_type(&self, id: Id) -> FileType {
+    pub fn file_type(&self, id: Id) -> FileType {
         match id {
             Id::Made(_) => match self.made(id).body {
                 Body::Directory { .. } => FileType::Directory,
@@ -314,7 +344,7 @@ impl Vfs {
     }
 
     /// Returns the attributes of a node.
-    pub(crate) fn stat(&self, id: Id) -> Stat {
+    pub fn stat(&self, id: Id) -> Stat {
         let (links, size, times) = match id {
             Id::Made(_) => {
                 let made = self.made(id);
@@ -348,7 +378,7 @@ impl Vfs {
     }
 
     /// Returns the target of a symlink, or `None` for other nodes.
-    pub(crate) fn target(&self, id: Id) -> Option<&[u8]> {
+    pub fn target(&self, id: Id) -> Option<&[u8]> {
         match id {
             Id::Made(_) => match &self.made(id).body {
                 Body::Symlink(target) => Some(target),
@@ -363,7 +393,7 @@ impl Vfs {
 
     /// Returns the entries of a directory, in byte order. If `after` is given, starts with the
     /// first name that is greater than `after`.
-    pub(crate) fn entries<'v>(
+    pub fn entries<'v>(
         &'v self,
         directory: Id,
         after: Option<&'v [u8]>,
@@ -391,7 +421,7 @@ impl Vfs {
     }
 
     /// Returns the inode numbers of `.` and `..` in a directory.
-    pub(crate) fn dots(&self, directory: Id) -> (u64, u64) {
+    pub fn dots(&self, directory: Id) -> (u64, u64) {
         let this = self.inode(directory);
         match directory {
             Id::Made(_) => match self.made(directory) {
@@ -413,13 +443,13 @@ impl Vfs {
     ///
     /// A path cannot escape its base directory. [`Errno::Notcapable`] is returned for `..` in the
     /// base directory, and for an absolute symlink unless the base directory is the root.
-    pub(crate) fn resolve(&self, base: Id, path: &[u8], follow: bool) -> Result<Place, Errno> {
+    pub fn resolve(&self, base: Id, path: &[u8], follow: bool) -> Result<Place, Errno> {
         self.walk(base, path, follow, true)
     }
 
     /// Resolves `path` for calls that add or remove a name. As on Linux, a symlink in the last
     /// component is not followed, even if the path ends in `/`.
-    pub(crate) fn resolve_name(&self, base: Id, path: &[u8]) -> Result<Place, Errno> {
+    pub fn resolve_name(&self, base: Id, path: &[u8]) -> Result<Place, Errno> {
         self.walk(base, path, false, false)
     }
 
@@ -495,7 +525,7 @@ impl Vfs {
     }
 
     /// Returns the node that `path` refers to.
-    pub(crate) fn find(&self, base: Id, path: &[u8], follow: bool) -> Result<Id, Errno> {
+    pub fn find(&self, base: Id, path: &[u8], follow: bool) -> Result<Id, Errno> {
         self.resolve(base, path, follow)?.node.ok_or(Errno::Noent)
     }
 
@@ -536,7 +566,7 @@ impl Vfs {
     }
 
     /// Creates an empty file.
-    pub(crate) fn create(&mut self, place: &Place, now: u64) -> Result<Id> {
+    pub fn create(&mut self, place: &Place, now: u64) -> Result<Id> {
         if place.slash {
             return Err(Errno::Isdir.into());
         }
@@ -544,13 +574,13 @@ impl Vfs {
     }
 
     /// Creates an empty directory.
-    pub(crate) fn make_directory(&mut self, place: &Place, now: u64) -> Result<Id> {
+    pub fn make_directory(&mut self, place: &Place, now: u64) -> Result<Id> {
         let (entries, parent) = (BTreeMap::new(), place.parent);
         self.add(place, Body::Directory { entries, parent, fixed: false }, now)
     }
 
     /// Creates a symlink.
-    pub(crate) fn make_symlink(&mut self, place: &Place, target: &[u8], now: u64) -> Result<()> {
+    pub fn make_symlink(&mut self, place: &Place, target: &[u8], now: u64) -> Result<()> {
         if target.is_empty() {
             return Err(Errno::Noent.into());
         }
@@ -567,7 +597,7 @@ impl Vfs {
     }
 
     /// Adds a hard link to a file.
-    pub(crate) fn link(&mut self, id: Id, place: &Place, now: u64) -> Result<()> {
+    pub fn link(&mut self, id: Id, place: &Place, now: u64) -> Result<()> {
         if place.node.is_some() {
             return Err(Errno::Exist.into());
         }
@@ -594,7 +624,7 @@ impl Vfs {
     }
 
     /// Removes one of the names of a file or a symlink.
-    pub(crate) fn unlink(&mut self, place: &Place, now: u64) -> Result<()> {
+    pub fn unlink(&mut self, place: &Place, now: u64) -> Result<()> {
         let Some(id) = place.node else { return Err(Errno::Noent.into()) };
         if self.is_directory(id) {
             return Err(Errno::Isdir.into());
@@ -606,7 +636,7 @@ impl Vfs {
     }
 
     /// Removes an empty directory.
-    pub(crate) fn remove_directory(&mut self, place: &Place, now: u64) -> Result<()> {
+    pub fn remove_directory(&mut self, place: &Place, now: u64) -> Result<()> {
         let Some(id) = place.node else { return Err(Errno::Noent.into()) };
         if !self.is_directory(id) {
             return Err(Errno::Notdir.into());
@@ -660,7 +690,7 @@ impl Vfs {
     }
 
     /// Moves the node at `from` to `to`, replacing any existing node.
-    pub(crate) fn rename(&mut self, from: &Place, to: &Place, now: u64) -> Result<()> {
+    pub fn rename(&mut self, from: &Place, to: &Place, now: u64) -> Result<()> {
         let Some(id) = from.node else { return Err(Errno::Noent.into()) };
         if from.name.is_empty() || to.name.is_empty() {
             return Err(Errno::Inval.into());
@@ -718,14 +748,14 @@ impl Vfs {
 
     /// Records that a descriptor has been opened. The node exists until the descriptor is closed,
     /// even if the node loses its last name.
-    pub(crate) fn hold(&mut self, id: Id) {
+    pub fn hold(&mut self, id: Id) {
         if let Id::Made(_) = id {
             self.made_mut(id).open_descriptors += 1;
         }
     }
 
     /// Records that a descriptor has been closed.
-    pub(crate) fn release(&mut self, id: Id) {
+    pub fn release(&mut self, id: Id) {
         if let Id::Made(_) = id {
             self.made_mut(id).open_descriptors -= 1;
             self.collect(id);
@@ -735,12 +765,12 @@ impl Vfs {
     // ---- Contents ----
 
     /// Returns the size of a file in bytes.
-    pub(crate) fn len(&self, id: Id) -> u64 {
+    pub fn len(&self, id: Id) -> u64 {
         self.stat(id).size
     }
 
     /// Reads from offset `at`. Returns fewer bytes than requested only at the end of the file.
-    pub(crate) fn read(&self, id: Id, at: u64, to: &mut [u8]) -> Result<usize> {
+    pub fn read(&self, id: Id, at: u64, to: &mut [u8]) -> Result<usize> {
         match id {
             Id::Made(_) => match &self.made(id).body {
                 Body::File(content) => Ok(content.read(at, to)?),
@@ -761,7 +791,7 @@ impl Vfs {
     }
 
     /// Writes all of `from` at offset `at`.
-    pub(crate) fn write(&mut self, id: Id, at: u64, from: &[u8], now: u64) -> Result<()> {
+    pub fn write(&mut self, id: Id, at: u64, from: &[u8], now: u64) -> Result<()> {
         if from.is_empty() {
             return Ok(());
         }
@@ -780,7 +810,7 @@ impl Vfs {
     }
 
     /// Truncates a file, or extends it with zeros.
-    pub(crate) fn resize(&mut self, id: Id, to: u64, now: u64) -> Result<()> {
+    pub fn resize(&mut self, id: Id, to: u64, now: u64) -> Result<()> {
         if to > i64::MAX as u64 {
             return Err(Errno::Inval.into());
         }
@@ -807,12 +837,12 @@ impl Vfs {
     }
 
     /// Returns `true` if the content of a file can be changed.
-    pub(crate) fn is_writable(&self, id: Id) -> bool {
+    pub fn is_writable(&self, id: Id) -> bool {
         matches!(id, Id::Made(_))
     }
 
     /// Sets the access time and the modification time. If a time is `None`, it is left unchanged.
-    pub(crate) fn set_times(
+    pub fn set_times(
         &mut self,
         id: Id,
         accessed: Option<u64>,
@@ -827,12 +857,14 @@ impl Vfs {
         Ok(())
     }
 
-    /// Returns the whole content of a file. The worker calls this function to load a module that a
-    /// step has written.
-    pub(crate) fn read_all(&self, id: Id) -> Result<Vec<u8>> {
+    /// Returns the whole content of a file. Copies it only if the build has written it.
+    pub fn read_all(&self, id: Id) -> Result<Cow<'_, [u8]>> {
+        if let (Id::Packed(mount, node), FileType::Regular) = (id, self.file_type(id)) {
+            return Ok(self.packed_content(mount, node).into());
+        }
         let mut bytes = vec![0; self.len(id) as usize];
         self.read(id, 0, &mut bytes)?;
-        Ok(bytes)
+        Ok(bytes.into())
     }
 
     // ---- Archives ----
@@ -842,7 +874,7 @@ impl Vfs {
     /// below `top` (SPEC §7.5).
     ///
     /// Fails if the tree exceeds an archive limit, or if writing to `to` fails.
-    pub(crate) fn pack(
+    pub fn pack(
         &self,
         top: Id,
         to: impl std::io::Write,

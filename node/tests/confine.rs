@@ -12,7 +12,7 @@ use std::{
     process::{Command, ExitCode, ExitStatus},
 };
 
-use node::sandbox::confine;
+use node::confine::confine;
 use rustix::process::{Pid, Signal, getppid, kill_process};
 
 /// The environment in which a worker runs.
@@ -111,7 +111,7 @@ fn main() -> ExitCode {
             }
         };
     }
-    node::sandbox::check().expect("this test needs a kernel with Landlock");
+    node::confine::check().expect("this test needs a kernel with Landlock");
     let test = |attack: &str, is_refused: fn(ExitStatus) -> bool| {
         let (status, error) = run("", attack);
         assert!(status.success(), "without a sandbox, a process cannot {attack}: {error}");

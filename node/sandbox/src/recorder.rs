@@ -1,11 +1,4 @@
 //! Records the transcript of every execution and, on request, its trace.
-//!
-//! ```text
-//! wasi.rs ── step, call ──▶ Recorder ──▶ TranscriptHash ─▶ Done
-//!                             └─ on request ─▶ scratch/trace, scratch/call ─▶ Builder::trace
-//! ```
-
-use std::{io, path::Path};
 
 use protocol::{
     execution_proof::{Transcript, TranscriptHash},
@@ -14,7 +7,7 @@ use protocol::{
 };
 use serde::{Deserialize, Serialize};
 
-use super::wasi;
+use crate::wasi;
 
 /// Limits for a [`Call`]: the number of its regions, and the number of bytes shown for each region.
 const REGIONS_MAX: usize = 16;
@@ -22,9 +15,9 @@ const REGION_BYTES_MAX: usize = 256;
 
 /// A request to record the trace of an execution.
 #[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
-pub(crate) struct Tracing {
+pub struct Tracing {
     /// The call to record in detail, as a position in the trace.
-    pub(crate) call: Option<usize>,
+    pub call: Option<usize>,
 }
 
 /// The details of a WASI call, in human-readable form.
@@ -49,7 +42,7 @@ pub struct Region {
 }
 
 /// Records the steps and calls of an execution.
-pub(crate) struct Recorder {
+pub struct Recorder {
     transcript: Transcript,
     traced: Option<Traced>,
 }
@@ -61,14 +54,14 @@ struct Traced {
 }
 
 impl Recorder {
-    pub(crate) fn new(action: &ActionId, tracing: Option<Tracing>) -> Self {
+    pub fn new(action: &ActionId, tracing: Option<Tracing>) -> Self {
         let traced =
             tracing.map(|tracing| Traced { tracing, trace: Trace::new(*action), call: None });
         Self { transcript: Transcript::new(action), traced }
     }
 
     /// Records the start of a step. Steps are numbered from 0.
-    pub(crate) fn step(&mut self, number: u32) {
+    pub fn step(&mut self, number: u32) {
         self.transcript.step(number);
         if let Some(traced) = &mut self.traced {
             traced.trace.push(Event::Step, &self.transcript);
@@ -77,7 +70,7 @@ impl Recorder {
 
     /// Records a call that has returned or has terminated the guest. The parameters are the same as
     /// for [`Transcript::call`].
-    pub(crate) fn call<'m>(
+    pub fn call<'m>(
         &mut self,
         function: u8,
         arguments: &[u64],
@@ -98,17 +91,12 @@ impl Recorder {
         trace.push(Event::Call(function), &self.transcript);
     }
 
-    pub(crate) fn finish(&self) -> TranscriptHash {
+    pub fn finish(&self) -> TranscriptHash {
         self.transcript.finish()
     }
 
-    /// Writes the trace to the `scratch` directory if tracing was requested.
-    pub(crate) fn write_trace(&self, scratch: &Path) -> io::Result<()> {
-        let Some(Traced { trace, call, .. }) = &self.traced else { return Ok(()) };
-        std::fs::write(scratch.join("trace"), trace.to_bytes())?;
-        match call {
-            Some(call) => std::fs::write(scratch.join("call"), serde_json::to_vec(call)?),
-            None => Ok(()),
-        }
+    /// Returns the trace and the call that were requested.
+    pub fn into_trace(self) -> Option<(Trace, Option<Call>)> {
+        self.traced.map(|traced| (traced.trace, traced.call))
     }
 }
