@@ -35,6 +35,7 @@ local assize = import 'assize.libsonnet';
   rg:: (import 'ripgrep/ripgrep.libsonnet')(assize, $),
   typst:: (import 'typst/typst.libsonnet')(assize, $),
   catalogue:: (import 'catalogue.libsonnet')($),
+  'hello-rust':: (import 'hello-rust/hello-rust.libsonnet')(assize, $),
 
   clang: compiler.clang { check:: $.hello.check },
   sysroot: compiler.sysroot { check:: $.hello.check },

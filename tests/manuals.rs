@@ -47,6 +47,12 @@ fn set_writes_bitstream() {
 
 #[test]
 #[ignore = "needs the package set"]
+fn set_becomes_site() {
+    follow("docs/site.md", "set");
+}
+
+#[test]
+#[ignore = "needs the package set"]
 fn set_has_unix_programs() {
     follow("packages/unix/README.md", "set");
 }

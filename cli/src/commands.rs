@@ -34,6 +34,7 @@ mod run;
 mod sets;
 mod shell;
 mod show;
+mod site;
 mod status;
 mod store;
 mod trust;
@@ -113,6 +114,7 @@ enum Command {
     Search(releases::Search),
     Release(releases::Release),
     Verify(releases::Verify),
+    Site(site::Site),
     Why(why::Why),
     WhoCanFoolMe(fool::WhoCanFoolMe),
     #[command(subcommand)]
@@ -229,6 +231,7 @@ fn dispatch(command: Command, context: &Context) -> Result<ExitCode, CliError> {
         Command::Search(command) => command.run(context),
         Command::Release(command) => command.run(context),
         Command::Verify(command) => command.run(context),
+        Command::Site(command) => command.run(context),
         Command::Why(command) => command.run(context),
         Command::WhoCanFoolMe(command) => command.run(context),
         Command::Attest(command) => command.run(context),

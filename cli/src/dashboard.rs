@@ -13,7 +13,6 @@
 //! outputs for a comparison.
 
 mod guard;
-mod listener;
 mod live;
 mod monitor;
 mod names;
@@ -51,7 +50,6 @@ pub(crate) use self::{live::Live, monitor::Monitor};
 
 use self::{
     guard::{Admission, Guard, HEADERS},
-    listener::LimitedListener,
     names::PeerNames,
     survey::Survey,
     views::{attesters, builds, disagreements, overview, packages, policy},
@@ -60,6 +58,7 @@ use crate::{
     comparison::{self, Pair},
     context::Context,
     exit::{CliError, Code},
+    listener::LimitedListener,
 };
 
 /// Maximum number of open connections.

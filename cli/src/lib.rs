@@ -8,6 +8,7 @@
 //! launch.rs      starts installed programs
 //! output.rs      results on stdout, as text or as JSON
 //! progress.rs    live progress on a terminal, plain lines elsewhere
+//! site.rs        the files of `assize site`, and a node's server for them
 //! ```
 //!
 //! The other files contain code that is shared by several commands, or by commands and the
@@ -27,6 +28,7 @@ mod file;
 mod hints;
 mod installation;
 mod launch;
+mod listener;
 mod log_file;
 mod network;
 mod output;
@@ -39,6 +41,7 @@ mod rebuild;
 mod releases;
 mod sets;
 mod signing;
+mod site;
 mod statements;
 mod target;
 mod verdict;

@@ -29,6 +29,7 @@
 //! * [`evidence`]: proofs against keys, and the file format for statements and proofs.
 //! * [`message`]: requests, responses and gossip between nodes.
 //! * [`rebuild_request`]: signed requests to execute actions.
+//! * [`site`]: the files that a web server provides to browsers.
 //! * [`time`]: timestamps for state machines, which have no clock.
 //! * [`ticket`]: strings that tell others how to reach a node.
 //!
@@ -58,6 +59,7 @@ pub mod plain;
 pub mod rebuild_request;
 mod recipe;
 pub mod release;
+pub mod site;
 pub mod sri;
 pub mod statement;
 pub mod ticket;

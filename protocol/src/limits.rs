@@ -68,6 +68,9 @@ const _: () = assert!(
 /// typical length of 300 bytes.
 pub const EVIDENCE_BYTES_MAX: u64 = 1 << 30;
 
+/// Maximum length of a graph file, in bytes. A browser keeps the whole graph in memory.
+pub const GRAPH_FILE_BYTES_MAX: usize = 128 << 20;
+
 /// Latest timestamp that a statement can have, in seconds since the Unix epoch. This is the end of
 /// the year 9999, so that every timestamp can be displayed with a four-digit year.
 pub const LATEST_TIME: u64 = 253_402_300_799;

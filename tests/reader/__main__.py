@@ -72,6 +72,7 @@ READERS = {
     "secret": lambda data: parse_key(data.decode(), "secret"),
     "location": builds.location,
     "wrapper": builds.wrapper,
+    "graph": builds.graph,
     "roster": roster,
     "policy": lambda data: policy_case(json.loads(data)),
     "verdict": lambda data: verdict(json.loads(data)),

@@ -28,6 +28,17 @@ def derivation(data):
     name(package)
 
 
+def graph(data):
+    """Checks a graph file (SPEC §23.1)."""
+    need(data.startswith(b"assize graph 1\n") and len(data) <= 128 << 20, "no graph file")
+    at = 15
+    while at < len(data):
+        end = at + 4 + int.from_bytes(data[at : at + 4], "little")
+        need(end <= len(data), "an incomplete derivation")
+        derivation(data[at + 4 : end])
+        at = end
+
+
 def action(data):
     action_value(decode(data, limit("length of actions", 4 << 20)))
 

@@ -128,6 +128,7 @@ pub const TARGETS: &[Target] = &[
         seeds: &["vectors/rebuild_request"],
         mutations: FAST_MUTATIONS,
     },
+    Target { name: "graph", check: graph, seeds: &["vectors/graph"], mutations: FAST_MUTATIONS },
     Target { name: "trace", check: trace, seeds: &["vectors/trace"], mutations: FAST_MUTATIONS },
     Target { name: "ticket", check: ticket, seeds: &["vectors/ticket"], mutations: FAST_MUTATIONS },
     Target { name: "key", check: key, seeds: &["fuzz/seeds/key"], mutations: FAST_MUTATIONS },
@@ -502,6 +503,15 @@ pub fn rebuild_request(data: &[u8]) -> bool {
     request.is_ok_and(|request| {
         assert_eq!(request.to_bytes(), data);
         request.verify().is_ok()
+    })
+}
+
+/// Asserts that the derivations of a valid graph file survive being written again.
+pub fn graph(data: &[u8]) -> bool {
+    use protocol::site::{read_graph, write_graph};
+    read_graph(data).is_ok_and(|graph| {
+        assert_eq!(read_graph(&write_graph(graph.values())).ok(), Some(graph));
+        true
     })
 }
 

@@ -2,6 +2,7 @@
 //! helpers panic if something fails.
 //!
 //! * [`fuzz`]: properties that hold for every decoder, whatever the input.
+//! * [`guests`]: generated modules.
 //! * [`hostile`]: peers that send whatever a test wants.
 //! * [`inside`]: in-process nodes.
 //! * [`machine`]: stores with nodes in separate processes.
@@ -13,6 +14,7 @@
 #![forbid(unsafe_code)]
 
 pub mod fuzz;
+pub mod guests;
 pub mod hostile;
 pub mod inside;
 pub mod machine;

@@ -433,6 +433,11 @@ impl Voters {
         keys.into_iter().map(|(key, _)| *key).collect()
     }
 
+    /// Returns the time at which a voter's feed was last known to be complete.
+    pub fn as_of(&self, name: &Name) -> Option<u64> {
+        self.as_of.get(name).copied()
+    }
+
     /// Returns the voters that cannot vote, each with the reason.
     pub fn ineligible(&self) -> &BTreeMap<Name, Ineligible> {
         &self.ineligible

@@ -20,7 +20,7 @@ use crate::{
 /// here.
 const GROUPS: [(&str, &[&str]); 5] = [
     ("Package", &[]),
-    ("Release", &["publish", "search", "release", "verify"]),
+    ("Release", &["publish", "search", "release", "verify", "site"]),
     ("Trust", &["why", "who-can-fool-me", "trust", "policy", "attest", "audit", "watch", "key"]),
     ("Network", &["node", "peer", "dashboard"]),
     ("Other", &["demo", "store", "nar", "doctor", "completions", "man"]),

@@ -33,6 +33,7 @@ use crate::{
     output,
     rebuild::{log_line, rebuilder},
     signing,
+    site::server::Server,
 };
 
 /// Maximum time for in-flight requests to finish when the node stops.
@@ -99,6 +100,14 @@ pub(crate) struct Run {
     #[arg(long)]
     no_dashboard: bool,
 
+    /// Serve feeds and shared archives to browsers on this address, such as 127.0.0.1:4723
+    #[arg(long, value_name = "ADDRESS")]
+    http: Option<SocketAddr>,
+
+    /// Also serve the packages and the manual in this directory, which `assize site` has written
+    #[arg(long, value_name = "DIR", requires = "http")]
+    site: Option<PathBuf>,
+
     /// Write the log to a file instead of stderr; after 8 MiB, the file is renamed to FILE.1
     #[arg(long, value_name = "FILE")]
     log: Option<PathBuf>,
@@ -161,6 +170,10 @@ impl Run {
                 true => None,
                 false => Some(Dashboard::bind(self.dashboard).await?),
             };
+            if let Some(address) = self.http {
+                let server = Server::bind(address, self.site.as_deref(), store.clone()).await?;
+                tokio::spawn(server.serve());
+            }
             let control = Control::bind(store.home(), self.metrics).await?;
             stop_on_signal(commands.clone())?;
             tokio::spawn(notify_watchdog(commands.clone()));
@@ -235,7 +248,12 @@ impl Run {
         command.args(self.no_mdns.then_some("--no-mdns"));
         command.args(self.watch.then_some("--watch"));
         command.args(self.no_dashboard.then_some("--no-dashboard"));
-        for (flag, address) in [("--dashboard", self.dashboard), ("--metrics", self.metrics)] {
+        if let Some(site) = &self.site {
+            command.arg("--site").arg(site);
+        }
+        for (flag, address) in
+            [("--dashboard", self.dashboard), ("--metrics", self.metrics), ("--http", self.http)]
+        {
             if let Some(address) = address {
                 command.arg(flag).arg(address.to_string());
             }

@@ -16,7 +16,7 @@ use tokio::{
     sync::oneshot,
 };
 
-pub(super) struct LimitedListener {
+pub(crate) struct LimitedListener {
     listener: TcpListener,
     /// Maximum number of open connections.
     limit: usize,
@@ -25,14 +25,14 @@ pub(super) struct LimitedListener {
 }
 
 /// A connection accepted by a [`LimitedListener`].
-pub(super) struct LimitedConnection {
+pub(crate) struct LimitedConnection {
     stream: TcpStream,
     closed: oneshot::Receiver<()>,
 }
 
 impl LimitedListener {
     /// Creates a listener that keeps at most `limit` connections open.
-    pub(super) fn new(listener: TcpListener, limit: usize) -> Self {
+    pub(crate) fn new(listener: TcpListener, limit: usize) -> Self {
         Self { listener, limit, open: VecDeque::new() }
     }
 }

@@ -1,0 +1,246 @@
+//! Runs guests on the browser's engine.
+//!
+//! A guest imports the exports of this module, so its calls come back while [`Browser::run`] is
+//! waiting. No borrow of the state may therefore last while a guest runs.
+
+use std::{
+    cell::{Cell, RefCell},
+    collections::BTreeMap,
+    rc::Rc,
+};
+
+use protocol::id::NarHash;
+use sandbox::{
+    errno::Abort,
+    execution::{Engine, LoadError, read_module},
+    memory::Memory as _,
+    module::{self, Refused},
+    rewrite::rewrite,
+    spawn::{self, SpawnError},
+    vfs::{Id, Vfs},
+    wasi::{End, Guest},
+};
+
+use crate::host::{self, GuestMemory};
+
+/// Maximum number of compiled modules that are kept for later steps.
+const MODULES_MAX: usize = 32;
+
+/// Maximum number of bytes that `plugin_read` buffers.
+const COPY_BYTES_MAX: u32 = 64 << 10;
+
+thread_local! {
+    /// The running process comes last, after its ancestors.
+    static PROCESSES: RefCell<Vec<Process>> = const { RefCell::new(Vec::new()) };
+    /// The reason for the trap that is unwinding, if a host function has caused it.
+    static END: Cell<Option<End>> = const { Cell::new(None) };
+    static INPUTS: RefCell<Vec<NarHash>> = const { RefCell::new(Vec::new()) };
+    /// Modules of inputs, by archive and position.
+    static MODULES: RefCell<BTreeMap<(NarHash, u32), Rc<Module>>> = const { RefCell::new(BTreeMap::new()) };
+}
+
+/// A function that a guest exports.
+#[derive(Clone, Copy)]
+pub(crate) enum Export {
+    StartFunction,
+    Start,
+    Call,
+}
+
+/// An object in the script.
+struct Handle(u32);
+
+impl Drop for Handle {
+    fn drop(&mut self) {
+        host::release(self.0);
+    }
+}
+
+pub(crate) struct Module {
+    handle: Handle,
+    has_start: bool,
+    has_call: bool,
+}
+
+struct Process {
+    guest: Guest,
+    /// The program and then its plugins, each with `true` if it exports `_call`.
+    instances: Vec<(Handle, bool)>,
+    /// The handle of the running instance, and the export that it is executing.
+    running: (u32, Export),
+}
+
+pub(crate) struct Browser(());
+
+impl Browser {
+    /// Prepares a build. `inputs` must be in the order in which they are mounted.
+    pub(crate) fn new(inputs: Vec<NarHash>) -> Self {
+        INPUTS.set(inputs);
+        Self(())
+    }
+}
+
+impl Engine for Browser {
+    type Module = Rc<Module>;
+
+    fn begin(&mut self, _step: usize) {}
+
+    fn load(&mut self, vfs: &Vfs, path: &str) -> Result<Rc<Module>, LoadError> {
+        load(vfs, path)
+    }
+
+    fn run(&mut self, module: &Rc<Module>, guest: Guest) -> (Guest, End) {
+        run(module, guest)
+    }
+}
+
+fn failure() -> Option<String> {
+    host::has_failed().then(|| String::from_utf8_lossy(&host::receive()).into())
+}
+
+fn load(vfs: &Vfs, path: &str) -> Result<Rc<Module>, LoadError> {
+    let (id, wasm) = read_module(vfs, path)?;
+    let key = match id {
+        Id::Packed(mount, node) => {
+            Some((INPUTS.with_borrow(|it| it[mount as usize]), node.position()))
+        }
+        Id::Made(_) => None,
+    };
+    if let Some(known) = MODULES.with_borrow(|modules| modules.get(&key?).cloned()) {
+        return Ok(known);
+    }
+    module::check(&wasm)?;
+    let rewritten = rewrite(&wasm)?;
+    let handle = Handle(host::compile_module(&rewritten.wasm));
+    if let Some(reason) = failure() {
+        return Err(Refused::Invalid(reason).into());
+    }
+    let module =
+        Rc::new(Module { handle, has_start: rewritten.has_start, has_call: rewritten.has_call });
+    MODULES.with_borrow_mut(|modules| {
+        if modules.len() >= MODULES_MAX {
+            modules.clear();
+        }
+        modules.extend(key.map(|key| (key, module.clone())));
+    });
+    Ok(module)
+}
+
+fn run(module: &Module, guest: Guest) -> (Guest, End) {
+    let process = Process { guest, instances: Vec::new(), running: (0, Export::StartFunction) };
+    PROCESSES.with_borrow_mut(|processes| processes.push(process));
+    let end = start(module).err().unwrap_or(End::Exit(0));
+    (PROCESSES.with_borrow_mut(Vec::pop).expect("the process is running").guest, end)
+}
+
+fn with_process<T>(work: impl FnOnce(&mut Process) -> T) -> T {
+    PROCESSES.with_borrow_mut(|all| work(all.last_mut().expect("only guests call host functions")))
+}
+
+pub(crate) fn with_guest(
+    call: &dyn Fn(&mut Guest, &mut GuestMemory) -> Result<u32, End>,
+) -> Result<u32, End> {
+    with_process(|process| call(&mut process.guest, &mut GuestMemory::of(process.running.0)))
+}
+
+pub(crate) fn set_end(end: End) {
+    END.set(Some(end));
+}
+
+/// Returns the reason if the last operation has ended the guest.
+fn check() -> Result<(), End> {
+    // A browser does not say if a trap is due to its own limits, so none counts as deterministic.
+    let trap = |trap| End::Trap { trap, backtrace: Vec::new(), deterministic: false };
+    failure().map_or(Ok(()), |message| Err(END.take().unwrap_or_else(|| trap(message))))
+}
+
+fn call(instance: u32, export: Export, argument: u64) -> Result<u64, End> {
+    let caller =
+        with_process(|process| std::mem::replace(&mut process.running, (instance, export)));
+    let result = host::call(instance, export as u32, argument);
+    check()?;
+    with_process(|process| process.running = caller);
+    Ok(result)
+}
+
+/// Creates an instance in the running process, and calls `_start`.
+fn start(module: &Module) -> Result<(), End> {
+    let instance = host::instantiate(module.handle.0);
+    check()?;
+    with_process(|process| process.instances.push((Handle(instance), module.has_call)));
+    if module.has_start {
+        call(instance, Export::StartFunction, 0)?;
+    }
+    call(instance, Export::Start, 0).map(drop)
+}
+
+/// Performs the part of a function in SPEC §7.8 that runs no guest.
+fn with_caller<T>(
+    work: impl FnOnce(&mut Process, GuestMemory) -> Result<T, SpawnError>,
+) -> Result<T, End> {
+    with_process(|process| match process.running {
+        (_, Export::StartFunction) => Err(SpawnError::StartFunction),
+        (instance, _) => work(process, GuestMemory::of(instance)),
+    })
+    .map_err(abort)
+}
+
+fn abort(error: SpawnError) -> End {
+    End::Abort(Abort::Host(error.to_string()))
+}
+
+pub(crate) fn plugin_load([path, len]: [u32; 2]) -> Result<u32, End> {
+    let (number, module) = with_caller(|process, memory| {
+        let number = process.instances.len();
+        let path = spawn::plugin_path(&memory, path, len, number)?;
+        Ok((
+            number,
+            load(&process.guest.world.vfs, &path).map_err(|e| SpawnError::Module(path, e))?,
+        ))
+    })?;
+    start(&module).map(|()| number as u32)
+}
+
+pub(crate) fn plugin_call([number, argument]: [u64; 2]) -> Result<u64, End> {
+    let instance = with_caller(|process, _| match process.instances.get(number as usize) {
+        Some((instance, true)) => Ok(instance.0),
+        _ => Err(SpawnError::NoCall(number as u32)),
+    })?;
+    call(instance, Export::Call, argument)
+}
+
+pub(crate) fn plugin_read([number, from, to, len]: [u32; 4]) -> Result<(), End> {
+    with_caller(|process, mut own| {
+        let (other, _) =
+            process.instances.get(number as usize).ok_or(SpawnError::NoInstance(number))?;
+        if other.0 == process.running.0 {
+            return Err(SpawnError::Caller(number));
+        }
+        let other = GuestMemory::of(other.0);
+        for done in (0..len).step_by(COPY_BYTES_MAX as usize) {
+            let piece = COPY_BYTES_MAX.min(len - done);
+            let from = from
+                .checked_add(done)
+                .filter(|from| other.contains(*from, piece) && own.contains(to, len));
+            own.set(
+                u64::from(to) + u64::from(done),
+                &other.get(from.ok_or(SpawnError::OutOfBounds)?, piece),
+            );
+        }
+        Ok(())
+    })
+}
+
+pub(crate) fn process_run(arguments: [u32; 7]) -> Result<u32, End> {
+    let (path, child) =
+        with_caller(|parent, memory| spawn::fork(&mut parent.guest, &memory, arguments))?;
+    let (child, end) = match load(&child.world.vfs, &path) {
+        Ok(module) => run(&module, child),
+        Err(error) => (child, abort(SpawnError::Module(path, error))),
+    };
+    with_process(|parent| parent.guest.join(child));
+    match end {
+        End::Exit(code) => Ok(code),
+        other => Err(other),
+    }
+}

@@ -1,0 +1,86 @@
+// Opens the site, and shows the view that the address names.
+
+import { Runner } from './builds.js'
+import { button, element, fill, list, paragraph, row, table } from './dom.js'
+import { badge, packageView } from './package.js'
+import { Site } from './site.js'
+import { Terminal } from './terminal.js'
+import { policyText, trustView } from './trust.js'
+
+const isEmbedded = location.search === '?embed'
+const [nav, notices, content] = ['nav', '#notices', '#view'].map(selector => document.querySelector(selector))
+const link = (href, text) => element('a', { href }, text)
+
+function listView (site) {
+  const search = element('input', { type: 'search', oninput: () => update() })
+  const found = element('div')
+  const entry = it => [
+    link(`#/package?${new URLSearchParams({ name: it.name })}`, it.name),
+    [badge(it.verdict), it.verdict.outputs && it.verdict.dissent.length > 0 && element('span', { className: 'error' }, ' with dissent')],
+    it.verdict.voters.filter(voter => voter.agreeing === it.verdict.actions).map(({ name }) => name === 'self' ? 'you' : name).join(', '),
+    it.description
+  ]
+  const matches = it => `${it.name} ${it.description ?? ''}`.toLowerCase().includes(search.value.toLowerCase())
+  const update = () => fill(found, table(['Package', 'Verdict', 'Reproduced by', 'Description'], site.index.packages.filter(matches).map(entry), 'packages'))
+  update()
+  const elements = [
+    element('h1', { tabIndex: -1 }, 'Packages'),
+    paragraph('Your browser has checked the signatures itself. It can also run these packages, and build them again.'),
+    row(element('label', {}, 'Search', search)),
+    found
+  ]
+  return { title: 'Packages', elements, update }
+}
+
+function showNotices (site) {
+  const notice = (className, ...children) => element('div', { className: `notice ${className}` }, ...children)
+  const voters = site.trust.voters.map(voter => voter.name).join(', ') || 'nobody'
+  const adopt = () => site.adopt(site.proposal).then(() => content.querySelector('h1, input')?.focus())
+  const isChoosing = location.hash === '#/trust'
+  fill(notices,
+    !site.choice && !isChoosing && notice('',
+      paragraph(`Nothing is accepted until you adopt a roster. This site proposes ${voters}, with the policy “${policyText(site.index.policy)}”.`),
+      list(site.trust.warnings.map(text => `Warning: ${text}.`)),
+      row(button('Adopt this roster', adopt, 'main'), link('#/trust', 'Check the keys, or choose others'))),
+    site.choice && site.choice.proposal !== JSON.stringify(site.proposal) && notice('',
+      paragraph('This site now proposes another roster or policy. Your choice is unchanged. ', link('#/trust', 'Compare them'), '.')),
+    site.problems.size > 0 && element('div', { className: 'notice error', role: 'alert' }, list([...site.problems])))
+}
+
+/** Resolves as soon as the service worker controls this page, or cannot do so. */
+async function startService (site) {
+  const service = navigator.serviceWorker
+  await service.register('service.js').catch(error => { if (!service.controller) throw error })
+  const controlled = service.controller ?? new Promise(resolve => service.addEventListener('controllerchange', resolve))
+  service.onmessage = () => site.saved.then(() => nav.append(element('span', { className: 'dim' }, 'Available offline')))
+  ;(await service.ready).active.postMessage(site.index.offline)
+  await controlled
+}
+
+async function main () {
+  document.body.classList.toggle('embedded', isEmbedded)
+  const site = await Site.open()
+  const runner = new Runner(site)
+  let view
+  const route = () => {
+    Terminal.active?.runner.stop()
+    const [path, query] = location.hash.split('?')
+    const parameters = new URLSearchParams(query)
+    const found = path === '#/package' && site.index.packages.find(it => it.name === parameters.get('name'))
+    view = found ? packageView(site, runner, found, { args: parameters.get('args'), isEmbedded }) : path === '#/trust' ? trustView(site) : listView(site)
+    document.title = `${view.title} – ${site.index.title}`
+    fill(content, view.elements)
+    showNotices(site)
+  }
+  fill(nav, element('strong', {}, site.index.title), link('#/', 'Packages'), link('#/trust', 'Trust'),
+    site.index.manual?.startsWith('manual/') && link(site.index.manual, 'Manual'))
+  route()
+  performance.mark('verdicts')
+  addEventListener('hashchange', () => { route(); content.querySelector('h1')?.focus() })
+  site.addEventListener('change', () => { view.update(); showNotices(site) })
+  // The worker starts in advance, but after the service worker that provides its input.
+  const service = Promise.race([startService(site), new Promise(resolve => setTimeout(resolve, 5000))])
+  runner.startAfter(service.catch(() => site.report('This browser cannot save the page for offline use. That needs HTTPS or localhost.')))
+}
+
+main().catch(error => fill(content, element('p', { className: 'error', role: 'alert' }, `The page cannot start: ${error.message}`)))

@@ -1,0 +1,154 @@
+// The state of the page: the packages, the feeds, the visitor's choices, and the verdicts.
+
+import { Host } from './host.js'
+import { download } from './mirrors.js'
+import { BASE, load, loadJson, pathOf, save, update } from './storage.js'
+
+const FEED_BYTES_MAX = 128 << 20
+const TRACE_BYTES_MAX = 65 << 20
+
+/** The source of the feeds from earlier visits. It is often out of date, which is no defect. */
+const SAVED = 'this browser'
+
+export const hex = bytes => Array.from(bytes, byte => byte.toString(16).padStart(2, '0')).join('')
+export const randomHex = () => hex(crypto.getRandomValues(new Uint8Array(32)))
+
+async function own (path) {
+  const response = await fetch(BASE + path)
+  if (!response.ok) throw new Error(`cannot load ${path}: status ${response.status}`)
+  return response.arrayBuffer()
+}
+
+function engine () {
+  const engines = { Firefox: 'spidermonkey', Chrome: 'v8', Version: 'javascriptcore' }
+  const [, browser, version] = navigator.userAgent.match(/(Firefox|Chrome|Version)\/(\d+)/) ?? []
+  return browser ? `${engines[browser]}-${version}` : 'unknown'
+}
+
+/** Dispatches `change` whenever the verdicts or the problems may have changed. */
+export class Site extends EventTarget {
+  /** The visitor's `{ roster, policy, mirrors }`, or `undefined` before the adoption. */
+  choice
+  problems = new Set()
+  #asked = new Set()
+
+  static async open () {
+    const site = new Site()
+    const [module, index, graph, choice, executions] = await Promise.all([
+      own('page.wasm').then(bytes => WebAssembly.compile(bytes)), own('site.json'), own('graph'), loadJson('choice'), loadJson('executions')
+    ])
+    site.index = JSON.parse(new TextDecoder().decode(index))
+    if (site.index.version !== 1) throw new Error(`site.json has the unsupported version ${site.index.version}`)
+    Object.assign(site, { module, host: await Host.create(module), choice, executions: executions ?? {} })
+    site.host.request('graph', {}, new Uint8Array(graph))
+    Object.values(site.executions).forEach(execution => site.host.request('record', execution))
+    await site.#loadFeeds(site.settings)
+    try {
+      site.judge()
+    } catch (error) {
+      if (!choice) throw error
+      site.problems.add(`Your saved settings are ignored. ${error.message}`)
+      site.choice = undefined
+      await site.#loadFeeds(site.settings)
+      site.judge()
+    }
+    return site
+  }
+
+  get proposal () {
+    return { roster: this.index.roster, policy: this.index.policy, mirrors: [] }
+  }
+
+  get settings () {
+    return this.choice ?? this.proposal
+  }
+
+  get mirrors () {
+    return this.#mirrorsOf(this.settings)
+  }
+
+  #mirrorsOf ({ mirrors }) {
+    return [...new Set([BASE, ...mirrors, ...this.index.mirrors].map(url => url.replace(/\/?$/, '/')))]
+  }
+
+  /** Asks every mirror for the feed of every key, and then for those of their successors. */
+  async #loadFeeds (settings) {
+    const add = (source, key, bytes) => this.host.request('addFeed', { source, key }, bytes)
+    const ask = async (source, key) => {
+      if (this.#asked.has(source + key)) return false
+      this.#asked.add(source + key)
+      const path = pathOf('feeds', key)
+      try {
+        add(source, key, await (source === SAVED ? load(path) : download(source, path, { limit: FEED_BYTES_MAX, seconds: 60 })))
+      } catch (error) {
+        const isOffline = !navigator.onLine
+        this.problems.add(isOffline ? 'You are offline, so the verdicts rest on saved feeds.' : `${source} is not available: ${error.message}`)
+      }
+      return true
+    }
+    const sources = [SAVED, ...this.#mirrorsOf(settings)]
+    let keys
+    do {
+      keys = new Map(this.host.request('keys', settings))
+    } while ((await Promise.all([...keys.keys()].flatMap(key => sources.map(source => ask(source, key))))).includes(true))
+    for (const { source, key, text } of this.host.request('problems')) {
+      if (source !== SAVED && keys.has(key)) this.problems.add(`The feed of ${keys.get(key)} from ${source} ${text}.`)
+    }
+    this.saved = Promise.all([...keys.keys()].map(key => {
+      this.host.request('feed', { key })
+      return save(pathOf('feeds', key), this.host.bytes)
+    }))
+  }
+
+  judge () {
+    this.trust = this.host.request('trust', { ...this.settings, isAdopted: this.choice !== undefined })
+    const verdicts = this.host.request('judge', { roots: this.index.packages.map(it => it.derivation) })
+    this.index.packages.forEach((it, n) => { it.verdict = verdicts[n] })
+    this.dispatchEvent(new Event('change'))
+  }
+
+  /** Adopts a roster, a policy and further mirrors. Changes nothing if they are invalid. */
+  async adopt (choice) {
+    await this.#loadFeeds(choice)
+    this.host.request('trust', choice)
+    this.choice = { ...choice, proposal: JSON.stringify(this.proposal) }
+    await save('choice', JSON.stringify(this.choice))
+    this.judge()
+  }
+
+  report (problem) {
+    this.problems.add(problem)
+    this.dispatchEvent(new Event('change'))
+  }
+
+  /** Records an execution in this browser, and compares it with all claims. */
+  record (action, { outputs, transcript }) {
+    this.executions[action] = { action, outputs, transcript, engine: engine() }
+    this.host.request('record', this.executions[action])
+    return this.host.request('compare', { action })
+  }
+
+  saveExecutions () {
+    return update('executions', saved => ({ ...saved, ...this.executions }))
+  }
+
+  /** Yields each mirror that has a trace of an action, along with the trace. */
+  async * traces (action) {
+    for (const mirror of this.mirrors) {
+      const trace = await download(mirror, pathOf('traces', action), { limit: TRACE_BYTES_MAX, seconds: 60 }).catch(() => {})
+      if (trace) yield [mirror, trace]
+    }
+  }
+
+  /** Signs all executions. Returns the visitor's key and an evidence file. */
+  async sign () {
+    let result
+    // The key and its feed are in one file. Continuing an older feed would be an equivocation.
+    const isSaved = await update('identity', ({ secret, feed } = { secret: randomHex(), feed: [] }) => {
+      result = { key: this.host.request('sign', { secret }, Uint8Array.from(feed)), file: this.host.bytes }
+      return { secret, feed: Array.from(result.file) }
+    })
+    if (!isSaved) throw new Error('the browser refuses to save your key')
+    return result
+  }
+}

@@ -1,0 +1,467 @@
+//! `assize site`: writes a directory for a web server.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fs::{self, Permissions},
+    io::{self, Write as _},
+    os::unix::fs::PermissionsExt as _,
+    path::{Path, PathBuf},
+    process::ExitCode,
+    sync::Arc,
+};
+
+use futures::{StreamExt as _, TryStreamExt as _, stream};
+use node::{
+    attest,
+    eval::{Evaluation, Mode, Root},
+    program,
+    realise::RealiseOptions,
+};
+use protocol::{
+    action::Action,
+    derivation::{Input, Kind},
+    graph::Graph,
+    id::{DerivationId, NarHash},
+    name::Name,
+    nar::Node,
+    output::Outputs,
+};
+use serde_json::{Value, json};
+use store::Store;
+use trust::{
+    policy::Policy,
+    roster::{Attester, Roster},
+};
+
+use crate::{
+    build_args::BuildArgs,
+    context::{Context, Project, label},
+    evidence_file::export_feeds,
+    exit::{self, CliError, Code},
+    output,
+    progress::Display,
+    site::{self, ARCHIVES, FEEDS, GRAPH, INDEX, MANUAL, PAGE, TRACES, manual::Manual},
+};
+
+/// Maximum number of a package's files that visitors can edit.
+const EDITABLE_FILES_MAX: usize = 32;
+
+/// Maximum size of a file that visitors can edit, in bytes.
+const EDITABLE_BYTES_MAX: usize = 256 << 10;
+
+/// Write a web page that verifies, runs and rebuilds packages
+///
+/// Builds, signs and shares the packages, and writes a directory for any web server. The directory
+/// makes all their sources public, along with the names and the keys in your roster. Sharing cannot
+/// be undone.
+///
+/// Run the command again to update the directory.
+#[derive(clap::Args, Debug)]
+#[command(after_help = examples!("assize site public hello lua --name alice", "assize site public --manual README.md --archives outputs"))]
+pub(crate) struct Site {
+    /// Directory to write
+    #[arg(value_name = "DIR")]
+    directory: PathBuf,
+
+    /// Packages to show [default: everything in the project]
+    #[arg(value_name = "ATTR")]
+    attributes: Vec<String>,
+
+    /// Title of the page
+    #[arg(long, value_name = "TEXT", default_value = "Assize")]
+    title: String,
+
+    /// Name of this machine in the roster that the page proposes
+    #[arg(long, value_name = "NAME", default_value = "publisher")]
+    name: Name,
+
+    /// Policy that the page proposes: a preset, a rule such as `2 of alice,bob,carol`, or a file
+    /// [default: `majority`, or `one` if there is a single attester]
+    #[arg(long, value_name = "POLICY")]
+    policy: Option<String>,
+
+    /// Another site or node that the page asks for feeds and archives; can be repeated
+    #[arg(long, value_name = "URL")]
+    mirror: Vec<url::Url>,
+
+    /// Markdown file to convert to a page, along with the files that it links to
+    #[arg(long, value_name = "FILE")]
+    manual: Option<PathBuf>,
+
+    /// Archives to copy; the page asks the mirrors for the rest
+    #[arg(long, value_enum, value_name = "KIND", default_value_t = Archives::All)]
+    archives: Archives,
+
+    /// Do not execute each build again for its trace, with which the page locates a difference
+    #[arg(long)]
+    no_traces: bool,
+
+    /// Allow sources with names that begin with a dot, such as `.git` and `.env`
+    #[arg(long)]
+    hidden: bool,
+
+    #[command(flatten)]
+    project: Project,
+}
+
+#[derive(clap::ValueEnum, Clone, Copy, Debug)]
+enum Archives {
+    /// Everything that visitors need to run and to build
+    All,
+    /// Everything that visitors need to run
+    Outputs,
+    /// No archives
+    None,
+}
+
+/// The directory, and the paths of the files that belong to the new version.
+struct Writer<'w> {
+    directory: &'w Path,
+    written: BTreeSet<String>,
+}
+
+impl Site {
+    pub(crate) fn run(self, context: &Context) -> Result<ExitCode, CliError> {
+        self.check()?;
+        let everything = [String::new()];
+        let attributes =
+            if self.attributes.is_empty() { &everything[..] } else { &self.attributes };
+        let (root, evaluation) = context.evaluate_all(&self.project, attributes, Mode::Build)?;
+        if evaluation.roots.is_empty() {
+            return Err(CliError::new(Code::NotFound, "found nothing to show")
+                .hint("run `assize eval --list` to list the attributes"));
+        }
+        let store = context.store()?;
+        context.add_sources(&store, &evaluation)?;
+        let editable = self.text_files(&store, &root, &evaluation)?;
+        let (roster, policy) = self.proposal(context)?;
+        let outputs = realise(context, &store, &evaluation)?;
+        let packages = evaluation
+            .roots
+            .iter()
+            .map(|root| package(&store, &evaluation, root, &outputs, &editable));
+        let packages = packages.collect::<Result<Vec<_>, _>>()?;
+        let programs = packages
+            .iter()
+            .filter(|it| it["program"].is_string())
+            .filter_map(|it| it["name"].as_str());
+        let manual = self
+            .manual
+            .as_deref()
+            .map(|first| Manual::read(first, &self.title, &Vec::from_iter(programs)));
+        let manual = manual.transpose()?.unwrap_or_default();
+
+        let mut writer = Writer { directory: &self.directory, written: BTreeSet::new() };
+        let pages = manual.files.iter().map(|(path, content)| (path.as_str(), &content[..]));
+        for (path, content) in PAGE.iter().copied().chain(pages) {
+            writer.write(path, content)?;
+        }
+        let resolve = |derivation: &protocol::derivation::Derivation| {
+            derivation.resolve(|id, name| Some(outputs.get(id)?.get(name)?.nar)).ok()
+        };
+        let actions: Vec<_> = evaluation.derivations.values().filter_map(resolve).collect();
+        let nars = |outputs: &Outputs| Vec::from_iter(outputs.values().map(|it| it.nar));
+        let results = evaluation.roots.iter().flat_map(|root| nars(&outputs[&root.derivation]));
+        let archives: BTreeSet<_> = match self.archives {
+            Archives::All => {
+                results.chain(actions.iter().flat_map(Action::inputs).copied()).collect()
+            }
+            Archives::Outputs => results.collect(),
+            Archives::None => BTreeSet::new(),
+        };
+        archives.iter().try_for_each(|nar| writer.copy_archive(&store, nar))?;
+        if !self.no_traces {
+            writer.write_traces(context, &store, &actions)?;
+        }
+        let judgement = context.judgement(&store, None)?;
+        for (key, _) in judgement.voters().keys() {
+            let mut feed = Vec::new();
+            export_feeds(&store, &[*key], 0, &mut feed)?;
+            writer.write(&site::path(FEEDS, key), &feed)?;
+        }
+        writer.write(GRAPH, &protocol::site::write_graph(evaluation.derivations.values()))?;
+        let index = json!({
+            "version": 1,
+            "title": self.title,
+            "roster": roster.to_json(),
+            "policy": policy,
+            "mirrors": Vec::from_iter(self.mirror.iter().map(url::Url::as_str)),
+            "manual": manual.first,
+            "offline": Vec::from_iter(manual.files.keys()),
+            "packages": packages,
+        });
+        writer.write(INDEX, index.to_string().as_bytes())?;
+        let mut bytes = 0;
+        for top in [ARCHIVES, FEEDS, MANUAL, TRACES] {
+            bytes += writer.remove_others(top)?;
+        }
+        self.report(context, packages.len(), bytes)
+    }
+
+    fn check(&self) -> Result<(), CliError> {
+        if let Some(url) = self.mirror.iter().find(|url| !matches!(url.scheme(), "http" | "https"))
+        {
+            return Err(CliError::new(
+                Code::Usage,
+                format!("the mirror `{url}` is not an HTTP address"),
+            ));
+        }
+        let has_files =
+            fs::read_dir(&self.directory).is_ok_and(|mut entries| entries.next().is_some());
+        // The first file is a marker, so that an interrupted run can be repeated.
+        match has_files && !self.directory.join(PAGE[0].0).exists() {
+            true => Err(CliError::new(
+                Code::Usage,
+                format!("`{}` is not empty, and is not a site", self.directory.display()),
+            )
+            .hint("choose a new directory")),
+            false => Ok(()),
+        }
+    }
+
+    /// Returns the project's text files by source. Fails if a hidden file would become public.
+    fn text_files(
+        &self,
+        store: &Store,
+        root: &Path,
+        evaluation: &Evaluation,
+    ) -> Result<BTreeMap<NarHash, Vec<Value>>, CliError> {
+        let mut files = BTreeMap::new();
+        for source in &evaluation.sources {
+            // The sources of other package sets are public already.
+            let Ok(directory) = source.path.strip_prefix(root) else { continue };
+            let archive = store.open_nar(&source.hash)?;
+            let mut texts = Vec::new();
+            for (path, id) in archive.index().walk(archive.bytes()) {
+                let path = String::from_utf8_lossy(&path);
+                let name = format!("{}/{path}", directory.display()).trim_matches('/').to_owned();
+                if format!("/{name}").contains("/.") && !self.hidden {
+                    return Err(CliError::new(
+                        Code::Failed,
+                        format!("the hidden file `{name}` would become public"),
+                    )
+                    .hint("exclude it, as in `assize.source('.', ['**/.*'])`, or add `--hidden`"));
+                }
+                let content = archive.index().content(id, archive.bytes()).unwrap_or_default();
+                if matches!(archive.index().node_of(id), Node::File { .. })
+                    && content.len() <= EDITABLE_BYTES_MAX
+                    && str::from_utf8(content).is_ok_and(|text| !text.contains('\0'))
+                {
+                    texts.push(json!({ "name": name, "nar": source.hash, "path": path }));
+                }
+            }
+            files.insert(source.hash, texts);
+        }
+        Ok(files)
+    }
+
+    /// Returns the roster and the policy that the page proposes.
+    fn proposal(&self, context: &Context) -> Result<(Roster, Value), CliError> {
+        let known = context.roster().read()?;
+        let others =
+            known.iter().map(|(name, it)| (name.clone(), Attester { note: None, ..it.clone() }));
+        let own = match context.config()?.attests() {
+            true => Some((self.name.clone(), Attester::new(context.key()?.attester()))),
+            false => None,
+        };
+        let mut roster = Roster::default();
+        for (name, attester) in others.chain(own) {
+            roster.add(name, attester).map_err(|e| {
+                CliError::from_error(Code::Usage, &e).hint("choose another `--name`")
+            })?;
+        }
+        let usual = if roster.len() == 1 { "one" } else { "majority" };
+        let policy = crate::policy::read_policy(self.policy.as_deref().unwrap_or(usual))?;
+        Policy::compile(&policy, &roster, attest::now())
+            .map_err(|e| CliError::from_error(Code::Usage, &e))?;
+        Ok((roster, policy))
+    }
+
+    fn report(&self, context: &Context, packages: usize, bytes: u64) -> Result<ExitCode, CliError> {
+        if context.json {
+            output::json(
+                "site",
+                &json!({ "directory": self.directory, "packages": packages, "bytes": bytes }),
+            )?;
+        } else {
+            let directory = self.directory.display().to_string();
+            output::say(&format!(
+                "wrote {} to {directory} ({})",
+                output::count(packages, "package"),
+                output::bytes(bytes)
+            ))?;
+            context.tell(&format!(
+                "to view the site, run `assize node run --http 127.0.0.1:4723 --site {}`",
+                node::shell::quote(&directory)
+            ));
+        }
+        Ok(ExitCode::SUCCESS)
+    }
+}
+
+/// Builds or downloads every derivation, and shares it.
+fn realise(
+    context: &Context,
+    store: &Arc<Store>,
+    evaluation: &Evaluation,
+) -> Result<BTreeMap<DerivationId, Outputs>, CliError> {
+    let all = evaluation.derivations.keys().copied().collect();
+    let mut outputs = BTreeMap::new();
+    // The first build is private, so that a failure shares nothing.
+    for share in [false, true] {
+        let building = BuildArgs { share, ..BuildArgs::default() };
+        let (substituter, _local) = building.substitutes(context, store, evaluation)?;
+        let options =
+            RealiseOptions { substituter, ..building.realise_options(context, None, false)? };
+        let attester = options.attester.clone().filter(|_| share);
+        let display = Display::new("site".into(), context.quiet, context.json);
+        let realiser = context.realiser(store, options, display.observer());
+        let realised = context.block_on(realiser.realise(&evaluation.derivations, &all))??;
+        if let Some(failed) = realised.failed.first() {
+            return Err(exit::execution_error(failed));
+        }
+        attester.map_or(Ok(()), |attester| attester.refresh_head(store))?;
+        outputs = realised.roots.into_iter().map(|(id, (_, outputs))| (id, outputs)).collect();
+    }
+    Ok(outputs)
+}
+
+/// Returns the entry of a package in the index.
+fn package(
+    store: &Store,
+    evaluation: &Evaluation,
+    root: &Root,
+    outputs: &BTreeMap<DerivationId, Outputs>,
+    editable: &BTreeMap<NarHash, Vec<Value>>,
+) -> Result<Value, CliError> {
+    let outputs = &outputs[&root.derivation];
+    let nar = crate::program::choose_output(outputs, root.output.as_ref())?;
+    let archive = store.open_nar(&nar)?;
+    let path = root.main.clone().or_else(|| program::guess(&archive, root.name.as_str()));
+    let is_program = |path: &String| {
+        program::resolve(&archive, path).is_ok_and(|(wasm, _)| node::build::check(wasm).is_ok())
+    };
+    let graph = Graph::new(&evaluation.derivations, &[root.derivation].into())
+        .map_err(|e| CliError::from_error(Code::Failed, &e))?;
+    let mut sources = BTreeSet::new();
+    for node in graph.nodes() {
+        if let Kind::Build(build) = node.derivation.kind() {
+            sources.extend(
+                build
+                    .inputs
+                    .values()
+                    .filter_map(|it| if let Input::Nar(nar) = it { Some(nar) } else { None }),
+            );
+        }
+    }
+    let mut files: Vec<_> =
+        sources.into_iter().filter_map(|nar| editable.get(nar)).flatten().collect();
+    // The first file is opened, so it should be the package's main file.
+    files.sort_by_key(|file| {
+        let name = file["name"].as_str().unwrap_or_default();
+        let stem = Path::new(name).file_stem().unwrap_or_default();
+        (stem != root.name.as_str() && stem != "main", !name.contains(root.name.as_str()), name)
+    });
+    files.truncate(EDITABLE_FILES_MAX);
+    Ok(json!({
+        "name": label(root).trim_matches('"'),
+        "version": root.version,
+        "description": root.description,
+        "license": root.about.license,
+        "prebuilt": root.about.prebuilt,
+        "derivation": root.derivation,
+        "output": outputs.iter().find(|(_, output)| output.nar == nar).map(|(name, _)| name),
+        "program": path.filter(is_program),
+        "files": files,
+    }))
+}
+
+impl Writer<'_> {
+    /// Replaces a file atomically, because a server may be reading it.
+    fn write(&mut self, path: &str, content: &[u8]) -> Result<(), CliError> {
+        let target = self.directory.join(path);
+        let write = || {
+            let parent = target.parent().unwrap_or(self.directory);
+            fs::create_dir_all(parent)?;
+            let mut file = tempfile::Builder::new()
+                .permissions(Permissions::from_mode(0o666))
+                .tempfile_in(parent)?;
+            file.write_all(content)?;
+            Ok::<_, io::Error>(file.persist(&target)?)
+        };
+        write().map_err(|e| {
+            CliError::new(Code::Failed, format!("cannot write `{}`: {e}", target.display()))
+        })?;
+        self.written.insert(path.into());
+        Ok(())
+    }
+
+    fn copy_archive(&mut self, store: &Store, nar: &NarHash) -> Result<(), CliError> {
+        let path = site::path(ARCHIVES, nar);
+        store.check_nar(nar)?;
+        let archive = store.open_nar(nar)?;
+        if fs::read(self.directory.join(&path)).is_ok_and(|old| old == archive.bytes()) {
+            self.written.insert(path);
+            return Ok(());
+        }
+        self.write(&path, archive.bytes())
+    }
+
+    /// Executes the builds that have no trace yet.
+    fn write_traces(
+        &mut self,
+        context: &Context,
+        store: &Arc<Store>,
+        actions: &[Action],
+    ) -> Result<(), CliError> {
+        let mut missing = Vec::new();
+        for action in actions {
+            let path = site::path(TRACES, &action.id());
+            if let Action::Build(build) = action
+                && self.written.insert(path.clone())
+                && !self.directory.join(&path).exists()
+            {
+                missing.push((path, build));
+            }
+        }
+        if !missing.is_empty() {
+            context.tell(&format!(
+                "repeating {} to record traces",
+                output::count(missing.len(), "build")
+            ));
+        }
+        let config = context.config()?;
+        let builder = &context.builder(store).with_baseline(config.uses_baseline());
+        let traces = stream::iter(missing).map(async |(path, build)| {
+            let traced = builder.trace(build, config.limits, None, &|_| {}).await;
+            let failed = |e| {
+                CliError::new(Code::Failed, "cannot record a trace")
+                    .caused_by(Some(&e))
+                    .hint("add `--no-traces`")
+            };
+            traced.map(|(trace, _)| (path, trace)).map_err(failed)
+        });
+        let write = |(path, trace): (String, protocol::trace::Trace)| {
+            std::future::ready(self.write(&path, &trace.to_bytes()))
+        };
+        context.block_on(traces.buffer_unordered(config.jobs()).try_for_each(write))?
+    }
+
+    /// Removes the files of earlier versions below `path`. Returns the size of the other files.
+    fn remove_others(&self, path: &str) -> io::Result<u64> {
+        let target = self.directory.join(path);
+        let Ok(metadata) = target.symlink_metadata() else { return Ok(0) };
+        if metadata.is_dir() {
+            let entries = fs::read_dir(target)?;
+            return entries
+                .map(|entry| {
+                    self.remove_others(&format!("{path}/{}", entry?.file_name().display()))
+                })
+                .sum();
+        }
+        match self.written.contains(path) || !path.contains('/') {
+            true => Ok(metadata.len()),
+            false => fs::remove_file(target).map(|()| 0),
+        }
+    }
+}
