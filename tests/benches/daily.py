@@ -61,17 +61,21 @@ def busy():
         return [statistics.median(run(command)[1] for _ in range(runs)) for command, runs in commands.items()]
 
     idle = measure()
-    # Any busy process slows the others down.
-    with subprocess.Popen(["sha256sum", "/dev/zero"]) as unrelated:
-        control = measure()
-        unrelated.kill()
+    # Processors share hardware, so even work at the lowest priority slows other processes down.
+    unrelated = [subprocess.Popen("chrt --idle 0 sha256sum /dev/zero".split()) for _ in os.sched_getaffinity(0)]
+    control = measure()
+    for process in unrelated:
+        process.kill()
+        process.wait()
     with subprocess.Popen(["assize", "-q", "build", "sqlite"]) as build:
         run("until assize status | grep -q sqlite-sqlite3; do sleep 1; done; sleep 5")
-        during = measure()
+        compiling = measure()
+        run('while pgrep -P %d -f "[w]orker compile"; do sleep 1; done' % build.pid)
+        executing = measure()
         assert build.poll() is None, "the build ended too early"
         build.kill()
-    print("milliseconds                    idle  loaded   build")
-    for command, *times in zip(commands, idle, control, during):
+    print("milliseconds                    idle  loaded compile execute")
+    for command, *times in zip(commands, idle, control, compiling, executing):
         print(f"{command:<28}" + "".join(f"{time * 1000:8.0f}" for time in times), flush=True)
 
 
