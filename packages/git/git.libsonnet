@@ -44,10 +44,11 @@ function(assize, packages)
       include:: ['include', 'src/libgit2', 'src/util', 'deps/xdiff'],
       flags:: ['-DNO_MMAP', '-Wno-incompatible-pointer-types'],
       public:: ['include/.'],
-      check:: packages.git.check,
+      check:: packages.lg2.check,
     },
-    git: unix.program + release {
-      name:: 'git',
+    // Installed as `git`, the program would shadow Git. libgit2 has this name for its examples.
+    lg2: unix.program + release {
+      name:: 'lg2',
       description:: 'Reads Git repositories: log, diff, status, blame and archive (a subset of Git, on libgit2)',
       add:: { 'examples/main.c': assize.source('main.c') },
       files:: unix.paths(

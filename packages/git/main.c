@@ -1,4 +1,4 @@
-// A `git` that only reads. `archive` is here; the other commands are the examples of libgit2.
+// Reads Git repositories. `archive` is here; the other commands are the examples of libgit2.
 #include "common.h"
 
 static struct { FILE *file; const char *prefix; git_repository *repository; long long time, size; } tar;
@@ -87,7 +87,7 @@ static int visit(const char *directory, const git_tree_entry *entry, void *unuse
 }
 
 static int archive(git_repository *repository, int argc, char **argv) {
-  const char *usage = "usage: git archive [--format=tar] [--prefix=PREFIX] [-o FILE.tar] COMMIT";
+  const char *usage = "usage: lg2 archive [--format=tar] [--prefix=PREFIX] [-o FILE.tar] COMMIT";
   const char *format = "tar", *output = NULL, *revision = NULL;
   struct args_info args = ARGS_INFO_INIT;
   tar.prefix = "";
@@ -139,7 +139,7 @@ int main(int argc, char **argv) {
     check_lg2(commands[i].run(repository, argc - first, argv + first), "cannot run", commands[i].name);
     return 0;
   }
-  fputs("usage: git [-C DIRECTORY] COMMAND [ARGUMENT]...\ncommands:", stderr);
+  fputs("usage: lg2 [-C DIRECTORY] COMMAND [ARGUMENT]...\ncommands:", stderr);
   for (int i = 0; commands[i].name; i++) fprintf(stderr, " %s", commands[i].name);
   fputs("\n", stderr);
   return 129;
