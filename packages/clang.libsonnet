@@ -21,6 +21,7 @@ function(assize, stage0, tools)
 
     sysroot: release {
       name:: 'wasi-sysroot',
+      license+:: ' AND BSD-2-Clause AND MIT',
       description:: 'Headers and libraries of C and C++ for wasm32-wasip1',
       build:: assize.derivation({
         name: 'wasi-sysroot',

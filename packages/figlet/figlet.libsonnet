@@ -5,7 +5,7 @@ function(assize, packages)
     name:: 'figlet',
     version:: '2.2.5',
     description:: 'Prints text in large letters',
-    license:: 'BSD-3-Clause',
+    license:: 'BSD-3-Clause AND HPND AND ISC',
     homepage:: 'http://www.figlet.org/',
     updates:: 'debian:figlet',
     archive:: {

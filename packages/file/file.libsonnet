@@ -5,7 +5,7 @@ function(assize, packages)
     name:: 'file',
     version:: '5.46',
     description:: 'Determines the types of files from their contents',
-    license:: 'BSD-2-Clause-Darwin',
+    license:: 'BSD-2-Clause-Darwin AND BSD-2-Clause',
     homepage:: 'https://www.darwinsys.com/file/',
     updates:: 'debian:file',
     archive:: {

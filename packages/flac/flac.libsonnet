@@ -4,7 +4,7 @@ function(assize, packages)
     name:: 'flac',
     version:: '1.5.0',
     description:: 'Encodes and decodes audio in the lossless FLAC format',
-    license:: 'BSD-3-Clause AND GPL-2.0-or-later AND LGPL-2.1-or-later',
+    license:: 'BSD-3-Clause AND GPL-2.0-or-later AND LGPL-2.1-or-later AND ISC',
     homepage:: 'https://xiph.org/flac/',
     updates:: 'debian:flac',
     archive:: {

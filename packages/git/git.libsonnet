@@ -2,7 +2,7 @@ function(assize, packages)
   local unix = packages.unix;
   local release = {
     version:: '1.9.0',
-    license:: 'GPL-2.0-only WITH GCC-exception-2.0',
+    license:: 'GPL-2.0-only WITH GCC-exception-2.0 AND LGPL-2.1-or-later AND BSD-3-Clause AND MIT',
     homepage:: 'https://libgit2.org/',
     updates:: 'debian:libgit2',
     archive:: {

@@ -90,6 +90,7 @@ function(assize, packages)
     },
     grep: gnu + regex + {
       name:: 'grep',
+      license+:: ' AND BSD-3-Clause',
       version:: '3.11',
       description:: 'Prints lines that match patterns (GNU grep)',
       archive:: {

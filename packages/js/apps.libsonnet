@@ -55,7 +55,7 @@ function(assize, packages)
     }),
     prettier: app('prettier', {
       description:: 'Formats JavaScript, TypeScript, CSS, HTML, JSON, Markdown and YAML',
-      license:: 'MIT',
+      license:: 'MIT AND Apache-2.0 AND BlueOak-1.0.0 AND BSD-2-Clause AND BSD-3-Clause AND ISC',
       homepage:: 'https://prettier.io/',
       expected:: {
         args: ['--stdin-filepath', 'a.ts'],
@@ -88,7 +88,7 @@ function(assize, packages)
     tsc: app('tsc', {
       package:: 'typescript',
       description:: 'Checks the types of TypeScript code, and compiles it to JavaScript',
-      license:: 'Apache-2.0',
+      license:: 'Apache-2.0 AND CC-BY-4.0 AND MIT AND Unicode-DFS-2016 AND W3C-20150513',
       homepage:: 'https://www.typescriptlang.org/',
       expected:: {
         args: ['--lib', 'es2015', '--declaration', '--outDir', '/out', 'a.ts'],

@@ -4,7 +4,7 @@ function(assize, packages)
     name:: 'lame',
     version:: '3.100',
     description:: 'Encodes and decodes MP3 audio',
-    license:: 'LGPL-2.0-or-later',
+    license:: 'LGPL-2.0-or-later AND LGPL-2.1-or-later',
     homepage:: 'https://lame.sourceforge.io/',
     updates:: 'debian:lame',
     archive:: {

@@ -51,6 +51,7 @@ function(assize, packages)
     },
     cjpeg: unix.program + tool {
       name:: 'cjpeg',
+      license+:: ' AND HPND-Pbmplus',
       description:: 'Converts PPM, BMP, GIF and Targa images to JPEG',
       files:: unix.paths('%s.c', 'cjpeg cdjpeg rdbmp rdgif rdppm rdswitch rdtarga'),
       check:: self.test([
@@ -60,6 +61,7 @@ function(assize, packages)
     },
     djpeg: unix.program + tool {
       name:: 'djpeg',
+      license+:: ' AND HPND-Pbmplus',
       description:: 'Converts JPEG images to PPM, BMP, GIF and Targa',
       files:: unix.paths('%s.c', 'djpeg cdjpeg rdcolmap rdswitch wrbmp wrgif wrppm wrtarga'),
       // The two files have the same pixels, in Huffman and in arithmetic coding.

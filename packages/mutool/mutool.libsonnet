@@ -12,7 +12,7 @@ function(assize, packages)
     name:: 'mutool',
     version:: '1.25.1',
     description:: 'Renders, merges, cleans and inspects PDF files, and extracts their text (MuPDF)',
-    license:: 'AGPL-3.0-or-later',
+    license:: 'AGPL-3.0-or-later AND BSD-2-Clause AND BSD-3-Clause AND FTL AND ISC AND MIT AND OFL-1.1',
     homepage:: 'https://mupdf.com/',
     updates:: 'debian:mupdf',
     archive:: {

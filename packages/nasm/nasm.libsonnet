@@ -4,7 +4,7 @@ function(assize, packages)
     name:: 'nasm',
     version:: '2.16.03',
     description:: 'Assembler for x86 and x86-64',
-    license:: 'BSD-2-Clause',
+    license:: 'BSD-2-Clause AND ISC',
     homepage:: 'https://www.nasm.us/',
     updates:: 'debian:nasm',
     archive:: {

@@ -4,7 +4,7 @@ function(assize, packages)
     name:: 'optipng',
     version:: '0.7.8',
     description:: 'Makes PNG images smaller without loss',
-    license:: 'Zlib',
+    license:: 'Zlib AND HPND-Pbmplus',
     homepage:: 'https://optipng.sourceforge.net/',
     updates:: 'debian:optipng',
     archive:: {

@@ -62,7 +62,7 @@ function(assize, packages)
     }),
     mkdocs: app('mkdocs', {
       description:: 'Builds a documentation site from Markdown files',
-      license:: 'BSD-2-Clause',
+      license:: 'BSD-2-Clause AND Apache-2.0 AND MIT AND MPL-1.1 AND OFL-1.1',
       homepage:: 'https://www.mkdocs.org/',
       expected:: {
         args: ['build', '--strict', '--site-dir', '/out/site'],

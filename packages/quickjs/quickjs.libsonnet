@@ -5,7 +5,7 @@ function(assize, packages) assize.package {
   name:: 'qjs',
   version:: '0.18.0',
   description:: 'Runs JavaScript programs with the engine QuickJS-ng',
-  license:: 'MIT',
+  license:: 'MIT AND Unicode-3.0',
   homepage:: 'https://quickjs-ng.github.io/quickjs/',
   updates:: 'crate:rquickjs-sys',
   src:: packages.tools.unpack({

@@ -2,7 +2,7 @@ function(assize, packages)
   local unix = packages.unix;
   local release = {
     version:: '3.7.4',
-    license:: 'BSD-2-Clause',
+    license:: 'BSD-2-Clause AND BSD-3-Clause AND ISC',
     homepage:: 'https://libarchive.org/',
     updates:: 'debian:libarchive',
     archive:: {

@@ -8,7 +8,7 @@ function(assize, packages)
   |||);
   local xml = {
     version:: '2.9.14',
-    license:: 'MIT',
+    license:: 'MIT AND ISC-Veillard',
     homepage:: 'https://gitlab.gnome.org/GNOME/libxml2',
     updates:: 'debian:libxml2',
     archive:: {

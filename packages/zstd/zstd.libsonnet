@@ -2,7 +2,7 @@ function(assize, packages)
   local unix = packages.unix;
   local release = {
     version:: '1.5.7',
-    license:: 'BSD-3-Clause OR GPL-2.0-only',
+    license:: '(BSD-3-Clause OR GPL-2.0-only) AND MIT',
     homepage:: 'https://facebook.github.io/zstd/',
     updates:: 'debian:libzstd',
     archive:: {
