@@ -147,7 +147,8 @@ function(assize, packages)
       local linked = link(args, file);
       assize.derivation(
         { [it]: linked[it] for it in ['env', 'inputs', 'stdin', 'steps'] } + only(args, ['name'] + passedOn) +
-        if args.os == 'wasip1' then { mainProgram: file } else { executable: [file] }
+        // Go resolves `..` itself, so a program must know its real directory.
+        if args.os == 'wasip1' then { mainProgram: file, access+: { env+: ['PWD'] } } else { executable: [file] }
       ),
 
     // The same functions, with tools that `toolchain` has built.

@@ -84,7 +84,11 @@ function(assize, packages) {
           mounts: { '/.app': 'app', '/.node': 'runtime' },
         }, programs),
     }),
-  } + args,
+  } + args + {
+    // Programs resolve `..` themselves, so they must know their real directory.
+    local declared = if 'access' in super then super.access else {},
+    access:: declared { env+: ['PWD'] },
+  },
 
   // Fails if a lock file is misread, or if the runtime differs from Node.js.
   tests:: (import 'tests/tests.libsonnet')(assize, packages),
