@@ -388,6 +388,28 @@ fn other_files_cannot_be_reached() {
 }
 
 #[test]
+fn program_that_declares_pwd_passes_absolute_paths() {
+    let shell = Shell::new();
+    shell.declare("x", &intruder(), "{ env: ['PWD'] }");
+    shell.ok("assize install -f . x; mkdir -p work/sub; touch work/a work/secret work/sub/b");
+    // The local directory must not attract the absolute paths.
+    shell.ok("cd work/sub; mkdir -p .$(pwd -P)");
+    for (command, call, expected) in [
+        ("env -u PWD x", "e", 1),
+        ("x", "r$above/sub/b", 0),
+        ("x", "rb", NOENT),
+        ("x ../a", "w$above/a", 0),
+        ("x ../a", "r$above/secret", NOENT),
+        ("x $above/a .$above/a", "r$above/a", 0),
+    ] {
+        let line = format!("cd work; above=$(pwd -P); cd sub; printf %s \"{call}\" | {command}");
+        shell.fails(&line, expected, "");
+    }
+    shell.fails("printf e | assize run x --dir . -- work/../a", 0, "");
+    shell.fails("assize run x --dir . -- work/../../a </dev/null", 2, "cannot use `work/../../a`");
+}
+
+#[test]
 fn declared_access_needs_agreement() {
     let shell = Shell::new();
     shell.0.write(".notes/a", "");

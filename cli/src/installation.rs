@@ -191,6 +191,7 @@ impl InstallArgs {
     ) -> Result<(), CliError> {
         let new =
             package.access.iter().filter(|new| old.is_none_or(|old| !old.access.contains(new)));
+        let new = new.filter(|permission| !permission.is_current_directory());
         let new: Vec<_> = new.map(ToString::to_string).collect();
         if new.is_empty() || self.yes {
             new.iter().for_each(|permission| context.tell(&format!("`{name}` may {permission}")));

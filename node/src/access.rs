@@ -50,6 +50,12 @@ impl TryFrom<Unchecked> for Permission {
 }
 
 impl Permission {
+    /// Returns `true` for the variable `PWD`. A program that declares it learns the path of the
+    /// current directory, and must make all of its paths absolute. It needs no approval.
+    pub fn is_current_directory(&self) -> bool {
+        matches!(self, Self::Env(name) if name == "PWD")
+    }
+
     /// Parses an element of the `access` field named by `kind`. Rejects values that could mislead
     /// the user.
     pub(crate) fn new(kind: &str, value: String) -> Result<Self, String> {

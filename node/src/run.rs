@@ -132,6 +132,20 @@ impl Grants {
         }
     }
 
+    /// Returns an argument that leads out of the program's `/` through `..`, unless `PWD` is set. A
+    /// program that resolves `..` itself would take `../a` for `/a`.
+    pub fn upward_argument(&self) -> Option<&str> {
+        let step = |depth: usize, name: &str| match name {
+            ".." => depth.checked_sub(1),
+            "" | "." => Some(depth),
+            _ => Some(depth + 1),
+        };
+        let has_root = self.directories.iter().any(|grant| grant.guest == "/");
+        let has_pwd = self.env.iter().any(|(name, _)| name == "PWD");
+        let found = paths_in(&self.args).find(|path| path.split('/').try_fold(0, step).is_none());
+        found.filter(|_| has_root && !has_pwd)
+    }
+
     /// Returns an argument that names a file outside all granted directories, along with the
     /// directory that would have to be granted.
     pub fn missing_directory(&self) -> Option<(String, String)> {

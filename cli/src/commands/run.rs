@@ -3,6 +3,7 @@
 use std::{net::SocketAddr, path::PathBuf, process::ExitCode, sync::Arc};
 
 use node::{
+    access::Permission,
     build::Limits,
     eval::Mode,
     provenance::ProvenanceJudge,
@@ -80,7 +81,7 @@ impl Run {
         // while the program runs.
         let (label, program) = self.prepare(context, limits, &mut grants)?;
         grants.memory = limits.memory;
-        grants.args.insert(0, label.clone());
+        grants.args[0].clone_from(&label);
         grants.add_absolute_names();
         let missing = grants.missing_directory();
         program.wrapper.iter().for_each(|wrapper| grants.apply(wrapper));
@@ -121,7 +122,14 @@ impl Run {
             let project = self.project.for_program(context, &self.attribute)?;
             let (root, evaluation) =
                 context.evaluate(&project, Some(&self.attribute), Mode::Build)?;
-            target::single_root(&evaluation, &self.attribute)?;
+            let access = &target::single_root(&evaluation, &self.attribute)?.access;
+            if access.iter().any(Permission::is_current_directory)
+                && let Some(path) = grants.upward_argument()
+            {
+                let what = format!("the program cannot use `{path}`, because it runs in `/`");
+                return Err(CliError::new(Code::Usage, what)
+                    .hint("use an absolute path, and grant its directory with `--dir`"));
+            }
             store = context.store()?;
             program::realise(context, &store, &self.building, &root, &evaluation)?
         };
@@ -165,8 +173,9 @@ impl Run {
     }
 
     fn grants(&self) -> Result<Grants, CliError> {
-        let mut grants =
-            Grants { args: self.args.clone(), network: self.net.clone(), ..Grants::default() };
+        // The program's name is not known yet.
+        let args = [String::new()].into_iter().chain(self.args.iter().cloned()).collect();
+        let mut grants = Grants { args, network: self.net.clone(), ..Grants::default() };
         for text in &self.env {
             let (name, value) = match text.split_once('=') {
                 Some((name, value)) => (name, value.to_owned()),

@@ -86,6 +86,13 @@ impl Profile {
                     }
                     view.add_path(&path, writable);
                 }
+                // The caller's own `PWD` may be missing, or out of date.
+                Permission::Env(name) if permission.is_current_directory() => {
+                    let not_utf8 = || io::Error::other("its path is not UTF-8");
+                    let path = current.to_str().ok_or_else(not_utf8);
+                    grants.env.push((name.clone(), path.map_err(LaunchError::Directory)?.into()));
+                    view.expect_absolute_paths();
+                }
                 Permission::Env(name) => {
                     grants.env.extend(env::var(name).map(|value| (name.clone(), value)))
                 }

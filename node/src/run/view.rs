@@ -36,6 +36,8 @@ const STDIO: [&str; 3] = ["/dev/stdin", "/dev/stdout", "/dev/stderr"];
 #[derive(Debug, Default)]
 pub struct View {
     current: PathBuf,
+    /// `true` if the program knows `current`, and passes only absolute paths.
+    is_absolute: bool,
     user_home: Option<PathBuf>,
     /// The granted files and directories, each with an index into `bases`.
     granted: BTreeMap<PathBuf, usize>,
@@ -131,6 +133,12 @@ impl View {
         view
     }
 
+    /// Treats all paths that the program passes as absolute. Call this before
+    /// [`View::add_arguments`].
+    pub fn expect_absolute_paths(&mut self) {
+        self.is_absolute = true;
+    }
+
     /// Grants access to the file or directory at an absolute path. Used for paths that are granted
     /// on every run.
     pub fn add_path(&mut self, path: &Path, writable: bool) {
@@ -178,6 +186,7 @@ impl View {
             let passed = as_passed(argument);
             let meanings = [self.current.join(&passed), Path::new("/").join(&passed)];
             if self.name(argument) == Some(argument.is_relative())
+                && !self.is_absolute
                 && meanings[0] != meanings[1]
                 && meanings.iter().any(|path| path.exists())
             {
@@ -315,6 +324,9 @@ impl View {
         let passed = as_passed(path);
         let exists_in = |dir: &Path, path: &Path| dir.join(path).symlink_metadata().is_ok();
         let root = Path::new("/");
+        if self.is_absolute {
+            return root.join(path);
+        }
         let guess = || match passed.components().next() {
             Some(Component::Normal(_)) if self.leading.contains(&passed) => {
                 !exists_in(&self.current, &passed)
