@@ -126,6 +126,7 @@ fn site_is_updated_in_place() {
     sandbox.fails(&["site", "more"], 2, &["`more` is not empty, and is not a site"]);
     sandbox.fails(&["site", "site", "--policy", "strict"], 2, &["operators"]);
     sandbox.fails(&["site", "site", "--mirror", "file:///etc"], 2, &["not an HTTP address"]);
+    sandbox.fails(&["site", "site", "--manual", "missing.md"], 4, &["cannot read `missing.md`"]);
     assert!(!site.exists());
 
     assert_eq!(sandbox.json(&["site", "site", "--manual", "README.md"])["packages"], 6);
@@ -140,10 +141,10 @@ fn site_is_updated_in_place() {
     );
     assert_eq!((page.matches("<iframe").count(), count(&site.join("manual"))), (1, 2));
 
-    fs::write(site.join("CNAME"), "kept").unwrap();
+    fs::write(site.join("feeds/rss.xml"), "kept").unwrap();
     sandbox.ok(["site", "site", "a", "--archives", "outputs"]);
     assert_eq!([count(&site.join("traces")), count(&site.join("archives"))], [1, 1]);
-    assert!(site.join("CNAME").exists() && !site.join("manual/README.html").exists());
+    assert!(site.join("feeds/rss.xml").exists() && !site.join("manual/README.html").exists());
 }
 
 #[test]
@@ -153,6 +154,16 @@ fn hidden_sources_stay_private() {
     sandbox.write("build.jsonnet", build.replace("note.txt", ".env"));
     sandbox.fails(&["site", "site"], 1, &["the hidden file `.env` would become public"]);
     sandbox.ok(["site", "site", "--hidden"]);
+}
+
+#[test]
+fn site_is_not_its_own_source() {
+    let Machine { sandbox, .. } = &machine();
+    let build = fs::read_to_string(sandbox.project().join("build.jsonnet")).unwrap();
+    sandbox
+        .write("build.jsonnet", build.replace("source(file)", "source('.', ['.env', 'public'])"));
+    sandbox.fails(&["site", "more/../site", "note"], 2, &["is inside the source"]);
+    sandbox.ok(["site", "public", "note"]);
 }
 
 #[test]
@@ -185,6 +196,7 @@ fn node_serves_only_public_files() {
         stream.read_to_end(&mut response).unwrap();
         String::from_utf8_lossy(&response).into_owned()
     };
+    let foreign = Machine::new(ASSIZE).key().replace("key:", "/feeds/");
     let feed = machine.key().replace("key:", "/feeds/");
     for (path, text) in [
         (&*public, "nix-archive-1"),
@@ -206,6 +218,8 @@ fn node_serves_only_public_files() {
     ] {
         assert!(ask(&format!("GET {path}")).starts_with("HTTP/1.0 404"), "{path}");
     }
+    machine.sandbox.write(&format!("site{foreign}"), "a copied feed");
+    assert!(ask(&format!("GET {foreign}")).contains("a copied feed"));
     assert!(ask("PUT /site.json").starts_with("HTTP/1.0 405"));
 }
 
@@ -318,6 +332,10 @@ fn large_site(store: &str, arguments: &[&str]) -> Sandbox {
     sandbox
 }
 
+/// The messages for builds that need more than a browser has.
+const LIMITS: [&str; 4] =
+    ["call stack", "too much recursion", "out of memory", "reached the disk limit"];
+
 /// Repeats builds of a large store in both browsers, which get the archives from a node.
 fn engines_agree(store: &str, attributes: &[&str]) {
     let address = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
@@ -328,7 +346,10 @@ fn engines_agree(store: &str, attributes: &[&str]) {
     let seconds = std::env::var("ASSIZE_BROWSER_SECONDS").unwrap_or("60".into());
     for browser in ["chromium", "firefox"] {
         let (failed, builds) = rebuild_in(browser, &machine.sandbox, &seconds);
-        assert!(failed.is_empty() && builds > 0, "{browser}: {failed:#?}");
+        let is_limit =
+            |it: &&Value| LIMITS.iter().any(|text| it["error"].as_str().unwrap().contains(text));
+        failed.iter().filter(is_limit).for_each(|it| println!("{browser} cannot build {it}"));
+        assert!(builds > 0 && failed.iter().all(|it| is_limit(&it)), "{browser}: {failed:#?}");
     }
 }
 
@@ -343,6 +364,12 @@ fn set_gives_the_same_results_in_browsers() {
         ["numbers", "hello"].iter().chain(rest).copied().collect::<Vec<_>>().join(" ")
     });
     engines_agree("set", &Vec::from_iter(chosen.split_whitespace()));
+}
+
+#[test]
+#[ignore = "needs the package set"]
+fn set_is_accepted_in_a_tab() {
+    println!("{}", browse("catalogue", &large_site("set", &["--archives=none"]).project(), &[]));
 }
 
 #[test]

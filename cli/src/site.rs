@@ -9,7 +9,7 @@ pub(crate) const INDEX: &str = "site.json";
 pub(crate) const GRAPH: &str = "graph";
 pub(crate) const ARCHIVES: &str = "archives";
 pub(crate) const FEEDS: &str = "feeds";
-pub(crate) const MANUAL: &str = "manual";
+const MANUAL: &str = "manual";
 pub(crate) const TRACES: &str = "traces";
 
 macro_rules! embed {

@@ -45,10 +45,14 @@ const CHECK = `<script type="module">
 /** A static web server. `change(path, bytes)` can falsify a file. */
 const server = createServer(async (request, response) => {
   const path = decodeURI(request.url.split('?')[0]).replace(/\/$/, '/index.html')
+  if (path.startsWith('/silent/')) return
+  // Some hosts remove the name of the index from addresses.
+  if (request.url.endsWith('/index.html')) return response.writeHead(308, { location: './' }).end()
   if (request.method === 'POST') server.emit(path, JSON.parse(await text(request)))
-  const bytes = path.endsWith('/check.html') ? CHECK : await readFile(join(directory, path)).catch(() => {})
+  let bytes = path.endsWith('/check.html') ? CHECK : await readFile(join(directory, path)).catch(() => {})
+  if (bytes && server.change) bytes = server.change(path, bytes)
   response.writeHead(bytes ? 200 : 404, { 'content-type': TYPES[extname(path)] ?? 'application/octet-stream' })
-  response.end(bytes && (server.change?.(path, bytes) ?? bytes))
+  response.end(bytes)
 })
 await once(server.listen(0, '127.0.0.1'), 'listening')
 const origin = `http://127.0.0.1:${server.address().port}`
@@ -275,12 +279,20 @@ async function story (node) {
   await third.sees('has only 1 of 3 entries')
   assert.equal((await third.verdicts()).b, 'disputed')
 
+  await third.choose({ mirrors: `${origin}/silent/` })
+  await third.sees('silent/ has not answered yet')
+
   const local = await Visitor.open(node)
   await local.press('Adopt this roster')
   await local.press('Manual')
   await local.page.getByText('in this tab').click()
   await local.page.frameLocator('iframe').getByRole('button', { name: 'Run' }).click()
   await local.page.frameLocator('iframe').getByRole('textbox', { name: 'Input' }).waitFor()
+
+  // An update that arrives only in part.
+  server.change = (path, bytes) => path.endsWith('site.json') ? '{}' : path.endsWith('graph') ? null : bytes
+  await page.reload()
+  assert.equal((await visitor.verdicts()).shout, 'accepted')
 
   await visitor.goOffline()
   await visitor.sees('You are offline')
@@ -292,16 +304,32 @@ async function story (node) {
   await visitor.check('manual')
 }
 
-/** Uses the project's own site, and prints the measured times in seconds. */
+/** Prints the number of packages, and the seconds until their verdicts in five first visits. */
+async function catalogue () {
+  const times = []
+  let visitor
+  for (let n = 0; n < 5; n++) {
+    await visitor?.page.close()
+    visitor = await Visitor.open(`${origin}/site/`)
+    await visitor.sees('Available offline')
+    times.push(await visitor.page.evaluate(() => Math.round(performance.getEntriesByName('verdicts')[0].startTime) / 1000))
+  }
+  await visitor.press('Adopt this roster')
+  await visitor.page.getByText('Adopt this roster').waitFor({ state: 'hidden' })
+  const verdicts = Object.values(await visitor.verdicts())
+  assert.deepEqual(new Set(verdicts), new Set(['accepted']))
+  await visitor.page.getByLabel('Search').fill('compress')
+  await visitor.check('packages')
+  console.log(JSON.stringify({ packages: verdicts.length, times }))
+}
+
+/** Uses a part of the project's own site, and prints the measured times in seconds. */
 async function tour () {
   const visitor = await Visitor.open(`${origin}/site/`)
   const { page } = visitor
   const times = {}
   await visitor.press('Adopt this roster')
-  times.verdicts = await page.evaluate(() => performance.getEntriesByName('verdicts')[0].startTime / 1000)
   await visitor.sees('Available offline')
-  assert.deepEqual(new Set(Object.values(await visitor.verdicts())), new Set(['accepted']))
-  await visitor.check('packages')
 
   await visitor.visit('lua')
   times.prompt = await page.evaluate(() => new Promise(resolve => {
@@ -348,6 +376,6 @@ async function rust () {
   console.log(text.match(/Built in [\d.]+ s/)[0])
 }
 
-await { engines, story, tour, rust }[scenario](...rest)
+await { engines, story, catalogue, tour, rust }[scenario](...rest)
 if (browser) await browser.close()
 process.exit()

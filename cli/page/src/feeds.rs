@@ -7,11 +7,14 @@ use protocol::{
     feed::Head,
     id::StatementId,
     key::{AttesterKey, SigningKey},
-    statement::{Attestation, Body, Signed, Statement},
+    statement::{Attestation, Body, Signed, Statement, Unverified},
 };
 use trust::key_status::KeyStatuses;
 
 use crate::{Result, describe};
+
+/// Maximum number of items whose signatures are checked in one copy. An honest copy needs a few.
+const VERIFICATIONS_MAX: usize = 32;
 
 /// All known feeds.
 #[derive(Default)]
@@ -22,6 +25,9 @@ struct Feed {
     entries: Vec<Signed>,
     /// Revocations, equivocations and signed heads.
     proofs: Vec<Evidence>,
+    /// A contradiction in which a signature is damaged. Only later entries vouch for its
+    /// statements, so it cannot be saved.
+    fork: Option<Evidence>,
     /// The number of entries that the attester is known to have signed.
     signed: u64,
     copies: Vec<Copy>,
@@ -50,13 +56,17 @@ impl Feeds {
         let (items, defect) = authenticate(key, file);
         let mut head = Head::empty(key);
         let proofs = items.iter().collect();
+        let mut forks = 0;
         for item in items {
             let Evidence::Statement(signed) = item else {
                 feed.add_proof(item);
                 continue;
             };
             head = head.follow(&signed).unwrap_or(head);
-            feed.add_entry(signed);
+            if let Some(fork) = feed.add_entry(signed).filter(|_| forks < VERIFICATIONS_MAX) {
+                forks += 1;
+                feed.add_fork(fork);
+            }
         }
         feed.copies.push(Copy { source: source.into(), entries: head.len(), proofs, defect });
     }
@@ -65,7 +75,7 @@ impl Feeds {
     pub fn problems(&self) -> Vec<Problem<'_>> {
         let mut problems = Vec::new();
         for (key, feed) in &self.0 {
-            let known: KeyProofs = feed.proofs.iter().collect();
+            let known: KeyProofs = feed.proofs.iter().chain(&feed.fork).collect();
             for Copy { source, entries, proofs, defect } in &feed.copies {
                 let text = if let Some(defect) = defect {
                     format!("is forged or damaged: {defect}")
@@ -104,7 +114,10 @@ impl Feeds {
 
     pub fn statuses(&self) -> KeyStatuses {
         let mut statuses = KeyStatuses::default();
-        self.0.values().flat_map(|feed| &feed.proofs).for_each(|proof| statuses.apply(proof));
+        self.0
+            .values()
+            .flat_map(|feed| feed.proofs.iter().chain(&feed.fork))
+            .for_each(|proof| statuses.apply(proof));
         for signed in self.entries() {
             if matches!(signed.statement().body, Body::Retract { .. } | Body::Succeed { .. }) {
                 statuses.apply(&Evidence::Statement(signed.clone()));
@@ -139,20 +152,27 @@ impl Feed {
         }
     }
 
-    fn add_entry(&mut self, signed: Signed) {
+    fn add_fork(&mut self, fork: Equivocation) {
+        let statements = fork.statements().clone().map(Unverified::from);
+        match UnverifiedEvidence::Equivocation(statements.into()).verify() {
+            Ok(proof) => self.add_proof(proof),
+            Err(_) => self.fork = Some(Evidence::Equivocation(fork)),
+        }
+    }
+
+    /// Adds an entry if it is the next one. Returns the proof if it contradicts a known entry.
+    fn add_entry(&mut self, signed: Signed) -> Option<Equivocation> {
         let Statement { attester, seq, .. } = *signed.statement();
         let head = self.head(attester);
         if !head.has_ended() {
             self.signed = self.signed.max(seq.saturating_add(1));
         }
         if head.follow(&signed).is_ok() {
-            return self.entries.push(signed);
+            self.entries.push(signed);
+            return None;
         }
         let known = self.entry(seq).or_else(|| self.entry(seq.checked_sub(1)?));
-        let known = known.filter(|known| known.bytes() != signed.bytes());
-        if let Some(Ok(proof)) = known.map(|known| Equivocation::new(known.clone(), signed)) {
-            self.add_proof(Evidence::Equivocation(proof));
-        }
+        Equivocation::new(known.filter(|known| known.id() != signed.id())?.clone(), signed).ok()
     }
 }
 
@@ -167,13 +187,20 @@ fn authenticate(key: AttesterKey, file: &[u8]) -> (Vec<Evidence>, Option<String>
     // A signature covers all earlier entries through their ids, and ids are much faster to check.
     let mut previous = None::<StatementId>;
     let mut authentic = Vec::new();
+    let mut left = VERIFICATIONS_MAX;
     for item in items.into_iter().rev() {
+        if left == 0 {
+            defect.get_or_insert_with(|| "it has too many unconnected items".into());
+            break;
+        }
+        left -= 1;
         let verified = match item {
             _ if item.attester() != key => Err(format!("it has an item of {}", item.attester())),
             UnverifiedEvidence::Statement(entry)
                 if previous == Some(entry.id())
                     && !matches!(entry.statement().body, Body::Succeed { .. }) =>
             {
+                left += 1;
                 Ok(Evidence::Statement(entry.assume_verified()))
             }
             UnverifiedEvidence::Statement(entry) => {
@@ -301,6 +328,30 @@ mod tests {
         // The proof survives in the copy that the browser keeps.
         let statuses = combine(&[&feeds.export(&attester())]).0.statuses();
         assert!(statuses.get(&attester()).unwrap().key_invalidation().is_some());
+    }
+
+    #[test]
+    fn replayed_items_are_refused() {
+        let file = feed(&[1]);
+        let replayed = [&file[..], &file[evidence::MAGIC.len()..].repeat(1000)].concat();
+        assert_eq!(
+            combine(&[&replayed]).1,
+            ["0 is forged or damaged: it has too many unconnected items"]
+        );
+    }
+
+    #[test]
+    fn damaged_signature_does_not_hide_an_equivocation() {
+        let mut damaged = feed(&[1, 2]);
+        let signature = combine(&[&damaged]).0.entries().next().unwrap().bytes()[..64].to_vec();
+        let at = damaged.windows(64).position(|it| it == signature).unwrap();
+        damaged[at] ^= 1;
+        let is_invalid = |feeds: &Feeds| {
+            feeds.statuses().get(&attester()).is_some_and(|it| it.key_invalidation().is_some())
+        };
+        assert!(is_invalid(&combine(&[&damaged, &feed(&[3])]).0));
+        let (feeds, _) = combine(&[&damaged, &feed(&[3, 4])]);
+        assert!(is_invalid(&combine(&[&feeds.export(&attester())]).0));
     }
 
     #[test]

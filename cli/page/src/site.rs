@@ -5,7 +5,6 @@ use std::{collections::BTreeMap, convert::Infallible};
 use protocol::{
     action::Action,
     derivation::{Derivation, Input, Kind},
-    graph::Graph,
     id::{ActionId, DerivationId, NarHash},
     key::AttesterKey,
     name::Name,
@@ -149,16 +148,21 @@ impl Site {
     pub fn judge(&self, roots: &[DerivationId]) -> Result<Value> {
         let mut nodes = self.resolve(roots)?;
         nodes.sort_unstable_by_key(|node| node.derivation);
-        let node = |id| &nodes[nodes.partition_point(|node| node.derivation < id)];
+        let index = |id: &DerivationId| nodes.partition_point(|node| node.derivation < *id);
+        let dependencies = |node: &ResolvedNode| {
+            Vec::from_iter(self.derivations[&node.derivation].dependencies().iter().map(index))
+        };
+        let dependencies: Vec<_> = nodes.iter().map(dependencies).collect();
         let summarize = |root: &DerivationId| -> Result<Value> {
-            let graph = Graph::new(&self.derivations, &[*root].into())?;
-            let mut summary = Summary::default();
-            graph
-                .nodes()
-                .iter()
-                .map(|it| node(it.id))
-                .for_each(|it| summary.add(&it.name, &it.state));
-            Ok(summary.finish(&node(*root).state, self.chosen()?.is_adopted))
+            let (mut summary, mut is_seen) = (Summary::default(), vec![false; nodes.len()]);
+            let mut stack = vec![index(root)];
+            while let Some(at) = stack.pop() {
+                if !std::mem::replace(&mut is_seen[at], true) {
+                    summary.add(&nodes[at].name, &nodes[at].state);
+                    stack.extend(&dependencies[at]);
+                }
+            }
+            Ok(summary.finish(&nodes[index(root)].state, self.chosen()?.is_adopted))
         };
         roots.iter().map(summarize).collect()
     }

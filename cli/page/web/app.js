@@ -44,6 +44,7 @@ function showNotices (site) {
       row(button('Adopt this roster', adopt, 'main'), link('#/trust', 'Check the keys, or choose others'))),
     site.choice && site.choice.proposal !== JSON.stringify(site.proposal) && notice('',
       paragraph('This site now proposes another roster or policy. Your choice is unchanged. ', link('#/trust', 'Compare them'), '.')),
+    site.waiting.size > 0 && notice('', paragraph(`The verdicts may change, because ${[...new Set(site.waiting.values())].join(', ')} has not answered yet.`)),
     site.problems.size > 0 && element('div', { className: 'notice error', role: 'alert' }, list([...site.problems])))
 }
 
@@ -52,7 +53,7 @@ async function startService (site) {
   const service = navigator.serviceWorker
   await service.register('service.js').catch(error => { if (!service.controller) throw error })
   const controlled = service.controller ?? new Promise(resolve => service.addEventListener('controllerchange', resolve))
-  service.onmessage = () => site.saved.then(() => nav.append(element('span', { className: 'dim' }, 'Available offline')))
+  service.onmessage = () => Promise.resolve(site.saved).then(() => nav.append(element('span', { className: 'dim' }, 'Available offline')))
   ;(await service.ready).active.postMessage(site.index.offline)
   await controlled
 }

@@ -11,7 +11,10 @@ export class Runner {
   #worker
   #pending
   #turn = Promise.resolve()
+  #stops = 0
   #isStopped = false
+  /** The archives of the current job that exist only in the worker's memory. */
+  #unsaved = []
 
   constructor (site) {
     this.site = site
@@ -19,7 +22,10 @@ export class Runner {
 
   /** Runs `work` after all earlier jobs. */
   job (report, work) {
+    const stops = this.#stops
     const result = this.#turn.then(async () => {
+      if (stops !== this.#stops) throw new Error('stopped')
+      this.#unsaved = []
       this.#report = report
       this.#isStopped = false
       if (!this.#worker) await this.#start()
@@ -35,8 +41,9 @@ export class Runner {
     this.job(() => {}, () => {}).catch(() => {})
   }
 
-  /** Ends the current job. */
+  /** Ends the current job, and those that are waiting. */
   stop () {
+    this.#stops++
     this.#isStopped = true
     this.#end('stopped')
   }
@@ -71,7 +78,7 @@ export class Runner {
   }
 
   load (nars) {
-    return this.ask('load', { nars, mirrors: this.site.mirrors })
+    return this.ask('load', { nars: [...nars, ...this.#unsaved], mirrors: this.site.mirrors })
   }
 
   /** Calls `visit` for each derivation that `root` needs. It returns the outputs, or nothing to stop. */
@@ -148,6 +155,7 @@ export class Runner {
         call => call ? `First difference from the trace at ${mirror}: ${call}.` : `The trace at ${mirror} has the same calls as this tab.`,
         error => `The trace at ${mirror} is invalid: ${error.message}.`))
     }
+    if (this.#isStopped) throw new Error('stopped')
     return lines
   }
 
@@ -155,8 +163,12 @@ export class Runner {
   async edit (root, { nar, path }, text) {
     await this.load([nar])
     const edited = await this.ask('replace', { nar, path }, new TextEncoder().encode(text))
+    this.#unsaved.push(edited.nar)
     return this.#walk(root, { [nar]: edited.nar }, async (node, action) => {
-      return (node.sources.includes(nar) ? null : action.accepted) ?? (await this.#execute(node, action)).outputs
+      if (action.accepted && !node.sources.includes(nar)) return action.accepted
+      const { outputs } = await this.#execute(node, action)
+      this.#unsaved.push(...nars(outputs))
+      return outputs
     })
   }
 

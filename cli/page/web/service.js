@@ -10,21 +10,28 @@ const WAIT_MAX = 3000
 
 const wait = milliseconds => new Promise(resolve => setTimeout(resolve, milliseconds))
 
-async function keep (paths) {
+/** Replaces all files of the page, or none. Files of two versions would not fit together. */
+const refresh = cache => cache.addAll(FILES.map(path => new Request(BASE + path, { cache: 'no-cache' })))
+
+async function keep (manual) {
   const cache = await caches.open(CACHE)
-  for (const path of paths) {
+  if (!await cache.match(BASE + FILES[0])) await refresh(cache)
+  for (const path of manual) {
     if (!await cache.match(BASE + path)) await cache.add(BASE + path)
   }
 }
 
 async function respond (event, path) {
   const cache = await caches.open(CACHE)
+  if (!await cache.match(BASE + path)) return fetch(event.request)
+  if (path === FILES[0] || !FILES.includes(path)) {
+    const update = (path === FILES[0] ? refresh(cache) : cache.add(BASE + path)).catch(() => {})
+    event.waitUntil(update)
+    await Promise.race([update, wait(WAIT_MAX)])
+  }
+  // Navigations refuse a response that came from a redirect.
   const saved = await cache.match(BASE + path)
-  const fresh = fetch(event.request, { cache: 'no-cache' }).then(response => {
-    if (response.ok && saved && !response.redirected) event.waitUntil(cache.put(BASE + path, response.clone()))
-    return response.status >= 500 && saved ? saved : response
-  })
-  return saved ? Promise.race([fresh.catch(() => saved), wait(WAIT_MAX).then(() => saved)]) : fresh
+  return new Response(saved.body, saved)
 }
 
 // A running program cannot receive messages, but it can wait for the response to a request.

@@ -2,10 +2,13 @@
 
 import { Host } from './host.js'
 import { download } from './mirrors.js'
-import { BASE, load, loadJson, pathOf, save, update } from './storage.js'
+import { BASE, load, loadJson, locked, pathOf, save, update } from './storage.js'
 
-const FEED_BYTES_MAX = 128 << 20
+const FEED_BYTES_MAX = 64 << 20
 const TRACE_BYTES_MAX = 65 << 20
+
+/** Time after which verdicts are shown although a mirror has not answered, in milliseconds. */
+const WAIT_MAX = 2000
 
 /** The source of the feeds from earlier visits. It is often out of date, which is no defect. */
 const SAVED = 'this browser'
@@ -30,7 +33,9 @@ export class Site extends EventTarget {
   /** The visitor's `{ roster, policy, mirrors }`, or `undefined` before the adoption. */
   choice
   problems = new Set()
-  #asked = new Set()
+  #asked = new Map()
+  /** The mirror of each unanswered request. */
+  waiting = new Map()
 
   static async open () {
     const site = new Site()
@@ -40,19 +45,24 @@ export class Site extends EventTarget {
     site.index = JSON.parse(new TextDecoder().decode(index))
     if (site.index.version !== 1) throw new Error(`site.json has the unsupported version ${site.index.version}`)
     Object.assign(site, { module, host: await Host.create(module), choice, executions: executions ?? {} })
-    site.host.request('graph', {}, new Uint8Array(graph))
-    Object.values(site.executions).forEach(execution => site.host.request('record', execution))
-    await site.#loadFeeds(site.settings)
     try {
-      site.judge()
+      if (choice) site.host.request('trust', choice)
     } catch (error) {
-      if (!choice) throw error
       site.problems.add(`Your saved settings are ignored. ${error.message}`)
       site.choice = undefined
-      await site.#loadFeeds(site.settings)
-      site.judge()
     }
+    site.host.request('graph', {}, new Uint8Array(graph))
+    Object.values(site.executions).forEach(execution => site.host.request('record', execution))
+    await site.#update()
     return site
+  }
+
+  /** Loads the feeds, and judges. If that takes long, judges early and again at the end. */
+  #update () {
+    return new Promise((resolve, reject) => {
+      const early = setTimeout(() => resolve(this.judge()), WAIT_MAX)
+      this.#loadFeeds(this.settings).finally(() => clearTimeout(early)).then(() => this.judge()).then(resolve, reject)
+    })
   }
 
   get proposal () {
@@ -75,29 +85,32 @@ export class Site extends EventTarget {
   async #loadFeeds (settings) {
     const add = (source, key, bytes) => this.host.request('addFeed', { source, key }, bytes)
     const ask = async (source, key) => {
-      if (this.#asked.has(source + key)) return false
-      this.#asked.add(source + key)
       const path = pathOf('feeds', key)
+      this.waiting.set(source + key, source)
       try {
         add(source, key, await (source === SAVED ? load(path) : download(source, path, { limit: FEED_BYTES_MAX, seconds: 60 })))
       } catch (error) {
         const isOffline = !navigator.onLine
         this.problems.add(isOffline ? 'You are offline, so the verdicts rest on saved feeds.' : `${source} is not available: ${error.message}`)
       }
-      return true
+      this.waiting.delete(source + key)
     }
+    const askOnce = (source, key) => this.#asked.get(source + key) ?? this.#asked.set(source + key, ask(source, key)).get(source + key)
     const sources = [SAVED, ...this.#mirrorsOf(settings)]
-    let keys
-    do {
-      keys = new Map(this.host.request('keys', settings))
-    } while ((await Promise.all([...keys.keys()].flatMap(key => sources.map(source => ask(source, key))))).includes(true))
+    let keys = new Map()
+    for (let found; (found = this.host.request('keys', settings)).some(([key]) => !keys.has(key));) {
+      keys = new Map([...keys, ...found])
+      await Promise.all(found.flatMap(([key]) => sources.map(source => askOnce(source, key))))
+    }
     for (const { source, key, text } of this.host.request('problems')) {
       if (source !== SAVED && keys.has(key)) this.problems.add(`The feed of ${keys.get(key)} from ${source} ${text}.`)
     }
-    this.saved = Promise.all([...keys.keys()].map(key => {
+    this.saved = Promise.all([...keys.keys()].map(key => locked(key, async () => {
+      // Another tab may have saved more in the meantime.
+      add(SAVED, key, await load(pathOf('feeds', key)))
       this.host.request('feed', { key })
-      return save(pathOf('feeds', key), this.host.bytes)
-    }))
+      await save(pathOf('feeds', key), this.host.bytes)
+    })))
   }
 
   judge () {
@@ -109,11 +122,10 @@ export class Site extends EventTarget {
 
   /** Adopts a roster, a policy and further mirrors. Changes nothing if they are invalid. */
   async adopt (choice) {
-    await this.#loadFeeds(choice)
-    this.host.request('trust', choice)
+    this.host.request('trust', { ...choice, isAdopted: false })
     this.choice = { ...choice, proposal: JSON.stringify(this.proposal) }
-    await save('choice', JSON.stringify(this.choice))
-    this.judge()
+    if (!await save('choice', JSON.stringify(this.choice))) this.problems.add('This browser cannot save your choice. It lasts until you leave the page.')
+    await this.#update()
   }
 
   report (problem) {

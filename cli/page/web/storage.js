@@ -25,10 +25,14 @@ export async function loadJson (path) {
   return bytes && JSON.parse(new TextDecoder().decode(bytes))
 }
 
-/** Replaces a JSON file by `change(old)`. Other tabs wait meanwhile. */
-export function update (path, change) {
-  const work = async () => save(path, JSON.stringify(change(await loadJson(path))))
+/** Runs `work` while other tabs cannot do the same for this path. */
+export function locked (path, work) {
   return navigator.locks?.request(BASE + path, work) ?? work()
+}
+
+/** Replaces a JSON file by `change(old)`. */
+export function update (path, change) {
+  return locked(path, async () => save(path, JSON.stringify(change(await loadJson(path)))))
 }
 
 /** Returns the path of the file for an id or a key. */

@@ -30,7 +30,7 @@ export function trustView (site) {
   const adopt = async () => {
     try {
       await site.adopt({ roster: roster.value, policy: parsePolicy(policy.value.trim()), mirrors: mirrors.value.split(/\s+/).filter(Boolean).map(parseMirror) })
-      Object.assign(status, { textContent: 'Adopted. This browser remembers your choice.', className: 'accepted' })
+      Object.assign(status, { textContent: 'Adopted.', className: 'accepted' })
     } catch (error) {
       Object.assign(status, { textContent: error.message, className: 'error' })
     }

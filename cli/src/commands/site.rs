@@ -5,7 +5,7 @@ use std::{
     fs::{self, Permissions},
     io::{self, Write as _},
     os::unix::fs::PermissionsExt as _,
-    path::{Path, PathBuf},
+    path::{Component, Path, PathBuf},
     process::ExitCode,
     sync::Arc,
 };
@@ -20,6 +20,7 @@ use node::{
 use protocol::{
     action::Action,
     derivation::{Input, Kind},
+    glob::Glob,
     graph::Graph,
     id::{DerivationId, NarHash},
     name::Name,
@@ -38,10 +39,16 @@ use crate::{
     context::{Context, Project, label},
     evidence_file::export_feeds,
     exit::{self, CliError, Code},
-    output,
+    file, output,
     progress::Display,
-    site::{self, ARCHIVES, FEEDS, GRAPH, INDEX, MANUAL, PAGE, TRACES, manual::Manual},
+    site::{
+        self, ARCHIVES, FEEDS, GRAPH, INDEX, PAGE, TRACES,
+        manual::{self, Manual},
+    },
 };
+
+/// The file that lists all other files of a site. Nothing else in the directory is ever removed.
+const MARKER: &str = ".assize-site";
 
 /// Maximum number of a package's files that visitors can edit.
 const EDITABLE_FILES_MAX: usize = 32;
@@ -52,8 +59,8 @@ const EDITABLE_BYTES_MAX: usize = 256 << 10;
 /// Write a web page that verifies, runs and rebuilds packages
 ///
 /// Builds, signs and shares the packages, and writes a directory for any web server. The directory
-/// makes all their sources public, along with the names and the keys in your roster. Sharing cannot
-/// be undone.
+/// publishes their sources, arguments and variables, and the names and the keys in your roster.
+/// Sharing cannot be undone.
 ///
 /// Run the command again to update the directory.
 #[derive(clap::Args, Debug)]
@@ -131,6 +138,7 @@ impl Site {
             return Err(CliError::new(Code::NotFound, "found nothing to show")
                 .hint("run `assize eval --list` to list the attributes"));
         }
+        self.check_outside(&evaluation)?;
         let store = context.store()?;
         context.add_sources(&store, &evaluation)?;
         let editable = self.text_files(&store, &root, &evaluation)?;
@@ -152,6 +160,10 @@ impl Site {
         let manual = manual.transpose()?.unwrap_or_default();
 
         let mut writer = Writer { directory: &self.directory, written: BTreeSet::new() };
+        // The marker comes first, so that an interrupted run can be repeated.
+        if !self.directory.join(MARKER).exists() {
+            writer.write(MARKER, b"")?;
+        }
         let pages = manual.files.iter().map(|(path, content)| (path.as_str(), &content[..]));
         for (path, content) in PAGE.iter().copied().chain(pages) {
             writer.write(path, content)?;
@@ -191,10 +203,7 @@ impl Site {
             "packages": packages,
         });
         writer.write(INDEX, index.to_string().as_bytes())?;
-        let mut bytes = 0;
-        for top in [ARCHIVES, FEEDS, MANUAL, TRACES] {
-            bytes += writer.remove_others(top)?;
-        }
+        let bytes = writer.finish()?;
         self.report(context, packages.len(), bytes)
     }
 
@@ -206,10 +215,12 @@ impl Site {
                 format!("the mirror `{url}` is not an HTTP address"),
             ));
         }
+        if let Some(manual) = &self.manual {
+            file::read(manual, manual::FILE_BYTES_MAX)?;
+        }
         let has_files =
             fs::read_dir(&self.directory).is_ok_and(|mut entries| entries.next().is_some());
-        // The first file is a marker, so that an interrupted run can be repeated.
-        match has_files && !self.directory.join(PAGE[0].0).exists() {
+        match has_files && !self.directory.join(MARKER).exists() {
             true => Err(CliError::new(
                 Code::Usage,
                 format!("`{}` is not empty, and is not a site", self.directory.display()),
@@ -217,6 +228,27 @@ impl Site {
             .hint("choose a new directory")),
             false => Ok(()),
         }
+    }
+
+    /// Fails if the site would become a part of its own sources.
+    fn check_outside(&self, evaluation: &Evaluation) -> Result<(), CliError> {
+        let absolute = std::path::absolute(self.directory.join(INDEX))?;
+        let resolve = |known: &Path| {
+            Some(known.canonicalize().ok()?.join(absolute.strip_prefix(known).ok()?))
+        };
+        let index = absolute.ancestors().find_map(resolve).unwrap_or_default();
+        for source in &evaluation.sources {
+            let Ok(inside) = index.strip_prefix(&source.path) else { continue };
+            let mut globs = source.exclude.iter().flat_map(Glob::new);
+            if !globs.any(|glob| {
+                inside.ancestors().any(|it| glob.matches(it.as_os_str().as_encoded_bytes()))
+            }) {
+                let (site, source) = (self.directory.display(), source.path.display());
+                return Err(CliError::new(Code::Usage, format!("`{site}` is inside the source `{source}`"))
+                    .hint("choose another directory, or exclude it, as in `assize.source('.', ['public'])`"));
+            }
+        }
+        Ok(())
     }
 
     /// Returns the project's text files by source. Fails if a hidden file would become public.
@@ -447,21 +479,18 @@ impl Writer<'_> {
         context.block_on(traces.buffer_unordered(config.jobs()).try_for_each(write))?
     }
 
-    /// Removes the files of earlier versions below `path`. Returns the size of the other files.
-    fn remove_others(&self, path: &str) -> io::Result<u64> {
-        let target = self.directory.join(path);
-        let Ok(metadata) = target.symlink_metadata() else { return Ok(0) };
-        if metadata.is_dir() {
-            let entries = fs::read_dir(target)?;
-            return entries
-                .map(|entry| {
-                    self.remove_others(&format!("{path}/{}", entry?.file_name().display()))
-                })
-                .sum();
+    /// Removes the files that only the last version had. Returns the size of the new version.
+    fn finish(mut self) -> Result<u64, CliError> {
+        let old = fs::read_to_string(self.directory.join(MARKER))?;
+        let is_inside =
+            |path: &&str| Path::new(path).components().all(|it| matches!(it, Component::Normal(_)));
+        for path in old.lines().filter(is_inside).filter(|path| !self.written.contains(*path)) {
+            // The owner may have removed the file already.
+            let _ = fs::remove_file(self.directory.join(path));
         }
-        match self.written.contains(path) || !path.contains('/') {
-            true => Ok(metadata.len()),
-            false => fs::remove_file(target).map(|()| 0),
-        }
+        let sizes = self.written.iter().map(|path| Ok(self.directory.join(path).metadata()?.len()));
+        let bytes = sizes.sum::<io::Result<u64>>()?;
+        let list: String = self.written.iter().flat_map(|path| [path, "\n"]).collect();
+        self.write(MARKER, list.as_bytes()).map(|()| bytes)
     }
 }

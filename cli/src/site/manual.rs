@@ -16,7 +16,7 @@ use crate::{
 };
 
 /// Maximum size of one file, in bytes.
-const FILE_BYTES_MAX: u64 = 16 << 20;
+pub(crate) const FILE_BYTES_MAX: u64 = 16 << 20;
 
 /// Maximum total size of all files, in bytes.
 const TOTAL_BYTES_MAX: usize = 256 << 20;
@@ -40,7 +40,6 @@ struct Converter<'c> {
 impl Manual {
     /// Converts a Markdown file, and all files in its directory that links lead to.
     pub(crate) fn read(first: &Path, title: &str, programs: &[&str]) -> Result<Self, CliError> {
-        file::read(first, FILE_BYTES_MAX)?;
         let first = first.canonicalize()?;
         let root = first.parent().unwrap_or(&first);
         let mut converter = Converter { root, title, programs, queue: vec![first.clone()] };

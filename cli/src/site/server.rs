@@ -1,7 +1,7 @@
 //! Serves the paths of a site from a running node. All of them are public and read-only.
 //!
-//! The page comes from this program, feeds and archives come from the store, and all other files
-//! come from a directory.
+//! The page comes from this program, and feeds and archives come from the store. Everything that
+//! they lack comes from a directory.
 
 use std::{
     fs::File,
@@ -119,8 +119,12 @@ impl Files {
         if let Some(content) = page_file(path) {
             return Some(content.into());
         }
+        if let Some((FEEDS, key)) = path.split_once('/')
+            && let Some(feed) = self.feed(format!("key:{key}").parse().ok()?)
+        {
+            return Some(feed);
+        }
         let from_store = match path.split_once('/') {
-            Some((FEEDS, key)) => return self.feed(format!("key:{key}").parse().ok()?),
             Some((ARCHIVES, hash)) => {
                 let nar =
                     format!("nar:{hash}").parse().ok().filter(|nar| self.store.is_shared_nar(nar));
@@ -150,6 +154,9 @@ impl Files {
         let proofs =
             proofs.filter(|it| !matches!(it, Evidence::Statement(_))).flat_map(|it| it.to_bytes());
         let mut start: Vec<_> = evidence::MAGIC.iter().copied().chain(proofs).collect();
+        if start == evidence::MAGIC && store.head(&key).ok()?.is_empty() {
+            return None;
+        }
         let mut next = 0;
         Some(stream(move |piece| {
             piece.append(&mut start);
