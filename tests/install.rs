@@ -54,6 +54,14 @@ fn project_does_not_replace_builtin_program_unnoticed() {
 }
 
 #[test]
+fn hidden_builtin_package_is_found_in_a_project() {
+    let sandbox = Sandbox::new(ASSIZE);
+    sandbox.write_program("own", &exiting(0)).ok(["run", "own"]);
+    sandbox.fails(&["run", "catalogue"], 4, &["`catalogue` has no main program"]);
+    sandbox.fails(&["run", "onw"], 4, &["own"]);
+}
+
+#[test]
 fn high_exit_codes_are_passed_on() {
     let sandbox = Sandbox::new(ASSIZE);
     for (code, expected) in [(126, 126), (128, 128), (255, 255), (-1, 255)] {

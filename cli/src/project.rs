@@ -135,7 +135,12 @@ impl Project {
         let first = attribute.split('.').next().unwrap_or_default();
         let (_, builtin) = context.evaluate(&Self::builtin(), None, Mode::List)?;
         if builtin.attributes.iter().all(|attribute| attribute.path != first) {
-            return Ok(self.clone());
+            // The list omits hidden packages, such as those that need the Rust compiler.
+            let found = |project| context.evaluate(project, Some(first), Mode::List).map(drop);
+            let builtin = Self::builtin();
+            let is_missing = found(self).is_err_and(|error| error.code == Code::NotFound);
+            let is_hidden = is_missing && found(&builtin).is_ok();
+            return Ok(if is_hidden { builtin } else { self.clone() });
         }
         let hint = format!("for the built-in `{first}`, add `--builtin`");
         match context.evaluate(self, Some(first), Mode::List) {
