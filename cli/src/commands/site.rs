@@ -64,7 +64,7 @@ const EDITABLE_BYTES_MAX: usize = 256 << 10;
 ///
 /// Run the command again to update the directory.
 #[derive(clap::Args, Debug)]
-#[command(after_help = examples!("assize site public hello lua --name alice", "assize site public --manual README.md --archives outputs"))]
+#[command(after_help = examples!("assize site public lua --name alice", "assize site public --archives outputs --mirror https://example.org/assize/"))]
 pub(crate) struct Site {
     /// Directory to write
     #[arg(value_name = "DIR")]
