@@ -47,6 +47,12 @@ fn set_writes_bitstream() {
 
 #[test]
 #[ignore = "needs the package set"]
+fn set_simulates_circuits() {
+    follow("docs/examples/circuits.md", "set");
+}
+
+#[test]
+#[ignore = "needs the package set"]
 fn set_becomes_site() {
     follow("docs/site.md", "set");
 }

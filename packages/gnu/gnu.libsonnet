@@ -180,6 +180,60 @@ function(assize, packages)
         expected: 'new\none\n2\nthree\n',
       }),
     },
+    m4: gnu + regex + {
+      name:: 'm4',
+      version:: '1.4.19',
+      description:: 'Expands macros in text (GNU M4)',
+      archive:: {
+        debian: 'm4/m4_1.4.19.orig.tar.xz',
+        hash: 'sha256:63aede5c6d33b6d9b13511cd0be2cac046f2e70fd0a07aa9573a04a82783af96',
+      },
+      template:: 'lib/config.hin',
+      // This Gnulib is older than stdckdint.h and ialloc.c.
+      copies:: std.mergePatch(super.copies, { 'lib/stdckdint.h': null }),
+      files:: std.filter(function(file) file != 'lib/ialloc.c', super.files),
+      macros+:: {
+        GNULIB_FILENAMECAT: 1,
+        RENAME_OPEN_FILE_WORKS: 1,
+        SA_NODEFER: 0,
+        SA_RESETHAND: 0,
+        SYSCMD_SHELL: '"/bin/sh"',
+      },
+      config+:: {
+        'lib/closein.h': '#include "closeout.h"\n#define close_stdin close_stdout\n',
+        'lib/cloexec.h': { 'set_cloexec_flag(...)': 0 },
+        'lib/execute.h': { 'execute(...)': '(sig_status = 0, errno = ENOSYS, 127)' },
+        'lib/propername.h': { 'proper_name_utf8(ascii, name)': 'name' },
+        'lib/spawn-pipe.h': { 'create_pipe_in(...)': '(errno = ENOSYS, -1)' },
+        'lib/wait-process.h': { 'wait_subprocess(...)': 127 },
+        // Diversions stay in memory, because a program may have no access to /tmp.
+        'lib/clean-temp.h': 'struct temp_dir { const char *dir_name; };\n' + unix.defines({
+          [name]: 0
+          for name in unix.paths('%s(...)', |||
+            cleanup_temp_dir cleanup_temp_file close_stream_temp create_temp_dir fopen_temp register_temp_file
+            unregister_temp_file
+          |||)
+        }),
+      } + { [name]: '#include <unistd.h>\n' for name in unix.paths('lib/%s--.h', 'stdio stdlib unistd') },
+      edits+:: { 'src/output.c': [['(512 * 1024)', '(1 << 30)']] },
+      sources:: ['src/*.c'],
+      gnulib:: |||
+        binary-io c-ctype close-stream closeout filenamecat filenamecat-lgpl gl_avltree_oset gl_oset gl_xoset
+        hard-locale localcharset memchr2 obstack progname quotearg verror version-etc version-etc-fsf xalloc-die
+        xasprintf xprintf xsize xvasprintf
+      |||,
+      check:: self.test([
+        self.run(['text'], stdout='/out/result'),
+        unix.equal('/out/result', '/build/expected'),
+      ], {
+        text: |||
+          define(`fac', `ifelse($1, 0, 1, `eval($1 * fac(decr($1)))')')dnl
+          divert(1)fac(10)
+          divert(0)patsubst(`one two', `\(\w+\) \(\w+\)', `\2 \1') format(`%.2f', 1.5)
+        |||,
+        expected: 'two one 1.50\n3628800\n',
+      }),
+    },
     gzip: gnu + {
       name:: 'gzip',
       version:: '1.13',

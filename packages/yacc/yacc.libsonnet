@@ -15,6 +15,8 @@ function(assize, packages)
     files:: ['*.c'],
     exclude:: ['btyaccpar.c'],
     flags:: ['-DYYPATCH=' + std.split(self.version, '.')[2], '-DMAXTABLE=32500', '-DMIXEDCASE_FILENAMES'],
+    // The variant with backtracking. It also knows `%locations` and `%initial-action` from Bison.
+    btyacc:: self { exclude:: ['yaccpar.c'], flags+:: ['-DYYBTYACC', '-UMAXTABLE', '-DMAXTABLE=1000000'] },
     check:: self.test([
       self.run(['-v', '-d', '-p', 'calc_', '-b', '/out/calc', '/in/src/test/calc.y']),
       unix.equal('/out/calc.output', '/in/src/test/yacc/calc.output'),
