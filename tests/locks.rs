@@ -19,7 +19,7 @@ local js(fields) = npm({
 const CASES: &[(&str, &str)] = &[
     ("uv('version = 2')", "uv.lock has version 2"),
     ("uv('version = 1')", "uv.lock has no package `a`"),
-    (r#"uv('version = 1\nrequires-python = ">=3.13"')"#, "requires Python >=3.13"),
+    (r#"uv('version = 1\nrequires-python = ">=3.14"')"#, "requires Python >=3.14"),
     (r#"uv('version = 1\nsupported-markers = ["os_name == \'nt\'"]')"#, "does not cover WASI"),
     ("wheel('a-1-cp312-abi3-linux_x86_64.whl')", "`a 1` has no wheel without machine code"),
     ("wheel('a-1-py3-none-any.whl')", "`a 1` has no hash"),

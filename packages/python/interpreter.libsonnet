@@ -51,7 +51,8 @@ function(assize, packages) assize.package {
     version:: std.get(root, 'version', '0'),
     description:: 'The Python application ' + self.package,
     updates:: 'pypi:' + self.package,
-    prebuilt:: 'Runs on the package `%s`, whose module is prebuilt' % self.python.name,
+    prebuilt:: if std.get(self.python, 'prebuilt') != null then
+      'Runs on the package `%s`, whose module is prebuilt' % self.python.name,
     mainProgram:: 'bin/' + self.program,
     build:: assize.derivation({
       name: this.name,

@@ -21,15 +21,19 @@ function(assize, packages) assize.package {
     '-DSQLITE_THREADSAFE=0', '-DSQLITE_OMIT_POPEN', '-DSQLITE_NOHAVE_SYSTEM', '-DSQLITE_OMIT_LOAD_EXTENSION',
     '-DSQLITE_OMIT_WAL',
   ],
-  build:: cc.program({
-    name: this.name,
-    objects: cc.units({
-      name: 'sqlite',
-      src: packages.tools.tree({ name: 'sqlite-patched', src: this.src, patches: this.patches }),
-      files: ['sqlite3.c', 'shell.c'],
-      flags: this.flags,
-    }),
+  local objects = cc.units({
+    name: 'sqlite',
+    src: packages.tools.tree({ name: 'sqlite-patched', src: this.src, patches: this.patches }),
+    files: ['sqlite3.c', 'shell.c'],
+    flags: this.flags,
   }),
+  // The library, for other programs.
+  engine:: cc.library({
+    name: 'sqlite3',
+    objects: objects[:1],
+    headers: packages.tools.select({ name: 'sqlite-headers', from: this.src, globs: ['sqlite3.h'] }),
+  }),
+  build:: cc.program({ name: this.name, objects: objects }),
   check:: packages.tools.expect({
     name: 'sqlite-check',
     tool: this,

@@ -1,4 +1,4 @@
-"""The part of `multiprocessing` that one process can provide. CPython 3.12 for WASI omits the module."""
+"""The part of `multiprocessing` that one process can provide."""
 
 from os import cpu_count
 from threading import Lock, RLock
