@@ -69,6 +69,7 @@ local assize = import 'assize.libsonnet';
   optipng: (import '../optipng/optipng.libsonnet')(assize, packages),
   patch: gnu.patch,
   pcre2: (import '../pcre2/pcre2.libsonnet')(assize, packages),
+  perl: (import '../perl/perl.libsonnet')(assize, packages),
   qrencode: (import '../qrencode/qrencode.libsonnet')(assize, packages),
   sed: gnu.sed,
   tar: tar.tar,

@@ -12,7 +12,6 @@ local assize = import 'assize.libsonnet';
   dot: (import '../graphviz/dot.libsonnet')(assize, packages),
   flite: (import '../flite/flite.libsonnet')(assize, packages),
   pandoc: (import '../pandoc/pandoc.libsonnet')(assize, packages),
-  perl: (import '../perl/perl.libsonnet')(assize, packages),
   resvg: (import '../resvg/resvg.libsonnet')(assize, packages),
   ruby: (import '../ruby/ruby.libsonnet')(assize, packages),
 

@@ -17,6 +17,7 @@ function(assize, packages)
       packages.cc.object({ name: 'unix', src: assize.source('src'), file: 'unix.c', flags: ['-D_GNU_SOURCE'] }),
     ],
   });
+  local ldflags = ['--wrap=' + name for name in ['stat', 'lstat', 'fstat', 'fstatat']];
 
   local package = assize.package {
     local this = self,
@@ -80,7 +81,7 @@ function(assize, packages)
         name: this.name,
         objects: this.objects,
         libraries: this.dependencies + this.libraries + [system, 'c-printscan-long-double'],
-        ldflags: ['--wrap=' + name for name in ['stat', 'lstat', 'fstat', 'fstatat']],
+        ldflags: ldflags,
       }),
       data:: {},
       build:: if this.data == {} then this.executable else tools.wrap({
@@ -110,6 +111,10 @@ function(assize, packages)
         steps: [write(name, '/build/' + name) for name in std.objectFields(texts)] + steps,
       }),
     },
+
+    // The library and its flags, for a package that links its programs itself.
+    system:: system,
+    ldflags:: ldflags,
 
     // Steps of `generate` and `test`.
     files:: files,
