@@ -39,6 +39,7 @@ local assize = import 'assize.libsonnet';
   diff: gnu.diff,
   djpeg: libjpeg.djpeg,
   dos2unix: dos2unix.dos2unix,
+  dot: (import '../graphviz/dot.libsonnet')(assize, packages),
   dwebp: libwebp.dwebp,
   expat: (import '../expat/expat.libsonnet')(assize, packages),
   figlet: (import '../figlet/figlet.libsonnet')(assize, packages),

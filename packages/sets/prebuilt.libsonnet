@@ -9,7 +9,6 @@ local assize = import 'assize.libsonnet';
 
   'avr-gcc': (import '../avr/avr.libsonnet')(assize, packages),
   boolector: (import '../boolector/boolector.libsonnet')(assize, packages),
-  dot: (import '../graphviz/dot.libsonnet')(assize, packages),
   flite: (import '../flite/flite.libsonnet')(assize, packages),
   pandoc: (import '../pandoc/pandoc.libsonnet')(assize, packages),
   resvg: (import '../resvg/resvg.libsonnet')(assize, packages),
