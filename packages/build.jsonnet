@@ -30,10 +30,6 @@ local assize = import 'assize.libsonnet';
     ],
   },
 
-  // Hidden, because no registry has the compiler; see rust/README.md.
-  rust:: (import 'rust/rust.libsonnet')(assize, $.cc, tools),
-  rg:: (import 'ripgrep/ripgrep.libsonnet')(assize, $),
-  typst:: (import 'typst/typst.libsonnet')(assize, $),
   catalogue:: (import 'catalogue.libsonnet')($),
   'hello-rust':: (import 'hello-rust/hello-rust.libsonnet')(assize, $),
 
@@ -50,3 +46,4 @@ local assize = import 'assize.libsonnet';
 + (import 'sets/apps.libsonnet')
 + (import 'sets/prebuilt.libsonnet')
 + (import 'sets/go.libsonnet')
++ (import 'sets/rust.libsonnet')

@@ -1,0 +1,40 @@
+// The base of packages that build the program of a published crate, with the versions in its Cargo.lock.
+function(assize, packages) assize.package {
+  local this = self,
+  local tools = packages.tools,
+  local files(args) = { run: '/in/files', args: ['files'] + args },
+
+  crate:: this.name,
+  hash:: error 'crate: set `hash`, the hash of the crate',
+  // Further arguments of `rust.program`.
+  cargo:: {},
+  // Level 3 takes longer to build.
+  optLevel:: 's',
+  // Maps files to [old, new] pairs, which are replaced after the patches.
+  substitutions:: {
+    local profile = '[profile.assize]\ninherits = "release"\nopt-level = "%s"\nstrip = true\n' % this.optLevel,
+    'Cargo.toml': [['\n[package]\n', '\n%s\n[package]\n' % profile]],
+  },
+
+  updates:: 'crate:' + this.crate,
+  src:: tools.unpack({
+    name: this.crate + '-source',
+    archive: assize.fetch({ crate: '%s@%s' % [this.crate, this.version], hash: this.hash }),
+    strip: 1,
+  }),
+  local patches = { ['patch%02d' % i]: this.patches[i] for i in std.range(0, std.length(this.patches) - 1) },
+  local substitute(file) = files(
+    ['substitute', '--in', '/out/' + file, '--out', '/out/' + file] +
+    std.flatMap(function(pair) ['--replace'] + pair, this.substitutions[file])
+  ),
+  local patched = assize.derivation({
+    name: this.crate + '-patched',
+    inputs: patches { files: tools.files, src: this.src },
+    steps: [files(['copy', '/in/src/.', '/out'])] +
+           [files(['patch', '/out', '/in/' + patch]) for patch in std.objectFields(patches)] +
+           std.map(substitute, std.objectFields(this.substitutions)),
+  }),
+  program::
+    packages.rust { rustflags+:: this.flags }.program({ name: this.name, src: patched, profile: 'assize' } + this.cargo),
+  build:: this.program,
+}

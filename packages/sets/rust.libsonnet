@@ -1,0 +1,15 @@
+// The Rust compiler, and programs that it builds.
+local assize = import 'assize.libsonnet';
+
+{
+  local packages = self,
+
+  // Hidden, because no registry has the compiler; see rust/README.md.
+  rust:: (import '../rust/rust.libsonnet')(assize, packages.cc, packages.tools),
+
+  fd:: (import '../fd/fd.libsonnet')(assize, packages),
+  hexyl:: (import '../hexyl/hexyl.libsonnet')(assize, packages),
+  rg:: (import '../ripgrep/ripgrep.libsonnet')(assize, packages),
+  tokei:: (import '../tokei/tokei.libsonnet')(assize, packages),
+  typst:: (import '../typst/typst.libsonnet')(assize, packages),
+}
