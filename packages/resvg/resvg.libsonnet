@@ -29,13 +29,14 @@ function(assize, packages) assize.package {
     strip: 1,
     only: ['*.wasm'],
   }),
+  fonts:: {
+    'fonts/core': dejavu('core', '86635b3d25b3655fc11cb3ecc3af59f0bf19643b02b94f2de48bd10253cdba12'),
+    'fonts/mono': dejavu('mono', '3003e98a5debfdeadc7040a7f715fe9fe6fb67f68deacf6049b54e30f07fc014'),
+  },
   build:: tools.wrap({
     name: this.name,
     src: this.src,
-    add: {
-      'fonts/core': dejavu('core', '86635b3d25b3655fc11cb3ecc3af59f0bf19643b02b94f2de48bd10253cdba12'),
-      'fonts/mono': dejavu('mono', '3003e98a5debfdeadc7040a7f715fe9fe6fb67f68deacf6049b54e30f07fc014'),
-    },
+    add: this.fonts,
     programs: { resvg: program('resvg'), usvg: program('usvg') },
   }),
   check:: assize.derivation({

@@ -34,7 +34,7 @@ function(assize, packages) assize.package {
            [files(['patch', '/out', '/in/' + patch]) for patch in std.objectFields(patches)] +
            std.map(substitute, std.objectFields(this.substitutions)),
   }),
-  program::
-    packages.rust { rustflags+:: this.flags }.program({ name: this.name, src: patched, profile: 'assize' } + this.cargo),
-  build:: this.program,
+  local rust = packages.rust { rustflags+:: this.flags },
+  program(name):: rust.program({ name: name, src: patched, profile: 'assize' } + this.cargo),
+  build:: this.program(this.name),
 }
