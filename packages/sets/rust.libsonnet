@@ -7,6 +7,7 @@ local assize = import 'assize.libsonnet';
   // Hidden, because no registry has the compiler; see rust/README.md.
   rust:: (import '../rust/rust.libsonnet')(assize, packages.cc, packages.tools),
 
+  difft:: (import '../difftastic/difftastic.libsonnet')(assize, packages),
   fd:: (import '../fd/fd.libsonnet')(assize, packages),
   hexyl:: (import '../hexyl/hexyl.libsonnet')(assize, packages),
   'resvg-source':: (import '../resvg/source.libsonnet')(assize, packages),
