@@ -16,6 +16,8 @@ function(assize, packages) assize.package {
     'Cargo.toml': [['\n[package]\n', '\n%s\n[package]\n' % profile]],
   },
 
+  // Otherwise, an installed program that makes paths absolute would take `../a` for `a`.
+  access:: { env: ['PWD'] },
   updates:: 'crate:' + this.crate,
   src:: tools.unpack({
     name: this.crate + '-source',
