@@ -4,6 +4,7 @@ local assize = import 'assize.libsonnet';
 {
   local packages = self,
 
+  duckdb: (import '../duckdb/duckdb.libsonnet')(assize, packages),
   hello: (import '../hello/hello.libsonnet')(assize, packages),
   jq: (import '../jq/jq.libsonnet')(assize, packages),
   libcxx: (import '../libcxx/libcxx.libsonnet')(assize, packages),
