@@ -1,9 +1,10 @@
-// The page docs/catalogue.md. It lists every attribute that has a licence.
+// The page docs/catalogue.md. It lists every attribute that has a licence, except tools for builds.
 function(packages)
   local names = [
     name
     for name in std.objectFieldsAll(packages)
-    if name != 'catalogue' && std.isObject(packages[name]) && std.objectHasAll(packages[name], 'license')
+    if !std.member(['catalogue', 'flex'], name) &&
+       std.isObject(packages[name]) && std.objectHasAll(packages[name], 'license')
   ];
   local origin(package) = std.get(package, 'prebuilt');
   local line(name) =

@@ -53,6 +53,12 @@ fn set_simulates_circuits() {
 
 #[test]
 #[ignore = "needs the package set"]
+fn set_queries_data() {
+    follow("packages/duckdb/README.md", "set");
+}
+
+#[test]
+#[ignore = "needs the package set"]
 fn set_becomes_site() {
     follow("docs/site.md", "set");
 }

@@ -65,7 +65,7 @@ fn store_with_packages() -> &'static Path {
         copy_dir(store_with_clang(), &home);
         let sandbox = Sandbox::new(env!("CARGO_BIN_EXE_assize")).with_home(&home);
         sandbox.configure("{ baselineCompiler: false }");
-        let used = "hello minigzip lua sqlite primes calendar jq jq.check xz quickjs";
+        let used = "hello minigzip lua sqlite primes jq jq.check xz quickjs";
         let hashes = fs::read_to_string(repository().join("tests/set.txt")).expect("the hashes");
         let find =
             |name| hashes.lines().filter_map(|it| it.split_once(' ')).find(|it| it.0 == name);
@@ -165,16 +165,6 @@ fn xz_replaces_files_and_restores_them() {
 fn quickjs_runs_scripts() {
     let script = "try { null.x } catch { console.log(2n ** 64n + '', /a+/.exec('baa')[0]) }";
     assert_eq!(sandbox().ok(["run", "quickjs", "--", "-e", script]), "18446744073709551616 aa\n");
-}
-
-#[test]
-fn python_builds() {
-    let sandbox = sandbox();
-    let calendar = build(&sandbox, "calendar");
-    assert!(sandbox.cat(&calendar, "2026.txt").contains("January"));
-    let index: serde_json::Value =
-        serde_json::from_str(&sandbox.cat(&calendar, "index.json")).expect("JSON");
-    assert_eq!(index.as_object().map(serde_json::Map::len), Some(3));
 }
 
 /// Writes a build file in which `cc` is the packaged compiler, and `src` is the directory `src`.
@@ -401,7 +391,7 @@ fn baseline_code_gives_same_results() {
     sandbox.write("src/a.cpp", program).write(
         "build.jsonnet",
         "local assize = import 'assize.libsonnet', packages = import '@packages';
-         { link: packages.lua, python: packages.calendar,
+         { link: packages.lua,
            cpp: packages.cc.object({ name: 'a', src: assize.source('src'), file: 'a.cpp' }) }",
     );
     sandbox.script(
@@ -411,7 +401,7 @@ fn baseline_code_gives_same_results() {
     let turn = fs::File::open(sandbox.home().join("modules/key")).expect("the secret");
     turn.lock().expect("a lock");
     // Linking needs only the usual part of clang. C++ needs the whole module.
-    for (attribute, files) in [("link", "1\n"), ("cpp", "2\n"), ("python", "3\n")] {
+    for (attribute, files) in [("link", "1\n"), ("cpp", "2\n")] {
         sandbox.ok(["build", "--rebuild", attribute]);
         assert_eq!(sandbox.script("ls $ASSIZE_CACHE/modules/*-baseline.cwasm | wc -l"), files);
     }

@@ -80,5 +80,9 @@ function(assize, packages) assize.package {
         [files(['patch', '/out/app/lib', '/in/patch%d' % i]) for i in std.range(0, std.length(this.patches) - 1)] +
         [{ run: '/in/python/' + this.python.mainProgram, args: ['python', '/in/install'] }],
     }),
-  } + args,
+  } + args + {
+    // Programs resolve `..` themselves, so they must know their real directory.
+    local declared = if 'access' in super then super.access else {},
+    access:: declared { env+: ['PWD'] },
+  },
 }
