@@ -120,7 +120,7 @@ function(assize, packages)
     sqlfluff: app('sqlfluff', {
       // Only this interpreter has the package `regex`.
       python:: packages['python-science'],
-      patches:: [assize.source('patches/tqdm.patch')],
+      patches:: [assize.source('patches/tqdm.patch'), assize.source('patches/sqlfluff.patch')],
       description:: 'Checks and formats SQL in many dialects',
       license:: 'MIT',
       homepage:: 'https://www.sqlfluff.com/',
