@@ -95,7 +95,10 @@ pub use self::{
     journal::{AppendError, RecordReadError},
     link::StoreEvent,
     lock::{FileLock, WorkLock, work_notes},
-    nars::{AddArchiveError, AddedArchive, Archive, ArchiveError, GetError},
+    nars::{
+        AddArchiveError, AddedArchive, Archive, ArchiveError, GetError, PARALLEL_HASH_BYTES_MIN,
+        hash_bytes,
+    },
     notice::{Notice, RebuildReason},
     open::create_home,
     pack::{HashingWriter, PackError, PackStats, pack},

@@ -29,8 +29,11 @@ use crate::{
 /// Size of the read buffer, in bytes. Large enough for BLAKE3 to use SIMD instructions effectively.
 const READ_BUFFER_BYTES: usize = 256 << 10;
 
-/// Minimum length at which an archive is hashed on all cores, in bytes.
-const PARALLEL_HASH_BYTES_MIN: usize = 1 << 20;
+/// Minimum length at which data is hashed on all cores, in bytes.
+///
+/// Waiting threads of rayon yield their processor. If a build occupies all processors, that delays
+/// a command by about as much time as one core needs for this length.
+pub const PARALLEL_HASH_BYTES_MIN: usize = 32 << 20;
 
 /// Minimum length at which a file is synced while it is being hashed, in bytes. For shorter files,
 /// the additional thread and the second sync cost more than they save.
@@ -388,15 +391,16 @@ pub(crate) fn map_whole(file: &File, path: &Path) -> Result<Map, DiskError> {
     map::map(file).context("map", path)
 }
 
-/// Returns the hash of an archive. Long archives are hashed on all cores.
-pub(crate) fn hash(bytes: &[u8]) -> NarHash {
-    let mut hasher = blake3::Hasher::new();
-    if bytes.len() >= PARALLEL_HASH_BYTES_MIN {
-        hasher.update_rayon(bytes)
-    } else {
-        hasher.update(bytes)
-    };
-    NarHash::from_bytes(*hasher.finalize().as_bytes())
+/// Returns the BLAKE3 hash of `bytes`. Long data is hashed on all cores.
+pub fn hash_bytes(bytes: &[u8]) -> blake3::Hash {
+    match bytes.len() < PARALLEL_HASH_BYTES_MIN {
+        true => blake3::hash(bytes),
+        false => blake3::Hasher::new().update_rayon(bytes).finalize(),
+    }
+}
+
+pub(crate) fn hash(archive: &[u8]) -> NarHash {
+    NarHash::from_bytes(hash_bytes(archive).into())
 }
 
 /// Reads until the buffer is full or the end of the input is reached.

@@ -9,6 +9,7 @@ usage: daily.py ASSIZE [NAME...]
 import os
 import re
 import shutil
+import signal
 import statistics
 import subprocess
 import sys
@@ -55,28 +56,32 @@ def busy():
     """Times commands without and with a build of SQLite in another process."""
     reading = "list, generations, status, search jq, eval jq, show jq, log jq, why jq, who-can-fool-me, store ls, store df"
     reading += ", store pins, attest list, audit list, trust list, policy show, peer list, key show, run jq -- -n 1"
-    commands = {PROGRAMS["jq"]: 100} | {f"assize {command}": 9 for command in reading.split(", ")}
+    # Processors share caches, so busy ones also slow down a program that has nothing to do with Assize.
+    native = "perl -MPOSIX -e 1"
+    commands = {PROGRAMS["jq"]: 100, native: 100} | {f"assize {command}": 15 for command in reading.split(", ")}
 
-    def measure():
-        return [statistics.median(run(command)[1] for _ in range(runs)) for command, runs in commands.items()]
+    def measure(command, runs):
+        """Returns the median times while the workers are suspended, and while they run."""
+        pattern = "[w]orker (compile|build|optimize)"
+        times = {signal.SIGSTOP: [], signal.SIGCONT: []}
+        # The two cases alternate, because the speed of a shared machine drifts.
+        for _ in range(runs // 5):
+            workers = subprocess.run(["pgrep", "-s0", "-f", pattern], capture_output=True).stdout.split()
+            assert workers, "the build ended too early"
+            for sent, samples in times.items():
+                subprocess.run(["kill", f"-{sent.value}", *workers], stderr=subprocess.DEVNULL)
+                samples += [run(command)[1] for _ in range(5)]
+        return [statistics.median(samples) for samples in times.values()]
 
-    idle = measure()
-    # Processors share hardware, so even work at the lowest priority slows other processes down.
-    unrelated = [subprocess.Popen("chrt --idle 0 sha256sum /dev/zero".split()) for _ in os.sched_getaffinity(0)]
-    control = measure()
-    for process in unrelated:
-        process.kill()
-        process.wait()
     with subprocess.Popen(["assize", "-q", "build", "sqlite"]) as build:
-        run("until assize status | grep -q sqlite-sqlite3; do sleep 1; done; sleep 5")
-        compiling = measure()
+        run("until assize status | grep -q sqlite-sqlite3; do sleep 1; done; sleep 2")
+        compiling = [measure(*it) for it in commands.items()]
         run('while pgrep -P %d -f "[w]orker compile"; do sleep 1; done' % build.pid)
-        executing = measure()
-        assert build.poll() is None, "the build ended too early"
+        executing = [measure(*it) for it in commands.items()]
         build.kill()
-    print("milliseconds                    idle  loaded compile execute")
-    for command, *times in zip(commands, idle, control, compiling, executing):
-        print(f"{command:<28}" + "".join(f"{time * 1000:8.0f}" for time in times), flush=True)
+    print(f"{'milliseconds':<24}" + "".join(f"{'idle':>8}{it:>8}   ratio" for it in ("compile", "execute")))
+    for command, *phases in zip(commands, compiling, executing):
+        print(f"{command:<24}" + "".join(f"{a * 1000:8.1f}{b * 1000:8.1f}{b / a:8.2f}" for a, b in phases), flush=True)
 
 
 def repeat():

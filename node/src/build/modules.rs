@@ -243,7 +243,7 @@ impl Modules {
 
     /// Returns the hash that identifies a module.
     pub fn hash(wasm: &[u8]) -> blake3::Hash {
-        blake3::Hasher::new().update_rayon(wasm).finalize()
+        store::hash_bytes(wasm)
     }
 
     /// Returns the path to the optimized code for the module with this hash, if that code exists and
@@ -461,7 +461,11 @@ fn is_intact(key: &[u8; 32], path: &Path) -> bool {
 fn keyed_digest(key: &[u8; 32], path: &Path, file: &Path) -> io::Result<blake3::Hash> {
     let name = path.file_name().unwrap_or_default().as_encoded_bytes();
     let mut hasher = blake3::Hasher::new_keyed(key);
-    hasher.update(&(name.len() as u64).to_le_bytes()).update(name).update_mmap_rayon(file)?;
+    hasher.update(&(name.len() as u64).to_le_bytes()).update(name);
+    match fs::metadata(file)?.len() < store::PARALLEL_HASH_BYTES_MIN as u64 {
+        true => hasher.update_mmap(file)?,
+        false => hasher.update_mmap_rayon(file)?,
+    };
     Ok(hasher.finalize())
 }
 
