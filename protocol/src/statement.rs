@@ -170,7 +170,7 @@ impl Statement {
         let bytes = self.to_bytes();
         Self::from_bytes(&bytes).map_err(SignError::Invalid)?;
         let signature = key.try_sign(Context::Statement, &bytes)?;
-        Ok(Signed { statement: self, bytes: [signature.as_bytes(), bytes.as_slice()].concat() })
+        Ok(Signed::new(self, [signature.as_bytes(), bytes.as_slice()].concat()))
     }
 
     fn check(&self) -> Result<(), String> {
@@ -226,7 +226,7 @@ impl Unverified {
             return Err(DecodeError::Malformed(refuse(0, message)));
         };
         let statement = Statement::from_bytes(statement)?;
-        Ok(Self(Signed { statement, bytes: bytes.to_vec() }))
+        Ok(Self(Signed::new(statement, bytes.to_vec())))
     }
 
     /// Returns the statement, which may be forged.
@@ -286,9 +286,15 @@ impl From<Signed> for Unverified {
 pub struct Signed {
     statement: Statement,
     bytes: Vec<u8>,
+    id: StatementId,
 }
 
 impl Signed {
+    fn new(statement: Statement, bytes: Vec<u8>) -> Self {
+        let id = StatementId::from_bytes(blake3::derive_key(ID_CONTEXT, &bytes[SIGNATURE_BYTES..]));
+        Self { statement, bytes, id }
+    }
+
     /// Returns the statement.
     pub fn statement(&self) -> &Statement {
         &self.statement
@@ -303,7 +309,7 @@ impl Signed {
     /// Returns the id of the statement. A statement can have several valid signatures, so the
     /// signature is excluded from the id.
     pub fn id(&self) -> StatementId {
-        StatementId::from_bytes(blake3::derive_key(ID_CONTEXT, self.unsigned()))
+        self.id
     }
 
     fn unsigned(&self) -> &[u8] {
