@@ -154,6 +154,8 @@ fn hidden_sources_stay_private() {
     sandbox.write("build.jsonnet", build.replace("note.txt", ".env"));
     sandbox.fails(&["site", "site"], 1, &["the hidden file `.env` would become public"]);
     sandbox.ok(["site", "site", "--hidden"]);
+    sandbox.write("build.jsonnet", build.replace("['files', 'copy'", "[importstr '.env', 'copy'"));
+    sandbox.fails(&["site", "site"], 1, &["`.env` would become public", "do not import it"]);
 }
 
 #[test]
@@ -201,7 +203,7 @@ fn node_serves_only_public_files() {
     for (path, text) in [
         (&*public, "nix-archive-1"),
         (&feed, "assize evidence 1"),
-        ("/graph", "assize graph 1"),
+        ("/site.json", "publisher"),
         ("/app.js", "import"),
     ] {
         assert!(ask(&format!("GET {path}")).contains(text), "{path}");

@@ -67,7 +67,9 @@ fn decode(path: &Path, kind: &str, bytes: Vec<u8>) -> Option<String> {
         "trace" => Trace::from_bytes(&bytes)
             .map(|t| assert_eq!(t.to_bytes(), bytes))
             .map_err(|e| error_chain(&e)),
-        "graph" => protocol::site::read_graph(&bytes).map(drop).map_err(|e| error_chain(&e)),
+        "graph" => protocol::site::GraphFile::new(bytes.clone())
+            .and_then(|file| file.decode(&file.ids(), &mut Default::default()))
+            .map_err(|e| error_chain(&e)),
         "ticket" => {
             let text = str::from_utf8(&bytes).unwrap();
             let read = text.parse::<Ticket>().map_err(|e| error_chain(&e));

@@ -278,6 +278,7 @@ impl Context {
             all.roots.extend(evaluation.roots);
             all.derivations.merge(evaluation.derivations);
             all.sources.extend(evaluation.sources);
+            all.uses.extend(evaluation.uses);
         }
         Ok((roots.pop_first().unwrap_or_default(), all))
     }

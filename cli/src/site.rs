@@ -2,6 +2,7 @@
 
 pub(crate) mod manual;
 pub(crate) mod server;
+pub(crate) mod writer;
 
 use std::fmt::Display;
 
@@ -28,4 +29,19 @@ pub(crate) const PAGE: &[(&str, &[u8])] = embed!(
 /// do not allow colons.
 pub(crate) fn path(directory: &str, id: &impl Display) -> String {
     format!("{directory}/{}", id.to_string().rsplit(':').next().unwrap_or_default())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+
+    #[test]
+    fn service_worker_saves_every_file_of_the_page() {
+        let script = include_str!("../page/web/service.js");
+        let list = script.split_once("const FILES = `").unwrap().1.split_once('`').unwrap().0;
+        let saved: BTreeSet<_> = list.split_whitespace().chain(["service.js"]).collect();
+        assert_eq!(saved, PAGE.iter().map(|(name, _)| *name).chain([INDEX, GRAPH]).collect());
+    }
 }

@@ -231,7 +231,7 @@ impl Derivation {
     }
 }
 
-fn hash_encoding(encoding: &[u8]) -> DerivationId {
+pub(crate) fn hash_encoding(encoding: &[u8]) -> DerivationId {
     DerivationId::from_bytes(blake3::derive_key(CONTEXT, encoding))
 }
 

@@ -1,8 +1,13 @@
 //! Sites (SPEC §23): the files that a web server provides to browsers.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, ops::Range};
 
-use crate::{derivation::Derivation, encode::DecodeError, id::DerivationId, limits};
+use crate::{
+    derivation::{self, Derivation},
+    encode::DecodeError,
+    id::DerivationId,
+    limits,
+};
 
 /// The first line of a graph file.
 pub const MAGIC: &[u8] = b"assize graph 1\n";
@@ -34,20 +39,83 @@ pub fn write_graph<'d>(derivations: impl IntoIterator<Item = &'d Derivation>) ->
     file
 }
 
-/// Parses a graph file.
-pub fn read_graph(file: &[u8]) -> Result<BTreeMap<DerivationId, Derivation>, GraphFileError> {
-    if file.len() > limits::GRAPH_FILE_BYTES_MAX {
-        return Err(GraphFileError::TooLong(file.len()));
+/// A graph file. Derivations are decoded on demand, because a site can have many thousands.
+#[derive(Debug, Default)]
+pub struct GraphFile {
+    bytes: Vec<u8>,
+    encodings: BTreeMap<DerivationId, Range<usize>>,
+}
+
+impl GraphFile {
+    /// Finds the derivations in a file, but does not check them.
+    pub fn new(bytes: Vec<u8>) -> Result<Self, GraphFileError> {
+        if bytes.len() > limits::GRAPH_FILE_BYTES_MAX {
+            return Err(GraphFileError::TooLong(bytes.len()));
+        }
+        let mut rest = bytes.strip_prefix(MAGIC).ok_or(GraphFileError::Magic)?;
+        let mut encodings = BTreeMap::new();
+        while !rest.is_empty() {
+            let (len, after) = rest.split_first_chunk().ok_or(GraphFileError::Cut)?;
+            let start = bytes.len() - after.len();
+            let parts = after.split_at_checked(u32::from_le_bytes(*len) as usize);
+            let (encoding, after) = parts.ok_or(GraphFileError::Cut)?;
+            encodings.insert(derivation::hash_encoding(encoding), start..start + encoding.len());
+            rest = after;
+        }
+        Ok(Self { bytes, encodings })
     }
-    let mut rest = file.strip_prefix(MAGIC).ok_or(GraphFileError::Magic)?;
-    let mut derivations = BTreeMap::new();
-    while !rest.is_empty() {
-        let (len, after) = rest.split_first_chunk().ok_or(GraphFileError::Cut)?;
-        let parts = after.split_at_checked(u32::from_le_bytes(*len) as usize);
-        let (bytes, after) = parts.ok_or(GraphFileError::Cut)?;
-        let (id, derivation) = Derivation::decode_with_id(bytes)?;
-        derivations.insert(id, derivation);
-        rest = after;
+
+    /// Returns the ids of all derivations.
+    pub fn ids(&self) -> Vec<DerivationId> {
+        self.encodings.keys().copied().collect()
     }
-    Ok(derivations)
+
+    /// Adds `roots` and their dependencies to `decoded`, as far as the file has them. Each
+    /// derivation in `decoded` must have been added in this way.
+    pub fn decode(
+        &self,
+        roots: &[DerivationId],
+        decoded: &mut BTreeMap<DerivationId, Derivation>,
+    ) -> Result<(), GraphFileError> {
+        let mut stack = roots.to_vec();
+        while let Some(id) = stack.pop() {
+            if let Some(range) = self.encodings.get(&id).filter(|_| !decoded.contains_key(&id)) {
+                let derivation = Derivation::from_bytes(&self.bytes[range.clone()])?;
+                stack.extend(derivation.dependencies());
+                decoded.insert(id, derivation);
+            }
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{
+        derivation::{Input, tests::sample},
+        name::Name,
+    };
+
+    #[test]
+    fn only_dependencies_are_decoded() {
+        let leaf = Derivation::build(sample()).unwrap();
+        let mut root = sample();
+        root.inputs
+            .insert(Name::out(), Input::Output { derivation: leaf.id(), output: Name::out() });
+        let root = Derivation::build(root).unwrap();
+        let file = [&write_graph([&root, &leaf])[..], b"\x01\0\0\0?"].concat();
+        let (file, mut decoded) = (GraphFile::new(file).unwrap(), BTreeMap::new());
+        file.decode(&[root.id()], &mut decoded).unwrap();
+        assert_eq!(decoded, [(root.id(), root), (leaf.id(), leaf)].into());
+        let result = file.decode(&file.ids(), &mut decoded);
+        assert!(matches!(result, Err(GraphFileError::Derivation(_))));
+    }
+
+    #[test]
+    fn long_file_is_refused() {
+        let new = |len| GraphFile::new(vec![0; len]).unwrap_err();
+        assert!(matches!(new(limits::GRAPH_FILE_BYTES_MAX), GraphFileError::Magic));
+        assert!(matches!(new(limits::GRAPH_FILE_BYTES_MAX + 1), GraphFileError::TooLong(_)));
+    }
 }

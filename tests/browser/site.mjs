@@ -134,7 +134,7 @@ class Visitor {
 
   async verdicts () {
     await this.press('Packages')
-    await this.page.getByLabel('Search').waitFor()
+    await this.page.locator('.packages [aria-busy=false]').waitFor()
     const rows = await this.page.locator('.packages tbody tr').allInnerTexts()
     return Object.fromEntries(rows.map(row => row.split('\t').slice(0, 2)))
   }
@@ -306,16 +306,25 @@ async function story (node) {
 
 /** Prints the number of packages, and the seconds until their verdicts in five first visits. */
 async function catalogue () {
-  const times = []
+  const times = { first: [], again: [] }
   let visitor
-  for (let n = 0; n < 5; n++) {
+  // Returns the seconds until the first screen has been painted with its verdicts, and until the last verdict.
+  const measure = async () => {
+    await visitor.page.locator('.packages [aria-busy=false]').waitFor()
+    await visitor.sees('Available offline')
+    return visitor.page.evaluate(() => ['verdicts', 'all verdicts'].map(it => Math.round(performance.getEntriesByName(it)[0].startTime) / 1000))
+  }
+  for (let n = 0; n < 7; n++) {
     await visitor?.page.close()
     visitor = await Visitor.open(`${origin}/site/`)
-    await visitor.sees('Available offline')
-    times.push(await visitor.page.evaluate(() => Math.round(performance.getEntriesByName('verdicts')[0].startTime) / 1000))
+    times.first.push(await measure())
   }
   await visitor.press('Adopt this roster')
   await visitor.page.getByText('Adopt this roster').waitFor({ state: 'hidden' })
+  for (let n = 0; n < 7; n++) {
+    await visitor.page.reload()
+    times.again.push(await measure())
+  }
   const verdicts = Object.values(await visitor.verdicts())
   assert.deepEqual(new Set(verdicts), new Set(['accepted']))
   await visitor.page.getByLabel('Search').fill('compress')

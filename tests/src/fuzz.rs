@@ -508,9 +508,13 @@ pub fn rebuild_request(data: &[u8]) -> bool {
 
 /// Asserts that the derivations of a valid graph file survive being written again.
 pub fn graph(data: &[u8]) -> bool {
-    use protocol::site::{read_graph, write_graph};
-    read_graph(data).is_ok_and(|graph| {
-        assert_eq!(read_graph(&write_graph(graph.values())).ok(), Some(graph));
+    use protocol::site::{GraphFile, write_graph};
+    let read_graph = |bytes: Vec<u8>| {
+        let (file, mut all) = (GraphFile::new(bytes)?, Default::default());
+        file.decode(&file.ids(), &mut all).map(|()| all)
+    };
+    read_graph(data.into()).is_ok_and(|graph| {
+        assert_eq!(read_graph(write_graph(graph.values())).ok(), Some(graph));
         true
     })
 }

@@ -9,6 +9,7 @@ use protocol::{
     key::{AttesterKey, SigningKey},
     name::Name,
     output::{Output, Outputs},
+    site::GraphFile,
     statement::Platform,
     trace::Trace,
 };
@@ -81,7 +82,7 @@ impl Page {
         let Self { site, runner } = self;
         Ok(match request.0["op"].take().as_str().unwrap_or_default() {
             "graph" => {
-                site.derivations = protocol::site::read_graph(&given)?;
+                site.graph = GraphFile::new(given)?;
                 Value::Null
             }
             "keys" => json!(site.keys(request.text("roster"), now())?),

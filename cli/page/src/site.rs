@@ -8,6 +8,7 @@ use protocol::{
     id::{ActionId, DerivationId, NarHash},
     key::AttesterKey,
     name::Name,
+    site::GraphFile,
     sri::Algorithm,
     statement::Attestation,
 };
@@ -33,7 +34,9 @@ const ENGINES_MAX: usize = 8;
 /// Everything that the page knows.
 #[derive(Default)]
 pub struct Site {
-    pub derivations: BTreeMap<DerivationId, Derivation>,
+    pub graph: GraphFile,
+    /// The part of the graph that has been resolved.
+    derivations: BTreeMap<DerivationId, Derivation>,
     pub feeds: Feeds,
     /// The executions in this browser.
     pub own: BTreeMap<ActionId, Execution>,
@@ -138,14 +141,15 @@ impl Site {
         Ok(self.trust.as_ref().ok_or("no roster is loaded")?)
     }
 
-    fn resolve(&self, roots: &[DerivationId]) -> Result<Vec<ResolvedNode>> {
+    fn resolve(&mut self, roots: &[DerivationId]) -> Result<Vec<ResolvedNode>> {
+        self.graph.decode(roots, &mut self.derivations)?;
         let trust = self.chosen()?;
         let (roots, lookup) = (roots.iter().copied().collect(), &mut Lookup(trust, &self.own));
         Ok(resolve::resolve(&self.derivations, &roots, lookup, &trust.voters, &trust.policy)?.nodes)
     }
 
     /// Returns a summary for each root. It covers all dependencies (SPEC §16).
-    pub fn judge(&self, roots: &[DerivationId]) -> Result<Value> {
+    pub fn judge(&mut self, roots: &[DerivationId]) -> Result<Value> {
         let mut nodes = self.resolve(roots)?;
         nodes.sort_unstable_by_key(|node| node.derivation);
         let index = |id: &DerivationId| nodes.partition_point(|node| node.derivation < *id);
@@ -168,7 +172,8 @@ impl Site {
     }
 
     /// Returns the derivations that a root needs. Each comes after its dependencies.
-    pub fn plan(&self, root: DerivationId) -> Result<Value> {
+    pub fn plan(&mut self, root: DerivationId) -> Result<Value> {
+        let nodes = self.resolve(&[root])?;
         let describe = |node: &ResolvedNode| {
             let derivation = &self.derivations[&node.derivation];
             let inputs = match derivation.kind() {
@@ -186,7 +191,7 @@ impl Site {
                 "sources": Value::from_iter(sources),
             })
         };
-        Ok(self.resolve(&[root])?.iter().map(describe).collect())
+        Ok(nodes.iter().map(describe).collect())
     }
 
     /// Resolves a derivation, with the `edited` versions of its sources. Returns the action, and all

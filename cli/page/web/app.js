@@ -7,22 +7,42 @@ import { Site } from './site.js'
 import { Terminal } from './terminal.js'
 import { policyText, trustView } from './trust.js'
 
+/** Minimum height of a row in the list, in pixels. */
+const ROW_HEIGHT_MIN = 34
+
+/** Number of packages that are judged at a time, once the first screen is complete. */
+const BATCH_ROWS = 40
+
 const isEmbedded = location.search === '?embed'
 const [nav, notices, content] = ['nav', '#notices', '#view'].map(selector => document.querySelector(selector))
 const link = (href, text) => element('a', { href }, text)
 
+const afterPaint = work => requestAnimationFrame(() => setTimeout(work))
+
+/** Fills the rows from `first` to `end`, and the remaining ones after the browser has painted those. */
+function showVerdicts (site, packages, body, first, end) {
+  site.verdicts(...packages.slice(first, end)).forEach((verdict, n) => {
+    const { cells } = body.rows[first + n]
+    fill(cells[1], badge(verdict), verdict.outputs && verdict.dissent.length > 0 && element('span', { className: 'error' }, ' with dissent'))
+    fill(cells[2], verdict.voters.filter(voter => voter.agreeing === verdict.actions).map(({ name }) => name === 'self' ? 'you' : name).join(', '))
+  })
+  const hasMore = end < packages.length
+  body.setAttribute('aria-busy', hasMore)
+  if (!hasMore) return performance.mark('all verdicts')
+  afterPaint(() => body.isConnected && showVerdicts(site, packages, body, end, end + BATCH_ROWS))
+}
+
 function listView (site) {
   const search = element('input', { type: 'search', oninput: () => update() })
   const found = element('div')
-  const entry = it => [
-    link(`#/package?${new URLSearchParams({ name: it.name })}`, it.name),
-    [badge(it.verdict), it.verdict.outputs && it.verdict.dissent.length > 0 && element('span', { className: 'error' }, ' with dissent')],
-    it.verdict.voters.filter(voter => voter.agreeing === it.verdict.actions).map(({ name }) => name === 'self' ? 'you' : name).join(', '),
-    it.description
-  ]
+  const entry = it => [link(`#/package?${new URLSearchParams({ name: it.name })}`, it.name), '…', '', it.description]
   const matches = it => `${it.name} ${it.description ?? ''}`.toLowerCase().includes(search.value.toLowerCase())
-  const update = () => fill(found, table(['Package', 'Verdict', 'Reproduced by', 'Description'], site.index.packages.filter(matches).map(entry), 'packages'))
-  update()
+  const update = () => {
+    const packages = site.index.packages.filter(matches)
+    const visible = Math.max(1, Math.ceil((innerHeight - found.getBoundingClientRect().top) / ROW_HEIGHT_MIN))
+    fill(found, table(['Package', 'Verdict', 'Reproduced by', 'Description'], packages.map(entry), 'packages'))
+    showVerdicts(site, packages, found.querySelector('tbody'), 0, visible)
+  }
   const elements = [
     element('h1', { tabIndex: -1 }, 'Packages'),
     paragraph('Your browser has checked the signatures itself. It can also run these packages, and build them again.'),
@@ -63,6 +83,7 @@ async function main () {
   const site = await Site.open()
   const runner = new Runner(site)
   let view
+  const update = () => { showNotices(site); view.update() }
   const route = () => {
     Terminal.active?.runner.stop()
     const [path, query] = location.hash.split('?')
@@ -71,17 +92,20 @@ async function main () {
     view = found ? packageView(site, runner, found, { args: parameters.get('args'), isEmbedded }) : path === '#/trust' ? trustView(site) : listView(site)
     document.title = `${view.title} – ${site.index.title}`
     fill(content, view.elements)
-    showNotices(site)
+    update()
   }
   fill(nav, element('strong', {}, site.index.title), link('#/', 'Packages'), link('#/trust', 'Trust'),
     site.index.manual?.startsWith('manual/') && link(site.index.manual, 'Manual'))
+  afterPaint(() => performance.mark('verdicts'))
   route()
-  performance.mark('verdicts')
   addEventListener('hashchange', () => { route(); content.querySelector('h1')?.focus() })
-  site.addEventListener('change', () => { view.update(); showNotices(site) })
+  site.addEventListener('change', update)
   // The worker starts in advance, but after the service worker that provides its input.
   const service = Promise.race([startService(site), new Promise(resolve => setTimeout(resolve, 5000))])
   runner.startAfter(service.catch(() => site.report('This browser cannot save the page for offline use. That needs HTTPS or localhost.')))
 }
 
-main().catch(error => fill(content, element('p', { className: 'error', role: 'alert' }, `The page cannot start: ${error.message}`)))
+const fail = ({ message }) => fill(content, element('p', { className: 'error', role: 'alert' }, `The page has failed: ${message}`))
+// An invalid derivation is found only when a view needs it.
+addEventListener('error', fail)
+main().catch(fail)

@@ -12,8 +12,7 @@ export const badge = ({ state }) => element('strong', { className: state }, { un
 export function packageView (site, runner, it, { args, isEmbedded }) {
   const verdict = element('div')
   const update = () => fill(verdict, describe(site, it))
-  update()
-  const run = runSection(runner, it, args)
+  const run = runSection(site, runner, it, args)
   const elements = [
     element('h1', { tabIndex: -1 }, it.name, ' ', element('span', { className: 'dim' }, it.version)),
     paragraph(it.description, it.license && ` (${it.license})`),
@@ -26,7 +25,8 @@ export function packageView (site, runner, it, { args, isEmbedded }) {
   return { title: it.name, elements: isEmbedded ? run : elements, update }
 }
 
-function describe (site, { verdict, output }) {
+function describe (site, it) {
+  const [verdict] = site.verdicts(it)
   const news = new Map(site.trust.voters.map(voter => [voter.name, voter.asOf]))
   const voter = ({ name, agreeing, differing, engines }) => [
     name === 'self' ? 'you' : name,
@@ -34,7 +34,7 @@ function describe (site, { verdict, output }) {
     engines.join(', '),
     name === 'self' ? '' : age(news.get(name))
   ]
-  const result = verdict.outputs?.[output]
+  const result = verdict.outputs?.[it.output]
   return [
     paragraph('Verdict: ', badge(verdict), element('span', { className: 'dim' }, ` – ${verdict.reason.replace(/^accepted: /, '')}`)),
     list(verdict.dissent.map(text => element('span', { className: 'error' }, text))),
@@ -43,9 +43,10 @@ function describe (site, { verdict, output }) {
   ]
 }
 
-function acceptedArchive ({ verdict, output, name }) {
-  if (verdict.outputs) return verdict.outputs[output].nar
-  throw new Error(`${verdict.state === 'unjudged' ? 'adopt a roster' : `your policy does not accept ${name}: wait for more votes`}, or build it here first`)
+function acceptedArchive (site, it) {
+  const [verdict] = site.verdicts(it)
+  if (verdict.outputs) return verdict.outputs[it.output].nar
+  throw new Error(`${verdict.state === 'unjudged' ? 'adopt a roster' : `your policy does not accept ${it.name}: wait for more votes`}, or build it here first`)
 }
 
 const argumentsField = value => element('input', { className: 'code', value, autocapitalize: 'off', spellcheck: false })
@@ -54,16 +55,16 @@ function form (submit, ...children) {
   return element('form', { onsubmit: event => { event.preventDefault(); submit() } }, ...children)
 }
 
-function runSection (runner, it, initial) {
+function runSection (site, runner, it, initial) {
   const terminal = new Terminal(runner)
   if (it.program === null) {
-    const show = () => terminal.job(() => terminal.showFiles(acceptedArchive(it)).then(() => ['']))
+    const show = () => terminal.job(() => terminal.showFiles(acceptedArchive(site, it)).then(() => ['']))
     return section('Files', row(button('Show the files', show)), terminal.element)
   }
   const args = argumentsField(initial ?? '')
   const files = element('input', { type: 'file', multiple: true })
   const run = () => terminal.job(async () => {
-    return terminal.run(acceptedArchive(it), it.program, [it.name, ...words(args.value)], await read(files.files))
+    return terminal.run(acceptedArchive(site, it), it.program, [it.name, ...words(args.value)], await read(files.files))
   })
   const view = section('Run',
     form(run,

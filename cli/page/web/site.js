@@ -19,7 +19,12 @@ export const randomHex = () => hex(crypto.getRandomValues(new Uint8Array(32)))
 async function own (path) {
   const response = await fetch(BASE + path)
   if (!response.ok) throw new Error(`cannot load ${path}: status ${response.status}`)
-  return response.arrayBuffer()
+  return response
+}
+
+async function loadGraph () {
+  const stream = (await own('graph')).body.pipeThrough(new DecompressionStream('gzip'))
+  return new Uint8Array(await new Response(stream).arrayBuffer())
 }
 
 function engine () {
@@ -34,15 +39,17 @@ export class Site extends EventTarget {
   choice
   problems = new Set()
   #asked = new Map()
+  #verdicts = new Map()
   /** The mirror of each unanswered request. */
   waiting = new Map()
 
   static async open () {
     const site = new Site()
     const [module, index, graph, choice, executions] = await Promise.all([
-      own('page.wasm').then(bytes => WebAssembly.compile(bytes)), own('site.json'), own('graph'), loadJson('choice'), loadJson('executions')
+      own('page.wasm').then(it => it.arrayBuffer()).then(bytes => WebAssembly.compile(bytes)),
+      own('site.json').then(it => it.json()), loadGraph(), loadJson('choice'), loadJson('executions')
     ])
-    site.index = JSON.parse(new TextDecoder().decode(index))
+    site.index = index
     if (site.index.version !== 1) throw new Error(`site.json has the unsupported version ${site.index.version}`)
     Object.assign(site, { module, host: await Host.create(module), choice, executions: executions ?? {} })
     try {
@@ -51,9 +58,11 @@ export class Site extends EventTarget {
       site.problems.add(`Your saved settings are ignored. ${error.message}`)
       site.choice = undefined
     }
-    site.host.request('graph', {}, new Uint8Array(graph))
     Object.values(site.executions).forEach(execution => site.host.request('record', execution))
-    await site.#update()
+    // The feeds arrive while the graph is hashed.
+    const updated = site.#update()
+    site.host.request('graph', {}, graph)
+    await updated
     return site
   }
 
@@ -113,11 +122,18 @@ export class Site extends EventTarget {
     })))
   }
 
+  /** Applies the settings to the current feeds and executions. */
   judge () {
     this.trust = this.host.request('trust', { ...this.settings, isAdopted: this.choice !== undefined })
-    const verdicts = this.host.request('judge', { roots: this.index.packages.map(it => it.derivation) })
-    this.index.packages.forEach((it, n) => { it.verdict = verdicts[n] })
+    this.#verdicts.clear()
     this.dispatchEvent(new Event('change'))
+  }
+
+  /** Returns the verdicts on some packages. Each needs time for all its dependencies. */
+  verdicts (...packages) {
+    const roots = packages.map(it => it.derivation).filter(root => !this.#verdicts.has(root))
+    this.host.request('judge', { roots }).forEach((verdict, n) => this.#verdicts.set(roots[n], verdict))
+    return packages.map(it => this.#verdicts.get(it.derivation))
   }
 
   /** Adopts a roster, a policy and further mirrors. Changes nothing if they are invalid. */

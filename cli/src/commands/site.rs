@@ -2,18 +2,14 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    fs::{self, Permissions},
-    io::{self, Write as _},
-    os::unix::fs::PermissionsExt as _,
-    path::{Component, Path, PathBuf},
+    path::{Path, PathBuf},
     process::ExitCode,
     sync::Arc,
 };
 
-use futures::{StreamExt as _, TryStreamExt as _, stream};
 use node::{
     attest,
-    eval::{Evaluation, Mode, Root},
+    eval::{Evaluation, FileUse, Mode, Root},
     program,
     realise::RealiseOptions,
 };
@@ -42,13 +38,11 @@ use crate::{
     file, output,
     progress::Display,
     site::{
-        self, ARCHIVES, FEEDS, GRAPH, INDEX, PAGE, TRACES,
+        self, FEEDS, GRAPH, INDEX, PAGE,
         manual::{self, Manual},
+        writer::Writer,
     },
 };
-
-/// The file that lists all other files of a site. Nothing else in the directory is ever removed.
-const MARKER: &str = ".assize-site";
 
 /// Maximum number of a package's files that visitors can edit.
 const EDITABLE_FILES_MAX: usize = 32;
@@ -103,7 +97,7 @@ pub(crate) struct Site {
     #[arg(long)]
     no_traces: bool,
 
-    /// Allow sources with names that begin with a dot, such as `.git` and `.env`
+    /// Allow sources and imports with names that begin with a dot, such as `.git` and `.env`
     #[arg(long)]
     hidden: bool,
 
@@ -119,12 +113,6 @@ enum Archives {
     Outputs,
     /// No archives
     None,
-}
-
-/// The directory, and the paths of the files that belong to the new version.
-struct Writer<'w> {
-    directory: &'w Path,
-    written: BTreeSet<String>,
 }
 
 impl Site {
@@ -159,11 +147,7 @@ impl Site {
             .map(|first| Manual::read(first, &self.title, &Vec::from_iter(programs)));
         let manual = manual.transpose()?.unwrap_or_default();
 
-        let mut writer = Writer { directory: &self.directory, written: BTreeSet::new() };
-        // The marker comes first, so that an interrupted run can be repeated.
-        if !self.directory.join(MARKER).exists() {
-            writer.write(MARKER, b"")?;
-        }
+        let mut writer = Writer::new(&self.directory)?;
         let pages = manual.files.iter().map(|(path, content)| (path.as_str(), &content[..]));
         for (path, content) in PAGE.iter().copied().chain(pages) {
             writer.write(path, content)?;
@@ -191,7 +175,10 @@ impl Site {
             export_feeds(&store, &[*key], 0, &mut feed)?;
             writer.write(&site::path(FEEDS, key), &feed)?;
         }
-        writer.write(GRAPH, &protocol::site::write_graph(evaluation.derivations.values()))?;
+        writer.write_compressed(
+            GRAPH,
+            &protocol::site::write_graph(evaluation.derivations.values()),
+        )?;
         let index = json!({
             "version": 1,
             "title": self.title,
@@ -218,16 +205,7 @@ impl Site {
         if let Some(manual) = &self.manual {
             file::read(manual, manual::FILE_BYTES_MAX)?;
         }
-        let has_files =
-            fs::read_dir(&self.directory).is_ok_and(|mut entries| entries.next().is_some());
-        match has_files && !self.directory.join(MARKER).exists() {
-            true => Err(CliError::new(
-                Code::Usage,
-                format!("`{}` is not empty, and is not a site", self.directory.display()),
-            )
-            .hint("choose a new directory")),
-            false => Ok(()),
-        }
+        Writer::check(&self.directory)
     }
 
     /// Fails if the site would become a part of its own sources.
@@ -258,22 +236,24 @@ impl Site {
         root: &Path,
         evaluation: &Evaluation,
     ) -> Result<BTreeMap<NarHash, Vec<Value>>, CliError> {
+        // The files of other package sets are public already. An imported file of the project can
+        // end up in an argument or a variable.
+        for used in &evaluation.uses {
+            if let FileUse::Import { path, .. } = used
+                && let Some(name) = path.to_str().filter(|name| !name.starts_with('@'))
+            {
+                self.check_visible(name, "do not import it")?;
+            }
+        }
         let mut files = BTreeMap::new();
         for source in &evaluation.sources {
-            // The sources of other package sets are public already.
             let Ok(directory) = source.path.strip_prefix(root) else { continue };
             let archive = store.open_nar(&source.hash)?;
             let mut texts = Vec::new();
             for (path, id) in archive.index().walk(archive.bytes()) {
                 let path = String::from_utf8_lossy(&path);
                 let name = format!("{}/{path}", directory.display()).trim_matches('/').to_owned();
-                if format!("/{name}").contains("/.") && !self.hidden {
-                    return Err(CliError::new(
-                        Code::Failed,
-                        format!("the hidden file `{name}` would become public"),
-                    )
-                    .hint("exclude it, as in `assize.source('.', ['**/.*'])`, or add `--hidden`"));
-                }
+                self.check_visible(&name, "exclude it, as in `assize.source('.', ['**/.*'])`")?;
                 let content = archive.index().content(id, archive.bytes()).unwrap_or_default();
                 if matches!(archive.index().node_of(id), Node::File { .. })
                     && content.len() <= EDITABLE_BYTES_MAX
@@ -285,6 +265,14 @@ impl Site {
             files.insert(source.hash, texts);
         }
         Ok(files)
+    }
+
+    fn check_visible(&self, name: &str, remedy: &str) -> Result<(), CliError> {
+        if self.hidden || !format!("/{name}").contains("/.") {
+            return Ok(());
+        }
+        Err(CliError::new(Code::Failed, format!("the hidden file `{name}` would become public"))
+            .hint(format!("{remedy}, or add `--hidden`")))
     }
 
     /// Returns the roster and the policy that the page proposes.
@@ -406,91 +394,4 @@ fn package(
         "program": path.filter(is_program),
         "files": files,
     }))
-}
-
-impl Writer<'_> {
-    /// Replaces a file atomically, because a server may be reading it.
-    fn write(&mut self, path: &str, content: &[u8]) -> Result<(), CliError> {
-        let target = self.directory.join(path);
-        let write = || {
-            let parent = target.parent().unwrap_or(self.directory);
-            fs::create_dir_all(parent)?;
-            let mut file = tempfile::Builder::new()
-                .permissions(Permissions::from_mode(0o666))
-                .tempfile_in(parent)?;
-            file.write_all(content)?;
-            Ok::<_, io::Error>(file.persist(&target)?)
-        };
-        write().map_err(|e| {
-            CliError::new(Code::Failed, format!("cannot write `{}`: {e}", target.display()))
-        })?;
-        self.written.insert(path.into());
-        Ok(())
-    }
-
-    fn copy_archive(&mut self, store: &Store, nar: &NarHash) -> Result<(), CliError> {
-        let path = site::path(ARCHIVES, nar);
-        store.check_nar(nar)?;
-        let archive = store.open_nar(nar)?;
-        if fs::read(self.directory.join(&path)).is_ok_and(|old| old == archive.bytes()) {
-            self.written.insert(path);
-            return Ok(());
-        }
-        self.write(&path, archive.bytes())
-    }
-
-    /// Executes the builds that have no trace yet.
-    fn write_traces(
-        &mut self,
-        context: &Context,
-        store: &Arc<Store>,
-        actions: &[Action],
-    ) -> Result<(), CliError> {
-        let mut missing = Vec::new();
-        for action in actions {
-            let path = site::path(TRACES, &action.id());
-            if let Action::Build(build) = action
-                && self.written.insert(path.clone())
-                && !self.directory.join(&path).exists()
-            {
-                missing.push((path, build));
-            }
-        }
-        if !missing.is_empty() {
-            context.tell(&format!(
-                "repeating {} to record traces",
-                output::count(missing.len(), "build")
-            ));
-        }
-        let config = context.config()?;
-        let builder = &context.builder(store).with_baseline(config.uses_baseline());
-        let traces = stream::iter(missing).map(async |(path, build)| {
-            let traced = builder.trace(build, config.limits, None, &|_| {}).await;
-            let failed = |e| {
-                CliError::new(Code::Failed, "cannot record a trace")
-                    .caused_by(Some(&e))
-                    .hint("add `--no-traces`")
-            };
-            traced.map(|(trace, _)| (path, trace)).map_err(failed)
-        });
-        let write = |(path, trace): (String, protocol::trace::Trace)| {
-            std::future::ready(self.write(&path, &trace.to_bytes()))
-        };
-        context.block_on(traces.buffer_unordered(config.jobs()).try_for_each(write))?
-    }
-
-    /// Removes the files that only the last version had. Returns the size of the new version.
-    fn finish(mut self) -> Result<u64, CliError> {
-        let old = fs::read_to_string(self.directory.join(MARKER))?;
-        let is_inside =
-            |path: &&str| Path::new(path).components().all(|it| matches!(it, Component::Normal(_)));
-        for path in old.lines().filter(is_inside).filter(|path| !self.written.contains(*path)) {
-            // The owner may have removed the file already.
-            let _ = fs::remove_file(self.directory.join(path));
-        }
-        let sizes = self.written.iter().map(|path| Ok(self.directory.join(path).metadata()?.len()));
-        let bytes = sizes.sum::<io::Result<u64>>()?;
-        let list: String = self.written.iter().flat_map(|path| [path, "\n"]).collect();
-        self.write(MARKER, list.as_bytes()).map(|()| bytes)
-    }
 }
