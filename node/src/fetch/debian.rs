@@ -1,11 +1,26 @@
 //! Finds `debian:` locations on the Debian mirror that apt uses.
 
-use std::{path::Path, sync::atomic::AtomicBool};
+use std::{
+    io::Read as _,
+    path::Path,
+    sync::{Mutex, PoisonError, atomic::AtomicBool},
+};
 
-use super::{Config, client::Client, error::FetchError};
+use super::{
+    Config,
+    client::Client,
+    error::FetchError,
+    http::{self, Job},
+};
 
 /// Name of the program, also used in error messages.
 pub(super) const NAME: &str = "apt-get";
+
+/// The list of sources in the stable release. Mirrors keep its files for years.
+const INDEX: &str = "dists/stable/main/source/Sources.gz";
+
+/// Maximum length of that list, compressed or not, in bytes. It has 57 MB in Debian 13.
+const INDEX_BYTES_MAX: u64 = 256 << 20;
 
 /// Returns the path of a file on a mirror.
 pub(super) fn path(source: &str, file: &str) -> String {
@@ -28,4 +43,117 @@ pub(super) fn mirror(
     let is_mirror = |url: &&str| url.starts_with("http") && url.ends_with("/debian/");
     let found = sources.lines().find(is_mirror).map(Into::into);
     found.ok_or_else(|| FetchError::NoDebianMirror { location: location.into() })
+}
+
+/// Returns the version and the kind of a source archive. The kind is `orig`, `orig-COMPONENT` or
+/// `debian`.
+pub(super) fn split<'f>(source: &str, file: &'f str) -> Option<(&'f str, &'f str)> {
+    let (stem, extension) = file.strip_prefix(source)?.strip_prefix('_')?.rsplit_once(".tar.")?;
+    let (version, kind) = stem.rsplit_once('.')?;
+    // Signatures end with `.tar.gz.asc`.
+    let is_archive = !extension.contains('.') && (kind == "debian" || kind.starts_with("orig"));
+    is_archive.then_some((version, kind))
+}
+
+/// Returns the newest archive of the same kind as `file`, or `file` if there is no newer one.
+pub(super) fn newest(
+    source: &str,
+    file: &str,
+    scratch: &Path,
+    job: &mut Job,
+) -> Result<String, FetchError> {
+    // An update asks for many packages, and the list is long.
+    static LAST: Mutex<(String, String)> = Mutex::new((String::new(), String::new()));
+    let url = match &job.config.mirrors.debian {
+        Some(mirror) => mirror.join(&INDEX),
+        None => {
+            mirror(&format!("debian:{source}/{file}"), scratch, job.config, job.cancel)? + INDEX
+        }
+    };
+    let mut last = LAST.lock().unwrap_or_else(PoisonError::into_inner);
+    if last.0 != url {
+        let files = files(&url, job)?;
+        *last = (url, files);
+    }
+    Ok(choose(source, file, last.1.lines()).into())
+}
+
+/// Returns the names of all archives in a list of sources, one on each line.
+fn files(url: &str, job: &mut Job) -> Result<String, FetchError> {
+    let url = http::parse(url)?;
+    let mut client = http::Client::new(job.config);
+    client.allow_private_host(&url);
+    let (compressed, ..) = http::document(&client, &url, "*/*", INDEX_BYTES_MAX, job)?;
+    let mut decoder = flate2::read::GzDecoder::new(&compressed[..]).take(INDEX_BYTES_MAX + 1);
+    let (url, mut text) = (http::redacted(&url), Vec::new());
+    match decoder.read_to_end(&mut text) {
+        Err(_) => return Err(FetchError::Index { url, source: None }),
+        Ok(_) if decoder.limit() == 0 => {
+            return Err(FetchError::PageTooLong { url, limit: INDEX_BYTES_MAX });
+        }
+        Ok(_) => {}
+    }
+    // The lines about files are indented, and end with their names.
+    let text = String::from_utf8_lossy(&text);
+    let names = text.lines().filter_map(|line| line.strip_prefix(' ')?.rsplit(' ').next());
+    Ok(names.filter(|name| name.contains(".tar.")).flat_map(|name| [name, "\n"]).collect())
+}
+
+fn choose<'f>(source: &str, old: &'f str, files: impl Iterator<Item = &'f str>) -> &'f str {
+    let Some((_, wanted)) = split(source, old) else { return old };
+    let key = |file| {
+        let (version, _) = split(source, file).filter(|(_, kind)| *kind == wanted)?;
+        let revised = version.rsplit_once('-').filter(|_| wanted == "debian");
+        let (upstream, revision) = revised.unwrap_or((version, ""));
+        Some((order(upstream), order(revision)))
+    };
+    // Of equal versions, the last one wins.
+    files.chain([old]).max_by_key(|file| key(file)).unwrap_or(old)
+}
+
+/// Returns a key that sorts like a part of a version (deb-version(7)).
+fn order(mut text: &str) -> Vec<(Vec<i16>, u128)> {
+    let weight = |byte: u8| match byte {
+        b'~' => -1,
+        _ => i16::from(byte) + if byte.is_ascii_alphabetic() { 0 } else { 256 },
+    };
+    let mut key = Vec::new();
+    loop {
+        let (signs, rest) =
+            text.split_at(text.find(|c: char| c.is_ascii_digit()).unwrap_or(text.len()));
+        let (digits, rest) =
+            rest.split_at(rest.find(|c: char| !c.is_ascii_digit()).unwrap_or(rest.len()));
+        // The zeros stand for the end, which comes after a tilde.
+        key.push((signs.bytes().map(weight).chain([0]).collect(), digits.parse().unwrap_or(0)));
+        if text.is_empty() {
+            return key;
+        }
+        text = rest;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn versions_have_the_order_of_dpkg() {
+        let versions = "0.9 1.0~rc1 1.0 1.0a 1.0+ds 1.0+ds1 1.0.1 1.2 1.10 2025-01-16";
+        assert!(versions.split(' ').map(order).is_sorted_by(|one, other| one < other));
+    }
+
+    #[test]
+    fn newest_archive_of_the_same_kind_is_chosen() {
+        let files = "a_1.10.orig.tar.xz a_2.orig.tar.xz.asc a_3.orig-doc.tar.xz ab_4.orig.tar.gz \
+                     a_1.10-1+deb13u1.debian.tar.xz a_1.10-1~bpo1.debian.tar.xz";
+        for (old, new) in [
+            ("a_1.9.orig.tar.gz", "a_1.10.orig.tar.xz"),
+            ("a_1.10.orig.tar.gz", "a_1.10.orig.tar.gz"),
+            ("a_1.11.orig.tar.gz", "a_1.11.orig.tar.gz"),
+            ("a_1.10-1.debian.tar.xz", "a_1.10-1+deb13u1.debian.tar.xz"),
+            ("a_1.0-1_all.deb", "a_1.0-1_all.deb"),
+        ] {
+            assert_eq!(choose("a", old, files.split(' ')), new);
+        }
+    }
 }

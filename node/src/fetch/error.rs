@@ -157,7 +157,7 @@ pub enum FetchError {
     #[error("{url} is not a package index")]
     Index {
         url: String,
-        /// The error from the JSON parser. `None` if the page is not valid UTF-8.
+        /// The error from the JSON parser. `None` if the page is not valid UTF-8 or gzip.
         #[source]
         source: Option<serde_json::Error>,
     },

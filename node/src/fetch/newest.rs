@@ -15,7 +15,7 @@ use protocol::{
 use trust::release::Version;
 
 use super::{
-    Config, FetchError, cargo, fetch_with,
+    Config, FetchError, cargo, debian, fetch_with,
     http::{self, Job},
     npm,
     partial::{self, Partial},
@@ -30,8 +30,9 @@ static NEVER: AtomicBool = AtomicBool::new(false);
 /// Returns the name and the version of a package whose registry can name newer versions.
 pub fn package(location: &Location) -> Option<(&str, &str)> {
     match location {
-        Location::Url(_) | Location::Archive(_) | Location::Debian { .. } | Location::Go { .. } => {
-            None
+        Location::Url(_) | Location::Archive(_) | Location::Go { .. } => None,
+        Location::Debian { source, file } => {
+            Some((source.as_str(), debian::split(source.as_str(), file.as_str())?.0))
         }
         Location::Npm { name, version }
         | Location::Crate { name, version }
@@ -49,13 +50,17 @@ pub fn location(
 ) -> Result<Location, FetchError> {
     let Some((name, version)) = package(old) else { return Ok(old.clone()) };
     check_online(config, name)?;
+    let mut job = Job { config, progress: &mut |_| {}, cancel: &NEVER };
     let (newest, file) = match old {
+        Location::Debian { file, .. } => {
+            let file = debian::newest(name, file.as_str(), scratch, &mut job)?;
+            return format!("debian:{name}/{file}").parse().map_err(FetchError::Location);
+        }
         Location::Pypi { file, .. } => {
             let unknown = partial::hash(Algorithm::Sha256, b"");
             let (file, sri) = (file.as_ref().map(|file| file.as_str()), hash.unwrap_or(&unknown));
             let wanted =
                 pypi::Wanted { name, version, file, sri, location: &format!("pypi:{name}") };
-            let mut job = Job { config, progress: &mut |_| {}, cancel: &NEVER };
             let (version, file) = pypi::newest(&wanted, scratch, &mut job)?;
             (version, format!("#{file}"))
         }

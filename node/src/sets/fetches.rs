@@ -48,7 +48,12 @@ pub fn find(request: &Request, evaluation: &Evaluation) -> Vec<OwnFetch> {
             quoted(literal).iter().any(|it| texts[file].contains(it))
         };
         let hash = fetch.sri.to_string();
-        let files: Vec<_> = texts.keys().filter(|file| has(file, &hash)).cloned().collect();
+        // Lock files have the hexadecimal form too, but their own tools update them.
+        let is_jsonnet = |file: &Path| file.to_string_lossy().ends_with("sonnet");
+        let has_hash = |file: &&PathBuf| {
+            has(file, &hash) || is_jsonnet(file) && has(file, &hexadecimal(&fetch.sri))
+        };
+        let files: Vec<_> = texts.keys().filter(has_hash).cloned().collect();
         let literals = literals(&location);
         let is_editable = (literals.is_empty() || fetch.locations.len() == 1)
             && literals.iter().all(|literal| files.iter().all(|file| has(file, literal)));
@@ -67,9 +72,16 @@ pub fn find(request: &Request, evaluation: &Evaluation) -> Vec<OwnFetch> {
 
 /// Returns the strings in a call to `assize.fetch` that depend on the version.
 fn literals(location: &Location) -> Vec<String> {
-    let package = newest::package(location).map(|(name, version)| format!("{name}@{version}"));
+    let package = newest::package(location).map(|(name, version)| match location {
+        Location::Debian { file, .. } => format!("{name}/{file}"),
+        _ => format!("{name}@{version}"),
+    });
     let file = if let Location::Pypi { file, .. } = location { file.as_ref() } else { None };
     package.into_iter().chain(file.map(ToString::to_string)).collect()
+}
+
+fn hexadecimal(hash: &Sri) -> String {
+    format!("{}:{}", hash.algorithm().name(), data_encoding::HEXLOWER.encode(hash.digest()))
 }
 
 fn quoted(text: &str) -> [String; 2] {
@@ -106,7 +118,8 @@ impl OwnFetch {
     pub fn replace(&self, root: &Path, location: &Location, hash: &Sri) -> io::Result<()> {
         let [old, new] =
             [(&self.location, self.hash()), (location, hash)].map(|(location, hash)| {
-                let literals = [hash.to_string()].into_iter().chain(literals(location));
+                let literals =
+                    [hash.to_string(), hexadecimal(hash)].into_iter().chain(literals(location));
                 literals.flat_map(|literal| quoted(&literal)).collect::<Vec<_>>()
             });
         for path in self.files.iter().map(|file| root.join(file)) {
