@@ -121,26 +121,23 @@ fn registry_packages_are_sets() {
 #[test]
 fn update_moves_debian_sources_to_the_stable_release() {
     let sandbox = project(
-        "(import 'assize.libsonnet').fetch({
+        "{ version:: '1.9', src: (import 'assize.libsonnet').fetch({
            debian: 'tool/tool_1.9.orig.tar.gz',
-           hash: 'sha256:e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855' })",
+           hash: 'sha256:e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855' }) }",
     );
-    sandbox.configure(&format!(
-        "{{ fetch: {{ mirrors: {{ debian: '{}/' }} }} }}",
-        sandbox.script("printf $URL")
-    ));
-    let index = "www/dists/stable/main/source/Sources";
-    sandbox
-        .write("www/pool/main/t/tool/tool_1.10+ds.orig.tar.xz", "new")
-        .write(&format!("{index}.gz"), "damaged");
+    let url = sandbox.script("printf $URL");
+    sandbox.configure(&format!("{{ fetch: {{ mirrors: {{ debian: '{url}/' }} }} }}"));
+    let index = "www/dists/stable/main/source/Sources.gz";
+    sandbox.write("www/pool/main/t/tool/tool_1.10+ds.orig.tar.xz", "new").write(index, "damaged");
     sandbox.fails(&["update"], 1, &["Sources.gz is not a package index"]);
-    sandbox.write(index, "Package: tool\nFiles:\n 0123 3 tool_1.10+ds.orig.tar.xz\n");
-    let changes = sandbox.script(&format!("gzip -f {index}; assize update"));
+    let line = "$(printf new | sha256sum | cut -c-64) 3 tool_1.10+ds.orig.tar.xz";
+    let changes = sandbox.script(&format!("echo \" {line}\" | gzip > {index}; assize update"));
     assert!(
         changes.starts_with("tool  1.9 (sha256-47DE") && changes.contains("→ 1.10+ds ("),
         "{changes}"
     );
-    assert_eq!(sandbox.script("assize update; assize build -o result >&2; cat result"), "new");
+    let used = "assize update; assize eval version; assize build src -o result >&2; cat result";
+    assert_eq!(sandbox.script(used), "\"1.10\"\nnew");
 }
 
 #[test]

@@ -6,6 +6,8 @@ use std::{
     sync::{Mutex, PoisonError, atomic::AtomicBool},
 };
 
+use protocol::{location::Location, sri::Sri};
+
 use super::{
     Config,
     client::Client,
@@ -16,10 +18,10 @@ use super::{
 /// Name of the program, also used in error messages.
 pub(super) const NAME: &str = "apt-get";
 
-/// The list of sources in the stable release. Mirrors keep its files for years.
+/// The index of the sources in the stable release.
 const INDEX: &str = "dists/stable/main/source/Sources.gz";
 
-/// Maximum length of that list, compressed or not, in bytes. It has 57 MB in Debian 13.
+/// Maximum length of the index, compressed or not, in bytes. The index of Debian 13 has 57 MB.
 const INDEX_BYTES_MAX: u64 = 256 << 20;
 
 /// Returns the path of a file on a mirror.
@@ -55,60 +57,67 @@ pub(super) fn split<'f>(source: &str, file: &'f str) -> Option<(&'f str, &'f str
     is_archive.then_some((version, kind))
 }
 
-/// Returns the newest archive of the same kind as `file`, or `file` if there is no newer one.
+/// Returns the newest archive of the same kind as `file`, or `None` if there is no newer one.
 pub(super) fn newest(
     source: &str,
     file: &str,
     scratch: &Path,
     job: &mut Job,
-) -> Result<String, FetchError> {
-    // An update asks for many packages, and the list is long.
-    static LAST: Mutex<(String, String)> = Mutex::new((String::new(), String::new()));
+) -> Result<Option<(Location, Sri)>, FetchError> {
+    // An update asks for many packages, and the index is long.
+    static LAST: Mutex<(String, Vec<u8>)> = Mutex::new((String::new(), Vec::new()));
     let url = match &job.config.mirrors.debian {
         Some(mirror) => mirror.join(&INDEX),
+        // apt checks a signature instead of using HTTPS.
         None => {
-            mirror(&format!("debian:{source}/{file}"), scratch, job.config, job.cancel)? + INDEX
+            mirror(&format!("debian:{source}/{file}"), scratch, job.config, job.cancel)?
+                .replacen("http://", "https://", 1)
+                + INDEX
         }
     };
     let mut last = LAST.lock().unwrap_or_else(PoisonError::into_inner);
     if last.0 != url {
-        let files = files(&url, job)?;
-        *last = (url, files);
+        let index = download(&url, job)?;
+        *last = (url, index);
     }
-    Ok(choose(source, file, last.1.lines()).into())
+    Ok(choose(source, file, &String::from_utf8_lossy(&last.1)))
 }
 
-/// Returns the names of all archives in a list of sources, one on each line.
-fn files(url: &str, job: &mut Job) -> Result<String, FetchError> {
+fn download(url: &str, job: &mut Job) -> Result<Vec<u8>, FetchError> {
     let url = http::parse(url)?;
     let mut client = http::Client::new(job.config);
     client.allow_private_host(&url);
     let (compressed, ..) = http::document(&client, &url, "*/*", INDEX_BYTES_MAX, job)?;
     let mut decoder = flate2::read::GzDecoder::new(&compressed[..]).take(INDEX_BYTES_MAX + 1);
-    let (url, mut text) = (http::redacted(&url), Vec::new());
-    match decoder.read_to_end(&mut text) {
-        Err(_) => return Err(FetchError::Index { url, source: None }),
+    let (url, mut index) = (http::redacted(&url), Vec::new());
+    match decoder.read_to_end(&mut index) {
+        Err(_) => Err(FetchError::Index { url, source: None }),
         Ok(_) if decoder.limit() == 0 => {
-            return Err(FetchError::PageTooLong { url, limit: INDEX_BYTES_MAX });
+            Err(FetchError::PageTooLong { url, limit: INDEX_BYTES_MAX })
         }
-        Ok(_) => {}
+        Ok(_) => Ok(index),
     }
-    // The lines about files are indented, and end with their names.
-    let text = String::from_utf8_lossy(&text);
-    let names = text.lines().filter_map(|line| line.strip_prefix(' ')?.rsplit(' ').next());
-    Ok(names.filter(|name| name.contains(".tar.")).flat_map(|name| [name, "\n"]).collect())
 }
 
-fn choose<'f>(source: &str, old: &'f str, files: impl Iterator<Item = &'f str>) -> &'f str {
-    let Some((_, wanted)) = split(source, old) else { return old };
-    let key = |file| {
-        let (version, _) = split(source, file).filter(|(_, kind)| *kind == wanted)?;
+fn choose(source: &str, old: &str, index: &str) -> Option<(Location, Sri)> {
+    let (_, wanted) = split(source, old)?;
+    let key = |version: &str| {
         let revised = version.rsplit_once('-').filter(|_| wanted == "debian");
         let (upstream, revision) = revised.unwrap_or((version, ""));
-        Some((order(upstream), order(revision)))
+        (order(upstream), order(revision))
     };
-    // Of equal versions, the last one wins.
-    files.chain([old]).max_by_key(|file| key(file)).unwrap_or(old)
+    // The lines under `Checksums-Sha256` have a hash, a size and a name.
+    let archive = |line: &str| {
+        let (hash, rest) = line.strip_prefix(' ')?.split_once(' ')?;
+        let (_, file) = rest.split_once(' ')?;
+        let (version, _) = split(source, file).filter(|(_, kind)| *kind == wanted)?;
+        let location: Location = format!("debian:{source}/{file}").parse().ok()?;
+        let hash = Sri::from_lock_file(&format!("sha256:{hash}")).ok()?;
+        Some((key(version), location, hash))
+    };
+    let (newest, location, hash) =
+        index.lines().filter_map(archive).max_by(|a, b| a.0.cmp(&b.0))?;
+    (newest > key(split(source, old)?.0)).then_some((location, hash))
 }
 
 /// Returns a key that sorts like a part of a version (deb-version(7)).
@@ -119,12 +128,12 @@ fn order(mut text: &str) -> Vec<(Vec<i16>, u128)> {
     };
     let mut key = Vec::new();
     loop {
-        let (signs, rest) =
+        let (letters, rest) =
             text.split_at(text.find(|c: char| c.is_ascii_digit()).unwrap_or(text.len()));
         let (digits, rest) =
             rest.split_at(rest.find(|c: char| !c.is_ascii_digit()).unwrap_or(rest.len()));
-        // The zeros stand for the end, which comes after a tilde.
-        key.push((signs.bytes().map(weight).chain([0]).collect(), digits.parse().unwrap_or(0)));
+        // The final zero makes `1.0` greater than `1.0~rc1`.
+        key.push((letters.bytes().map(weight).chain([0]).collect(), digits.parse().unwrap_or(0)));
         if text.is_empty() {
             return key;
         }
@@ -145,15 +154,19 @@ mod tests {
     #[test]
     fn newest_archive_of_the_same_kind_is_chosen() {
         let files = "a_1.10.orig.tar.xz a_2.orig.tar.xz.asc a_3.orig-doc.tar.xz ab_4.orig.tar.gz \
-                     a_1.10-1+deb13u1.debian.tar.xz a_1.10-1~bpo1.debian.tar.xz";
+                     a_5'.orig.tar.gz a_1.10-1+deb13u1.debian.tar.xz a_1.10-1~bpo1.debian.tar.xz";
+        let lines = files
+            .split(' ')
+            .map(|file| format!(" {:064} 1 {file}\n {:032} 1 a_6.orig.tar.gz\n", 0, 0));
+        let index: String = lines.collect();
         for (old, new) in [
-            ("a_1.9.orig.tar.gz", "a_1.10.orig.tar.xz"),
-            ("a_1.10.orig.tar.gz", "a_1.10.orig.tar.gz"),
-            ("a_1.11.orig.tar.gz", "a_1.11.orig.tar.gz"),
-            ("a_1.10-1.debian.tar.xz", "a_1.10-1+deb13u1.debian.tar.xz"),
-            ("a_1.0-1_all.deb", "a_1.0-1_all.deb"),
+            ("a_1.9.orig.tar.gz", Some("debian:a/a_1.10.orig.tar.xz")),
+            ("a_1.10.orig.tar.gz", None),
+            ("a_1.11.orig.tar.gz", None),
+            ("a_1.10-1.debian.tar.xz", Some("debian:a/a_1.10-1+deb13u1.debian.tar.xz")),
+            ("a_1.0-1_all.deb", None),
         ] {
-            assert_eq!(choose("a", old, files.split(' ')), new);
+            assert_eq!(choose("a", old, &index).map(|it| it.0.to_string()).as_deref(), new);
         }
     }
 }

@@ -50,26 +50,46 @@ pub fn location(
 ) -> Result<Location, FetchError> {
     let Some((name, version)) = package(old) else { return Ok(old.clone()) };
     check_online(config, name)?;
-    let mut job = Job { config, progress: &mut |_| {}, cancel: &NEVER };
     let (newest, file) = match old {
-        Location::Debian { file, .. } => {
-            let file = debian::newest(name, file.as_str(), scratch, &mut job)?;
-            return format!("debian:{name}/{file}").parse().map_err(FetchError::Location);
-        }
         Location::Pypi { file, .. } => {
             let unknown = partial::hash(Algorithm::Sha256, b"");
             let (file, sri) = (file.as_ref().map(|file| file.as_str()), hash.unwrap_or(&unknown));
             let wanted =
                 pypi::Wanted { name, version, file, sri, location: &format!("pypi:{name}") };
+            let mut job = Job { config, progress: &mut |_| {}, cancel: &NEVER };
             let (version, file) = pypi::newest(&wanted, scratch, &mut job)?;
             (version, format!("#{file}"))
         }
         Location::Npm { .. } => (npm::newest(name, scratch, config, &NEVER)?, String::new()),
-        _ => (cargo::newest(name, scratch, config, &NEVER)?, String::new()),
+        Location::Crate { .. } => (cargo::newest(name, scratch, config, &NEVER)?, String::new()),
+        _ => return Ok(old.clone()),
     };
     let new =
         format!("{}:{name}@{newest}{file}", old.kind()).parse().map_err(FetchError::Location)?;
     Ok(if Version::new(&newest) > Version::new(version) { new } else { old.clone() })
+}
+
+/// Returns the newest version of a fetch with its hash, or `None` if nothing has changed. A URL is
+/// downloaded again. The hash of an unchanged version of a package is never replaced.
+pub fn fetch(
+    old: &Location,
+    hash: &Sri,
+    name: &Name,
+    config: &Config,
+    scratch: &Path,
+) -> Result<Option<(Location, Sri)>, FetchError> {
+    if let Location::Debian { source, file } = old {
+        check_online(config, source.as_str())?;
+        let mut job = Job { config, progress: &mut |_| {}, cancel: &NEVER };
+        return debian::newest(source.as_str(), file.as_str(), scratch, &mut job);
+    }
+    let location = location(old, Some(hash), config, scratch)?;
+    if location == *old && !matches!(location, Location::Url(_)) {
+        return Ok(None);
+    }
+    let file = download(vec![location.to_string()], name, config, scratch)?;
+    let new = self::hash(&file, hash.algorithm())?;
+    Ok((new != *hash).then_some((location, new)))
 }
 
 /// Returns the commit of a branch or tag, or `None` if the repository does not have it.

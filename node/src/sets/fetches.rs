@@ -98,20 +98,13 @@ impl OwnFetch {
         &self.fetch.sri
     }
 
-    /// Returns the newest version with its hash, or `None` if nothing has changed. A URL is
-    /// downloaded again. The hash of an unchanged version of a package is never replaced.
+    /// Returns the newest version with its hash, or `None` if nothing has changed.
     pub fn newest(
         &self,
         config: &Config,
         scratch: &Path,
     ) -> Result<Option<(Location, Sri)>, FetchError> {
-        let location = newest::location(&self.location, Some(self.hash()), config, scratch)?;
-        if location == self.location && !matches!(location, Location::Url(_)) {
-            return Ok(None);
-        }
-        let file = newest::download(vec![location.to_string()], &self.fetch.name, config, scratch)?;
-        let hash = newest::hash(&file, self.hash().algorithm())?;
-        Ok((hash != *self.hash()).then_some((location, hash)))
+        newest::fetch(&self.location, self.hash(), &self.fetch.name, config, scratch)
     }
 
     /// Writes a new location and hash to the files of the project in `root`.
@@ -120,7 +113,11 @@ impl OwnFetch {
             [(&self.location, self.hash()), (location, hash)].map(|(location, hash)| {
                 let literals =
                     [hash.to_string(), hexadecimal(hash)].into_iter().chain(literals(location));
-                literals.flat_map(|literal| quoted(&literal)).collect::<Vec<_>>()
+                // Debian marks the archives that it has repacked, as in `1.5.0+ds`.
+                let version = newest::package(location).and_then(|(_, it)| it.split('+').next());
+                let field =
+                    version.into_iter().flat_map(quoted).map(|it| format!("version:: {it}"));
+                field.chain(literals.flat_map(|literal| quoted(&literal))).collect::<Vec<_>>()
             });
         for path in self.files.iter().map(|file| root.join(file)) {
             let text = std::fs::read_to_string(&path)?;
