@@ -154,8 +154,10 @@ fn hidden_sources_stay_private() {
     sandbox.write("build.jsonnet", build.replace("note.txt", ".env"));
     sandbox.fails(&["site", "site"], 1, &["the hidden file `.env` would become public"]);
     sandbox.ok(["site", "site", "--hidden"]);
-    sandbox.write("build.jsonnet", build.replace("['files', 'copy'", "[importstr '.env', 'copy'"));
-    sandbox.fails(&["site", "site"], 1, &["`.env` would become public", "do not import it"]);
+    sandbox
+        .write("build.jsonnet", build.replace("['files',", "[importstr './@a/.env',"))
+        .write("@a/.env", "secret");
+    sandbox.fails(&["site", "site"], 1, &["the hidden file `@a/.env` would become public"]);
 }
 
 #[test]

@@ -77,14 +77,16 @@ impl GraphFile {
         roots: &[DerivationId],
         decoded: &mut BTreeMap<DerivationId, Derivation>,
     ) -> Result<(), GraphFileError> {
-        let mut stack = roots.to_vec();
+        let (mut stack, mut new) = (roots.to_vec(), BTreeMap::new());
         while let Some(id) = stack.pop() {
-            if let Some(range) = self.encodings.get(&id).filter(|_| !decoded.contains_key(&id)) {
+            let is_new = !decoded.contains_key(&id) && !new.contains_key(&id);
+            if let Some(range) = self.encodings.get(&id).filter(|_| is_new) {
                 let derivation = Derivation::from_bytes(&self.bytes[range.clone()])?;
                 stack.extend(derivation.dependencies());
-                decoded.insert(id, derivation);
+                new.insert(id, derivation);
             }
         }
+        decoded.extend(new);
         Ok(())
     }
 }

@@ -14,6 +14,7 @@ import { createRequire } from 'node:module'
 import { tmpdir } from 'node:os'
 import { extname, join } from 'node:path'
 import { text } from 'node:stream/consumers'
+import { gunzipSync } from 'node:zlib'
 
 import { chromium } from 'playwright-core'
 
@@ -248,6 +249,12 @@ async function story (node) {
   await visitor.job('Build it here', 'Build it here')
   await visitor.save(() => visitor.job('Build it here', 'Export my results'))
   console.log(await page.getByText('assize trust add').innerText())
+
+  // An uncompressed graph, in which one derivation is damaged.
+  server.change = (path, bytes) => path.endsWith('/graph') ? Buffer.from(gunzipSync(bytes).toString('latin1').replace('/out/note', '/out/mote'), 'latin1') : bytes
+  const damaged = await Visitor.open(`${origin}/site/`)
+  assert.deepEqual(Object.entries(await damaged.verdicts()).filter(([, verdict]) => verdict !== 'not judged'), [['note', 'error']])
+  await damaged.page.close()
 
   // A mirror that flips one bit of each archive.
   server.change = (path, bytes) => path.includes('/archives/') ? bytes.map((byte, n) => n === 100 ? byte ^ 1 : byte) : bytes

@@ -10,8 +10,8 @@ import { policyText, trustView } from './trust.js'
 /** Minimum height of a row in the list, in pixels. */
 const ROW_HEIGHT_MIN = 34
 
-/** Number of packages that are judged at a time, once the first screen is complete. */
-const BATCH_ROWS = 40
+/** Maximum number of packages that are judged at a time, once the first screen is complete. */
+const BATCH_ROWS_MAX = 40
 
 const isEmbedded = location.search === '?embed'
 const [nav, notices, content] = ['nav', '#notices', '#view'].map(selector => document.querySelector(selector))
@@ -29,7 +29,7 @@ function showVerdicts (site, packages, body, first, end) {
   const hasMore = end < packages.length
   body.setAttribute('aria-busy', hasMore)
   if (!hasMore) return performance.mark('all verdicts')
-  afterPaint(() => body.isConnected && showVerdicts(site, packages, body, end, end + BATCH_ROWS))
+  afterPaint(() => body.isConnected && showVerdicts(site, packages, body, end, end + BATCH_ROWS_MAX))
 }
 
 function listView (site) {
@@ -105,7 +105,4 @@ async function main () {
   runner.startAfter(service.catch(() => site.report('This browser cannot save the page for offline use. That needs HTTPS or localhost.')))
 }
 
-const fail = ({ message }) => fill(content, element('p', { className: 'error', role: 'alert' }, `The page has failed: ${message}`))
-// An invalid derivation is found only when a view needs it.
-addEventListener('error', fail)
-main().catch(fail)
+main().catch(error => fill(content, element('p', { className: 'error', role: 'alert' }, `The page cannot start: ${error.message}`)))

@@ -5,7 +5,9 @@ import { download } from './mirrors.js'
 import { BASE, load, loadJson, locked, pathOf, save, update } from './storage.js'
 
 const FEED_BYTES_MAX = 64 << 20
+const GRAPH_BYTES_MAX = 128 << 20
 const TRACE_BYTES_MAX = 65 << 20
+const GZIP_MAGIC = 0x1f
 
 /** Time after which verdicts are shown although a mirror has not answered, in milliseconds. */
 const WAIT_MAX = 2000
@@ -19,11 +21,21 @@ export const randomHex = () => hex(crypto.getRandomValues(new Uint8Array(32)))
 async function own (path) {
   const response = await fetch(BASE + path)
   if (!response.ok) throw new Error(`cannot load ${path}: status ${response.status}`)
-  return response
+  return new Uint8Array(await response.arrayBuffer())
 }
 
-async function loadGraph () {
-  const stream = (await own('graph')).body.pipeThrough(new DecompressionStream('gzip'))
+async function decompress (graph) {
+  if (graph[0] !== GZIP_MAGIC) return graph
+  let length = 0
+  const limit = new TransformStream({
+    transform (piece, controller) {
+      // page.wasm refuses a file of this length.
+      if (length > GRAPH_BYTES_MAX) return controller.terminate()
+      length += piece.length
+      controller.enqueue(piece)
+    }
+  })
+  const stream = new Response(graph).body.pipeThrough(new DecompressionStream('gzip')).pipeThrough(limit)
   return new Uint8Array(await new Response(stream).arrayBuffer())
 }
 
@@ -46,10 +58,10 @@ export class Site extends EventTarget {
   static async open () {
     const site = new Site()
     const [module, index, graph, choice, executions] = await Promise.all([
-      own('page.wasm').then(it => it.arrayBuffer()).then(bytes => WebAssembly.compile(bytes)),
-      own('site.json').then(it => it.json()), loadGraph(), loadJson('choice'), loadJson('executions')
+      own('page.wasm').then(bytes => WebAssembly.compile(bytes)), own('site.json'), own('graph').then(decompress),
+      loadJson('choice'), loadJson('executions')
     ])
-    site.index = index
+    site.index = JSON.parse(new TextDecoder().decode(index))
     if (site.index.version !== 1) throw new Error(`site.json has the unsupported version ${site.index.version}`)
     Object.assign(site, { module, host: await Host.create(module), choice, executions: executions ?? {} })
     try {
@@ -122,23 +134,34 @@ export class Site extends EventTarget {
     })))
   }
 
-  /** Applies the settings to the current feeds and executions. */
-  judge () {
+  #applySettings () {
     this.trust = this.host.request('trust', { ...this.settings, isAdopted: this.choice !== undefined })
+  }
+
+  /** Discards the verdicts, because the settings, the feeds or the executions have changed. */
+  judge () {
+    this.#applySettings()
     this.#verdicts.clear()
     this.dispatchEvent(new Event('change'))
   }
 
-  /** Returns the verdicts on some packages. Each needs time for all its dependencies. */
+  /** Returns the verdicts on some packages, and judges those that have none yet. */
   verdicts (...packages) {
     const roots = packages.map(it => it.derivation).filter(root => !this.#verdicts.has(root))
-    this.host.request('judge', { roots }).forEach((verdict, n) => this.#verdicts.set(roots[n], verdict))
+    try {
+      this.host.request('judge', { roots }).forEach((verdict, n) => this.#verdicts.set(roots[n], verdict))
+    } catch (error) {
+      // An invalid derivation affects only the packages that need it.
+      return packages.length > 1 ? packages.flatMap(it => this.verdicts(it)) : [{ state: 'error', reason: error.message, dissent: [], voters: [] }]
+    }
     return packages.map(it => this.#verdicts.get(it.derivation))
   }
 
   /** Adopts a roster, a policy and further mirrors. Changes nothing if they are invalid. */
   async adopt (choice) {
     this.host.request('trust', { ...choice, isAdopted: false })
+    // The old choice holds until the new feeds have arrived.
+    this.#applySettings()
     this.choice = { ...choice, proposal: JSON.stringify(this.proposal) }
     if (!await save('choice', JSON.stringify(this.choice))) this.problems.add('This browser cannot save your choice. It lasts until you leave the page.')
     await this.#update()

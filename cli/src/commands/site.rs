@@ -127,6 +127,7 @@ impl Site {
                 .hint("run `assize eval --list` to list the attributes"));
         }
         self.check_outside(&evaluation)?;
+        self.check_imports(&root, &evaluation)?;
         let store = context.store()?;
         context.add_sources(&store, &evaluation)?;
         let editable = self.text_files(&store, &root, &evaluation)?;
@@ -236,17 +237,9 @@ impl Site {
         root: &Path,
         evaluation: &Evaluation,
     ) -> Result<BTreeMap<NarHash, Vec<Value>>, CliError> {
-        // The files of other package sets are public already. An imported file of the project can
-        // end up in an argument or a variable.
-        for used in &evaluation.uses {
-            if let FileUse::Import { path, .. } = used
-                && let Some(name) = path.to_str().filter(|name| !name.starts_with('@'))
-            {
-                self.check_visible(name, "do not import it")?;
-            }
-        }
         let mut files = BTreeMap::new();
         for source in &evaluation.sources {
+            // The sources of other package sets are public already.
             let Ok(directory) = source.path.strip_prefix(root) else { continue };
             let archive = store.open_nar(&source.hash)?;
             let mut texts = Vec::new();
@@ -265,6 +258,17 @@ impl Site {
             files.insert(source.hash, texts);
         }
         Ok(files)
+    }
+
+    /// Fails if the project imports a hidden file, whose text can end up in a derivation.
+    fn check_imports(&self, root: &Path, evaluation: &Evaluation) -> Result<(), CliError> {
+        evaluation.uses.iter().try_for_each(|used| match used {
+            // The files of other package sets are not in the project's directory.
+            FileUse::Import { path, .. } if root.join(path).exists() => {
+                self.check_visible(&path.to_string_lossy(), "rename it")
+            }
+            _ => Ok(()),
+        })
     }
 
     fn check_visible(&self, name: &str, remedy: &str) -> Result<(), CliError> {
