@@ -32,6 +32,7 @@ local assize = import 'assize.libsonnet';
 
   awk: (import '../awk/awk.libsonnet')(assize, packages),
   bc: (import '../bc/bc.libsonnet')(assize, packages),
+  boolector: (import '../boolector/boolector.libsonnet')(assize, packages),
   brotli: (import '../brotli/brotli.libsonnet')(assize, packages),
   bzip2: bzip2.bzip2,
   cjpeg: libjpeg.cjpeg,
@@ -46,6 +47,7 @@ local assize = import 'assize.libsonnet';
   figlet: (import '../figlet/figlet.libsonnet')(assize, packages),
   file: (import '../file/file.libsonnet')(assize, packages),
   flac: (import '../flac/flac.libsonnet')(assize, packages),
+  flite: (import '../flite/flite.libsonnet')(assize, packages),
   flex:: (import '../flex/flex.libsonnet')(assize, packages),
   gifsicle: (import '../gifsicle/gifsicle.libsonnet')(assize, packages),
   gperf: (import '../gperf/gperf.libsonnet')(assize, packages),

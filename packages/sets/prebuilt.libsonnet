@@ -8,8 +8,6 @@ local assize = import 'assize.libsonnet';
   tools+:: { command:: (import '../command.libsonnet')(assize, packages.stage0) },
 
   'avr-gcc': (import '../avr/avr.libsonnet')(assize, packages),
-  boolector: (import '../boolector/boolector.libsonnet')(assize, packages),
-  flite: (import '../flite/flite.libsonnet')(assize, packages),
   pandoc: (import '../pandoc/pandoc.libsonnet')(assize, packages),
   resvg: (import '../resvg/resvg.libsonnet')(assize, packages),
   ruby: (import '../ruby/ruby.libsonnet')(assize, packages),
