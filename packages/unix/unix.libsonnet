@@ -112,6 +112,17 @@ function(assize, packages)
       }),
     },
 
+    // A copy of `src` with the patches `names` from `archive`, the `.debian.tar.xz` of a source package.
+    withFixes(name, src, archive, names):: assize.derivation({
+      name: name + '-fixed',
+      inputs: {
+        files: tools.files,
+        src: src,
+        fixes: tools.unpack({ name: name + '-debian', archive: assize.fetch(archive), strip: 2, only: names }),
+      },
+      steps: [files(['copy', '/in/src/.', '/out']), files(['patch', '/out'] + ['/in/fixes/' + it for it in names])],
+    }),
+
     // The library and its flags, for a package that links its programs itself.
     system:: system,
     ldflags:: ldflags,
