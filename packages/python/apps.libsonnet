@@ -118,16 +118,30 @@ function(assize, packages)
       },
     }),
     sqlfluff: app('sqlfluff', {
-      // Only this interpreter has the package `regex`.
-      python:: packages['python-science'],
+      // The wheel of `regex` has the rest of that package, so uv.lock must have the same version.
+      local regex = assize.fetch({
+        pypi: 'regex@2026.12.23',
+        file: 'regex-2026.12.23.tar.gz',
+        hash: 'sha256-6yPSqbuDgNov0QIDJcIl9NETHnSOll/OeTuEtrAC+70=',
+      }),
+      python:: packages.python {
+        extensions+:: {
+          'regex._regex': { src: tools.unpack({ name: 'regex', archive: regex, strip: 1 }), files: ['src/*.c'] },
+        },
+      },
+      pure+:: ['regex'],
       patches:: [assize.source('patches/tqdm.patch'), assize.source('patches/sqlfluff.patch')],
       description:: 'Checks and formats SQL in many dialects',
       license:: 'MIT',
       homepage:: 'https://www.sqlfluff.com/',
       expected:: {
-        args: ['fix', '--dialect', 'postgres', '-'],
-        stdin: 'SELECT a,b  from t where a=1\n',
-        contains: ['SELECT\n    a,\n    b\nFROM t\nWHERE a = 1\n'],
+        // Files take another path through the program than stdin does.
+        args: ['lint', '--dialect', 'postgres', '--nofail', '--processes', '2', '/in/a', '/in/b'],
+        inputs: {
+          a: tools.write({ name: 'a', file: 'a.sql', text: 'SELECT a from t\n' }),
+          b: tools.write({ name: 'b', file: 'b.sql', text: 'SELECT  a FROM t\n' }),
+        },
+        contains: ['L:   1 | P:  10 | CP01 | Keywords must be', 'L:   1 | P:   7 | LT01 | Expected only single space'],
       },
     }),
     sqlformat: app('sqlformat', {

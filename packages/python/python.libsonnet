@@ -14,7 +14,7 @@ function(assize, packages) (import 'interpreter.libsonnet')(assize, packages) {
   description:: 'Runs Python programs with CPython and its standard library',
   license:: 'PSF-2.0',
   updates:: 'debian:python3.13',
-  src:: tools.unpack({
+  local release = tools.unpack({
     name: 'python-source',
     archive: assize.fetch({
       debian: 'python3.13/python3.13_3.13.5.orig.tar.xz',
@@ -22,8 +22,18 @@ function(assize, packages) (import 'interpreter.libsonnet')(assize, packages) {
     }),
     strip: 1,
     only: ['LICENSE', 'Tools/freeze/flag.py'] +
-          unix.paths('%s/**', 'Include Lib Modules Objects Parser Programs Python'),
+          unix.paths('%s/**', 'Doc Include Lib Misc Modules Objects Parser Programs Python'),
   }),
+  src:: unix.withFixes('python', release, {
+    debian: 'python3.13/python3.13_3.13.5-2+deb13u5.debian.tar.xz',
+    hash: 'sha256:a51f456e654ce2c9b40cc1db8005e5041cdb0b2c3aa96ab0871c49fe95280366',
+  }, unix.paths('CVE-%s.patch', |||
+    2025-11468 2025-12084 2025-13462 2025-13836 2025-13837 2025-6069 2025-6075 2025-8194 2025-8291 2025-15282 2026-0672
+    2026-0865 2026-1299 2026-2297 2026-3446 2026-4224 2026-3644 2026-4519 2026-6019 2026-6019-2 2026-6100 2026-1502
+    2026-3276 2026-7774 2026-8328 2026-9669 2026-6879 2026-0864 2026-4360 2026-11940 2026-11972
+  |||) + ['dict-use-after-free.patch', 'traverse-managed-dicts.patch']),
+  // More extension modules. Maps their full names to `{ src, files }`, as in `cc.units`.
+  extensions:: {},
 
   // The extension modules, with their files in Modules/.
   local modules = {
@@ -55,7 +65,10 @@ function(assize, packages) (import 'interpreter.libsonnet')(assize, packages) {
     _sre: ['_sre/sre'],
     pyexpat+: unix.paths('expat/xml%s', 'parse role tok'),
   },
-  local each(format) = std.join('', [format % { name: name } for name in std.objectFields(modules)]),
+  local each(format) = std.join('', [
+    format % { name: name, last: std.reverse(std.split(name, '.'))[0] }
+    for name in std.objectFields(modules) + std.objectFields(this.extensions)
+  ]),
 
   local tree = unix.library {
     name:: this.name,
@@ -70,8 +83,8 @@ function(assize, packages) (import 'interpreter.libsonnet')(assize, packages) {
         ['}\n\nstatic void\nmethodcaller_dealloc', 'return 0; }\n\nstatic void\nmethodcaller_dealloc'],
       ],
       'Modules/config.c': [
-        ['/* -- ADDMODULE MARKER 1 -- */', each('PyObject *PyInit_%(name)s(void);\n')],
-        ['/* -- ADDMODULE MARKER 2 -- */', each('{"%(name)s", PyInit_%(name)s},\n')],
+        ['/* -- ADDMODULE MARKER 1 -- */', each('PyObject *PyInit_%(last)s(void);\n')],
+        ['/* -- ADDMODULE MARKER 2 -- */', each('{"%(name)s", PyInit_%(last)s},\n')],
       ],
     },
   }.tree,
@@ -132,7 +145,16 @@ function(assize, packages) (import 'interpreter.libsonnet')(assize, packages) {
              for name in std.objectFields(frozen)
            ],
   }),
-  local interpreter = link('python', units(
+  local headers = { headers: assize.derivation({
+    name: 'python-headers',
+    inputs: { files: tools.files, src: tree },
+    steps: [unix.files(['copy', '/in/src/Include/.', '/in/src/pyconfig.h', '/out/'])],
+  }) },
+  local extensions = std.flatMap(
+    function(it) cc.units({ name: 'python-extension', flags: ['-DNDEBUG'], dependencies: [headers] } + it),
+    std.objectValues(this.extensions),
+  ),
+  local interpreter = link('python', extensions + units(
     ['Programs/python.c', 'Python/frozen.c', 'Modules/config.c', 'Modules/getpath.c'],
     ['-DPy_BUILD_CORE'] +
     strings({ PREFIX: '/usr/local', EXEC_PREFIX: self.PREFIX, PLATLIBDIR: 'lib', VERSION: series, VPATH: '' }),
