@@ -277,7 +277,7 @@ mod large {
         sandbox
     }
 
-    /// Builds a package, and compares it with the hash that another machine got.
+    /// Builds a package, and compares it with the published hash.
     #[track_caller]
     fn assert_reproduced(sandbox: &Sandbox, attribute: &str) {
         let row = format!("| `{attribute}` | `{}` |", sandbox.build(attribute));
