@@ -157,14 +157,6 @@ function(assize, packages)
       },
     },
 
-    icepack: packer {
-      name:: 'icepack',
-      wheel:: 'ice40',
-      description:: 'Writes and reads bitstreams for Lattice iCE40 FPGAs',
-      homepage:: 'https://github.com/YosysHQ/icestorm',
-      programs:: ['icepack', 'icebram', 'icemulti', 'icepll'],
-      check:: self.roundTrip(packages['nextpnr-ice40'], [], ['icepack', '-u'], ['.device 5k', '.logic_tile']),
-    },
     ecppack: packer {
       name:: 'ecppack',
       wheel:: 'ecp5',

@@ -53,6 +53,7 @@ local assize = import 'assize.libsonnet';
   gperf: (import '../gperf/gperf.libsonnet')(assize, packages),
   grep: gnu.grep,
   gzip: gnu.gzip,
+  icepack: (import '../fpga/icepack.libsonnet')(assize, packages),
   iverilog: icarus.iverilog,
   jpegtran: libjpeg.jpegtran,
   lame: (import '../lame/lame.libsonnet')(assize, packages),

@@ -21,6 +21,5 @@ local assize = import 'assize.libsonnet';
   'nextpnr-nexus': fpga.nexus,
   ecppack: fpga.ecppack,
   gmpack: fpga.gmpack,
-  icepack: fpga.icepack,
   prjoxide: fpga.prjoxide,
 }

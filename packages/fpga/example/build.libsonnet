@@ -23,7 +23,7 @@ function(assize, packages) assize.derivation({
       args: ['nextpnr-ice40', '-q', '--up5k', '--package=sg48', '--pcf=/in/src/blinky.pcf'] +
             ['--json=/build/netlist.json', '--asc=/build/blinky.asc', '--report=/out/report.json'],
     },
-    { run: '/in/icepack/bin/icepack', args: ['icepack', '/build/blinky.asc', '/out/blinky.bin'] },
+    { run: '/in/icepack/bin/icepack.wasm', args: ['icepack', '/build/blinky.asc', '/out/blinky.bin'] },
     { run: '/in/dot/bin/dot', args: ['dot', '-Tsvg', '/build/schematic.dot', '-o', '/out/schematic.svg'] },
   ],
 })
