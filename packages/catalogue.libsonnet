@@ -3,7 +3,7 @@ function(packages)
   local names = [
     name
     for name in std.objectFieldsAll(packages)
-    if !std.member(['catalogue', 'flex'], name) &&
+    if !std.member(['bison', 'catalogue', 'flex'], name) &&
        std.isObject(packages[name]) && std.objectHasAll(packages[name], 'license')
   ];
   local origin(package) = std.get(package, 'prebuilt');

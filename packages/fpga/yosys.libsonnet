@@ -42,5 +42,6 @@ function(assize, packages) assize.package {
     contains: ['ABC RESULTS', 'no model found: SUCCESS!'],
   }),
 
+  fromSource:: self + (import 'source.libsonnet')(assize, packages),
   example:: (import 'example/build.libsonnet')(assize, packages),
 }

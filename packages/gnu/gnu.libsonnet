@@ -234,6 +234,68 @@ function(assize, packages)
         expected: 'two one 1.50\n3628800\n',
       }),
     },
+    // For use in builds only: Bison pipes its output through m4, which needs a step of its own.
+    bison: gnu + {
+      local this = self,
+      name:: 'bison',
+      version:: '3.8.2',
+      description:: 'Generates parsers in C and C++ (GNU Bison)',
+      archive:: {
+        debian: 'bison/bison_3.8.2+dfsg.orig.tar.xz',
+        hash: 'sha256:dff8a3c96dd34121828f62a7fa49e1f7765815b89e59f564e8d2a9e71c177be5',
+      },
+      template:: 'lib/config.in.h',
+      add+:: { 'lib/spawn-pipe.h': assize.source('bison.h') },
+      copies:: { 'lib/template.h': this.template, 'lib/textstyle.h': 'lib/textstyle.in.h' },
+      macros+:: {
+        M4: '"m4"',
+        M4_GNU_OPTION: '""',
+        PACKAGE_COPYRIGHT_YEAR: 2021,
+        PKGDATADIR: '"/in/skeletons"',
+        _GL_ATTRIBUTE_SPEC_PRINTF_STANDARD: '__printf__',
+      },
+      config+:: {
+        'lib/execute.h': { 'execute(...)': 127 },
+        'lib/stdio-safer.h': '#include <stdio.h>\n#define fopen_safer fopen\n',
+        'lib/unicodeio.h': { 'unicode_to_mb(code, success, failure, data)': 'failure(code, NULL, data)' },
+        'lib/wait-process.h': { 'wait_subprocess(...)': 0 },
+      },
+      edits+:: {
+        'lib/obstack.h': [['#include <stddef.h>', |||
+          #include <stdarg.h>
+          #include <stddef.h>
+          struct obstack;
+          int obstack_printf(struct obstack *, const char *, ...);
+          int obstack_vprintf(struct obstack *, const char *, va_list);
+        |||]],
+      },
+      sources:: ['src/*.c'],
+      exclude:: unix.paths('src/%s.c', 'i18n-strings scan-code scan-gram scan-skel'),
+      gnulib:: |||
+        argmatch asnprintf basename bitrotate bitset bitset/* bitsetv c-ctype c-strcasecmp c-strncasecmp close-stream
+        closeout concat-filename dirname dirname-lgpl fstrcmp get-errno gethrxtime gettime gl_array_list
+        gl_hash_map gl_linked_list gl_list gl_map gl_oset gl_rbtree_oset gl_rbtreehash_list gl_xlist gl_xmap
+        hard-locale hash integer_length integer_length_l localcharset mbchar mbfile mbswidth obstack obstack_printf
+        path-join printf-args printf-parse progname quotearg stripslash timespec timevar vasnprintf xalloc-die
+        xconcat-filename xhash xmemdup0 xsize xstrndup xtime
+      |||,
+
+      // The inputs and steps that translate the file `from` to the file `to`.
+      inputs:: {
+        bison: this,
+        m4: packages.m4,
+        skeletons: packages.tools.unpack({
+          name: 'bison-skeletons',
+          archive: assize.fetch(this.archive),
+          strip: 2,
+          only: ['m4sugar/*', 'skeletons/*'],
+        }),
+      },
+      steps(from, to, flags=[])::
+        local bison = unix.step('bison', flags + ['--no-lines', '-o', to, from]);
+        local files = ['m4sugar/m4sugar.m4', '/tmp/bison.m4', 'skeletons/bison.m4', '/tmp/skeleton.m4'];
+        [bison, unix.step('m4', ['-I', '/in/skeletons'] + files, stdout='/tmp/bison.out'), bison],
+    },
     gzip: gnu + {
       name:: 'gzip',
       version:: '1.13',

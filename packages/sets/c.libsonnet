@@ -32,6 +32,7 @@ local assize = import 'assize.libsonnet';
 
   awk: (import '../awk/awk.libsonnet')(assize, packages),
   bc: (import '../bc/bc.libsonnet')(assize, packages),
+  bison:: gnu.bison,
   boolector: (import '../boolector/boolector.libsonnet')(assize, packages),
   brotli: (import '../brotli/brotli.libsonnet')(assize, packages),
   bzip2: bzip2.bzip2,
