@@ -205,6 +205,8 @@ fn node_serves_only_public_files() {
     for (path, text) in [
         (&*public, "nix-archive-1"),
         (&feed, "assize evidence 1"),
+        // The header of gzip, in which the second byte is not valid UTF-8.
+        ("/graph", "\r\n\r\n\x1f\u{fffd}\x08"),
         ("/site.json", "publisher"),
         ("/app.js", "import"),
     ] {
