@@ -158,6 +158,9 @@ fn hidden_sources_stay_private() {
         .write("build.jsonnet", build.replace("['files',", "[importstr './@a/.env',"))
         .write("@a/.env", "secret");
     sandbox.fails(&["site", "site"], 1, &["the hidden file `@a/.env` would become public"]);
+    std::os::unix::fs::symlink("note.txt", sandbox.project().join(".link")).unwrap();
+    sandbox.write("build.jsonnet", build.replace("['files',", "[importstr './.link',"));
+    sandbox.fails(&["site", "site"], 1, &["the hidden file `.link` would become public"]);
 }
 
 #[test]

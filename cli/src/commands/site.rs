@@ -267,6 +267,11 @@ impl Site {
             FileUse::Import { path, .. } if root.join(path).exists() => {
                 self.check_visible(&path.to_string_lossy(), "rename it")
             }
+            // A symlink with a hidden name can refer to a visible file.
+            FileUse::Path { from, path, .. } if root.join(from).exists() => {
+                let names = path.split('/').filter(|name| !matches!(*name, "." | ".."));
+                self.check_visible(&Vec::from_iter(names).join("/"), "rename it")
+            }
             _ => Ok(()),
         })
     }
