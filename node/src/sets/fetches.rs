@@ -80,6 +80,22 @@ fn literals(location: &Location) -> Vec<String> {
     package.into_iter().chain(file.map(ToString::to_string)).collect()
 }
 
+fn version(location: &Location) -> Option<&str> {
+    // Debian marks the archives that it has repacked, as in `1.5.0+ds`.
+    newest::package(location)?.1.split('+').next()
+}
+
+/// Changes the field `version` that belongs to the fetch at offset `fetch`: the last one before it,
+/// or else the first one in the file. Other packages in the file can have the same version.
+fn replace_version(text: &mut String, fetch: usize, old: &str, new: &str) {
+    const FIELD: &str = "version:: ";
+    let Some(field) = text[..fetch].rfind(FIELD).or_else(|| text.find(FIELD)) else { return };
+    let value = field + FIELD.len();
+    if quoted(old).iter().any(|it| text[value..].starts_with(it)) {
+        text.replace_range(value + 1..value + 1 + old.len(), new);
+    }
+}
+
 fn hexadecimal(hash: &Sri) -> String {
     format!("{}:{}", hash.algorithm().name(), data_encoding::HEXLOWER.encode(hash.digest()))
 }
@@ -113,17 +129,37 @@ impl OwnFetch {
             [(&self.location, self.hash()), (location, hash)].map(|(location, hash)| {
                 let literals =
                     [hash.to_string(), hexadecimal(hash)].into_iter().chain(literals(location));
-                // Debian marks the archives that it has repacked, as in `1.5.0+ds`.
-                let version = newest::package(location).and_then(|(_, it)| it.split('+').next());
-                let field =
-                    version.into_iter().flat_map(quoted).map(|it| format!("version:: {it}"));
-                field.chain(literals.flat_map(|literal| quoted(&literal))).collect::<Vec<_>>()
+                literals.flat_map(|literal| quoted(&literal)).collect::<Vec<_>>()
             });
         for path in self.files.iter().map(|file| root.join(file)) {
-            let text = std::fs::read_to_string(&path)?;
+            let mut text = std::fs::read_to_string(&path)?;
+            if let Some(fetch) = old.iter().find_map(|literal| text.find(literal))
+                && let Some((old, new)) = version(&self.location).zip(version(location))
+            {
+                replace_version(&mut text, fetch, old, new);
+            }
             let text = old.iter().zip(&new).fold(text, |text, (old, new)| text.replace(old, new));
             document::write_source(&path, &text)?;
         }
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_version_of_the_fetch_changes() {
+        let replaced = |text: &str| {
+            let mut changed = text.to_owned();
+            replace_version(&mut changed, text.find('#').unwrap(), "1", "22");
+            changed
+        };
+        let text = "version:: '1' version:: '1' # version:: '1'";
+        assert_eq!(replaced(text), "version:: '1' version:: '22' # version:: '1'");
+        assert_eq!(replaced("# version:: \"1\""), "# version:: \"22\"");
+        let other = "version:: '1' version:: '10' #";
+        assert_eq!(replaced(other), other);
     }
 }
