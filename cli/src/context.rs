@@ -49,8 +49,17 @@ pub(crate) struct Context {
     cache: OnceLock<Cache>,
 }
 
+fn preferred_cache() -> Option<PathBuf> {
+    // With a relative path, any checkout could supply machine code.
+    let named = std::env::var_os("ASSIZE_CACHE").map(PathBuf::from).filter(|it| it.is_absolute());
+    named.or_else(|| Some(etcetera::choose_base_strategy().ok()?.cache_dir().join("assize")))
+}
+
 impl Context {
     pub(crate) fn new(home: Option<PathBuf>, json: bool, quiet: bool) -> Result<Self, CliError> {
+        if let Some(directory) = preferred_cache() {
+            node::priority::announce(&Cache::new(&directory));
+        }
         // The user may have no home directory, in which case the store path must be given
         // explicitly.
         let strategy = etcetera::choose_base_strategy();
@@ -89,15 +98,11 @@ impl Context {
     /// directory is used instead.
     pub(crate) fn cache(&self) -> &Cache {
         self.cache.get_or_init(|| {
-            // With a relative path, any checkout could supply machine code.
-            let named =
-                std::env::var_os("ASSIZE_CACHE").map(PathBuf::from).filter(|it| it.is_absolute());
-            let usual = || Some(etcetera::choose_base_strategy().ok()?.cache_dir().join("assize"));
             let is_usable = |directory: &PathBuf| {
                 store::create_home(directory).is_ok()
                     && rustix::fs::access(directory, rustix::fs::Access::WRITE_OK).is_ok()
             };
-            let found = named.or_else(usual).into_iter().chain([self.home.clone()]).find(is_usable);
+            let found = preferred_cache().into_iter().chain([self.home.clone()]).find(is_usable);
             // Every access below `/dev/null` fails. Opening the store reports the cause.
             Cache::new(&found.and_then(|it| it.canonicalize().ok()).unwrap_or("/dev/null".into()))
         })

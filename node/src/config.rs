@@ -115,7 +115,6 @@ impl Config {
 
     /// Returns the maximum number of concurrent executions.
     pub fn jobs(&self) -> usize {
-        let processors = || std::thread::available_parallelism().map_or(1, usize::from);
-        self.jobs.unwrap_or_else(processors)
+        self.jobs.unwrap_or_else(crate::priority::processors)
     }
 }

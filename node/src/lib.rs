@@ -28,6 +28,7 @@
 //! * [`rebuild`]: executes actions from other attesters to check their results; [`watch`] does so
 //!   continuously.
 //! * [`sandbox`]: confines the worker processes of [`eval`] and [`build`].
+//! * [`priority`]: makes the worker processes give way to other commands.
 //! * [`program`]: finds the program in an output.
 //! * [`run`]: runs a built program with the access that its user grants.
 //! * [`profile`]: manages the installed programs and the [`access`] that the user has granted them.
@@ -56,6 +57,7 @@ pub mod intoto;
 pub mod judgement;
 pub mod key;
 pub mod net;
+pub mod priority;
 mod process;
 pub mod profile;
 pub mod program;

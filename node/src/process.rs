@@ -10,8 +10,11 @@ use std::{
 };
 
 use rustix::process::{
-    Resource, Rlimit, Signal, getrlimit, set_parent_process_death_signal, setrlimit,
+    Pid, Resource, Rlimit, Signal, getrlimit, set_parent_process_death_signal, setrlimit,
 };
+use tokio::process::Child;
+
+use crate::{cache::Cache, priority};
 
 /// Returns the command `assize worker <kind>`. The worker gets no environment variables, because
 /// they may contain secrets.
@@ -21,11 +24,20 @@ pub(crate) fn worker(executable: &Path, kind: &str) -> Command {
     command
 }
 
+/// Spawns a worker that gives way to the commands that use `cache`.
+pub(crate) fn spawn(command: tokio::process::Command, cache: &Cache) -> io::Result<Child> {
+    let child = spawn_from_lasting_thread(command)?;
+    if let Some(pid) = child.id().and_then(|id| Pid::from_raw(id.cast_signed())) {
+        priority::register(pid, cache);
+    }
+    Ok(child)
+}
+
 /// Spawns a worker from a thread that never exits.
 ///
 /// The kernel applies [`die_with_parent`] when the spawning *thread* exits, and tokio retires
 /// threads that have called `block_in_place`.
-pub(crate) fn spawn(mut command: tokio::process::Command) -> io::Result<tokio::process::Child> {
+fn spawn_from_lasting_thread(mut command: tokio::process::Command) -> io::Result<Child> {
     type Job = Box<dyn FnOnce() + Send>;
     static JOBS: LazyLock<mpsc::SyncSender<Job>> = LazyLock::new(|| {
         let (sender, jobs) = mpsc::sync_channel::<Job>(0);
@@ -49,14 +61,6 @@ pub(crate) fn spawn(mut command: tokio::process::Command) -> io::Result<tokio::p
 pub(crate) fn die_with_parent() {
     // If the system does not support this, the worker exits when it next writes to the closed pipe.
     let _ = set_parent_process_death_signal(Some(Signal::KILL));
-}
-
-/// Lowers the priority of this thread and of those that it starts. Workers can occupy all processors,
-/// which would double the time that other commands take.
-pub(crate) fn lower_priority() {
-    const NICENESS: i32 = 10;
-    // A failure only leaves other commands slower.
-    let _ = rustix::process::nice(NICENESS);
 }
 
 /// Limits the private writable memory of this process to `memory` bytes, and disables core dumps.
@@ -97,7 +101,7 @@ mod tests {
             let mut command = tokio::process::Command::new("setpriv");
             command.args(["--pdeathsig", "KILL", "sh", "-c", "echo; sleep 1"]);
             command.stdout(std::process::Stdio::piped());
-            let mut child = spawn(command).unwrap();
+            let mut child = spawn_from_lasting_thread(command).unwrap();
             child.stdout.as_mut().unwrap().read_u8().await.unwrap();
             child
         };

@@ -58,7 +58,7 @@ def busy():
     reading += ", store pins, attest list, audit list, trust list, policy show, peer list, key show, run jq -- -n 1"
     # Processors share caches, so busy ones also slow down a program that has nothing to do with Assize.
     native = "perl -MPOSIX -e 1"
-    commands = {PROGRAMS["jq"]: 100, native: 100} | {f"assize {command}": 15 for command in reading.split(", ")}
+    commands = {PROGRAMS["jq"]: 100, native: 100} | {f"assize {command}": 40 for command in reading.split(", ")}
 
     def measure(command, runs):
         """Returns the median times while the workers are suspended, and while they run."""
@@ -66,22 +66,30 @@ def busy():
         times = {signal.SIGSTOP: [], signal.SIGCONT: []}
         # The two cases alternate, because the speed of a shared machine drifts.
         for _ in range(runs // 5):
-            workers = subprocess.run(["pgrep", "-s0", "-f", pattern], capture_output=True).stdout.split()
+            workers = subprocess.run(["pgrep", f"-s{build.pid}", "-f", pattern], capture_output=True).stdout.split()
             assert workers, "the build ended too early"
             for sent, samples in times.items():
                 subprocess.run(["kill", f"-{sent.value}", *workers], stderr=subprocess.DEVNULL)
                 samples += [run(command)[1] for _ in range(5)]
         return [statistics.median(samples) for samples in times.values()]
 
-    with subprocess.Popen(["assize", "-q", "build", "sqlite"]) as build:
+    # One build of SQLite ends on a single processor, which would make most of the test too easy.
+    os.mkdir("copies")
+    copy = "(import '@packages').sqlite { flags+:: ['-DCOPY=' + n] }"
+    Path("copies/build.jsonnet").write_text(f"{{ ['copy' + n]: {copy} for n in std.range(1, {os.cpu_count()}) }}")
+    run("cd copies; assize add packages builtin")
+    alone = [statistics.median(run(command)[1] for _ in range(runs)) for command, runs in commands.items()]
+    # Linux ignores priorities between sessions, so a build in another terminal is the harder case.
+    with subprocess.Popen(["assize", "-q", "build"], cwd="copies", start_new_session=True) as build:
         run("until assize status | grep -q sqlite-sqlite3; do sleep 1; done; sleep 2")
         compiling = [measure(*it) for it in commands.items()]
         run('while pgrep -P %d -f "[w]orker compile"; do sleep 1; done' % build.pid)
         executing = [measure(*it) for it in commands.items()]
         build.kill()
-    print(f"{'milliseconds':<24}" + "".join(f"{'idle':>8}{it:>8}   ratio" for it in ("compile", "execute")))
-    for command, *phases in zip(commands, compiling, executing):
-        print(f"{command:<24}" + "".join(f"{a * 1000:8.1f}{b * 1000:8.1f}{b / a:8.2f}" for a, b in phases), flush=True)
+    print(f"{'milliseconds':<24}no build" + "".join(f"{'stopped':>8}{it:>8}   ratio" for it in ("compile", "execute")))
+    for command, before, *phases in zip(commands, alone, compiling, executing):
+        pairs = "".join(f"{a * 1000:8.1f}{b * 1000:8.1f}{b / a:8.2f}" for a, b in phases)
+        print(f"{command:<24}{before * 1000:8.1f}{pairs}", flush=True)
 
 
 def repeat():

@@ -127,7 +127,7 @@ fn memory() -> Check {
 }
 
 fn processors() -> Check {
-    let n = std::thread::available_parallelism().map_or(1, usize::from);
+    let n = node::priority::processors();
     Check::good("processors", format!("{} at once", output::count(n, "build")))
 }
 

@@ -127,7 +127,7 @@ impl Port {
         })?;
         // After a failure, the user needs files such as `config.log`.
         temporary.disable_cleanup(true);
-        let processors = std::thread::available_parallelism().map_or(1, usize::from);
+        let processors = node::priority::processors();
         system.run(
             context,
             &work,

@@ -18,7 +18,7 @@ use sandbox::module::MODULE_BYTES_MAX;
 use super::modules::Modules;
 use crate::{
     cache::{self, Cache},
-    process,
+    priority, process,
 };
 
 /// Time for which the optimizer leaves the processors to its command. Competing for them would cost
@@ -95,7 +95,7 @@ pub fn optimize(cache: &Path, memory: u64, code: u64, parent: u32) -> io::Result
         thread::sleep(Duration::from_millis(200));
     }
     if parent_id() != parent {
-        process::lower_priority();
+        priority::lower();
     }
     // Optimizers take turns, because each can need gigabytes of memory.
     let turn = File::open(modules.key_path())?;

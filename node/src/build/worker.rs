@@ -34,7 +34,7 @@ use super::{
     job::{Answer, Done, Frame, Job, Usage, send},
     limits::Limiter,
 };
-use crate::{confine, process};
+use crate::{confine, priority, process};
 
 /// Maximum length of a job, in bytes. A job contains the paths of all inputs, and an action can
 /// have thousands of them.
@@ -46,7 +46,7 @@ const BACKTRACE_FRAMES_MAX: usize = 32;
 /// Reads a job from stdin and runs it. This function implements `assize worker build`.
 pub fn main() -> ExitCode {
     process::die_with_parent();
-    process::lower_priority();
+    priority::lower();
     let mut text = Vec::new();
     if io::stdin().take(JOB_BYTES_MAX).read_to_end(&mut text).is_err() {
         return ExitCode::FAILURE;
@@ -251,7 +251,7 @@ pub(crate) fn backtrace_frames(backtrace: &WasmBacktrace) -> Vec<String> {
 /// system access.
 pub fn compile(memory: u64, tier: Tier) -> ExitCode {
     process::die_with_parent();
-    process::lower_priority();
+    priority::lower();
     process::limit_self(memory);
     let mut wasm = Vec::new();
     if confine::confine::<&Path>([], None).is_err()

@@ -6,7 +6,6 @@ use std::{
     error::Error,
     fs,
     io::{self, Read as _, Seek as _, SeekFrom},
-    num::NonZero,
     panic::resume_unwind,
     sync::Arc,
     thread,
@@ -193,7 +192,7 @@ const VERIFY_THREADS_MAX: usize = 4;
 
 /// Verifies evidence on several threads. A forged item becomes `None`.
 fn verify(items: Vec<UnverifiedEvidence>) -> Vec<Option<Evidence>> {
-    let threads = thread::available_parallelism().map_or(1, NonZero::get).min(VERIFY_THREADS_MAX);
+    let threads = crate::priority::processors().min(VERIFY_THREADS_MAX);
     let share = items.len().div_ceil(threads).max(ITEMS_PER_THREAD_MIN);
     let mut items = items.into_iter();
     let shares = std::iter::from_fn(|| Some(items.by_ref().take(share).collect::<Vec<_>>()));
