@@ -7,7 +7,6 @@ function(assize, packages)
     ecp5: 'sha256-QscMAizC4GIHYdtyW1tXqlxrm34ysfMbKTQ/wQp2eYY=',
     'himbaechel-gatemate': 'sha256-IF+CoqbUOkth9ztQ3TOCYKRpRVwBrd2GjON/eo2JeCk=',
     'himbaechel-gowin': 'sha256-q+OTjNYmZgDhrcVzQOGL+72mqFuEk1iWSexmsA9xxIY=',
-    ice40: 'sha256-0iDI1tk28+bJHtEZ1q5YpjjQzTMeYb4+SLR/10O9Vgc=',
     machxo2: 'sha256-mjTl1Xg9JY5ZEzFEaaFwUYkNjsJ6tjtzjH6YNo27kuU=',
     nexus: 'sha256-U3ZE1KUNCKfRzqp7YP8gDI+DzAmYFPg25n6aDuHsiy4=',
   };
@@ -22,25 +21,24 @@ function(assize, packages)
     only: only,
   });
 
-  local yowasp = assize.package {
+  local yowasp = {
     version:: version,
     license:: 'ISC',
     updates:: 'pypi:yowasp-nextpnr-' + self.wheel,
     prebuilt:: 'The modules are compiled by YoWASP',
   };
 
-  local nextpnr = yowasp {
+  local router = assize.package {
     local this = self,
-    local module = 'nextpnr-%s.wasm' % this.wheel,
     name:: 'nextpnr-' + this.family,
-    wheel:: this.family,
     description:: 'Places and routes designs for %s FPGAs' % this.title,
     homepage:: 'https://github.com/YosysHQ/nextpnr',
-    src:: unpack(this.name, this.wheel, [module, 'share/**', '!share/trellis/**']),
-    build:: tools.wrap({
-      name: this.name,
-      src: this.src,
-      programs: { [this.name]: { module: module, mounts: { '/share': 'share' } } },
+    netlist:: assize.run({
+      name: 'blinky-' + this.family,
+      tool: packages.yosys,
+      inputs: { src: assize.source('example/blinky.v') },
+      cwd: '/build',
+      args: ['-q', '-p', 'read_verilog /in/src; %s -top top; write_json /out/top.json' % this.test.synth],
     }),
     // Writes /out/design. The checks of the packers continue with that file.
     check:: tools.expect({
@@ -48,22 +46,29 @@ function(assize, packages)
       tool: this,
       inputs: {
         pins: tools.write({ name: 'pins', file: 'pins', text: std.get(this.test, 'pins', '') }),
-        netlist: assize.run({
-          name: 'blinky-' + this.family,
-          tool: packages.yosys,
-          inputs: { src: assize.source('example/blinky.v') },
-          cwd: '/build',
-          args: ['-q', '-p', 'read_verilog /in/src; %s -top top; write_json /out/top.json' % this.test.synth],
-        }),
+        netlist: this.netlist,
       },
       args: ['--json=/in/netlist/top.json'] + this.test.args,
       file: '/out/design',
       contains: this.test.contains,
     }),
   };
+  local fromSource = router + (import 'nextpnr/source.libsonnet')(assize, packages);
+
+  local nextpnr = router + yowasp {
+    local this = self,
+    local module = 'nextpnr-%s.wasm' % this.wheel,
+    wheel:: this.family,
+    src:: unpack(this.name, this.wheel, [module, 'share/**', '!share/trellis/**']),
+    build:: tools.wrap({
+      name: this.name,
+      src: this.src,
+      programs: { [this.name]: { module: module, mounts: { '/share': 'share' } } },
+    }),
+  };
 
   // The packers have no releases of their own, so they have the version of their wheel.
-  local packer = yowasp {
+  local packer = assize.package + yowasp {
     local this = self,
     mounts:: {},
     src:: unpack(this.name, this.wheel, [it + '.wasm' for it in this.programs] + [it + '/**' for it in data]),
@@ -93,14 +98,28 @@ function(assize, packages)
   };
 
   {
-    ice40: nextpnr {
+    ice40: fromSource + (import 'nextpnr/ice40.libsonnet')(assize, packages) {
+      local this = self,
       family:: 'ice40',
       title:: 'Lattice iCE40',
-      test:: {
-        synth: 'synth_ice40',
-        args: ['--up5k', '--package=sg48', '--asc=/out/design'],
-        contains: ['.device 5k', '.logic_tile', 'n[24]'],
-      },
+      test:: { synth: 'synth_ice40' },
+      local route(device, file, args) = [
+        {
+          run: '/in/nextpnr/bin/' + this.name,
+          args: [this.name, '-q', '--json=/in/netlist/top.json', '--asc=' + file] + args,
+        },
+        packages.unix.contains(file, ['.device ' + device, '.logic_tile', 'n[24]']),
+      ],
+      // Uses each chip database, placer and router. The check of `icepack` continues with /out/design.
+      check:: assize.derivation({
+        name: this.name + '-check',
+        inputs: { files: tools.files, netlist: this.netlist, nextpnr: this },
+        steps: route('5k', '/out/design', ['--up5k', '--package=sg48']) +
+               route('384', '/build/design', ['--lp384', '--package=qn32', '--placer=sa']) +
+               route('1k', '/build/design', ['--hx1k', '--package=tq144', '--router=router2']) +
+               route('8k', '/build/design', ['--hx8k', '--package=ct256', '--opt-timing']) +
+               route('u4k', '/build/design', ['--u4k', '--package=sg48']),
+      }),
     },
     ecp5: nextpnr {
       family:: 'ecp5',

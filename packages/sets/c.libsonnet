@@ -71,6 +71,7 @@ local assize = import 'assize.libsonnet';
   m4: gnu.m4,
   mutool: (import '../mutool/mutool.libsonnet')(assize, packages),
   nasm: (import '../nasm/nasm.libsonnet')(assize, packages),
+  'nextpnr-ice40': (import '../fpga/nextpnr.libsonnet')(assize, packages).ice40,
   ngspice: (import '../ngspice/ngspice.libsonnet')(assize, packages),
   optipng: (import '../optipng/optipng.libsonnet')(assize, packages),
   patch: gnu.patch,

@@ -16,7 +16,6 @@ local assize = import 'assize.libsonnet';
   'nextpnr-ecp5': fpga.ecp5,
   'nextpnr-gatemate': fpga.gatemate,
   'nextpnr-gowin': fpga.gowin,
-  'nextpnr-ice40': fpga.ice40,
   'nextpnr-machxo2': fpga.machxo2,
   'nextpnr-nexus': fpga.nexus,
   ecppack: fpga.ecppack,
