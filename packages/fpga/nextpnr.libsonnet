@@ -191,6 +191,7 @@ function(assize, packages)
         add: { '.': unpack('ecppack-machxo2', 'machxo2', ['share/trellis/**']) },
       }),
       check:: self.roundTrip(packages['nextpnr-ecp5'], [], ['ecpunpack'], ['.device LFE5U-25F', 'MODE CCU2']),
+      fromSource:: self + (import 'trellis.libsonnet')(assize, packages),
     },
     prjoxide: packer {
       name:: 'prjoxide',

@@ -1,0 +1,71 @@
+// The fields that build the programs of Project Trellis from source.
+function(assize, packages) {
+  local this = self,
+  local tools = packages.tools,
+  local unix = packages.unix,
+  local cc = packages.cc { exceptions:: true, cflags:: ['-Os'] },
+  local boost = (import 'boost.libsonnet')(assize, packages),
+
+  version:: '1.4',
+  license:: 'ISC AND BSL-1.0 AND CC0-1.0',
+  updates:: 'debian:prjtrellis',
+  prebuilt:: null,
+  src:: tools.unpack({
+    name: 'trellis-source',
+    archive: assize.fetch({
+      debian: 'prjtrellis/prjtrellis_1.4.orig.tar.xz',
+      hash: 'sha256:67eff0c5e64f63f3a0a3c643bb666085ddfea22f9a901f6171358148cbfcda3a',
+    }),
+    strip: 1,
+    only: ['libtrellis/**'],
+  }),
+  database:: tools.unpack({
+    name: 'trellis-database',
+    archive: assize.fetch({
+      debian: 'prjtrellis/prjtrellis_1.4.orig-database.tar.xz',
+      hash: 'sha256:f9132b2a128c57ad18d4de0a3e87e5777bad5ef5938db37b0bfe5bb807f38caf',
+    }),
+    strip: 1,
+    only: ['devices.json', 'ECP5/**', 'MachXO2/**'],
+  }),
+
+  local bindings = 'libtrellis/src/PyTrellis.cpp',
+  local tree = unix.library {
+    name:: 'trellis',
+    src:: this.src,
+    patches:: this.patches,
+    edits:: { 'libtrellis/include/DatabasePath.hpp': [['#include <boost/filesystem.hpp>', '']] },
+    config:: {
+      // The original makes every exception abort.
+      'libtrellis/tools/wasmexcept.hpp': '',
+      // One file compiles the headers of Boost only once.
+      'trellis.cpp': std.lines(
+        ['#include "%s"' % it for it in assize.glob(this.src, ['libtrellis/src/*.cpp'], exclude=[bindings])] +
+        ['extern const std::string git_describe_str = "%s";' % this.version]
+      ),
+    },
+  }.tree,
+  local units(file) = cc.units({
+    name: 'trellis',
+    src: tree,
+    files: [file],
+    include: ['libtrellis/include'],
+    dependencies: [boost],
+    flags: ['-std=c++14', '-w', '-DNO_THREADS'] + this.flags,
+    limits: { memory: 4 * 1024 * 1024 * 1024, seconds: 3600 },
+  }),
+  local library = cc.library({ name: 'trellis', objects: units('trellis.cpp') }),
+
+  build:: tools.wrap({
+    name: this.name,
+    src: cc.bundle({
+      name: this.name,
+      programs: [
+        cc.program({ name: it, objects: units('libtrellis/tools/%s.cpp' % it), libraries: [library, boost] })
+        for it in this.programs
+      ],
+    }),
+    add: { 'share/trellis/database': this.database },
+    programs: { [it]: { module: 'bin/%s.wasm' % it, mounts: this.mounts } for it in this.programs },
+  }),
+}
