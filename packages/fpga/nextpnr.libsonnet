@@ -53,7 +53,23 @@ function(assize, packages)
       contains: this.test.contains,
     }),
   };
-  local fromSource = router + (import 'nextpnr/source.libsonnet')(assize, packages);
+  local fromSource = router + (import 'nextpnr/source.libsonnet')(assize, packages) {
+    local this = self,
+    local unix = packages.unix,
+    local route(i, run) =
+      local file = if i == 0 then '/out/design' else '/build/design';
+      local args = ['-q', '--json=/in/netlist/top.json', this.test.output + '=' + file] + unix.paths('%s', run[1]);
+      [
+        { run: '/in/nextpnr/bin/' + this.name, args: [this.name] + args },
+        unix.contains(file, ['.device ' + run[0]] + this.test.contains),
+      ],
+    // Uses each chip database. The check of the packer continues with the first result.
+    check:: assize.derivation({
+      name: this.name + '-check',
+      inputs: { files: tools.files, netlist: this.netlist, nextpnr: this },
+      steps: std.flattenArrays(std.mapWithIndex(route, this.test.runs)),
+    }),
+  };
 
   local nextpnr = router + yowasp {
     local this = self,
@@ -99,35 +115,33 @@ function(assize, packages)
 
   {
     ice40: fromSource + (import 'nextpnr/ice40.libsonnet')(assize, packages) {
-      local this = self,
       family:: 'ice40',
       title:: 'Lattice iCE40',
-      test:: { synth: 'synth_ice40' },
-      local route(device, file, args) = [
-        {
-          run: '/in/nextpnr/bin/' + this.name,
-          args: [this.name, '-q', '--json=/in/netlist/top.json', '--asc=' + file] + args,
-        },
-        packages.unix.contains(file, ['.device ' + device, '.logic_tile', 'n[24]']),
-      ],
-      // Uses each chip database, placer and router. The check of `icepack` continues with /out/design.
-      check:: assize.derivation({
-        name: this.name + '-check',
-        inputs: { files: tools.files, netlist: this.netlist, nextpnr: this },
-        steps: route('5k', '/out/design', ['--up5k', '--package=sg48']) +
-               route('384', '/build/design', ['--lp384', '--package=qn32', '--placer=sa']) +
-               route('1k', '/build/design', ['--hx1k', '--package=tq144', '--router=router2']) +
-               route('8k', '/build/design', ['--hx8k', '--package=ct256', '--opt-timing']) +
-               route('u4k', '/build/design', ['--u4k', '--package=sg48']),
-      }),
+      test:: {
+        synth: 'synth_ice40',
+        output: '--asc',
+        contains: ['.logic_tile', 'n[24]'],
+        runs: [
+          ['5k', '--up5k --package=sg48'],
+          ['384', '--lp384 --package=qn32 --placer=sa'],
+          ['1k', '--hx1k --package=tq144 --router=router2'],
+          ['8k', '--hx8k --package=ct256 --opt-timing'],
+          ['u4k', '--u4k --package=sg48'],
+        ],
+      },
     },
-    ecp5: nextpnr {
+    ecp5: fromSource + (import 'nextpnr/ecp5.libsonnet')(assize, packages) {
       family:: 'ecp5',
       title:: 'Lattice ECP5',
       test:: {
         synth: 'synth_ecp5',
-        args: ['--25k', '--package=CABGA256', '--textcfg=/out/design'],
-        contains: ['.device LFE5U-25F', 'MODE CCU2', 'arc: '],
+        output: '--textcfg',
+        contains: ['MODE CCU2', 'arc: '],
+        runs: [
+          ['LFE5U-25F', '--25k --package=CABGA256'],
+          ['LFE5U-45F', '--45k --package=CABGA381'],
+          ['LFE5U-85F', '--85k --package=CABGA381'],
+        ],
       },
     },
     machxo2: nextpnr {

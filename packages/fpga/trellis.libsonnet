@@ -17,7 +17,7 @@ function(assize, packages) {
       hash: 'sha256:67eff0c5e64f63f3a0a3c643bb666085ddfea22f9a901f6171358148cbfcda3a',
     }),
     strip: 1,
-    only: ['libtrellis/**'],
+    only: ['libtrellis/**', 'timing/util/*.py', 'util/common/*.py'],
   }),
   database:: tools.unpack({
     name: 'trellis-database',
@@ -45,16 +45,30 @@ function(assize, packages) {
       ),
     },
   }.tree,
-  local units(file) = cc.units({
+  local settings(file) = {
     name: 'trellis',
     src: tree,
     files: [file],
-    include: ['libtrellis/include'],
-    dependencies: [boost],
+    include+: ['libtrellis/include'],
+    dependencies+: [boost],
     flags: ['-std=c++14', '-w', '-DNO_THREADS'] + this.flags,
     limits: { memory: 4 * 1024 * 1024 * 1024, seconds: 3600 },
-  }),
+  },
+  local units(file) = cc.units(settings(file)),
   local library = cc.library({ name: 'trellis', objects: units('trellis.cpp') }),
+
+  // An interpreter with the module `pytrellis`, and the scripts that use the module.
+  python:: packages.python {
+    extensionCompiler:: cc,
+    extensionLibraries+:: [library],
+    extensions+:: {
+      pytrellis: settings(bindings) {
+        include+: ['libtrellis/3rdparty/pybind11/include'],
+        flags+: ['-DINCLUDE_PYTHON'],
+      },
+    },
+  },
+  scripts:: tools.select({ name: 'trellis-scripts', from: tree, globs: ['timing/**', 'util/**'] }),
 
   build:: tools.wrap({
     name: this.name,

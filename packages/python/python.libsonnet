@@ -34,6 +34,9 @@ function(assize, packages) (import 'interpreter.libsonnet')(assize, packages) {
   |||) + ['dict-use-after-free.patch', 'traverse-managed-dicts.patch']),
   // More extension modules. Maps their full names to `{ src, files }`, as in `cc.units`.
   extensions:: {},
+  // The compiler of these modules, and the libraries that they need.
+  extensionCompiler:: cc,
+  extensionLibraries:: [],
 
   // The extension modules, with their files in Modules/.
   local modules = {
@@ -110,10 +113,10 @@ function(assize, packages) (import 'interpreter.libsonnet')(assize, packages) {
       dependencies: libraries,
     },
   ),
-  local link(name, objects) = cc.program({
+  local link(name, objects, more=[]) = cc.program({
     name: name,
     objects: common + objects,
-    libraries: libraries + unix.paths('wasi-emulated-%s', 'getpid process-clocks signal'),
+    libraries: more + libraries + unix.paths('wasi-emulated-%s', 'getpid process-clocks signal'),
     ldflags: ['--strip-debug'],
   }),
 
@@ -151,7 +154,8 @@ function(assize, packages) (import 'interpreter.libsonnet')(assize, packages) {
     steps: [unix.files(['copy', '/in/src/Include/.', '/in/src/pyconfig.h', '/out/'])],
   }) },
   local extensions = std.flatMap(
-    function(it) cc.units({ name: 'python-extension', flags: ['-DNDEBUG'], dependencies: [headers] } + it),
+    function(it)
+      this.extensionCompiler.units({ name: 'python-extension', flags: ['-DNDEBUG'], dependencies: [headers] } + it),
     std.objectValues(this.extensions),
   ),
   local interpreter = link('python', extensions + units(
@@ -159,7 +163,7 @@ function(assize, packages) (import 'interpreter.libsonnet')(assize, packages) {
     ['-DPy_BUILD_CORE'] +
     strings({ PREFIX: '/usr/local', EXEC_PREFIX: self.PREFIX, PLATLIBDIR: 'lib', VERSION: series, VPATH: '' }),
     withFrozen,
-  )),
+  ), this.extensionLibraries),
 
   files:: {
     '.': assize.derivation({

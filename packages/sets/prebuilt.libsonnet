@@ -13,7 +13,6 @@ local assize = import 'assize.libsonnet';
   ruby: (import '../ruby/ruby.libsonnet')(assize, packages),
 
   yosys: (import '../fpga/yosys.libsonnet')(assize, packages),
-  'nextpnr-ecp5': fpga.ecp5,
   'nextpnr-gatemate': fpga.gatemate,
   'nextpnr-gowin': fpga.gowin,
   'nextpnr-machxo2': fpga.machxo2,
