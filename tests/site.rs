@@ -378,7 +378,10 @@ fn set_gives_the_same_results_in_browsers() {
 #[test]
 #[ignore = "needs the package set"]
 fn set_is_accepted_in_a_tab() {
-    println!("{}", browse("catalogue", &large_site("set", &["--archives=none"]).project(), &[]));
+    let sandbox = large_site("set", &["--archives=none"]);
+    for scenario in ["catalogue", "speed"] {
+        println!("{}", browse(scenario, &sandbox.project(), &[]));
+    }
 }
 
 #[test]

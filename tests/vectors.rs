@@ -68,7 +68,10 @@ fn decode(path: &Path, kind: &str, bytes: Vec<u8>) -> Option<String> {
             .map(|t| assert_eq!(t.to_bytes(), bytes))
             .map_err(|e| error_chain(&e)),
         "graph" => protocol::site::GraphFile::new(bytes.clone())
-            .and_then(|file| file.decode(&file.ids(), &mut Default::default()))
+            .and_then(|mut file| {
+                let ids = file.ids();
+                file.decode(&ids, &mut Default::default())
+            })
             .map_err(|e| error_chain(&e)),
         "ticket" => {
             let text = str::from_utf8(&bytes).unwrap();

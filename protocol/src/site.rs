@@ -1,6 +1,10 @@
 //! Sites (SPEC §23): the files that a web server provides to browsers.
 
-use std::{collections::BTreeMap, ops::Range};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    ops::Range,
+    vec,
+};
 
 use crate::{
     derivation::{self, Derivation},
@@ -39,11 +43,28 @@ pub fn write_graph<'d>(derivations: impl IntoIterator<Item = &'d Derivation>) ->
     file
 }
 
-/// A graph file. Derivations are decoded on demand, because a site can have many thousands.
+/// Returns `roots` and their dependencies, in the order in which a page needs them if it shows the
+/// roots in their order.
+pub fn in_order_of_use<'d>(
+    derivations: &'d BTreeMap<DerivationId, Derivation>,
+    roots: &[DerivationId],
+) -> impl Iterator<Item = &'d Derivation> + use<'d> {
+    let (mut stack, mut seen) = (Vec::from_iter(roots.iter().rev().copied()), BTreeSet::new());
+    std::iter::from_fn(move || {
+        let mut new = std::iter::from_fn(|| stack.pop()).filter(|id| seen.insert(*id));
+        let derivation = new.find_map(|id| derivations.get(&id))?;
+        stack.extend(derivation.dependencies());
+        Some(derivation)
+    })
+}
+
+/// A graph file. Derivations are hashed and decoded on demand, because a site can have many
+/// thousands. Those at the start of the file are found soonest.
 #[derive(Debug, Default)]
 pub struct GraphFile {
     bytes: Vec<u8>,
-    encodings: BTreeMap<DerivationId, Range<usize>>,
+    hashed: BTreeMap<DerivationId, Range<usize>>,
+    unhashed: vec::IntoIter<Range<usize>>,
 }
 
 impl GraphFile {
@@ -53,35 +74,50 @@ impl GraphFile {
             return Err(GraphFileError::TooLong(bytes.len()));
         }
         let mut rest = bytes.strip_prefix(MAGIC).ok_or(GraphFileError::Magic)?;
-        let mut encodings = BTreeMap::new();
+        let mut encodings = Vec::new();
         while !rest.is_empty() {
             let (len, after) = rest.split_first_chunk().ok_or(GraphFileError::Cut)?;
             let start = bytes.len() - after.len();
             let parts = after.split_at_checked(u32::from_le_bytes(*len) as usize);
             let (encoding, after) = parts.ok_or(GraphFileError::Cut)?;
-            encodings.insert(derivation::hash_encoding(encoding), start..start + encoding.len());
+            encodings.push(start..start + encoding.len());
             rest = after;
         }
-        Ok(Self { bytes, encodings })
+        Ok(Self { bytes, hashed: BTreeMap::new(), unhashed: encodings.into_iter() })
     }
 
     /// Returns the ids of all derivations.
-    pub fn ids(&self) -> Vec<DerivationId> {
-        self.encodings.keys().copied().collect()
+    pub fn ids(&mut self) -> Vec<DerivationId> {
+        while self.hash_next().is_some() {}
+        self.hashed.keys().copied().collect()
+    }
+
+    fn hash_next(&mut self) -> Option<DerivationId> {
+        let range = self.unhashed.next()?;
+        let id = derivation::hash_encoding(&self.bytes[range.clone()]);
+        self.hashed.insert(id, range);
+        Some(id)
+    }
+
+    fn find(&mut self, id: DerivationId) -> Option<&[u8]> {
+        if !self.hashed.contains_key(&id) {
+            while self.hash_next()? != id {}
+        }
+        self.bytes.get(self.hashed.get(&id)?.clone())
     }
 
     /// Adds `roots` and their dependencies to `decoded`, as far as the file has them. Each
     /// derivation in `decoded` must have been added in this way.
     pub fn decode(
-        &self,
+        &mut self,
         roots: &[DerivationId],
         decoded: &mut BTreeMap<DerivationId, Derivation>,
     ) -> Result<(), GraphFileError> {
         let (mut stack, mut new) = (roots.to_vec(), BTreeMap::new());
         while let Some(id) = stack.pop() {
             let is_new = !decoded.contains_key(&id) && !new.contains_key(&id);
-            if let Some(range) = self.encodings.get(&id).filter(|_| is_new) {
-                let derivation = Derivation::from_bytes(&self.bytes[range.clone()])?;
+            if is_new && let Some(encoding) = self.find(id) {
+                let derivation = Derivation::from_bytes(encoding)?;
                 stack.extend(derivation.dependencies());
                 new.insert(id, derivation);
             }
@@ -106,11 +142,15 @@ mod tests {
         root.inputs
             .insert(Name::out(), Input::Output { derivation: leaf.id(), output: Name::out() });
         let root = Derivation::build(root).unwrap();
-        let file = [&write_graph([&root, &leaf])[..], b"\x01\0\0\0?"].concat();
-        let (file, mut decoded) = (GraphFile::new(file).unwrap(), BTreeMap::new());
+        let all = BTreeMap::from([(root.id(), root.clone()), (leaf.id(), leaf.clone())]);
+        assert!(in_order_of_use(&all, &[leaf.id(), root.id()]).eq([&leaf, &root]));
+        let file = [&write_graph(in_order_of_use(&all, &[root.id()]))[..], b"\x01\0\0\0?"].concat();
+        let (mut file, mut decoded) = (GraphFile::new(file).unwrap(), BTreeMap::new());
         file.decode(&[root.id()], &mut decoded).unwrap();
-        assert_eq!(decoded, [(root.id(), root), (leaf.id(), leaf)].into());
-        let result = file.decode(&file.ids(), &mut decoded);
+        assert_eq!(decoded, all);
+        assert_eq!(file.unhashed.len(), 1);
+        let ids = file.ids();
+        let result = file.decode(&ids, &mut decoded);
         assert!(matches!(result, Err(GraphFileError::Derivation(_))));
     }
 

@@ -14,7 +14,7 @@ import { createRequire } from 'node:module'
 import { tmpdir } from 'node:os'
 import { extname, join } from 'node:path'
 import { text } from 'node:stream/consumers'
-import { gunzipSync } from 'node:zlib'
+import { gunzipSync, gzipSync } from 'node:zlib'
 
 import { chromium } from 'playwright-core'
 
@@ -58,16 +58,14 @@ const server = createServer(async (request, response) => {
 await once(server.listen(0, '127.0.0.1'), 'listening')
 const origin = `http://127.0.0.1:${server.address().port}`
 
-/** Prints one line of JSON for each package that a browser has built. */
-async function engines (name, seconds) {
+/** Runs a browser without Playwright, until the page posts to /end or the time is up. */
+async function launch (name, url, seconds) {
   const profile = mkdtempSync(join(tmpdir(), 'assize-browser-'))
-  const url = `${origin}/site/check.html`
   const quiet = ['--no-first-run', '--disable-background-networking', '--disable-component-update', '--disable-sync']
   const [program, ...args] = name === 'firefox'
     ? [FIREFOX, '--headless', '--no-remote', '--profile', profile, url]
-    : [CHROMIUM, '--headless', '--remote-debugging-port=0', ...FLAGS, ...quiet, `--user-data-dir=${profile}`, url]
+    : [CHROMIUM, '--headless', '--remote-debugging-port=0', '--window-size=1000,1040', ...FLAGS, ...quiet, `--user-data-dir=${profile}`, url]
   const browser = spawn(program, args, { stdio: 'ignore', detached: true, env: { ...process.env, HOME: profile } })
-  server.on('/package', result => console.log(JSON.stringify(result)))
   const [failure] = await Promise.race([
     once(server, '/end'),
     once(browser, 'exit').then(() => [`${program} has exited`]),
@@ -78,7 +76,34 @@ async function engines (name, seconds) {
   assert.ifError(failure)
 }
 
-const browser = scenario !== 'engines' && await chromium.launch({ executablePath: CHROMIUM, args: FLAGS })
+/** Prints one line of JSON for each package that a browser has built. */
+async function engines (name, seconds) {
+  server.on('/package', result => console.log(JSON.stringify(result)))
+  await launch(name, `${origin}/site/check.html`, seconds)
+}
+
+/**
+ * Prints the seconds until the first screen has been painted with its verdicts, and until the last
+ * verdict. Playwright would take a third of the processor time.
+ */
+async function speed () {
+  // Each host has its own storage and its own process. The first visit waits for the browser's start.
+  const [hosts, times] = [10, []]
+  const report = `;new PerformanceObserver(marks => marks.getEntriesByName('all verdicts').length && setTimeout(async () => {
+    const times = ['verdicts', 'all verdicts'].map(it => Math.round(performance.getEntriesByName(it)[0].startTime) / 1000)
+    await fetch('/times', { method: 'POST', body: JSON.stringify(times) })
+    const next = Number(location.hash.slice(3)) + 1
+    if (next === ${2 * hosts}) fetch('/end', { method: 'POST', body: 'null' })
+    else location.replace('http://host' + next % ${hosts} + '.localhost:' + location.port + '/site/#/?' + next)
+  }, 800)).observe({ type: 'mark', buffered: true })`
+  server.change = (path, bytes) => path.endsWith('/app.js') ? bytes + report : bytes
+  server.on('/times', it => times.push(it))
+  await launch('chromium', `http://host0.localhost:${server.address().port}/site/#/?0`, 200)
+  assert.equal(times.length, 2 * hosts)
+  console.log(JSON.stringify({ first: times.slice(1, hosts), again: times.slice(hosts + 1) }))
+}
+
+const browser = !['engines', 'speed'].includes(scenario) && await chromium.launch({ executablePath: CHROMIUM, args: FLAGS })
 const axe = readFileSync(createRequire(import.meta.url).resolve('axe-core/axe.min.js'), 'utf8')
 
 /** A person with a new browser profile. */
@@ -255,6 +280,10 @@ async function story (node) {
   const damaged = await Visitor.open(`${origin}/site/`)
   assert.deepEqual(Object.entries(await damaged.verdicts()).filter(([, verdict]) => verdict !== 'not judged'), [['note', 'error']])
   await damaged.page.close()
+  server.change = (path, bytes) => path.endsWith('/graph') ? gzipSync(Buffer.alloc(129 << 20)) : bytes
+  const flooded = await Visitor.open(`${origin}/site/`)
+  await flooded.sees('The page cannot start: the graph has more than 134217728 bytes')
+  await flooded.page.close()
 
   // A mirror that flips one bit of each archive.
   server.change = (path, bytes) => path.includes('/archives/') ? bytes.map((byte, n) => n === 100 ? byte ^ 1 : byte) : bytes
@@ -313,30 +342,16 @@ async function story (node) {
 
 /** Prints the number of packages, and the seconds until their verdicts in five first visits. */
 async function catalogue () {
-  const times = { first: [], again: [] }
-  let visitor
-  // Returns the seconds until the first screen has been painted with its verdicts, and until the last verdict.
-  const measure = async () => {
-    await visitor.page.locator('.packages [aria-busy=false]').waitFor()
-    await visitor.sees('Available offline')
-    return visitor.page.evaluate(() => ['verdicts', 'all verdicts'].map(it => Math.round(performance.getEntriesByName(it)[0].startTime) / 1000))
-  }
-  for (let n = 0; n < 7; n++) {
-    await visitor?.page.close()
-    visitor = await Visitor.open(`${origin}/site/`)
-    times.first.push(await measure())
-  }
+  const visitor = await Visitor.open(`${origin}/site/`)
+  await visitor.sees('Available offline')
   await visitor.press('Adopt this roster')
   await visitor.page.getByText('Adopt this roster').waitFor({ state: 'hidden' })
-  for (let n = 0; n < 7; n++) {
-    await visitor.page.reload()
-    times.again.push(await measure())
-  }
+  await visitor.page.reload()
   const verdicts = Object.values(await visitor.verdicts())
   assert.deepEqual(new Set(verdicts), new Set(['accepted']))
   await visitor.page.getByLabel('Search').fill('compress')
   await visitor.check('packages')
-  console.log(JSON.stringify({ packages: verdicts.length, times }))
+  console.log(JSON.stringify({ packages: verdicts.length }))
 }
 
 /** Uses a part of the project's own site, and prints the measured times in seconds. */
@@ -392,6 +407,6 @@ async function rust () {
   console.log(text.match(/Built in [\d.]+ s/)[0])
 }
 
-await { engines, story, catalogue, tour, rust }[scenario](...rest)
+await { engines, speed, story, catalogue, tour, rust }[scenario](...rest)
 if (browser) await browser.close()
 process.exit()

@@ -510,8 +510,9 @@ pub fn rebuild_request(data: &[u8]) -> bool {
 pub fn graph(data: &[u8]) -> bool {
     use protocol::site::{GraphFile, write_graph};
     let read_graph = |bytes: Vec<u8>| {
-        let (file, mut all) = (GraphFile::new(bytes)?, Default::default());
-        file.decode(&file.ids(), &mut all).map(|()| all)
+        let (mut file, mut all) = (GraphFile::new(bytes)?, Default::default());
+        let ids = file.ids();
+        file.decode(&ids, &mut all).map(|()| all)
     };
     read_graph(data.into()).is_ok_and(|graph| {
         assert_eq!(read_graph(write_graph(graph.values())).ok(), Some(graph));

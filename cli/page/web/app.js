@@ -1,7 +1,7 @@
 // Opens the site, and shows the view that the address names.
 
 import { Runner } from './builds.js'
-import { button, element, fill, list, paragraph, row, table } from './dom.js'
+import { button, element, fill, list, paragraph, row, table, tableRow } from './dom.js'
 import { badge, packageView } from './package.js'
 import { Site } from './site.js'
 import { Terminal } from './terminal.js'
@@ -19,29 +19,29 @@ const link = (href, text) => element('a', { href }, text)
 
 const afterPaint = work => requestAnimationFrame(() => setTimeout(work))
 
-/** Fills the rows from `first` to `end`, and the remaining ones after the browser has painted those. */
-function showVerdicts (site, packages, body, first, end) {
-  site.verdicts(...packages.slice(first, end)).forEach((verdict, n) => {
-    const { cells } = body.rows[first + n]
-    fill(cells[1], badge(verdict), verdict.outputs && verdict.dissent.length > 0 && element('span', { className: 'error' }, ' with dissent'))
-    fill(cells[2], verdict.voters.filter(voter => voter.agreeing === verdict.actions).map(({ name }) => name === 'self' ? 'you' : name).join(', '))
-  })
-  const hasMore = end < packages.length
+/** Adds rows for the first `count` packages, and for the others after the browser has painted those. */
+function addRows (site, body, packages, count) {
+  site.verdicts(...packages.slice(0, count)).forEach((verdict, n) => body.append(tableRow([
+    link(`#/package?${new URLSearchParams({ name: packages[n].name })}`, packages[n].name),
+    [badge(verdict), verdict.outputs && verdict.dissent.length > 0 && element('span', { className: 'error' }, ' with dissent')],
+    verdict.voters.filter(voter => voter.agreeing === verdict.actions).map(({ name }) => name === 'self' ? 'you' : name).join(', '),
+    packages[n].description
+  ])))
+  const hasMore = count < packages.length
   body.setAttribute('aria-busy', hasMore)
   if (!hasMore) return performance.mark('all verdicts')
-  afterPaint(() => body.isConnected && showVerdicts(site, packages, body, end, end + BATCH_ROWS_MAX))
+  afterPaint(() => body.isConnected && addRows(site, body, packages.slice(count), BATCH_ROWS_MAX))
 }
 
 function listView (site) {
   const search = element('input', { type: 'search', oninput: () => update() })
   const found = element('div')
-  const entry = it => [link(`#/package?${new URLSearchParams({ name: it.name })}`, it.name), '…', '', it.description]
   const matches = it => `${it.name} ${it.description ?? ''}`.toLowerCase().includes(search.value.toLowerCase())
   const update = () => {
-    const packages = site.index.packages.filter(matches)
-    const visible = Math.max(1, Math.ceil((innerHeight - found.getBoundingClientRect().top) / ROW_HEIGHT_MIN))
-    fill(found, table(['Package', 'Verdict', 'Reproduced by', 'Description'], packages.map(entry), 'packages'))
-    showVerdicts(site, packages, found.querySelector('tbody'), 0, visible)
+    fill(found, table(['Package', 'Verdict', 'Reproduced by', 'Description'], [], 'packages'))
+    const body = found.querySelector('tbody')
+    const visible = Math.max(1, Math.ceil((innerHeight - body.getBoundingClientRect().top) / ROW_HEIGHT_MIN))
+    addRows(site, body, site.index.packages.filter(matches), visible)
   }
   const elements = [
     element('h1', { tabIndex: -1 }, 'Packages'),

@@ -21,9 +21,11 @@ export const list = items => items.length > 0 && element('ul', {}, items.map(ite
 export const section = (title, ...children) => element('section', { 'aria-label': title }, element('h2', {}, title), ...children)
 export const button = (text, onclick, className = '') => element('button', { type: 'button', onclick, className }, text)
 
+export const tableRow = cells => element('tr', {}, cells.map(cell => element('td', {}, cell)))
+
 export function table (titles, rows, className = '') {
   const head = element('thead', {}, element('tr', {}, titles.map(title => element('th', { scope: 'col' }, title))))
-  const body = element('tbody', {}, rows.map(cells => element('tr', {}, cells.map(cell => element('td', {}, cell)))))
+  const body = element('tbody', {}, rows.map(tableRow))
   return element('div', { className: 'scroll', tabIndex: 0 }, element('table', { className }, head, body))
 }
 

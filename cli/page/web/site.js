@@ -1,7 +1,7 @@
 // The state of the page: the packages, the feeds, the visitor's choices, and the verdicts.
 
 import { Host } from './host.js'
-import { download } from './mirrors.js'
+import { download, readAll } from './mirrors.js'
 import { BASE, load, loadJson, locked, pathOf, save, update } from './storage.js'
 
 const FEED_BYTES_MAX = 64 << 20
@@ -24,19 +24,11 @@ async function own (path) {
   return new Uint8Array(await response.arrayBuffer())
 }
 
-async function decompress (graph) {
+function decompress (graph) {
   if (graph[0] !== GZIP_MAGIC) return graph
-  let length = 0
-  const limit = new TransformStream({
-    transform (piece, controller) {
-      // page.wasm refuses a file of this length.
-      if (length > GRAPH_BYTES_MAX) return controller.terminate()
-      length += piece.length
-      controller.enqueue(piece)
-    }
+  return readAll(new Response(graph).body.pipeThrough(new DecompressionStream('gzip')), length => {
+    if (length > GRAPH_BYTES_MAX) throw new Error(`the graph has more than ${GRAPH_BYTES_MAX} bytes`)
   })
-  const stream = new Response(graph).body.pipeThrough(new DecompressionStream('gzip')).pipeThrough(limit)
-  return new Uint8Array(await new Response(stream).arrayBuffer())
 }
 
 function engine () {
@@ -71,7 +63,7 @@ export class Site extends EventTarget {
       site.choice = undefined
     }
     Object.values(site.executions).forEach(execution => site.host.request('record', execution))
-    // The feeds arrive while the graph is hashed.
+    // The feeds arrive while the graph is read.
     const updated = site.#update()
     site.host.request('graph', {}, graph)
     await updated

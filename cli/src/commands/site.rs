@@ -22,6 +22,7 @@ use protocol::{
     name::Name,
     nar::Node,
     output::Outputs,
+    site::{in_order_of_use, write_graph},
 };
 use serde_json::{Value, json};
 use store::Store;
@@ -176,10 +177,9 @@ impl Site {
             export_feeds(&store, &[*key], 0, &mut feed)?;
             writer.write(&site::path(FEEDS, key), &feed)?;
         }
-        writer.write_compressed(
-            GRAPH,
-            &protocol::site::write_graph(evaluation.derivations.values()),
-        )?;
+        let roots = Vec::from_iter(evaluation.roots.iter().map(|root| root.derivation));
+        let graph = write_graph(in_order_of_use(&evaluation.derivations, &roots));
+        writer.write_compressed(GRAPH, &graph)?;
         let index = json!({
             "version": 1,
             "title": self.title,
