@@ -49,17 +49,16 @@ pub(crate) struct Context {
     cache: OnceLock<Cache>,
 }
 
-fn preferred_cache() -> Option<PathBuf> {
+/// Returns the directories that can hold the cache, the preferred one first.
+fn cache_directories(home: &Path) -> impl Iterator<Item = PathBuf> {
     // With a relative path, any checkout could supply machine code.
     let named = std::env::var_os("ASSIZE_CACHE").map(PathBuf::from).filter(|it| it.is_absolute());
-    named.or_else(|| Some(etcetera::choose_base_strategy().ok()?.cache_dir().join("assize")))
+    let usual = || Some(etcetera::choose_base_strategy().ok()?.cache_dir().join("assize"));
+    named.or_else(usual).into_iter().chain([home.into()])
 }
 
 impl Context {
     pub(crate) fn new(home: Option<PathBuf>, json: bool, quiet: bool) -> Result<Self, CliError> {
-        if let Some(directory) = preferred_cache() {
-            node::priority::announce(&Cache::new(&directory));
-        }
         // The user may have no home directory, in which case the store path must be given
         // explicitly.
         let strategy = etcetera::choose_base_strategy();
@@ -74,6 +73,9 @@ impl Context {
                     .hint("choose a directory for the store with `--home DIR`"));
             }
         };
+        for directory in cache_directories(&home) {
+            node::priority::announce(&Cache::new(&directory));
+        }
         // A configuration file in the store's directory replaces the per-user file, so that each
         // store can have its own settings.
         let own = home.join("config.jsonnet");
@@ -102,7 +104,7 @@ impl Context {
                 store::create_home(directory).is_ok()
                     && rustix::fs::access(directory, rustix::fs::Access::WRITE_OK).is_ok()
             };
-            let found = preferred_cache().into_iter().chain([self.home.clone()]).find(is_usable);
+            let found = cache_directories(&self.home).find(is_usable);
             // Every access below `/dev/null` fails. Opening the store reports the cause.
             Cache::new(&found.and_then(|it| it.canonicalize().ok()).unwrap_or("/dev/null".into()))
         })

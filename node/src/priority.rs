@@ -12,7 +12,7 @@ use std::{
     mem::MaybeUninit,
     sync::{Mutex, MutexGuard, Once, PoisonError},
     thread,
-    time::Duration,
+    time::{Duration, Instant},
 };
 
 use rustix::{
@@ -28,7 +28,7 @@ use crate::cache::Cache;
 const NICENESS: i32 = 10;
 
 /// Time for which a processor stays free after a command has started. Most commands end sooner.
-const PAUSE: Timespec = Timespec { tv_sec: 0, tv_nsec: 100_000_000 };
+const PAUSE: Duration = Duration::from_millis(100);
 
 /// Time after its first worker at which a process begins to listen for commands. Closing an inotify
 /// descriptor takes milliseconds, which short commands should not spend.
@@ -38,8 +38,8 @@ static WORKERS: Mutex<Vec<Pid>> = Mutex::new(Vec::new());
 
 /// Asks all workers that use `cache` to leave the current processor.
 pub fn announce(cache: &Cache) {
-    // The cache has not been checked yet, and a named pipe must not block the command.
-    let flags = OFlags::NONBLOCK | OFlags::NOFOLLOW | OFlags::CLOEXEC;
+    // The cache has not been checked yet, so the file could be a named pipe or a terminal.
+    let flags = OFlags::NONBLOCK | OFlags::NOCTTY | OFlags::NOFOLLOW | OFlags::CLOEXEC;
     let file = cache.processors().join(sched_getcpu().to_string());
     let _ = rustix::fs::open(file, flags, Mode::empty());
 }
@@ -72,12 +72,20 @@ fn running_workers() -> MutexGuard<'static, Vec<Pid>> {
     workers
 }
 
-fn listen(cache: &Cache) -> io::Result<()> {
-    thread::sleep(LISTENING_DELAY);
+fn listen(cache: &Cache) -> ! {
+    loop {
+        thread::sleep(LISTENING_DELAY);
+        let Ok(all) = sched_getaffinity(None) else { continue };
+        let _ = give_way(cache, &all);
+        move_workers(&all);
+    }
+}
+
+/// Moves the workers after each announcement, until the cache is deleted.
+fn give_way(cache: &Cache, all: &CpuSet) -> io::Result<()> {
     let directory = cache.processors();
     // Unlike `create_dir_all`, this does not recreate a cache that was deleted.
     let _ = fs::create_dir(&directory);
-    let all = sched_getaffinity(None)?;
     for n in (0..CpuSet::MAX_CPU).filter(|n| all.is_set(*n)) {
         let _ = fs::File::create_new(directory.join(n.to_string()));
     }
@@ -85,21 +93,37 @@ fn listen(cache: &Cache) -> io::Result<()> {
     inotify::add_watch(&events, &directory, inotify::WatchFlags::OPEN)?;
     let mut buffer = [MaybeUninit::uninit(); 4096];
     let mut reader = inotify::Reader::new(&events, &mut buffer);
-    let mut timeout = None;
+    // The free processors, with the end of their pause. The oldest is first.
+    let mut free = Vec::<(usize, Instant)>::new();
     loop {
-        let has_event = !reader.is_buffer_empty()
-            || retry_on_intr(|| poll(&mut [PollFd::new(&events, PollFlags::IN)], timeout))? > 0;
-        let mut processors = sched_getaffinity(None)?;
-        if has_event {
-            let name = reader.next()?.file_name().and_then(|it| it.to_str().ok()?.parse().ok());
-            // Linux refuses an empty set, so a single processor stays in use.
-            name.into_iter().filter(|n| *n < CpuSet::MAX_CPU).for_each(|n| processors.unset(n));
-        } else {
-            // A thread that starts during one pass can inherit the old processors.
-            move_workers(&processors);
+        let left = free.first().map(|(_, end)| end.saturating_duration_since(Instant::now()));
+        let left = left.and_then(|left| Timespec::try_from(left).ok());
+        let mut readable = [PollFd::new(&events, PollFlags::IN)];
+        let mut has_event = retry_on_intr(|| poll(&mut readable, left.as_ref()))? > 0;
+        while has_event {
+            let event = reader.next()?;
+            if event.events().contains(inotify::ReadFlags::IGNORED) {
+                return Ok(());
+            }
+            let name = event.file_name().and_then(|it| it.to_str().ok()?.parse().ok());
+            if let Some(n) = name.filter(|n| *n < CpuSet::MAX_CPU && all.is_set(*n)) {
+                free.retain(|(other, _)| *other != n);
+                free.push((n, Instant::now() + PAUSE));
+            }
+            has_event = !reader.is_buffer_empty();
         }
+        free.retain(|(_, end)| *end > Instant::now());
+        // The workers need one processor.
+        if free.len() == all.count() as usize {
+            free.remove(0);
+        }
+        let mut processors = *all;
+        free.iter().for_each(|(n, _)| processors.unset(*n));
         move_workers(&processors);
-        timeout = has_event.then_some(&PAUSE);
+        if free.is_empty() {
+            // A thread that started during the first pass has inherited the old processors.
+            move_workers(all);
+        }
     }
 }
 
