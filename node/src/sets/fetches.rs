@@ -85,15 +85,30 @@ fn version(location: &Location) -> Option<&str> {
     newest::package(location)?.1.split('+').next()
 }
 
-/// Changes the field `version` that belongs to the fetch at offset `fetch`: the last one before it,
-/// or else the first one in the file. Other packages in the file can have the same version.
+/// Changes the field `version` that belongs to the fetch at offset `fetch`. If several packages in
+/// the file have the old version, only one whose braces contain the fetch changes.
 fn replace_version(text: &mut String, fetch: usize, old: &str, new: &str) {
     const FIELD: &str = "version:: ";
-    let Some(field) = text[..fetch].rfind(FIELD).or_else(|| text.find(FIELD)) else { return };
-    let value = field + FIELD.len();
-    if quoted(old).iter().any(|it| text[value..].starts_with(it)) {
-        text.replace_range(value + 1..value + 1 + old.len(), new);
+    let values = text.match_indices(FIELD).map(|(at, _)| at + FIELD.len());
+    let mut values = Vec::from_iter(
+        values.filter(|at| quoted(old).iter().any(|it| text[*at..].starts_with(it))),
+    );
+    if values.len() > 1 {
+        values.retain(|&at| match at < fetch {
+            true => stays_inside(text[at..fetch].bytes(), b'{', b'}'),
+            false => stays_inside(text[fetch..at].bytes().rev(), b'}', b'{'),
+        });
     }
+    if let Some(at) = values.into_iter().min_by_key(|at| at.abs_diff(fetch)) {
+        text.replace_range(at + 1..at + 1 + old.len(), new);
+    }
+}
+
+/// Returns `true` if each `close` matches an earlier `open`.
+fn stays_inside(mut text: impl Iterator<Item = u8>, open: u8, close: u8) -> bool {
+    let next =
+        |depth: usize, it| (depth + usize::from(it == open)).checked_sub((it == close).into());
+    text.try_fold(0, next).is_some()
 }
 
 fn hexadecimal(hash: &Sri) -> String {
@@ -156,10 +171,12 @@ mod tests {
             replace_version(&mut changed, text.find('#').unwrap(), "1", "22");
             changed
         };
-        let text = "version:: '1' version:: '1' # version:: '1'";
-        assert_eq!(replaced(text), "version:: '1' version:: '22' # version:: '1'");
-        assert_eq!(replaced("# version:: \"1\""), "# version:: \"22\"");
-        let other = "version:: '1' version:: '10' #";
-        assert_eq!(replaced(other), other);
+        for expected in [
+            "{ version:: '1' } { version:: '22', { # } } { version:: '1' }",
+            "{ version:: '1' } { { # }, version:: '22' } { version:: '1' }",
+            "# { version:: '10' } { version:: \"22\" }",
+        ] {
+            assert_eq!(replaced(&expected.replace("22", "1")), expected);
+        }
     }
 }
