@@ -2,6 +2,7 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
+    ffi::OsStr,
     path::{Path, PathBuf},
     process::ExitCode,
     sync::Arc,
@@ -268,9 +269,11 @@ impl Site {
                 self.check_visible(&path.to_string_lossy(), "rename it")
             }
             // A symlink with a hidden name can refer to a visible file.
-            FileUse::Path { from, path, .. } if root.join(from).exists() => {
-                let names = path.split('/').filter(|name| !matches!(*name, "." | ".."));
-                self.check_visible(&Vec::from_iter(names).join("/"), "rename it")
+            FileUse::Path { from, path, .. } => {
+                let named = from.with_file_name(path);
+                let mut links = named.ancestors().filter(|it| root.join(it).is_symlink());
+                let check = |name: &OsStr| self.check_visible(&name.to_string_lossy(), "rename it");
+                links.try_for_each(|link| link.file_name().map_or(Ok(()), check))
             }
             _ => Ok(()),
         })
