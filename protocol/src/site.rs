@@ -43,8 +43,7 @@ pub fn write_graph<'d>(derivations: impl IntoIterator<Item = &'d Derivation>) ->
     file
 }
 
-/// Returns `roots` and their dependencies, in the order in which a page needs them if it shows the
-/// roots in their order.
+/// Returns `roots` and their dependencies, depth first. A page needs them in this order.
 pub fn in_order_of_use<'d>(
     derivations: &'d BTreeMap<DerivationId, Derivation>,
     roots: &[DerivationId],

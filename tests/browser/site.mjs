@@ -84,7 +84,7 @@ async function engines (name, seconds) {
 
 /**
  * Prints the seconds until the first screen has been painted with its verdicts, and until the last
- * verdict. Playwright would take a third of the processor time.
+ * verdict. Playwright would compete with the page for the processors.
  */
 async function speed () {
   // Each host has its own storage and its own process. The first visit waits for the browser's start.
@@ -340,7 +340,7 @@ async function story (node) {
   await visitor.check('manual')
 }
 
-/** Prints the number of packages, and the seconds until their verdicts in five first visits. */
+/** Checks that all packages are accepted, and prints their number. */
 async function catalogue () {
   const visitor = await Visitor.open(`${origin}/site/`)
   await visitor.sees('Available offline')

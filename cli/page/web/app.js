@@ -29,8 +29,9 @@ function addRows (site, body, packages, count) {
   ])))
   const hasMore = count < packages.length
   body.setAttribute('aria-busy', hasMore)
-  if (!hasMore) return performance.mark('all verdicts')
-  afterPaint(() => body.isConnected && addRows(site, body, packages.slice(count), BATCH_ROWS_MAX))
+  if (hasMore) return afterPaint(() => body.isConnected && addRows(site, body, packages.slice(count), BATCH_ROWS_MAX))
+  content.style.minHeight = ''
+  performance.mark('all verdicts')
 }
 
 function listView (site) {
@@ -38,6 +39,8 @@ function listView (site) {
   const found = element('div')
   const matches = it => `${it.name} ${it.description ?? ''}`.toLowerCase().includes(search.value.toLowerCase())
   const update = () => {
+    // A shorter page would lose the position to which the visitor has scrolled.
+    if (scrollY > 0) content.style.minHeight = `${content.offsetHeight}px`
     fill(found, table(['Package', 'Verdict', 'Reproduced by', 'Description'], [], 'packages'))
     const body = found.querySelector('tbody')
     const visible = Math.max(1, Math.ceil((innerHeight - body.getBoundingClientRect().top) / ROW_HEIGHT_MIN))
@@ -91,7 +94,7 @@ async function main () {
     const found = path === '#/package' && site.index.packages.find(it => it.name === parameters.get('name'))
     view = found ? packageView(site, runner, found, { args: parameters.get('args'), isEmbedded }) : path === '#/trust' ? trustView(site) : listView(site)
     document.title = `${view.title} – ${site.index.title}`
-    fill(content, view.elements)
+    fill(content, view.elements).style.minHeight = ''
     update()
   }
   fill(nav, element('strong', {}, site.index.title), link('#/', 'Packages'), link('#/trust', 'Trust'),
