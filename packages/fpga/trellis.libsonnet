@@ -5,11 +5,11 @@ function(assize, packages) {
   local unix = packages.unix,
   local cc = packages.cc { exceptions:: true, cflags:: ['-Os'] },
   local boost = (import 'boost.libsonnet')(assize, packages),
+  local wheels = (import 'wheels.libsonnet')(assize, packages),
 
   version:: '1.4',
   license:: 'ISC AND BSL-1.0 AND CC0-1.0',
   updates:: 'debian:prjtrellis',
-  prebuilt:: null,
   src:: tools.unpack({
     name: 'trellis-source',
     archive: assize.fetch({
@@ -34,7 +34,11 @@ function(assize, packages) {
     name:: 'trellis',
     src:: this.src,
     patches:: this.patches,
-    edits:: { 'libtrellis/include/DatabasePath.hpp': [['#include <boost/filesystem.hpp>', '']] },
+    edits:: {
+      'libtrellis/include/DatabasePath.hpp': [['#include <boost/filesystem.hpp>', '']],
+      // `--highres` would write phases that are not initialized.
+      'libtrellis/tools/ecppll.cpp': [['secondary[i].enabled = false;', 'secondary[i] = {};']],
+    },
     config:: {
       // The original makes every exception abort.
       'libtrellis/tools/wasmexcept.hpp': '',
@@ -70,6 +74,13 @@ function(assize, packages) {
   },
   scripts:: tools.select({ name: 'trellis-scripts', from: tree, globs: ['timing/**', 'util/**'] }),
 
+  // nextpnr-machxo2 uses routes that the release lacks. Its wheel has the newer text files.
+  local updated = tools.tree({
+    name: 'trellis-database-updated',
+    src: this.database,
+    add: { '.': wheels.unpack('trellis-database', 'machxo2', ['devices.json', 'MachXO2/**'], strip=4) },
+  }),
+  local mounts = { '/share/trellis': 'share/trellis' },
   build:: tools.wrap({
     name: this.name,
     src: cc.bundle({
@@ -79,7 +90,7 @@ function(assize, packages) {
         for it in this.programs
       ],
     }),
-    add: { 'share/trellis/database': this.database },
-    programs: { [it]: { module: 'bin/%s.wasm' % it, mounts: this.mounts } for it in this.programs },
+    add: { 'share/trellis/database': updated },
+    programs: { [it]: { module: 'bin/%s.wasm' % it, mounts: mounts } for it in this.programs },
   }),
 }

@@ -13,11 +13,6 @@ local assize = import 'assize.libsonnet';
   ruby: (import '../ruby/ruby.libsonnet')(assize, packages),
 
   yosys: (import '../fpga/yosys.libsonnet')(assize, packages),
-  'nextpnr-gatemate': fpga.gatemate,
-  'nextpnr-gowin': fpga.gowin,
-  'nextpnr-machxo2': fpga.machxo2,
-  'nextpnr-nexus': fpga.nexus,
-  ecppack: fpga.ecppack,
   gmpack: fpga.gmpack,
   prjoxide: fpga.prjoxide,
 }

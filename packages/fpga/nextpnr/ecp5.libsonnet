@@ -1,6 +1,6 @@
 // The chip databases of ECP5, which come from the library and the database of Project Trellis.
 function(assize, packages) {
-  local trellis = packages.ecppack.fromSource,
+  local trellis = packages.ecppack,
 
   edits+:: { 'ecp5/arch.cc': [['#include <boost/iostreams/device/mapped_file.hpp>', '']] },
   devices:: ['25k', '45k', '85k'],
