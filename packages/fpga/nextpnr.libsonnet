@@ -126,7 +126,7 @@ function(assize, packages)
       title:: 'Lattice Nexus',
       edits+:: { 'nexus/arch.h': [[mapping, ''], ['boost::iostreams::mapped_file_source blob_file;', '']] },
       test:: {
-        // nextpnr rejects the carry chains of Yosys 0.71.
+        // nextpnr rejects the carry chains of `yosys.fromWheel`.
         synth: 'synth_nexus -noccu2',
         pins: std.lines(
           ['ldc_set_location -site {%s} [get_ports {%s}]' % it for it in std.mapWithIndex(

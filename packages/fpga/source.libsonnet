@@ -10,7 +10,6 @@ function(assize, packages) {
   license:: 'ISC AND 0BSD AND Apache-2.0 AND BSD-2-Clause AND BSD-3-Clause AND MIT AND MIT-Modern-Variant AND Zlib ' +
             'AND bzip2-1.0.6 AND LicenseRef-Saucy',
   updates:: 'debian:yosys',
-  prebuilt:: null,
   src:: tools.unpack({
     name: 'yosys-source',
     archive: assize.fetch({
@@ -127,17 +126,13 @@ function(assize, packages) {
       bigint/Big* ezsat/ez* fst/fastlz fst/lz4 minisat/* subcircuit/subcircuit
     |||) + ['libs/json11/json11.cpp', 'libs/sha1/sha1.cpp']) +
     units(['glue/glue.cc'], ['-DVERSION="%s"' % this.version, '-DCOMMIT="%s"' % this.commit]),
-  local linked = cc.program({
-    name: 'yosys',
-    objects: this.objects,
-    libraries: [this.abc, packages.zlib, 'wasi-emulated-mman', 'wasi-emulated-process-clocks'],
-  }),
-
-  build:: tools.wrap({
-    name: this.name,
-    src: tools.command({ name: 'yosys', from: linked, module: 'bin/yosys.wasm', start: assize.source('yosys.wat') }),
-    add: { '.': tools.select({ name: 'yosys-share', from: generated, globs: ['share/**'] }) },
-    // ABC needs temporary files, and an installed program has no access to /tmp.
-    programs: { yosys: { module: 'bin/yosys.wasm', env: { TMPDIR: '.' }, mounts: { '/share': 'share' } } },
-  }),
+  module:: {
+    from: cc.program({
+      name: 'yosys',
+      objects: this.objects,
+      libraries: [this.abc, packages.zlib, 'wasi-emulated-mman', 'wasi-emulated-process-clocks'],
+    }),
+    module: 'bin/yosys.wasm',
+  },
+  data:: generated,
 }

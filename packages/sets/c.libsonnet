@@ -95,6 +95,7 @@ local assize = import 'assize.libsonnet';
   xsltproc: xml.xsltproc,
   xxhsum: (import '../xxhsum/xxhsum.libsonnet')(assize, packages),
   yacc: (import '../yacc/yacc.libsonnet')(assize, packages),
+  yosys: (import '../fpga/yosys.libsonnet')(assize, packages),
   zip: zip.zip,
   zstd: zstd.zstd,
 }

@@ -12,7 +12,6 @@ local assize = import 'assize.libsonnet';
   resvg: (import '../resvg/resvg.libsonnet')(assize, packages),
   ruby: (import '../ruby/ruby.libsonnet')(assize, packages),
 
-  yosys: (import '../fpga/yosys.libsonnet')(assize, packages),
   gmpack: fpga.gmpack,
   prjoxide: fpga.prjoxide,
 }
