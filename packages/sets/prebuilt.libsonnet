@@ -10,7 +10,6 @@ local assize = import 'assize.libsonnet';
   'avr-gcc': (import '../avr/avr.libsonnet')(assize, packages),
   pandoc: (import '../pandoc/pandoc.libsonnet')(assize, packages),
   resvg: (import '../resvg/resvg.libsonnet')(assize, packages),
-  ruby: (import '../ruby/ruby.libsonnet')(assize, packages),
 
   gmpack: fpga.gmpack,
   prjoxide: fpga.prjoxide,
