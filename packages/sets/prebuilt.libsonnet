@@ -7,7 +7,6 @@ local assize = import 'assize.libsonnet';
 
   tools+:: { command:: (import '../command.libsonnet')(assize, packages.stage0) },
 
-  'avr-gcc': (import '../avr/avr.libsonnet')(assize, packages),
   pandoc: (import '../pandoc/pandoc.libsonnet')(assize, packages),
   resvg: (import '../resvg/resvg.libsonnet')(assize, packages),
 
