@@ -38,7 +38,7 @@ mod imports;
 mod json;
 mod library;
 mod native;
-mod nesting;
+pub(crate) mod nesting;
 mod parent;
 #[doc(hidden)]
 pub mod probe;

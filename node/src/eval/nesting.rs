@@ -8,6 +8,8 @@
 //! The scan also detects brackets that are never closed. The parser would take exponential time to
 //! report them.
 
+use std::ops::Range;
+
 use super::error::{Fault, SourceLocation};
 
 /// Maximum depth of nested brackets. In measurements, the worker's stack (`worker.rs`) had room for
@@ -70,6 +72,26 @@ pub(super) fn scan(text: &str) -> Result<Vec<Import>, ScanError> {
         )),
         _ => Ok(scan.imports),
     }
+}
+
+/// Returns the range of the innermost pair of braces around `byte`. Braces in strings and comments
+/// do not count.
+pub(crate) fn braces_around(text: &str, byte: usize) -> Option<Range<usize>> {
+    let mut lexer = Lexer { text: text.as_bytes(), at: 0 };
+    let mut open = Vec::new();
+    while let Some((at, token)) = lexer.next() {
+        match token {
+            Token::Open(b'{') => open.push(at),
+            Token::Close(b'}') => {
+                let braces = open.pop()?..at;
+                if braces.contains(&byte) {
+                    return Some(braces);
+                }
+            }
+            _ => {}
+        }
+    }
+    None
 }
 
 fn syntax(byte: usize, expected: impl Into<String>, found: impl Into<String>) -> ScanError {

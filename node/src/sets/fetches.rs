@@ -14,7 +14,7 @@ use protocol::{
 
 use crate::{
     document,
-    eval::{Evaluation, FileUse, Request},
+    eval::{Evaluation, FileUse, Request, nesting::braces_around},
     fetch::{Config, FetchError, newest},
 };
 
@@ -94,21 +94,11 @@ fn replace_version(text: &mut String, fetch: usize, old: &str, new: &str) {
         values.filter(|at| quoted(old).iter().any(|it| text[*at..].starts_with(it))),
     );
     if values.len() > 1 {
-        values.retain(|&at| match at < fetch {
-            true => stays_inside(text[at..fetch].bytes(), b'{', b'}'),
-            false => stays_inside(text[fetch..at].bytes().rev(), b'}', b'{'),
-        });
+        values.retain(|&at| braces_around(text, at).is_some_and(|it| it.contains(&fetch)));
     }
     if let Some(at) = values.into_iter().min_by_key(|at| at.abs_diff(fetch)) {
         text.replace_range(at + 1..at + 1 + old.len(), new);
     }
-}
-
-/// Returns `true` if each `close` matches an earlier `open`.
-fn stays_inside(mut text: impl Iterator<Item = u8>, open: u8, close: u8) -> bool {
-    let next =
-        |depth: usize, it| (depth + usize::from(it == open)).checked_sub((it == close).into());
-    text.try_fold(0, next).is_some()
 }
 
 fn hexadecimal(hash: &Sri) -> String {
@@ -168,13 +158,15 @@ mod tests {
     fn only_the_version_of_the_fetch_changes() {
         let replaced = |text: &str| {
             let mut changed = text.to_owned();
-            replace_version(&mut changed, text.find('#').unwrap(), "1", "22");
+            replace_version(&mut changed, text.find('$').unwrap(), "1", "22");
             changed
         };
         for expected in [
-            "{ version:: '1' } { version:: '22', { # } } { version:: '1' }",
-            "{ version:: '1' } { { # }, version:: '22' } { version:: '1' }",
-            "# { version:: '10' } { version:: \"22\" }",
+            "{ version:: '1' } { version:: '22', { $ } } { version:: '1' }",
+            "{ version:: '1' } { { $ }, version:: '22' } { version:: '1' }",
+            "$ { version:: '10' } { version:: \"22\" }",
+            "{ version:: '22', a: '}' /* } */, b: $ } { version:: '1' }",
+            "{ version:: '1', a: '{' } { b: $, c: 'some distance', d: '{', version:: '22' }",
         ] {
             assert_eq!(replaced(&expected.replace("22", "1")), expected);
         }
