@@ -10,6 +10,7 @@
 use std::{
     fs, io,
     mem::MaybeUninit,
+    os::fd::OwnedFd,
     sync::{Mutex, MutexGuard, Once, PoisonError},
     thread,
     time::{Duration, Instant},
@@ -81,8 +82,8 @@ fn listen(cache: &Cache) -> ! {
     }
 }
 
-/// Moves the workers after each announcement, until the cache is deleted.
-fn give_way(cache: &Cache, all: &CpuSet) -> io::Result<()> {
+/// Returns an inotify descriptor that reports announcements.
+fn watch(cache: &Cache, all: &CpuSet) -> io::Result<OwnedFd> {
     let directory = cache.processors();
     // Unlike `create_dir_all`, this does not recreate a cache that was deleted.
     let _ = fs::create_dir(&directory);
@@ -91,12 +92,17 @@ fn give_way(cache: &Cache, all: &CpuSet) -> io::Result<()> {
     }
     let events = inotify::init(inotify::CreateFlags::CLOEXEC)?;
     inotify::add_watch(&events, &directory, inotify::WatchFlags::OPEN)?;
+    Ok(events)
+}
+
+/// Moves the workers after each announcement, until the cache is deleted.
+fn give_way(cache: &Cache, all: &CpuSet) -> io::Result<()> {
+    let events = watch(cache, all)?;
     let mut buffer = [MaybeUninit::uninit(); 4096];
     let mut reader = inotify::Reader::new(&events, &mut buffer);
-    // The free processors, with the end of their pause. The oldest is first.
-    let mut free = Vec::<(usize, Instant)>::new();
+    let mut pauses = Pauses { all: *all, free: Vec::new() };
     loop {
-        let left = free.first().map(|(_, end)| end.saturating_duration_since(Instant::now()));
+        let left = pauses.next_end().map(|end| end.saturating_duration_since(Instant::now()));
         let left = left.and_then(|left| Timespec::try_from(left).ok());
         let mut readable = [PollFd::new(&events, PollFlags::IN)];
         let mut has_event = retry_on_intr(|| poll(&mut readable, left.as_ref()))? > 0;
@@ -105,25 +111,48 @@ fn give_way(cache: &Cache, all: &CpuSet) -> io::Result<()> {
             if event.events().contains(inotify::ReadFlags::IGNORED) {
                 return Ok(());
             }
-            let name = event.file_name().and_then(|it| it.to_str().ok()?.parse().ok());
-            if let Some(n) = name.filter(|n| *n < CpuSet::MAX_CPU && all.is_set(*n)) {
-                free.retain(|(other, _)| *other != n);
-                free.push((n, Instant::now() + PAUSE));
+            if let Some(n) = event.file_name().and_then(|it| it.to_str().ok()?.parse().ok()) {
+                pauses.start(n, Instant::now());
             }
             has_event = !reader.is_buffer_empty();
         }
-        free.retain(|(_, end)| *end > Instant::now());
-        // The workers need one processor.
-        if free.len() == all.count() as usize {
-            free.remove(0);
-        }
-        let mut processors = *all;
-        free.iter().for_each(|(n, _)| processors.unset(*n));
-        move_workers(&processors);
-        if free.is_empty() {
+        move_workers(&pauses.remaining_processors(Instant::now()));
+        if pauses.next_end().is_none() {
             // A thread that started during the first pass has inherited the old processors.
             move_workers(all);
         }
+    }
+}
+
+/// Chooses the processors of the workers.
+struct Pauses {
+    all: CpuSet,
+    /// The free processors, with the end of their pause. The oldest is first.
+    free: Vec<(usize, Instant)>,
+}
+
+impl Pauses {
+    fn start(&mut self, processor: usize, now: Instant) {
+        if processor < CpuSet::MAX_CPU && self.all.is_set(processor) {
+            self.free.retain(|(other, _)| *other != processor);
+            self.free.push((processor, now + PAUSE));
+            // The workers need one processor.
+            if self.free.len() == self.all.count() as usize {
+                self.free.remove(0);
+            }
+        }
+    }
+
+    fn next_end(&self) -> Option<Instant> {
+        self.free.first().map(|(_, end)| *end)
+    }
+
+    /// Ends the pauses that are over, and returns the processors that the workers may use.
+    fn remaining_processors(&mut self, now: Instant) -> CpuSet {
+        self.free.retain(|(_, end)| *end > now);
+        let mut processors = self.all;
+        self.free.iter().for_each(|(n, _)| processors.unset(*n));
+        processors
     }
 }
 
@@ -133,5 +162,36 @@ fn move_workers(processors: &CpuSet) {
         for id in threads.filter_map(|it| Pid::from_raw(it.file_name().to_str()?.parse().ok()?)) {
             let _ = sched_setaffinity(Some(id), processors);
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn workers_keep_the_processor_with_the_oldest_pause() {
+        let set = |processors: &[usize]| {
+            let mut set = CpuSet::new();
+            processors.iter().for_each(|n| set.set(*n));
+            set
+        };
+        let mut pauses = Pauses { all: set(&[1, 2, 3]), free: Vec::new() };
+        let mut now = Instant::now();
+        for (announced, remaining) in [
+            (0, &[1, 2, 3][..]),
+            (usize::MAX, &[1, 2, 3]),
+            (1, &[2, 3]),
+            (2, &[3]),
+            (1, &[3]),
+            (3, &[2]),
+        ] {
+            now += PAUSE / 10;
+            pauses.start(announced, now);
+            assert_eq!(pauses.remaining_processors(now), set(remaining), "after {announced}");
+        }
+        assert_eq!(pauses.remaining_processors(pauses.next_end().unwrap()), set(&[1, 2]));
+        assert_eq!(pauses.remaining_processors(now + PAUSE), set(&[1, 2, 3]));
+        assert_eq!(pauses.next_end(), None);
     }
 }
