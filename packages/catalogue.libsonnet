@@ -46,7 +46,7 @@ function(packages)
       '',
       '## Prebuilt',
       '',
-      'These packages contain code that was compiled outside Assize. Votes prove that builders unpacked',
+      'These packages contain code or data that was made outside Assize. Votes prove that builders unpacked',
       'the same download, but not that it matches its source.',
       '',
       header + ' Origin |',

@@ -59,6 +59,12 @@ fn set_queries_data() {
 
 #[test]
 #[ignore = "needs the package set"]
+fn set_builds_firmware() {
+    follow("packages/avr/README.md", "set");
+}
+
+#[test]
+#[ignore = "needs the package set"]
 fn set_becomes_site() {
     follow("docs/site.md", "set");
 }

@@ -29,6 +29,7 @@ function(assize, packages) assize.package {
           unix.paths('gcc/%s/**', 'analyzer c c-family common config/avr cp ginclude lto rtl-ssa text-art') +
           unix.paths('%s/**', 'c++tools include libbacktrace libcody libcpp libdecnumber libgcc/config/avr libiberty'),
   }),
+  patched:: tools.tree({ name: 'gcc-patched', src: this.src, patches: this.patches }),
 
   local libc = unix.library {
     name:: 'avr-libc',
@@ -54,7 +55,7 @@ function(assize, packages) assize.package {
   local copy(from, to) = unix.files(['copy', '/in/gcc/gcc/' + from, '/out/gcc/include/' + to]),
   local headers = assize.derivation({
     name: 'avr-headers',
-    inputs: { files: tools.files, gcc: this.src, libc: libc },
+    inputs: { files: tools.files, gcc: this.patched, libc: libc },
     steps: [
       unix.files(['select', '/in/libc', '/out/libc', 'include/**/*.h']),
       unix.files(['select', '/in/gcc/gcc/ginclude', '/out/gcc/include', '*.h', '!tgmath.h', '!unwind*', '!*-wrap.h']),

@@ -5,19 +5,21 @@ function(assize, packages, avr, gcc, libc)
   local make = import 'make.libsonnet';
   local words = make.words;
   local when(condition, list) = if condition then list else [];
-  local run(tool, args) = { run: '/in/avr/bin/' + tool, args: [tool] + args };
+  local run(tool, args) = { run: '/in/avr/bin/' + tool, args: [tool] + args, cwd: '/in/src' };
 
-  // The columns of avr-mcus.def, by chip. The two smallest families lack instructions that the libraries need.
+  // The columns of avr-mcus.def, by chip. The two smallest families lack instructions that the libraries need, and
+  // AVR-LibC does not know some chips.
+  local known = assize.glob(libc, ['crt1/iosym/*.S']);
   local table = {
     [columns[0]]: columns
-    for line in std.split(assize.read(avr.src, 'gcc/config/avr/avr-mcus.def'), '\n')
+    for line in std.split(assize.read(avr.patched, 'gcc/config/avr/avr-mcus.def'), '\n')
     if std.startsWith(line, 'AVR_MCU')
     for columns in [[std.stripChars(it, ' \t")') for it in std.split(std.split(line, '(')[1], ',')]]
-    if columns[3] != 'NULL' && !std.member(['ARCH_AVR1', 'ARCH_AVRTINY'], columns[1])
+    if std.setMember('crt1/iosym/%s.S' % columns[0], known) && !std.member(['ARCH_AVR1', 'ARCH_AVRTINY'], columns[1])
   };
   // The flags that GCC's device specs give to each tool. `family` has those that the libraries depend on.
   local chip(mcu) =
-    local unknown = 'avr-gcc: unknown chip `%s`; use one of %s' % [mcu, std.join(', ', std.objectFields(table))];
+    local unknown = 'avr-gcc: unsupported chip `%s`; use one of %s' % [mcu, std.join(', ', std.objectFields(table))];
     local row = if mcu in table then table[mcu] else error unknown;
     local has(attribute) = std.member(row[2], 'AVR_' + attribute);
     local number(column) = std.parseHex(std.strReplace(row[column], '0x', ''));
@@ -27,14 +29,14 @@ function(assize, packages, avr, gcc, libc)
     local shared = when(has('ISA_RMW'), ['-mrmw']);
     local family = {
       name: name,
-      cc: ['-mmcu=' + name] + when(has('SHORT_SP'), ['-msp8']) + when(has('ISA_RCALL'), ['-mshort-calls']),
+      cc: ['-mmcu=' + name] + when(has('SHORT_SP'), ['-msp8']) + when(has('ISA_RCALL'), ['-mshort-calls']) +
+          when(has('ERRATA_SKIP'), ['-mskip-bug']),
       as: ['-mmcu=' + name, '-mgcc-isr'],
     };
     {
       family: family,
       cc: family.cc + shared + when(has('ISA_FLMAP'), ['-mflmap', '-D__AVR_HAVE_FLMAP__']) + [
         '-mn-flash=%d' % std.ceil(number(6) / 65536),
-        if has('ERRATA_SKIP') then '-mskip-bug' else '-mno-skip-bug',
         '-D' + row[3],
         '-D__AVR_DEVICE_NAME__=' + mcu,
         '-D__AVR_RODATA_IN_RAM__=%d' % if mapped then 0 else 1,
@@ -52,7 +54,7 @@ function(assize, packages, avr, gcc, libc)
     local args = target.cc + flags + [file, '-o', '/build/unit.s'];
     [
       if suffix == 'c' then run('cc1', args)
-      else if suffix == 'S' || suffix == 'sx' then run('cc1', ['-E', '-lang-asm'] + args)
+      else if std.member(['S', 's', 'sx'], suffix) then run('cc1', ['-E', '-lang-asm'] + args)
       else run('cc1plus', ['-fno-rtti', '-fno-enforce-eh-specs', '-fno-exceptions'] + args),
       run('avr-as', target.as + when(relaxes(flags), ['--mlink-relax']) + ['/build/unit.s', '-o', object]),
     ];
@@ -71,7 +73,7 @@ function(assize, packages, avr, gcc, libc)
 
   local libgccTree = unix.library {
     name:: 'libgcc',
-    src:: tools.select({ name: 'libgcc-source', from: avr.src, globs: ['libgcc/**'] }),
+    src:: tools.select({ name: 'libgcc-source', from: avr.patched, globs: ['libgcc/**'] }),
     add:: { '.': tools.select({ name: 'libgcc-headers', from: gcc, globs: ['gcc/**/*.h', 'include/*.h'] }) },
     config:: {
       'libgcc/auto-target.h': {},
@@ -85,7 +87,7 @@ function(assize, packages, avr, gcc, libc)
   local libgcc(family) = archives('libgcc', family, libgccTree, {
     local label(name) = ['-DL' + name],
     gcc:
-      members('config/avr/lib1funcs.S', makefiles(avr.src, ['libgcc/config/avr/t-avr'])('LIB1ASMFUNCS'), label) +
+      members('config/avr/lib1funcs.S', makefiles(avr.patched, ['libgcc/config/avr/t-avr'])('LIB1ASMFUNCS'), label) +
       members('libgcc2.c', words(|||
         _absvdi2 _absvsi2 _addvdi3 _addvsi3 _clrsbsi2 _ctzdi2 _divdc3 _divmoddi4 _divsc3 _ffsdi2 _muldc3 _mulsc3
         _mulvdi3 _mulvsi3 _negvdi2 _negvsi2 _subvdi3 _subvsi3 _ucmpdi2 _udivmoddi4
@@ -100,7 +102,7 @@ function(assize, packages, avr, gcc, libc)
   // The functions for floating-point numbers with 64 bits.
   local libf7(family) = archives('libf7', family, libgccTree, {
     local directory = 'config/avr/libf7/',
-    local variable = makefiles(avr.src, unix.paths('libgcc/' + directory + '%s', 't-libf7 libf7-common.mk')),
+    local variable = makefiles(avr.patched, unix.paths('libgcc/' + directory + '%s', 't-libf7 libf7-common.mk')),
     local names(variables) = std.flatMap(variable, words(variables)),
     local parts(file, prefix, list) = [
       [prefix + it[0]] + it[1:]
@@ -165,6 +167,8 @@ function(assize, packages, avr, gcc, libc)
           ['-L/in/' + it for it in std.objectFields(libraries)] + ldflags +
           words('--start-group -lgcc -lf7 -lm -lc -ldevice --end-group'),
         ),
-        run('avr-objcopy', ['-O', 'ihex', '-R', '.eeprom', out + '.elf', out + '.hex']),
+        run('avr-objcopy', words(|||
+          -O ihex -R .eeprom -R .fuse -R .lock -R .signature -R .user_signatures
+        |||) + [out + '.elf', out + '.hex']),
       ],
     })

@@ -13,7 +13,7 @@ function(assize, packages, this)
 
   local library(name) = unix.library {
     name:: name,
-    src:: select(name, this.src, [name + '/**', 'include/**']),
+    src:: select(name, this.patched, [name + '/**', 'include/**']),
     cc:: cc,
     include:: [name, 'include'],
     config:: { 'include/gstdint.h': '#include <stdint.h>\n' },
@@ -61,7 +61,7 @@ function(assize, packages, this)
   };
 
   local makefile = make.parse(std.join('\n', [
-    assize.read(this.src, 'gcc/' + it)
+    assize.read(this.patched, 'gcc/' + it)
     for it in ['Makefile.in', 'c/Make-lang.in', 'cp/Make-lang.in']
   ]), function(_) true);
   local sources(variables) = [
@@ -77,7 +77,7 @@ function(assize, packages, this)
     local prefix = '$(srcdir)/';
     local named(list) = [std.strReplace(it, prefix, '') for it in list if std.startsWith(it, prefix)];
     local language(name) = ['[%s]' % name] + named(words(std.strReplace(
-      std.split(std.split(assize.read(this.src, 'gcc/%s/config-lang.in' % name), 'gtfiles="')[1], '"')[0], '\\', ''
+      std.split(std.split(assize.read(this.patched, 'gcc/%s/config-lang.in' % name), 'gtfiles="')[1], '"')[0], '\\', ''
     )));
     local common = [
       if it == '$(SYMTAB_H)' then prefix + '../libcpp/include/symtab.h'
@@ -98,10 +98,9 @@ function(assize, packages, this)
     awk('opt-functions opt-read ' + script, ['-v', 'header_name=' + headers, '/out/gcc/optionlist'], output);
   local configured = unix.library {
     name:: 'gcc',
-    src:: select('main', this.src, unix.paths('%s/**', |||
+    src:: select('main', this.patched, unix.paths('%s/**', |||
       c++tools gcc include libbacktrace libcody libcpp libdecnumber
     |||)),
-    patches:: this.patches,
     local host = includes('auto-host.h ansidecl.h'),
     config:: {
       'gcc/all-tree.def': includes('tree.def') + 'END_OF_BASE_TREE_CODES\n' +

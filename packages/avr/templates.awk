@@ -39,6 +39,7 @@ function expand(stop,    result, c, name, operator, word) {
   return result rest
 }
 
+# The quotes can be dropped, because no result is split into words.
 function value(word) {
   rest = word
   gsub(/"/, "", rest)

@@ -151,6 +151,7 @@ function(assize, packages) packages.unix.program {
 
   // Ruby has its own replacements for the POSIX functions that WASI lacks.
   cc:: packages.cc,
+  // With less optimization, a frame can exceed the limit of `setjmp` in wasm/runtime.c.
   local units(files, flags, exclude=[]) = this.cc.units({
     name: this.name,
     src: this.tree,

@@ -6,7 +6,7 @@
 // Ruby's own version of this file has buffers of 6 KiB, so it traps in deep calls. It also leaks stack with each
 // exception, and hides the variables of suspended fibers from the garbage collector.
 //
-// Asyncify does not change the functions that call it. Those here must therefore have no variables in memory.
+// Asyncify does not change the functions that call its imports, so they must have no variables in memory.
 #include <string.h>
 #include "wasm/fiber.h"
 #include "wasm/machine.h"
@@ -53,7 +53,7 @@ __attribute__((noinline)) static void serve(struct rb_wasm_try_catch *root) {
     memcpy(jump->frames, space.frames, sizeof jump->frames);
   } else if (request == JUMP) {
     // Only the frame that called `setjmp` has changed since then. Those of its callers were just unwound again.
-    // That frame must fit into `jump->frames`. Those of the interpreter have at most 216 bytes.
+    // That frame must fit into `jump->frames`. With -O2, the interpreter's frames have at most 216 bytes.
     memcpy(buffer.top - jump->size, jump->frames, jump->size < sizeof jump->frames ? jump->size : sizeof jump->frames);
   } else if (request == SWITCH) {
     suspended->frames = realloc(suspended->frames, suspended->size = unwound);
