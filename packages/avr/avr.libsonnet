@@ -97,15 +97,17 @@ function(assize, packages) assize.package {
       numbers: this.firmware(
         'numbers', self.src, ['numbers.cpp'], 'atmega2560', ['-O2', '-mrelax'], ['-u', 'vfprintf', '-lprintf_flt']
       ),
+      erratum: this.firmware('erratum', self.src, ['erratum.c', 'seven.s'], 'atmega103', ['-Os', '-Iinclude']),
     },
-    local inspect(program, flags, expected) = [
-      { run: '/in/avr/bin/' + program, args: [program] + flags + ['/in/numbers/numbers.elf'], stdout: '/tmp/text' },
+    local inspect(program, flags, expected, file='/in/numbers/numbers.elf') = [
+      { run: '/in/avr/bin/' + program, args: [program] + flags + [file], stdout: '/tmp/text' },
       unix.contains('/tmp/text', expected),
     ],
     steps: [unix.equal('/in/serial/serial.hex', '/in/src/serial.hex')] +
            inspect('avr-nm', ['--demangle'], [' Port::put(char)', ' __f7_sqrt', ' eeprom_read_byte']) +
            inspect('avr-objdump', ['-d'], ['<main>:', '\tsleep']) +
            inspect('avr-size', [], ['8680\t     34\t     12']) +
+           inspect('avr-size', ['--target=ihex'], ['\t   1534\t'], '/in/erratum/erratum.hex') +
            [unix.files(['copy', '/in/numbers/numbers.hex', '/out/'])],
   }),
 }

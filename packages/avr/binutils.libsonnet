@@ -2,7 +2,7 @@
 function(assize, packages, libiberty)
   local tools = packages.tools;
   local unix = packages.unix;
-  local words = (import 'make.libsonnet').words;
+  local words = unix.words;
   local version = '2.44';
   local emulations = unix.paths('avr%s', |||
     1 2 25 3 31 35 4 5 51 6 tiny xmega1 xmega2 xmega2_flmap xmega3 xmega4 xmega4_flmap xmega5 xmega6 xmega7

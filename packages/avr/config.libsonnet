@@ -1,15 +1,15 @@
 // The results of `configure` for GCC, binutils and their libraries.
 function(unix) {
-  local set(names, value) = { [name]: value for name in unix.paths('%s', names) },
+  local set(names, value) = { [name]: value for name in unix.words(names) },
 
   host: unix.have(|||
     ALLOCA_H CLOCK CLOCK_T DIRENT_H FCNTL_H GETCWD GETTIMEOFDAY INTMAX_T INTPTR_T INTTYPES_H LIMITS_H LOCALE_H LONG_LONG
     MEMORY_H REALPATH SETLOCALE STDDEF_H STDINT_H STDLIB_H STRERROR STRINGS_H STRING_H STRSIGNAL SYS_PARAM_H SYS_STAT_H
     SYS_TIME_H SYS_TYPES_H TIME_H UINTPTR_T UNISTD_H WCHAR_H
-  |||) + set(std.join(' ', unix.paths('HAVE_DECL_%s', |||
+  |||) + { [it]: 1 for it in unix.paths('HAVE_DECL_%s', |||
     ASPRINTF BASENAME CALLOC FFS GETENV GETOPT MALLOC REALLOC SNPRINTF STPCPY STRNLEN STRSTR STRTOL STRTOLL STRTOUL
     STRTOULL STRVERSCMP VASPRINTF VSNPRINTF
-  |||)), 1) + set('STDC_HEADERS STRING_WITH_STRINGS TIME_WITH_SYS_TIME', 1) +
+  |||) } + set('STDC_HEADERS STRING_WITH_STRINGS TIME_WITH_SYS_TIME', 1) +
         set('SIZEOF_INT SIZEOF_LONG SIZEOF_VOID_P', 4) + set('SIZEOF_DEV_T SIZEOF_INO_T SIZEOF_LONG_LONG', 8) +
         { SIZEOF_SHORT: 2 },
 

@@ -3,7 +3,7 @@ function(assize, packages, avr, gcc, libc)
   local tools = packages.tools;
   local unix = packages.unix;
   local make = import 'make.libsonnet';
-  local words = make.words;
+  local words = unix.words;
   local when(condition, list) = if condition then list else [];
   local run(tool, args) = { run: '/in/avr/bin/' + tool, args: [tool] + args, cwd: '/in/src' };
 
@@ -69,7 +69,10 @@ function(assize, packages, avr, gcc, libc)
       for library in std.objectFields(libraries)
     ]),
   });
-  local makefiles(tree, files) = make.parse(std.join('\n', [assize.read(tree, it) for it in files]));
+  // Omits references to other variables, and patterns.
+  local makefiles(tree, files) =
+    local variable = make(unix, std.join('\n', [assize.read(tree, it) for it in files]));
+    function(name) [it for it in variable(name) if !std.member(it, '$') && !std.member(it, '%')];
 
   local libgccTree = unix.library {
     name:: 'libgcc',

@@ -4,7 +4,7 @@ function(assize, packages, this)
   local unix = packages.unix;
   local make = import 'make.libsonnet';
   local config = (import 'config.libsonnet')(unix);
-  local words = make.words;
+  local words = unix.words;
   local cc = packages.cc { posix:: true, cflags:: ['-Os', '-w'], stackSize:: 64 * 1024 * 1024 };
   local includes(names) = std.lines(unix.paths('#include "%s"', names));
   local once(name, text) = '#ifndef %s\n#define %s\n%s#endif\n' % [name, name, text];
@@ -60,10 +60,10 @@ function(assize, packages, this)
     files:: unix.paths('libbacktrace/%s.c', 'alloc nounwind state'),
   };
 
-  local makefile = make.parse(std.join('\n', [
+  local makefile = make(unix, std.join('\n', [
     assize.read(this.patched, 'gcc/' + it)
     for it in ['Makefile.in', 'c/Make-lang.in', 'cp/Make-lang.in']
-  ]), function(_) true);
+  ]));
   local sources(variables) = [
     it[:std.length(it) - 2] + '.cc'
     for it in std.flatMap(makefile, words(variables))

@@ -3,7 +3,7 @@ function(assize, packages) packages.unix.program {
   local this = self,
   local tools = packages.tools,
   local unix = packages.unix,
-  local words(text) = unix.paths('%s', text),
+  local words = unix.words,
   local stem(path) = std.split(std.reverse(std.split(path, '/'))[0], '.')[0],
   local prefix = '/usr/local',
   local series = std.join('.', std.split(this.version, '.')[:2]) + '.0',

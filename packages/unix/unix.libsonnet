@@ -137,6 +137,8 @@ function(assize, packages)
       [if stdout != null then 'stdout']: stdout,
     },
 
+    // `words('a b')` is `['a', 'b']`.
+    words:: words,
     // `paths('src/%s.c', 'a b')` is `['src/a.c', 'src/b.c']`.
     paths(format, names):: [format % name for name in words(names)],
     // `have('A B')` is `{ HAVE_A: 1, HAVE_B: 1 }`.

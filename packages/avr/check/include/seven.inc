@@ -1,0 +1,1 @@
+.set SEVEN, 7
