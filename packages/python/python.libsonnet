@@ -148,14 +148,15 @@ function(assize, packages) (import 'interpreter.libsonnet')(assize, packages) {
              for name in std.objectFields(frozen)
            ],
   }),
-  local headers = { headers: assize.derivation({
+  // The package is the dependency of code that includes Python.h.
+  headers:: assize.derivation({
     name: 'python-headers',
     inputs: { files: tools.files, src: tree },
     steps: [unix.files(['copy', '/in/src/Include/.', '/in/src/pyconfig.h', '/out/'])],
-  }) },
+  }),
   local extensions = std.flatMap(
     function(it)
-      this.extensionCompiler.units({ name: 'python-extension', flags: ['-DNDEBUG'], dependencies: [headers] } + it),
+      this.extensionCompiler.units({ name: 'python-extension', flags: ['-DNDEBUG'], dependencies: [this] } + it),
     std.objectValues(this.extensions),
   ),
   local interpreter = link('python', extensions + units(
