@@ -31,6 +31,31 @@ function(assize, packages)
     config:: { 'config.h': system { ICONV_CONST: '' } },
     include:: ['include'],
   };
+  local xslt = {
+    version:: '1.1.35',
+    license:: 'MIT',
+    homepage:: 'https://gitlab.gnome.org/GNOME/libxslt',
+    updates:: 'debian:libxslt',
+    archive:: {
+      debian: 'libxslt/libxslt_1.1.35.orig.tar.xz',
+      hash: 'sha256-gkfzPpqHLGrIWapFAYvExNALl+L+rJ7rwQyTzh803Xk=',
+    },
+    only:: ['libxslt/*', 'libexslt/*', 'xsltproc/*', 'tests/REC/test-7.1.1*'],
+    local version = self.version,
+    copies:: { [path]: path + '.in' for path in ['libxslt/xsltconfig.h', 'libexslt/exsltconfig.h'] },
+    edits:: {
+      'libxslt/xsltconfig.h': unix.fill(
+        { VERSION: version, LIBXSLT_VERSION_NUMBER: number(version) } +
+        { LIBXSLT_VERSION_EXTRA: '', LIBXSLT_DEFAULT_PLUGINS_PATH: '' } +
+        with(1, 'PROFILER') + with(0, 'DEBUGGER MEM_DEBUG MODULES TRIO XSLT_DEBUG')
+      ),
+      'libexslt/exsltconfig.h': unix.fill(
+        { LIBEXSLT_VERSION: '0.8.20', LIBEXSLT_VERSION_NUMBER: 820, LIBEXSLT_VERSION_EXTRA: '', WITH_CRYPTO: 0 }
+      ),
+    },
+    config:: { 'config.h': system },
+    dependencies:: [packages.libxml2],
+  };
   local document = '<list><item price="2">tea</item><item price="3.5">cake</item></list>';
   {
     libxml2: unix.library + xml {
@@ -60,33 +85,19 @@ function(assize, packages)
         |||,
       }),
     },
-    xsltproc: unix.program {
+    libxslt: unix.library + xslt {
+      name:: 'libxslt',
+      description:: 'Library that transforms XML with XSLT 1.0; includes libexslt',
+      files:: ['libxslt/*.c', 'libexslt/*.c'],
+      generate:: [unix.files(['select', '/out', '/out/include', 'lib*/*.h'])],
+      public:: ['include/.'],
+      local this = self,
+      check:: packages.xsltproc { files:: ['xsltproc/xsltproc.c'], libraries:: [this] }.check,
+    },
+    xsltproc: unix.program + xslt {
       name:: 'xsltproc',
-      version:: '1.1.35',
       description:: 'Transforms XML with XSLT 1.0 and EXSLT',
-      license:: 'MIT',
-      homepage:: 'https://gitlab.gnome.org/GNOME/libxslt',
-      updates:: 'debian:libxslt',
-      archive:: {
-        debian: 'libxslt/libxslt_1.1.35.orig.tar.xz',
-        hash: 'sha256-gkfzPpqHLGrIWapFAYvExNALl+L+rJ7rwQyTzh803Xk=',
-      },
-      only:: ['libxslt/*', 'libexslt/*', 'xsltproc/*', 'tests/REC/test-7.1.1*'],
-      local version = self.version,
-      copies:: { [path]: path + '.in' for path in ['libxslt/xsltconfig.h', 'libexslt/exsltconfig.h'] },
-      edits:: {
-        'libxslt/xsltconfig.h': unix.fill(
-          { VERSION: version, LIBXSLT_VERSION_NUMBER: number(version) } +
-          { LIBXSLT_VERSION_EXTRA: '', LIBXSLT_DEFAULT_PLUGINS_PATH: '' } +
-          with(1, 'PROFILER') + with(0, 'DEBUGGER MEM_DEBUG MODULES TRIO XSLT_DEBUG')
-        ),
-        'libexslt/exsltconfig.h': unix.fill(
-          { LIBEXSLT_VERSION: '0.8.20', LIBEXSLT_VERSION_NUMBER: 820, LIBEXSLT_VERSION_EXTRA: '', WITH_CRYPTO: 0 }
-        ),
-      },
-      config:: { 'config.h': system },
       files:: ['libxslt/*.c', 'libexslt/*.c', 'xsltproc/xsltproc.c'],
-      dependencies:: [packages.libxml2],
       local test = '/in/src/tests/REC/test-7.1.1',
       check:: self.test([
         self.run(['-o', '/out/result', test + '.xsl', test + '.xml']),
