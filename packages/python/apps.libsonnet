@@ -119,16 +119,8 @@ function(assize, packages)
     }),
     sqlfluff: app('sqlfluff', {
       // The wheel of `regex` has the rest of that package, so uv.lock must have the same version.
-      local regex = assize.fetch({
-        pypi: 'regex@2026.12.23',
-        file: 'regex-2026.12.23.tar.gz',
-        hash: 'sha256-6yPSqbuDgNov0QIDJcIl9NETHnSOll/OeTuEtrAC+70=',
-      }),
-      python:: packages.python {
-        extensions+:: {
-          'regex._regex': { src: tools.unpack({ name: 'regex', archive: regex, strip: 1 }), files: ['src/*.c'] },
-        },
-      },
+      local regex = (import 'science/regex.libsonnet')(assize, packages),
+      python:: packages.python { extensions+:: { 'regex._regex': { src: regex.src, files: ['src/*.c'] } } },
       pure+:: ['regex'],
       patches:: [assize.source('patches/tqdm.patch'), assize.source('patches/sqlfluff.patch')],
       description:: 'Checks and formats SQL in many dialects',
