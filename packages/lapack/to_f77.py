@@ -65,9 +65,9 @@ def without_kinds(lines, size, module):
 
     for line in lines:
         if line.startswith("USE"):
-            for name, original in re.findall(r"(\w+)=>(\w+)", line):
+            for name, original in re.findall(r"(\w+)(?:=>(\w+))?", line.partition("ONLY:")[2]):
                 if name != "WP":
-                    yield from declare(name, module[original])
+                    yield from declare(name, module[original or name])
         elif found := re.match(r"(REAL|COMPLEX)\(WP\),PARAMETER::(\w+)=(.*)", line):
             value = evaluate(found[3], size, constants)
             yield from declare(found[2], (value, 0.0) if found[1] == "COMPLEX" else value)

@@ -120,7 +120,7 @@ function(assize, packages)
     sqlfluff: app('sqlfluff', {
       // The wheel of `regex` has the rest of that package, so uv.lock must have the same version.
       local regex = (import 'science/regex.libsonnet')(assize, packages),
-      python:: packages.python { extensions+:: { 'regex._regex': { src: regex.src, files: ['src/*.c'] } } },
+      python:: packages.python { extensions+:: { 'regex._regex': { src: regex.tree, files: ['src/*.c'] } } },
       pure+:: ['regex'],
       patches:: [assize.source('patches/tqdm.patch'), assize.source('patches/sqlfluff.patch')],
       description:: 'Checks and formats SQL in many dialects',

@@ -7,7 +7,8 @@ function(assize, packages) assize.package {
   files:: error 'python: set `files`',
   // The packages with machine code that are part of the module.
   provides:: [],
-  // The directory in which Python finds the files of site/.
+  // The contents of the directory `sitePackages`.
+  site:: assize.source('site'),
   sitePackages:: '/usr/local/lib/python%s.%s/site-packages' % std.split(self.version, '.')[:2],
   wrapper:: {
     module: 'libexec/python.wasm',
@@ -21,7 +22,7 @@ function(assize, packages) assize.package {
   mainProgram:: 'bin/' + self.name,
   build:: tools.wrap({
     name: python.name,
-    add: python.files { site: assize.source('site') },
+    add: python.files { site: python.site },
     programs: { [python.name]: python.wrapper },
   }),
 

@@ -32,11 +32,33 @@ function(assize, packages) (import 'interpreter.libsonnet')(assize, packages) {
     2026-0865 2026-1299 2026-2297 2026-3446 2026-4224 2026-3644 2026-4519 2026-6019 2026-6019-2 2026-6100 2026-1502
     2026-3276 2026-7774 2026-8328 2026-9669 2026-6879 2026-0864 2026-4360 2026-11940 2026-11972
   |||) + ['dict-use-after-free.patch', 'traverse-managed-dicts.patch']),
-  // More extension modules. Maps their full names to `{ src, files }`, as in `cc.units`.
+  // More extension modules. Maps their full names to `{ src, files }`, as in `cc.units`, or to results of `isolate`.
   extensions:: {},
   // The compiler of these modules, and the libraries that they need.
   extensionCompiler:: cc,
   extensionLibraries:: [],
+  ldflags:: [],
+  // Links the objects and libraries of one extension module. Its symbols cannot clash with those of other modules,
+  // and its constructors run when it is imported.
+  isolate(name, parts)::
+    local init = 'PyInit_' + std.strReplace(name, '.', '__');
+    local inputs = { ['part%04d' % i]: parts[i] for i in std.range(0, std.length(parts) - 1) };
+    local path(input) = '/in/%s/%s' % [input, std.get(inputs[input], 'object', inputs[input].library)];
+    local llvm(tool, args) = { run: '/in/clang/' + cc.module, args: cc.argv(tool) + args, cwd: '/build' };
+    local combine(paths, out) = llvm('wasm-ld', ['-r', '--strip-all', '--fatal-warnings', '-o', out] + paths);
+    assize.derivation({
+      name: name,
+      inputs: inputs { clang: cc.clang, python: packages.python, script: assize.source('isolate.py') },
+      steps: [
+        combine(std.map(path, std.objectFields(inputs)), '/build/module.o'),
+        {
+          run: '/in/python/bin/python',
+          args: ['python', '/in/script', '/build/module.o', '/build/init.c', 'PyInit_' + last(name), init],
+        },
+        llvm('clang', ['--target=' + cc.target, '-Os', '-c', '/build/init.c', '-o', '/build/init.o']),
+        combine(['/build/module.o', '/build/init.o'], '/out/module.o'),
+      ],
+    }) { object:: 'module.o', needs:: std.set(std.flatMap(function(it) it.needs, parts)), init:: init },
 
   // The extension modules, with their files in Modules/.
   local modules = {
@@ -68,8 +90,9 @@ function(assize, packages) (import 'interpreter.libsonnet')(assize, packages) {
     _sre: ['_sre/sre'],
     pyexpat+: unix.paths('expat/xml%s', 'parse role tok'),
   },
+  local last(name) = std.reverse(std.split(name, '.'))[0],
   local each(format) = std.join('', [
-    format % { name: name, last: std.reverse(std.split(name, '.'))[0] }
+    format % { name: name, init: std.get(std.get(this.extensions, name, {}), 'init', 'PyInit_' + last(name)) }
     for name in std.objectFields(modules) + std.objectFields(this.extensions)
   ]),
 
@@ -86,8 +109,8 @@ function(assize, packages) (import 'interpreter.libsonnet')(assize, packages) {
         ['}\n\nstatic void\nmethodcaller_dealloc', 'return 0; }\n\nstatic void\nmethodcaller_dealloc'],
       ],
       'Modules/config.c': [
-        ['/* -- ADDMODULE MARKER 1 -- */', each('PyObject *PyInit_%(last)s(void);\n')],
-        ['/* -- ADDMODULE MARKER 2 -- */', each('{"%(name)s", PyInit_%(last)s},\n')],
+        ['/* -- ADDMODULE MARKER 1 -- */', each('PyObject *%(init)s(void);\n')],
+        ['/* -- ADDMODULE MARKER 2 -- */', each('{"%(name)s", %(init)s},\n')],
       ],
     },
   }.tree,
@@ -117,7 +140,7 @@ function(assize, packages) (import 'interpreter.libsonnet')(assize, packages) {
     name: name,
     objects: common + objects,
     libraries: more + libraries + unix.paths('wasi-emulated-%s', 'getpid process-clocks signal'),
-    ldflags: ['--strip-debug'],
+    ldflags: ['--strip-debug'] + this.ldflags,
   }),
 
   // The interpreter contains the bytecode of the modules that it starts with. An interpreter without them compiles it.
@@ -156,7 +179,8 @@ function(assize, packages) (import 'interpreter.libsonnet')(assize, packages) {
   }),
   local extensions = std.flatMap(
     function(it)
-      this.extensionCompiler.units({ name: 'python-extension', flags: ['-DNDEBUG'], dependencies: [this] } + it),
+      if 'init' in it then [it]
+      else this.extensionCompiler.units({ name: 'python-extension', flags: ['-DNDEBUG'], dependencies: [this] } + it),
     std.objectValues(this.extensions),
   ),
   local interpreter = link('python', extensions + units(

@@ -123,6 +123,15 @@ function(assize, packages)
       steps: [files(['copy', '/in/src/.', '/out']), files(['patch', '/out'] + ['/in/fixes/' + it for it in names])],
     }),
 
+    // One tree with the files of all `trees`.
+    merge(name, trees)::
+      local numbers = std.range(0, std.length(trees) - 1);
+      assize.derivation({
+        name: name,
+        inputs: { ['part%d' % i]: trees[i] for i in numbers } + { files: tools.files },
+        steps: [files(['copy'] + ['/in/part%d/.' % i for i in numbers] + ['/out/'])],
+      }),
+
     // The library and its flags, for a package that links its programs itself.
     system:: system,
     ldflags:: ldflags,

@@ -20,6 +20,7 @@ void dgges3_(char *, char *, char *, int (*)(D *, D *, D *), int *, D *, int *, 
              int *, D *, int *, D *, int *, int *, int *);
 void dpstrf_(char *, int *, D *, int *, int *, int *, D *, D *, int *);
 int ilaenv_(int *, char *, char *, int *, int *, int *, int *, int, int);
+void clartg_(float complex *, float complex *, float *, float complex *, float complex *);
 float slamch_(char *);
 Z zdotc_(int *, Z *, int *, Z *, int *);
 
@@ -103,6 +104,9 @@ static void complex_numbers(void) {
   float complex dot, factors[] = {1 + 2 * I, 3 + 4 * I};
   cblas_cdotu_sub(1, factors, 1, factors + 1, 1, &dot);
   CHECK(dot == -5 + 10 * I);
+  float cosine;
+  clartg_(&(float complex){0}, &(float complex){0}, &cosine, factors, &dot);
+  CHECK(cosine == 1 && dot == 0);
 }
 
 int main(void) {

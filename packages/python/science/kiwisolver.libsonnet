@@ -1,4 +1,4 @@
-function(assize, packages) (import 'project.libsonnet')(assize, packages) {
+function(assize, packages) (import '../project.libsonnet')(assize, packages) {
   local cppy = assize.run({
     name: 'cppy',
     tool: packages.stage0.unpack,

@@ -1,4 +1,4 @@
-function(assize, packages) (import 'project.libsonnet')(assize, packages) {
+function(assize, packages) (import '../project.libsonnet')(assize, packages) {
   name:: 'lxml',
   version:: '6.2.1',
   // LICENSES.txt also describes the terms of the Schematron files.

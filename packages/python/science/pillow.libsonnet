@@ -1,4 +1,4 @@
-function(assize, packages) (import 'project.libsonnet')(assize, packages) {
+function(assize, packages) (import '../project.libsonnet')(assize, packages) {
   local paths = packages.unix.paths,
   name:: 'pillow',
   version:: '13.0.0',

@@ -1,4 +1,4 @@
-function(assize, packages) (import 'project.libsonnet')(assize, packages) {
+function(assize, packages) (import '../project.libsonnet')(assize, packages) {
   name:: 'regex',
   version:: '2026.12.23',
   license:: 'Apache-2.0 AND CNRI-Python',

@@ -23,8 +23,9 @@ function(assize, packages) {
   }),
   // These fields change `src` into `tree`, as in `unix.library`.
   patches:: [],
+  add:: {},
   edits:: {},
-  tree:: unix.library { name:: this.name, src:: this.src, patches:: this.patches, edits:: this.edits }.tree,
+  tree:: (unix.library + { [it]: this[it] for it in ['name', 'src', 'patches', 'add', 'edits'] }).tree,
 
   cc:: packages.cc,
   flags:: [],
@@ -42,20 +43,29 @@ function(assize, packages) {
 
   // Maps directories of `tree` to globs of the files in them that belong in site-packages.
   install:: error 'project: set `install`',
-  licenseFiles:: ['LICENSE*'],
-  // The contents of site-packages.
-  files:: assize.derivation({
-    name: this.name + '-files',
+  installed:: assize.derivation({
+    name: this.name + '-installed',
     inputs: { files: tools.files, tree: this.tree },
-    local info = '/out/%s.dist-info' % stem,
     steps: [
       unix.files(['select', '/in/tree/' + directory, '/out'] + this.install[directory])
       for directory in std.objectFields(this.install)
-    ] + [
+    ],
+  }),
+  // Edits of the installed files. Unlike `edits`, they repeat no compilation.
+  laterEdits:: {},
+  licenseFiles:: ['LICENSE*'],
+  // The contents of site-packages.
+  files:: unix.library {
+    local info = '/out/%s.dist-info' % stem,
+    name:: this.name + '-files',
+    src:: this.installed,
+    edits:: this.laterEdits,
+    generators:: { tree: this.tree },
+    generate:: [
       unix.files(['select', '/in/tree', info + '/licenses'] + this.licenseFiles),
       unix.files(['copy', '/in/tree/PKG-INFO', info + '/METADATA']),
     ],
-  }),
+  }.tree,
 
   // The edits that add a parameter to functions. Python passes two arguments to every method and getter, and
   // WebAssembly traps if the function has only one.
