@@ -3,8 +3,7 @@ function(assize, packages)
   local cc = packages.cc, tools = packages.tools, unix = packages.unix;
   local numbered(name, count) = [name + i for i in std.range(0, count - 1)];
   local blas = numbered('blas', 2), lapack = numbered('lapack', 16);
-  local python(script, from, to) =
-    { run: '/in/python/bin/python', args: ['python', '/in/' + script, from, to] + blas + lapack };
+  local python(script, from, to) = packages.python.step(['/in/' + script, from, to] + blas + lapack);
   assize.package {
     local this = self,
     name:: 'lapack',

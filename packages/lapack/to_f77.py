@@ -138,7 +138,7 @@ def main(src, out, *units):
         if found := re.match(r"\w+\(([SD])P\),PARAMETER::(\w+)=(.*)", line):
             module[found[2]] = evaluate(found[3], 8 if found[1] == "D" else 4, module)
 
-    # The first are in src/. The others need XBLAS, or more of Fortran 90.
+    # src/ replaces `xerbla` and `chla_transtype`. The others need XBLAS, or more of Fortran 90.
     skip = r"xerbla|chla_transtype|la_|.la_|...(svxx|rfsx)|.la(rscl|scl)2|.gedmd"
     libraries = {"blas": ["BLAS/SRC", "CBLAS/src"], "lapack": ["SRC", "SRC/DEPRECATED", "INSTALL"]}
     for library, directories in libraries.items():

@@ -38,6 +38,17 @@ function(assize, packages) (import 'interpreter.libsonnet')(assize, packages) {
   extensionCompiler:: cc,
   extensionLibraries:: [],
   ldflags:: [],
+  // A step that runs the input `python`.
+  step(args):: { run: '/in/python/bin/python', args: ['python'] + args },
+  // A copy of `tree` with bytecode. Tracebacks name its files as if they were in `directory`.
+  withBytecode(tree, directory):: assize.derivation({
+    name: 'python-bytecode',
+    inputs: { files: tools.files, python: this, tree: tree },
+    steps: [
+      unix.files(['copy', '/in/tree/.', '/out']),
+      this.step(['-m', 'compileall', '-q', '--invalidation-mode=unchecked-hash', '-d', directory, '/out']),
+    ],
+  }),
   // Links the objects and libraries of one extension module. Its symbols cannot clash with those of other modules,
   // and its constructors run when it is imported.
   isolate(name, parts)::
@@ -51,10 +62,7 @@ function(assize, packages) (import 'interpreter.libsonnet')(assize, packages) {
       inputs: inputs { clang: cc.clang, python: packages.python, script: assize.source('isolate.py') },
       steps: [
         combine(std.map(path, std.objectFields(inputs)), '/build/module.o'),
-        {
-          run: '/in/python/bin/python',
-          args: ['python', '/in/script', '/build/module.o', '/build/init.c', 'PyInit_' + last(name), init],
-        },
+        this.step(['/in/script', '/build/module.o', '/build/init.c', 'PyInit_' + last(name), init]),
         llvm('clang', ['--target=' + cc.target, '-Os', '-c', '/build/init.c', '-o', '/build/init.o']),
         combine(['/build/module.o', '/build/init.o'], '/out/module.o'),
       ],
@@ -234,7 +242,7 @@ function(assize, packages) (import 'interpreter.libsonnet')(assize, packages) {
     name: 'python-check',
     inputs: { files: tools.files, python: this, src: this.src, tests: assize.source('tests/interpreter') },
     env: { PYTHONPATH: '/build' },
-    local python(args, cwd) = { run: '/in/python/bin/python', args: ['python'] + args, cwd: cwd },
+    local python(args, cwd) = this.step(args) { cwd: cwd },
     steps: [
       python(['interpreter.py'], '/in/tests') { stdout: '/out/stdout' },
       unix.contains('/out/stdout', ['Python %s passed' % this.version]),

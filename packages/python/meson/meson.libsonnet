@@ -11,7 +11,7 @@ function(assize, packages)
       hash: hash,
     }),
   } + args);
-  local python(args) = { run: '/in/python/bin/python', args: ['python'] + args };
+  local python = packages.python.step;
 
   local meson = wheel('meson', 'sha256-oA13KrmfE4izYPlkFWOScmGyeFb2HQ804+/ueRlnrPc=', {
     only: ['mesonbuild/__init__.py', 'mesonbuild/mparser.py'],
@@ -20,18 +20,8 @@ function(assize, packages)
     strip: 2,
     only: ['pybind11/**/*.h'],
   });
-  local cython = assize.derivation({
-    name: 'cython',
-    inputs: {
-      files: tools.files,
-      python: packages.python,
-      wheel: wheel('cython', 'sha256-3ByM67ffW8439fjcHlvwQxMnKllz1QpVwOx2yDgSkRs='),
-    },
-    steps: [
-      unix.files(['copy', '/in/wheel/.', '/out']),
-      python(['-m', 'compileall', '-q', '--invalidation-mode=unchecked-hash', '/out']),
-    ],
-  });
+  local cython =
+    packages.python.withBytecode(wheel('cython', 'sha256-3ByM67ffW8439fjcHlvwQxMnKllz1QpVwOx2yDgSkRs='), '/out');
 
   (import '../project.libsonnet')(assize, packages) {
     local this = self,

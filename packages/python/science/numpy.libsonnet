@@ -5,13 +5,18 @@ function(assize, packages) (import '../meson/meson.libsonnet')(assize, packages)
   hash:: 'sha256-XN3CQ8dRFLqEXwGx+HrKFXLb97bC2IY27T4dK8zX8b8=',
   only:: ['*', 'meson_cpu/**', 'numpy/**', '!numpy/_core/src/umath/svml/**'],
   local core(path) = 'numpy/_core/src/' + path,
-  local withoutDup = [
+  // numpy expects these macros from pyconfig.h. Without them, positions in a file have 32 bits.
+  local largeFiles = [
+    ['#define _MULTIARRAYMODULE', '#define HAVE_FSEEKO\n#define HAVE_FTELLO\n#define _MULTIARRAYMODULE'],
+  ],
+  local withoutDup = largeFiles + [
     ['#include "npy_pycompat.h"', '#include "npy_pycompat.h"\n#include "shared_file.inc"'],
     ['npy_PyFile_Dup2', 'open_shared'],
   ],
   add:: { [core('multiarray/shared_file.inc')]: assize.source('src/shared_file.inc') },
   edits:: {
     [core('multiarray/array_converter.c')]: $.addParameter('%s(PyArrayArrayConverterObject *self', '_input'),
+    [core('multiarray/ctors.c')]: largeFiles,
     [core('multiarray/getset.c')]: $.addParameter('array_%s_set(PyArrayObject *self, PyObject *arg', 'descr'),
     [core('multiarray/methods.c')]: withoutDup,
     [core('multiarray/multiarraymodule.c')]:
@@ -30,6 +35,7 @@ function(assize, packages) (import '../meson/meson.libsonnet')(assize, packages)
       ['fortran_int getrf(', 'void getrf('],
     ],
   },
+  licenseFiles:: ['LICENSE.txt', 'numpy/**/*LICENSE*', 'numpy/**/COPYING'],
   options:: { blas: 'lapack', lapack: 'lapack', 'disable-threading': true },
   properties:: { longdouble_format: 'IEEE_QUAD_LE' },
   versions:: { lapack: packages.lapack.version },

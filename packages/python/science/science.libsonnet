@@ -3,7 +3,6 @@ function(assize, packages) packages.python {
   local this = self,
   local tools = packages.tools,
   local unix = packages.unix,
-  local python(args) = { run: '/in/python/bin/python', args: ['python'] + args },
   local uv = (import '../uv.libsonnet')(assize, importstr 'uv.lock', this.version),
   local projects = [
     // The lock file has the dependencies of each project.
@@ -15,8 +14,11 @@ function(assize, packages) packages.python {
 
   name:: 'python-science',
   description:: 'Runs Python programs with numpy, pandas, scipy, scikit-learn, matplotlib and lxml',
-  // Each directory `*.dist-info` has the texts for its package.
-  license:: 'PSF-2.0 AND Apache-2.0 AND BSD-3-Clause AND BSL-1.0 AND FTL AND LGPL-2.1-or-later AND MIT AND Qhull',
+  // MPL-2.0 is the only further license of the pure packages. Each directory `*.dist-info` has its package's texts.
+  license:: std.join(' AND ', std.set(['MPL-2.0'] + std.flatMap(
+    function(it) std.split(if std.member(it.license, ' OR ') then '(%s)' % it.license else it.license, ' AND '),
+    [packages.python] + projects + [it for project in projects for it in project.libraries if !std.isString(it)],
+  ))),
   patches+:: [assize.source('patches/python.patch')],
 
   // The packages with extension modules.
@@ -69,16 +71,15 @@ function(assize, packages) packages.python {
         inputs: { files: tools.files, src: this.src },
         steps: [unix.files(['copy', '/in/src/Lib/multiprocessing/.', '/out'])],
       }),
+      'multiprocessing/_one_process.py': assize.source('../site/multiprocessing.py'),
+    },
+    edits:: {
+      'multiprocessing/__init__.py': [
+        ['SUBDEBUG = 5', 'from ._one_process import Lock, Manager, Pool, RLock\nSUBDEBUG = 5'],
+      ],
     },
   }.tree,
-  local compile(tree) = assize.derivation({
-    name: 'python-science-bytecode',
-    inputs: { files: tools.files, python: packages.python, tree: tree },
-    steps: [
-      unix.files(['copy', '/in/tree/.', '/out']),
-      python(['-m', 'compileall', '-q', '--invalidation-mode=unchecked-hash', '-d', this.sitePackages, '/out']),
-    ],
-  }),
+  local compile(tree) = packages.python.withBytecode(tree, this.sitePackages),
   site:: unix.merge('python-science-site', [super.site] + std.map(compile, [pure] + [it.files for it in projects])),
 
   local check(tool, scripts) = tools.expect({

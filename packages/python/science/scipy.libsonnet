@@ -1,7 +1,8 @@
 function(assize, packages, numpy) (import '../meson/meson.libsonnet')(assize, packages) {
   name:: 'scipy',
   version:: '1.18.1',
-  license:: 'BSD-3-Clause AND BSD-2-Clause AND MIT AND BSL-1.0 AND Qhull',
+  license:: 'BSD-3-Clause AND BSD-2-Clause AND BSD-3-Clause-LBNL AND MIT AND BSL-1.0 AND Qhull AND ' +
+            'Apache-2.0 WITH LLVM-exception',
   hash:: 'sha256-UsS3QiRCq6kk0DrUAZhSsIqS5k6hh7kzE1aHv+J0cwc=',
   only:: ['!doc/**'],
   patches:: [assize.source('patches/scipy.patch')],

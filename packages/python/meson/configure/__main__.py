@@ -26,7 +26,7 @@ BUILTIN_OPTIONS = {
     "default_library": "static", "optimization": "s", "vsenv": False,
 }
 
-# Maps each C file that Cython writes to the arguments and the source for that.
+# Maps each C file that Cython writes to its source and arguments.
 translations = {}
 modules = {}
 
@@ -152,6 +152,7 @@ class Project(Interpreter):
     def __init__(self, directory, options):
         super().__init__()
         self.directory = directory
+        self.is_subproject = directory != ROOT
         self.options = dict(BUILTIN_OPTIONS)
         self.chosen = options
         self.flags = {"c": [], "cpp": [], "cython": []}
@@ -325,7 +326,8 @@ class Project(Interpreter):
         return output
 
     def install_sources(self, *paths, subdir="", install_tag=None, preserve_path=False, **_):
-        for path in self.files(*paths):
+        # The main project installs the files that it needs from its subprojects.
+        for path in [] if self.is_subproject else self.files(*paths):
             below = os.path.relpath(os.path.dirname(path), self.directory) if preserve_path else ""
             install(path, Path(INSTALLED, subdir, below), install_tag)
 

@@ -1,4 +1,4 @@
-"""Describes the compilers and the target to a Meson project. Nothing can be compiled to find out."""
+"""Describes the compilers and the target. The answers are fixed, because this step cannot run a compiler."""
 
 from types import SimpleNamespace
 

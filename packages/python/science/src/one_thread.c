@@ -1,4 +1,4 @@
-// Functions that the C and C++ libraries omit. With one thread and no `fork`, they are simple.
+// Functions that the C and C++ libraries omit. WASI has one thread and no `fork`.
 
 int __cxa_atexit(void (*destructor)(void *), void *object, void *library);
 

@@ -23,9 +23,9 @@ static FILE *open_shared(PyObject *file, const char *mode, npy_off_t *original) 
   int fd = result == NULL ? -1 : PyObject_AsFileDescriptor(file);
   if (fd == -1) return NULL;
 
-  // Python may have read ahead. A pipe has no position.
+  // A buffered file may have read ahead, so it needs a position. A pipe has none.
   *original = lseek(fd, 0, SEEK_CUR);
-  if (*original != -1) {
+  if (*original != -1 || PyObject_HasAttrString(file, "raw")) {
     result = PyObject_CallMethod(file, "tell", "");
     off_t position = result == NULL ? -1 : PyLong_AsLongLong(result);
     Py_XDECREF(result);

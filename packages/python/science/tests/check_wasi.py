@@ -3,6 +3,7 @@
 import copy
 import importlib
 import io
+import multiprocessing
 import pickle
 import sys
 
@@ -27,6 +28,9 @@ with open("/tmp/two.npy", "w+b") as file:
     np.save(file, numbers[:3])
     file.seek(0)
     assert np.array_equal(np.load(file), numbers) and np.load(file).tolist() == [0, 1, 2]
+with open("/tmp/two.npy", "rb") as file:
+    assert np.fromfile(file, count=1, offset=1 << 32).size == 0
+assert multiprocessing.Lock().acquire()
 assert copy.copy(np.float32(2)) == 2
 assert np.linalg.det([[1, 2], [3, 4]]).round() == -2
 

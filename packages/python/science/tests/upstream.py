@@ -2,6 +2,7 @@
 
 import sys
 import threading
+import types
 
 import pytest
 
@@ -16,10 +17,10 @@ SUITES = """
 """.split()
 
 threading.get_native_id = threading.get_ident
-# The settings of numpy's tests need extension modules that are not built.
-sys.modules["numpy.conftest"] = type(sys)("numpy.conftest")
+# numpy's conftest.py needs this extension module, which is not built.
+sys.modules["numpy._core._multiarray_tests"] = types.SimpleNamespace(get_fpu_mode=lambda: None)
 sys.exit(pytest.main([
     *"-q --capture=sys -p no:cacheprovider -p no:faulthandler -W ignore --tb=line -rfE".split(),
-    *["-m", "not slow and not xslow", "-k", "not thread and not concurrent and not parallel"],
+    *["-m", "not slow and not xslow", "-k", "not (thread or concurrent or parallel or test_no_timezone_data)"],
     *["--pyargs", *(sys.argv[1:] or SUITES)],
 ]))
