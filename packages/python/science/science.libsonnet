@@ -16,7 +16,7 @@ function(assize, packages) packages.python {
   description:: 'Runs Python programs with numpy, pandas, scipy, scikit-learn, matplotlib and lxml',
   // MPL-2.0 is the only further license of the pure packages. Each directory `*.dist-info` has its package's texts.
   license:: std.join(' AND ', std.set(['MPL-2.0'] + std.flatMap(
-    function(it) std.split(if std.member(it.license, ' OR ') then '(%s)' % it.license else it.license, ' AND '),
+    function(it) std.split(it.license, ' AND '),
     [packages.python] + projects + [it for project in projects for it in project.libraries if !std.isString(it)],
   ))),
   patches+:: [assize.source('patches/python.patch')],
