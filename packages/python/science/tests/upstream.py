@@ -1,5 +1,7 @@
 """Runs a part of the projects' own tests."""
 
+import os
+import shutil
 import sys
 import threading
 import types
@@ -17,6 +19,8 @@ SUITES = """
 """.split()
 
 threading.get_native_id = threading.get_ident
+# matplotlib links to its expected images, but a link cannot lead to another mount.
+os.symlink = shutil.copyfile
 # numpy's conftest.py needs this extension module, which is not built.
 sys.modules["numpy._core._multiarray_tests"] = types.SimpleNamespace(get_fpu_mode=lambda: None)
 sys.exit(pytest.main([
