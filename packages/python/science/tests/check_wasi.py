@@ -1,11 +1,12 @@
-"""Imports every extension module, and uses the code that the recipes change."""
+"""Imports every extension module, uses the code that the recipes change, and tests the documented limits."""
 
 import copy
-import importlib
+import importlib.util
 import io
 import multiprocessing
 import pickle
 import sys
+import unittest
 
 import numpy as np
 import pandas as pd
@@ -13,7 +14,7 @@ import scipy.fft
 import scipy.io
 import scipy.linalg._matfuncs_sqrtm  # It and its extension module import each other.
 import statsmodels.api as sm
-from scipy import linalg, optimize, sparse, stats
+from scipy import linalg, optimize, sparse, spatial, stats
 from sklearn.cluster import KMeans
 from sklearn.model_selection import cross_val_score
 from sklearn.svm import SVC
@@ -57,3 +58,11 @@ points, labels = [[0], [1], [2], [10], [11], [12]], [0, 0, 0, 1, 1, 1]
 assert sorted(KMeans(2, random_state=0).fit(points).cluster_centers_.ravel()) == [1, 11]
 assert cross_val_score(SVC(), points, labels, cv=3, n_jobs=2).min() == 1
 assert np.isclose(sm.tsa.SARIMAX([1.0, 2, 4, 8], order=(1, 0, 0)).filter([0.5, 1]).forecast()[0], 4)
+
+raises = unittest.TestCase().assertRaises
+assert np.array([1]).dtype == np.int32
+with np.errstate(all="raise"):
+    assert np.isinf(np.array([1e308]) * 10)
+raises(OSError, np.load, "/tmp/two.npy", mmap_mode="r")
+raises(RuntimeError, spatial.KDTree(points).query, points, workers=2)
+assert not importlib.util.find_spec("ctypes") and not importlib.util.find_spec("scipy.odr")
