@@ -42,10 +42,11 @@ fn decode(path: &Path, kind: &str, bytes: Vec<u8>) -> Option<String> {
             .map(|m| assert_eq!(m.to_bytes(), bytes))
             .map_err(|e| error_chain(&e)),
         "answer" => Response::from_bytes(&bytes)
-            .map(|m| assert_eq!(m.to_bytes(), bytes))
+            .map(|m| assert_eq!(m.to_bytes(), without_unknown_item(&bytes)))
             .map_err(|e| error_chain(&e)),
         "gossip" => Gossip::from_bytes(&bytes)
-            .map(|m| assert_eq!(m.to_bytes(), bytes))
+            .inspect(|m| assert_eq!(m.is_understood(&bytes), m.to_bytes() == bytes))
+            .map(|m| assert_eq!(m.to_bytes(), without_unknown_item(&bytes)))
             .map_err(|e| error_chain(&e)),
         "range" => PieceRequest::from_bytes(&bytes)
             .map(|m| assert_eq!(m.to_bytes(), bytes))
@@ -95,6 +96,15 @@ fn decode(path: &Path, kind: &str, bytes: Vec<u8>) -> Option<String> {
     })
 }
 
+/// Removes `["praise", 0]` from the start of a list of two items.
+fn without_unknown_item(message: &[u8]) -> Vec<u8> {
+    let start = b"\x82\x82\x66praise\x00";
+    match message.windows(start.len()).position(|it| it == start) {
+        Some(at) => [&message[..at], b"\x81", &message[at + start.len()..]].concat(),
+        None => message.into(),
+    }
+}
+
 fn parse<T: FromStr<Err: Error>>(text: &[u8]) -> Result<(), String> {
     let text = str::from_utf8(text).unwrap();
     text.parse::<T>().map(drop).map_err(|e| error_chain(&e))
@@ -114,9 +124,9 @@ fn id(kind: &str, bytes: &[u8]) -> Option<String> {
 /// Returns an error if an item in an evidence file is invalid. The error contains the number of
 /// valid items that precede the invalid one.
 fn check_evidence(bytes: &[u8]) -> Result<(), String> {
-    let items = protocol::evidence::read(bytes).map_err(|e| error_chain(&e))?;
+    let items = protocol::evidence::read_all(bytes).map_err(|e| error_chain(&e))?;
     for (n, item) in items.enumerate() {
-        let checked = item.and_then(UnverifiedEvidence::verify);
+        let checked = item.and_then(|item| item.map(UnverifiedEvidence::verify).transpose());
         checked.map_err(|e| format!("after {n} valid items: {}", error_chain(&e)))?;
     }
     Ok(())

@@ -12,6 +12,7 @@ use minicbor::{
 };
 
 use crate::{
+    compat,
     encode::{self, DecodeError, expect_len, list, refuse},
     id::{ActionId, NarHash},
     limits,
@@ -40,6 +41,7 @@ pub struct BuildAction {
     /// The archives that are mounted at `/in/<name>`.
     pub inputs: BTreeMap<Name, NarHash>,
     /// The names of the inputs that are sources. All other inputs are outputs of other actions.
+    /// An action with [two-part inputs](Self::has_two_part_inputs) also lists an empty name.
     pub sources: BTreeSet<Name>,
 }
 
@@ -116,7 +118,10 @@ impl<C> Encode<C> for Action {
                 e.array(7)?.str(build.recipe.abi.name())?;
                 build.recipe.encode_head(e)?;
                 let input = |(name, nar)| (name, nar, build.sources.contains(name));
-                list::encode(e, build.inputs.iter().map(input))?;
+                match build.has_two_part_inputs() {
+                    true => list::encode(e, build.inputs.iter())?,
+                    false => list::encode(e, build.inputs.iter().map(input))?,
+                }
                 build.recipe.encode_tail(e)
             }
             Self::Fetch(fetch) => {
@@ -135,8 +140,8 @@ impl<'b, C> minicbor::Decode<'b, C> for Action {
         match d.str()? {
             name if let Some(abi) = Abi::from_name(name) => {
                 expect_len(at, len, 7)?;
-                let (recipe, read): (Recipe, Vec<(Name, NarHash, bool)>) =
-                    Recipe::decode(abi, d, |d| list::decode(d, limits::INPUTS_MAX))?;
+                let (recipe, (read, is_two_part)) =
+                    Recipe::decode(abi, d, |d| compat::decode_inputs(abi, d))?;
                 let is_source = |(name, _, source): &(Name, _, bool)| source.then(|| name.clone());
                 let sources = read.iter().filter_map(is_source).collect();
                 let inputs = read.into_iter().map(|(name, nar, _)| (name, nar)).collect();
@@ -144,7 +149,11 @@ impl<'b, C> minicbor::Decode<'b, C> for Action {
                     .check()
                     .and_then(|()| recipe.check_inputs(&inputs))
                     .map_err(|e| refuse(at, e))?;
-                Ok(Self::Build(BuildAction { recipe, inputs, sources }))
+                let mut build = BuildAction { recipe, inputs, sources };
+                if is_two_part {
+                    build.set_two_part_inputs();
+                }
+                Ok(Self::Build(build))
             }
             FETCH => {
                 expect_len(at, len, 4)?;

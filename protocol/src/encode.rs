@@ -155,6 +155,56 @@ pub(crate) fn expect_len(
     }
 }
 
+/// A value whose meaning is unknown. It still has to follow SPEC §4, so it has one encoding.
+pub(crate) struct Opaque<'b>(&'b [u8]);
+
+impl<'b, C> Decode<'b, C> for Opaque<'b> {
+    fn decode(d: &mut minicbor::Decoder<'b>, _: &mut C) -> Result<Self, minicbor::decode::Error> {
+        let start = d.position();
+        skip_canonical(d, crate::limits::UNKNOWN_DEPTH_MAX)?;
+        Ok(Self(&d.input()[start..d.position()]))
+    }
+}
+
+impl<C> Encode<C> for Opaque<'_> {
+    fn encode<W: Write>(
+        &self,
+        e: &mut minicbor::Encoder<W>,
+        _: &mut C,
+    ) -> Result<(), minicbor::encode::Error<W::Error>> {
+        e.writer_mut().write_all(self.0).map_err(minicbor::encode::Error::write)
+    }
+}
+
+fn skip_canonical(
+    d: &mut minicbor::Decoder<'_>,
+    depth: usize,
+) -> Result<(), minicbor::decode::Error> {
+    use minicbor::data::Type;
+    let at = d.position();
+    let string = |len: usize| (len as u64, len, 0);
+    let (argument, bytes, elements) = match d.datatype()? {
+        Type::Bool | Type::Null => return d.skip(),
+        Type::U8 | Type::U16 | Type::U32 | Type::U64 => (d.u64()?, 0, 0),
+        Type::Bytes => string(d.bytes()?.len()),
+        Type::String => string(d.str()?.len()),
+        Type::Array if depth == 0 => return Err(refuse(at, "arrays are nested too deeply")),
+        Type::Array => d.array()?.map(|len| (len, 0, len)).unwrap_or_default(),
+        other => return Err(refuse(at, format!("the type {other} is not allowed"))),
+    };
+    // A length is encoded like an integer.
+    if d.position() - at != encoded_len(&argument) + bytes {
+        return Err(refuse(at, "not in canonical form"));
+    }
+    (0..elements).try_for_each(|_| skip_canonical(d, depth - 1))
+}
+
+/// Returns `true` if the next value is an array that begins with a text other than the `known` ones.
+pub(crate) fn has_unknown_kind(d: &minicbor::Decoder<'_>, known: &[&str]) -> bool {
+    let mut d = d.clone();
+    matches!(d.array(), Ok(Some(1..))) && d.str().is_ok_and(|kind| !known.contains(&kind))
+}
+
 /// Creates a decoding error with an offset and a message.
 pub fn refuse(at: usize, message: impl std::fmt::Display) -> minicbor::decode::Error {
     minicbor::decode::Error::message(message).at(at)

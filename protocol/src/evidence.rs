@@ -11,8 +11,9 @@ use minicbor::{
 };
 
 use crate::{
-    encode::{self, DecodeError, expect_len, refuse},
+    encode::{self, DecodeError, Opaque, expect_len, refuse},
     feed::SignedHead,
+    format::Format,
     id::StatementId,
     key::{
         AttesterKey, Context, Signature, SignatureError, Signer, SignerError, SigningKey, Verifier,
@@ -23,6 +24,9 @@ use crate::{
 
 /// The first line of an evidence file.
 pub const MAGIC: &[u8] = b"assize evidence 1\n";
+
+/// The format of evidence files.
+pub const FORMAT: Format = Format { name: "evidence", version: 1 };
 
 /// Maximum length of an encoded item, in bytes. Large enough for two statements of maximum length
 /// and their framing.
@@ -339,7 +343,7 @@ impl Evidence {
     }
 }
 
-/// Reads the items of an evidence file.
+/// Reads the items of an evidence file, and skips those of unknown kinds.
 ///
 /// The iterator ends after the first malformed item, which it returns as an error. Signatures are
 /// not verified. Call [`UnverifiedEvidence::verify`] to verify them.
@@ -351,6 +355,16 @@ impl Evidence {
 pub fn read(
     file: &[u8],
 ) -> Result<impl Iterator<Item = Result<UnverifiedEvidence, EvidenceError>> + '_, EvidenceError> {
+    Ok(read_all(file)?.filter_map(Result::transpose))
+}
+
+/// Like [`read`], but yields `None` for each item of an unknown kind.
+pub fn read_all(
+    file: &[u8],
+) -> Result<
+    impl Iterator<Item = Result<Option<UnverifiedEvidence>, EvidenceError>> + '_,
+    EvidenceError,
+> {
     if file.len() as u64 > limits::EVIDENCE_BYTES_MAX {
         return Err(EvidenceError::TooLong { len: file.len() as u64 });
     }
@@ -377,14 +391,48 @@ pub fn read(
 }
 
 /// Reads the first item of `bytes`, and returns the item and its length.
-fn read_item(bytes: &[u8]) -> Result<(UnverifiedEvidence, usize), DecodeError> {
+fn read_item(bytes: &[u8]) -> Result<(Option<UnverifiedEvidence>, usize), DecodeError> {
     let bytes = &bytes[..bytes.len().min(ITEM_BYTES_MAX)];
     let mut decoder = Decoder::new(bytes);
     // `skip` only finds the end of the item. `from_bytes` then rejects values with the wrong
     // structure, no matter how deeply they are nested.
     decoder.skip().map_err(DecodeError::Malformed)?;
     let len = decoder.position();
-    Ok((UnverifiedEvidence::from_bytes(&bytes[..len])?, len))
+    Ok((encode::from_bytes::<Item<'_>>(&bytes[..len], len)?.known(), len))
+}
+
+/// An item in a file or a message, which a later version may have written.
+#[allow(clippy::large_enum_variant, reason = "nearly all items are known")]
+pub(crate) enum Item<'b> {
+    Known(UnverifiedEvidence),
+    Unknown(Opaque<'b>),
+}
+
+impl Item<'_> {
+    pub(crate) fn known(self) -> Option<UnverifiedEvidence> {
+        match self {
+            Self::Known(item) => Some(item),
+            Self::Unknown(_) => None,
+        }
+    }
+}
+
+impl<'b, C> minicbor::Decode<'b, C> for Item<'b> {
+    fn decode(d: &mut Decoder<'b>, _: &mut C) -> Result<Self, Malformed> {
+        match encode::has_unknown_kind(d, &[STATEMENT, REVOCATION, HEAD, EQUIVOCATION]) {
+            true => d.decode().map(Self::Unknown),
+            false => d.decode().map(Self::Known),
+        }
+    }
+}
+
+impl<C> Encode<C> for Item<'_> {
+    fn encode<W: Write>(&self, e: &mut Encoder<W>, c: &mut C) -> Result<(), WriteFailed<W::Error>> {
+        match self {
+            Self::Known(item) => item.encode(e, c),
+            Self::Unknown(value) => value.encode(e, c),
+        }
+    }
 }
 
 const STATEMENT: &str = "statement";

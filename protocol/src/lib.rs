@@ -9,6 +9,8 @@
 //! * [`limits`]: the size and count limits of all formats.
 //! * [`id`]: typed hashes.
 //! * [`encode`]: the canonical encoding.
+//! * [`mod@format`]: the versions of stored formats.
+//! * [`compat`]: names and encodings of earlier releases.
 //! * [`plain`]: escaping of untrusted text for display.
 //! * [`name`]: validated names and guest paths.
 //! * [`glob`]: patterns for excluded and executable files.
@@ -39,11 +41,13 @@
 #![warn(missing_docs)]
 
 pub mod action;
+pub mod compat;
 pub mod derivation;
 pub mod encode;
 pub mod evidence;
 pub mod execution_proof;
 pub mod feed;
+pub mod format;
 pub mod glob;
 pub mod graph;
 pub mod id;

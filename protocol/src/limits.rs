@@ -163,3 +163,6 @@ const _: () = {
 
 /// Maximum number of derivations in a dependency graph.
 pub const GRAPH_DERIVATIONS_MAX: usize = 1 << 20;
+
+/// Maximum nesting of arrays in a statement body or an evidence item of an unknown kind.
+pub const UNKNOWN_DEPTH_MAX: usize = 12;

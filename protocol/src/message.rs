@@ -20,11 +20,12 @@ use minicbor::{
 use crate::{
     action::Action,
     encode::{self, DecodeError, expect_len, list, refuse},
-    evidence::{Evidence, KeyProofs, UnverifiedEvidence},
+    evidence::{Evidence, Item, KeyProofs, UnverifiedEvidence},
     id::{ActionId, NarHash, StatementId},
     key::AttesterKey,
     limits,
     name::Name,
+    statement::{Body, Unverified},
 };
 
 /// The stream protocol for [`Request`].
@@ -253,9 +254,15 @@ impl Response {
         encode::to_bytes(self)
     }
 
-    /// Decodes a response of at most [`limits::RESPONSE_BYTES_MAX`] bytes.
+    /// Decodes a response of at most [`limits::RESPONSE_BYTES_MAX`] bytes. Leaves out items of
+    /// unknown kinds.
     pub fn from_bytes(bytes: &[u8]) -> Result<Self, DecodeError> {
-        encode::from_bytes(bytes, limits::RESPONSE_BYTES_MAX)
+        let mut d = Decoder::new(bytes);
+        if !matches!((d.array(), d.str()), (Ok(Some(2)), Ok(ITEMS))) {
+            return encode::from_bytes(bytes, limits::RESPONSE_BYTES_MAX);
+        }
+        let (_, items): (&str, Items<'_>) = encode::from_bytes(bytes, limits::RESPONSE_BYTES_MAX)?;
+        Ok(Self::Items(items.known()))
     }
 }
 
@@ -265,9 +272,49 @@ impl Gossip {
         encode::to_bytes(self)
     }
 
-    /// Decodes a message of at most [`limits::GOSSIP_BYTES_MAX`] bytes.
+    /// Decodes a message of at most [`limits::GOSSIP_BYTES_MAX`] bytes. Leaves out items of
+    /// unknown kinds, so the result may be empty.
     pub fn from_bytes(bytes: &[u8]) -> Result<Self, DecodeError> {
-        encode::from_bytes(bytes, limits::GOSSIP_BYTES_MAX)
+        let items: Items<'_> = encode::from_bytes(bytes, limits::GOSSIP_BYTES_MAX)?;
+        if items.0.is_empty() {
+            return Err(DecodeError::Malformed(refuse(0, EMPTY_GOSSIP)));
+        }
+        Ok(Self(items.known()))
+    }
+
+    /// Returns `true` if this version understands all of `bytes`, from which the message was
+    /// decoded. Other messages must not be relayed (SPEC §17.2).
+    pub fn is_understood(&self, bytes: &[u8]) -> bool {
+        let is_known = |entry: &Unverified| entry.statement().body != Body::UNKNOWN;
+        encode::encoded_len(self) == bytes.len()
+            && self.0.iter().all(|item| match item {
+                UnverifiedEvidence::Statement(entry) => is_known(entry),
+                UnverifiedEvidence::Equivocation(both) => both.iter().all(is_known),
+                UnverifiedEvidence::Revocation(_) | UnverifiedEvidence::Head(_) => true,
+            })
+    }
+}
+
+const EMPTY_GOSSIP: &str = "a gossip message without items";
+
+/// The items of a message, including those of unknown kinds.
+struct Items<'b>(Vec<Item<'b>>);
+
+impl Items<'_> {
+    fn known(self) -> Vec<UnverifiedEvidence> {
+        self.0.into_iter().filter_map(Item::known).collect()
+    }
+}
+
+impl<'b, C> Decode<'b, C> for Items<'b> {
+    fn decode(d: &mut Decoder<'b>, _: &mut C) -> Result<Self, Malformed> {
+        list::decode(d, limits::MESSAGE_ITEMS_MAX).map(Self)
+    }
+}
+
+impl<C> Encode<C> for Items<'_> {
+    fn encode<W: Write>(&self, e: &mut Encoder<W>, _: &mut C) -> Result<(), WriteFailed<W::Error>> {
+        list::encode(e, self.0.iter())
     }
 }
 
@@ -562,7 +609,7 @@ impl<'b> Decode<'b, ()> for Gossip {
         let at = d.position();
         let items: Vec<_> = list::decode(d, limits::MESSAGE_ITEMS_MAX)?;
         if items.is_empty() {
-            return Err(refuse(at, "a gossip message without items"));
+            return Err(refuse(at, EMPTY_GOSSIP));
         }
         Ok(Self(items))
     }

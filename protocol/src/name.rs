@@ -60,6 +60,11 @@ fn too_long(text: &str, limit: usize) -> NameError {
 pub struct Name(Arc<str>);
 
 impl Name {
+    /// Returns a value that differs from every valid name, and sorts before them.
+    pub(crate) fn empty() -> Self {
+        Self("".into())
+    }
+
     /// Parses a name.
     pub fn new(text: impl Into<String>) -> Result<Self, NameError> {
         let text = text.into();

@@ -18,7 +18,7 @@ use minicbor::{
 };
 
 use crate::{
-    encode::{self, DecodeError, expect_array, expect_len, refuse},
+    encode::{self, DecodeError, Opaque, expect_array, expect_len, refuse},
     execution_proof::ExecutionProof,
     id::{ActionId, StatementId},
     key::{AttesterKey, Context, Signature, SignatureError, Signer, SignerError, Verifier},
@@ -77,6 +77,12 @@ pub enum Body {
         /// a successor.
         consent: Signature,
     },
+}
+
+impl Body {
+    /// The body of a [statement of an unknown kind or version](Signed::is_unknown): a retraction of
+    /// no entries. It cannot be signed. Another variant would break programs that match this type.
+    pub const UNKNOWN: Self = Self::Retract { first: 1, last: 0 };
 }
 
 /// A claim that executing an action produced certain outputs.
@@ -173,13 +179,18 @@ impl Statement {
         Ok(Signed::new(self, [signature.as_bytes(), bytes.as_slice()].concat()))
     }
 
-    fn check(&self) -> Result<(), String> {
+    fn check_link(&self) -> Result<(), String> {
         if (self.seq == 0) != (self.prev.as_bytes() == &[0; 32]) {
             return Err("`prev` must be zeros in entry 0, and only there".into());
         }
         if self.time > limits::LATEST_TIME {
             return Err(format!("the time {} is after the year 9999", self.time));
         }
+        Ok(())
+    }
+
+    fn check(&self) -> Result<(), String> {
+        self.check_link()?;
         match &self.body {
             Body::Built(_) | Body::Failed(_) | Body::Release(_) => Ok(()),
             Body::Retract { first, last } if first <= last && *last < self.seq => Ok(()),
@@ -225,7 +236,8 @@ impl Unverified {
             let message = format!("a signature has {SIGNATURE_BYTES} bytes, found {}", bytes.len());
             return Err(DecodeError::Malformed(refuse(0, message)));
         };
-        let statement = Statement::from_bytes(statement)?;
+        let statement = Statement::from_bytes(statement)
+            .or_else(|error| decode_unknown(statement).unwrap_or(Err(error)))?;
         Ok(Self(Signed::new(statement, bytes.to_vec())))
     }
 
@@ -274,6 +286,22 @@ impl Unverified {
     }
 }
 
+/// Decodes a statement of a later version or an unknown kind. Returns `None` for anything else.
+fn decode_unknown(bytes: &[u8]) -> Option<Result<Statement, DecodeError>> {
+    let mut d = Decoder::new(bytes.get(..limits::STATEMENT_BYTES_MAX).unwrap_or(bytes));
+    let version = d.array().and_then(|_| d.u64()).ok()?;
+    (0..4).try_for_each(|_| d.skip()).ok()?;
+    let is_unknown = version > VERSION.into()
+        || version == u64::from(VERSION) && encode::has_unknown_kind(&d, &KINDS);
+    is_unknown.then(|| {
+        let (_, attester, seq, prev, time, _): (u64, _, _, _, _, Opaque<'_>) =
+            encode::from_bytes(bytes, limits::STATEMENT_BYTES_MAX)?;
+        let statement = Statement { attester, seq, prev, time, body: Body::UNKNOWN };
+        statement.check_link().map_err(|reason| DecodeError::Malformed(refuse(0, reason)))?;
+        Ok(statement)
+    })
+}
+
 /// Converts a statement so that it can be sent. Recipients must verify it themselves.
 impl From<Signed> for Unverified {
     fn from(signed: Signed) -> Self {
@@ -312,6 +340,12 @@ impl Signed {
         self.id
     }
 
+    /// Returns `true` if the statement has an unknown kind or a later version. It is a link in its
+    /// feed, and has no other meaning. Only [`Signed::bytes`] has its content.
+    pub fn is_unknown(&self) -> bool {
+        self.statement.body == Body::UNKNOWN
+    }
+
     fn unsigned(&self) -> &[u8] {
         &self.bytes[SIGNATURE_BYTES..]
     }
@@ -337,6 +371,7 @@ const FAILED: &str = "failed";
 const RELEASE: &str = "release";
 const RETRACT: &str = "retract";
 const SUCCEED: &str = "succeed";
+const KINDS: [&str; 5] = [BUILT, FAILED, RELEASE, RETRACT, SUCCEED];
 
 impl<C> Encode<C> for Statement {
     fn encode<W: Write>(&self, e: &mut Encoder<W>, c: &mut C) -> Result<(), WriteFailed<W::Error>> {

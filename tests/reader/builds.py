@@ -49,7 +49,9 @@ def action_value(value):
     if value[0] == "fetch/1":
         fetch(array(value, 4)[1:])
         return 0
-    build(*array(value, 7), action_input)
+    inputs = array(array(value, 7)[4], 0, 4 << 20)
+    two_parts = value[0] == "wasi-p1/1" and all(len(array(entry, 2, 3)) == 2 for entry in inputs)
+    build(*value, (lambda fields: raw(fields[0], 32)) if two_parts else action_input)
     return len(value[4])
 
 

@@ -18,6 +18,17 @@ def verify(key, context, data, signature):
     need(curve.verify(key, f"assize 2026-11 {context}\n".encode() + data, signature), "a signature")
 
 
+def has_unknown_kind(value, known):
+    return isinstance(value, list) and value and isinstance(value[0], str) and value[0] not in known
+
+
+def unknown_value(value, depth=12):
+    if isinstance(value, list):
+        need(depth > 0, "too deep")
+        for element in value:
+            unknown_value(element, depth - 1)
+
+
 class Statement:
     """A signed statement (SPEC §10.2)."""
 
@@ -25,16 +36,20 @@ class Statement:
         need(len(data) > 64, "no statement")
         self.signature, self.encoding = data[:64], data[64:]
         version, attester, self.seq, self.prev, time, self.body = array(decode(self.encoding, 256 << 10), 6)
-        need(version == 1 and not isinstance(version, bool), "another version")
+        need(uint(version) >= 1, "no version")
         self.attester = raw(attester, 32)
         uint(self.seq)
         uint(time, 253_402_300_799)
         need((raw(self.prev, 32) == ZEROS) == (self.seq == 0), "the previous entry")
+        self.id = derive("statement", self.encoding)
+        if version > 1 or has_unknown_kind(self.body, BODIES):
+            unknown_value(self.body)
+            self.body = [None]
+            return
         need(isinstance(self.body, list) and self.body, "no body")
         check = BODIES.get(self.body[0]) if isinstance(self.body[0], str) else None
         need(check, "an unknown kind")
         check(self, *self.body[1:]) if len(self.body) == FIELDS[self.body[0]] else need(False, "other fields")
-        self.id = derive("statement", self.encoding)
 
     def built(self, subject, outputs, proof, platform):
         raw(subject, 32)
@@ -101,6 +116,9 @@ FIELDS = {"built": 5, "failed": 5, "retract": 3, "succeed": 3, "release": 7}
 def evidence_item(value):
     """Checks the form of an item, and returns a function that verifies it."""
     need(isinstance(value, list) and value, "no item")
+    if has_unknown_kind(value, ("statement", "equivocation", "head", "revocation")):
+        unknown_value(value)
+        return lambda: None
     kind, *fields = value
     if kind == "statement":
         (data,) = array(fields, 1)

@@ -215,7 +215,10 @@ pub fn message(data: &[u8]) -> bool {
         Gossip::from_bytes(data).ok().map(|message| message.to_bytes()),
     ];
     let written: Vec<_> = written.into_iter().flatten().collect();
-    assert!(written.iter().all(|written| written == data));
+    // Items of unknown kinds are left out.
+    let has_items = Gossip::from_bytes(data).is_ok()
+        || matches!(Response::from_bytes(data), Ok(Response::Items(_)));
+    assert!(written.iter().all(|it| it == data || has_items && it.len() < data.len()));
     // No message has two types, because even a `heads` request and a `heads` response have
     // different lengths.
     assert!(written.len() <= 1);
@@ -452,7 +455,7 @@ pub fn fact(data: &[u8]) -> bool {
 
 /// The valid statements in the test vectors. Nobody can create other valid statements without the
 /// secret keys.
-pub const VALID_STATEMENTS: [&[u8]; 11] = [
+pub const VALID_STATEMENTS: [&[u8]; 14] = [
     include_bytes!("../vectors/statement/ok_built.stm"),
     include_bytes!("../vectors/statement/ok_built_without_proof.stm"),
     include_bytes!("../vectors/statement/ok_exit_256.stm"),
@@ -464,6 +467,9 @@ pub const VALID_STATEMENTS: [&[u8]; 11] = [
     include_bytes!("../vectors/statement/ok_step_4097.stm"),
     include_bytes!("../vectors/statement/ok_succeed.stm"),
     include_bytes!("../vectors/statement/ok_unstable.stm"),
+    include_bytes!("../vectors/statement/ok_kind_unknown.stm"),
+    include_bytes!("../vectors/statement/ok_unknown_deep.stm"),
+    include_bytes!("../vectors/statement/ok_version_unknown.stm"),
 ];
 
 /// Asserts that a well-formed statement has only one encoding, and that only the statements in the
@@ -471,7 +477,12 @@ pub const VALID_STATEMENTS: [&[u8]; 11] = [
 pub fn statement(data: &[u8]) -> bool {
     let Ok(unverified) = Unverified::from_bytes(data) else { return false };
     assert_eq!(unverified.bytes(), data);
-    assert_eq!(unverified.statement().to_bytes(), data[64..]);
+    match unverified.statement() {
+        unknown if unknown.body == statement::Body::UNKNOWN => {
+            assert!(statement::Statement::from_bytes(&data[64..]).is_err())
+        }
+        known => assert_eq!(known.to_bytes(), data[64..]),
+    }
     let Ok(signed) = unverified.verify() else { return false };
     assert!(
         VALID_STATEMENTS.contains(&data),

@@ -84,6 +84,7 @@ impl KeyStatus {
     fn apply_statement(&mut self, signed: &Signed) {
         let statement = signed.statement();
         match &statement.body {
+            _ if signed.is_unknown() => {}
             Body::Built(_) | Body::Failed(_) | Body::Release(_) => {}
             Body::Retract { first, last } => {
                 self.retractions.insert((statement.seq, *first, *last));

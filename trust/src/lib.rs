@@ -29,6 +29,7 @@
 pub mod agreement;
 pub mod audit;
 pub mod coalition;
+mod compat;
 pub mod date;
 pub mod key_status;
 pub mod ledger;

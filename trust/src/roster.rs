@@ -97,7 +97,10 @@ pub enum RosterError {
     #[error("invalid format")]
     Json(#[source] serde_json::Error),
     /// The file version is not supported.
-    #[error("unsupported version {found}, expected {VERSION}")]
+    #[error(
+        "unsupported version {found}, expected {VERSION}; a later format {}",
+        protocol::format::Newer::WORDS
+    )]
     UnsupportedVersion {
         /// Version of the file.
         found: u64,
@@ -280,7 +283,14 @@ impl Roster {
         if json.len() > limits::ROSTER_BYTES_MAX {
             return Err(RosterError::TooLong { found: json.len() });
         }
-        let file: File = serde_json::from_str(json).map_err(RosterError::Json)?;
+        let file: File = serde_json::from_str(json).map_err(|error| {
+            // A later version may have other fields.
+            let value = serde_json::from_str::<serde_json::Value>(json).unwrap_or_default();
+            match value["version"].as_u64() {
+                Some(found) if found > VERSION => RosterError::UnsupportedVersion { found },
+                _ => RosterError::Json(error),
+            }
+        })?;
         if file.version != VERSION {
             return Err(RosterError::UnsupportedVersion { found: file.version });
         }

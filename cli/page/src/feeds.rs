@@ -119,7 +119,9 @@ impl Feeds {
             .flat_map(|feed| feed.proofs.iter().chain(&feed.fork))
             .for_each(|proof| statuses.apply(proof));
         for signed in self.entries() {
-            if matches!(signed.statement().body, Body::Retract { .. } | Body::Succeed { .. }) {
+            if matches!(signed.statement().body, Body::Retract { .. } | Body::Succeed { .. })
+                && !signed.is_unknown()
+            {
                 statuses.apply(&Evidence::Statement(signed.clone()));
             }
         }

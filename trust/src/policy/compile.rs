@@ -17,6 +17,7 @@ use super::{
     Preset, ProofRule, Rule, Terms, Voter, VoterPool, VoterTable, rule::Agreement,
 };
 use crate::{
+    compat,
     date::Day,
     limits,
     roster::{self, EVERYONE, Roster, SELF},
@@ -124,7 +125,7 @@ fn elements<'v>(value: Option<&'v Value>, at: &str) -> Result<&'v [Value], Polic
 }
 
 fn fields(object: &Object, at: &str, known: &[&'static str]) -> Result<(), PolicyError> {
-    match object.keys().find(|field| !known.contains(&field.as_str())) {
+    match object.keys().find(|field| !known.contains(&compat::policy_field(field))) {
         None => Ok(()),
         Some(field) => {
             let meant = suggest::nearest(field, known.iter().copied());
@@ -170,8 +171,13 @@ fn execution_proof(
     at: &str,
     default: ProofRule,
 ) -> Result<ProofRule, PolicyError> {
-    let at = format!("{at}.executionProof");
-    match object.get("executionProof") {
+    let old = object.get(compat::WITNESS);
+    let field = if old.is_some() { compat::WITNESS } else { "executionProof" };
+    let at = format!("{at}.{field}");
+    if let Some(old) = old.filter(|_| object.contains_key("executionProof")) {
+        return expected(&at, "nothing, because `executionProof` replaces this field", old);
+    }
+    match object.get(field) {
         None => Ok(default),
         Some(value) => match value.as_str() {
             Some("any") => Ok(ProofRule::Any),

@@ -1,0 +1,38 @@
+//! Names and encodings of earlier releases.
+
+use minicbor::{Decoder, decode::Error as Malformed};
+
+use crate::{action::BuildAction, encode::list, id::NarHash, limits, name::Name, recipe::Abi};
+
+/// The topic on which release `9ad8e62` publishes rebuild requests.
+pub const WISH_TOPIC: &str = "/assize/wish/1";
+
+impl BuildAction {
+    /// Returns `true` if the action does not say which inputs are sources (SPEC §6.3). All inputs
+    /// then count as sources.
+    pub fn has_two_part_inputs(&self) -> bool {
+        self.sources.first().is_some_and(|name| name.as_str().is_empty())
+    }
+
+    /// Selects the two-part encoding. The mark is a source that no input can be named after,
+    /// because another field would break programs that construct this type.
+    pub(crate) fn set_two_part_inputs(&mut self) {
+        self.sources.insert(Name::empty());
+    }
+}
+
+/// An input's name, its hash, and whether it is a source.
+type Input = (Name, NarHash, bool);
+
+/// Reads the inputs of an action. The second value is `true` if they have two parts.
+pub(crate) fn decode_inputs(
+    abi: Abi,
+    d: &mut Decoder<'_>,
+) -> Result<(Vec<Input>, bool), Malformed> {
+    let mut ahead = d.clone();
+    if abi == Abi::V1 && matches!((ahead.array(), ahead.array()), (Ok(Some(1..)), Ok(Some(2)))) {
+        let pairs: Vec<(Name, NarHash)> = list::decode(d, limits::INPUTS_MAX)?;
+        return Ok((pairs.into_iter().map(|(name, nar)| (name, nar, true)).collect(), true));
+    }
+    Ok((list::decode(d, limits::INPUTS_MAX)?, false))
+}
