@@ -18,7 +18,7 @@ use crate::{
     fact::Fact,
     home::Home,
     index::{Index, buffer::BufferedIndex},
-    journal::{Entry, Journal, Location, SEGMENT_FULL_BYTES},
+    journal::{Entry, Journal, Location, SEGMENT_FULL_BYTES, newer},
     lock::FileLock,
 };
 
@@ -103,6 +103,9 @@ impl LocalBackend {
     /// Implements [`crate::Store::record_all`].
     pub(crate) fn record_all(&self, facts: &[Fact]) -> Result<(), RecordError> {
         let entries = new_entries(facts, |id| Ok(self.has_action(id)?))?;
+        if facts.iter().any(newer::is_newer) {
+            newer::guard(&self.home.journal, None)?;
+        }
         in_chunks(entries, CHUNK_BYTES_MAX, usize::MAX, |chunk| self.append(chunk))
     }
 

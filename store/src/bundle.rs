@@ -19,6 +19,7 @@ use std::{
 use protocol::{
     action::Action,
     encode::DecodeError,
+    format::Format,
     id::{ActionId, NarHash},
     nar::{Fault, Index, Node, NodeId, WriteError, Writer},
 };
@@ -33,6 +34,8 @@ use crate::{
 /// The two directories in a bundle, in the order in which they appear.
 const ACTIONS: &[u8] = b"actions";
 const NARS: &[u8] = b"nars";
+
+const FORMAT: Format = Format { name: "bundle", version: 1 };
 
 /// Size of the write buffer.
 const WRITE_BUFFER_BYTES: usize = 256 << 10;
@@ -200,7 +203,7 @@ impl Store {
     /// # Errors
     ///
     /// Returns the first error. Any entries that precede the failing entry have already been added
-    /// to the store.
+    /// to the store. An action that cannot be decoded does not stop the import, and is reported last.
     pub fn import(&self, mut from: impl Read, limit: u64) -> Result<ImportSummary, ImportError> {
         let mut file = self
             .temp()
@@ -209,6 +212,14 @@ impl Store {
         self.spool(&mut from, limit, &mut file)?;
         let map = map_whole(file.as_file(), file.path()).map_err(AddArchiveError::Disk)?;
         let index = Index::read(&map).map_err(AddArchiveError::Format)?;
+        if let Err(newer) = FORMAT.check_label(label(&index, &map).unwrap_or_default()) {
+            return Err(AddArchiveError::Disk(DiskError::new(
+                "import a bundle into",
+                self.home(),
+                newer.into(),
+            ))
+            .into());
+        }
         match parts(&index, &map) {
             None => {
                 drop(map);
@@ -228,12 +239,15 @@ impl Store {
         let mut imported = ImportSummary::default();
         let mut facts = Vec::new();
         let mut bad = None;
+        let mut unreadable = None;
         for entry in entries(index, actions, bytes, ACTIONS) {
             match entry.and_then(read_action) {
                 Ok((id, action)) => {
                     imported.actions.push(id);
                     facts.push(Fact::Action(action));
                 }
+                // The action may be of a newer version, which says nothing about the other entries.
+                Err(e @ ImportError::Action { .. }) => _ = unreadable.get_or_insert(e),
                 Err(e) => {
                     bad = Some(e);
                     break;
@@ -252,7 +266,7 @@ impl Store {
                 self.import_nar(nar, content).map_err(|source| ImportError::Nar { nar, source })?;
             imported.nars.push(admitted);
         }
-        Ok(imported)
+        unreadable.map_or(Ok(imported), Err)
     }
 
     fn import_nar(&self, asked: NarHash, bytes: &[u8]) -> Result<AddedArchive, AddArchiveError> {
@@ -272,6 +286,13 @@ fn parts(index: &Index, bytes: &[u8]) -> Option<[NodeId; 2]> {
     let &[actions, nars] = index.children(children) else { return None };
     let named = index.name(actions, bytes) == ACTIONS && index.name(nars, bytes) == NARS;
     named.then_some([actions, nars])
+}
+
+/// Returns the content of the file `version`, which bundles of later versions have.
+fn label<'b>(index: &Index, bytes: &'b [u8]) -> Option<&'b [u8]> {
+    let Node::Directory(children) = index.node_of(NodeId::ROOT) else { return None };
+    let file = index.children(children).iter().find(|it| index.name(**it, bytes) == b"version")?;
+    index.content(*file, bytes)
 }
 
 type Entry<'b> = (String, &'b str, &'b [u8]);

@@ -6,22 +6,25 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet, btree_map::Entry},
+    io,
     sync::{MutexGuard, PoisonError},
 };
 
 use protocol::{
     evidence::{Equivocation, Evidence, KeyProofs},
     feed::{FeedError, Head, SignedHead},
+    format::Newer,
     id::ActionId,
     key::{AttesterKey, Signer},
     statement::{Body, Signed, Statement},
 };
 
 use crate::{
-    AppendSignedError, IngestError, Kept, LookupError, RecordError, Store,
+    AppendSignedError, DiskError, IngestError, Kept, LookupError, RecordError, Store,
     backend::{Backend, LocalBackend},
     fact::Fact,
     index::Index,
+    journal::newer,
     signed_heads,
 };
 
@@ -84,6 +87,7 @@ impl Store {
         time: u64,
         bodies: impl IntoIterator<Item = Body>,
     ) -> Result<Vec<Signed>, AppendSignedError> {
+        self.check_understood(&key.attester()).map_err(IngestError::from)?;
         let local = match &self.backend {
             Backend::Local(local) => local,
             Backend::Remote(client) => return client.append_signed(key, time, bodies),
@@ -99,6 +103,17 @@ impl Store {
             appended.extend(next.into_iter().take(kept as usize));
         }
         Ok(appended)
+    }
+
+    /// Fails if a record that this version cannot decode names the key. The record may be an entry
+    /// of the key's feed, so a new signature could contradict it.
+    pub fn check_understood(&self, key: &AttesterKey) -> Result<(), LookupError> {
+        let journal = &self.home.journal;
+        if newer::mentioned(journal, &[*key.as_bytes()].into())?.is_empty() {
+            return Ok(());
+        }
+        let cause = io::Error::other(format!("a record about the key {}", Newer::WORDS));
+        Err(DiskError::new("continue the feed in", journal, cause).into())
     }
 
     /// Returns the head of a feed.

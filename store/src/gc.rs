@@ -5,7 +5,7 @@
 //! because they remain true and make it possible to download or rebuild a removed archive.
 
 use std::{
-    collections::BTreeSet,
+    collections::{BTreeMap, BTreeSet},
     fs::{self, File, Metadata},
     io,
     path::Path,
@@ -16,9 +16,10 @@ use std::{
 use protocol::id::{ActionId, NarHash};
 
 use crate::{
-    ArchiveInfo, Area, DiskError, GcOptions, GcReport, LookupError, Store,
+    ArchiveInfo, Area, DiskError, Fact, GcOptions, GcReport, LookupError, Store,
     backend::Backend,
     disk::{self, IoContext as _},
+    journal::{newer, recover},
     lock::{Access, FileLock},
 };
 
@@ -111,8 +112,24 @@ impl Store {
     /// Returns the archives that are pinned or installed.
     fn roots(&self) -> Result<BTreeSet<NarHash>, LookupError> {
         let mut roots = crate::roots::protected(&self.home.root)?;
-        roots.extend(self.pins()?.into_values().flatten());
+        // A full disk makes the index of a running node fail.
+        let pins = self.pins().or_else(|error| self.pins_in_journal()?.ok_or(error))?;
+        roots.extend(pins.into_values().flatten());
         Ok(roots)
+    }
+
+    /// Reads the pins without the index. Returns `None` if damage may hide a pin.
+    fn pins_in_journal(&self) -> Result<Option<BTreeMap<String, BTreeSet<NarHash>>>, DiskError> {
+        let dir = &self.home.journal;
+        let mut pins = BTreeMap::new();
+        let survey = recover::survey(dir, &recover::segments(dir)?, (1, 0), None, |_, payload| {
+            match Fact::from_bytes(payload) {
+                Ok(Fact::Pinned { name, nars }) => _ = pins.insert(name, nars),
+                Ok(Fact::Unpinned { name }) => _ = pins.remove(&name),
+                _ => {}
+            }
+        })?;
+        Ok((survey.facts > 0 && survey.damage(survey.end).is_empty()).then_some(pins))
     }
 
     fn sweep(&self, options: &GcOptions, start: SystemTime) -> Result<GcReport, LookupError> {
@@ -120,7 +137,13 @@ impl Store {
         keep.extend(&options.keep);
         let mut report = GcReport::default();
         let mut unwanted = Vec::new();
-        for nar in self.nars_here()?.0 {
+        let (nars, _) = self.nars_here()?;
+        // A record of a newer version may be a kind of pin.
+        let hashes = nars.iter().map(|nar| *nar.hash.as_bytes()).collect();
+        keep.extend(
+            newer::mentioned(&self.home.journal, &hashes)?.into_iter().map(NarHash::from_bytes),
+        );
+        for nar in nars {
             let old = is_older(start, nar.added_at, options.older_than.unwrap_or_default());
             if keep.contains(&nar.hash) || !old {
                 report.kept.add(nar.size);

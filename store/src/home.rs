@@ -1,6 +1,11 @@
 //! The paths in a store.
 
-use std::path::{Path, PathBuf};
+use std::{
+    fs::Permissions,
+    os::unix::fs::PermissionsExt as _,
+    path::{Path, PathBuf},
+    sync::Arc,
+};
 
 use protocol::id::{ActionId, NarHash};
 
@@ -19,6 +24,8 @@ pub(crate) struct Home {
     pub(crate) shared: PathBuf,
     pub(crate) heads: PathBuf,
     pub(crate) running: PathBuf,
+    /// The directory that contains `index`, if that is not `root`.
+    _temporary: Option<Arc<tempfile::TempDir>>,
 }
 
 impl Home {
@@ -37,18 +44,27 @@ impl Home {
             shared: path("shared"),
             heads: path("heads"),
             running: path("running"),
+            _temporary: None,
         }
+    }
+
+    /// Moves the index's path to a temporary directory, which is in memory if possible.
+    pub(crate) fn with_temporary_index(self) -> Option<Self> {
+        let mut builder = tempfile::Builder::new();
+        builder.prefix("assize-index-").permissions(Permissions::from_mode(0o700));
+        let dir = builder.tempdir_in("/dev/shm").or_else(|_| builder.tempdir()).ok()?;
+        Some(Self { index: dir.path().join("index"), _temporary: Some(Arc::new(dir)), ..self })
     }
 
     /// Returns the path at which a copy of the index's progress marker is stored. The copy is
     /// written when the index is synced and closed.
     pub(crate) fn synced_mark(&self) -> PathBuf {
-        self.root.join("index.synced")
+        self.index.with_extension("synced")
     }
 
     /// Returns the path to which an unusable index is moved before it is removed.
     pub(crate) fn discarded_index(&self) -> PathBuf {
-        self.root.join("index.discarded")
+        self.index.with_extension("discarded")
     }
 
     /// Discards an index that failed, so that it is rebuilt when the store is next opened. After a

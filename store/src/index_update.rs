@@ -48,10 +48,8 @@ impl IndexUpdate {
                     attester: statement.attester,
                     seq: statement.seq,
                     claim: Outcome::from_statement(statement),
-                    is_key_evidence: matches!(
-                        statement.body,
-                        Body::Retract { .. } | Body::Succeed { .. }
-                    ),
+                    is_key_evidence: !signed.is_unknown()
+                        && matches!(statement.body, Body::Retract { .. } | Body::Succeed { .. }),
                 }
             }
             Fact::Evidence(Evidence::Revocation(proof)) if proof.anchor().is_none() => {

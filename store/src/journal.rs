@@ -4,6 +4,7 @@
 //! ```text
 //! frame.rs     [len][crc][payload]: finds intact records, even after corrupted data
 //! location.rs  segment, offset and length of a record
+//! newer.rs     protects the records of newer versions
 //! recover.rs   opening: cuts off an incomplete last record, and rewrites corrupted segments
 //! journal.rs   appending with shared syncs, and reading single records
 //! ```
@@ -17,6 +18,7 @@
 
 pub(crate) mod frame;
 mod location;
+pub(crate) mod newer;
 pub(crate) mod recover;
 
 use std::{

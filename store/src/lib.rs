@@ -8,6 +8,7 @@
 //! facts      journal.rs   journal/00000001.log   appended, checksummed, synced
 //!            index.rs     index/                 the location of each fact, in a sled database
 //! opening    open.rs      one owner at a time; repairs the store after a crash
+//!            layout.rs    version                the version of the directory
 //! clients    backend.rs   journal and index: in this process, or through client.rs ─▶ serve.rs
 //!            link.rs      finds the owner, and the next one    lock.rs: locks between processes
 //! sharing    shared.rs    shared/                what other nodes may see
@@ -49,6 +50,7 @@ mod home;
 mod index;
 mod index_update;
 mod journal;
+mod layout;
 mod link;
 mod lock;
 mod map;
@@ -93,6 +95,7 @@ pub use self::{
     },
     index::IndexError,
     journal::{AppendError, RecordReadError},
+    layout::Layout,
     link::StoreEvent,
     lock::{FileLock, WorkLock, work_notes},
     nars::{

@@ -137,6 +137,11 @@ impl Store {
     pub fn lock_signing(&self) -> Result<FileLock, DiskError> {
         FileLock::acquire(self.home.root.join("signing.lock"), Access::Exclusive)
     }
+
+    /// Waits until no other process is publishing a release.
+    pub fn lock_publishing(&self) -> Result<FileLock, DiskError> {
+        FileLock::acquire(self.home.root.join("publishing.lock"), Access::Exclusive)
+    }
 }
 
 /// Returns the note attached to each [`WorkLock`] in the store at `home`. The store does not need

@@ -20,14 +20,14 @@ use std::{
 use rustix::process::geteuid;
 
 use crate::{
-    Notice, OpenError, RebuildReason, Store,
+    Layout, Notice, OpenError, RebuildReason, Store,
     backend::{Backend, LocalBackend},
     client::Client,
     disk::{self, DiskError, IoContext as _, create_dir, sync_dir},
     home::Home,
     index::{Index, buffer::BufferedIndex, remove_torn_snapshots},
     journal::{
-        Journal,
+        Journal, newer,
         recover::{self, Survey},
     },
     link::{Entered, Link, Search, StoreEvent},
@@ -107,7 +107,8 @@ impl Store {
     }
 
     /// Opens the journal and the index.
-    pub(crate) fn own(home: Home, lock: FileLock) -> Result<Self, OpenError> {
+    pub(crate) fn own(mut home: Home, lock: FileLock) -> Result<Self, OpenError> {
+        Layout::read(&home.root)?;
         for dir in [&home.cas, &home.journal, &home.logs] {
             create_dir(dir, 0o755)?;
         }
@@ -118,7 +119,15 @@ impl Store {
         // been killed before it synced them.
         sync_dir(&home.root)?;
         let mut notices = empty_temp(&home)?;
-        let (journal, index) = recover(&home, None, &mut notices)?;
+        let (journal, index) = match recover(&home, None, &mut notices) {
+            // sled writes when it opens, but the commands that free space need the store.
+            Err(OpenError::Index(error)) if error.is_full() => {
+                discard_index(&home)?;
+                home = home.with_temporary_index().ok_or(error)?;
+                recover(&home, Some(RebuildReason::Failed), &mut notices)?
+            }
+            opened => opened?,
+        };
         let local = LocalBackend::new(home.clone(), index, journal, lock);
         Ok(Self::new(home, notices, Backend::Local(Box::new(local))))
     }
@@ -203,6 +212,9 @@ pub(crate) fn recover(
     rebuild: Option<RebuildReason>,
     notices: &mut Vec<Notice>,
 ) -> Result<(Journal, BufferedIndex), OpenError> {
+    // This comes first, so that the index of a newer journal stays unchanged, too.
+    let segments = recover::segments(&home.journal)?;
+    let known = recover::journal_id(&home.journal, &segments)?;
     let rebuild =
         rebuild.or_else(|| home.discarded_index().exists().then_some(RebuildReason::Failed));
     if rebuild.is_some() {
@@ -212,8 +224,7 @@ pub(crate) fn recover(
         (index, None) => (index, rebuild),
         (index, damaged) => (index, rebuild.or(damaged)),
     };
-    let segments = recover::segments(&home.journal)?;
-    let known = recover::journal_id(&home.journal, &segments)?;
+
     let id = match known {
         Some(id) => id,
         None => random_id()?,
@@ -351,6 +362,9 @@ fn replay(
     if let Err(error) = applied.and_then(|()| index.flush().map(drop)) {
         home.discard_failed_index();
         return Err(error.into());
+    }
+    if from == (1, 0) {
+        newer::retain(&home.journal, &survey.guarded)?;
     }
     Ok((survey, index))
 }

@@ -40,7 +40,7 @@ use crate::{
 
 /// Version of the protocol. It must be incremented whenever the messages below or the encoding of
 /// facts change.
-pub(crate) const VERSION: u32 = 5;
+pub(crate) const VERSION: u32 = 6;
 
 /// Maximum length of a frame, in bytes. Large enough for one fact of any length, or for many
 /// shorter items.

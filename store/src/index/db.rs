@@ -47,6 +47,12 @@ impl IndexError {
             Self::Sled(_) => true,
         }
     }
+
+    /// Returns `true` if the disk is full or a quota is exhausted.
+    pub(crate) fn is_full(&self) -> bool {
+        use std::io::ErrorKind::{QuotaExceeded, StorageFull};
+        matches!(self, Self::Sled(sled::Error::Io(e)) if matches!(e.kind(), StorageFull | QuotaExceeded))
+    }
 }
 
 /// An open sled database. Contains `None` after the database has been closed.

@@ -27,7 +27,9 @@ use crate::journal::Location;
 
 /// Version of the index format, which is described at the top of this file. An index with a
 /// different version is rebuilt.
-pub(super) const VERSION: u8 = 4;
+///
+/// It also changes whenever more records can be decoded, because an older index lacks them.
+pub(super) const VERSION: u8 = 5;
 
 /// Maximum length of a value. sled can permanently leak the space used by longer values.
 pub(super) const VALUE_BYTES_MAX: usize = 4096;

@@ -2,6 +2,7 @@
 //! possible to find intact frames after corrupted data.
 
 use minicbor::{Encode as _, Encoder, decode::Error as Malformed};
+use protocol::format::{Format, Newer};
 
 use crate::fact::{FACT_BYTES_MAX, Fact};
 
@@ -12,6 +13,7 @@ const _: () = assert!(FACT_BYTES_MAX < 1 << 24, "the last byte of every length i
 
 /// The string that identifies a segment header.
 const HEADER_MAGIC: &str = "assize journal 1";
+const FORMAT: Format = Format { name: "journal", version: 1 };
 
 /// An intact record, which has a valid length and a correct checksum.
 #[derive(Debug, Clone, Copy)]
@@ -110,6 +112,15 @@ pub(crate) fn read_header(payload: &[u8]) -> Option<([u8; 16], u32)> {
         Ok((known && d.position() == payload.len()).then_some((id, segment)))
     };
     read().ok().flatten()
+}
+
+/// Fails if the payload is the header of a later version. Only its first two elements are fixed.
+pub(crate) fn check_version(payload: &[u8]) -> Result<(), Newer> {
+    let mut d = minicbor::Decoder::new(payload);
+    match (d.array(), d.u8(), d.str()) {
+        (Ok(_), Ok(HEADER_KIND), Ok(label)) => FORMAT.check_label(label.as_bytes()),
+        _ => Ok(()),
+    }
 }
 
 #[cfg(test)]

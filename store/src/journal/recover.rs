@@ -8,6 +8,7 @@
 //!   quarantine and rewritten from its intact records.
 
 use std::{
+    collections::BTreeSet,
     fs::{self, File, OpenOptions},
     io::{self, Read as _, Seek as _, Write as _},
     path::{Path, PathBuf},
@@ -16,7 +17,7 @@ use std::{
 use super::{
     JournalRecord, Location, Tail,
     frame::{self, FRAME_HEADER_BYTES, Piece},
-    segment_path,
+    newer, segment_path,
 };
 use crate::{
     Notice,
@@ -24,6 +25,9 @@ use crate::{
     fact::{FACT_BYTES_MAX, Fact},
     index_update::IndexUpdate,
 };
+
+/// Maximum length of a segment's header in any version, in bytes.
+const HEADER_BYTES_MAX: u64 = 4096;
 
 /// The result of scanning part of the journal.
 #[derive(Debug, Default)]
@@ -36,6 +40,8 @@ pub(crate) struct Survey {
     pub(crate) torn: Option<(u32, u32, u32)>,
     /// Intact records that this version does not recognise, as `(segment, offset)`.
     pub(crate) unknown: Vec<(u32, u32)>,
+    /// The files that protect the records of newer versions.
+    pub(crate) guarded: BTreeSet<PathBuf>,
     /// Missing segments.
     pub(crate) missing: Vec<u32>,
     /// The end of the last intact record, as `(segment, offset)`.
@@ -47,7 +53,8 @@ pub(crate) fn segments(dir: &Path) -> Result<Vec<u32>, DiskError> {
     let number = |entry: &fs::DirEntry| -> Option<u32> {
         let name = entry.file_name();
         let number = name.to_str()?.strip_suffix(".log")?.parse().ok()?;
-        (number > 0 && *segment_path(dir, number) == entry.path()).then_some(number)
+        (number > 0 && number != newer::GUARD && *segment_path(dir, number) == entry.path())
+            .then_some(number)
     };
     let mut segments: Vec<_> = disk::list(dir)?.iter().filter_map(number).collect();
     segments.sort_unstable();
@@ -55,19 +62,20 @@ pub(crate) fn segments(dir: &Path) -> Result<Vec<u32>, DiskError> {
 }
 
 /// Returns the id of the journal, which is read from the first segment with an intact header.
+/// Fails if any segment has a later version.
 pub(crate) fn journal_id(dir: &Path, segments: &[u32]) -> Result<Option<[u8; 16]>, DiskError> {
+    let mut id = None;
     for segment in segments {
         let path = segment_path(dir, *segment);
         let mut start = Vec::new();
         let file = File::open(&path).context("open", &path)?;
-        file.take(256).read_to_end(&mut start).context("read", &path)?;
-        if let Some((id, _)) =
-            frame::read_record(&start).and_then(|f| frame::read_header(f.payload))
-        {
-            return Ok(Some(id));
+        file.take(HEADER_BYTES_MAX).read_to_end(&mut start).context("read", &path)?;
+        if let Some(first) = frame::read_record(&start) {
+            frame::check_version(first.payload).map_err(io::Error::from).context("read", &path)?;
+            id = id.or(frame::read_header(first.payload).map(|(id, _)| id));
         }
     }
-    Ok(None)
+    Ok(id)
 }
 
 /// Returns `true` if the record at a location is intact and has the checksum `crc`.
@@ -93,7 +101,8 @@ pub(crate) fn contains_record(dir: &Path, at: Location, crc: u32) -> Result<bool
 /// a valid record.
 ///
 /// The scan stops at `until`, because later records have not been acknowledged yet. It holds one
-/// segment in memory at a time.
+/// segment in memory at a time. A record of a newer version is guarded before `each` sees any later
+/// record, because the next scan may begin after that one.
 pub(crate) fn survey(
     dir: &Path,
     segments: &[u32],
@@ -118,7 +127,7 @@ pub(crate) fn survey(
         for piece in frame::pieces(&bytes, start) {
             match piece {
                 Piece::Record { at, frame } => {
-                    survey.record(segment, at, frame, &mut each);
+                    survey.record(dir, segment, at, frame, &mut each)?;
                     survey.end = (segment, at + FRAME_HEADER_BYTES + frame.payload.len() as u32);
                 }
                 Piece::Gap { from, to }
@@ -139,31 +148,38 @@ pub(crate) fn survey(
 impl Survey {
     fn record(
         &mut self,
+        dir: &Path,
         segment: u32,
         offset: u32,
         frame: frame::Frame<'_>,
         each: &mut impl FnMut(&JournalRecord, &[u8]),
-    ) {
+    ) -> Result<(), DiskError> {
         let head = frame::read_header(frame.payload).is_some();
         match (offset, head) {
-            (0, true) => return,
+            (0, true) => return Ok(()),
             // The segment does not start with a header. This empty gap causes the segment to be
             // rewritten with a new header.
             (0, false) => self.gaps.push((segment, 0, 0)),
-            (_, true) => return self.unknown.push((segment, offset)),
-            (_, false) => {}
+            _ => {}
         }
         let at = Location { segment, offset, len: frame.payload.len() as u32 };
         match Fact::from_bytes(frame.payload) {
             Ok(fact) => {
                 self.facts += 1;
+                if newer::is_newer(&fact) {
+                    self.guarded.insert(newer::guard(dir, None)?);
+                }
                 each(
                     &JournalRecord { at, crc: frame.crc, update: IndexUpdate::from_fact(&fact) },
                     frame.payload,
                 );
             }
-            Err(_) => self.unknown.push((segment, offset)),
+            Err(_) => {
+                self.unknown.push((segment, offset));
+                self.guarded.insert(newer::guard(dir, Some(frame.payload))?);
+            }
         }
+        Ok(())
     }
 
     /// Returns a notice for each missing or corrupted part. `end` is the end of the last

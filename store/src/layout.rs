@@ -1,0 +1,60 @@
+//! The version of a store's directory. It covers the files that have no version of their own.
+
+use std::{
+    fs::File,
+    io::{self, Read as _, Write as _},
+    path::Path,
+};
+
+use protocol::format::Format;
+
+use crate::{
+    disk::{self, DiskError, IoContext as _},
+    home::Home,
+    journal::segment_path,
+};
+
+const FORMAT: Format = Format { name: "store", version: 3 };
+const FILE: &str = "version";
+
+/// The layouts that this version can open.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Layout {
+    /// Version 1, in which all builds were public. Opening the store turns it into version 2.
+    Public,
+    /// Version 2, or a new store.
+    Unnumbered,
+    Current,
+}
+
+impl Layout {
+    /// Returns the layout of the store in `root`. Fails if it has a later version.
+    pub fn read(root: &Path) -> Result<Self, DiskError> {
+        let path = root.join(FILE);
+        let mut label = Vec::new();
+        match File::open(&path).and_then(|file| file.take(64).read_to_end(&mut label)) {
+            Err(e) if e.kind() == io::ErrorKind::NotFound => {
+                let home = Home::new(root);
+                let is_public = segment_path(&home.journal, 1).exists() && !home.shared.exists();
+                Ok(if is_public { Self::Public } else { Self::Unnumbered })
+            }
+            read => {
+                read.and_then(|_| Ok(FORMAT.check_label(&label)?)).context("read", &path)?;
+                Ok(Self::Current)
+            }
+        }
+    }
+
+    /// Records that the store in `root` needs no further migration.
+    pub fn set_current(root: &Path) -> Result<(), DiskError> {
+        let path = root.join(FILE);
+        let write = || {
+            let mut file = tempfile::NamedTempFile::new_in(Home::new(root).tmp)?;
+            writeln!(file, "assize {} {}", FORMAT.name, FORMAT.version)?;
+            disk::sync_file(file.as_file())?;
+            file.persist(&path).map(drop).map_err(|e| e.error)
+        };
+        write().context("write", &path)
+    }
+}
