@@ -47,6 +47,7 @@ mod partial;
 pub mod probe;
 mod proxy;
 mod pypi;
+mod settings;
 
 pub use self::{
     config::{Config, MirrorError, Mirrors, Prefix, Template},
@@ -272,8 +273,14 @@ impl Fetching<'_> {
         location: &Location,
     ) -> Result<PathBuf, FetchError> {
         let scratch = self.prepare_client(npm::NAME, location)?;
-        let tarball = npm::pack(name, version, scratch.path(), self.job.config, self.job.cancel)?;
-        self.copy(&tarball, location)
+        match npm::pack(name, version, scratch.path(), self.job.config, self.job.cancel) {
+            Err(FetchError::MissingClient { .. }) => {
+                let (client, url) = npm::find(name, version, &mut self.job)?;
+                (self.job.progress)(Progress::Trying { location: http::redacted(&url) });
+                self.download(&client, &url, location.to_string())
+            }
+            tarball => self.copy(&tarball?, location),
+        }
     }
 
     fn fetch_pypi(

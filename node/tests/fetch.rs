@@ -27,6 +27,8 @@ use server::{BreakingConnection, Server, serve, serve_tls, write_file, write_res
 
 #[path = "fetch/server.rs"]
 mod server;
+#[path = "fetch/without_clients.rs"]
+mod without_clients;
 
 /// Length of the file that most tests fetch, in bytes.
 const FILE_BYTES: usize = 3_000_000;
@@ -458,19 +460,13 @@ fn untrusted_certificate_and_downgrade_are_refused() {
 fn missing_package_manager_is_reported() {
     let empty = tempfile::tempdir().unwrap();
     let nowhere = [("PATH", empty.path().to_str()), ("CARGO_HOME", empty.path().to_str())];
-    for (location, client, install) in [
-        ("npm:is-number@7.0.0", "npm", "install Node.js"),
-        ("pypi:six@1.16.0", "pip", "install Python's pip"),
-        ("crate:itoa@1.0.9", "cargo", "install Rust's cargo"),
-    ] {
-        let error = Fetching::new(&[location]).child(&nowhere).unwrap_err();
-        assert!(
-            error.starts_with(&format!(
-                "{client} not found; it is needed to fetch {location}\n{install}"
-            )),
-            "{error}"
-        );
-    }
+    let error = Fetching::new(&["crate:itoa@1.0.9"]).child(&nowhere).unwrap_err();
+    assert!(
+        error.starts_with(
+            "cargo not found; it is needed to fetch crate:itoa@1.0.9\ninstall Rust's cargo"
+        ),
+        "{error}"
+    );
 }
 
 const IS_NUMBER: &str = "sha512-41Cifkg6e8TylSpdtTpeLVMqvSBEVzTttHvERD741+pnZ8ANv0004MRL43QKPDlK9cGvNp6NZWZUBlbGXYxxng==";

@@ -13,6 +13,7 @@ use super::{
     client::Client,
     error::FetchError,
     http::{self, Job},
+    settings,
 };
 
 /// Name of the program, also used in error messages.
@@ -30,7 +31,8 @@ pub(super) fn path(source: &str, file: &str) -> String {
     format!("pool/main/{initials}/{source}/{file}")
 }
 
-/// Returns the URL of the first Debian mirror in apt's sources. It ends with `/`.
+/// Returns the URL of the first Debian mirror in apt's sources, or else of the public one. It ends
+/// with `/`.
 pub(super) fn mirror(
     location: &str,
     scratch: &Path,
@@ -41,10 +43,12 @@ pub(super) fn mirror(
     let apt =
         Client { name: NAME, programs: &[&[NAME]], dir: scratch, env: &[], location, timeout };
     let args = ["indextargets", "--no-release-info", "--format", "$(REPO_URI)", "Component: main"];
-    let sources = apt.run(&args, cancel)?;
-    let is_mirror = |url: &&str| url.starts_with("http") && url.ends_with("/debian/");
-    let found = sources.lines().find(is_mirror).map(Into::into);
-    found.ok_or_else(|| FetchError::NoDebianMirror { location: location.into() })
+    let sources = match apt.run(&args, cancel) {
+        Err(FetchError::MissingClient { .. }) => settings::apt::sources()?,
+        listed => listed?.lines().map(Into::into).collect(),
+    };
+    let is_mirror = |url: &String| url.starts_with("http") && url.ends_with("/debian/");
+    Ok(sources.into_iter().find(is_mirror).unwrap_or_else(|| settings::apt::PUBLIC_MIRROR.into()))
 }
 
 /// Returns the version and the kind of a source archive. The kind is `orig`, `orig-COMPONENT` or

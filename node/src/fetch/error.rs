@@ -244,17 +244,12 @@ impl FetchError {
             }
             Self::Downgrade { .. } => Some("replace the location with an https URL that leads directly to the file".into()),
             Self::InvalidProxy { variable } => Some(format!("set {variable} to `http://HOST:PORT`, or unset it")),
-            Self::NoDebianMirror { .. } | Self::MissingClient { client: super::debian::NAME, .. } => {
+            Self::NoDebianMirror { .. } => {
                 Some("set `fetch.mirrors.debian` to the URL of a Debian mirror".into())
             }
             Self::MissingClient { client: super::go::NAME, .. } => Some("install Go".into()),
-            Self::MissingClient { client, .. } => {
-                let (install, mirror) = match *client {
-                    "npm" => ("Node.js, which includes npm", "npm"),
-                    "pip" => ("Python's pip", "pypi"),
-                    _ => ("Rust's cargo", "crate"),
-                };
-                Some(format!("install {install}, or set a URL template in `fetch.mirrors.{mirror}`"))
+            Self::MissingClient { .. } => {
+                Some("install Rust's cargo, or set a URL template in `fetch.mirrors.crate`".into())
             }
             Self::ClientFailed { client, .. } => {
                 Some(format!("check the network, and that {client} itself can download the package; Assize uses its configuration"))

@@ -22,7 +22,7 @@ use std::{
 use ureq::{
     Agent, Body, ProxyProtocol,
     http::{HeaderMap, Request, Response, StatusCode, Uri, header},
-    tls::{RootCerts, TlsConfig},
+    tls::{PemItem, RootCerts, TlsConfig, parse_pem},
     unversioned::{
         resolver::{DefaultResolver, ResolvedSocketAddrs, Resolver},
         transport::{Connector, DefaultConnector, NextTimeout},
@@ -65,10 +65,12 @@ const VALIDATOR_BYTES_MAX: usize = 512;
 #[derive(Debug, Clone)]
 pub(super) struct Client {
     pub(super) proxies: Proxies,
-    pub(super) roots: RootCerts,
+    roots: RootCerts,
     /// Hosts whose certificates are not checked, as `host` or `host:port`. They come from pip's
     /// `trusted-host` setting. Files from these hosts are still checked against their hashes.
     pub(super) unverified_hosts: Vec<String>,
+    /// An `Authorization` header, and the only server that gets it.
+    pub(super) login: Option<(url::Origin, String)>,
     /// Hosts that are allowed to be on this machine or on a private network, as `host` or
     /// `host:port`.
     private_hosts: Vec<String>,
@@ -151,6 +153,7 @@ impl Client {
             proxies: Proxies::from_env(),
             roots: RootCerts::PlatformVerifier,
             unverified_hosts: Vec::new(),
+            login: None,
             private_hosts: config.private_hosts.clone(),
             connect_timeout: config.connect_timeout,
             stall_timeout: config.stall_timeout,
@@ -161,6 +164,22 @@ impl Client {
     /// the host is on a private network.
     pub(super) fn allow_private_host(&mut self, url: &Url) {
         self.private_hosts.push(host_and_port(url));
+    }
+
+    /// Replaces the system's root certificates with those in a PEM file.
+    pub(super) fn trust_only(&mut self, path: &std::path::Path) -> Result<(), FetchError> {
+        let refused = || FetchError::Certificates { path: path.into() };
+        let pem = std::fs::read(path).map_err(|_| refused())?;
+        let certificates = parse_pem(&pem).filter_map(|item| match item {
+            Ok(PemItem::Certificate(certificate)) => Some(certificate),
+            _ => None,
+        });
+        let certificates: Vec<_> = certificates.collect();
+        if certificates.is_empty() {
+            return Err(refused());
+        }
+        self.roots = RootCerts::Specific(certificates.into());
+        Ok(())
     }
 
     fn get(&self, get: Get) -> Transfer {
@@ -250,6 +269,8 @@ impl Client {
             let decode = |text: &str| percent_decode(text);
             let login =
                 basic_auth(&decode(url.username()), &decode(url.password().unwrap_or_default()));
+            request = request.header(header::AUTHORIZATION, login);
+        } else if let Some((_, login)) = self.login.as_ref().filter(|(to, _)| *to == url.origin()) {
             request = request.header(header::AUTHORIZATION, login);
         }
         if let Some((at, validator)) = &get.resume_from {
@@ -674,7 +695,7 @@ fn is_listed(hosts: &[String], url: &Url) -> bool {
     hosts.iter().any(|host| names.iter().any(|name| name.eq_ignore_ascii_case(host)))
 }
 
-fn basic_auth(name: &str, password: &str) -> String {
+pub(super) fn basic_auth(name: &str, password: &str) -> String {
     format!("Basic {}", data_encoding::BASE64.encode(format!("{name}:{password}").as_bytes()))
 }
 

@@ -1,20 +1,37 @@
 //! Fetches `npm:` locations by running npm, so that the registries, proxies, certificates and
-//! credentials in `.npmrc` apply.
+//! credentials in `.npmrc` apply. Without npm, this module asks the configured registry itself.
 //!
 //! With an exact version, `npm pack` saves the tarball exactly as the registry provides it, and
 //! runs none of the package's scripts. npm runs scripts only for directories and git repositories,
 //! and `--ignore-scripts` disables scripts entirely.
 
 use std::{
+    collections::BTreeMap,
     fs,
     path::{Path, PathBuf},
     sync::atomic::AtomicBool,
 };
 
-use super::{Config, client::Client, error::FetchError, partial::disk_error};
+use serde::Deserialize;
+use url::Url;
+
+use super::{
+    Config,
+    client::Client,
+    error::FetchError,
+    http::{self, Job},
+    partial::disk_error,
+    settings,
+};
 
 /// Name of the program, also used in error messages.
 pub(super) const NAME: &str = "npm";
+
+/// Prefers the short description of a package.
+const ACCEPT: &str = "application/vnd.npm.install-v1+json, application/json;q=0.8";
+
+/// Maximum length of a package's description, in bytes.
+const PACKAGE_BYTES_MAX: u64 = 128 << 20;
 
 /// Runs `npm pack`, and returns the path of the tarball under `scratch`.
 pub(super) fn pack(
@@ -45,7 +62,64 @@ pub(super) fn newest(
     cancel: &AtomicBool,
 ) -> Result<String, FetchError> {
     let args = ["view", "--", &format!("{name}@latest"), "version"];
-    Ok(client(&format!("npm:{name}"), scratch, config)?.run(&args, cancel)?.trim().into())
+    match client(&format!("npm:{name}"), scratch, config)?.run(&args, cancel) {
+        Err(FetchError::MissingClient { .. }) => {
+            let (_, _, mut package) =
+                describe(name, &mut Job { config, progress: &mut |_| {}, cancel })?;
+            package
+                .dist_tags
+                .remove("latest")
+                .ok_or(FetchError::MissingResult { client: NAME, missing: "version" })
+        }
+        version => Ok(version?.trim().into()),
+    }
+}
+
+/// Returns the URL of a tarball, and the client to download it with.
+pub(super) fn find(
+    name: &str,
+    version: &str,
+    job: &mut Job,
+) -> Result<(http::Client, Url), FetchError> {
+    let (client, registry, package) = match describe(name, job) {
+        // A registry of static files may have only the tarballs.
+        Err(FetchError::Status { status: 403 | 404, .. } | FetchError::Index { .. }) => {
+            let (client, registry) = settings::npm::registry(name, job.config)?;
+            (client, registry, Package::default())
+        }
+        described => described?,
+    };
+    let usual = format!("{name}/-/{}", tarball_name(name, version));
+    let listed = package.versions.get(version).map(|it| it.dist.tarball.clone());
+    // A mirror may list the addresses of the registry that it copies.
+    let url = listed.filter(|url| !url.starts_with(settings::npm::PUBLIC_REGISTRY));
+    Ok((client, http::parse(&url.unwrap_or_else(|| format!("{registry}{usual}")))?))
+}
+
+#[derive(Deserialize, Default)]
+#[serde(default, rename_all = "kebab-case")]
+struct Package {
+    dist_tags: BTreeMap<String, String>,
+    versions: BTreeMap<String, Version>,
+}
+
+#[derive(Deserialize)]
+struct Version {
+    dist: Dist,
+}
+
+#[derive(Deserialize)]
+struct Dist {
+    tarball: String,
+}
+
+/// Downloads the description of a package. Also returns the client and the registry.
+fn describe(name: &str, job: &mut Job) -> Result<(http::Client, Url, Package), FetchError> {
+    let (client, registry) = settings::npm::registry(name, job.config)?;
+    let url = http::parse(&format!("{registry}{}", name.replace('/', "%2f")))?;
+    let (bytes, ..) = http::document(&client, &url, ACCEPT, PACKAGE_BYTES_MAX, job)?;
+    let invalid = |e| FetchError::Index { url: http::redacted(&url), source: Some(e) };
+    Ok((client, registry, serde_json::from_slice(&bytes).map_err(invalid)?))
 }
 
 fn client<'a>(

@@ -49,6 +49,11 @@ impl Proxies {
         Self { http: None, https: None, all: Some((setting.to_owned(), address)), ..self }
     }
 
+    /// Adds hosts that are reached directly, in the format of `no_proxy`.
+    pub(super) fn exclude(&mut self, hosts: &str) {
+        self.no_proxy.extend([",", hosts]);
+    }
+
     /// Returns the proxy for `url`, if any.
     pub(super) fn choose(&self, url: &Url) -> Result<Option<ureq::Proxy>, FetchError> {
         let own = if url.scheme() == "http" { &self.http } else { &self.https };

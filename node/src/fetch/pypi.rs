@@ -1,27 +1,26 @@
 //! Fetches `pypi:` locations from the package index that pip is configured to use.
 //!
 //! `pip download` is unsuitable, because it runs a source distribution's own code to determine its
-//! metadata. Therefore, pip is run only to get its configuration (from `pip config list`) and the
-//! default index (from its help text). This module then reads the index itself, as defined by PEP
-//! 503 and PEP 691.
+//! metadata. Therefore, pip is run only to get its configuration, and only if it is installed. This
+//! module then reads the index itself, as defined by PEP 503 and PEP 691.
 //!
 //! The following pip settings apply: `index-url`, `extra-index-url`, `no-index`, `cert`, `proxy`
 //! and `trusted-host`. They are read from the environment, `[download]` and `[global]`, in that
 //! order. The index URL may contain credentials. `find-links`, `client-cert`, keyrings and `.netrc`
 //! are not supported.
 
-use std::{collections::BTreeMap, fs, path::Path, sync::Arc};
+use std::{collections::BTreeMap, path::Path};
 
 use protocol::sri::Sri;
 use serde::Deserialize;
 use trust::release::Version;
-use ureq::tls::{PemItem, RootCerts, parse_pem};
 use url::Url;
 
 use super::{
     client::Client,
     error::{FetchError, quote},
     http::{self, Job},
+    settings,
 };
 
 /// Program name used in error messages.
@@ -93,22 +92,22 @@ fn select<T>(
         name: NAME,
         programs: PROGRAMS,
         dir: scratch,
-        // With this width, pip does not break URLs across lines in its help text.
-        env: &[("NO_COLOR", "1"), ("COLUMNS", "8192"), ("PIP_DISABLE_PIP_VERSION_CHECK", "1")],
+        env: &[("NO_COLOR", "1"), ("PIP_DISABLE_PIP_VERSION_CHECK", "1")],
         location: wanted.location,
         timeout: job.config.client_timeout,
     };
-    let settings = Settings::parse(&pip.run(&["config", "list"], job.cancel)?);
+    let settings = match pip.run(&["config", "list"], job.cancel) {
+        // Python may be installed without its module `pip`.
+        Err(FetchError::MissingClient { .. } | FetchError::ClientFailed { .. }) => {
+            Settings(settings::pip::read()?)
+        }
+        list => Settings::parse(&list?),
+    };
     let mut client = http::Client::new(job.config);
     settings.apply(&mut client)?;
     let mut indexes = settings.indexes();
     if settings.get("index-url").is_none() && !settings.is_true("no-index") {
-        let help = pip.run(&["download", "--help"], job.cancel)?;
-        let default = default_index(&help);
-        indexes.insert(
-            0,
-            default.ok_or(FetchError::MissingResult { client: NAME, missing: "index URL" })?,
-        );
+        indexes.insert(0, settings::pip::PUBLIC_INDEX.into());
     }
     for index in &indexes {
         if let Ok(url) = http::parse(index) {
@@ -173,20 +172,7 @@ impl Settings {
             client.proxies = std::mem::take(&mut client.proxies)
                 .with_override("pip's setting `proxy`", proxy.to_owned());
         }
-        if let Some(path) = self.get("cert") {
-            let refused = || FetchError::Certificates { path: path.into() };
-            let pem = fs::read(path).map_err(|_| refused())?;
-            let certificates = parse_pem(&pem).filter_map(|item| match item {
-                Ok(PemItem::Certificate(certificate)) => Some(certificate),
-                _ => None,
-            });
-            let certificates: Vec<_> = certificates.collect();
-            if certificates.is_empty() {
-                return Err(refused());
-            }
-            client.roots = RootCerts::Specific(Arc::new(certificates));
-        }
-        Ok(())
+        self.get("cert").map_or(Ok(()), |path| client.trust_only(&settings::expand_home(path)))
     }
 }
 
@@ -206,14 +192,6 @@ fn unquote(text: &str) -> String {
         }
     }
     value
-}
-
-/// Returns the default value of `--index-url` from pip's help text.
-fn default_index(help: &str) -> Option<String> {
-    let (_, option) = help.split_once("--index-url")?;
-    let (_, default) = option.split_once("(default")?;
-    let url = default.split_once(')')?.0.split_whitespace().collect::<String>();
-    Some(url).filter(|url| url.contains("://"))
 }
 
 /// A file in a package index.
@@ -428,13 +406,6 @@ global.trusted-host='t.example:8443'
             Settings::parse("global.no-index='true'\n:env:.index-url='http://a/'").indexes(),
             [""; 0]
         );
-    }
-
-    #[test]
-    fn default_index_is_read_from_help() {
-        let help = "  -i, --index-url <url>   Base URL of the Package Index (default\n    https://i.example/simple). This";
-        assert_eq!(default_index(help).unwrap(), "https://i.example/simple");
-        assert_eq!(default_index("--index-url (default nothing)"), None);
     }
 
     #[test]

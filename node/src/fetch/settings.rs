@@ -1,0 +1,62 @@
+//! Reads the settings of package managers that are not installed. A machine's registries, proxies
+//! and credentials apply all the same.
+
+pub(super) mod apt;
+pub(super) mod npm;
+pub(super) mod pip;
+
+use std::{
+    env,
+    fs::File,
+    io::{self, Read as _},
+    path::{Path, PathBuf},
+};
+
+use super::{error::FetchError, partial::disk_error};
+
+/// Maximum size of a configuration file in bytes.
+const FILE_BYTES_MAX: u64 = 1 << 20;
+
+/// Returns the text of a file, which is empty if the file does not exist. Any other failure is an
+/// error, because the file may forbid the public registry.
+fn read(path: &Path) -> Result<String, FetchError> {
+    let mut bytes = Vec::new();
+    match File::open(path).and_then(|file| file.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes)) {
+        Err(e) if matches!(e.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory) => {}
+        Ok(len) if len as u64 > FILE_BYTES_MAX => {
+            return Err(disk_error(path)(io::ErrorKind::FileTooLarge.into()));
+        }
+        read => _ = read.map_err(disk_error(path))?,
+    }
+    let utf16 = |rest: &[u8], unit: fn([u8; 2]) -> u16| {
+        String::from_utf16_lossy(&Vec::from_iter(rest.as_chunks().0.iter().copied().map(unit)))
+    };
+    let text = match &bytes[..] {
+        [0xff, 0xfe, rest @ ..] => utf16(rest, u16::from_le_bytes),
+        [0xfe, 0xff, rest @ ..] => utf16(rest, u16::from_be_bytes),
+        [0xef, 0xbb, 0xbf, rest @ ..] | rest => String::from_utf8_lossy(rest).into(),
+    };
+    Ok(text.replace("\r\n", "\n").replace('\r', "\n"))
+}
+
+/// Returns the non-empty variables that begin with `prefix` in either case, without the prefix.
+fn variables(prefix: &str) -> impl Iterator<Item = (String, String)> {
+    env::vars_os().filter_map(move |(name, value)| {
+        let (start, rest) = name.to_str()?.split_at_checked(prefix.len())?;
+        let value = value.into_string().ok().filter(|it| !it.is_empty())?;
+        start.eq_ignore_ascii_case(prefix).then(|| (rest.into(), value))
+    })
+}
+
+fn path_variable(name: &str) -> Option<PathBuf> {
+    env::var_os(name).filter(|it| !it.is_empty()).map(PathBuf::from)
+}
+
+fn in_home(path: &str) -> Option<PathBuf> {
+    Some(env::home_dir()?.join(path))
+}
+
+/// Expands `~/` at the start of a path.
+pub(super) fn expand_home(path: &str) -> PathBuf {
+    path.strip_prefix("~/").and_then(in_home).unwrap_or_else(|| path.into())
+}
