@@ -4,6 +4,7 @@
 
 use std::{
     fs::File,
+    hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher},
     io::{self, Read as _, Write as _},
     path::{Path, PathBuf},
     sync::Arc,
@@ -152,7 +153,11 @@ pub(crate) fn restrict(linker: &mut Linker<Guest>, files: &Arc<dyn Files>) -> Re
         "metadata-hash-at"(fd: Fd, how: PathFlags, path: String) =>
             match files.find(guest.lookup(&fd, how, &path, Read)) {
                 Ok(place @ Place::Entry(_)) => pass_on!(guest.metadata_hash_at(place, no_follow)),
-                _ => Ok(MetadataHashValue { lower: 0, upper: 0 }),
+                // Opening a pipe could block, so only its path tells it from other pipes.
+                _ => {
+                    let lower = BuildHasherDefault::<DefaultHasher>::new().hash_one(&path);
+                    Ok(MetadataHashValue { lower, upper: 0 })
+                }
             };
         "rename-at"(fd: Fd, old: String, new_fd: Fd, new: String) => {
             let old = guest.lookup(&fd, no_follow, &old, Move);

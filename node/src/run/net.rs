@@ -8,6 +8,7 @@
 //!                                 └▶ wasmtime-wasi  everything else, with separate numbers
 //!          poll.rs                  waits for all of them
 //!          paths.rs                 checks the paths of installed programs
+//!          locks.rs                 respects the file locks of native programs
 //! ```
 //!
 //! In WASI preview 1, a program cannot create a socket. It can only accept connections on a socket
@@ -34,6 +35,7 @@
 
 mod calls;
 mod descriptors;
+mod locks;
 mod memory;
 pub(super) mod paths;
 mod poll;
@@ -106,6 +108,7 @@ pub(super) struct Guest {
     wasi: WasiP1Ctx,
     descriptors: Descriptors,
     opened: paths::Opened,
+    locks: locks::Locks,
     /// Called once if the program tries to accept a connection but has no listener.
     refused: Option<Box<dyn FnOnce() + Send>>,
 }
@@ -126,7 +129,20 @@ impl Guest {
         for (number, fd) in [(1, rustix::stdio::stdout()), (2, rustix::stdio::stderr())] {
             descriptors.open(number, Descriptor::Stream(Stream::new(fd.try_clone_to_owned()?)));
         }
-        Ok(Self { limiter, wasi, descriptors, opened: (3..).zip(directories).collect(), refused })
+        Ok(Self {
+            limiter,
+            wasi,
+            descriptors,
+            opened: (3..).zip(directories).collect(),
+            locks: locks::Locks::new(),
+            refused,
+        })
+    }
+
+    /// Returns `true` if a host path leads into a directory that the program has open.
+    fn is_granted(&self, path: &std::path::Path) -> bool {
+        let mut open = self.opened.values().flat_map(|it| it.canonicalize());
+        path.canonicalize().is_ok_and(|path| open.any(|it| path.starts_with(it)))
     }
 
     /// Adds `/dev/null` after the directories.

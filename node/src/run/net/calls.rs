@@ -14,7 +14,7 @@ use wasmtime_wasi::{
 };
 use wiggle::GuestMemory;
 
-use super::{Descriptor, Errno, Guest, MODULE, Stream, memory::Mem, poll};
+use super::{Descriptor, Errno, Guest, MODULE, Stream, locks, memory::Mem, poll};
 use crate::run::{CLOSED_PIPE, view::PATH_BYTES_MAX};
 
 /// The reason why a call fails: an error that the program can handle, or a trap.
@@ -134,7 +134,23 @@ macro_rules! define {
 pub(super) fn define(linker: &mut Linker<Guest>) -> wasmtime::Result<()> {
     define_waiting(linker)?;
     define_immediate(linker)?;
+    define_polling(linker)?;
     linker.func_wrap(MODULE, "fd_sync", sync)?;
+    linker.func_wrap(MODULE, "fd_filestat_get", attributes)?;
+    linker.func_wrap(
+        MODULE,
+        "path_create_directory",
+        |caller: Caller<'_, Guest>, fd, path, len| {
+            CallError::answer(change_directory(caller, fd, path, len, true))
+        },
+    )?;
+    linker.func_wrap(
+        MODULE,
+        "path_remove_directory",
+        |caller: Caller<'_, Guest>, fd, path, len| {
+            CallError::answer(change_directory(caller, fd, path, len, false))
+        },
+    )?;
     define_opening(linker)
 }
 
@@ -145,8 +161,6 @@ fn define_waiting(linker: &mut Linker<Guest>) -> wasmtime::Result<()> {
         fd_datasync(fd: u32) [fd] _, _ => Err(Errno::Inval);
         fd_fdstat_get(fd: u32, to: u32) [fd] socket, memory => socket.status(memory, to),
             stream => stream.status(memory, to);
-        fd_filestat_get(fd: u32, to: u32) [fd] socket, memory => socket.attributes(memory, to),
-            stream => stream.attributes(memory, to);
         fd_filestat_set_size(fd: u32, size: u64) [fd] _, _ => Err(Errno::Inval);
         fd_filestat_set_times(fd: u32, accessed: u64, modified: u64, flags: u32) [fd]
             _, _ => Err(Errno::Notsup);
@@ -160,7 +174,6 @@ fn define_waiting(linker: &mut Linker<Guest>) -> wasmtime::Result<()> {
         fd_write(fd: u32, vectors: u32, count: u32, to: u32) [fd]
             socket, memory => socket.send(memory, vectors, count, 0, to),
             stream => stream.write(memory, vectors, count, to);
-        path_create_directory(fd: u32, path: u32, len: u32) [fd] _, _ => Err(Errno::Notdir);
         path_filestat_get(fd: u32, lookup: u32, path: u32, len: u32, to: u32) [fd] _, memory => Err(Errno::Notdir),
             stream => stream.find(memory, path, len).and_then(|()| stream.attributes(memory, to));
         path_filestat_set_times(
@@ -170,7 +183,6 @@ fn define_waiting(linker: &mut Linker<Guest>) -> wasmtime::Result<()> {
             [fd new_fd] _, _ => Err(Errno::Notdir);
         path_readlink(fd: u32, path: u32, len: u32, buffer: u32, room: u32, to: u32) [fd]
             _, _ => Err(Errno::Notdir);
-        path_remove_directory(fd: u32, path: u32, len: u32) [fd] _, _ => Err(Errno::Notdir);
         path_rename(fd: u32, path: u32, len: u32, new_fd: u32, new_path: u32, new_len: u32)
             [fd new_fd] _, _ => Err(Errno::Notdir);
         path_symlink(target: u32, target_len: u32, fd: u32, path: u32, len: u32) [fd]
@@ -208,7 +220,7 @@ fn define_immediate(linker: &mut Linker<Guest>) -> wasmtime::Result<()> {
     Ok(())
 }
 
-/// Defines the functions that open, close or renumber descriptors, or that take several of them.
+/// Defines the functions that open, close or renumber descriptors.
 fn define_opening(linker: &mut Linker<Guest>) -> wasmtime::Result<()> {
     linker.func_wrap(MODULE, "fd_close", |mut caller: Caller<'_, Guest>, fd: u32| {
         let (memory, guest) = enter(&mut caller)?;
@@ -251,6 +263,13 @@ fn define_opening(linker: &mut Linker<Guest>) -> wasmtime::Result<()> {
                 Err(errno) => return Ok(errno as i32),
             };
             let opened = host_path(guest, directory, &Mem::new(memory), path, len);
+            // A refusal must not reveal a file outside the granted directories.
+            if let Some(path) = &opened
+                && let Err(errno) = locks::check_open(path, rights, &guest.locks)
+                && guest.is_granted(path)
+            {
+                return Ok(errno as i32);
+            }
             let errno = in_tokio(theirs::path_open(
                 &mut guest.wasi,
                 &mut GuestMemory::Unshared(memory),
@@ -270,6 +289,11 @@ fn define_opening(linker: &mut Linker<Guest>) -> wasmtime::Result<()> {
             Ok(answer(assign_opened(guest, &mut Mem::new(memory), number, to, opened)))
         },
     )?;
+    Ok(())
+}
+
+/// Defines the functions that wait for connections and events.
+fn define_polling(linker: &mut Linker<Guest>) -> wasmtime::Result<()> {
     linker.func_wrap(
         MODULE,
         "sock_accept",
@@ -308,6 +332,58 @@ fn host_path(
     let directory = guest.opened.get(&directory)?;
     let path = str::from_utf8(memory.slice(at, len).ok()?).ok()?;
     (directory.as_os_str().len() + path.len() < PATH_BYTES_MAX).then(|| directory.join(path))
+}
+
+/// `fd_filestat_get`: unlike wasmtime-wasi's implementation, this function gives stdin an identity.
+fn attributes(mut caller: Caller<'_, Guest>, fd: u32, to: u32) -> wasmtime::Result<i32> {
+    let (bytes, guest) = enter(&mut caller)?;
+    Ok(answer(match guest.descriptors.get(fd) {
+        Ok(Descriptor::Wasi(0)) if !guest.opened.contains_key(&0) => {
+            rustix::io::dup(rustix::stdio::stdin())
+                .map_err(super::socket::errno)
+                .and_then(|fd| Stream::new(fd).attributes(&mut Mem::new(bytes), to))
+        }
+        Ok(Descriptor::Wasi(number)) => {
+            let memory = &mut GuestMemory::Unshared(bytes);
+            return in_tokio(theirs::fd_filestat_get(
+                &mut guest.wasi,
+                memory,
+                *number as _,
+                to as _,
+            ));
+        }
+        Ok(Descriptor::Stream(stream)) => stream.attributes(&mut Mem::new(bytes), to),
+        Ok(Descriptor::Socket(socket)) => socket.attributes(&mut Mem::new(bytes), to),
+        Err(errno) => Err(errno),
+    }))
+}
+
+/// Creates or removes a directory, together with any lock that it stands for.
+fn change_directory(
+    mut caller: Caller<'_, Guest>,
+    fd: u32,
+    path: u32,
+    len: u32,
+    creates: bool,
+) -> Result<(), CallError> {
+    let (bytes, guest) = enter(&mut caller)?;
+    let Descriptor::Wasi(number) = *guest.descriptors.get(fd)? else {
+        return Err(Errno::Notdir.into());
+    };
+    let host = host_path(guest, number, &Mem::new(bytes), path, len).unwrap_or_default();
+    let memory = &mut GuestMemory::Unshared(bytes);
+    let [fd, path, len] = [number, path, len].map(u32::cast_signed);
+    let errno = if creates {
+        let lock = locks::take(&host, &guest.opened)?;
+        let errno =
+            in_tokio(theirs::path_create_directory(&mut guest.wasi, memory, fd, path, len))?;
+        guest.locks.extend(lock.filter(|_| errno == 0));
+        errno
+    } else {
+        guest.locks.remove(&host);
+        in_tokio(theirs::path_remove_directory(&mut guest.wasi, memory, fd, path, len))?
+    };
+    if errno == 0 { Ok(()) } else { Err(CallError::Errno(errno)) }
 }
 
 /// `fd_sync`: unlike wasmtime-wasi's implementation, this function also syncs directories.

@@ -17,7 +17,9 @@ use wiggle::GuestMemory;
 use super::{
     Descriptor, Errno, Guest, MODULE, Stream,
     calls::{AlignedMemory, CallError, enter},
+    locks,
     memory::Mem,
+    stream::set_identity,
 };
 use crate::run::view::{PATH_BYTES_MAX, Target, View};
 
@@ -79,7 +81,11 @@ pub(in crate::run) fn define(linker: &mut Linker<Guest>, view: &Arc<View>) -> wa
         path_create_directory(fd: u32, path: u32, len: u32) call => {
             let target = call.target(fd, path, len, 0, Purpose::Write)?;
             let (dir, len) = call.enter(&target, FIRST, Errno::Exist)?;
-            pass_on!(call.path_create_directory(dir, FIRST, len))
+            let Target::File { path, .. } = &target else { return Err(Errno::Exist.into()) };
+            let lock = locks::take(path, &call.guest.opened)?;
+            pass_on!(call.path_create_directory(dir, FIRST, len))?;
+            call.guest.locks.extend(lock);
+            Ok(())
         };
         path_filestat_get(fd: u32, lookup: u32, path: u32, len: u32, to: u32) call => {
             let target = call.target(fd, path, len, lookup, Purpose::Read)?;
@@ -114,6 +120,9 @@ pub(in crate::run) fn define(linker: &mut Linker<Guest>, view: &Arc<View>) -> wa
         path_remove_directory(fd: u32, path: u32, len: u32) call => {
             let target = call.target(fd, path, len, 0, Purpose::Move)?;
             let (dir, len) = call.enter(&target, FIRST, Errno::Perm)?;
+            if let Target::File { path, .. } = &target {
+                call.guest.locks.remove(path);
+            }
             pass_on!(call.path_remove_directory(dir, FIRST, len))
         };
         path_rename(fd: u32, path: u32, len: u32, new_fd: u32, new_path: u32, new_len: u32) call => {
@@ -219,8 +228,17 @@ impl<'c> Call<'c> {
                 let (dir, len) = self.enter(target, FIRST, Errno::Perm)?;
                 pass_on!(self.path_filestat_get(dir, 0, FIRST, len, 0))?;
             }
-            Target::Passage(_) => self.scratch.memory()[16] = TYPE_DIRECTORY,
-            Target::Stdio(_) | Target::Stream(..) => {}
+            Target::Passage(path) => {
+                self.scratch.memory()[16] = TYPE_DIRECTORY;
+                set_identity(self.scratch.memory(), rustix::fs::stat(path))?;
+            }
+            Target::Stdio(_) => set_identity(
+                self.scratch.memory(),
+                rustix::fs::fstat(target.open_stream(false, false)?),
+            )?,
+            Target::Stream(path, _) => {
+                set_identity(self.scratch.memory(), rustix::fs::stat(*path))?
+            }
         }
         Ok(self.memory.put(to, &self.scratch.memory()[..FILESTAT_BYTES])?)
     }
@@ -237,6 +255,7 @@ impl<'c> Call<'c> {
         let number = self.guest.descriptors.lowest_free()?;
         let descriptor = match target {
             Target::File { path, .. } => {
+                locks::check_open(path, rights, &self.guest.locks)?;
                 let (dir, len) = self.enter(target, FIRST, Errno::Perm)?;
                 pass_on!(self.path_open(dir, 0, FIRST, len, oflags, rights, 0, flags, 0))?;
                 let opened = self.result()?;

@@ -9,7 +9,10 @@ use std::{
     os::fd::{AsFd, BorrowedFd, OwnedFd},
 };
 
-use rustix::io::{read, retry_on_intr, writev};
+use rustix::{
+    fs::{Stat, fstat},
+    io::{read, retry_on_intr, writev},
+};
 
 use super::{
     Errno,
@@ -114,14 +117,27 @@ impl Stream {
         memory.put(to, &bytes)
     }
 
-    /// `fd_filestat_get`: reports only the type.
+    /// `fd_filestat_get`: reports only the type and the identity.
     pub(super) fn attributes(&self, memory: &mut Mem<'_>, to: u32) -> Result<(), Errno> {
         let mut bytes = [0; 64];
         bytes[16] = self.file_type();
+        set_identity(&mut bytes, fstat(&self.fd))?;
         memory.put(to, &bytes)
     }
 
     fn file_type(&self) -> u8 {
         if self.fd.is_terminal() { CHARACTER_DEVICE } else { 0 }
     }
+}
+
+/// Sets the device and the inode in a `filestat`. Programs such as `diff` do not read two files that
+/// agree in both.
+pub(super) fn set_identity(
+    filestat: &mut [u8],
+    host: rustix::io::Result<Stat>,
+) -> Result<(), Errno> {
+    let host = host.map_err(errno)?;
+    filestat[..8].copy_from_slice(&host.st_dev.to_le_bytes());
+    filestat[8..16].copy_from_slice(&host.st_ino.to_le_bytes());
+    Ok(())
 }
