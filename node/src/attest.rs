@@ -53,6 +53,7 @@ impl Attester {
     /// Returns an error if a new statement would not count, or could be an equivocation.
     pub fn check(&self, store: &Arc<Store>) -> Result<(), AttestError> {
         let attester = self.public();
+        store.check_understood(&attester)?;
         let synced = self.sync.as_ref().map_or(Ok(()), |peers| peers.sync(store, &attester));
         if let Some(why) = invalidation_of_next(store, &attester)? {
             return Err(AttestError::Void { attester, why });
@@ -66,6 +67,9 @@ impl Attester {
     /// Signs the next statement of the feed.
     pub fn append(&self, store: &Arc<Store>, body: Body) -> Result<Signed, AttestError> {
         self.check(store)?;
+        if matches!(body, Body::Release(_)) {
+            Keys::new(store.home()).use_openssh_form()?;
+        }
         Ok(store.append_signed(&self.key, now(), [body])?.remove(0))
     }
 

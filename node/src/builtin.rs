@@ -7,7 +7,10 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use crate::cache::{Cache, set_used};
+use crate::{
+    cache::{Cache, set_used},
+    tree::{self, Tree},
+};
 
 /// The files of a project, each with its relative path and its content. None of the files is
 /// executable.
@@ -47,4 +50,12 @@ impl Files {
         }
         Ok(())
     }
+}
+
+/// Unpacks the built-in set of an earlier release from its archive, compressed with Zstandard.
+pub fn unpack_released(cache: &Cache, compressed: &[u8]) -> io::Result<Tree> {
+    let scratch = tree::scratch(cache)?;
+    let path = scratch.path().join("set.nar");
+    zstd::stream::copy_decode(compressed, fs::File::create(&path)?)?;
+    Tree::unpack(cache, &store::Archive::open(&path).map_err(io::Error::other)?)
 }

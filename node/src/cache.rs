@@ -11,9 +11,11 @@
 //! Nothing here is synced. Each entry is checked before it is used.
 
 use std::{
-    fs::{self, File},
+    collections::BTreeMap,
+    fs::{self, File, TryLockError},
     io::{self, Write as _},
     path::{Path, PathBuf},
+    sync::{Mutex, PoisonError},
     time::{Duration, SystemTime},
 };
 
@@ -49,6 +51,11 @@ impl Cache {
 
     pub(crate) fn trees(&self) -> PathBuf {
         self.0.join("trees")
+    }
+
+    /// Returns `true` if a path is inside an unpacked package set or release.
+    pub fn has_tree_with(&self, path: &Path) -> bool {
+        path.starts_with(self.trees())
     }
 
     pub fn outlines(&self) -> PathBuf {
@@ -96,6 +103,11 @@ impl Cache {
         let age = age.unwrap_or(UNUSED_AGE).max(IN_USE_AGE);
         let mut area = Area::default();
         for entry in self.entries().filter(|entry| is_unused_for(entry, age)) {
+            let lock = File::open(&entry);
+            if lock.as_ref().is_ok_and(|it| matches!(it.try_lock(), Err(TryLockError::WouldBlock)))
+            {
+                continue;
+            }
             measure(&entry, &mut area);
             if !dry_run {
                 remove(&entry)?;
@@ -155,6 +167,16 @@ pub(crate) fn remove(path: &Path) -> io::Result<()> {
     match if path.is_dir() { fs::remove_dir_all(path) } else { fs::remove_file(path) } {
         Err(e) if e.kind() == io::ErrorKind::NotFound => Ok(()),
         result => result,
+    }
+}
+
+/// Protects an entry from [`Cache::sweep`] until this process ends, if the entry exists.
+pub(crate) fn hold(path: &Path) {
+    static HELD: Mutex<BTreeMap<PathBuf, File>> = Mutex::new(BTreeMap::new());
+    if let Ok(file) = File::open(path)
+        && file.lock_shared().is_ok()
+    {
+        HELD.lock().unwrap_or_else(PoisonError::into_inner).insert(path.into(), file);
     }
 }
 

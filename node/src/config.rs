@@ -37,6 +37,9 @@ pub struct Config {
     pub policy: Option<serde_json::Value>,
 }
 
+/// The top-level keys of a configuration file, with their values.
+pub type Settings = serde_json::Map<String, serde_json::Value>;
+
 /// The reason why the configuration cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub enum ConfigError {
@@ -61,13 +64,22 @@ impl Config {
     /// Reads the configuration at `path`, or returns the default if there is no such file.
     /// `executable` is the path of this program, which evaluates the file in a separate process.
     pub fn read(executable: &Path, cache: &Cache, path: &Path) -> Result<Self, ConfigError> {
+        Self::from_settings(Self::settings(executable, cache, path)?)
+    }
+
+    /// Like [`Config::read`], but returns only the keys that the file sets, and does not check them.
+    pub fn settings(
+        executable: &Path,
+        cache: &Cache,
+        path: &Path,
+    ) -> Result<Settings, ConfigError> {
         let canonical = match path.canonicalize() {
             Ok(path) => path,
-            Err(e) if e.kind() == std::io::ErrorKind::NotFound => return Ok(Self::default()),
+            Err(e) if e.kind() == std::io::ErrorKind::NotFound => return Ok(Settings::new()),
             Err(source) => return Err(ConfigError::Io { path: path.into(), source }),
         };
         let (Some(root), Some(file)) = (canonical.parent(), canonical.file_name()) else {
-            return Ok(Self::default());
+            return Ok(Settings::new());
         };
         let request = Request {
             root: root.into(),
@@ -82,9 +94,14 @@ impl Config {
         // Parse the text into a `Value` first. Otherwise, errors would refer to line numbers in the
         // evaluated JSON, which the file's author never sees.
         let value: serde_json::Value = serde_json::from_str(&json).map_err(ConfigError::Content)?;
-        let fields: serde_json::Map<_, _> =
-            serde_json::from_value(value).map_err(ConfigError::Content)?;
-        let config = serde_json::from_value::<Self>(fields.into()).map_err(ConfigError::Content)?;
+        serde_json::from_value(value).map_err(ConfigError::Content)
+    }
+
+    /// Checks settings, and adds the defaults.
+    pub fn from_settings(settings: Settings) -> Result<Self, ConfigError> {
+        let mut value = settings.into();
+        crate::compat::rename_settings(&mut value).map_err(ConfigError::Content)?;
+        let config = serde_json::from_value::<Self>(value).map_err(ConfigError::Content)?;
         if let Some(path) = config.share.iter().find(|path| path.is_relative()) {
             return Err(ConfigError::RelativeShare(path.clone()));
         }

@@ -60,7 +60,10 @@ use tokio::{
 
 use replication::LookupKey;
 
-use crate::driver::{Command, DownloadState, NodeStatus};
+use crate::{
+    compat,
+    driver::{Command, DownloadState, NodeStatus},
+};
 
 /// Maximum size of a response in bytes, and of each line if the response is sent line by line.
 const RESPONSE_BYTES_MAX: usize = 16 << 20;
@@ -188,6 +191,13 @@ impl Control {
             .route(LOG, post(async |state, sought| lookup(state, sought, LookupKey::Log).await))
             .route(REBUILD_REQUEST, post(publish_rebuild_request))
             .route(REBUILD_REQUESTS, get(rebuild_requests))
+            .route(compat::SETTLED_ROUTE, get(synced))
+            .route(
+                compat::SEEK_ROUTE,
+                post(async |state, sought| lookup(state, sought, LookupKey::Action).await),
+            )
+            .route(compat::WISH_ROUTE, post(publish_rebuild_request))
+            .route(compat::WISHES_ROUTE, get(rebuild_requests))
             .route(DASHBOARD, get(async || Json(dashboard)))
             .route(STOP, post(stop))
             .with_state(commands.clone())
@@ -227,8 +237,8 @@ async fn send_command<T>(
 
 type Commands = State<mpsc::Sender<Command>>;
 
-async fn status(State(commands): Commands) -> Result<Json<NodeStatus>, StatusCode> {
-    send_command(&commands, Command::Status).await.map(Json)
+async fn status(State(commands): Commands) -> Result<Json<serde_json::Value>, StatusCode> {
+    send_command(&commands, Command::Status).await.map(compat::response).map(Json)
 }
 
 async fn synced(State(commands): Commands) -> Result<Json<bool>, StatusCode> {
@@ -338,9 +348,7 @@ async fn fetch(
     let lines = futures::stream::unfold(Some(watch), |watch| async {
         let mut watch = watch?;
         let state = *watch.borrow_and_update();
-        let line = serde_json::to_string(&state)
-            .expect("the state of a download can be serialized")
-            + "\n";
+        let line = compat::response(state).to_string() + "\n";
         let next = match state {
             DownloadState::Running { .. } => {
                 // Send a line after each change. If nothing changes, repeat the state to show that

@@ -594,16 +594,19 @@ impl Driver {
             return;
         };
         let message = self.new_id();
-        self.pending_gossip.insert(message, (id, source));
-        self.input(if received.topic == net::rebuild_requests_topic().hash() {
-            Input::RebuildRequestReceived {
-                node,
-                message,
-                request: UnverifiedRebuildRequest::from_bytes(&received.data).ok(),
-            }
+        if received.topic != net::feeds_topic().hash() {
+            self.pending_gossip.insert(message, (id, source));
+            let request = UnverifiedRebuildRequest::from_bytes(&received.data).ok();
+            return self.input(Input::RebuildRequestReceived { node, message, request });
+        }
+        let gossip = Gossip::from_bytes(&received.data).ok();
+        if gossip.as_ref().is_none_or(|it| it.is_understood(&received.data)) {
+            self.pending_gossip.insert(message, (id, source));
         } else {
-            Input::GossipReceived { node, message, gossip: Gossip::from_bytes(&received.data).ok() }
-        });
+            let relay = &mut self.swarm.behaviour_mut().gossip;
+            relay.report_message_validation_result(&id, &source, MessageAcceptance::Ignore);
+        }
+        self.input(Input::GossipReceived { node, message, gossip });
     }
 
     /// Handles a request from a peer, or drops it if too many requests are already being handled.

@@ -25,13 +25,18 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use protocol::key::{AttesterKey, SecretError, SigningKey};
+use protocol::{
+    format::Format,
+    key::{AttesterKey, SecretError, SigningKey},
+};
 
 pub use self::{
     doubt::Doubt,
     file::{FormatError, KeyFile},
 };
 use crate::document;
+
+const FORMAT: Format = Format { name: "key", version: 1 };
 
 /// Maximum size of a key file in bytes.
 pub const FILE_BYTES_MAX: u64 = 16 << 10;
@@ -143,6 +148,14 @@ impl Keys {
         let Some(key) = self.load()? else { return Ok(()) };
         let text = convert(key)?.to_text();
         self.replace_key(self.read_doubt()?, || write(&self.path(), &text))
+    }
+
+    /// Stores the attester's key in a form that release `9ad8e62` cannot read. That release skips a
+    /// release statement in its own feed, and would sign the same entry again.
+    pub(crate) fn use_openssh_form(&self) -> Result<(), KeyFileError> {
+        let _lock = self.lock()?;
+        let Some(KeyFile::Plain(key)) = self.load()? else { return Ok(()) };
+        self.replace_key(self.read_doubt()?, || write(&self.path(), &file::openssh_text(&key)))
     }
 
     /// Encrypts the attester's key. Also encrypts the attester's earlier keys, because an attacker
@@ -279,6 +292,7 @@ fn read(path: &Path) -> Result<Option<KeyFile>, KeyFileError> {
     }
     let mut text = String::new();
     file.take(FILE_BYTES_MAX).read_to_string(&mut text).map_err(io("read", path))?;
+    FORMAT.check_label(text.as_bytes()).map_err(|e| io("read", path)(e.into()))?;
     match KeyFile::parse(&text) {
         Ok(key) => Ok(Some(key)),
         Err(source) => Err(KeyFileError::Content { path: path.into(), source }),

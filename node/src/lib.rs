@@ -33,6 +33,8 @@
 //! * [`run`]: runs a built program with the access that its user grants.
 //! * [`profile`]: manages the installed programs and the [`access`] that the user has granted them.
 //! * [`cache`]: keeps the data that all stores of a user share.
+//! * [`compat`]: keeps the names and the stores of earlier releases working.
+//! * [`ignored`]: finds the files in a source that Git ignores.
 //! * [`config`]: reads the configuration.
 //! * [`net`]: configures libp2p and its limits.
 //! * [`driver`]: the event loop, which connects the state machine in `replication` to the network
@@ -46,6 +48,7 @@ pub mod attest;
 pub mod build;
 pub mod builtin;
 pub mod cache;
+pub mod compat;
 pub mod config;
 pub mod confine;
 pub mod control;
@@ -53,6 +56,7 @@ pub mod document;
 pub mod driver;
 pub mod eval;
 pub mod fetch;
+pub mod ignored;
 pub mod intoto;
 pub mod judgement;
 pub mod key;

@@ -141,7 +141,7 @@ pub(crate) fn swarm(key: &SigningKey, config: &Config) -> Result<Swarm<Behaviour
         })
         .with_connection_timeout(CONNECT_TIMEOUT)
         .build();
-    for topic in [feeds_topic(), rebuild_requests_topic()] {
+    for topic in behaviour::topics() {
         swarm.behaviour_mut().gossip.subscribe(&topic).map_err(|e| failed(&e))?;
     }
     for address in config.listen() {

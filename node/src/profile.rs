@@ -11,9 +11,11 @@
 //! profile/shell-…              the programs of a shell, which holds a lock on the directory
 //! ```
 //!
-//! Generations are immutable, so readers do not need a lock. This module never opens the store.
+//! The programs of a generation never change, so readers do not need a lock. This module never
+//! opens the store.
 
 mod launch;
+mod launcher;
 
 use std::{
     collections::BTreeMap,
@@ -23,13 +25,19 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use protocol::{id::NarHash, name::Name, wrapper::Wrapper};
+use protocol::{
+    format::{Format, Newer},
+    id::NarHash,
+    name::Name,
+    wrapper::Wrapper,
+};
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
 use store::roots;
 
 pub use launch::LaunchError;
 
-use crate::{access::Access, attest, document, shell::quote};
+use crate::{access::Access, attest, document};
 
 /// The first argument that a launcher passes to `assize`. It is followed by the store path, the
 /// generation name, the command name and the user's arguments.
@@ -40,6 +48,9 @@ const CURRENT: &str = "current";
 
 /// The name of the file that describes a generation.
 const MANIFEST: &str = "generation.json";
+
+/// The format of that file. A file without `version` has version 1.
+const FORMAT: Format = Format { name: "generation", version: 1 };
 
 /// Maximum size of the manifest file, in bytes.
 const MANIFEST_BYTES_MAX: u64 = 16 << 20;
@@ -175,12 +186,31 @@ impl Profile {
 
     /// Reads a generation. `name` is its number, or the name passed by a launcher.
     pub fn read(&self, name: &str) -> Result<Generation, ProfileError> {
+        Ok(self.read_manifest(name)?.0)
+    }
+
+    /// Returns a generation, and the JSON from which it was read.
+    fn read_manifest(&self, name: &str) -> Result<(Generation, Value), ProfileError> {
         let path = self.directory.join(name).join(MANIFEST);
-        let read = || -> io::Result<Generation> {
+        let read = || -> io::Result<Value> {
             let text = document::read(&path, MANIFEST_BYTES_MAX)?.ok_or(io::ErrorKind::NotFound)?;
             Ok(serde_json::from_str(&text)?)
         };
-        read().map_err(|e| ProfileError::Damaged(path, e))
+        let damaged = |e| ProfileError::Damaged(path.clone(), e);
+        let stored = read().map_err(damaged)?;
+        FORMAT
+            .check(stored["version"].as_u64().unwrap_or(1))
+            .map_err(|e| failed(&path)(e.into()))?;
+        Ok((Generation::deserialize(&stored).map_err(|e| damaged(e.into()))?, stored))
+    }
+
+    /// Fails if a successor of the current generation would lose a field.
+    fn check_understood(&self) -> Result<(), ProfileError> {
+        let (generation, stored) = self.read_manifest(CURRENT)?;
+        let known = manifest(&generation).map_err(failed(&self.directory))?;
+        let Some(field) = unknown_field(&stored, &known) else { return Ok(()) };
+        let cause = io::Error::other(format!("the field {field:?} {}", Newer::WORDS));
+        Err(ProfileError::Io(self.directory.join(CURRENT).join(MANIFEST), cause))
     }
 
     /// Adds or replaces programs. Fails if any of them has changed since the caller took the `seen`
@@ -274,6 +304,9 @@ impl Profile {
         let mut after = before.clone();
         change(&mut after)?;
         if after != before {
+            if generation.is_some() {
+                self.check_understood()?;
+            }
             let number = self.numbers()?.last().map_or(1, |last| last.saturating_add(1));
             let new =
                 Generation { parent: generation, created: attest::now(), programs: after.clone() };
@@ -292,30 +325,23 @@ impl Profile {
     /// Writes a generation to `directory` and syncs it to disk. The launchers refer to the
     /// generation as `name`.
     fn write(&self, directory: &Path, name: &str, generation: &Generation) -> io::Result<()> {
-        let manifest = serde_json::to_string_pretty(generation)?;
+        let manifest = serde_json::to_string_pretty(&manifest(generation)?)?;
         if manifest.len() as u64 > MANIFEST_BYTES_MAX {
             return Err(io::ErrorKind::FileTooLarge.into());
         }
-        let home = self.home.to_str().ok_or_else(|| io::Error::other("the path is not UTF-8"))?;
-        let home = quote(home);
-        let link = quote(&self.directory.join("assize").to_string_lossy());
-        let bin = directory.join("bin");
-        fs::create_dir_all(&bin)?;
+        self.write_launchers(directory, name, generation.programs.keys())?;
         create(&directory.join(MANIFEST), 0o444, &manifest)?;
-        for (command, program) in &generation.programs {
-            let launcher = format!(
-                "#!/bin/sh\n\
-                 assize={link}\n\
-                 [ -x \"$assize\" ] || assize=assize\n\
-                 exec \"$assize\" {LAUNCH} {home} {name} {command} \"$@\"\n"
-            );
-            create(&bin.join(command.as_str()), 0o555, &launcher)?;
+        for program in generation.programs.values() {
             roots::protect(directory, &program.nar)?;
         }
-        sync(&bin).and_then(|()| sync(directory))
+        sync(directory)
     }
 
     fn switch(&self, number: u32) -> Result<(), ProfileError> {
+        // The launchers of release `a195a45` do not follow a store that has moved.
+        let programs = self.read(&number.to_string())?.programs;
+        let directory = self.directory.join(number.to_string());
+        self.write_launchers(&directory, CURRENT, programs.keys()).map_err(failed(&directory))?;
         let current = self.directory.join(CURRENT);
         let relative = current.strip_prefix(&self.home).unwrap_or(&current);
         self.link(&self.bin(), &relative.join("bin"))?;
@@ -364,6 +390,25 @@ impl Profile {
         };
         let names = entries.map(|entry| Ok(entry?.file_name().to_string_lossy().into_owned()));
         names.collect::<io::Result<_>>().map_err(failed(&self.directory))
+    }
+}
+
+fn manifest(generation: &Generation) -> io::Result<Value> {
+    let mut manifest = serde_json::to_value(generation)?;
+    manifest["version"] = FORMAT.version.into();
+    Ok(manifest)
+}
+
+/// Returns a field at any depth of `stored` that `known` lacks.
+fn unknown_field<'v>(stored: &'v Value, known: &Value) -> Option<&'v str> {
+    match stored {
+        Value::Object(fields) => fields.iter().find_map(|(name, value)| {
+            known.get(name).map_or(Some(name.as_str()), |known| unknown_field(value, known))
+        }),
+        Value::Array(items) => {
+            items.iter().enumerate().find_map(|(n, item)| unknown_field(item, &known[n]))
+        }
+        _ => None,
     }
 }
 

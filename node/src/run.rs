@@ -30,7 +30,7 @@ pub use view::{Ambiguous, View};
 
 use crate::{
     build::{Abort, Limiter, load_compiled, load_component, stack_bytes, trap_message},
-    cache::Cache,
+    cache::{self, Cache},
     tree::Tree,
 };
 
@@ -67,7 +67,7 @@ pub struct Grants {
 }
 
 /// Returns the directories that a wrapper in the archive `nar` mounts. Calls `open` and unpacks the
-/// archive unless its files are in the cache.
+/// archive unless its files are in the cache. The files stay there until this process ends.
 pub fn mounts(
     cache: &Cache,
     wrapper: &Wrapper,
@@ -77,7 +77,10 @@ pub fn mounts(
     if wrapper.mounts.is_empty() {
         return Ok(Vec::new());
     }
+    // The first lock covers the check of an existing tree, and the second covers a new tree.
+    cache::hold(&cache.trees().join(nar.to_hex()));
     let tree = Tree::find(cache, nar).map_or_else(|| Tree::unpack(cache, &open()?), Ok)?;
+    cache::hold(&tree.path);
     if tree.archive.nar != *nar {
         return Err(io::Error::other(format!("the archive {nar} is corrupted")));
     }

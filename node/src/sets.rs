@@ -19,7 +19,7 @@ use std::{
     str::FromStr,
 };
 
-use protocol::{id::NarHash, location::Location, name::Name};
+use protocol::{format::Format, id::NarHash, location::Location, name::Name};
 use serde::{Deserialize, Serialize};
 use trust::release::Version;
 
@@ -158,6 +158,7 @@ pub fn read(root: &Path) -> Result<Pins, LockError> {
             )));
         }
         let Some(text) = document::read(&path, LOCK_BYTES_MAX)? else { return Ok(Pins::new()) };
+        Format { name: "lock", version: FORMAT.into() }.check_json(&text)?;
         match serde_json::from_str(&text)? {
             Lock { version: FORMAT, sets } => Ok(sets),
             Lock { version, .. } => Err(io::Error::other(format!("unknown version {version}"))),

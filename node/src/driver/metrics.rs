@@ -7,7 +7,7 @@ use libp2p::{
 use prometheus_client::{
     encoding::{EncodeLabelSet, EncodeLabelValue, text},
     metrics::{counter::Counter, family::Family, gauge::Gauge},
-    registry::{Registry, Unit},
+    registry::{Metric, Registry, Unit},
 };
 use replication::{DownloadError, IngestResult, Misbehaviour, PieceResult, Relay};
 
@@ -102,6 +102,11 @@ enum Outcome {
     too_many,
 }
 
+fn register(registry: &mut Registry, name: &str, help: &str, metric: impl Metric + Clone) {
+    crate::compat::metric_names(name)
+        .for_each(|name| registry.register(name, help, metric.clone()));
+}
+
 impl Metrics {
     pub(super) fn new() -> Self {
         let mut registry = Registry::default();
@@ -122,29 +127,34 @@ impl Metrics {
             gauges: Vec::new(),
             registry: Registry::default(),
         };
-        ours.register(
+        register(
+            ours,
             "statements_received",
             "Statements and proofs from peers, by result",
             metrics.ingested.clone(),
         );
-        ours.register("gossip_received", "Gossip messages, by result", metrics.gossip.clone());
-        ours.register("requests_sent", "Requests to peers", metrics.requests_sent.clone());
-        ours.register(
+        register(ours, "gossip_received", "Gossip messages, by result", metrics.gossip.clone());
+        register(ours, "requests_sent", "Requests to peers", metrics.requests_sent.clone());
+        register(
+            ours,
             "requests_received",
             "Requests from peers",
             metrics.requests_received.clone(),
         );
-        ours.register(
+        register(
+            ours,
             "pieces_fetched",
             "Requested pieces of archives, by result",
             metrics.pieces.clone(),
         );
-        ours.register(
+        register(
+            ours,
             "nodes_banned",
             "Peers that were disconnected for breaking the protocol",
             metrics.banned.clone(),
         );
-        ours.register(
+        register(
+            ours,
             "fetches_failed",
             "Failed downloads of archives, by reason",
             metrics.failed_downloads.clone(),
@@ -163,12 +173,12 @@ impl Metrics {
             bytes(),
             metrics.sent_bytes.clone(),
         );
-        ours.register("pieces_sent", "Sent pieces of archives", metrics.sent_pieces.clone());
+        register(ours, "pieces_sent", "Sent pieces of archives", metrics.sent_pieces.clone());
         let mut gauge = |(name, help, value): GaugeSource, unit: Option<Unit>| {
             let gauge = Gauge::default();
             match unit {
                 Some(unit) => ours.register_with_unit(name, help, unit, gauge.clone()),
-                None => ours.register(name, help, gauge.clone()),
+                None => register(ours, name, help, gauge.clone()),
             }
             metrics.gauges.push((gauge, value));
         };

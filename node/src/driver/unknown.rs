@@ -359,9 +359,11 @@ fn load(store: &Store, path: &Path) -> Result<Option<(AttesterKey, Feed)>, Error
     }
     let bytes = fs::read(path)?;
     let mut found: Option<(AttesterKey, Feed)> = None;
-    for item in evidence::read(&bytes)? {
+    for item in evidence::read_all(&bytes)? {
         let item = match item {
-            Ok(item) => item.assume_verified()?,
+            Ok(Some(item)) => item.assume_verified()?,
+            // The offsets of later entries would be wrong. Peers can send the feed again.
+            Ok(None) => return Ok(None),
             Err(EvidenceError::Item { at, .. }) => {
                 OpenOptions::new().write(true).open(path)?.set_len(at as u64)?;
                 break;

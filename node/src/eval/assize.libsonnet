@@ -177,7 +177,8 @@ local c = {
   clang:: error 'c: set `clang`, the compiler: assize.c { clang:: …, sysroot:: … }',
   sysroot:: error 'c: set `sysroot`: assize.c { clang:: …, sysroot:: … }',
   tools:: error 'c: set `tools`, for `units` and `program`: assize.c { tools:: assize.tools(files, unpack) }',
-  scanner:: error 'c: set `scanner`, for `units`, to the seed `includes.wasm`, or use `packages.cc`',
+  // The seed `includes.wasm`. Without it, `units` gives every compilation all headers.
+  scanner:: null,
   posixHeaders:: error 'c: set `posixHeaders`, for `posix`, or use `packages.cc`',
   libcxx:: error 'c: set `libcxx`, for `exceptions`, or use `packages.cc`',
 
@@ -262,6 +263,8 @@ local c = {
   // Compiles one file to `/out/<stem>.o`.
   object:: located('c.object', function(at, args)
     assert native.check('c.object', args, compiling, ['name', 'src', 'file']);
+    object(at, args)),
+  local object(at, args) =
     local headers = get(args, 'headers', []);
     local dirs = ['/in/src'] + ['/in/headers%d' % i for i in std.range(0, std.length(headers) - 1)];
     // Search all inputs as if they were one tree: first the file's directory, then the top directory.
@@ -271,7 +274,7 @@ local c = {
       args,
       ownFlags(args, '/in/dependency') + ['-I' + dir for dir in beside + dirs],
       numbered('headers', headers) + numbered('dependency', dependenciesOf(args)),
-    )),
+    ),
 
   // Replaces the patterns in `files` by their matches. Plain names need no build.
   local expand(args) =
@@ -282,6 +285,20 @@ local c = {
       found;
     local names = [it for it in args.files if !isPattern(it)];
     names + std.setDiff(std.set(std.flatMap(matches, std.filter(isPattern, args.files))), std.set(names)),
+
+  local unscannedUnits(at, args, files) =
+    local parts = split(at, this.tools.files, {
+      name: args.name + '-files',
+      from: args.src,
+      parts: { headers: get(args, 'headers', ['**/*.h']) } + numbered('unit', [[file] for file in files]),
+    });
+    std.mapWithIndex(function(i, file) object(at, only(args, shared + ['dependencies']) {
+      name: args.name + '-' + stem(file),
+      src: parts['unit%d' % i],
+      file: file,
+      headers: [parts.headers],
+      flags: get(args, 'flags', []) + ['-I/in/headers0/' + dir for dir in get(args, 'include', [])],
+    }), files),
 
   // Maximum number of files in one scan. Each file needs an output, and memory for copies of its headers.
   local scanned = 128,
@@ -315,7 +332,7 @@ local c = {
               this.systemDirs + when(cxx, this.cxxDirs),
       });
     local scans = [scan(files[i:i + scanned]) for i in std.range(0, std.length(files) - 1) if i % scanned == 0];
-    std.mapWithIndex(function(i, file) compile(
+    if this.scanner == null then unscannedUnits(at, args, files) else std.mapWithIndex(function(i, file) compile(
       at,
       only(args, shared) {
         name: args.name + '-' + stem(file),

@@ -100,14 +100,20 @@ impl Request {
             return Err("invalid path".into());
         }
         let (key, directory, from) = self.split(from);
+        let beside = from.parent().unwrap_or(Path::new("")).join(path);
         let (key, directory, relative) = match path.strip_prefix('@') {
-            None => (key, directory, from.parent().unwrap_or(Path::new("")).join(path)),
+            None => (key, directory, beside),
             Some(rest) => {
                 let (name, inside) = rest.split_once('/').unwrap_or((rest, BUILD_FILE));
-                let set = self.sets.get_key_value(&format!("{key}@{name}"));
-                let missing = || format!("there is no package set `{name}` in assize.lock");
-                let (key, directory) = set.filter(|_| !name.contains('@')).ok_or_else(missing)?;
-                (key.as_str(), directory.as_path(), inside.into())
+                match self
+                    .sets
+                    .get_key_value(&format!("{key}@{name}"))
+                    .filter(|_| !name.contains('@'))
+                {
+                    Some((key, directory)) => (key.as_str(), directory.as_path(), inside.into()),
+                    None if directory.join(&beside).exists() => (key, directory, beside),
+                    None => return Err(format!("there is no package set `{name}` in assize.lock")),
+                }
             }
         };
         let canonical = fs::canonicalize(directory.join(relative)).map_err(describe_error)?;

@@ -8,6 +8,7 @@
 use std::{fs, os::unix::fs::MetadataExt as _, path::PathBuf};
 
 use serde::{Deserialize, Serialize};
+use store::Layout;
 
 use super::{KeyFileError, Keys, io, write};
 use crate::document;
@@ -75,6 +76,12 @@ impl Keys {
         self.write_doubt(change(self.read_doubt()?))
     }
 
+    /// Declares the feed complete, unless its state has ever been recorded.
+    pub(crate) fn confirm_unrecorded(&self) -> Result<(), KeyFileError> {
+        let _lock = self.lock()?;
+        if self.record_path().exists() { Ok(()) } else { self.write_doubt(None) }
+    }
+
     pub(super) fn read_doubt(&self) -> Result<Option<Doubt>, KeyFileError> {
         let Some(changed) = self.key_changed() else { return Ok(None) };
         Ok(match self.read_record()? {
@@ -83,6 +90,14 @@ impl Keys {
             Some(Record::Confirmed { key_changed, boot_id: then }) if key_changed == changed => {
                 // A store that has never used the network has no peer to ask.
                 (then != boot_id() && self.has_node()).then_some(Doubt::Rebooted)
+            }
+            None if self
+                .dir
+                .parent()
+                .is_some_and(|home| matches!(Layout::read(home), Ok(Layout::Public)))
+                && !self.record_path().exists() =>
+            {
+                None
             }
             _ => Some(Doubt::Restored),
         })

@@ -84,11 +84,7 @@ impl KeyFile {
             return Err(KeyFileError::EmptyPassphrase);
         }
         let attester = self.attester();
-        let mut plain = PrivateKey::from(Ed25519Keypair {
-            public: Ed25519PublicKey(*attester.as_bytes()),
-            private: Ed25519PrivateKey::from_bytes(key.as_bytes()),
-        });
-        plain.set_comment("assize");
+        let plain = ssh_private_key(key);
         let kdf = Kdf::Bcrypt { salt: random_bytes::<16>()?.into(), rounds: KDF_ROUNDS };
         let check = u32::from_le_bytes(random_bytes()?);
         let secret = plain.encrypt_with(Cipher::Aes256Ctr, kdf, check, passphrase);
@@ -126,4 +122,21 @@ fn attester(key: &PublicKey) -> Result<AttesterKey, FormatError> {
 fn signing_key(plain: &PrivateKey) -> Option<SigningKey> {
     let key = SigningKey::from_bytes(plain.key_data().ed25519()?.private.as_ref());
     (AttesterKey::from_signing_key(&key) == attester(plain.public_key()).ok()?).then_some(key)
+}
+
+fn ssh_private_key(key: &SigningKey) -> PrivateKey {
+    let mut plain = PrivateKey::from(Ed25519Keypair {
+        public: Ed25519PublicKey(*AttesterKey::from_signing_key(key).as_bytes()),
+        private: Ed25519PrivateKey::from_bytes(key.as_bytes()),
+    });
+    plain.set_comment("assize");
+    plain
+}
+
+/// Returns a key as an OpenSSH file without a passphrase.
+pub(super) fn openssh_text(key: &SigningKey) -> String {
+    ssh_private_key(key)
+        .to_openssh(LineEnding::LF)
+        .expect("every Ed25519 key can be encoded")
+        .to_string()
 }

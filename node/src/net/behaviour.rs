@@ -107,6 +107,11 @@ pub(crate) fn rebuild_requests_topic() -> IdentTopic {
     IdentTopic::new(message::REBUILD_REQUEST_TOPIC)
 }
 
+/// Returns the topics to which a node subscribes.
+pub(super) fn topics() -> [IdentTopic; 3] {
+    [feeds_topic(), rebuild_requests_topic(), IdentTopic::new(protocol::compat::WISH_TOPIC)]
+}
+
 /// Returns an archive's DHT key.
 pub(crate) fn provider_key(nar: &NarHash) -> kad::RecordKey {
     kad::RecordKey::new(nar.as_bytes())
@@ -204,7 +209,7 @@ fn gossip() -> Result<
         .publish_queue_duration(Duration::from_secs(30))
         .forward_queue_duration(Duration::from_secs(10))
         .build()?;
-    let topics = [feeds_topic().hash(), rebuild_requests_topic().hash()];
+    let topics = topics().map(|topic| topic.hash());
     let only_ours = WhitelistSubscriptionFilter(topics.iter().cloned().collect());
     let mut gossip = gossipsub::Behaviour::new_with_subscription_filter(
         MessageAuthenticity::Anonymous,

@@ -190,6 +190,8 @@ impl PeersFile {
         let text =
             document::read(&self.path, FILE_BYTES_MAX).map_err(|e| self.failed("read", e))?;
         let Some(text) = text else { return Ok(Peers::default()) };
+        let format = protocol::format::Format { name: "peers", version: 1 };
+        format.check_json(&text).map_err(|e| self.failed("read", e.into()))?;
         serde_json::from_str(&text)
             .map_err(|source| PeersError::Content { path: self.path.clone(), source })
     }

@@ -9,6 +9,7 @@ use std::{
 use data_encoding::HEXLOWER;
 use protocol::{
     evidence::{self, Evidence, EvidenceError},
+    format::Format,
     nar::Node,
     output::Output,
     statement::Body,
@@ -24,6 +25,8 @@ use crate::{
     program, source,
     tree::{self, Tree},
 };
+
+const FORMAT: Format = Format { name: "release", version: 1 };
 
 const SUMS: &str = "SHA256SUMS";
 const EVIDENCE: &str = "evidence";
@@ -83,6 +86,9 @@ impl ReleaseFile {
         let copy = scratch.path().join("file");
         io::copy(&mut from.take(FILE_BYTES_MAX), &mut fs::File::create(&copy)?)?;
         let archive = Archive::open(&copy).map_err(|_| ReleaseFileError::Format)?;
+        FORMAT
+            .check_label(program::read(&archive, "version").unwrap_or_default())
+            .map_err(io::Error::from)?;
         let items = program::read(&archive, EVIDENCE).filter(|it| it.len() <= EVIDENCE_BYTES_MAX);
         let mut verify = attest::verifier();
         let items = evidence::read(items.ok_or(ReleaseFileError::Format)?)?;

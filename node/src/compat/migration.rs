@@ -1,0 +1,79 @@
+//! Migrates a store of release `9ad8e62`, in which all builds were public and a key needed no
+//! confirmation. Each step only adds files, so it can be interrupted, repeated and run concurrently.
+
+use std::path::Path;
+
+use protocol::{action::Action, output::Outputs, statement::Body};
+use store::{DiskError, Layout, LookupError, Store};
+
+use crate::{
+    key::{KeyFileError, Keys},
+    sharing,
+};
+
+/// The reason why a migration is incomplete. The store is usable nevertheless.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum MigrationError {
+    #[error(transparent)]
+    Disk(#[from] DiskError),
+    #[error(transparent)]
+    Lookup(#[from] LookupError),
+    #[error(transparent)]
+    Key(#[from] KeyFileError),
+}
+
+/// The layout of a store before it was opened.
+#[derive(Debug)]
+pub struct Migration(Layout);
+
+impl Migration {
+    /// Looks at the store in `home`. Call this before opening it.
+    pub fn begin(home: &Path) -> Result<Self, DiskError> {
+        Layout::read(home).map(Self)
+    }
+
+    /// Shares what the earlier release has signed, and lets its key sign again.
+    pub fn finish(self, store: &Store) -> Result<(), MigrationError> {
+        if self.0 == Layout::Current {
+            return Ok(());
+        }
+        let keys = Keys::new(store.home());
+        let was_public = self.0 == Layout::Public;
+        if was_public {
+            keys.confirm_unrecorded()?;
+        }
+        // If release `a195a45` has opened the store since, only the actions show their age.
+        let mut has_old_builds = false;
+        let mut fetches = Vec::new();
+        for key in keys.attesters()? {
+            for signed in store.statements(&key, 0) {
+                let (id, outputs) = match &signed?.statement().body {
+                    Body::Built(built) => (built.action, built.outputs.clone()),
+                    Body::Failed(failed) => (failed.action, Outputs::new()),
+                    _ => continue,
+                };
+                let Some(action) = store.action(&id)? else { continue };
+                match &action {
+                    Action::Build(build) if !build.has_two_part_inputs() => {}
+                    Action::Build(_) => {
+                        has_old_builds = true;
+                        sharing::share(store, &action, &outputs)?;
+                    }
+                    Action::Fetch(_) => fetches.push((action, outputs)),
+                }
+            }
+        }
+        for (action, outputs) in fetches {
+            if was_public
+                || has_old_builds && outputs.values().any(|it| store.is_shared_nar(&it.nar))
+            {
+                sharing::share(store, &action, &outputs)?;
+            }
+        }
+        if has_old_builds {
+            keys.confirm_unrecorded()?;
+        }
+        Ok(Layout::set_current(store.home())?)
+    }
+}
