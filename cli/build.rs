@@ -1,4 +1,4 @@
-//! Embeds `packages/` in the program, so that the program works without this repository.
+//! Embeds `packages/` and its released versions, so that the program works without this repository.
 //!
 //! Several clones may share one target directory, so neither the generated code nor the
 //! instructions for Cargo contain this clone's path.
@@ -7,6 +7,9 @@ use std::{env, fs, io, path::Path};
 
 /// The packages directory, relative to this crate.
 const PACKAGES: &str = "../packages";
+
+/// The built-in sets of earlier releases, each as `HASH.nar.zst`.
+const SETS: &str = "sets";
 
 fn main() -> io::Result<()> {
     println!("cargo::rerun-if-changed={PACKAGES}");
@@ -20,7 +23,21 @@ fn main() -> io::Result<()> {
         fs::write(out.join(n.to_string()), fs::read(Path::new(PACKAGES).join(file))?)?;
         list += &format!("({file:?}, include_bytes!(\"{n}\")),\n");
     }
-    fs::write(out.join("packages.rs"), format!("&[{list}]"))
+    fs::write(out.join("packages.rs"), format!("&[{list}]"))?;
+    embed_sets(out)
+}
+
+fn embed_sets(out: &Path) -> io::Result<()> {
+    println!("cargo::rerun-if-changed={SETS}");
+    let mut lines = Vec::new();
+    for entry in fs::read_dir(SETS)? {
+        let name = entry?.file_name().to_string_lossy().into_owned();
+        let Some(hash) = name.strip_suffix(".nar.zst") else { continue };
+        fs::write(out.join(&name), fs::read(Path::new(SETS).join(&name))?)?;
+        lines.push(format!("(\"nar:{hash}\", include_bytes!({name:?})),\n"));
+    }
+    lines.sort();
+    fs::write(out.join("sets.rs"), format!("&[{}]", lines.concat()))
 }
 
 /// Collects the files needed to build the packages. `directory` is empty or ends with a slash.

@@ -17,6 +17,7 @@ use crate::{
     exit::CliError,
     network::{LocalNode, Reach},
     progress::Display,
+    sharing::Ignored,
     signing,
 };
 
@@ -49,21 +50,34 @@ pub(crate) struct BuildArgs {
     /// names a directory that contains the project.
     #[arg(long)]
     pub(crate) share: bool,
+
+    #[command(flatten)]
+    pub(crate) ignored: Ignored,
 }
 
 impl BuildArgs {
-    /// Returns the options for the realiser, based on these flags and the configuration. `root` is
-    /// the root directory of the project, or `None` if nothing will be executed.
-    pub(crate) fn realise_options(
+    /// Returns the options for building the project in `root`, which the configuration may share.
+    /// The sources must be in the store.
+    pub(crate) fn project_options(
         &self,
         context: &Context,
-        root: Option<&Path>,
-        again: bool,
+        store: &Store,
+        root: &Path,
+        evaluation: &Evaluation,
     ) -> Result<RealiseOptions, CliError> {
+        let share = self.share || context.config()?.shares(root);
+        if share {
+            self.ignored.check_sources(context, store, evaluation)?;
+        }
+        Self { share, ..self.clone() }.realise_options(context)
+    }
+
+    /// Returns the options for the realiser, based on these flags and the configuration.
+    pub(crate) fn realise_options(&self, context: &Context) -> Result<RealiseOptions, CliError> {
         let config = context.config()?;
         let mut fetch = config.fetch.clone();
         fetch.offline |= self.offline;
-        let share = self.share || root.is_some_and(|root| config.shares(root));
+        let share = self.share;
         let key = match config.attests() {
             true if share => Some(context.unlocked_key()?),
             // A private build is signed only if others have built it too. That possibility alone
@@ -73,7 +87,7 @@ impl BuildArgs {
         };
         Ok(RealiseOptions {
             jobs: self.jobs.map_or_else(|| config.jobs(), usize::from),
-            again,
+            again: false,
             keep_going: self.keep_going,
             baseline: config.uses_baseline(),
             limits: config.limits,
@@ -115,11 +129,7 @@ impl BuildArgs {
     ) -> Result<bool, CliError> {
         let roots = evaluation.roots.iter().map(|root| root.derivation).collect();
         let display = Display::new(String::new(), true, false);
-        let realiser = context.realiser(
-            store,
-            self.realise_options(context, None, false)?,
-            display.observer(),
-        );
+        let realiser = context.realiser(store, self.realise_options(context)?, display.observer());
         let known = realiser.known(&evaluation.derivations, &roots)?;
         let here = |(_, outputs): &State| {
             outputs

@@ -11,11 +11,12 @@ use etcetera::BaseStrategy as _;
 use node::{
     build::Builder,
     cache::Cache,
-    config::Config,
+    compat::Migration,
     eval::{self, Evaluation, Mode, Request, Root},
     judgement::{RosterFile, TrustState},
     key::{KeyFile, Keys},
     realise::{Observer, RealiseOptions, Realised, Realiser},
+    shell::quote_path,
 };
 use protocol::{evidence::Evidence, id::DerivationId};
 use store::{Notice, OpenError, Store, StoreEvent};
@@ -44,7 +45,8 @@ pub(crate) struct Context {
     /// `false` if an evaluation must fail instead of fetching and unpacking crates.
     pub(crate) may_build: bool,
     pub(crate) hints: Hints,
-    executable: PathBuf,
+    pub(crate) executable: PathBuf,
+    pub(crate) user_config: Option<PathBuf>,
     config_file: PathBuf,
     cache: OnceLock<Cache>,
 }
@@ -73,16 +75,18 @@ impl Context {
                     .hint("choose a directory for the store with `--home DIR`"));
             }
         };
+        // Some commands change the store's files without opening it. Other errors are reported later.
+        if let Err(error) = store::Layout::read(&home)
+            && error.source.kind() == std::io::ErrorKind::Unsupported
+        {
+            return Err(CliError::from_error(Code::Failed, &error));
+        }
         for directory in cache_directories(&home) {
             node::priority::announce(&Cache::new(&directory));
         }
-        // A configuration file in the store's directory replaces the per-user file, so that each
-        // store can have its own settings.
         let own = home.join("config.jsonnet");
-        let config_file = match strategy {
-            Ok(strategy) if !own.exists() => strategy.config_dir().join("assize/config.jsonnet"),
-            _ => own,
-        };
+        let user_config = strategy.ok().map(|it| it.config_dir().join("assize/config.jsonnet"));
+        let config_file = user_config.clone().filter(|_| !own.exists()).unwrap_or(own);
         Ok(Self {
             home,
             json,
@@ -91,20 +95,21 @@ impl Context {
             may_build: true,
             hints: Hints::default(),
             executable: std::env::current_exe()?,
+            user_config,
             config_file,
             cache: OnceLock::new(),
         })
     }
 
     /// Returns the user's cache. If its directory is not private or not writable, the store's
-    /// directory is used instead.
+    /// directory is used instead. If neither is writable, the cache is only read.
     pub(crate) fn cache(&self) -> &Cache {
         self.cache.get_or_init(|| {
-            let is_usable = |directory: &PathBuf| {
-                store::create_home(directory).is_ok()
-                    && rustix::fs::access(directory, rustix::fs::Access::WRITE_OK).is_ok()
-            };
-            let found = cache_directories(&self.home).find(is_usable);
+            let private =
+                || cache_directories(&self.home).filter(|it| store::create_home(it).is_ok());
+            let is_writable =
+                |it: &PathBuf| rustix::fs::access(it, rustix::fs::Access::WRITE_OK).is_ok();
+            let found = private().find(is_writable).or_else(|| private().next());
             // Every access below `/dev/null` fails. Opening the store reports the cause.
             Cache::new(&found.and_then(|it| it.canonicalize().ok()).unwrap_or("/dev/null".into()))
         })
@@ -113,8 +118,22 @@ impl Context {
     /// Opens the store, which other commands can use concurrently.
     pub(crate) fn store(&self) -> Result<Arc<Store>, CliError> {
         let context = self.clone();
-        let store = Store::join(&self.home, move |event| context.tell_store_event(&event));
-        Ok(Arc::new(store.map_err(|e| self.open_error(&e))?))
+        self.open_store(|| Store::join(&self.home, move |event| context.tell_store_event(&event)))
+    }
+
+    fn open_store(
+        &self,
+        open: impl FnOnce() -> Result<Store, OpenError>,
+    ) -> Result<Arc<Store>, CliError> {
+        self.create_home()?;
+        let migration = Migration::begin(&self.home).map_err(|e| self.open_error(&e.into()))?;
+        let store = open().map_err(|e| self.open_error(&e))?;
+        // The commands that free the disk or repair the store must still run.
+        if let Err(error) = migration.finish(&store) {
+            let (cause, _) = CliError::from_error(Code::Failed, &error).summary();
+            self.tell(&format!("note: the store will be upgraded later: {cause}"));
+        }
+        Ok(Arc::new(store))
     }
 
     fn tell_store_event(&self, event: &StoreEvent<'_>) {
@@ -133,13 +152,12 @@ impl Context {
 
     /// Prints the problems that were found and repaired in the store.
     pub(crate) fn tell_repairs(&self, notices: &[Notice]) {
-        // After an update that changes the format of actions, there can be thousands of
-        // unknown-fact notices.
+        // A newer version may have written thousands of records.
         let (unknown, others): (Vec<_>, Vec<_>) =
             notices.iter().partition(|notice| matches!(notice, Notice::UnknownFact { .. }));
         if !unknown.is_empty() {
             let records = output::count(unknown.len(), "record");
-            self.tell(&format!("ignored {records} of another version in the journal"));
+            self.tell(&format!("the journal has {records} of a newer version, which this version keeps but cannot use"));
         }
         for notice in others {
             self.tell(&format!("{}: {notice}", Style::Busy.paint("repaired")));
@@ -161,7 +179,8 @@ impl Context {
             OpenError::Foreign { .. } => described
                 .hint("run the command as that user, or choose another store with `--home DIR`"),
             OpenError::Writable { .. } => described.hint(format!(
-                "if you trust the files in it, run `chmod 700 '{home}'`; otherwise, remove them"
+                "if you trust the files in it, run `chmod 700 {}`; otherwise, remove them",
+                quote_path(&self.home)
             )),
             _ => described.hint(format!(
                 "run `assize doctor` to check that `{home}` is writable and has free space"
@@ -177,8 +196,8 @@ impl Context {
     /// Opens the store for a node, which serves it to all commands. Fails if a node is already
     /// running.
     pub(crate) fn serve_store(&self) -> Result<(Arc<Store>, store::Service), CliError> {
-        let store = Store::take_over(&self.home, |event| self.tell_store_event(&event));
-        let store = Arc::new(store.map_err(|e| self.open_error(&e))?);
+        let store = self
+            .open_store(|| Store::take_over(&self.home, |event| self.tell_store_event(&event)))?;
         self.tell_repairs(store.notices());
         let service = store.serve().map_err(|e| CliError::from_error(Code::Failed, &e))?;
         Ok((store, service))
@@ -191,14 +210,6 @@ impl Context {
             (_, true) => output::print_error(&output::envelope("notice", &text).to_string()),
             _ => output::print_error(text),
         }
-    }
-
-    /// Reads the user's configuration.
-    pub(crate) fn config(&self) -> Result<Config, CliError> {
-        Config::read(&self.executable, self.cache(), &self.config_file).map_err(|e| {
-            CliError::from_error(Code::Evaluation, &e)
-                .hint(format!("fix the configuration in `{}`", self.config_file.display()))
-        })
     }
 
     /// Returns the path of the configuration file.
@@ -216,6 +227,7 @@ impl Context {
     ) -> Result<(PathBuf, Evaluation), CliError> {
         if project.file.is_none()
             && let Some(Ok(reference)) = attribute.map(str::parse)
+            && !project.defines(self, attribute)
         {
             return Ok((PathBuf::new(), self.find_release(&reference)?.evaluate(self, mode)?));
         }
@@ -256,7 +268,7 @@ impl Context {
         // Evaluations are cached for all stores and policies, so they must not depend on votes.
         let (substituter, _node) = args.substitutes(self, &store, needed)?;
         let substituter = substituter.map(|it| it.only_for_fetches().into());
-        let options = RealiseOptions { substituter, ..args.realise_options(self, None, false)? };
+        let options = RealiseOptions { substituter, ..args.realise_options(self)? };
         let display = Display::new("sources".into(), self.quiet, self.json);
         let realised = self.realise(&self.realiser(&store, options, display.observer()), needed)?;
         for root in &needed.roots {

@@ -72,6 +72,8 @@ pub(crate) struct ImportSummary {
     known: u64,
     equivocations: Vec<AttesterKey>,
     refused: u64,
+    /// The number of items of unknown kinds.
+    skipped: u64,
     /// The keys among `equivocations` whose earlier entries still count.
     protected: Vec<AttesterKey>,
 }
@@ -102,6 +104,9 @@ impl std::fmt::Display for ImportSummary {
         if self.refused > 0 {
             write!(f, ", {} rejected", self.refused)?;
         }
+        if self.skipped > 0 {
+            write!(f, ", {} skipped", self.skipped)?;
+        }
         for key in &self.protected {
             write!(
                 f,
@@ -118,6 +123,13 @@ impl std::fmt::Display for ImportSummary {
     }
 }
 
+/// Returns the content of an evidence file, unless it has a later version.
+pub(crate) fn read(path: &Path) -> Result<Vec<u8>, CliError> {
+    let bytes = file::read(path, limits::EVIDENCE_BYTES_MAX)?;
+    evidence::FORMAT.check_label(&bytes).map_err(|e| CliError::unreadable(path, &e.into()))?;
+    Ok(bytes)
+}
+
 /// Imports an evidence file. The import stops at the first invalid item, but all items before it
 /// are added to the store.
 pub(crate) fn import_file(
@@ -125,9 +137,13 @@ pub(crate) fn import_file(
     store: &Arc<Store>,
     path: &Path,
 ) -> Result<ImportSummary, CliError> {
-    let bytes = file::read(path, limits::EVIDENCE_BYTES_MAX)?;
+    let bytes = read(path)?;
     let mut summary = ImportSummary::default();
-    let mut items = evidence::read(&bytes).map_err(|e| evidence_error(path, &e))?;
+    let mut skipped = 0;
+    let items = evidence::read_all(&bytes).map_err(|e| evidence_error(path, &e))?;
+    let mut items = items
+        .inspect(|item| skipped += u64::from(matches!(item, Ok(None))))
+        .filter_map(Result::transpose);
     let mut failed = None;
     let mut verify = node::attest::verifier();
     while failed.is_none() {
@@ -146,6 +162,9 @@ pub(crate) fn import_file(
         }
         store.ingest(batch)?.into_iter().for_each(|kept| summary.add(context, kept));
     }
+    drop(items);
+    summary.skipped = skipped;
+    tell_skipped(context, skipped);
     for key in &summary.equivocations {
         if node::attest::key_status(store, key)?.key_invalidation().is_none() {
             summary.protected.push(*key);
@@ -167,4 +186,14 @@ pub(crate) fn evidence_error(path: &Path, error: &EvidenceError) -> CliError {
         }
     };
     CliError::from_error(code, error).detail(format!("in `{}`", path.display()))
+}
+
+/// Reports the items of unknown kinds in a file.
+pub(crate) fn tell_skipped(context: &Context, skipped: u64) {
+    if skipped > 0 {
+        let items = crate::output::count(skipped, "item");
+        context.tell(&format!(
+            "skipped {items} of an unknown kind; keep the file for a newer version of Assize"
+        ));
+    }
 }

@@ -29,6 +29,8 @@ Exit codes:
   102  hash mismatch
   104  build is not deterministic";
 
+pub(crate) const UPGRADE_HINT: &str = "upgrade Assize; the data is not damaged";
+
 /// Exit codes. [`CODES_HELP`] explains them.
 ///
 /// Invalid input results in [`Code::Failed`]. [`Code::HashMismatch`] is used only for data that
@@ -138,6 +140,10 @@ impl CliError {
             self.code = Code::Failed;
             return self
                 .hint("the disk is full; free some space, for example with `assize store gc`");
+        }
+        if text.contains(protocol::format::Newer::WORDS) {
+            // The usual hints for unreadable data suggest repairing or removing it.
+            return self.hint(UPGRADE_HINT);
         }
         self.hint = self.hint.map(|hint| hints.complete(&hint));
         self
@@ -262,7 +268,7 @@ impl From<node::key::KeyFileError> for CliError {
             KeyFileError::Exposed { path, .. } => {
                 format!(
                     "run `chmod 600 {}`; if someone else may have read the key, run `assize key rotate` next",
-                    path.display()
+                    node::shell::quote_path(path)
                 )
             }
             KeyFileError::Content { .. } => {

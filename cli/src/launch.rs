@@ -38,7 +38,7 @@ pub(crate) fn main() -> Option<ExitCode> {
         )
     });
     let ended = args.and_then(|args| run(home, &generation, &name, args));
-    Some(ended.unwrap_or_else(|error| error.report(false)))
+    Some(ended.unwrap_or_else(|error| error.complete_hint(&Default::default()).report(false)))
 }
 
 fn run(
@@ -47,6 +47,11 @@ fn run(
     name: &Name,
     args: Vec<String>,
 ) -> Result<ExitCode, CliError> {
+    // The path leads through a generation, which can be deleted while the program runs.
+    let home = home.canonicalize().map_err(|e| {
+        CliError::unreadable(&home, &e)
+            .hint("if the store has moved, run `assize upgrade --home DIR` with its new place")
+    })?;
     let context = Context::new(Some(home), false, false)?;
     let profile = context.profile()?;
     let program = profile.read(generation)?.programs.remove(name);
@@ -114,9 +119,19 @@ fn own_files(context: &Context) -> Vec<PathBuf> {
     let directories = env::split_paths(&search_path).filter(|dir| dir.is_absolute());
     paths.extend(directories.map(|dir| dir.join("assize")));
     // The configuration may be a symlink, and can import the files next to its target.
-    let config = context.config_file().canonicalize().ok();
-    let imports = config.as_deref().and_then(Path::parent).map(Path::to_owned);
-    paths.extend(imports.filter(|dir| env::home_dir().is_none_or(|home| !home.starts_with(dir))));
+    for config in context
+        .user_config
+        .as_deref()
+        .into_iter()
+        .chain([context.config_file()])
+        .flat_map(Path::canonicalize)
+    {
+        let imports = config.parent().map(Path::to_owned);
+        paths.extend(
+            imports.filter(|dir| env::home_dir().is_none_or(|home| !home.starts_with(dir))),
+        );
+        paths.push(config);
+    }
     if let Ok(strategy) = etcetera::choose_base_strategy() {
         paths.extend(
             [strategy.config_dir(), strategy.data_dir(), strategy.cache_dir()]

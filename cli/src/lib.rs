@@ -2,6 +2,7 @@
 //!
 //! ```text
 //! commands.rs    one file for each command, in commands/; they do not use each other
+//! compat.rs      the names of earlier releases
 //! context.rs     the store, the evaluator and the builder, opened on demand
 //! dashboard.rs   the pages that a running node serves to a browser
 //! exit.rs        error ─▶ exit code, causes, hint
@@ -19,6 +20,7 @@ mod build_args;
 mod build_output;
 mod commands;
 mod comparison;
+mod compat;
 mod context;
 mod dashboard;
 mod disputes;
@@ -40,6 +42,8 @@ mod provenance;
 mod rebuild;
 mod releases;
 mod sets;
+mod settings;
+mod sharing;
 mod signing;
 mod site;
 mod statements;

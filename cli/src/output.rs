@@ -143,7 +143,7 @@ pub(crate) fn plain(text: &str) -> String {
 /// text or move the cursor remain part of the texts.
 fn colour_runs(log: &str) -> impl Iterator<Item = (&str, &str)> {
     let is_colour =
-        |code: &str| matches!(code.as_bytes(), [b'0' | b'1'] | [b'3' | b'9', b'1'..=b'6']);
+        |code: &str| matches!(code.as_bytes(), [b'0'..=b'2'] | [b'3' | b'9', b'1'..=b'6']);
     let starts = [0].into_iter().chain(log.match_indices('\x1b').map(|(at, _)| at));
     starts.clone().zip(starts.skip(1).chain([log.len()])).map(move |(start, end)| {
         let run = &log[start..end];
@@ -171,7 +171,9 @@ pub(crate) fn log_text(log: &str) -> String {
 
 /// Wraps data in the versioned envelope that all commands use.
 pub(crate) fn envelope(kind: &str, data: &impl Serialize) -> serde_json::Value {
-    serde_json::json!({ "v": 1, "kind": kind, "data": data })
+    let mut envelope = serde_json::json!({ "v": 1, "kind": kind, "data": data });
+    crate::compat::add_fields(kind, &mut envelope["data"]);
+    envelope
 }
 
 /// Prints data to stdout as JSON.
@@ -181,7 +183,28 @@ pub(crate) fn json(kind: &str, data: &impl Serialize) -> io::Result<()> {
 
 /// Prints a line to stdout. A closed pipe, as in `assize … | head`, is not an error.
 pub(crate) fn say(line: &str) -> io::Result<()> {
-    raw(format!("{line}\n").as_bytes())
+    raw((harmless(line) + "\n").as_bytes())
+}
+
+/// Escapes everything that could control a terminal, except for colours if they are on. Every line
+/// passes through here, so a caller cannot forget [`plain`]. JSON keeps its value.
+pub(crate) fn harmless(line: &str) -> String {
+    let mut safe = String::with_capacity(line.len() + 1);
+    for (colour, text) in colour_runs(line) {
+        let (kept, escaped) =
+            if COLOURS.get() == Some(&true) { (colour, "") } else { ("", colour) };
+        safe.push_str(kept);
+        for c in escaped.chars().chain(text.chars()) {
+            if is_plain(c) || c == '\n' || c == '\t' {
+                safe.push(c);
+            } else {
+                c.encode_utf16(&mut [0; 2])
+                    .iter()
+                    .for_each(|unit| _ = write!(safe, "\\u{unit:04x}"));
+            }
+        }
+    }
+    safe
 }
 
 /// Prints bytes to stdout unchanged.
@@ -212,7 +235,7 @@ fn end_if_closed<T>(result: io::Result<T>) -> io::Result<T> {
 
 /// Prints a line to stderr. Errors are ignored, because there is nowhere else to report them.
 pub(crate) fn print_error(line: &str) {
-    let _ = writeln!(io::stderr().lock(), "{line}");
+    let _ = writeln!(io::stderr().lock(), "{}", harmless(line));
 }
 
 /// Formats a number of bytes: `312 B`, `4.2 KiB`, `27.1 MiB`.

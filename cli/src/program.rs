@@ -64,7 +64,7 @@ pub(crate) fn realise(
     let label = label(root);
     let display = Display::new(label.clone(), context.quiet, context.json);
     let (substituter, _local) = building.substitutes(context, store, evaluation)?;
-    let options = building.realise_options(context, Some(directory), false)?;
+    let options = building.project_options(context, store, directory, evaluation)?;
     let options = RealiseOptions { substituter, ..options };
     let realiser = context.realiser(store, options, display.observer());
     let realised = context.realise(&realiser, evaluation)?;

@@ -178,7 +178,7 @@ impl Shared {
             text.push_str(&format!("\x1b[{}A\x1b[J", screen.painted));
         }
         for line in std::mem::take(&mut screen.messages) {
-            text.push_str(&line.painted());
+            text.push_str(&crate::output::harmless(&line.painted()));
             text.push('\n');
         }
         let lines = if over {
@@ -188,7 +188,7 @@ impl Shared {
         };
         screen.painted = lines.len();
         for line in lines {
-            text.push_str(&line.painted());
+            text.push_str(&crate::output::harmless(&line.painted()));
             text.push('\n');
         }
         // Ignore errors, because a build must not fail if its progress cannot be shown.

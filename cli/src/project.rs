@@ -126,6 +126,19 @@ impl Project {
         Ok(Request { root, sets, outlines: None, file, attribute, mode })
     }
 
+    /// Returns `true` if the build file in the current directory has an attribute that is named
+    /// like a release. The project cannot shadow a release without a warning.
+    pub(crate) fn defines(&self, context: &Context, attribute: Option<&str>) -> bool {
+        let list = || context.evaluate_request(&self.request(context, attribute, Mode::List)?);
+        let is_defined = !self.builtin && has_build_file().unwrap_or(false) && list().is_ok();
+        if let Some(name) = attribute.filter(|_| is_defined) {
+            context.tell(&format!(
+                "using `{name}` from `./{BUILD_FILE}`; for the release, add `--builtin`"
+            ));
+        }
+        is_defined
+    }
+
     /// Returns the project for running `attribute`. Built-in programs remain available inside a
     /// project directory, and the project cannot shadow them without a warning.
     pub(crate) fn for_program(&self, context: &Context, attribute: &str) -> Result<Self, CliError> {

@@ -11,6 +11,7 @@ use node::{
 use protocol::{location::Location, name::Name, output::Output};
 
 use crate::{
+    compat::RELEASED_SETS,
     context::Context,
     exit::{CliError, Code},
     project::BUILTIN,
@@ -23,7 +24,11 @@ impl Context {
     /// Returns the files of a pinned set. Downloads them unless they are in the cache.
     pub(crate) fn pinned_set(&self, name: &Name, pin: &Pin) -> Result<Tree, CliError> {
         if pin.origin == Origin::Builtin && Tree::find(self.cache(), &pin.nar).is_none() {
-            self.builtin_set()?;
+            self.create_home()?;
+            match RELEASED_SETS.iter().find(|(nar, _)| *nar == pin.nar.to_string()) {
+                Some((_, archive)) => node::builtin::unpack_released(self.cache(), archive)?,
+                None => self.builtin_set()?,
+            };
         }
         if let Some(tree) = Tree::find(self.cache(), &pin.nar) {
             return Ok(tree);

@@ -13,13 +13,13 @@ use node::{
     attest::{AttestError, Attester, FeedSync},
     key::{Doubt, KeyFile},
 };
-use protocol::{key::AttesterKey, statement::SignError};
+use protocol::{format::Newer, key::AttesterKey, statement::SignError};
 use rustix::termios::{LocalModes, OptionalActions, SpecialCodeIndex, tcgetattr, tcsetattr};
 use store::{AppendSignedError, Store};
 
 use crate::{
     context::Context,
-    exit::{CliError, Code},
+    exit::{CliError, Code, UPGRADE_HINT},
     file,
     network::Reach,
 };
@@ -125,6 +125,9 @@ fn ask(prompt: &str) -> io::Result<Vec<u8>> {
 /// Returns a hint for resolving a signing error.
 pub(crate) fn hint(error: &AttestError) -> &'static str {
     match error {
+        _ if CliError::from_error(Code::Failed, error).summary().0.contains(Newer::WORDS) => {
+            UPGRADE_HINT
+        }
         AttestError::LaterHead => {
             "check the clock; if it was wrong, the next signed build resolves this"
         }

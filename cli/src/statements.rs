@@ -44,6 +44,7 @@ pub(crate) fn describe_invalidation(invalidation: Invalidation) -> String {
 /// Describes a statement in one line.
 pub(crate) fn describe(signed: &Signed) -> String {
     match &signed.statement().body {
+        _ if signed.is_unknown() => "a statement that only a newer version understands".into(),
         Body::Built(built) => {
             let outputs: Vec<_> =
                 built.outputs.iter().map(|(n, o)| format!("{n} {}", o.nar)).collect();
@@ -81,6 +82,7 @@ pub(crate) fn to_json(signed: &Signed) -> Value {
         "time": statement.time,
     });
     let body = match &statement.body {
+        _ if signed.is_unknown() => json!({ "unknown": true }),
         Body::Built(built) => json!({ "built": {
             "action": built.action.to_string(),
             "outputs": built.outputs,

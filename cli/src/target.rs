@@ -60,11 +60,7 @@ pub(crate) fn find(
     context.add_sources(store, &evaluation)?;
     let building = BuildArgs { offline: true, no_substitute: true, ..BuildArgs::default() };
     let display = Display::new(String::new(), true, false);
-    let realiser = context.realiser(
-        store,
-        building.realise_options(context, None, false)?,
-        display.observer(),
-    );
+    let realiser = context.realiser(store, building.realise_options(context)?, display.observer());
     let known = realiser.known(&evaluation.derivations, &[only.derivation].into())?;
     if let Some((action @ Some(_), _)) = known.get(&only.derivation) {
         return Ok(Target {

@@ -10,7 +10,7 @@ mod show;
 
 use std::process::ExitCode;
 
-use crate::{context::Context, exit::CliError};
+use crate::{compat, context::Context, exit::CliError};
 
 /// Find out who disagrees about a build, where the outputs differ, and who is right
 #[derive(clap::Subcommand, Debug)]
@@ -20,6 +20,8 @@ pub(crate) enum AuditCommand {
     Show(show::Show),
     Diff(diff::Diff),
     Reproduce(reproduce::Reproduce),
+    #[command(name = compat::SETTLE, hide = true)]
+    Settle(reproduce::Reproduce),
     Report(report::Report),
 }
 
@@ -29,7 +31,8 @@ impl AuditCommand {
             Self::List(command) => command.run(context)?,
             Self::Show(command) => command.run(context)?,
             Self::Diff(command) => command.run(context)?,
-            Self::Reproduce(command) => return command.run(context),
+            Self::Reproduce(command) => return command.run(context, "reproduced"),
+            Self::Settle(command) => return command.run(context, compat::SETTLED),
             Self::Report(command) => command.run(context)?,
         }
         Ok(ExitCode::SUCCESS)

@@ -96,7 +96,8 @@ impl Build {
         for _ in 0..times {
             let options = RealiseOptions {
                 substituter: substitutes.clone(),
-                ..self.building.realise_options(context, Some(root), again)?
+                again,
+                ..self.building.project_options(context, store, root, evaluation)?
             };
             let display = Display::new(title.clone(), context.quiet, context.json);
             let realiser = context.realiser(store, options, display.observer());
@@ -155,7 +156,7 @@ impl Build {
         store: &Arc<Store>,
         evaluation: &Evaluation,
     ) -> Result<(), CliError> {
-        let options = self.building.realise_options(context, None, false)?;
+        let options = self.building.realise_options(context)?;
         let display = Display::new(String::new(), true, false);
         let realiser = context.realiser(store, options, display.observer());
         let roots = evaluation.roots.iter().map(|r| r.derivation).collect();

@@ -13,6 +13,7 @@ use node::{
     document,
     key::{self, Doubt, KeyFile},
     net::peers::PeersFile,
+    shell::quote_path,
 };
 use protocol::{
     evidence::{self, Evidence, KeyProofs, Revocation},
@@ -170,7 +171,7 @@ fn encrypt(context: &Context, is_encrypted: bool) -> Result<(), CliError> {
         return show(context);
     }
     context.tell(&match is_encrypted {
-        true => format!("encrypted the key, but not its backups; run `ssh-add '{}'` to sign without typing the passphrase", path.display()),
+        true => format!("encrypted the key, but not its backups; run `ssh-add {}` to sign without typing the passphrase", quote_path(&path)),
         false => "the key has no passphrase now".into(),
     });
     Ok(())
@@ -216,7 +217,14 @@ fn backup(context: &Context, dir: &Path) -> Result<(), CliError> {
     // The key comes last, so that an incomplete backup cannot be restored.
     let files = settings(context).into_iter().filter(|(_, path)| path.exists());
     for (name, path) in files.chain([(SECRET_FILE, context.keys().path())]) {
-        write_private(&dir.join(name), &file::read(&path, SETTINGS_BYTES_MAX)?)?;
+        let mut content = file::read(&path, SETTINGS_BYTES_MAX)?;
+        if let Some(user) =
+            context.covered_config().filter(|_| crate::settings::is_generated(&path))
+        {
+            content = [&b"(\n"[..], &file::read(user, SETTINGS_BYTES_MAX)?, b"\n) +\n", &content]
+                .concat();
+        }
+        write_private(&dir.join(name), &content)?;
     }
     fs::File::open(dir.join(".."))?.sync_all()?;
     if context.json {

@@ -12,6 +12,7 @@ use crate::{
     file,
     output::{self, Style},
     policy::{Change, changes, describe, parse_threshold, preset_names, read_policy},
+    settings,
 };
 
 /// Show the policy, choose a preset, or test another policy
@@ -98,24 +99,6 @@ fn show(context: &Context) -> Result<(), CliError> {
     Ok(())
 }
 
-/// The text before and after the policy in a configuration that `assize policy use` has written.
-const CONFIG_START: &str =
-    "// All other settings have their defaults: see docs/config.md.\n{\n  policy: ";
-const CONFIG_END: &str = ",\n}\n";
-
-/// Returns `true` if `assize policy use` could have written this configuration.
-fn is_generated(config: &str) -> bool {
-    let policy = config.strip_prefix(CONFIG_START).and_then(|rest| rest.strip_suffix(CONFIG_END));
-    let is_threshold = |policy: Value| {
-        policy
-            == json!({ "rule": { "atLeast": policy["rule"]["atLeast"], "of": policy["rule"]["of"] } })
-    };
-    policy.is_some_and(|policy| {
-        Preset::from_name(policy.trim_matches('\'')).is_some()
-            || serde_json::from_str(policy).is_ok_and(is_threshold)
-    })
-}
-
 fn use_policy(context: &Context, text: &str) -> Result<(), CliError> {
     let policy = match (Preset::from_name(text), parse_threshold(text)) {
         (Some(preset), _) => format!("'{}'", preset.name()),
@@ -138,7 +121,7 @@ fn use_policy(context: &Context, text: &str) -> Result<(), CliError> {
         }
     };
     let path = context.config_file();
-    if path.exists() && !std::fs::read_to_string(path).is_ok_and(|known| is_generated(&known)) {
+    if path.exists() && !settings::is_generated(path) {
         let what = format!("`{}` was written by hand, so it is not changed", path.display());
         return Err(
             CliError::new(Code::Policy, what).hint(format!("set `policy: {policy}` in that file"))
@@ -146,7 +129,7 @@ fn use_policy(context: &Context, text: &str) -> Result<(), CliError> {
     }
     let path = context.home.join("config.jsonnet");
     context.create_home()?;
-    file::write(&path, |file| Ok(write!(file, "{CONFIG_START}{policy}{CONFIG_END}")?))?;
+    file::write(&path, |file| Ok(file.write_all(settings::generate(&policy).as_bytes())?))?;
     context.tell(&format!("wrote `{}`", path.display()));
     Ok(())
 }

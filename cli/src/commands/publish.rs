@@ -27,7 +27,9 @@ use crate::{
     build_args::BuildArgs,
     context::{Context, Project},
     exit::{CliError, Code},
-    output, program, statements, target,
+    output, program,
+    sharing::Ignored,
+    statements, target,
 };
 
 /// Sign a release, so that others can find and install it
@@ -60,6 +62,9 @@ pub(crate) struct Publish {
     #[arg(long, conflicts_with = "set")]
     hidden: bool,
 
+    #[command(flatten)]
+    ignored: Ignored,
+
     /// Only list the files that would become public
     #[arg(long)]
     dry_run: bool,
@@ -74,6 +79,8 @@ struct Draft {
     source: Tree,
     /// The evaluation of the source tree, with one root. `None` for a package set.
     evaluation: Option<Evaluation>,
+    /// The evaluation of the project from which the source tree was copied.
+    original: Option<Evaluation>,
 }
 
 impl Publish {
@@ -95,6 +102,18 @@ impl Publish {
             )
             .hint("exclude it, as in `assize.source('.', ['**/.*'])`, or add `--hidden`"));
         }
+        match &draft.original {
+            Some(_) if self.hidden => {}
+            Some(original) => {
+                context.add_sources(&store, original)?;
+                self.ignored.check_sources(context, &store, original)?;
+            }
+            None => self.ignored.check(
+                &store,
+                &self.project.own_root(context)?,
+                &draft.source.archive.nar,
+            )?,
+        }
         let root = draft.evaluation.as_ref().map(|evaluation| &evaluation.roots[0]);
         let version =
             self.version.or_else(|| Name::new(root?.version.clone()?).ok()).ok_or_else(|| {
@@ -106,6 +125,8 @@ impl Publish {
         description.truncate(description.floor_char_boundary(RELEASE_TEXT_BYTES_MAX));
         let attester = context.attester(context.unlocked_key()?, context.reach());
         attester.check(&store)?;
+        // Another command could otherwise take the version, or replace its pin.
+        let _publishing = store.lock_publishing().map_err(store::LookupError::from)?;
         check_unpublished(context, &store, &draft.name, &version)?;
         let package = draft.share(context, &store, &version)?;
         let release = Release {
@@ -130,7 +151,7 @@ impl Publish {
     fn draft_set(&self, context: &Context, name: &Name) -> Result<Draft, CliError> {
         let hidden = Glob::new("**/.*").expect("the pattern is valid");
         let source = Tree::copy(context.cache(), &self.project.own_root(context)?, &[hidden])?;
-        Ok(Draft { name: name.clone(), source, evaluation: None })
+        Ok(Draft { name: name.clone(), source, evaluation: None, original: None })
     }
 
     fn draft_package(&self, context: &Context) -> Result<Draft, CliError> {
@@ -150,9 +171,12 @@ impl Publish {
         let copy =
             context.evaluate_request(&release::request(&source, &root.attribute, Mode::Build)?);
         match copy {
-            Ok(copy) if copy.roots == original.roots => {
-                Ok(Draft { name: root.name.clone(), source, evaluation: Some(copy) })
-            }
+            Ok(copy) if copy.roots == original.roots => Ok(Draft {
+                name: root.name.clone(),
+                source,
+                evaluation: Some(copy),
+                original: Some(original),
+            }),
             other => Err(other.err().into_iter().map(|error| error.summary().0).fold(
                 CliError::new(
                     Code::Evaluation,

@@ -9,6 +9,7 @@ use node::{
         self, Origin, Pin, Pins,
         fetches::{self, OwnFetch},
     },
+    shell::quote,
 };
 use protocol::{location::Location, name::Name, plain::escape_line, sri::Sri};
 use serde::Serialize;
@@ -79,8 +80,8 @@ impl Update {
         let mut changes = Vec::new();
         for (name, old) in pins.iter().filter(|(name, _)| self.selects(name.as_str())) {
             let new = context.pin_newest(name, &old.origin)?;
+            let add = format!("assize add {name} {}", quote(&old.origin.to_string()));
             if new.is_older_than(old) {
-                let add = format!("assize add {name} {}", old.origin);
                 context.tell(&format!("kept `{name}`, because only an older version is known here; `{add}` uses that one"));
             } else if new.nar != old.nar
                 && new.version.is_some()
@@ -88,7 +89,7 @@ impl Update {
                 && old.origin != Origin::Builtin
             {
                 let what = format!("the files of `{name}` have changed, but its version has not");
-                let hint = format!("if you expect this, run `assize add {name} {}`", old.origin);
+                let hint = format!("if you expect this, run `{add}`");
                 return Err(CliError::new(Code::HashMismatch, what).hint(hint));
             } else if new != *old {
                 changes.push(Change::of_set(name, Some(old), &new));

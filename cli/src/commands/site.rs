@@ -39,6 +39,7 @@ use crate::{
     exit::{self, CliError, Code},
     file, output,
     progress::Display,
+    sharing::Ignored,
     site::{
         self, FEEDS, GRAPH, INDEX, PAGE,
         manual::{self, Manual},
@@ -104,6 +105,9 @@ pub(crate) struct Site {
     hidden: bool,
 
     #[command(flatten)]
+    ignored: Ignored,
+
+    #[command(flatten)]
     project: Project,
 }
 
@@ -133,6 +137,9 @@ impl Site {
         let store = context.store()?;
         context.add_sources(&store, &evaluation)?;
         let editable = self.text_files(&store, &root, &evaluation)?;
+        if !self.hidden {
+            self.ignored.check_sources(context, &store, &evaluation)?;
+        }
         let (roster, policy) = self.proposal(context)?;
         let outputs = realise(context, &store, &evaluation)?;
         let packages = evaluation
@@ -343,8 +350,7 @@ fn realise(
     for share in [false, true] {
         let building = BuildArgs { share, ..BuildArgs::default() };
         let (substituter, _local) = building.substitutes(context, store, evaluation)?;
-        let options =
-            RealiseOptions { substituter, ..building.realise_options(context, None, false)? };
+        let options = RealiseOptions { substituter, ..building.realise_options(context)? };
         let attester = options.attester.clone().filter(|_| share);
         let display = Display::new("site".into(), context.quiet, context.json);
         let realiser = context.realiser(store, options, display.observer());

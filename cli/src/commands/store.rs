@@ -365,7 +365,7 @@ fn resolve_targets(
             let display = Display::new(target.clone(), context.quiet, context.json);
             let realiser = context.realiser(
                 store,
-                building.realise_options(context, Some(&root), false)?,
+                building.project_options(context, store, &root, &evaluation)?,
                 display.observer(),
             );
             let realised = context.realise(&realiser, &evaluation)?;
@@ -420,7 +420,11 @@ fn import(context: &Context, store: &Store, file: &std::path::Path) -> Result<()
                 Code::Failed,
                 "choose a file that `assize store export` or `assize nar dump` wrote",
             ),
-            ImportError::Foreign { .. } | ImportError::Action { .. } | ImportError::Nar { .. } => (
+            ImportError::Action { .. } => (
+                Code::Failed,
+                "a newer version of Assize may read this action; all other entries are in the store",
+            ),
+            ImportError::Foreign { .. } | ImportError::Nar { .. } => (
                 Code::Failed,
                 "export the file again with `assize store export`; the archives before the error are already in the store",
             ),

@@ -34,7 +34,7 @@ pub(crate) struct Watch {
     package: Vec<Glob>,
 
     /// Accept rebuild requests from these senders
-    #[arg(long, value_name = "SENDERS")]
+    #[arg(long, value_name = "SENDERS", alias = crate::compat::WISHES)]
     accept_requests: Option<Senders>,
 
     /// Do not rebuild actions that already have this many votes

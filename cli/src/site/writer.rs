@@ -24,6 +24,11 @@ use crate::{
 /// The file that lists all other files of a site. Nothing else in the directory is ever removed.
 const MARKER: &str = ".assize-site";
 
+const FORMAT: protocol::format::Format = protocol::format::Format { name: "site", version: 1 };
+
+/// Maximum size of an existing `site.json` that is checked, in bytes.
+const INDEX_BYTES_MAX: u64 = 64 << 20;
+
 /// The directory, and the paths of the files that belong to the new version.
 pub(crate) struct Writer<'w> {
     directory: &'w Path,
@@ -31,8 +36,13 @@ pub(crate) struct Writer<'w> {
 }
 
 impl<'w> Writer<'w> {
-    /// Fails if the directory has files that are not a site.
+    /// Fails if the directory has files that are not a site, or a site of a newer version.
     pub(crate) fn check(directory: &Path) -> Result<(), CliError> {
+        let index =
+            crate::file::read(&directory.join(super::INDEX), INDEX_BYTES_MAX).unwrap_or_default();
+        FORMAT
+            .check_json(&String::from_utf8_lossy(&index))
+            .map_err(|e| CliError::from_error(Code::Failed, &e))?;
         let has_files = fs::read_dir(directory).is_ok_and(|mut entries| entries.next().is_some());
         match has_files && !directory.join(MARKER).exists() {
             true => Err(CliError::new(

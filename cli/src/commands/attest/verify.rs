@@ -5,16 +5,14 @@ use std::{collections::BTreeMap, path::PathBuf};
 use protocol::{
     evidence::{self, Evidence, UnverifiedEvidence},
     key::AttesterKey,
-    limits,
     statement::Signed,
 };
 use serde_json::json;
 
 use crate::{
     context::Context,
-    evidence_file::evidence_error,
+    evidence_file::{self, evidence_error, tell_skipped},
     exit::CliError,
-    file,
     output::{self, Style},
     statements::{describe, describe_entry, to_json},
 };
@@ -29,9 +27,14 @@ pub(crate) struct Verify {
 
 impl Verify {
     pub(super) fn run(self, context: &Context) -> Result<(), CliError> {
-        let bytes = file::read(&self.file, limits::EVIDENCE_BYTES_MAX)?;
+        let bytes = evidence_file::read(&self.file)?;
         let mut found: BTreeMap<AttesterKey, (Vec<Signed>, Vec<String>)> = BTreeMap::new();
-        for item in evidence::read(&bytes).map_err(|e| evidence_error(&self.file, &e))? {
+        let mut skipped = 0;
+        for item in evidence::read_all(&bytes).map_err(|e| evidence_error(&self.file, &e))? {
+            let Some(item) = item.transpose() else {
+                skipped += 1;
+                continue;
+            };
             let item = item
                 .and_then(UnverifiedEvidence::verify)
                 .map_err(|e| evidence_error(&self.file, &e))?;
@@ -41,6 +44,7 @@ impl Verify {
                 statements.push(signed);
             }
         }
+        tell_skipped(context, skipped);
         if context.json {
             let data: Vec<_> = found
                 .iter()

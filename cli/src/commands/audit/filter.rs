@@ -9,6 +9,7 @@ use store::Store;
 use trust::{audit::Severity, date::Day};
 
 use crate::{
+    compat,
     context::Context,
     disputes::{Disagreement, Equivocator, equivocations},
     exit::CliError,
@@ -48,10 +49,12 @@ enum SeverityArg {
     /// A trusted attester signed two different results
     Contradiction,
     /// A trusted attester copied a result: the execution proof is wrong
+    #[value(alias = compat::WITNESS)]
     WrongProof,
     /// A trusted attester reports that the build fails
     Failure,
     /// Unknown keys claim different results
+    #[value(alias = compat::STRANGERS)]
     UnknownKeys,
 }
 

@@ -69,7 +69,7 @@ pub(crate) struct Reproduce {
 }
 
 impl Reproduce {
-    pub(super) fn run(self, context: &Context) -> Result<ExitCode, CliError> {
+    pub(super) fn run(self, context: &Context, kind: &str) -> Result<ExitCode, CliError> {
         let store = context.store()?;
         let action =
             target::find(context, &store, &self.project, &self.target)?.require_action()?;
@@ -99,7 +99,7 @@ impl Reproduce {
         let not_counted = not_counted(&dispute, &attesters);
         let reproduced = Reproduced { result, attesters, not_counted, comparisons };
         match context.json {
-            true => output::json("reproduced", &reproduced.to_json(&action))?,
+            true => output::json(kind, &reproduced.to_json(&action))?,
             false => reproduced.print()?,
         }
         Ok(match reproduced.result {

@@ -1,0 +1,96 @@
+//! Chooses between the user's configuration file and the store's own.
+//!
+//! A store's file replaces the user's, so that the store can act as a separate node. A file that
+//! `assize policy use` wrote is an exception: it replaces only the policy.
+
+use std::{
+    path::{Path, PathBuf},
+    sync::Once,
+};
+
+use node::config::{Config, ConfigError};
+use serde_json::{Value, json};
+use trust::policy::Preset;
+
+use crate::{
+    context::Context,
+    exit::{CliError, Code},
+};
+
+/// The text before and after the policy in a configuration that `assize policy use` has written.
+const START: &str = "// While this file sets only the policy, the user's other settings apply: see docs/config.md.\n{\n  policy: ";
+const END: &str = ",\n}\n";
+
+/// Returns the configuration that `assize policy use` writes.
+pub(crate) fn generate(policy: &str) -> String {
+    format!("{START}{policy}{END}")
+}
+
+/// Returns `true` if `assize policy use` could have written this file.
+pub(crate) fn is_generated(path: &Path) -> bool {
+    let bytes = crate::file::read(path, 1 << 20).unwrap_or_default();
+    let text = String::from_utf8_lossy(&bytes);
+    let policy = [START]
+        .iter()
+        .chain(&crate::compat::POLICY_STARTS)
+        .find_map(|start| text.strip_prefix(start)?.strip_suffix(END));
+    let is_threshold = |policy: Value| {
+        policy
+            == json!({ "rule": { "atLeast": policy["rule"]["atLeast"], "of": policy["rule"]["of"] } })
+    };
+    policy.is_some_and(|policy| {
+        Preset::from_name(policy.trim_matches('\'')).is_some()
+            || serde_json::from_str(policy).is_ok_and(is_threshold)
+    })
+}
+
+impl Context {
+    /// Returns the user's file, if it exists and the store has its own.
+    pub(crate) fn covered_config(&self) -> Option<&PathBuf> {
+        self.user_config.as_ref().filter(|path| *path != self.config_file() && path.exists())
+    }
+
+    /// Reads the configuration. Reports the user's settings that a store's file hides.
+    pub(crate) fn config(&self) -> Result<Config, CliError> {
+        let failed = |path: &Path, error: ConfigError| {
+            CliError::from_error(Code::Evaluation, &error)
+                .hint(format!("fix the configuration in `{}`", path.display()))
+        };
+        let read = |path| {
+            Config::settings(&self.executable, self.cache(), path).map_err(|e| failed(path, e))
+        };
+        let mut path = self.config_file();
+        let mut settings = read(path)?;
+        match self.covered_config() {
+            Some(user) if is_generated(path) => {
+                let base = read(user)?;
+                if base.get("policy").is_some_and(|it| Some(it) != settings.get("policy")) {
+                    self.tell_hidden(user, "`policy`");
+                }
+                settings = base.into_iter().chain(settings).collect();
+                path = user;
+            }
+            Some(user) => {
+                let base = read(user).unwrap_or_default();
+                let hidden: Vec<_> = base
+                    .keys()
+                    .filter(|key| !settings.contains_key(*key))
+                    .map(|key| format!("`{key}`"))
+                    .collect();
+                if !hidden.is_empty() {
+                    self.tell_hidden(user, &hidden.join(", "));
+                }
+            }
+            None => {}
+        }
+        Config::from_settings(settings).map_err(|e| failed(path, e))
+    }
+
+    fn tell_hidden(&self, user: &Path, keys: &str) {
+        static TOLD: Once = Once::new();
+        let [user, own] = [user, self.config_file()].map(Path::display);
+        TOLD.call_once(|| {
+            self.tell(&format!("note: ignoring {keys} in `{user}`, because the store has `{own}`"))
+        });
+    }
+}
