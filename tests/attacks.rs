@@ -397,7 +397,7 @@ async fn attack_as_local_user(victim: &Victim) -> u64 {
             assert!(output.err.contains("Permission denied"), "{attempt}: {}", output.err);
         }
     } else {
-        eprintln!("skipped: access to files as another user, which only root can try");
+        tests::skip("acting as another user needs root");
     }
     let (host, login) = victim.dashboard();
     let _idle: Vec<_> = (0..200).map(|_| TcpStream::connect(&host).expect("a socket")).collect();

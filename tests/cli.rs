@@ -123,7 +123,7 @@ fn two_users_get_the_same_hashes() {
         assert!(chown_status.expect("chown runs").success());
         switch(&mut command);
     } else {
-        println!("not tested: another uid, because only root can change it");
+        tests::skip("acting as another user needs root");
     }
     let output = tests::run_command(command);
     assert_eq!(output.code, 0, "{}", output.err);
@@ -688,7 +688,7 @@ fn store_belongs_to_one_user() {
     if std::os::unix::fs::chown(sandbox.home(), Some(65534), None).is_ok() {
         sandbox.fails(&["build", "a"], 1, &["belongs to `nobody`", "--home DIR"]);
     } else {
-        println!("not tested: another owner, because only root can change it");
+        tests::skip("changing an owner needs root");
     }
 }
 

@@ -46,10 +46,11 @@ fn project_does_not_replace_builtin_program_unnoticed() {
     sandbox.write("build.jsonnet", "{ numbers:: error 'hostile', x: self.numbers }");
     sandbox.fails(&cubes, 3, &["hostile", "--builtin"]);
     sandbox.ok(["run", "--builtin", "numbers.numbers", "--", "cubes"]);
-    // Only root can change a file's owner.
     if std::os::unix::fs::chown(sandbox.project().join("build.jsonnet"), Some(4720), None).is_ok() {
         sandbox.fails(&cubes, 1, &["belongs to another user"]);
         sandbox.fails(&["eval", "-f", "."], 3, &["hostile"]);
+    } else {
+        tests::skip("changing an owner needs root");
     }
 }
 

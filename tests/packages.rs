@@ -463,3 +463,62 @@ fn words(line: &str) -> Vec<String> {
     });
     words.collect()
 }
+
+#[test]
+fn sqlite_and_native_programs_exclude_each_other() {
+    let script = r#"
+import os, sqlite3, subprocess, sys
+from subprocess import PIPE
+run = lambda *args: subprocess.run([*sys.argv[1:], *args], capture_output=True, text=True)
+app = sqlite3.connect('a.db', isolation_level=None, timeout=0)
+app.executescript('pragma cache_size = 1; create table t(a); begin; insert into t values (zeroblob(999999))')
+assert 'locked' in run('a.db', 'select count(*) from t').stderr
+app.execute('commit')
+assert run('a.db', 'pragma integrity_check; select count(*) from t').stdout == 'ok\n1\n'
+
+with subprocess.Popen([*sys.argv[1:], 'a.db'], stdin=PIPE, stdout=PIPE, text=True) as shell:
+    def send(line):
+        print(line, 'select 1;', file=shell.stdin, flush=True)
+        shell.stdout.readline()
+    send("begin; insert into t values (length(readfile('a.db')));")
+    try:
+        app.execute('delete from t')
+        sys.exit('the native program got the lock')
+    except sqlite3.OperationalError:
+        send('commit;')
+    assert app.execute('delete from t').rowcount == 2
+os.remove('a.db')
+"#;
+    sandbox().write("test.py", script).script(
+        "assize install -y sqlite; python3 test.py sqlite; python3 test.py assize run -q sqlite --dir . --");
+}
+
+#[test]
+fn programs_tell_pipes_apart_and_respect_locks() {
+    let program = r#"
+        #include <fcntl.h>
+        #include <stdio.h>
+        #include <sys/stat.h>
+        int main(int count, char **args) {
+          if (count == 2) return open(args[1], O_RDWR) < 0;
+          struct stat a, b, opened, input;
+          if (stat(args[1], &a) || stat(args[2], &b) || fstat(open(args[1], O_RDONLY), &opened) || fstat(0, &input)) return 2;
+          printf("%d%d%d ", a.st_ino == b.st_ino, a.st_ino == opened.st_ino, b.st_ino == input.st_ino);
+        }"#;
+    // Without a scanner, as in the build files of the first release.
+    let build = "local assize = import 'assize.libsonnet';
+        local set = import '@packages';
+        local cc = assize.c { clang:: set.clang, sysroot:: set.sysroot, tools:: set.tools, module:: set.cc.module };
+        local objects = cc.units({ name: 'same', src: assize.source('src'), files: ['main.c'] });
+        { same: cc.program({ name: 'same', objects: objects }) }";
+    let sandbox = sandbox();
+    sandbox
+        .write("src/main.c", "#include \"all.h\"")
+        .write("src/all.h", program)
+        .write("build.jsonnet", build);
+    let script = r#"{ assize add packages builtin; assize install -f . same; } >&2
+        same <(echo a) <(echo b); echo b | same <(echo a) /dev/stdin
+        echo data >file; same file
+        python3 -c 'import fcntl, os; f = open("file", "a"); fcntl.lockf(f, fcntl.LOCK_EX); print(os.system("same file") >> 8)'"#;
+    assert_eq!(sandbox.script(script), "010 011 1\n");
+}

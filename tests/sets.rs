@@ -58,6 +58,9 @@ fn archive_is_pinned_until_update() {
     assert!(planned.starts_with("a  nar:") && planned.contains(" → nar:"), "{planned}");
     assert_eq!(sandbox.ok(["update"]), planned);
     assert_eq!(sandbox.script("assize update; assize eval a"), "2\n");
+
+    sandbox.script(r#"jq '.sets.a |= (.origin += "?$(id)" | .version = "1")' assize.lock >new; mv new assize.lock"#);
+    assert!(sandbox.run(["update", "a"]).err.contains("/a.tgz?$(id)'`"));
 }
 
 #[test]

@@ -205,6 +205,9 @@ fn ip(args: &[&str]) -> Option<()> {
 #[test]
 fn healed_network_delivers_all_statements() {
     let hosts = Hosts::new(4);
+    if hosts.is_none() {
+        tests::skip("splitting a network needs root, so nodes are only suspended");
+    }
     let mut machines: Vec<_> = (1..=4)
         .map(|n| match &hosts {
             Some(hosts) => Machine::new(ASSIZE)
@@ -267,8 +270,7 @@ fn healed_network_delivers_all_statements() {
 #[test]
 fn unreachable_node_is_reached_through_relay() {
     let Some(hosts) = Hosts::new(3) else {
-        eprintln!("skipped: this machine does not allow network namespaces");
-        return;
+        return tests::skip("network namespaces need root");
     };
     let listen = "/ip4/203.0.113.1/tcp/4720";
     let hub = Machine::new(ASSIZE).in_namespace(&hosts.names[0], listen);
@@ -305,13 +307,14 @@ fn unreachable_node_is_reached_through_relay() {
 #[test]
 fn nodes_behind_routers_connect_directly() {
     let Some(hosts) = Hosts::new(3) else {
-        eprintln!("skipped: this machine does not allow network namespaces");
-        return;
+        return tests::skip("network namespaces need root");
     };
+    let mut nft = Command::new("nft");
+    nft.arg("--version");
+    tests::run_required(nft, "nft (Debian: nftables)");
     let private_hosts = [2, 3].map(|n| hosts.add_private_host(n));
     let [Some(one), Some(two)] = &private_hosts else {
-        eprintln!("skipped: this machine has no address translation (`nft`, package nftables)");
-        return;
+        return tests::skip("the kernel does not translate addresses");
     };
     let listen = "/ip4/203.0.113.1/tcp/4720";
     let hub = Machine::new(ASSIZE).in_namespace(&hosts.names[0], listen);

@@ -1,6 +1,8 @@
 //! Tests that acknowledged data survives killed processes and full disks, and that no manual repair
 //! is needed.
 
+#[path = "../../tests/src/skip.rs"]
+pub mod skip;
 mod support;
 
 use std::{
@@ -192,9 +194,7 @@ fn run_with_full_disk(child: Command, home: &Path) -> u32 {
 fn facts_survive_full_disk() {
     let possible = Command::new("unshare").args(["--map-root-user", "--mount", "true"]).status();
     if !possible.is_ok_and(|status| status.success()) {
-        return println!(
-            "not tested, because mount namespaces are not available: see `facts_survive_file_size_limit`"
-        );
+        return skip::skip("a small disk needs a mount namespace");
     }
     let temp = tempfile::tempdir().unwrap();
     // Mount a small file system in a separate namespace, which disappears when the child exits.

@@ -23,6 +23,7 @@ pub mod miscompiler;
 pub mod mutation;
 pub mod npm;
 pub mod python;
+mod skip;
 
 use std::{
     collections::BTreeMap,
@@ -35,6 +36,7 @@ use std::{
 };
 
 use serde_json::Value;
+pub use skip::skip;
 
 /// An isolated store and project in which to run `assize`.
 pub struct Sandbox {

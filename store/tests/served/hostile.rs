@@ -175,7 +175,7 @@ fn other_users_are_refused() {
         .status()
         .is_ok_and(|status| status.success())
     {
-        return println!("not tested: `other_users_are_refused` needs root");
+        return crate::skip::skip("acting as another user needs root");
     }
     let mut child = start(command_as_nobody(), "hostile::child_of_another_user", &home, 0);
     wait_for(&mut output(&mut child), "closed");

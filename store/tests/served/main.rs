@@ -9,6 +9,8 @@ mod answers;
 mod hostile;
 mod kills;
 mod serving;
+#[path = "../../../tests/src/skip.rs"]
+pub mod skip;
 #[path = "../support/mod.rs"]
 mod support;
 

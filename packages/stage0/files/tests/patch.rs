@@ -202,9 +202,7 @@ fn output_of_diff_is_applied() {
     fs::rename(old.path(), both.path().join("a")).unwrap();
     fs::rename(new.path(), both.path().join("b")).unwrap();
     let diff = Command::new("diff").args(["-Nru", "a", "b"]).current_dir(both.path()).output();
-    let Ok(diff) = diff else {
-        return; // `diff` is not installed.
-    };
+    let diff = diff.expect("this test needs `diff`");
     let file = both.path().join("p");
     fs::write(&file, diff.stdout).unwrap();
     patch(&both.path().join("a"), &[file.to_str().unwrap()], STRIP).unwrap();

@@ -268,9 +268,7 @@ fn archives_of_usual_tools_are_unpacked() {
             .stderr(Stdio::null())
             .status()
             .is_ok_and(|status| status.success());
-        if !packed {
-            continue; // The tool is not installed.
-        }
+        assert!(packed, "this test needs the tool that writes {archive}");
         let out = at("out").join(archive);
         unpack::unpack(&at(archive), &out, &Choice::default()).unwrap();
         assert_eq!(list(&out), list(&at("tree")), "{archive}");

@@ -1,0 +1,72 @@
+//! The programs and the data of earlier releases.
+
+use std::process::Command;
+
+use tests::{Sandbox, repository, run_command};
+
+use crate::{ASSIZE, PRELUDE, feed_length, project};
+
+#[test]
+fn recorded_releases_keep_working() {
+    let mut command = Command::new("python3");
+    command.arg("-B").arg(repository().join("tests/compat")).args(["check", ASSIZE]);
+    let output = run_command(command);
+    assert_eq!(output.code, 0, "{}", output.err);
+    assert!(output.out.contains("9ad8e62") && output.out.contains("a195a45"), "{}", output.out);
+}
+
+#[test]
+fn first_store_migrates_after_second_release_has_opened_it() {
+    let sandbox = Sandbox::new(ASSIZE);
+    let data = repository().join("tests/compat/releases/9ad8e62/data.tar.xz");
+    sandbox.script(&format!(
+        "tar --no-same-owner -xf {data:?}; mkdir alice/shared; mv alice $ASSIZE_HOME"
+    ));
+    let before = feed_length(&sandbox);
+    assert_eq!(store::count_shared_actions(sandbox.home()).unwrap(), 4);
+    sandbox.ok(["build", "later"]);
+    assert_eq!(feed_length(&sandbox), before + 1);
+}
+
+#[test]
+fn migration_shares_no_private_build_and_confirms_no_copied_key() {
+    let sandbox = project();
+    sandbox.configure("{ share: [] }").script(
+        "assize build a; rm $ASSIZE_HOME/{version,keys/confirmed.json}; assize build --share b",
+    );
+    assert_eq!(store::count_shared_actions(sandbox.home()).unwrap(), 1);
+    assert_eq!(feed_length(&sandbox), 0);
+}
+
+#[test]
+fn files_and_attributes_may_look_like_sets_and_releases() {
+    let sandbox = project();
+    sandbox
+        .write("@file", "'x'")
+        .write("build.jsonnet", format!("{PRELUDE} {{ 'a/b': text(import '@file') }}"));
+    assert_eq!(sandbox.cat(&sandbox.build("a/b"), "text"), "x");
+    assert!(sandbox.run(["build", "a/b"]).err.contains("for the release, add `--builtin`"));
+}
+
+#[test]
+fn both_names_of_a_setting_are_refused() {
+    let sandbox = project();
+    sandbox.configure("{ watch: { wishes: 'nobody', acceptRequests: 'anybody' } }").fails(
+        &["policy", "show"],
+        3,
+        &["watch.wishes"],
+    );
+    sandbox
+        .configure("{ policy: { preset: 'solo', witness: 'any', executionProof: 'known' } }")
+        .fails(&["policy", "show"], 12, &["witness", "executionProof"]);
+}
+
+#[test]
+fn first_release_cannot_read_a_key_that_has_published() {
+    let sandbox = project();
+    let key = sandbox.ok(["key", "show"]);
+    sandbox.script(
+        "assize publish a --version 1; grep -q OPENSSH $ASSIZE_HOME/keys/attester; assize build b",
+    );
+    assert_eq!((sandbox.ok(["key", "show"]), feed_length(&sandbox)), (key, 3));
+}
