@@ -171,12 +171,31 @@ impl Cli {
         let result = context.and_then(|mut context| {
             context.hints = hints.clone();
             context.offline = offline;
+            check_layout(&self.command, &context)?;
             dispatch(self.command, &context)
         });
         match result {
             Ok(code) => code,
             Err(error) => error.complete_hint(hints).report(json),
         }
+    }
+}
+
+/// Refuses a store of a newer version, because some commands change its files without opening it.
+fn check_layout(command: &Command, context: &Context) -> Result<(), CliError> {
+    let is_harmless = matches!(
+        command,
+        Command::Completions(_)
+            | Command::Man(_)
+            | Command::Nar(_)
+            | Command::Demo(_)
+            | Command::Node(node::NodeCommand::Stop)
+    );
+    match ::store::Layout::read(&context.home) {
+        Err(error) if !is_harmless && error.source.kind() == std::io::ErrorKind::Unsupported => {
+            Err(CliError::from_error(Code::Failed, &error))
+        }
+        _ => Ok(()),
     }
 }
 

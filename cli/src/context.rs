@@ -75,12 +75,7 @@ impl Context {
                     .hint("choose a directory for the store with `--home DIR`"));
             }
         };
-        // Some commands change the store's files without opening it. Other errors are reported later.
-        if let Err(error) = store::Layout::read(&home)
-            && error.source.kind() == std::io::ErrorKind::Unsupported
-        {
-            return Err(CliError::from_error(Code::Failed, &error));
-        }
+
         for directory in cache_directories(&home) {
             node::priority::announce(&Cache::new(&directory));
         }
@@ -128,6 +123,11 @@ impl Context {
         self.create_home()?;
         let migration = Migration::begin(&self.home).map_err(|e| self.open_error(&e.into()))?;
         let store = open().map_err(|e| self.open_error(&e))?;
+        if migration.was_public() {
+            self.tell(
+                "upgrading the store: signed builds stay public, and new builds need `--share`",
+            );
+        }
         // The commands that free the disk or repair the store must still run.
         if let Err(error) = migration.finish(&store) {
             let (cause, _) = CliError::from_error(Code::Failed, &error).summary();
@@ -443,5 +443,9 @@ impl Context {
 /// Returns a root's display name: its attribute, or the name of the derivation if the
 /// root is the top-level value of the file.
 pub(crate) fn label(root: &Root) -> String {
-    if root.attribute.is_empty() { root.name.to_string() } else { root.attribute.clone() }
+    if root.attribute.is_empty() {
+        root.name.to_string()
+    } else {
+        root.attribute.replace('\n', "\\n")
+    }
 }

@@ -8,7 +8,7 @@ use std::{
     sync::Once,
 };
 
-use node::config::{Config, ConfigError};
+use node::config::{Config, ConfigError, Settings};
 use serde_json::{Value, json};
 use trust::policy::Preset;
 
@@ -72,11 +72,7 @@ impl Context {
             }
             Some(user) => {
                 let base = read(user).unwrap_or_default();
-                let hidden: Vec<_> = base
-                    .keys()
-                    .filter(|key| !settings.contains_key(*key))
-                    .map(|key| format!("`{key}`"))
-                    .collect();
+                let hidden = unset("", &base, &settings);
                 if !hidden.is_empty() {
                     self.tell_hidden(user, &hidden.join(", "));
                 }
@@ -93,4 +89,16 @@ impl Context {
             self.tell(&format!("note: ignoring {keys} in `{user}`, because the store has `{own}`"))
         });
     }
+}
+
+/// Returns the quoted paths of the settings in `user` that `own` lacks. A policy is one setting.
+fn unset(prefix: &str, user: &Settings, own: &Settings) -> Vec<String> {
+    let paths = |(key, value): (&String, &Value)| match (value, own.get(key)) {
+        (_, None) => vec![format!("`{prefix}{key}`")],
+        (Value::Object(user), Some(Value::Object(own))) if key != "policy" => {
+            unset(&format!("{prefix}{key}."), user, own)
+        }
+        _ => Vec::new(),
+    };
+    user.iter().flat_map(paths).collect()
 }

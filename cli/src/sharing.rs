@@ -19,10 +19,17 @@ const LISTED_MAX: usize = 20;
 pub(crate) struct Ignored {
     /// Allow `.git`, and files that Git ignores, in sources that become public
     #[arg(long)]
-    pub(crate) share_ignored: bool,
+    share_ignored: bool,
+    #[arg(skip)]
+    allows_hidden: bool,
 }
 
 impl Ignored {
+    /// Also allows names that begin with a dot, if the user has given `--hidden`.
+    pub(crate) fn with_hidden(self, allows_hidden: bool) -> Self {
+        Self { allows_hidden, ..self }
+    }
+
     /// Checks the sources of an evaluation, which must be in the store.
     pub(crate) fn check_sources(
         self,
@@ -46,7 +53,12 @@ impl Ignored {
         if self.share_ignored || !directory.is_dir() {
             return Ok(());
         }
-        let ignored = node::ignored::in_archive(directory, &store.open_nar(nar)?);
+        let mut ignored = node::ignored::in_archive(directory, &store.open_nar(nar)?);
+        if self.allows_hidden {
+            ignored.retain(|path| {
+                !path.file_name().is_some_and(|it| it.as_encoded_bytes().starts_with(b"."))
+            });
+        }
         if ignored.is_empty() {
             return Ok(());
         }

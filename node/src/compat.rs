@@ -4,7 +4,7 @@ mod migration;
 
 use serde_json::Value;
 
-pub use migration::{Migration, MigrationError};
+pub use migration::{Migration, MigrationError, guard_key};
 
 pub(crate) const SETTLED_ROUTE: &str = "/v1/settled";
 pub(crate) const SEEK_ROUTE: &str = "/v1/seek";

@@ -5,6 +5,7 @@ use std::{
     ffi::OsStr,
     os::unix::ffi::OsStrExt as _,
     path::{Path, PathBuf},
+    process::Command,
 };
 
 use ignore::WalkBuilder;
@@ -32,6 +33,25 @@ pub fn in_archive(directory: &Path, archive: &Archive) -> Vec<PathBuf> {
     for visible in walk.flatten() {
         ignored.remove(visible.path());
     }
+    if !ignored.is_empty() {
+        for file in tracked(directory) {
+            file.ancestors().for_each(|path| _ = ignored.remove(path));
+        }
+    }
     let is_top = |path: &&PathBuf| path.parent().is_none_or(|parent| !ignored.contains(parent));
     ignored.iter().filter(is_top).cloned().collect()
+}
+
+/// Returns the files that Git tracks, to which no rule applies. Without Git, there are none.
+fn tracked(directory: &Path) -> Vec<PathBuf> {
+    // A foreign repository could name any command as its monitor.
+    let args = ["-c", "core.fsmonitor=", "ls-files", "-z"];
+    let list = Command::new("git")
+        .arg("-C")
+        .arg(directory)
+        .args(args)
+        .output()
+        .map(|it| it.stdout)
+        .unwrap_or_default();
+    list.split(|byte| *byte == 0).map(|name| directory.join(OsStr::from_bytes(name))).collect()
 }

@@ -338,10 +338,11 @@ impl Profile {
     }
 
     fn switch(&self, number: u32) -> Result<(), ProfileError> {
-        // The launchers of release `a195a45` do not follow a store that has moved.
+        // The launchers of release `a195a45` do not follow a store that has moved. They work otherwise,
+        // so a full disk need not stop a rollback.
         let programs = self.read(&number.to_string())?.programs;
         let directory = self.directory.join(number.to_string());
-        self.write_launchers(&directory, CURRENT, programs.keys()).map_err(failed(&directory))?;
+        let _ = self.write_launchers(&directory, CURRENT, programs.keys());
         let current = self.directory.join(CURRENT);
         let relative = current.strip_prefix(&self.home).unwrap_or(&current);
         self.link(&self.bin(), &relative.join("bin"))?;

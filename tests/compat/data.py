@@ -125,6 +125,7 @@ def use(assize: Path, archive: Path) -> None:
 
 
 def use_published(place: Place) -> None:
+    assert "OPENSSH" in (place.files / "alice/keys/attester").read_text()
     place.ok("alice", "upgrade")
     place.ok("new", "install --offline ./tool.assize")
     for who in ["alice", "new"]:

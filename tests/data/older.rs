@@ -25,6 +25,8 @@ fn first_store_migrates_after_second_release_has_opened_it() {
     let before = feed_length(&sandbox);
     assert_eq!(store::count_shared_actions(sandbox.home()).unwrap(), 4);
     sandbox.ok(["build", "later"]);
+    assert_eq!(feed_length(&sandbox), before, "the doubt about the key stays");
+    sandbox.ok(["attest", "publish", "--force"]);
     assert_eq!(feed_length(&sandbox), before + 1);
 }
 
@@ -69,4 +71,9 @@ fn first_release_cannot_read_a_key_that_has_published() {
         "assize publish a --version 1; grep -q OPENSSH $ASSIZE_HOME/keys/attester; assize build b",
     );
     assert_eq!((sandbox.ok(["key", "show"]), feed_length(&sandbox)), (key, 3));
+    sandbox.script(
+        "assize key backup saved; export ASSIZE_HOME=$PWD/new ASSIZE_PASSPHRASE_FILE=build.jsonnet
+         assize key restore saved; grep -q OPENSSH new/keys/attester
+         assize key encrypt; assize key decrypt; grep -q OPENSSH new/keys/attester",
+    );
 }

@@ -5,29 +5,29 @@ use crate::{PRELUDE, feed_length, project};
 #[test]
 fn ignored_files_become_public_only_on_request() {
     let sandbox = project();
-    for file in ["a.txt", "deep/token.key", "public.key", "notes"] {
+    for file in ["a.txt", "deep/token.key", "public.key", "deep/public.log", "notes"] {
         sandbox.write(&format!("src/{file}"), "x");
     }
-    sandbox
-        .write(".gitignore", "\u{feff}*.key\r\n!public.key\r\n/files.wasm\r\n")
-        .script("git init -q; echo notes >>.git/info/exclude");
+    sandbox.write(".gitignore", "\u{feff}*.key\r\n!public.key\r\n/files.wasm\r\n").script(
+        "git init -q; git add src/deep/public.log; printf 'notes\\n*.log' >>.git/info/exclude",
+    );
     for command in [
         "build all",
         "run all",
         "store pin x all",
-        "publish all --version 1",
+        "publish all --version 1 --hidden",
         "publish --set s --version 1",
         "site ../site all",
     ] {
         let output =
             sandbox.fails(&Vec::from_iter(command.split(' ')), 1, &["deep/token.key", "src/notes"]);
-        assert!(!output.err.contains("public.key"), "{}", output.err);
+        assert!(!output.err.contains("/public."), "{}", output.err);
     }
     sandbox.configure("{ share: [] }").build("all");
     sandbox.script("git init -q src");
     sandbox.fails(&["build", "--share", "all"], 1, &["src/.git\n"]);
     assert_eq!(sandbox.script("ls $ASSIZE_HOME/shared"), "");
-    sandbox.script("assize build --share a; assize build --share --share-ignored all");
+    sandbox.script("assize build --share a; assize build --share --share-ignored all; assize store pin --share-ignored x all");
     assert_eq!(feed_length(&sandbox), 2);
 }
 
@@ -49,6 +49,10 @@ fn chosen_policy_keeps_the_other_settings() {
 
     let output = sandbox.write("../home/config.jsonnet", "{ share: [] }").run(["build", "b"]);
     assert_eq!(output.err.matches("ignoring `attest` in").count(), 1, "{}", output.err);
+    sandbox
+        .configure("{ fetch: { offline: true } }")
+        .write("../home/config.jsonnet", "{ share: [], fetch: { retries: 1 } }");
+    assert!(sandbox.run(["build", "b"]).err.contains("ignoring `fetch.offline` in"));
 }
 
 #[test]

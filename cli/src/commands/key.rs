@@ -153,6 +153,7 @@ fn encrypt(context: &Context, is_encrypted: bool) -> Result<(), CliError> {
         (KeyFile::Encrypted { .. }, false) => {
             let passphrase = passphrase(false)?;
             keys.convert(|key| key.decrypt(&passphrase))?;
+            guard_key(&*context.store()?)?;
         }
         (KeyFile::Plain(_), false) => {}
         (KeyFile::Encrypted { .. }, true) => {
@@ -195,6 +196,10 @@ fn write_private(path: &Path, content: &[u8]) -> Result<(), CliError> {
     created
         .and_then(|()| document::write(path, content))
         .map_err(|e| CliError::new(Code::Failed, format!("cannot write `{}`: {e}", path.display())))
+}
+
+fn guard_key(store: &Store) -> Result<(), CliError> {
+    node::compat::guard_key(store).map_err(|e| CliError::from_error(Code::Failed, &e))
 }
 
 fn read_key(path: &Path) -> Result<KeyFile, CliError> {
@@ -249,6 +254,7 @@ fn restore(context: &Context, dir: &Path) -> Result<(), CliError> {
         }
     }
     context.keys().create(&key, Some(Doubt::Restored))?;
+    guard_key(&store)?;
     let attester = key.attester();
     let len = store.head(&attester)?.len();
     if context.json {

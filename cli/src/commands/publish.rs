@@ -103,10 +103,9 @@ impl Publish {
             .hint("exclude it, as in `assize.source('.', ['**/.*'])`, or add `--hidden`"));
         }
         match &draft.original {
-            Some(_) if self.hidden => {}
             Some(original) => {
                 context.add_sources(&store, original)?;
-                self.ignored.check_sources(context, &store, original)?;
+                self.ignored.with_hidden(self.hidden).check_sources(context, &store, original)?;
             }
             None => self.ignored.check(
                 &store,

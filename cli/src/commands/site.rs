@@ -137,9 +137,7 @@ impl Site {
         let store = context.store()?;
         context.add_sources(&store, &evaluation)?;
         let editable = self.text_files(&store, &root, &evaluation)?;
-        if !self.hidden {
-            self.ignored.check_sources(context, &store, &evaluation)?;
-        }
+        self.ignored.with_hidden(self.hidden).check_sources(context, &store, &evaluation)?;
         let (roster, policy) = self.proposal(context)?;
         let outputs = realise(context, &store, &evaluation)?;
         let packages = evaluation

@@ -17,6 +17,7 @@ use crate::{
     file,
     output::{self, Style, bytes, count},
     progress::Display,
+    sharing::Ignored,
     target,
 };
 
@@ -60,6 +61,8 @@ pub(crate) enum StoreCommand {
         targets: Vec<String>,
         #[command(flatten)]
         project: Project,
+        #[command(flatten)]
+        ignored: Ignored,
     },
     /// Remove a pin
     #[command(after_help = examples!("assize store unpin favourites"))]
@@ -80,6 +83,8 @@ pub(crate) enum StoreCommand {
         targets: Vec<String>,
         #[command(flatten)]
         project: Project,
+        #[command(flatten)]
+        ignored: Ignored,
         /// File to write, or `-` for stdout
         #[arg(short, long, value_name = "FILE")]
         output: PathBuf,
@@ -108,8 +113,8 @@ impl StoreCommand {
             Self::Ls => ls(context, &store)?,
             Self::Verify { repair } => return verify(context, &store, repair),
             Self::Gc { dry_run, older_than } => gc(context, &store, dry_run, older_than)?,
-            Self::Pin { name, targets, project } => {
-                let (nars, _) = resolve_targets(context, &store, &project, &targets)?;
+            Self::Pin { name, targets, project, ignored } => {
+                let (nars, _) = resolve_targets(context, &store, &project, ignored, &targets)?;
                 if let Some(nar) = nars.iter().find(|nar| !store.contains(nar)) {
                     return Err(CliError::new(
                         Code::NotFound,
@@ -135,8 +140,9 @@ impl StoreCommand {
                 }
             }
             Self::Pins => pins(context, &store)?,
-            Self::Export { targets, project, output } => {
-                let (nars, actions) = resolve_targets(context, &store, &project, &targets)?;
+            Self::Export { targets, project, ignored, output } => {
+                let (nars, actions) =
+                    resolve_targets(context, &store, &project, ignored, &targets)?;
                 export(context, &store, &nars, &actions, &output)?;
             }
             Self::Import { file } => import(context, &store, &file)?,
@@ -341,6 +347,7 @@ fn resolve_targets(
     context: &Context,
     store: &Arc<Store>,
     project: &Project,
+    ignored: Ignored,
     targets: &[String],
 ) -> Result<(BTreeSet<NarHash>, BTreeSet<ActionId>), CliError> {
     let (mut nars, mut actions) = (BTreeSet::new(), BTreeSet::new());
@@ -361,7 +368,7 @@ fn resolve_targets(
         } else {
             let (root, evaluation) = context.evaluate(project, Some(target), Mode::Build)?;
             context.add_sources(store, &evaluation)?;
-            let building = BuildArgs { no_substitute: true, ..BuildArgs::default() };
+            let building = BuildArgs { no_substitute: true, ignored, ..BuildArgs::default() };
             let display = Display::new(target.clone(), context.quiet, context.json);
             let realiser = context.realiser(
                 store,

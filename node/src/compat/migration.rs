@@ -1,5 +1,5 @@
 //! Migrates a store of release `9ad8e62`, in which all builds were public and a key needed no
-//! confirmation. Each step only adds files, so it can be interrupted, repeated and run concurrently.
+//! confirmation. Each step can be interrupted, repeated and run concurrently.
 
 use std::path::Path;
 
@@ -33,13 +33,19 @@ impl Migration {
         Layout::read(home).map(Self)
     }
 
+    /// Returns `true` if release `9ad8e62` was the last to open the store.
+    pub fn was_public(&self) -> bool {
+        self.0 == Layout::Public
+    }
+
     /// Shares what the earlier release has signed, and lets its key sign again.
     pub fn finish(self, store: &Store) -> Result<(), MigrationError> {
         if self.0 == Layout::Current {
             return Ok(());
         }
         let keys = Keys::new(store.home());
-        let was_public = self.0 == Layout::Public;
+        let was_public = self.was_public();
+        // Once release `a195a45` has doubted the key, the doubt stays.
         if was_public {
             keys.confirm_unrecorded()?;
         }
@@ -71,9 +77,18 @@ impl Migration {
                 sharing::share(store, &action, &outputs)?;
             }
         }
-        if has_old_builds {
-            keys.confirm_unrecorded()?;
-        }
+        guard_key(store)?;
         Ok(Layout::set_current(store.home())?)
     }
+}
+
+/// Keeps release `9ad8e62` from using the store's key, if the key has published a release.
+pub fn guard_key(store: &Store) -> Result<(), MigrationError> {
+    let keys = Keys::new(store.home());
+    for signed in keys.attester()?.iter().flat_map(|key| store.statements(key, 0)) {
+        if matches!(signed?.statement().body, Body::Release(_)) {
+            return Ok(keys.use_openssh_form()?);
+        }
+    }
+    Ok(())
 }

@@ -47,8 +47,13 @@ pub(super) fn mirror(
         Err(FetchError::MissingClient { .. }) => settings::apt::sources()?,
         listed => listed?.lines().map(Into::into).collect(),
     };
-    let is_mirror = |url: &String| url.starts_with("http") && url.ends_with("/debian/");
-    Ok(sources.into_iter().find(is_mirror).unwrap_or_else(|| settings::apt::PUBLIC_MIRROR.into()))
+    // Private mirrors have names such as `debian-remote`.
+    let is_mirror = |url: &String| {
+        let name = url.rsplit('/').nth(1).unwrap_or_default();
+        url.starts_with("http") && name.contains("debian") && !name.contains("security")
+    };
+    let found = sources.into_iter().filter(is_mirror).min_by_key(|url| !url.ends_with("/debian/"));
+    Ok(found.unwrap_or_else(|| settings::apt::PUBLIC_MIRROR.into()))
 }
 
 /// Returns the version and the kind of a source archive. The kind is `orig`, `orig-COMPONENT` or

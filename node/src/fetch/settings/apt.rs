@@ -5,7 +5,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use super::{FetchError, path_variable, read};
+use super::{FetchError, disk_error, path_variable, read};
 
 pub(in crate::fetch) const PUBLIC_MIRROR: &str = "https://deb.debian.org/debian/";
 
@@ -18,9 +18,11 @@ pub(in crate::fetch) fn sources() -> Result<Vec<String>, FetchError> {
         found.and_then(|(_, rest)| rest.split('"').next()).unwrap_or(default)
     };
     let etc = Path::new(get("Dir", "/")).join(get("Dir::Etc", "etc/apt"));
-    let parts = fs::read_dir(etc.join(get("Dir::Etc::SourceParts", "sources.list.d")));
+    let parts = etc.join(get("Dir::Etc::SourceParts", "sources.list.d"));
+    let entries =
+        parts.is_dir().then(|| fs::read_dir(&parts)).transpose().map_err(disk_error(&parts))?;
     let mut files: Vec<PathBuf> =
-        parts.into_iter().flatten().flatten().map(|it| it.path()).collect();
+        entries.into_iter().flatten().flatten().map(|it| it.path()).collect();
     files.retain(|file| file.extension().is_some_and(|it| it == "list" || it == "sources"));
     files.sort();
     files.insert(0, etc.join(get("Dir::Etc::SourceList", "sources.list")));
