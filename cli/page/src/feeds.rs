@@ -182,15 +182,19 @@ impl Feed {
 fn authenticate(key: AttesterKey, file: &[u8]) -> (Vec<Evidence>, Option<String>) {
     let (mut items, mut defect) = (Vec::new(), None);
     if !file.is_empty() {
-        let read = evidence::read(file)
+        let read = evidence::read_all(file)
             .and_then(|mut all| all.try_for_each(|item| item.map(|item| items.push(item))));
-        defect = read.err().map(|error| describe(&error));
+        let unknown = "it has an item of an unknown kind, which a newer page may understand";
+        defect = read
+            .err()
+            .map(|error| describe(&error))
+            .or_else(|| items.iter().any(Option::is_none).then(|| unknown.into()));
     }
     // A signature covers all earlier entries through their ids, and ids are much faster to check.
     let mut previous = None::<StatementId>;
     let mut authentic = Vec::new();
     let mut left = VERIFICATIONS_MAX;
-    for item in items.into_iter().rev() {
+    for item in items.into_iter().flatten().rev() {
         if left == 0 {
             defect.get_or_insert_with(|| "it has too many unconnected items".into());
             break;
