@@ -268,7 +268,7 @@ impl From<node::key::KeyFileError> for CliError {
             KeyFileError::Exposed { path, .. } => {
                 format!(
                     "run `chmod 600 {}`; if someone else may have read the key, run `assize key rotate` next",
-                    node::shell::quote_path(path)
+                    node::shell::quote(&path.to_string_lossy())
                 )
             }
             KeyFileError::Content { .. } => {

@@ -27,7 +27,7 @@
 //! * [`provenance`]: judges an action together with everything that it was built from.
 //! * [`rebuild`]: executes actions from other attesters to check their results; [`watch`] does so
 //!   continuously.
-//! * [`sandbox`]: confines the worker processes of [`eval`] and [`build`].
+//! * [`confine`]: confines the worker processes of [`eval`] and [`build`].
 //! * [`priority`]: makes the worker processes give way to other commands.
 //! * [`program`]: finds the program in an output.
 //! * [`run`]: runs a built program with the access that its user grants.

@@ -5,11 +5,15 @@ pub fn quote(word: &str) -> String {
     let is_plain = |c: char| c.is_ascii_alphanumeric() || "_-+./:".contains(c);
     match !word.is_empty() && word.chars().all(is_plain) {
         true => word.to_owned(),
-        false => format!("'{}'", word.replace('\'', r"'\''")),
+        false => quoted(word),
     }
 }
 
-/// Like [`quote`], for a path.
+/// Quotes a path, whatever characters it has.
 pub fn quote_path(path: &std::path::Path) -> String {
-    quote(&path.to_string_lossy())
+    quoted(&path.to_string_lossy())
+}
+
+fn quoted(word: &str) -> String {
+    format!("'{}'", word.replace('\'', r"'\''"))
 }

@@ -200,6 +200,8 @@ class Visitor {
     await this.sees('Available offline')
     server.close().closeAllConnections()
     await this.page.context().setOffline(true)
+    // After the reload, Chromium's emulation can leave this flag set.
+    await this.page.addInitScript(() => Object.defineProperty(navigator, 'onLine', { value: false }))
     await this.page.reload()
   }
 }

@@ -181,13 +181,14 @@ mod tests {
     fn missing_program_is_reported() {
         let dir = tempfile::tempdir().unwrap();
         let client = Client {
-            name: "npm",
+            name: "cargo",
+            location: "crate:a@1.0.0",
             programs: &[&["assize-no-such-program"]],
             ..client(dir.path(), 1)
         };
         let error = client.run(&[], &AtomicBool::new(false)).unwrap_err();
-        assert_eq!(error.to_string(), "npm not found; it is needed to fetch npm:a@1.0.0");
-        assert!(error.hint().unwrap().starts_with("install Node.js"));
+        assert_eq!(error.to_string(), "cargo not found; it is needed to fetch crate:a@1.0.0");
+        assert!(error.hint().unwrap().starts_with("install Rust"));
     }
 
     fn run(script: &str, seconds: u64) -> Result<String, FetchError> {

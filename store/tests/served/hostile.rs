@@ -22,7 +22,7 @@ use super::{
 };
 
 /// The greeting sent by a client that speaks the current protocol version.
-const HELLO: &[u8] = b"\x0f\0\0\0\x82\x6cassize store\x05";
+const HELLO: &[u8] = b"\x0f\0\0\0\x82\x6cassize store\x06";
 
 fn connect(home: &Path) -> UnixStream {
     UnixStream::connect(home.join("store.sock")).unwrap()
@@ -88,7 +88,7 @@ fn client_with_future_version_is_refused() {
     stream.write_all(&frame(b"\x82\x6cassize store\x18\x63")).unwrap();
     let mut answer = Vec::new();
     stream.read_to_end(&mut answer).unwrap();
-    assert_eq!(answer, frame(&[0x82, 1, 5]));
+    assert_eq!(answer, frame(&[0x82, 1, 6]));
 }
 
 /// An invalid location and a forged statement each cause an error, but the connection remains open.
