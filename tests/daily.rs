@@ -8,10 +8,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use rustix::{
-    process::{Pid, Signal, kill_process},
-    thread::sched_getaffinity,
-};
+use rustix::process::{Pid, Signal, kill_process};
 use tests::{
     Sandbox,
     machine::{Machine, STEP_TIMEOUT},
@@ -122,31 +119,6 @@ fn commands_work_during_endless_build() {
     log.finish();
     assert!(gc.finish().contains("0 archives kept"));
     assert_eq!(sandbox.ok(["status"]), "");
-}
-
-#[test]
-fn build_leaves_one_processor_while_commands_start() {
-    let machine = machine();
-    let sandbox = &machine.sandbox;
-    let build = spin(sandbox);
-    let threads = |pid: &str| fs::read_dir(format!("/proc/{pid}/task")).unwrap().flatten();
-    let children = threads(&build.0.id().to_string())
-        .filter_map(|thread| fs::read_to_string(thread.path().join("children")).ok());
-    let children = String::from_iter(children);
-    let all_threads_have = |count: u32| {
-        let mut ids = children.split_whitespace().flat_map(threads).map(|it| it.file_name());
-        ids.all(|id| {
-            let id = Pid::from_raw(id.to_str().unwrap().parse().unwrap());
-            sched_getaffinity(id).unwrap().count() == count
-        })
-    };
-    assert_ne!(children, "");
-    let processors = sched_getaffinity(None).unwrap().count();
-    wait_until(|| {
-        sandbox.ok(["key", "show"]);
-        all_threads_have((processors - 1).max(1))
-    });
-    wait_until(|| all_threads_have(processors));
 }
 
 #[test]

@@ -76,9 +76,6 @@ impl Context {
             }
         };
 
-        for directory in cache_directories(&home) {
-            node::priority::announce(&Cache::new(&directory));
-        }
         let own = home.join("config.jsonnet");
         let user_config = strategy.ok().map(|it| it.config_dir().join("assize/config.jsonnet"));
         let config_file = user_config.clone().filter(|_| !own.exists()).unwrap_or(own);

@@ -505,8 +505,7 @@ impl Builder {
             .stdout(Stdio::piped())
             .stderr(Stdio::null())
             .kill_on_drop(true);
-        let mut child =
-            process::spawn(command, self.modules.cache()).map_err(io("start a worker process"))?;
+        let mut child = process::spawn(command).map_err(io("start a worker process"))?;
         let (Some(mut input), Some(output)) = (child.stdin.take(), child.stdout.take()) else {
             return Err(BuildError::Communication(FrameError::Closed).into());
         };

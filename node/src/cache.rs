@@ -4,7 +4,6 @@
 //! modules/        machine code (`build/modules.rs`)
 //! evaluations/    results of evaluations, and the actions of their roots
 //! outlines/       the parts of outputs that evaluations read (`eval/contents.rs`)
-//! processors/     empty files, which commands open when they start (`priority.rs`)
 //! trees/          the files of package sets and releases (`tree.rs`)
 //! ```
 //!
@@ -43,10 +42,6 @@ impl Cache {
 
     pub(crate) fn modules(&self) -> PathBuf {
         self.0.join("modules")
-    }
-
-    pub(crate) fn processors(&self) -> PathBuf {
-        self.0.join("processors")
     }
 
     pub(crate) fn trees(&self) -> PathBuf {

@@ -10,11 +10,9 @@ use std::{
 };
 
 use rustix::process::{
-    Pid, Resource, Rlimit, Signal, getrlimit, set_parent_process_death_signal, setrlimit,
+    Resource, Rlimit, Signal, getrlimit, set_parent_process_death_signal, setrlimit,
 };
 use tokio::process::Child;
-
-use crate::{cache::Cache, priority};
 
 /// Returns the command `assize worker <kind>`. The worker gets no environment variables, because
 /// they may contain secrets.
@@ -24,20 +22,11 @@ pub(crate) fn worker(executable: &Path, kind: &str) -> Command {
     command
 }
 
-/// Spawns a worker that gives way to the commands that use `cache`.
-pub(crate) fn spawn(command: tokio::process::Command, cache: &Cache) -> io::Result<Child> {
-    let child = spawn_from_lasting_thread(command)?;
-    if let Some(pid) = child.id().and_then(|id| Pid::from_raw(id.cast_signed())) {
-        priority::register(pid, cache);
-    }
-    Ok(child)
-}
-
 /// Spawns a worker from a thread that never exits.
 ///
 /// The kernel applies [`die_with_parent`] when the spawning *thread* exits, and tokio retires
 /// threads that have called `block_in_place`.
-fn spawn_from_lasting_thread(mut command: tokio::process::Command) -> io::Result<Child> {
+pub(crate) fn spawn(mut command: tokio::process::Command) -> io::Result<Child> {
     type Job = Box<dyn FnOnce() + Send>;
     static JOBS: LazyLock<mpsc::SyncSender<Job>> = LazyLock::new(|| {
         let (sender, jobs) = mpsc::sync_channel::<Job>(0);
@@ -101,7 +90,7 @@ mod tests {
             let mut command = tokio::process::Command::new("setpriv");
             command.args(["--pdeathsig", "KILL", "sh", "-c", "echo; sleep 1"]);
             command.stdout(std::process::Stdio::piped());
-            let mut child = spawn_from_lasting_thread(command).unwrap();
+            let mut child = spawn(command).unwrap();
             child.stdout.as_mut().unwrap().read_u8().await.unwrap();
             child
         };

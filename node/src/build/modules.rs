@@ -42,7 +42,7 @@ use super::{
 };
 use crate::{
     cache::{self, Cache, set_used},
-    priority, process,
+    process,
 };
 
 /// Minimum size of a module for the baseline compiler. Smaller ones are optimized in a few seconds.
@@ -327,13 +327,11 @@ impl Modules {
         command
             .arg(memory.to_string())
             .args((tier == Tier::Baseline).then_some("--baseline"))
-            // The worker would count too few processors while it gives way to a command.
-            .env("RAYON_NUM_THREADS", priority::processors().to_string())
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .stderr(Stdio::null())
             .kill_on_drop(true);
-        let mut child = process::spawn(command, &self.cache).map_err(failed(&self.executable))?;
+        let mut child = process::spawn(command).map_err(failed(&self.executable))?;
         let (input, output) = (child.stdin.take(), child.stdout.take());
         let progress = estimate::report(child.id(), wasm, tier, compiling);
         let answer = async {
