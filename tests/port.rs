@@ -78,8 +78,6 @@ fn sandbox() -> Sandbox {
         let home = cache().join("home");
         let sandbox = Sandbox::new(env!("CARGO_BIN_EXE_assize")).with_home(&home);
         sandbox.configure("{ baselineCompiler: false }").ok(["build", "zlib"]);
-        // `port` needs the machine code of the whole module.
-        sandbox.run(["run", "clang", "--program", "llvm.core.wasm"]);
         home
     });
     let mut sandbox = Sandbox::new(env!("CARGO_BIN_EXE_assize"));

@@ -13,7 +13,6 @@
 //! allowed to vary between machines.
 
 mod aot;
-mod coverage;
 mod engine;
 mod estimate;
 mod files;
@@ -81,7 +80,6 @@ pub(crate) const fn stack_bytes() -> usize {
 use crate::{cache::Cache, process};
 use job::{Answer, Done, Frame, Job};
 use limits::TimeLeft;
-use modules::Extent;
 
 /// Maximum number of log lines included in a build error.
 const TAIL_LINES_MAX: usize = 25;
@@ -263,13 +261,7 @@ impl Builder {
         progress: &(dyn Fn(Progress<'_>) + Send + Sync),
     ) -> Result<Built, BuildError> {
         let begun = Instant::now();
-        let mut extent = Extent::Partial;
-        let (mut scratch, mut result) =
-            self.execute(build, options, None, &mut extent, progress).await?;
-        if matches!(&result, Err(BuildError::Failed { failure, .. }) if extent.may_cause(failure)) {
-            (scratch, result) =
-                self.execute(build, options, None, &mut Extent::Whole, progress).await?;
-        }
+        let (scratch, result) = self.execute(build, options, None, progress).await?;
         let done = result?;
         let outputs = self.store_outputs(build, scratch.path()).await?;
         let transcript = TranscriptHash::from_bytes(done.transcript);
@@ -289,9 +281,8 @@ impl Builder {
         progress: &(dyn Fn(Progress<'_>) + Send + Sync),
     ) -> Result<(Trace, Option<Call>), BuildError> {
         let options = Options { limits, keep_failed: None };
-        let (scratch, result) = self
-            .execute(build, &options, Some(Tracing { call }), &mut Extent::Whole, progress)
-            .await?;
+        let (scratch, result) =
+            self.execute(build, &options, Some(Tracing { call }), progress).await?;
         match result {
             Ok(_) => {}
             Err(BuildError::Failed { failure, .. }) if failure.reproducible_failure().is_some() => {
@@ -315,14 +306,12 @@ impl Builder {
         Ok((trace, call))
     }
 
-    /// Executes an action. Returns the scratch directory and the worker's result. `extent` is
-    /// the allowed kind of code, and is set to the kind that was used.
+    /// Executes an action. Returns the scratch directory and the worker's result.
     async fn execute(
         &self,
         build: &BuildAction,
         options: &Options,
         tracing: Option<Tracing>,
-        extent: &mut Extent,
         progress: &(dyn Fn(Progress<'_>) + Send + Sync),
     ) -> Result<(tempfile::TempDir, Result<Done, BuildError>), BuildError> {
         let action = Action::Build(build.clone());
@@ -338,7 +327,7 @@ impl Builder {
         let job = Job {
             action: action.to_bytes(),
             inputs,
-            modules: self.compile(build, options.limits, &mut time_left, extent, progress).await?,
+            modules: self.compile(build, options.limits, &mut time_left, progress).await?,
             limits: options.limits,
             scratch: scratch.path().to_owned(),
             keep_failed: options.keep_failed.is_some(),
@@ -354,13 +343,11 @@ impl Builder {
             Err(_) => Err(BuildError::TimedOut { seconds, compiling: None, tail }),
             Ok(Ok(Answer::Built(done))) => Ok(done),
             Ok(Ok(Answer::Failed(failure))) => {
-                let kept = match &options.keep_failed {
-                    // If the files cannot be kept, the failure itself is still reported.
-                    Some(to) if !extent.may_cause(&failure) => {
-                        keep(scratch.path(), &unused(to)).ok()
-                    }
-                    _ => None,
-                };
+                // If the files cannot be kept, the failure itself is still reported.
+                let kept = options
+                    .keep_failed
+                    .as_ref()
+                    .and_then(|to| keep(scratch.path(), &unused(to)).ok());
                 Err(BuildError::Failed { failure, tail, kept })
             }
             Ok(Err(WorkerExit::Crashed(status))) => Err(BuildError::Crashed { status, tail }),
@@ -376,11 +363,9 @@ impl Builder {
         build: &BuildAction,
         limits: Limits,
         time_left: &mut TimeLeft,
-        extent: &mut Extent,
         progress: &(dyn Fn(Progress<'_>) + Send + Sync),
     ) -> Result<BTreeMap<String, PathBuf>, BuildError> {
         let mut compiled = BTreeMap::new();
-        let allowed = std::mem::replace(extent, Extent::Whole);
         let mut code_left = limits.code();
         // The modules that steps may load come last, and have no step.
         let steps = build.recipe.steps.iter().enumerate();
@@ -420,7 +405,8 @@ impl Builder {
             if spawns && !std::mem::replace(&mut has_further, true) {
                 queue.extend(self.further_modules(build)?.into_iter().map(|path| (None, path)));
             }
-            let allowed = if spawns || step.is_none() { Extent::Optimized } else { allowed };
+            // A program and its plugins must come from the same compiler.
+            let lowest = if spawns || step.is_none() { Tier::Optimized } else { Tier::Baseline };
             // A Cargo workspace has dozens of small further modules.
             let compiling = |percent| {
                 if step.is_some() {
@@ -435,7 +421,7 @@ impl Builder {
                     return Err(ModuleError::Refused(Refused::Component));
                 }
                 let hash = self.module_hash(hash, path, wasm);
-                self.modules.best(wasm, hash, allowed, memory, code_left, compiling).await
+                self.modules.best(wasm, hash, lowest, memory, code_left, compiling).await
             };
             let code = tokio::time::timeout(time_left.to_compile(wasm.len()), code).await;
             let code = code.map_err(|_| BuildError::TimedOut {
@@ -444,7 +430,7 @@ impl Builder {
                 tail: String::new(),
             })?;
             time_left.compiled(wasm.len(), begun.elapsed());
-            let (code, found) = match (code, step) {
+            let code = match (code, step) {
                 (Ok(code), _) => code,
                 (Err(source), Some(step)) => {
                     return Err(BuildError::Module { step, module: module.into(), source });
@@ -452,9 +438,6 @@ impl Builder {
                 // The build may never load this file.
                 (Err(_), None) => continue,
             };
-            if found == Extent::Partial {
-                *extent = found;
-            }
             let metadata = fs::metadata(&code).map_err(io("read the size of a compiled module"))?;
             code_left = code_left.saturating_sub(metadata.len());
             compiled.insert(module.to_owned(), code);

@@ -16,7 +16,6 @@
 //! verifies a file's digest before first use, and again whenever the file changes.
 
 use std::{
-    borrow::Cow,
     collections::HashMap,
     fs,
     io::{self, Write as _},
@@ -32,8 +31,7 @@ use tokio::{
 };
 
 use super::{
-    Failure, Refused,
-    coverage::Coverage,
+    Refused,
     engine::Tier,
     estimate,
     frames::{self, FrameError},
@@ -89,24 +87,6 @@ pub struct Modules {
     /// The verified version of each module in use. The inner lock is held while a module is being
     /// compiled, so that each is compiled only once.
     verified: Mutex<HashMap<blake3::Hash, Arc<tokio::sync::Mutex<Option<Version>>>>>,
-}
-
-/// The part of a module that has been compiled.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Extent {
-    Whole,
-    /// The whole module, and never with the baseline compiler. A program and its plugins must
-    /// come from the same compiler.
-    Optimized,
-    /// Some functions are replaced by traps (`coverage.rs`).
-    Partial,
-}
-
-impl Extent {
-    /// Returns `true` if a failure may be due to a missing function.
-    pub(super) fn may_cause(self, failure: &Failure) -> bool {
-        self == Self::Partial && matches!(failure, Failure::Trap { .. })
-    }
 }
 
 /// The inode of a file, and the time at which its content or metadata last changed.
@@ -166,19 +146,19 @@ impl Modules {
         code: u64,
         compiling: impl FnMut(u8),
     ) -> Result<PathBuf, ModuleError> {
-        Ok(self.best(wasm, Self::hash(wasm), Extent::Whole, memory, code, compiling).await?.0)
+        self.best(wasm, Self::hash(wasm), Tier::Baseline, memory, code, compiling).await
     }
 
-    /// Like [`Modules::compiled`], but may return partial code if `extent` allows it.
+    /// Like [`Modules::compiled`], but uses no compiler below `lowest`.
     pub(super) async fn best(
         &self,
         wasm: &[u8],
         hash: blake3::Hash,
-        extent: Extent,
+        lowest: Tier,
         memory: u64,
         code: u64,
         mut compiling: impl FnMut(u8),
-    ) -> Result<(PathBuf, Extent), ModuleError> {
+    ) -> Result<PathBuf, ModuleError> {
         let path = self.path(&hash, Tier::Optimized)?;
         let verified = {
             let mut verified = self.verified.lock().unwrap_or_else(PoisonError::into_inner);
@@ -187,20 +167,13 @@ impl Modules {
         let mut verified = verified.lock().await;
         if self.first == Tier::Baseline
             && wasm.len() >= BASELINE_BYTES_MIN
-            && extent != Extent::Optimized
+            && lowest == Tier::Baseline
             && !path.exists()
-            && let Ok(whole) = self.path(&hash, Tier::Baseline)
+            && let Ok(path) = self.path(&hash, Tier::Baseline)
         {
-            let coverage =
-                Coverage::of(&hash).filter(|_| extent == Extent::Partial && !whole.exists());
-            let path = coverage.map_or(Ok(whole), |it| self.path(&it.id(&hash), Tier::Baseline))?;
-            let source = || coverage.and_then(|it| it.reduce(wasm)).map_or(wasm.into(), Cow::Owned);
             let is_first_use = verified.is_none();
             // Only the optimizing compiler decides that a module is refused.
-            if self
-                .refresh(&path, &mut verified, source, memory, code, &mut compiling)
-                .await
-                .is_ok()
+            if self.refresh(&path, &mut verified, wasm, memory, code, &mut compiling).await.is_ok()
             {
                 optimizer::note_demand(self);
                 if is_first_use {
@@ -208,19 +181,19 @@ impl Modules {
                     let _ =
                         optimizer::start(&self.executable, &self.cache, &path, wasm, memory, code);
                 }
-                return Ok((path, coverage.map_or(Extent::Whole, |_| Extent::Partial)));
+                return Ok(path);
             }
         }
-        self.refresh(&path, &mut verified, || wasm.into(), memory, code, compiling).await?;
-        Ok((path, Extent::Whole))
+        self.refresh(&path, &mut verified, wasm, memory, code, compiling).await?;
+        Ok(path)
     }
 
     /// Makes sure that `path` contains the code of a module. `known` is its last verified version.
-    async fn refresh<'w>(
+    async fn refresh(
         &self,
         path: &Path,
         known: &mut Option<Version>,
-        wasm: impl FnOnce() -> Cow<'w, [u8]>,
+        wasm: &[u8],
         memory: u64,
         code: u64,
         compiling: impl FnMut(u8),
@@ -280,10 +253,10 @@ impl Modules {
     }
 
     /// Verifies or compiles the module at `path`, and returns its version.
-    async fn obtain<'w>(
+    async fn obtain(
         &self,
         path: &Path,
-        wasm: impl FnOnce() -> Cow<'w, [u8]>,
+        wasm: &[u8],
         memory: u64,
         code: u64,
         compiling: impl FnMut(u8),
@@ -297,7 +270,7 @@ impl Modules {
         }
         let mut new =
             tempfile::NamedTempFile::new_in(&self.directory).map_err(failed(&self.directory))?;
-        self.compile(&wasm(), Tier::of(path), memory, code, &mut new, compiling).await?;
+        self.compile(wasm, Tier::of(path), memory, code, &mut new, compiling).await?;
         let hash = keyed_digest(&key, path, new.path()).map_err(failed(new.path()))?;
         // Another process may have compiled the module, too. Its file must stay, because the sandbox
         // of a worker allows one inode, not a path.
