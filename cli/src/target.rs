@@ -71,7 +71,7 @@ pub(crate) fn find(
         });
     }
     let judgement = context.judgement(store, None)?;
-    let voted = judgement.action_of(context.cache(), &evaluation.derivations, only.derivation)?;
+    let voted = judgement.resolve_action(&evaluation.derivations, only.derivation)?;
     Ok(Target {
         label: label(only),
         action: voted.as_ref().map(Action::id),

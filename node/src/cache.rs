@@ -18,7 +18,7 @@ use std::{
     time::{Duration, SystemTime},
 };
 
-use store::{Area, Store};
+use store::Area;
 
 /// Default time after which an unused entry is removed. Compiling a module again can take minutes.
 const UNUSED_AGE: Duration = Duration::from_hours(30 * 24);
@@ -115,33 +115,6 @@ impl Cache {
         [self.modules(), self.evaluations(), self.outlines(), self.trees()]
             .into_iter()
             .flat_map(children)
-    }
-}
-
-/// An entry that is valid only while the facts in a store and some other conditions are unchanged.
-pub(crate) struct Memo<'c> {
-    cache: &'c Cache,
-    key: String,
-    /// The hash of the revision and the conditions. `None` if the store cannot be read.
-    state: Option<blake3::Hash>,
-}
-
-impl<'c> Memo<'c> {
-    /// Must be called before the value is computed, so that concurrent changes invalidate it.
-    pub(crate) fn new(cache: &'c Cache, store: &Store, subject: &str, conditions: &str) -> Self {
-        let state = |revision| blake3::hash(format!("{revision:?} {conditions}").as_bytes());
-        let key = format!("{:?} {} {subject}", store.home(), env!("CARGO_PKG_VERSION"));
-        Self { cache, key, state: store.revision().ok().map(state) }
-    }
-
-    pub(crate) fn get(&self) -> Option<Vec<u8>> {
-        Some(self.cache.get(self.key.as_bytes())?.strip_prefix(self.state?.as_bytes())?.into())
-    }
-
-    pub(crate) fn put(&self, value: &[u8]) {
-        if let Some(state) = self.state {
-            self.cache.put(self.key.as_bytes(), &[state.as_bytes(), value].concat());
-        }
     }
 }
 

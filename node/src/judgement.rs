@@ -31,9 +31,8 @@ use trust::{
 
 use crate::{
     attest::{self, Retractions},
-    cache::{Cache, Memo},
+    cache::Cache,
     document,
-    eval::Derivations,
 };
 
 /// Maximum number of bytes that are read from `trust.json`. [`Roster::parse`] has a lower limit, so
@@ -280,23 +279,12 @@ impl TrustState {
         ))
     }
 
-    /// Describes everything that outcomes depend on, apart from the facts in the store.
-    pub(crate) fn conditions(&self) -> String {
-        let policy = self.policy.conditions(&self.voters);
-        format!("{policy} {:?} {:?}", self.retractions, self.detached)
-    }
-
     /// Returns the action of a derivation, or `None` if the outputs of a dependency are unknown.
-    pub fn action_of(
+    pub fn resolve_action(
         &self,
-        cache: &Cache,
-        derivations: &Derivations,
+        derivations: &BTreeMap<DerivationId, Derivation>,
         root: DerivationId,
     ) -> Result<Option<Action>, ResolveError<LookupError>> {
-        let memo = Memo::new(cache, &self.store, &format!("action of {root}"), &self.conditions());
-        if let Some(action) = memo.get().and_then(|bytes| Action::from_bytes(&bytes).ok()) {
-            return Ok(Some(action));
-        }
         let resolution = self.resolve(derivations, &[root].into())?;
         let accepted = resolution.nodes.iter().filter_map(|node| match &node.state {
             NodeState::Accepted { outputs, .. } => Some((node.derivation, outputs)),
@@ -305,7 +293,18 @@ impl TrustState {
         let accepted: BTreeMap<_, _> = accepted.collect();
         let action =
             derivations[&root].resolve(|id, output| Some(accepted.get(id)?.get(output)?.nar));
-        Ok(action.ok().inspect(|action| memo.put(&action.to_bytes())))
+        Ok(action.ok())
+    }
+
+    /// Like [`TrustState::resolve_action`].
+    #[deprecated = "use `resolve_action`, which needs no cache"]
+    pub fn action_of(
+        &self,
+        _: &Cache,
+        derivations: &BTreeMap<DerivationId, Derivation>,
+        root: DerivationId,
+    ) -> Result<Option<Action>, ResolveError<LookupError>> {
+        self.resolve_action(derivations, root)
     }
 
     /// Determines the outputs of a graph from hashes alone. Also determines the downloads and

@@ -41,7 +41,6 @@ use trust::verdict::Verdict;
 use crate::{
     attest::{self, AttestError, Attested, Attester, Retractions},
     build::{self, BuildError, Builder, Limits},
-    cache::Memo,
     control::NodeClient,
     eval::Derivations,
     fetch::{self, FetchError},
@@ -199,18 +198,6 @@ struct Knowledge<'s> {
     retractions: Retractions,
     substituter: Option<&'s Substituter>,
     observer: &'s dyn Observer,
-    /// `true` after a warning that the next command must repeat.
-    has_warned: AtomicBool,
-}
-
-impl Knowledge<'_> {
-    fn remember(&self, memo: &Memo<'_>, value: &impl serde::Serialize) {
-        if !self.has_warned.load(Ordering::Relaxed)
-            && let Ok(json) = serde_json::to_vec(value)
-        {
-            memo.put(&json);
-        }
-    }
 }
 
 impl Known for Knowledge<'_> {
@@ -238,7 +225,6 @@ impl Known for Knowledge<'_> {
         };
         let accepted = verdict.accepted().filter(|outputs| !is_wrong_file(outputs)).cloned();
         if accepted.is_some() && verdict.reasoning.alarm {
-            self.has_warned.store(true, Ordering::Relaxed);
             self.observer.on_event(&node.id, Event::Alarm { name, verdict: &verdict });
         }
         Ok(accepted)
@@ -272,10 +258,6 @@ impl Realiser {
         derivations: &Derivations,
         roots: &BTreeSet<DerivationId>,
     ) -> Result<BTreeMap<DerivationId, State>, ScheduleError<LookupError>> {
-        let memo = self.short_memo("known", roots);
-        if let Some(states) = memo.get().and_then(|json| serde_json::from_slice(&json).ok()) {
-            return Ok(states);
-        }
         let known = self.knowledge().map_err(ScheduleError::Known)?;
         if let Some(roots) = self.recall(roots, &known, false) {
             let state = |(id, (action, outputs))| (id, (Some(action), Some(outputs)));
@@ -287,9 +269,7 @@ impl Realiser {
             Some((action, outputs)) => (action.map(Action::id), outputs.cloned()),
             None => (None, None),
         };
-        let states = roots.iter().map(|id| (*id, state(id))).collect();
-        known.remember(&memo, &states);
-        Ok(states)
+        Ok(roots.iter().map(|id| (*id, state(id))).collect())
     }
 
     /// Makes the outputs of `roots` available. Failed executions are listed in the result.
@@ -302,14 +282,9 @@ impl Realiser {
         derivations: &Derivations,
         roots: &BTreeSet<DerivationId>,
     ) -> Result<Realised, ScheduleError<LookupError>> {
-        let memo = self.short_memo("realise", roots);
         let known = self.knowledge().map_err(ScheduleError::Known)?;
-        let is_stored = |roots: &memo::Roots| {
-            roots.values().flat_map(|(_, outputs)| outputs.values()).all(|it| known.has(&it.nar))
-        };
-        let accepted = || serde_json::from_slice(&memo.get()?).ok().filter(is_stored);
         if !self.options.again
-            && let Some(roots) = self.recall(roots, &known, true).or_else(accepted)
+            && let Some(roots) = self.recall(roots, &known, true)
         {
             return Ok(Realised { roots, ..Realised::default() });
         }
@@ -362,9 +337,6 @@ impl Realiser {
             realised.private = self.sign_all(&schedule, &known, &realised.executed)?;
         }
         self.remember(roots, &realised.roots, self.options.share && is_shared(&schedule, &known));
-        if self.options.substituter.is_some() && realised.roots.len() == roots.len() {
-            known.remember(&memo, &realised.roots);
-        }
         Ok(realised)
     }
 
@@ -414,7 +386,6 @@ impl Realiser {
                 Err(_) if has_failed => {}
                 Err(error) => {
                     self.observer.on_event(derivation, Event::NotAttested(&error));
-                    known.has_warned.store(true, Ordering::Relaxed);
                     has_failed = true;
                 }
             }
@@ -427,13 +398,7 @@ impl Realiser {
         let own = self.options.attester.as_ref().map(Attester::public);
         let retractions = Retractions::load(store, own.as_ref())?;
         let substituter = self.options.substituter.as_deref();
-        Ok(Knowledge {
-            store,
-            retractions,
-            substituter,
-            observer: &*self.observer,
-            has_warned: false.into(),
-        })
+        Ok(Knowledge { store, retractions, substituter, observer: &*self.observer })
     }
 
     /// Returns `true` if missing outputs can be downloaded from peers.

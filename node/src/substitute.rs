@@ -110,10 +110,6 @@ impl Substituter {
         Self { judgement: self.judgement.clone(), node: self.node.clone(), accepts_builds: false }
     }
 
-    pub(crate) fn trust(&self) -> &TrustState {
-        &self.judgement
-    }
-
     pub fn node(&self) -> Option<&NodeClient> {
         self.node.as_ref()
     }

@@ -82,9 +82,7 @@ impl Subject {
         }
         let action = match all {
             true => None,
-            false => {
-                judgement.action_of(context.cache(), &evaluation.derivations, only.derivation)?
-            }
+            false => judgement.resolve_action(&evaluation.derivations, only.derivation)?,
         };
         let Some(action) = action else {
             let roots = [only.derivation].into();

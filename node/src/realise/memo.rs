@@ -2,8 +2,8 @@
 //! one lookup per root instead of one per derivation.
 //!
 //! The id of a derivation covers its whole graph, and local results change only if they are
-//! retracted. A verdict can change with any statement, so all other results are remembered only
-//! until the store or the policy changes.
+//! retracted. A verdict can change with any statement, so results that depend on votes are never
+//! remembered.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,10 +14,7 @@ use protocol::{
 use serde::{Deserialize, Serialize};
 
 use super::{Knowledge, Realiser};
-use crate::{
-    attest::{self, Attested, Attester},
-    cache,
-};
+use crate::attest::{self, Attested, Attester};
 
 pub(super) type Roots = BTreeMap<DerivationId, (ActionId, Outputs)>;
 
@@ -30,28 +27,6 @@ struct Memo {
 }
 
 impl Realiser {
-    /// Returns the memo for the result of `operation` with the current facts and options.
-    pub(super) fn short_memo(
-        &self,
-        operation: &str,
-        roots: &BTreeSet<DerivationId>,
-    ) -> cache::Memo<'_> {
-        let own = self.options.attester.as_ref().map(Attester::public);
-        let trust = self
-            .options
-            .substituter
-            .as_ref()
-            .map(|it| (it.accepts_builds, it.trust().conditions()));
-        let subject = format!("{operation} {}", blake3::hash(&self.memo_key(roots)));
-        let conditions = format!("{own:?} {} {trust:?}", self.options.share);
-        cache::Memo::new(
-            self.builder.modules().cache(),
-            self.builder.store(),
-            &subject,
-            &conditions,
-        )
-    }
-
     fn memo_key(&self, roots: &BTreeSet<DerivationId>) -> Vec<u8> {
         let own = self.options.attester.as_ref().map(Attester::public);
         let mut key = format!("{:?} {own:?} ", self.builder.store().home()).into_bytes();
