@@ -3,38 +3,28 @@
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
-/// Networks that are not part of the public internet, each with its prefix length.
-const PRIVATE_NETWORKS: [(IpAddr, u32); 10] = [
-    (IpAddr::V4(Ipv4Addr::new(0, 0, 0, 0)), 8),
-    (IpAddr::V4(Ipv4Addr::new(10, 0, 0, 0)), 8),
-    (IpAddr::V4(Ipv4Addr::new(100, 64, 0, 0)), 10),
-    (IpAddr::V4(Ipv4Addr::new(127, 0, 0, 0)), 8),
-    (IpAddr::V4(Ipv4Addr::new(169, 254, 0, 0)), 16),
-    (IpAddr::V4(Ipv4Addr::new(172, 16, 0, 0)), 12),
-    (IpAddr::V4(Ipv4Addr::new(192, 168, 0, 0)), 16),
+use ipnet::IpNet;
+
+/// Networks that are not part of the public internet.
+const PRIVATE_NETWORKS: [IpNet; 10] = [
+    IpNet::new_assert(IpAddr::V4(Ipv4Addr::new(0, 0, 0, 0)), 8),
+    IpNet::new_assert(IpAddr::V4(Ipv4Addr::new(10, 0, 0, 0)), 8),
+    IpNet::new_assert(IpAddr::V4(Ipv4Addr::new(100, 64, 0, 0)), 10),
+    IpNet::new_assert(IpAddr::V4(Ipv4Addr::new(127, 0, 0, 0)), 8),
+    IpNet::new_assert(IpAddr::V4(Ipv4Addr::new(169, 254, 0, 0)), 16),
+    IpNet::new_assert(IpAddr::V4(Ipv4Addr::new(172, 16, 0, 0)), 12),
+    IpNet::new_assert(IpAddr::V4(Ipv4Addr::new(192, 168, 0, 0)), 16),
     // The unspecified address and the loopback address.
-    (IpAddr::V6(Ipv6Addr::UNSPECIFIED), 127),
-    (IpAddr::V6(Ipv6Addr::new(0xfc00, 0, 0, 0, 0, 0, 0, 0)), 7),
-    (IpAddr::V6(Ipv6Addr::new(0xfe80, 0, 0, 0, 0, 0, 0, 0)), 10),
+    IpNet::new_assert(IpAddr::V6(Ipv6Addr::UNSPECIFIED), 127),
+    IpNet::new_assert(IpAddr::V6(Ipv6Addr::new(0xfc00, 0, 0, 0, 0, 0, 0, 0)), 7),
+    IpNet::new_assert(IpAddr::V6(Ipv6Addr::new(0xfe80, 0, 0, 0, 0, 0, 0, 0)), 10),
 ];
 
 /// Returns the first address of the private network that contains `address`, or `None` if `address`
 /// is public.
 pub(crate) fn private_network(address: IpAddr) -> Option<IpAddr> {
     let address = address.to_canonical();
-    let mut networks = PRIVATE_NETWORKS.into_iter();
-    networks.find(|(network, bits)| is_within(address, *network, *bits)).map(|(network, _)| network)
-}
-
-/// Returns `true` if the first `bits` bits of both addresses are equal.
-pub(crate) fn is_within(address: IpAddr, network: IpAddr, bits: u32) -> bool {
-    let same =
-        |a: u128, b: u128, all: u32| bits <= all && (bits == 0 || (a ^ b) >> (all - bits) == 0);
-    match (address, network) {
-        (IpAddr::V4(a), IpAddr::V4(n)) => same(a.to_bits().into(), n.to_bits().into(), 32),
-        (IpAddr::V6(a), IpAddr::V6(n)) => same(a.to_bits(), n.to_bits(), 128),
-        _ => false,
-    }
+    PRIVATE_NETWORKS.iter().find(|network| network.contains(&address)).map(IpNet::addr)
 }
 
 #[cfg(test)]

@@ -5,44 +5,14 @@
 /// always allowed, however short `text` is.
 pub(crate) fn nearest<'a>(text: &str, known: impl IntoIterator<Item = &'a str>) -> Option<String> {
     let max_distance = (text.chars().count() / 3).clamp(1, 3);
-    let distances = known.into_iter().map(|name| (distance(text, name), name));
+    let distances = known.into_iter().map(|name| (strsim::levenshtein(text, name), name));
     let (distance, name) = distances.min()?;
     (distance <= max_distance).then(|| name.to_owned())
-}
-
-/// Returns the edit distance: the number of characters that must be inserted, removed or replaced
-/// to turn `text` into `name`.
-fn distance(text: &str, name: &str) -> usize {
-    let name: Vec<char> = name.chars().collect();
-    let mut row: Vec<usize> = (0..=name.len()).collect();
-    for (n, a) in text.chars().enumerate() {
-        let mut diagonal = row[0];
-        row[0] = n + 1;
-        for (m, b) in name.iter().enumerate() {
-            let replaced = diagonal + usize::from(a != *b);
-            diagonal = row[m + 1];
-            row[m + 1] = replaced.min(row[m] + 1).min(diagonal + 1);
-        }
-    }
-    row[name.len()]
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn distance_counts_edits() {
-        for (one, other, expected) in [
-            ("", "", 0),
-            ("abc", "abc", 0),
-            ("", "abc", 3),
-            ("abc", "", 3),
-            ("kitten", "sitting", 3),
-        ] {
-            assert_eq!(distance(one, other), expected, "{one} {other}");
-        }
-    }
 
     #[test]
     fn only_similar_name_is_suggested() {

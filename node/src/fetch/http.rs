@@ -266,9 +266,8 @@ impl Client {
             }
         }
         if !url.username().is_empty() || url.password().is_some() {
-            let decode = |text: &str| percent_decode(text);
-            let login =
-                basic_auth(&decode(url.username()), &decode(url.password().unwrap_or_default()));
+            let password = percent_decode(url.password().unwrap_or_default());
+            let login = basic_auth(&percent_decode(url.username()), &password);
             request = request.header(header::AUTHORIZATION, login);
         } else if let Some((_, login)) = self.login.as_ref().filter(|(to, _)| *to == url.origin()) {
             request = request.header(header::AUTHORIZATION, login);
@@ -700,22 +699,7 @@ pub(super) fn basic_auth(name: &str, password: &str) -> String {
 }
 
 fn percent_decode(text: &str) -> String {
-    let mut bytes = Vec::with_capacity(text.len());
-    let mut rest = text.as_bytes();
-    while let Some((&byte, after)) = rest.split_first() {
-        let code = after.get(..2).filter(|_| byte == b'%');
-        match code.and_then(|hex| data_encoding::HEXLOWER_PERMISSIVE.decode(hex).ok()) {
-            Some(decoded) => {
-                bytes.extend(decoded);
-                rest = &after[2..];
-            }
-            None => {
-                bytes.push(byte);
-                rest = after;
-            }
-        }
-    }
-    String::from_utf8_lossy(&bytes).into_owned()
+    percent_encoding::percent_decode_str(text).decode_utf8_lossy().into_owned()
 }
 
 fn is_unexpected_eof(error: &ureq::Error) -> bool {

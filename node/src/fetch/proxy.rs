@@ -9,7 +9,6 @@ use std::net::IpAddr;
 use url::{Host, Url};
 
 use super::error::FetchError;
-use crate::address::is_within;
 
 /// Proxies from the environment. Each address is stored with the name of its variable, for error
 /// messages.
@@ -93,9 +92,8 @@ fn entry_matches(entry: &str, url: &Url) -> bool {
         Host::Ipv6(v6) => Some(IpAddr::from(v6)),
         Host::Domain(_) => None,
     };
-    if let Some((network, bits)) = entry.split_once('/') {
-        let network = network.parse::<IpAddr>().ok().zip(bits.parse().ok());
-        return address.zip(network).is_some_and(|(a, (n, bits))| is_within(a, n, bits));
+    if let Ok(network) = entry.parse::<ipnet::IpNet>() {
+        return address.is_some_and(|address| network.contains(&address));
     }
     let (entry, port) = match entry.rsplit_once(':') {
         Some((name, port)) if !name.contains(':') || name.ends_with(']') => {
