@@ -116,8 +116,13 @@ pub struct Pin {
 impl Pin {
     /// Returns `true` if this pin has a lower version. Commits have no order.
     pub fn is_older_than(&self, other: &Self) -> bool {
-        let [own, other] = [self, other].map(|pin| pin.version.as_deref().map(Version::new));
-        !matches!(self.origin, Origin::Git { .. }) && own < other
+        match (&self.origin, self.version.as_deref(), other.version.as_deref()) {
+            (Origin::Git { .. }, ..) => false,
+            (Origin::Registry(package), Some(own), Some(other)) => {
+                crate::fetch::newest::is_older(package, own, other)
+            }
+            (_, own, other) => own.map(Version::new) < other.map(Version::new),
+        }
     }
 
     pub fn new(

@@ -40,6 +40,14 @@ pub fn package(location: &Location) -> Option<(&str, &str)> {
     }
 }
 
+/// Returns `true` if `version` comes before `other` in the registry of `package`.
+pub fn is_older(package: &Location, version: &str, other: &str) -> bool {
+    match (package, pypi::parse_version(version), pypi::parse_version(other)) {
+        (Location::Pypi { .. }, Some(version), Some(other)) => version < other,
+        _ => Version::new(version) < Version::new(other),
+    }
+}
+
 /// Returns the location of the newest version of a package, or `old` if there is no newer one.
 /// `hash` identifies the old file among those of its version.
 pub fn location(
@@ -66,7 +74,7 @@ pub fn location(
     };
     let new =
         format!("{}:{name}@{newest}{file}", old.kind()).parse().map_err(FetchError::Location)?;
-    Ok(if Version::new(&newest) > Version::new(version) { new } else { old.clone() })
+    Ok(if is_older(old, version, &newest) { new } else { old.clone() })
 }
 
 /// Returns the newest version of a fetch with its hash, or `None` if nothing has changed. A URL is
@@ -140,4 +148,26 @@ pub fn hash(path: &Path, algorithm: Algorithm) -> Result<Sri, FetchError> {
 
 fn check_online(config: &Config, name: &str) -> Result<(), FetchError> {
     if config.offline { Err(FetchError::Offline { name: name.into() }) } else { Ok(()) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn versions_follow_the_order_of_their_registry() {
+        for (package, versions) in [
+            (
+                "pypi:a@1",
+                &["1.0.dev1", "1.0a1", "1.0", "1.0.post2", "1.0.post10", "9", "1!0.1"][..],
+            ),
+            ("npm:a@1.0.0", &["1.0.0-1", "1.0.0", "1.10.0"]),
+        ] {
+            let package = package.parse().unwrap();
+            for pair in versions.windows(2) {
+                assert!(is_older(&package, pair[0], pair[1]), "{pair:?}");
+                assert!(!is_older(&package, pair[1], pair[0]), "{pair:?}");
+            }
+        }
+    }
 }

@@ -11,9 +11,9 @@
 
 use std::{collections::BTreeMap, path::Path};
 
+use pep440_rs::Version;
 use protocol::sri::Sri;
 use serde::Deserialize;
-use trust::release::Version;
 use url::Url;
 
 use super::{
@@ -74,7 +74,8 @@ pub(super) fn newest(
         let wanted_end = old.and_then(end).or(Some(".tar.gz".into()));
         let alike = files.iter().filter(|file| !file.is_yanked && end(file) == wanted_end);
         let versions = alike.filter_map(|file| Some((split_name(&file.name)?.1, &file.name)));
-        let found = versions.max_by_key(|(text, _)| Version::new(text).preference());
+        let found = versions
+            .max_by_key(|(text, _)| parse_version(text).map(|it| (!it.any_prerelease(), it)));
         let none = || FetchError::NoFile { location: wanted.location.to_owned(), found: vec![] };
         found.map(|(version, file)| (version.to_owned(), file.clone())).ok_or_else(none)
     };
@@ -359,9 +360,11 @@ fn split_name(file: &str) -> Option<(&str, &str)> {
 
 /// Returns `true` if `file` is the name of a wheel or source distribution of the requested version.
 fn is_of_version(file: &str, wanted: &Wanted) -> bool {
+    // Old releases have versions that PEP 440 does not allow.
+    let key =
+        |text: &str| parse_version(text).ok_or_else(|| text.to_ascii_lowercase().replace('_', "-"));
     let same = |(name, version): (&str, &str)| {
-        normalize_name(name) == normalize_name(wanted.name)
-            && normalize_version(version) == normalize_version(wanted.version)
+        normalize_name(name) == normalize_name(wanted.name) && key(version) == key(wanted.version)
     };
     split_name(file).is_some_and(same)
 }
@@ -372,14 +375,9 @@ fn normalize_name(name: &str) -> String {
     words.collect::<Vec<_>>().join("-").to_ascii_lowercase()
 }
 
-/// Removes insignificant differences between versions: upper case, `_` instead of `-`, and trailing
-/// zeros.
-fn normalize_version(version: &str) -> String {
-    let mut version = version.to_ascii_lowercase().replace('_', "-");
-    while let Some(shorter) = version.strip_suffix(".0") {
-        version.truncate(shorter.len());
-    }
-    version
+/// Parses a version as PEP 440 defines it. The name of a wheel has `_` in place of `-`.
+pub(super) fn parse_version(text: &str) -> Option<Version> {
+    text.replace('_', "-").parse().ok()
 }
 
 #[cfg(test)]
