@@ -3,14 +3,10 @@
 
 use std::path::{Path, PathBuf};
 
+use eval::{EvalError, Mode, Request};
+use exec::Limits;
+use local::cache::Cache;
 use serde::Deserialize;
-
-use crate::{
-    build::Limits,
-    cache::Cache,
-    eval::{self, EvalError, Mode, Request},
-    fetch,
-};
 
 #[derive(Debug, Clone, Default, PartialEq, Deserialize)]
 #[serde(default, deny_unknown_fields, rename_all = "camelCase")]
@@ -29,7 +25,7 @@ pub struct Config {
     /// projects are private.
     pub share: Vec<PathBuf>,
     /// Network settings, such as the addresses to listen on.
-    pub network: crate::net::Config,
+    pub network: net::Config,
     /// Settings for the rebuilder (`assize watch`).
     pub watch: crate::watch::Config,
     /// The policy, in the format that [`trust::policy::Policy::compile`] reads. If unset, the
@@ -132,6 +128,6 @@ impl Config {
 
     /// Returns the maximum number of concurrent executions.
     pub fn jobs(&self) -> usize {
-        self.jobs.unwrap_or_else(crate::priority::processors)
+        self.jobs.unwrap_or_else(platform::priority::processors)
     }
 }

@@ -17,7 +17,9 @@ use std::{
     time::{Duration, Instant},
 };
 
+use attest::judgement::{TrustState, package_name};
 use futures::{Stream, StreamExt as _, TryStreamExt as _, stream};
+use net::control::{ControlError, NodeClient};
 use protocol::{
     action::Action,
     id::{ActionId, NarHash},
@@ -33,11 +35,6 @@ use trust::{
     provenance::{Producer, Provenance, Source},
     resolve::OutputSource,
     verdict::Verdict,
-};
-
-use crate::{
-    control::{ControlError, NodeClient},
-    judgement::{TrustState, package_name},
 };
 
 /// Maximum number of actions that are requested from peers concurrently.

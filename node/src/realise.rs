@@ -22,6 +22,11 @@ use std::{
     time::{Duration, Instant},
 };
 
+use attest::{AttestError, Attested, Attester, Retractions, sharing};
+use eval::Derivations;
+use exec::{BuildError, Builder, Limits};
+use fetch::FetchError;
+use net::control::NodeClient;
 use protocol::{
     action::{Action, FetchAction},
     derivation::{Derivation, Fetch, Kind},
@@ -39,14 +44,8 @@ use tokio::task::JoinSet;
 use trust::verdict::Verdict;
 
 use crate::{
-    attest::{self, AttestError, Attested, Attester, Retractions},
-    build::{self, BuildError, Builder, Limits},
-    control::NodeClient,
-    eval::Derivations,
-    fetch::{self, FetchError},
     running::{ActionLock, Activity},
     schedule::{Counts, Known, Schedule, ScheduleError, Task},
-    sharing,
     substitute::{self, SubstituteError, Substituter},
 };
 
@@ -77,9 +76,9 @@ pub enum Event<'e> {
     /// Another process has produced the outputs. Contains the time that this process spent waiting.
     Reused(Duration),
     /// The progress of a build.
-    Building(build::Progress<'e>),
+    Building(exec::Progress<'e>),
     /// The resources that a successful build has used.
-    Used(build::Usage),
+    Used(exec::Usage),
     /// The progress of a fetch.
     Fetching(fetch::Progress),
     /// The progress of a download from peers.
@@ -570,14 +569,14 @@ async fn execute(
 ) -> Result<Executed, RealiseError> {
     match (&task.action, derivation.kind()) {
         (Action::Build(action), Kind::Build(build)) => {
-            let options = build::Options {
+            let options = exec::Options {
                 limits: realise_options.limits.for_derivation(&build.limits),
                 keep_failed: realise_options
                     .keep_failed
                     .as_ref()
                     .map(|to| to.join(build.name.as_str())),
             };
-            let progress = |progress: build::Progress<'_>| {
+            let progress = |progress: exec::Progress<'_>| {
                 observer.on_event(&task.derivation, Event::Building(progress))
             };
             let built = builder.build(action, &options, &lock.showing(progress)).await?;

@@ -18,6 +18,13 @@ use std::{
     time::{Duration, Instant},
 };
 
+use attest::{
+    AttestError, Attested, Attester, Retractions,
+    judgement::{RosterFile, TrustState, TrustStateError},
+    sharing,
+};
+use exec::{BuildError, Builder, Failure, Limits};
+use net::control::{ControlError, NodeClient};
 use protocol::{
     action::{Action, FetchAction},
     id::{ActionId, NarHash},
@@ -32,14 +39,9 @@ use store::{LookupError, Realisation, Store};
 use trust::{audit::ActionResult, limits::PROVENANCE_TIME_MAX};
 
 use crate::{
-    attest::{self, AttestError, Attested, Attester, Retractions},
-    build::{self, BuildError, Builder, Failure, Limits},
-    control::{ControlError, NodeClient},
-    judgement::{RosterFile, TrustState, TrustStateError},
     provenance::ProvenanceError,
     realise::{self, Executed, RealiseError},
     running::ActionLock,
-    sharing,
     substitute::{self, SubstituteError},
 };
 
@@ -147,7 +149,7 @@ impl RebuildError {
             Self::Build(error) => match error {
                 BuildError::Failed { failure, .. } => !matches!(
                     failure,
-                    Failure::Abort { abort: build::Abort::Host(_), .. } | Failure::Setup(_)
+                    Failure::Abort { abort: exec::Abort::Host(_), .. } | Failure::Setup(_)
                 ),
                 BuildError::TimedOut { .. } | BuildError::Module { .. } => true,
                 BuildError::Crashed { .. }
@@ -319,7 +321,7 @@ impl Rebuilder {
     pub async fn rebuild(
         &self,
         subject: Subject,
-        progress: &(dyn Fn(build::Progress<'_>) + Send + Sync),
+        progress: &(dyn Fn(exec::Progress<'_>) + Send + Sync),
     ) -> Result<Rebuilt, RebuildError> {
         self.rebuild_within(subject, &mut self.allowance(), progress).await
     }
@@ -328,7 +330,7 @@ impl Rebuilder {
         &self,
         subject: Subject,
         allowance: &mut Allowance,
-        progress: &(dyn Fn(build::Progress<'_>) + Send + Sync),
+        progress: &(dyn Fn(exec::Progress<'_>) + Send + Sync),
     ) -> Result<Rebuilt, RebuildError> {
         let lock = self.lock(&subject).await?;
         let progress = &lock.showing(progress);
@@ -354,7 +356,7 @@ impl Rebuilder {
         &self,
         subject: Subject,
         times: u32,
-        progress: &(dyn Fn(build::Progress<'_>) + Send + Sync),
+        progress: &(dyn Fn(exec::Progress<'_>) + Send + Sync),
     ) -> Result<Rebuilt, RebuildError> {
         let lock = self.lock(&subject).await?;
         let progress = &lock.showing(progress);
@@ -391,8 +393,8 @@ impl Rebuilder {
         &self,
         subject: &Subject,
         call: Option<usize>,
-        progress: &(dyn Fn(build::Progress<'_>) + Send + Sync),
-    ) -> Result<(Trace, Option<build::Call>), RebuildError> {
+        progress: &(dyn Fn(exec::Progress<'_>) + Send + Sync),
+    ) -> Result<(Trace, Option<exec::Call>), RebuildError> {
         let Action::Build(build) = &subject.known.action else {
             return Err(RebuildError::NoTrace { action: subject.id });
         };
@@ -410,7 +412,7 @@ impl Rebuilder {
         &self,
         subject: &Subject,
         allowance: &mut Allowance,
-        progress: &(dyn Fn(build::Progress<'_>) + Send + Sync),
+        progress: &(dyn Fn(exec::Progress<'_>) + Send + Sync),
     ) -> Result<Execution, RebuildError> {
         let Subject { id, known, is_own } = subject;
         let build = match &known.action {
@@ -434,7 +436,7 @@ impl Rebuilder {
         let removed = self.builder.modules().remove_oldest(MODULES_BYTES_MAX);
         removed
             .map_err(|source| BuildError::Io { operation: "remove compiled modules", source })?;
-        let options = build::Options { limits: self.limits, keep_failed: None };
+        let options = exec::Options { limits: self.limits, keep_failed: None };
         match self.builder.build(build, &options, progress).await {
             Ok(built) => Ok(Execution::Built(Executed {
                 outputs: built.outputs,

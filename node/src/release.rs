@@ -17,6 +17,12 @@ use std::{
     str::FromStr,
 };
 
+use attest::judgement::TrustState;
+use eval::{BUILD_FILE, Evaluation, FileUse, Mode, Request, Root};
+use local::{
+    cache::Cache,
+    tree::{self, Tree},
+};
 use protocol::{
     action::Action,
     derivation::{Build, Derivation, DerivationError, Fetch, Kind},
@@ -28,15 +34,9 @@ use protocol::{
 };
 use store::LookupError;
 
-pub use file::{ReleaseFile, ReleaseFileError};
+use crate::schedule::{Known, Schedule, ScheduleError};
 
-use crate::{
-    cache::Cache,
-    eval::{BUILD_FILE, Evaluation, FileUse, Mode, Request, Root},
-    judgement::TrustState,
-    schedule::{Known, Schedule, ScheduleError},
-    tree::{self, Tree},
-};
+pub use file::{ReleaseFile, ReleaseFileError};
 
 /// The directory of the project in a source tree.
 const PROJECT: &str = "project";
@@ -167,7 +167,7 @@ pub fn reproducers(
             Schedule::new(&evaluation.derivations, &[root.derivation].into(), false, false)?;
         schedule.begin(&Votes { trust, voter })?;
         if let Some((_, Some(outputs))) = schedule.state(&root.derivation)
-            && crate::program::choose_output(outputs, root.output.as_ref()) == Some(output)
+            && run::program::choose_output(outputs, root.output.as_ref()) == Some(output)
         {
             reproducers
                 .insert(voter.clone(), schedule.actions().map(|(_, action)| action.id()).collect());

@@ -5,11 +5,10 @@
 
 use std::{path::Path, sync::Arc, time::Duration};
 
+use exec::Progress;
 use protocol::{id::ActionId, name::Name};
 use serde::{Deserialize, Serialize};
 use store::{FileLock, LookupError, Store, WorkLock};
-
-use crate::{attest, build::Progress};
 
 /// Interval between attempts to lock an action.
 const LOCK_INTERVAL: Duration = Duration::from_millis(50);

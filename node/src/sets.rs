@@ -19,15 +19,15 @@ use std::{
     str::FromStr,
 };
 
+use local::{
+    document,
+    tree::{self, Tree},
+};
 use protocol::{format::Format, id::NarHash, location::Location, name::Name};
 use serde::{Deserialize, Serialize};
 use trust::release::Version;
 
-use crate::{
-    document,
-    release::Reference,
-    tree::{self, Tree},
-};
+use crate::release::Reference;
 
 /// The name of the lock file in a project's root directory.
 pub const LOCK_FILE: &str = "assize.lock";
@@ -101,7 +101,7 @@ impl fmt::Display for Origin {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Pin {
-    #[serde(with = "crate::text")]
+    #[serde(with = "access::text")]
     pub origin: Origin,
     /// The version or the commit.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -119,7 +119,7 @@ impl Pin {
         match (&self.origin, self.version.as_deref(), other.version.as_deref()) {
             (Origin::Git { .. }, ..) => false,
             (Origin::Registry(package), Some(own), Some(other)) => {
-                crate::fetch::newest::is_older(package, own, other)
+                fetch::newest::is_older(package, own, other)
             }
             (_, own, other) => own.map(Version::new) < other.map(Version::new),
         }
@@ -181,7 +181,7 @@ pub fn write(root: &Path, changed: Pins) -> Result<(), LockError> {
     document::write_source(&root.join(LOCK_FILE), &text).map_err(failed)
 }
 
-/// Returns the value for [`Request::sets`](crate::eval::Request::sets). `obtain` provides the files
+/// Returns the value for [`Request::sets`](eval::Request::sets). `obtain` provides the files
 /// of a pin.
 pub fn directories<E: From<LockError>>(
     root: &Path,

@@ -13,7 +13,12 @@ use std::{
     sync::{Arc, Mutex},
 };
 
+use attest::judgement::TrustState;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
+use net::{
+    control::{ControlError, NodeClient},
+    driver::DownloadState,
+};
 use protocol::{
     action::{Action, FetchAction},
     id::NarHash,
@@ -26,13 +31,6 @@ use replication::DownloadError;
 use store::{LookupError, Store};
 use tokio::task::spawn_blocking;
 use trust::verdict::Verdict;
-
-use crate::{
-    control::{ControlError, NodeClient},
-    driver::DownloadState,
-    fetch,
-    judgement::TrustState,
-};
 
 /// Maximum number of concurrent downloads in one call to [`download`].
 const CONCURRENT_DOWNLOADS_MAX: usize = 8;

@@ -6,12 +6,10 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use eval::BUILD_FILE;
 use protocol::name::Name;
 
-use crate::{
-    eval::BUILD_FILE,
-    sets::{self, LOCK_FILE, Pin},
-};
+use crate::sets::{self, LOCK_FILE, Pin};
 
 const BUILD: &str = "\
 local assize = import 'assize.libsonnet';

@@ -15,6 +15,8 @@ use std::{
     time::{Duration, Instant},
 };
 
+use attest::judgement::{TrustState, TrustStateError};
+use exec::{Limits, Progress};
 use protocol::{
     glob::Glob, id::ActionId, key::AttesterKey, name::Name, statement::Body, time::Time,
 };
@@ -30,12 +32,7 @@ use trust::{
     rebuild::{Queue, RebuildCandidate},
 };
 
-use crate::{
-    attest,
-    build::{Limits, Progress},
-    judgement::{TrustState, TrustStateError},
-    rebuild::{RebuildError, Rebuilder, Rebuilt},
-};
+use crate::rebuild::{RebuildError, Rebuilder, Rebuilt};
 
 /// Minimum interval between two scans of the store.
 const SCAN_INTERVAL_MIN: Duration = Duration::from_secs(1);

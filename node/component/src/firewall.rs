@@ -7,9 +7,10 @@ use std::{
     sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
 
+use access::rule::Hosts;
 use wasmtime_wasi::sockets::SocketAddrUse;
 
-use crate::{Destination, Host, Rule, rule::Hosts};
+use crate::{Destination, Host, Rule};
 
 /// Maximum number of resolved addresses, and of senders of datagrams, that are remembered.
 const REMEMBERED_MAX: usize = 1024;

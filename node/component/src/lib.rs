@@ -1,7 +1,7 @@
 //! Runs WASI 0.2 components for `assize run`. Builds never use this crate.
 //!
 //! ```text
-//! --net ─▶ rule.rs ─▶ firewall.rs ◀─┬─ wasmtime-wasi   TCP and UDP
+//! --net ─▶  rules  ─▶ firewall.rs ◀─┬─ wasmtime-wasi   TCP and UDP
 //!                                   ├─ names.rs        DNS
 //!                                   └─ client.rs       outgoing HTTP
 //!                  ─▶ server.rs                        incoming HTTP
@@ -14,7 +14,7 @@ mod client;
 mod firewall;
 mod names;
 mod paths;
-mod rule;
+
 mod server;
 
 use std::{
@@ -33,8 +33,8 @@ use wasmtime_wasi_http::{
     WasiHttpCtx, WasiHttpCtxView, WasiHttpView, p2::bindings::sync::ProxyPre,
 };
 
+pub use access::rule::{Destination, Rule};
 pub use paths::{Entry, Files, Lookup, Place, Purpose};
-pub use rule::{Destination, Rule};
 
 use firewall::Firewall;
 

@@ -3,13 +3,12 @@
 
 use std::path::Path;
 
-use protocol::{action::Action, output::Outputs, statement::Body};
-use store::{DiskError, Layout, LookupError, Store};
-
-use crate::{
+use attest::{
     key::{KeyFileError, Keys},
     sharing,
 };
+use protocol::{action::Action, output::Outputs, statement::Body};
+use store::{DiskError, Layout, LookupError, Store};
 
 /// The reason why a migration is incomplete. The store is usable nevertheless.
 #[derive(Debug, thiserror::Error)]

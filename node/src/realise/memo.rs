@@ -7,6 +7,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use attest::{Attested, Attester};
 use protocol::{
     id::{ActionId, DerivationId},
     output::Outputs,
@@ -14,7 +15,6 @@ use protocol::{
 use serde::{Deserialize, Serialize};
 
 use super::{Knowledge, Realiser};
-use crate::attest::{self, Attested, Attester};
 
 pub(super) type Roots = BTreeMap<DerivationId, (ActionId, Outputs)>;
 

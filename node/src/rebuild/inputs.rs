@@ -16,6 +16,7 @@ use std::{
     time::Instant,
 };
 
+use attest::Retractions;
 use futures::TryStreamExt as _;
 use protocol::{
     id::{ActionId, NarHash},
@@ -29,10 +30,7 @@ use trust::{
 };
 
 use super::{Allowance, RebuildError, Rebuilder, Rebuilt, Subject};
-use crate::{
-    attest::{self, Retractions},
-    provenance::{Producers, ProvenanceError, definitions},
-};
+use crate::provenance::{Producers, ProvenanceError, definitions};
 
 /// Maximum total size of the downloads for one action's inputs, as a multiple of the per-execution
 /// disk limit.

@@ -7,6 +7,11 @@ use std::{
 };
 
 use data_encoding::HEXLOWER;
+use local::{
+    cache::Cache,
+    source,
+    tree::{self, Tree},
+};
 use protocol::{
     evidence::{self, Evidence, EvidenceError},
     format::Format,
@@ -14,17 +19,11 @@ use protocol::{
     output::Output,
     statement::Body,
 };
+use run::program;
 use sha2::{Digest as _, Sha256};
 use store::{Archive, Store};
 use tempfile::TempDir;
 use trust::release::Published;
-
-use crate::{
-    attest,
-    cache::Cache,
-    program, source,
-    tree::{self, Tree},
-};
 
 const FORMAT: Format = Format { name: "release", version: 1 };
 

@@ -2,16 +2,15 @@
 
 use std::{collections::BTreeMap, fs, io, path::Path};
 
+use exec::{BuildError, Builder, Limits, Options};
+use local::{
+    source,
+    tree::{self, Tree},
+};
 use protocol::{
     action::BuildAction,
     derivation::{Recipe, Step},
     name::{GuestPath, Name},
-};
-
-use crate::{
-    build::{BuildError, Builder, Limits, Options},
-    source,
-    tree::{self, Tree},
 };
 
 /// Returns the locations at which forges offer the archive of a commit. The second one is GitLab's.

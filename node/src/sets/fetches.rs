@@ -6,16 +6,13 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use eval::{Evaluation, FileUse, Request, braces_around};
+use fetch::{Config, FetchError, newest};
+use local::document;
 use protocol::{
     derivation::{Fetch, Kind},
     location::Location,
     sri::Sri,
-};
-
-use crate::{
-    document,
-    eval::{Evaluation, FileUse, Request, nesting::braces_around},
-    fetch::{Config, FetchError, newest},
 };
 
 /// A fetch whose hash is written in the project itself, rather than in a package set.

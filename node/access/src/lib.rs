@@ -1,0 +1,108 @@
+//! Access that a package declares for its installed program, and that the user must approve.
+#![forbid(unsafe_code)]
+
+pub mod address;
+pub mod rule;
+pub mod text;
+
+use std::{
+    collections::BTreeSet,
+    fmt,
+    net::SocketAddr,
+    path::{Path, PathBuf},
+};
+
+use protocol::plain::is_plain;
+use serde::{Deserialize, Serialize};
+
+use crate::rule::Destination;
+
+/// Maximum number of permissions per package. The user must be able to see all of them at once.
+pub const PERMISSIONS_MAX: usize = 16;
+
+/// Maximum length of a path or a variable name, in bytes.
+const VALUE_BYTES_MAX: usize = 128;
+
+/// The fields of `access` in a derivation.
+pub const KINDS: &[&str] = &["read", "write", "env", "listen", "connect"];
+
+/// The set of permissions that a package declares.
+pub type Access = BTreeSet<Permission>;
+
+/// A permission. Paths are absolute, or begin with `~/`.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(tag = "kind", content = "value", rename_all = "lowercase", try_from = "Unchecked")]
+pub enum Permission {
+    Read(String),
+    Write(String),
+    Env(String),
+    Listen(SocketAddr),
+    Connect(#[serde(with = "crate::text")] Destination),
+}
+
+#[derive(Deserialize)]
+struct Unchecked {
+    kind: String,
+    value: String,
+}
+
+impl TryFrom<Unchecked> for Permission {
+    type Error = String;
+
+    fn try_from(unchecked: Unchecked) -> Result<Self, String> {
+        Self::new(&unchecked.kind, unchecked.value)
+    }
+}
+
+impl Permission {
+    /// Returns `true` for the variable `PWD`. A program that declares it learns the path of the
+    /// current directory, and must make all of its paths absolute. It needs no approval.
+    pub fn is_current_directory(&self) -> bool {
+        matches!(self, Self::Env(name) if name == "PWD")
+    }
+
+    /// Parses an element of the `access` field named by `kind`. Rejects values that could mislead
+    /// the user.
+    pub fn new(kind: &str, value: String) -> Result<Self, String> {
+        if value.is_empty() || value.len() > VALUE_BYTES_MAX || !value.chars().all(is_plain) {
+            return Err(format!(
+                "expected 1 to {VALUE_BYTES_MAX} bytes without control characters"
+            ));
+        }
+        let is_path = (value.starts_with('/') || value.starts_with("~/"))
+            && value.split('/').skip(1).all(|name| !["", ".", ".."].contains(&name));
+        let is_variable = value.chars().all(|c| c.is_ascii_alphanumeric() || c == '_');
+        let expected = match (kind, value.parse()) {
+            ("read", _) if is_path => return Ok(Self::Read(value)),
+            ("write", _) if is_path => return Ok(Self::Write(value)),
+            ("env", _) if is_variable => return Ok(Self::Env(value)),
+            ("listen", Ok(address)) => return Ok(Self::Listen(address)),
+            ("connect", _) => return Ok(Self::Connect(value.parse()?)),
+            ("read" | "write", _) => "a path such as `/a/b` or `~/a`, without `..`",
+            ("env", _) => "the name of a variable",
+            ("listen", _) => "an IP address and a port",
+            _ => return Err("unknown kind of access".into()),
+        };
+        Err(format!("expected {expected}, found `{value}`"))
+    }
+}
+
+impl fmt::Display for Permission {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Read(path) => write!(f, "read {path}"),
+            Self::Write(path) => write!(f, "read and write {path}"),
+            Self::Env(name) => write!(f, "read the variable {name}"),
+            Self::Listen(address) => write!(f, "accept connections on {address}"),
+            Self::Connect(destination) => write!(f, "connect to {destination}"),
+        }
+    }
+}
+
+/// Expands a leading `~` in a path. Returns `None` if the user has no home directory.
+pub fn expand(path: &str, user_home: Option<&Path>) -> Option<PathBuf> {
+    match path.strip_prefix("~/") {
+        Some(inside) => Some(user_home?.join(inside)),
+        None => Some(path.into()),
+    }
+}

@@ -1,0 +1,416 @@
+//! Combines the roster, the policy and the store into the input for [`trust::verdict::judge`],
+//! which makes the decisions.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    io,
+    path::{Path, PathBuf},
+    sync::Arc,
+};
+
+use local::{cache::Cache, document};
+use protocol::{
+    action::Action,
+    derivation::Derivation,
+    evidence::Evidence,
+    id::{ActionId, DerivationId, NarHash},
+    key::AttesterKey,
+    name::Name,
+    statement::{Body, Signed, Statement},
+};
+use store::{LookupError, Realisation, Store};
+use trust::{
+    audit::{self, Dispute},
+    key_status::KeyStatuses,
+    ledger::{ActionClaim, CheckedProofs, Claims, Execution, Voters},
+    policy::{Policy, PolicyError},
+    release::Releases,
+    resolve::{self, KnownOutputs, NodeState, OutputLookup, Resolution, ResolveError},
+    roster::{Roster, RosterError},
+    verdict::{Verdict, judge},
+};
+
+use crate::Retractions;
+
+/// Maximum number of bytes that are read from `trust.json`. [`Roster::parse`] has a lower limit, so
+/// it rejects any file that was truncated here.
+const ROSTER_BYTES_MAX: u64 = 64 << 20;
+
+/// An error that can occur while working with the roster or the policy.
+#[derive(Debug, thiserror::Error)]
+pub enum TrustStateError {
+    #[error("cannot {what} `{path}`")]
+    Io {
+        /// The failed operation, as a verb.
+        what: &'static str,
+        path: PathBuf,
+        #[source]
+        source: io::Error,
+    },
+    #[error("`{path}` is not a valid roster")]
+    Roster {
+        path: PathBuf,
+        #[source]
+        source: RosterError,
+    },
+    /// The roster contains this machine's own key.
+    #[error(transparent)]
+    Own(RosterError),
+    #[error("the policy is invalid")]
+    Policy(#[from] PolicyError),
+    #[error(transparent)]
+    Lookup(#[from] LookupError),
+}
+
+/// The `trust.json` file.
+#[derive(Debug, Clone)]
+pub struct RosterFile {
+    path: PathBuf,
+}
+
+impl RosterFile {
+    /// Returns the `trust.json` file for the store in `home`.
+    pub fn new(home: &Path) -> Self {
+        Self { path: home.join("trust.json") }
+    }
+
+    pub fn path(&self) -> &Path {
+        &self.path
+    }
+
+    /// Reads the roster. If the file does not exist, the roster is empty.
+    pub fn read(&self) -> Result<Roster, TrustStateError> {
+        let text =
+            document::read(&self.path, ROSTER_BYTES_MAX).map_err(|e| self.failed("read", e))?;
+        let Some(text) = text else { return Ok(Roster::default()) };
+        Roster::parse(&text)
+            .map_err(|source| TrustStateError::Roster { path: self.path.clone(), source })
+    }
+
+    /// Updates the file atomically. Only one process at a time can do so.
+    ///
+    /// # Errors
+    ///
+    /// If this returns an error, the file is unchanged.
+    pub fn change<T, E: From<TrustStateError>>(
+        &self,
+        change: impl FnOnce(&mut Roster) -> Result<T, E>,
+    ) -> Result<T, E> {
+        let failed = |what, e| E::from(self.failed(what, e));
+        document::change(&self.path, "trust.lock", failed, || {
+            let mut roster = self.read()?;
+            let result = change(&mut roster)?;
+            Ok((result, roster.to_json()))
+        })
+    }
+
+    fn failed(&self, what: &'static str, source: io::Error) -> TrustStateError {
+        TrustStateError::Io { what, path: self.path.clone(), source }
+    }
+}
+
+/// Everything that verdicts depend on, apart from the claims: the roster, the policy and the
+/// evidence against keys.
+#[derive(Clone)]
+pub struct TrustState {
+    store: Arc<Store>,
+    roster: Roster,
+    voters: Voters,
+    key_statuses: KeyStatuses,
+    policy: Policy,
+    own: Option<AttesterKey>,
+    retractions: Retractions,
+    /// Claims from a release file that are not in the store.
+    detached: Detached,
+}
+
+type Detached = BTreeMap<ActionId, Vec<ActionClaim>>;
+
+impl TrustState {
+    /// Combines a roster and a policy with the store's evidence against keys. If `policy` is
+    /// `None`, the default policy applies. `own` is this machine's key.
+    pub fn new(
+        store: Arc<Store>,
+        roster: Roster,
+        policy: Option<&serde_json::Value>,
+        own: Option<AttesterKey>,
+    ) -> Result<Self, TrustStateError> {
+        Self::with_evidence(store, roster, policy, own, &[])
+    }
+
+    /// Like [`TrustState::new`], but also considers the evidence in a release file (SPEC §12.2).
+    pub fn with_evidence(
+        store: Arc<Store>,
+        roster: Roster,
+        policy: Option<&serde_json::Value>,
+        own: Option<AttesterKey>,
+        evidence: &[Evidence],
+    ) -> Result<Self, TrustStateError> {
+        if let Some(own) = &own {
+            roster.check_own(own).map_err(TrustStateError::Own)?;
+        }
+        let now = crate::now();
+        let policy = match policy {
+            Some(policy) => Policy::compile(policy, &roster, now)?,
+            None => Policy::default_for(&roster, now),
+        };
+        let attesters = store.attesters()?;
+        // Read the heads first, so that the statuses include every retraction up to these heads.
+        let heads: Vec<_> =
+            attesters.iter().map(|key| store.head(key)).collect::<Result<_, _>>()?;
+        let mut key_statuses = crate::key_statuses(&store, attesters)?;
+        let detached = apply_detached(&store, evidence, &mut key_statuses)?;
+        // The age of a feed says nothing about statements that are not in it.
+        let undated: BTreeSet<_> =
+            detached.values().flatten().map(|claim| claim.attester).collect();
+        let heads = heads.into_iter().filter(|head| !undated.contains(&head.attester()));
+        let mut voters = Voters::new(&roster, own, &key_statuses, now).with_heads(heads, now);
+        let retractions = Retractions::load(&store, own.as_ref())?;
+        if policy.needs_checked_proofs() {
+            let checked = checked(&mut Knowledge(&store, &retractions, &detached), &voters)?;
+            voters = voters.with_checked_proofs(checked);
+        }
+        Ok(Self { store, roster, voters, key_statuses, policy, own, retractions, detached })
+    }
+
+    fn knowledge(&self) -> Knowledge<'_> {
+        Knowledge(&self.store, &self.retractions, &self.detached)
+    }
+
+    /// Returns the releases of the publisher with these keys, which must be in their order of use.
+    /// `detached` is the release statement of a release file.
+    pub fn releases(
+        &self,
+        keys: &[AttesterKey],
+        detached: Option<&Signed>,
+    ) -> Result<Releases, LookupError> {
+        let mut releases = Releases::default();
+        for key in keys {
+            for signed in self.store.statements(key, 0) {
+                releases.add(signed?, &self.key_statuses);
+            }
+            if let Some(signed) = detached.filter(|signed| signed.statement().attester == *key)
+                && is_after_feed(&self.store, signed)?
+            {
+                releases.add(signed.clone(), &self.key_statuses);
+            }
+        }
+        Ok(releases)
+    }
+
+    pub fn roster(&self) -> &Roster {
+        &self.roster
+    }
+
+    /// Returns the voters and their keys.
+    pub fn voters(&self) -> &Voters {
+        &self.voters
+    }
+
+    pub fn policy(&self) -> &Policy {
+        &self.policy
+    }
+
+    /// Returns this machine's key.
+    pub fn own(&self) -> Option<&AttesterKey> {
+        self.own.as_ref()
+    }
+
+    /// Returns the claims about an action, by voter. If the action is in the store, claims about
+    /// outputs that the action does not declare are ignored.
+    pub fn claims(&self, action: &ActionId) -> Result<Claims, LookupError> {
+        let outputs = match self.store.realisation(action)? {
+            Some(built) => Some(built.outputs.into_keys().collect()),
+            None => self.store.action(action)?.map(|action| action.outputs()),
+        };
+        self.claims_about(action, outputs.as_ref())
+    }
+
+    fn claims_about(
+        &self,
+        action: &ActionId,
+        outputs: Option<&BTreeSet<Name>>,
+    ) -> Result<Claims, LookupError> {
+        let mut knowledge = self.knowledge();
+        let (records, own) = (knowledge.claims(action)?, knowledge.execution(action)?);
+        Ok(self.voters.claims(action, outputs, &records, own.as_ref()))
+    }
+
+    /// Returns the verdict on an action under the policy for `package`. If the action may be
+    /// missing from the store, use [`TrustState::judge`].
+    pub fn verdict(&self, action: &ActionId, package: &Name) -> Result<Verdict, LookupError> {
+        Ok(judge(&self.claims(action)?, &self.policy.for_package(package)))
+    }
+
+    /// Returns the verdict on an action that is about to be executed, under the policy for
+    /// `package`.
+    pub fn judge(&self, action: &Action, package: &Name) -> Result<Verdict, LookupError> {
+        let claims = self.claims_about(&action.id(), Some(&action.outputs()))?;
+        Ok(judge(&claims, &self.policy.for_package(package)))
+    }
+
+    /// Returns the outputs of an action if this machine has executed it, or if the policy for
+    /// `package` accepts them. Also returns the verdict. `action` is the action's definition, if
+    /// known.
+    pub fn outputs(
+        &self,
+        id: &ActionId,
+        action: Option<&Action>,
+        package: &Name,
+    ) -> Result<(KnownOutputs, Verdict), LookupError> {
+        let mut knowledge = self.knowledge();
+        let names = action.map(Action::outputs);
+        let package_policy = self.policy.for_package(package);
+        resolve::outputs(id, names.as_ref(), &mut knowledge, &self.voters, &package_policy)
+    }
+
+    /// Returns all claims about an action, grouped by side, and the severity of the disagreement,
+    /// if any.
+    pub fn dispute(&self, action: &ActionId) -> Result<Dispute, LookupError> {
+        let own = self.knowledge().execution(action)?;
+        Ok(audit::examine(
+            &self.store.claims(action)?,
+            &self.voters,
+            &self.key_statuses,
+            own.as_ref(),
+        ))
+    }
+
+    /// Returns the action of a derivation, or `None` if the outputs of a dependency are unknown.
+    pub fn resolve_action(
+        &self,
+        derivations: &BTreeMap<DerivationId, Derivation>,
+        root: DerivationId,
+    ) -> Result<Option<Action>, ResolveError<LookupError>> {
+        let resolution = self.resolve(derivations, &[root].into())?;
+        let accepted = resolution.nodes.iter().filter_map(|node| match &node.state {
+            NodeState::Accepted { outputs, .. } => Some((node.derivation, outputs)),
+            NodeState::Execute { .. } | NodeState::Blocked { .. } => None,
+        });
+        let accepted: BTreeMap<_, _> = accepted.collect();
+        let action =
+            derivations[&root].resolve(|id, output| Some(accepted.get(id)?.get(output)?.nar));
+        Ok(action.ok())
+    }
+
+    /// Like [`TrustState::resolve_action`].
+    #[deprecated = "use `resolve_action`, which needs no cache"]
+    pub fn action_of(
+        &self,
+        _: &Cache,
+        derivations: &BTreeMap<DerivationId, Derivation>,
+        root: DerivationId,
+    ) -> Result<Option<Action>, ResolveError<LookupError>> {
+        self.resolve_action(derivations, root)
+    }
+
+    /// Determines the outputs of a graph from hashes alone. Also determines the downloads and
+    /// executions needed to obtain those outputs.
+    pub fn resolve(
+        &self,
+        derivations: &BTreeMap<DerivationId, Derivation>,
+        roots: &BTreeSet<DerivationId>,
+    ) -> Result<Resolution, ResolveError<LookupError>> {
+        resolve::resolve(derivations, roots, &mut self.knowledge(), &self.voters, &self.policy)
+    }
+}
+
+/// Applies the evidence in a release file, and returns its claims. Its statements are not part of
+/// any feed here, so they can neither retract nor contradict statements in the store.
+fn apply_detached(
+    store: &Store,
+    evidence: &[Evidence],
+    statuses: &mut KeyStatuses,
+) -> Result<Detached, LookupError> {
+    let mut in_file = KeyStatuses::default();
+    evidence.iter().for_each(|item| in_file.apply(item));
+    let mut detached = Detached::new();
+    for item in evidence {
+        let Evidence::Statement(signed) = item else {
+            statuses.apply(item);
+            continue;
+        };
+        let Statement { attester, seq, body, .. } = signed.statement();
+        if !is_after_feed(store, signed)? {
+            continue;
+        }
+        if matches!(body, Body::Succeed { .. }) {
+            statuses.apply(item);
+        } else if let Some(claim) = ActionClaim::from_statement(signed)
+            && in_file.get(attester).is_none_or(|status| status.retraction(*seq).is_none())
+            && store.claims(&claim.action)?.iter().all(|it| it.statement().attester != *attester)
+        {
+            detached.entry(claim.action).or_default().push(claim);
+        }
+    }
+    crate::check_anchors(store, statuses).map(|()| detached)
+}
+
+/// Returns `true` if a statement comes after the local copy of its feed. For all earlier entries,
+/// the local copy decides, because a thief could have signed other versions of them.
+fn is_after_feed(store: &Store, signed: &Signed) -> Result<bool, LookupError> {
+    let head = store.head(&signed.statement().attester)?;
+    Ok(!head.has_ended() && signed.statement().seq >= head.len())
+}
+
+/// Returns the name of an action's package, which determines the part of the policy that applies.
+/// The name is known only if the package was built locally for a project. Names from peers are
+/// ignored, because a peer could claim any name.
+pub fn package_name(store: &Store, action: &ActionId) -> Result<Name, LookupError> {
+    let own = store.realisation(action)?.filter(|built| built.derivation.is_some());
+    Ok(own.map_or_else(Name::unknown, |built| built.name))
+}
+
+/// Returns the name of an action's package for display. If the action was rebuilt for others, the
+/// name comes from a peer.
+pub fn displayed_name(store: &Store, action: &ActionId) -> Result<Name, LookupError> {
+    Ok(store.realisation(action)?.map_or_else(Name::unknown, |built| built.name))
+}
+
+/// Gives [`trust::resolve`] access to the store.
+struct Knowledge<'s>(&'s Store, &'s Retractions, &'s Detached);
+
+impl OutputLookup for Knowledge<'_> {
+    type Error = LookupError;
+
+    fn claims(&mut self, action: &ActionId) -> Result<Vec<ActionClaim>, LookupError> {
+        let detached = self.2.get(action).into_iter().flatten().cloned();
+        Ok(self
+            .0
+            .claims(action)?
+            .iter()
+            .filter_map(ActionClaim::from_statement)
+            .chain(detached)
+            .collect())
+    }
+
+    fn execution(&mut self, action: &ActionId) -> Result<Option<Execution>, LookupError> {
+        Ok(self.1.valid_result(self.0, action)?.map(|built| execution(&built)))
+    }
+
+    fn has_archive(&mut self, nar: &NarHash) -> Result<bool, LookupError> {
+        Ok(self.0.contains(nar))
+    }
+}
+
+/// Checks execution proofs against all local executions.
+fn checked(knowledge: &mut Knowledge<'_>, voters: &Voters) -> Result<CheckedProofs, LookupError> {
+    let mut checked = CheckedProofs::default();
+    for built in knowledge.0.realisations()? {
+        let action = built?.action;
+        if let Some(own) = knowledge.execution(&action)?.filter(|own| own.transcript.is_some()) {
+            let outputs = own.outputs.keys().cloned().collect();
+            let claims = knowledge.claims(&action)?;
+            checked.add(&voters.claims(&action, Some(&outputs), &claims, Some(&own)));
+        }
+    }
+    Ok(checked)
+}
+
+fn execution(built: &Realisation) -> Execution {
+    Execution {
+        outputs: built.outputs.clone(),
+        platform: crate::platform(),
+        transcript: built.transcript,
+    }
+}

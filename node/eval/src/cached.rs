@@ -1,0 +1,119 @@
+//! Reuses the result of an evaluation while the files that it has used are unchanged.
+//!
+//! An entry is a sequence of parts, each preceded by its length (u32, little-endian): the identity
+//! of the executable, the result as JSON, and then the derivations.
+
+use std::{
+    collections::BTreeMap, ops::Deref, os::unix::fs::MetadataExt as _, path::Path, sync::OnceLock,
+};
+
+use local::cache::Cache;
+use protocol::{derivation::Derivation, id::DerivationId};
+
+use super::{EvalError, EvalLimits, Evaluation, Request, evaluate};
+
+type Map = BTreeMap<DerivationId, Derivation>;
+
+/// The derivations of an evaluation. Cached ones are decoded on first use, because a command that
+/// has nothing to build does not need them.
+#[derive(Debug, Clone, Default)]
+pub struct Derivations {
+    encoded: Vec<u8>,
+    decoded: OnceLock<Map>,
+}
+
+impl Derivations {
+    /// Adds the derivations of another evaluation.
+    pub fn merge(&mut self, mut other: Self) {
+        if self.decoded.get().is_none() && other.decoded.get().is_none() {
+            self.encoded.append(&mut other.encoded);
+        } else {
+            let mut all = std::mem::take(self).into_map();
+            all.append(&mut other.into_map());
+            *self = all.into();
+        }
+    }
+
+    fn into_map(self) -> Map {
+        self.decoded.into_inner().unwrap_or_else(|| decode(&self.encoded))
+    }
+}
+
+impl Deref for Derivations {
+    type Target = Map;
+
+    fn deref(&self) -> &Map {
+        self.decoded.get_or_init(|| decode(&self.encoded))
+    }
+}
+
+impl From<Map> for Derivations {
+    fn from(map: Map) -> Self {
+        Self { encoded: Vec::new(), decoded: map.into() }
+    }
+}
+
+impl PartialEq for Derivations {
+    fn eq(&self, other: &Self) -> bool {
+        **self == **other
+    }
+}
+
+impl Eq for Derivations {}
+
+fn decode(mut parts: &[u8]) -> Map {
+    std::iter::from_fn(|| next_part(&mut parts)).flat_map(Derivation::decode_with_id).collect()
+}
+
+fn next_part<'b>(parts: &mut &'b [u8]) -> Option<&'b [u8]> {
+    let len = u32::from_le_bytes(parts.split_off(..4)?.try_into().ok()?);
+    parts.split_off(..len as usize)
+}
+
+/// Like [`evaluate`] with the default limits, but uses and fills the cache. Errors are not cached,
+/// and neither are evaluations that call `std.trace`.
+pub fn evaluate_cached(
+    exe: &Path,
+    cache: &Cache,
+    request: &Request,
+    mut on_trace: impl FnMut(&str),
+) -> Result<Evaluation, EvalError> {
+    let limits = EvalLimits::default();
+    let (Ok(key), Ok(file)) = (serde_json::to_vec(request), exe.metadata()) else {
+        return evaluate(exe, request, &limits, on_trace);
+    };
+    let identity = format!("{:?}", (file.ino(), file.len(), file.ctime(), file.ctime_nsec()));
+    let cached = cache.get(&key).and_then(|entry| read(&entry, &identity));
+    if let Some(cached) = cached.filter(|it| it.uses.iter().all(|used| used.is_current(request))) {
+        return Ok(cached);
+    }
+    let mut has_traced = false;
+    let evaluation = evaluate(exe, request, &limits, |line| {
+        has_traced = true;
+        on_trace(line);
+    })?;
+    if !has_traced
+        && !evaluation.is_incomplete
+        && let Some(entry) = write(&evaluation, identity)
+    {
+        cache.put(&key, &entry);
+    }
+    Ok(evaluation)
+}
+
+fn read(mut entry: &[u8], identity: &str) -> Option<Evaluation> {
+    next_part(&mut entry).filter(|part| *part == identity.as_bytes())?;
+    let mut evaluation: Evaluation = serde_json::from_slice(next_part(&mut entry)?).ok()?;
+    evaluation.derivations.encoded = entry.to_vec();
+    Some(evaluation)
+}
+
+fn write(evaluation: &Evaluation, identity: String) -> Option<Vec<u8>> {
+    let head = [identity.into_bytes(), serde_json::to_vec(evaluation).ok()?];
+    let mut entry = Vec::new();
+    for part in head.into_iter().chain(evaluation.derivations.values().map(Derivation::to_bytes)) {
+        entry.extend(u32::try_from(part.len()).ok()?.to_le_bytes());
+        entry.extend(part);
+    }
+    Some(entry)
+}

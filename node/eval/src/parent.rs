@@ -1,0 +1,235 @@
+//! The parent's side of an evaluation. The parent starts the worker and reads its output. A worker
+//! that exceeds the time limit is killed.
+
+use std::{
+    io::{BufRead, BufReader, Read, Write},
+    os::unix::process::ExitStatusExt,
+    path::Path,
+    process::{Child, ExitStatus, Stdio},
+    sync::mpsc,
+    thread,
+    time::Instant,
+};
+
+use platform::process;
+
+use super::{
+    EvalError, EvalLimits, Evaluation, Fault, Request,
+    error::clean,
+    wire,
+    worker::{DOING, JOB_BYTES_MAX, Job, TRACE},
+};
+
+/// Maximum number of `std.trace` lines that are forwarded to the caller.
+const TRACE_LINES_MAX: usize = 10_000;
+
+/// Maximum length of a line that is read from stderr, in bytes.
+const LINE_BYTES_MAX: u64 = 64 << 10;
+
+/// Maximum number of queued events. When the queue is full, the worker has to wait.
+const QUEUED_EVENTS_MAX: usize = 256;
+
+/// Settings for the worker's memory allocator. They affect only the GNU C library.
+///
+/// The evaluator allocates millions of small blocks, and the process exits soon afterwards. By
+/// default, the heap of a second thread grows by one page per system call, and only 7 free blocks
+/// of each size are cached. Allocation would then take up a third of the evaluation time.
+///
+/// With these settings, all threads share one heap, which grows by 16 MiB at a time. All free
+/// blocks are cached, and huge pages are used. Allocated memory counts towards the limits as usual.
+const ALLOCATOR: [(&str, &str); 3] = [
+    ("MALLOC_ARENA_MAX", "1"),
+    ("MALLOC_TOP_PAD_", "16777216"),
+    ("GLIBC_TUNABLES", "glibc.malloc.tcache_count=60000:glibc.malloc.hugetlb=1"),
+];
+
+const SIGABRT: i32 = 6;
+const SIGBUS: i32 = 7;
+const SIGKILL: i32 = 9;
+const SIGSEGV: i32 = 11;
+const SIGXCPU: i32 = 24;
+
+/// Evaluates a request in a worker process.
+///
+/// `exe` is a program that acts as a worker when it is run with the arguments `worker evaluate`.
+/// `on_trace` receives the output of `std.trace`, one line at a time and without control
+/// characters. Blocks until the worker has answered or has been killed, which never takes much
+/// longer than `limits.time`.
+///
+/// The project's files can cause an error, but they can never crash this process. If the worker was
+/// killed, the error says why.
+pub fn evaluate(
+    exe: &Path,
+    request: &Request,
+    limits: &EvalLimits,
+    mut on_trace: impl FnMut(&str),
+) -> Result<Evaluation, EvalError> {
+    let end = Instant::now() + limits.time;
+    let mut child = start(exe, request, limits)?;
+    let mut output = listen(&mut child, limits, end, &mut on_trace);
+    // A worker that has closed both pipes exits on its own. Any other worker is no longer needed,
+    // so it is killed.
+    if !output.complete() {
+        let _ = child.kill();
+    }
+    let status = child.wait().map_err(|e| worker_error(&e))?;
+    let complete = output.complete() && status.success();
+    match output.answer.take() {
+        Some(answer) if complete => answer,
+        _ => Err(output.fault(status, limits).into()),
+    }
+}
+
+fn worker_error(error: &std::io::Error) -> EvalError {
+    Fault::Worker { why: error.to_string() }.into()
+}
+
+/// Starts the worker and sends it the job.
+fn start(exe: &Path, request: &Request, limits: &EvalLimits) -> Result<Child, EvalError> {
+    let job = Job {
+        request: request.clone(),
+        memory: limits.memory,
+        cpu_seconds: limits.time.as_secs().max(1) + 1,
+        answer_bytes: limits.answer,
+    };
+    let job = serde_json::to_vec(&job).map_err(|e| Fault::Worker { why: e.to_string() })?;
+    if job.len() as u64 > JOB_BYTES_MAX {
+        return Err(Fault::Worker { why: "the request is too long".into() }.into());
+    }
+    let mut child = process::worker(exe, "evaluate")
+        .envs(ALLOCATOR)
+        .stdin(Stdio::piped())
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped())
+        .spawn()
+        .map_err(|e| worker_error(&e))?;
+    if let Some(mut stdin) = child.stdin.take() {
+        // A worker that does not read its stdin must not block the caller, so a separate thread
+        // writes the job. A write error means that the worker has died. The error is ignored
+        // because the exit status is more informative.
+        thread::spawn(move || {
+            let _ = stdin.write_all(&job);
+        });
+    }
+    Ok(child)
+}
+
+enum Event {
+    Line(String),
+    Answer(Result<Evaluation, EvalError>),
+    /// One of the two pipes is closed.
+    Closed,
+}
+
+/// The output of a worker.
+#[derive(Default)]
+struct WorkerOutput {
+    answer: Option<Result<Evaluation, EvalError>>,
+    closed: usize,
+    /// The last activity that the worker reported.
+    doing: Option<String>,
+    /// Messages from the worker's Rust runtime.
+    runtime: String,
+    timed_out: bool,
+}
+
+/// Reads the output of a worker until both pipes are closed or the time is up.
+fn listen(
+    child: &mut Child,
+    limits: &EvalLimits,
+    end: Instant,
+    on_trace: &mut dyn FnMut(&str),
+) -> WorkerOutput {
+    let (send, events) = mpsc::sync_channel(QUEUED_EVENTS_MAX);
+    if let Some(stdout) = child.stdout.take() {
+        let (send, limit) = (send.clone(), limits.answer.saturating_add(1 << 20));
+        thread::spawn(move || {
+            // If the worker has timed out, the receiver has been dropped and sending fails.
+            let _ = send.send(Event::Answer(wire::read(stdout.take(limit))));
+            let _ = send.send(Event::Closed);
+        });
+    }
+    if let Some(stderr) = child.stderr.take() {
+        thread::spawn(move || {
+            let mut stderr = BufReader::new(stderr);
+            while let Some(line) = line(&mut stderr) {
+                if send.send(Event::Line(line)).is_err() {
+                    return;
+                }
+            }
+            let _ = send.send(Event::Closed);
+        });
+    }
+    let mut output = WorkerOutput::default();
+    let mut traces = 0;
+    while !output.complete() {
+        match events.recv_timeout(end.saturating_duration_since(Instant::now())) {
+            Ok(Event::Line(line)) => output.line(&line, &mut traces, on_trace),
+            Ok(Event::Answer(answer)) => output.answer = Some(answer),
+            Ok(Event::Closed) => output.closed += 1,
+            Err(mpsc::RecvTimeoutError::Timeout) => {
+                output.timed_out = true;
+                return output;
+            }
+            Err(mpsc::RecvTimeoutError::Disconnected) => return output,
+        }
+    }
+    output
+}
+
+/// Returns the next line, or `None` at the end. Long lines are split.
+fn line(from: &mut impl BufRead) -> Option<String> {
+    let mut line = Vec::new();
+    let read = from.by_ref().take(LINE_BYTES_MAX).read_until(b'\n', &mut line);
+    match read {
+        Ok(0) | Err(_) => None,
+        Ok(_) => Some(String::from_utf8_lossy(&line).trim_end_matches('\n').to_owned()),
+    }
+}
+
+impl WorkerOutput {
+    fn complete(&self) -> bool {
+        self.closed == 2
+    }
+
+    fn line(&mut self, line: &str, traces: &mut usize, on_trace: &mut dyn FnMut(&str)) {
+        if let Some(doing) = line.strip_prefix(DOING) {
+            self.doing = Some(clean(doing)).filter(|d| !d.is_empty());
+        } else if let Some(text) = line.strip_prefix(TRACE) {
+            *traces += 1;
+            match (*traces).cmp(&TRACE_LINES_MAX) {
+                std::cmp::Ordering::Less => on_trace(&clean(text)),
+                std::cmp::Ordering::Equal => on_trace("further output from std.trace is not shown"),
+                std::cmp::Ordering::Greater => {}
+            }
+        } else if self.runtime.len() < 4096 {
+            self.runtime.push_str(&clean(line));
+            self.runtime.push('\n');
+        }
+    }
+
+    /// Determines why there is no valid answer.
+    fn fault(&self, status: ExitStatus, limits: &EvalLimits) -> Fault {
+        let doing = self.doing.clone();
+        let seconds = limits.time.as_secs();
+        let bytes = limits.memory;
+        match status.signal() {
+            _ if self.timed_out => Fault::TimedOut { seconds, doing },
+            Some(SIGXCPU) => Fault::TimedOut { seconds, doing },
+            // The kernel sends this signal when the hard CPU time limit is reached, and when the
+            // system runs out of memory.
+            Some(SIGKILL) => Fault::OutOfMemory { bytes, doing },
+            Some(SIGABRT) if self.runtime.contains("memory allocation of") => {
+                Fault::OutOfMemory { bytes, doing }
+            }
+            Some(SIGABRT) if self.runtime.contains("has overflowed its stack") => {
+                Fault::StackOverflow { doing }
+            }
+            Some(SIGSEGV | SIGBUS) => Fault::StackOverflow { doing },
+            Some(signal) => Fault::Crashed { signal, doing },
+            None => {
+                Fault::Answer { why: format!("the process ended without sending one ({status})") }
+            }
+        }
+    }
+}

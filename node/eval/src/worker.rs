@@ -1,0 +1,197 @@
+//! The worker process that runs an evaluation. It reads a job, limits its own resources, writes an
+//! answer, and exits.
+//!
+//! ```text
+//! stdin: a job as JSON      stdout: an answer (`wire.rs`)      stderr: lines, see `report`
+//! ```
+//!
+//! The evaluation runs on a separate thread with a large stack. The main thread watches the parser,
+//! which can take exponential time. The process exits without dropping its values, because
+//! recursively dropping a deeply nested value could overflow the stack.
+
+use std::{
+    fs::File,
+    io::{Read, Write},
+    os::fd::AsFd,
+    panic::{AssertUnwindSafe, catch_unwind},
+    process::ExitCode,
+    sync::{Arc, Mutex, PoisonError, mpsc},
+    thread,
+    time::Duration,
+};
+
+use platform::confine;
+use rustix::process::{Resource, Rlimit, Signal, set_parent_process_death_signal, setrlimit};
+use serde::{Deserialize, Serialize};
+
+use super::{
+    Pack, Request,
+    error::{EvalError, Fault, SourceLocation, clean},
+    run,
+    session::Activity,
+    wire::Answer,
+};
+
+/// The job that the parent sends to the worker.
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) struct Job {
+    pub(super) request: Request,
+    pub(super) memory: u64,
+    pub(super) cpu_seconds: u64,
+    pub(super) answer_bytes: u64,
+}
+
+/// Maximum length of a job, in bytes. A job contains some paths and an attribute.
+pub(super) const JOB_BYTES_MAX: u64 = 1 << 20;
+
+/// Stack size of the evaluation thread. Only the part that is actually used takes up memory.
+const STACK_BYTES: usize = 256 << 20;
+
+/// Timeout for parsing one file. A megabyte takes about half a second. If parsing takes much
+/// longer, the parser is backtracking.
+const PARSE_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Interval at which the main thread checks the parser.
+const PARSE_CHECK_INTERVAL: Duration = Duration::from_millis(50);
+
+/// Prefix that marks a stderr line as a report of the current activity.
+pub(super) const DOING: char = '\u{1d}';
+
+/// Prefix that marks a stderr line as `std.trace` output.
+pub(super) const TRACE: char = '\u{1e}';
+
+/// Maximum output length per `std.trace` call, in bytes.
+const TRACE_BYTES_MAX: usize = 16 << 10;
+
+/// Reports the current activity. If the parent has to kill this process, it includes the activity
+/// in its error message.
+pub(super) fn report(doing: &str) {
+    write_line(DOING, doing);
+}
+
+/// Sends `std.trace` output to the parent.
+pub(super) fn trace(text: &str) {
+    let end = (0..=TRACE_BYTES_MAX.min(text.len()))
+        .rev()
+        .find(|b| text.is_char_boundary(*b))
+        .unwrap_or(0);
+    let dots = if end < text.len() { "…" } else { "" };
+    for line in format!("{}{dots}", &text[..end]).lines() {
+        write_line(TRACE, line);
+    }
+}
+
+fn write_line(kind: char, text: &str) {
+    let line = format!("{kind}{}\n", clean(text).replace('\n', " "));
+    // An error means that the parent has closed the pipe, so the error cannot be reported.
+    let _ = std::io::stderr().lock().write_all(line.as_bytes());
+}
+
+/// Runs this process as a worker. The CLI calls this function from a hidden subcommand.
+///
+/// `pack` returns the NAR hash of a source. The process must exit when this function returns. The
+/// exit code is 1 only if the answer cannot be written.
+pub fn worker(pack: Pack) -> ExitCode {
+    // Do not write through `Stdout`, because it is line-buffered and would search all output for
+    // newlines.
+    let Ok(out) = std::io::stdout().as_fd().try_clone_to_owned().map(File::from) else {
+        return ExitCode::FAILURE;
+    };
+    let written = match read_job() {
+        Ok(job) => {
+            let answer = Answer::new(out, job.answer_bytes);
+            evaluate(job, pack, answer)
+        }
+        Err(why) => Answer::new(out, u64::MAX).end(Err(Fault::Worker { why }.into())),
+    };
+    if written.is_ok() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+}
+
+/// Reads the job, applies its limits to this process, and confines the process to the project.
+fn read_job() -> Result<Job, String> {
+    let mut text = Vec::new();
+    let stdin = std::io::stdin().lock();
+    stdin.take(JOB_BYTES_MAX).read_to_end(&mut text).map_err(|e| e.to_string())?;
+    let job: Job = serde_json::from_slice(&text).map_err(|e| e.to_string())?;
+    // The hard limit is higher than the soft limit, so a worker that runs out of CPU time is
+    // killed by SIGXCPU. This signal tells the parent that the time is up.
+    let both = |limit: u64| Rlimit { current: Some(limit), maximum: Some(limit.saturating_add(5)) };
+    let limits = [(Resource::Data, job.memory), (Resource::Cpu, job.cpu_seconds)];
+    let none = Rlimit { current: Some(0), maximum: Some(0) };
+    setrlimit(Resource::Core, none).map_err(|e| format!("cannot disable core dumps: {e}"))?;
+    for (resource, limit) in limits {
+        setrlimit(resource, both(limit)).map_err(|e| format!("cannot limit {resource:?}: {e}"))?;
+    }
+    set_parent_process_death_signal(Some(Signal::KILL)).map_err(|e| e.to_string())?;
+    let outlines = job.request.outlines.iter().filter(|directory| directory.exists());
+    confine::confine(job.request.sets.values().chain([&job.request.root]).chain(outlines), None)
+        .map_err(|e| e.to_string())?;
+    Ok(job)
+}
+
+/// Converts a panic in the evaluator to an error.
+fn panic_fault(message: String) -> Fault {
+    // The `stacker` crate, which grows the stack in segments, panics with this message if it
+    // cannot allocate more memory.
+    if message.contains("mprotect/mmap failed") {
+        return Fault::StackOverflow { doing: None };
+    }
+    Fault::Panicked { message }
+}
+
+/// Evaluates on a thread with a large stack while this thread watches the parser. Either thread can
+/// complete the answer.
+fn evaluate(job: Job, pack: Pack, answer: Answer<File>) -> std::io::Result<()> {
+    let watch = Arc::new(Activity::reporting());
+    let answer = Arc::new(answer);
+    let (send, receive) = mpsc::sync_channel(1);
+    let panic_message = Arc::new(Mutex::new(String::new()));
+    let hook_message = panic_message.clone();
+    std::panic::set_hook(Box::new(move |info| {
+        let message = clean(info.payload_as_str().unwrap_or("panic")).replace('\n', " ");
+        let line = info.location().map_or(0, std::panic::Location::line);
+        let file = info.location().map_or("", |l| l.file().rsplit('/').next().unwrap_or(""));
+        *hook_message.lock().unwrap_or_else(PoisonError::into_inner) =
+            format!("{message} ({file}:{line})");
+    }));
+    let (watched, answered) = (watch.clone(), answer.clone());
+    let spawned =
+        thread::Builder::new().name("evaluation".into()).stack_size(STACK_BYTES).spawn(move || {
+            let made = answered.clone();
+            let made = Box::new(move |encoding: &[u8]| made.derivation(encoding));
+            let result =
+                catch_unwind(AssertUnwindSafe(|| run::run(&job.request, pack, watched, made)));
+            let result = result.unwrap_or_else(|_| {
+                let message = panic_message.lock().unwrap_or_else(PoisonError::into_inner).clone();
+                Err(panic_fault(message).into())
+            });
+            // The main thread waits for this message, unless it has completed the answer itself.
+            let _ = send.send(answered.end(result));
+            // If this thread exited, it would drop the evaluator's thread-local values, which may
+            // be nested deeply enough to overflow the stack.
+            loop {
+                thread::park();
+            }
+        });
+    if let Err(e) = spawned {
+        return answer.end(Err(Fault::Worker { why: e.to_string() }.into()));
+    }
+    loop {
+        match receive.recv_timeout(PARSE_CHECK_INTERVAL) {
+            Ok(written) => return written,
+            Err(mpsc::RecvTimeoutError::Timeout) => {}
+            Err(mpsc::RecvTimeoutError::Disconnected) => {
+                let fault =
+                    Fault::Panicked { message: "the evaluation ended without an answer".into() };
+                return answer.end(Err(fault.into()));
+            }
+        }
+        if let Some(file) = watch.parsing_longer_than(PARSE_TIMEOUT) {
+            let fault = Fault::SlowToParse { seconds: PARSE_TIMEOUT.as_secs() };
+            return answer.end(Err(EvalError {
+                at: Some(SourceLocation::whole_file(file)),
+                ..fault.into()
+            }));
+        }
+    }
+}

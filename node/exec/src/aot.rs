@@ -1,0 +1,30 @@
+//! Loads compiled code. This is the only module in this crate that contains `unsafe` code.
+
+use std::path::Path;
+
+use wasmtime::{Engine, Module, Precompiled, component::Component};
+
+use super::engine::Tier;
+
+/// Maps a compiled module into memory. Fails if the file is missing, or if it was compiled by a
+/// different version of wasmtime or for a different machine.
+#[allow(unsafe_code)]
+pub fn load(path: &Path) -> wasmtime::Result<Module> {
+    let engine = Tier::of(path).engine().map_err(wasmtime::Error::msg)?;
+    // SAFETY: the file contains the output of our own compiler for this module. `modules.rs`
+    // verifies this before returning a path, using a secret that no worker process can read. Worker
+    // processes cannot write to the directory either, and data from peers is never stored there.
+    // Wasmtime itself checks the version, the target and the configuration.
+    unsafe { Module::deserialize_file(engine, path) }
+}
+
+/// Like [`load`], but for a component. Returns `None` if the file contains a core module.
+#[allow(unsafe_code)]
+pub fn load_component(path: &Path) -> wasmtime::Result<Option<Component>> {
+    if Engine::detect_precompiled_file(path)? != Some(Precompiled::Component) {
+        return Ok(None);
+    }
+    let engine = Tier::of(path).engine().map_err(wasmtime::Error::msg)?;
+    // SAFETY: the same as in `load`.
+    unsafe { Component::deserialize_file(engine, path) }.map(Some)
+}

@@ -1,0 +1,637 @@
+//! Executes builds. The steps of an action run as WebAssembly in a worker process with a private
+//! file system.
+//!
+//! ```text
+//! realise.rs, rebuild.rs
+//!   └─▶ Builder::build ─▶ modules.rs   compiled code of the steps
+//!                      ─▶ worker.rs    a confined child process: engine.rs, the crate `sandbox`
+//!                      ─▶ store        the archives of the outputs, hashed again
+//! ```
+//!
+//! A build either completes or is aborted. If it completes, its outputs depend only on its action.
+//! Limits, crashes and timeouts can abort a build but cannot change its outputs, so they are
+//! allowed to vary between machines.
+#![deny(unsafe_code)]
+
+mod aot;
+mod engine;
+mod estimate;
+mod files;
+mod frames;
+mod instance;
+mod job;
+mod limits;
+mod modules;
+mod optimizer;
+#[doc(hidden)]
+pub mod probe;
+mod worker;
+
+use std::{
+    collections::{BTreeMap, VecDeque},
+    fmt, fs,
+    io::{self, Read as _},
+    path::{Path, PathBuf},
+    process::{ExitStatus, Stdio},
+    sync::{Arc, Mutex, PoisonError},
+    time::{Duration, Instant},
+};
+
+use local::cache::Cache;
+use platform::process;
+use protocol::{
+    action::{Action, BuildAction},
+    execution_proof::TranscriptHash,
+    id::{ActionId, NarHash},
+    name::{GuestPath, Name},
+    nar::{Node, NodeId},
+    output::Output,
+    trace::Trace,
+    wrapper::Wrapper,
+};
+use sandbox::{execution::wrapped_path, module::spawns, recorder::Tracing};
+use store::Store;
+use tokio::{
+    io::{AsyncRead, AsyncWriteExt},
+    process::Command,
+};
+
+use job::{Answer, Done, Frame, Job};
+use limits::TimeLeft;
+
+pub use engine::{Tier, fingerprint};
+pub use frames::FrameError;
+pub use job::Usage;
+pub use limits::Limits;
+pub use modules::{ModuleError, Modules};
+pub use optimizer::optimize;
+pub use sandbox::{
+    errno::Abort,
+    failure::Failure,
+    module::{Refused, check},
+    recorder::{Call, Region},
+    wasi::function_name,
+};
+pub use worker::{compile, main as worker_main};
+
+pub use aot::{load as load_compiled, load_component};
+pub use limits::Limiter;
+pub use worker::{backtrace_frames as frames_of, trap_message};
+
+/// Returns the stack size of a thread that runs WebAssembly, in bytes.
+pub const fn stack_bytes() -> usize {
+    engine::THREAD_STACK_BYTES
+}
+
+/// Maximum number of log lines included in a build error.
+const TAIL_LINES_MAX: usize = 25;
+
+/// Maximum number of log bytes included in a build error.
+const TAIL_BYTES_MAX: usize = 16 << 10;
+
+/// Maximum number of modules that are compiled because a step might load them.
+const FURTHER_MODULES_MAX: usize = 256;
+
+/// Maximum number of remembered hashes of modules.
+const HASHES_MAX: usize = 1024;
+
+/// An event during a build.
+#[derive(Debug)]
+pub enum Progress<'p> {
+    /// A module is being compiled to machine code.
+    Compiling {
+        /// The module's guest path.
+        module: &'p str,
+        /// Size of the WebAssembly module.
+        bytes: usize,
+        /// The estimated progress. It is 0 only in the first event.
+        percent: u8,
+    },
+    /// A step has started.
+    Step {
+        /// The step number, starting at 1.
+        step: usize,
+        /// The total number of steps.
+        total: usize,
+    },
+    /// Output that the guest wrote to its log.
+    Log(&'p [u8]),
+}
+
+/// The result of a successful build.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Built {
+    /// The outputs by name. Their archives are in the store.
+    pub outputs: BTreeMap<Name, Output>,
+    pub usage: Usage,
+    /// The hash of all WASI calls and their results.
+    pub transcript: TranscriptHash,
+    pub took: Duration,
+}
+
+/// The error type of [`Builder`].
+#[derive(Debug, thiserror::Error)]
+pub enum BuildError {
+    /// The worker reported a failure.
+    #[error("{failure}")]
+    Failed {
+        failure: Failure,
+        /// The last lines of the log.
+        tail: String,
+        /// The directory with the files of the failed build, if they were kept.
+        kept: Option<PathBuf>,
+    },
+    /// The build exceeded its time limit.
+    #[error("timed out after {seconds} s{}", While(.compiling.as_deref()))]
+    TimedOut {
+        /// The time limit.
+        seconds: u64,
+        /// The guest path of the module that was being compiled.
+        compiling: Option<String>,
+        /// The last lines of the log.
+        tail: String,
+    },
+    /// The worker process died, either because it was killed or because the engine has a bug.
+    #[error("the worker process ended without an answer ({status})")]
+    Crashed {
+        status: ExitStatus,
+        /// The last lines of the log.
+        tail: String,
+    },
+    /// A step's module cannot be compiled.
+    #[error("step {step}: `{module}` cannot be used")]
+    Module {
+        /// The step number, starting at 1.
+        step: usize,
+        /// The module's guest path.
+        module: String,
+        #[source]
+        source: ModuleError,
+    },
+    /// An input is not in the store, or has changed on disk.
+    #[error("cannot use input `{input}`")]
+    Input {
+        /// The name under which the input is mounted in `/in`.
+        input: Name,
+        #[source]
+        source: store::GetError,
+    },
+    /// An output cannot be added to the store.
+    #[error("output `{output}` cannot be stored")]
+    AddArchive {
+        output: Name,
+        #[source]
+        source: store::AddArchiveError,
+    },
+    /// Communication with the worker process failed.
+    #[error("cannot communicate with the worker process")]
+    Communication(#[source] FrameError),
+    /// An I/O operation failed, for instance because the disk is full.
+    #[error("cannot {operation}")]
+    Io {
+        /// The failed operation, worded to follow "cannot".
+        operation: &'static str,
+        #[source]
+        source: io::Error,
+    },
+}
+
+struct While<'m>(Option<&'m str>);
+
+impl fmt::Display for While<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.map_or(Ok(()), |module| write!(f, " while compiling `{module}`"))
+    }
+}
+
+fn io(operation: &'static str) -> impl FnOnce(io::Error) -> BuildError {
+    move |source| BuildError::Io { operation, source }
+}
+
+/// Executes builds, reading inputs from a store and adding outputs to the same store.
+pub struct Builder {
+    store: Arc<Store>,
+    modules: Modules,
+    executable: PathBuf,
+    /// The hashes of modules, by archive and path. Hashing clang takes longer than compiling a small
+    /// file.
+    hashes: Mutex<BTreeMap<(NarHash, String), blake3::Hash>>,
+}
+
+/// Options for [`Builder::build`].
+#[derive(Debug, Clone)]
+pub struct Options {
+    pub limits: Limits,
+    /// Directory for the files of a failed build. If the directory already exists, a number is
+    /// appended to its name. If `None`, the files are deleted.
+    pub keep_failed: Option<PathBuf>,
+}
+
+impl Builder {
+    /// Creates a builder for `store`. `executable` is the path to this program, which also serves
+    /// as the worker process.
+    pub fn new(store: Arc<Store>, cache: &Cache, executable: &Path) -> Self {
+        Self {
+            store,
+            modules: Modules::new(cache, executable),
+            executable: executable.into(),
+            hashes: Mutex::default(),
+        }
+    }
+
+    /// Lets large modules start with baseline code.
+    #[must_use]
+    pub fn with_baseline(self, enabled: bool) -> Self {
+        Self { modules: self.modules.with_baseline(enabled), ..self }
+    }
+
+    pub fn store(&self) -> &Arc<Store> {
+        &self.store
+    }
+
+    pub fn modules(&self) -> &Modules {
+        &self.modules
+    }
+
+    /// Builds an action and adds its outputs to the store. All inputs must already be in the store.
+    ///
+    /// The caller must record the result. The store keeps the log, even if the build fails.
+    pub async fn build(
+        &self,
+        build: &BuildAction,
+        options: &Options,
+        progress: &(dyn Fn(Progress<'_>) + Send + Sync),
+    ) -> Result<Built, BuildError> {
+        let begun = Instant::now();
+        let (scratch, result) = self.execute(build, options, None, progress).await?;
+        let done = result?;
+        let outputs = self.store_outputs(build, scratch.path()).await?;
+        let transcript = TranscriptHash::from_bytes(done.transcript);
+        Ok(Built { outputs, usage: done.usage, transcript, took: begun.elapsed() })
+    }
+
+    /// Executes an action only to record its trace. If `call` is given, also returns the details of
+    /// the call at that position in the trace. All inputs must already be in the store.
+    ///
+    /// The trace is returned even if the build fails, provided that it would fail on every machine.
+    /// Any other failure is an error.
+    pub async fn trace(
+        &self,
+        build: &BuildAction,
+        limits: Limits,
+        call: Option<usize>,
+        progress: &(dyn Fn(Progress<'_>) + Send + Sync),
+    ) -> Result<(Trace, Option<Call>), BuildError> {
+        let options = Options { limits, keep_failed: None };
+        let (scratch, result) =
+            self.execute(build, &options, Some(Tracing { call }), progress).await?;
+        match result {
+            Ok(_) => {}
+            Err(BuildError::Failed { failure, .. }) if failure.reproducible_failure().is_some() => {
+            }
+            Err(error) => return Err(error),
+        }
+        // The worker has run untrusted code, so its files are parsed like any other input.
+        let read = |name: &str| -> io::Result<Vec<u8>> {
+            let mut bytes = Vec::new();
+            let file = fs::File::open(scratch.path().join(name))?;
+            file.take(Trace::MAX_BYTES + 1).read_to_end(&mut bytes)?;
+            Ok(bytes)
+        };
+        let invalid = |error| io::Error::new(io::ErrorKind::InvalidData, error);
+        let trace = read("trace").and_then(|bytes| Trace::from_bytes(&bytes).map_err(invalid));
+        let trace = trace.map_err(io("read the trace"))?;
+        let call = match call {
+            Some(_) => read("call").ok().and_then(|bytes| serde_json::from_slice(&bytes).ok()),
+            None => None,
+        };
+        Ok((trace, call))
+    }
+
+    /// Executes an action. Returns the scratch directory and the worker's result.
+    async fn execute(
+        &self,
+        build: &BuildAction,
+        options: &Options,
+        tracing: Option<Tracing>,
+        progress: &(dyn Fn(Progress<'_>) + Send + Sync),
+    ) -> Result<(tempfile::TempDir, Result<Done, BuildError>), BuildError> {
+        let action = Action::Build(build.clone());
+        let id = action.id();
+        let scratch = self.store.temp_dir().map_err(io("create a temporary directory"))?;
+        let mut inputs = BTreeMap::new();
+        for (name, hash) in &build.inputs {
+            let checked = self.store.check_nar(hash);
+            checked.map_err(|source| BuildError::Input { input: name.clone(), source })?;
+            inputs.insert(name.to_string(), self.store.nar_path(hash));
+        }
+        let mut time_left = TimeLeft::new(options.limits.seconds);
+        let job = Job {
+            action: action.to_bytes(),
+            inputs,
+            modules: self.compile(build, options.limits, &mut time_left, progress).await?,
+            limits: options.limits,
+            scratch: scratch.path().to_owned(),
+            keep_failed: options.keep_failed.is_some(),
+            tracing,
+        };
+        let mut log = Log::new(&self.store, &id)?;
+        let steps = build.recipe.steps.len();
+        let seconds = options.limits.seconds;
+        let work = self.run_worker(&job, steps, &mut log, progress);
+        let answer = tokio::time::timeout(time_left.to_execute(), work).await;
+        let tail = log.tail();
+        let result = match answer {
+            Err(_) => Err(BuildError::TimedOut { seconds, compiling: None, tail }),
+            Ok(Ok(Answer::Built(done))) => Ok(done),
+            Ok(Ok(Answer::Failed(failure))) => {
+                // If the files cannot be kept, the failure itself is still reported.
+                let kept = options
+                    .keep_failed
+                    .as_ref()
+                    .and_then(|to| keep(scratch.path(), &unused(to)).ok());
+                Err(BuildError::Failed { failure, tail, kept })
+            }
+            Ok(Err(WorkerExit::Crashed(status))) => Err(BuildError::Crashed { status, tail }),
+            Ok(Err(WorkerExit::Error(error))) => Err(error),
+        };
+        Ok((scratch, result))
+    }
+
+    /// Compiles each step's module if it comes from an input, and subtracts the elapsed time from
+    /// `time_left`. Returns the paths of the compiled files, keyed by guest path.
+    async fn compile(
+        &self,
+        build: &BuildAction,
+        limits: Limits,
+        time_left: &mut TimeLeft,
+        progress: &(dyn Fn(Progress<'_>) + Send + Sync),
+    ) -> Result<BTreeMap<String, PathBuf>, BuildError> {
+        let mut compiled = BTreeMap::new();
+        let mut code_left = limits.code();
+        // The modules that steps may load come last, and have no step.
+        let steps = build.recipe.steps.iter().enumerate();
+        let mut queue: VecDeque<_> =
+            steps.map(|(n, step)| (Some(n + 1), step.run.clone())).collect();
+        let mut has_further = false;
+        while let Some((step, run)) = queue.pop_front() {
+            let module = run.as_str();
+            let Some((input, path)) = run.in_input() else { continue };
+            if compiled.contains_key(module) {
+                continue;
+            }
+            let Some((name, hash)) = build.inputs.iter().find(|(n, _)| n.as_str() == input) else {
+                continue;
+            };
+            let archive = self.store.open_nar(hash);
+            let archive =
+                archive.map_err(|source| BuildError::Input { input: name.clone(), source })?;
+            // Paths that contain symlinks are left to the worker, which sees the whole file system.
+            let found = archive.index().lookup(path.as_bytes(), archive.bytes());
+            let Some(wasm) = found.and_then(|id| archive.index().content(id, archive.bytes()))
+            else {
+                continue;
+            };
+            // The worker reports invalid wrappers. Only the file at a step's `run` can be one.
+            if let Some(wrapper) = Wrapper::parse(wasm).transpose() {
+                if let Ok(wrapper) = wrapper
+                    && step.is_some_and(|n| build.recipe.steps[n - 1].run == run)
+                    && let Ok(module) = GuestPath::new(wrapped_path(&run, &wrapper.module))
+                    && module != run
+                {
+                    queue.push_front((step, module));
+                }
+                continue;
+            }
+            let spawns = spawns(wasm);
+            if spawns && !std::mem::replace(&mut has_further, true) {
+                queue.extend(self.further_modules(build)?.into_iter().map(|path| (None, path)));
+            }
+            // A program and its plugins must come from the same compiler.
+            let lowest = if spawns || step.is_none() { Tier::Optimized } else { Tier::Baseline };
+            // A Cargo workspace has dozens of small further modules.
+            let compiling = |percent| {
+                if step.is_some() {
+                    progress(Progress::Compiling { module, bytes: wasm.len(), percent });
+                }
+            };
+            let begun = Instant::now();
+            let memory = limits.process_memory();
+            let code = async {
+                // The compiler accepts components, because `assize run` does.
+                if wasmparser::Parser::is_component(wasm) {
+                    return Err(ModuleError::Refused(Refused::Component));
+                }
+                let hash = self.module_hash(hash, path, wasm);
+                self.modules.best(wasm, hash, lowest, memory, code_left, compiling).await
+            };
+            let code = tokio::time::timeout(time_left.to_compile(wasm.len()), code).await;
+            let code = code.map_err(|_| BuildError::TimedOut {
+                seconds: limits.seconds,
+                compiling: Some(module.into()),
+                tail: String::new(),
+            })?;
+            time_left.compiled(wasm.len(), begun.elapsed());
+            let code = match (code, step) {
+                (Ok(code), _) => code,
+                (Err(source), Some(step)) => {
+                    return Err(BuildError::Module { step, module: module.into(), source });
+                }
+                // The build may never load this file.
+                (Err(_), None) => continue,
+            };
+            let metadata = fs::metadata(&code).map_err(io("read the size of a compiled module"))?;
+            code_left = code_left.saturating_sub(metadata.len());
+            compiled.insert(module.to_owned(), code);
+        }
+        Ok(compiled)
+    }
+
+    fn module_hash(&self, nar: &NarHash, path: &str, wasm: &[u8]) -> blake3::Hash {
+        let mut hashes = self.hashes.lock().unwrap_or_else(PoisonError::into_inner);
+        if hashes.len() >= HASHES_MAX {
+            hashes.clear();
+        }
+        *hashes.entry((*nar, path.into())).or_insert_with(|| Modules::hash(wasm))
+    }
+
+    /// Returns the files `/in/*/*.wasm`, which are compiled in advance so that their code is cached.
+    fn further_modules(&self, build: &BuildAction) -> Result<Vec<GuestPath>, BuildError> {
+        let mut paths = Vec::new();
+        for (input, hash) in &build.inputs {
+            let archive = self.store.open_nar(hash);
+            let archive =
+                archive.map_err(|source| BuildError::Input { input: input.clone(), source })?;
+            let index = archive.index();
+            let Node::Directory(top) = index.node_of(NodeId::ROOT) else { continue };
+            let names = index
+                .children(top)
+                .iter()
+                .flat_map(|id| str::from_utf8(index.name(*id, archive.bytes())));
+            let names = names
+                .filter(|name| name.ends_with(".wasm"))
+                .take(FURTHER_MODULES_MAX - paths.len());
+            paths.extend(names.flat_map(|name| GuestPath::new(format!("/in/{input}/{name}"))));
+        }
+        Ok(paths)
+    }
+
+    /// Runs a worker process and returns its answer.
+    async fn run_worker(
+        &self,
+        job: &Job,
+        steps: usize,
+        log: &mut Log,
+        progress: &(dyn Fn(Progress<'_>) + Send + Sync),
+    ) -> Result<Answer, WorkerExit> {
+        let mut command = Command::from(process::worker(&self.executable, "build"));
+        command
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped())
+            .stderr(Stdio::null())
+            .kill_on_drop(true);
+        let mut child = process::spawn(command).map_err(io("start a worker process"))?;
+        let (Some(mut input), Some(output)) = (child.stdin.take(), child.stdout.take()) else {
+            return Err(BuildError::Communication(FrameError::Closed).into());
+        };
+        let text = serde_json::to_vec(job).map_err(|e| BuildError::Communication(e.into()))?;
+        // Ignore write errors. They mean that the worker has died, and that is reported below.
+        let _ = input.write_all(&text).await;
+        drop(input);
+        let mut output = tokio::io::BufReader::new(output);
+        match listen(&mut output, steps, log, progress).await {
+            Ok(mut answer) => {
+                if let Answer::Built(done) = &mut answer {
+                    done.usage.cpu =
+                        child.id().and_then(platform::usage::cpu_time).unwrap_or_default();
+                }
+                // Left running, a worker that executes untrusted code could modify its files while
+                // they are being stored. An error means that the worker has already exited.
+                let _ = child.kill().await;
+                Ok(answer)
+            }
+            Err(BuildError::Communication(FrameError::Closed)) => Err(WorkerExit::Crashed(
+                child.wait().await.map_err(io("wait for a worker process"))?,
+            )),
+            Err(error) => Err(error.into()),
+        }
+    }
+
+    /// Adds the archives that the worker has created to the store. The store hashes and validates
+    /// them, because the worker has run untrusted code.
+    async fn store_outputs(
+        &self,
+        build: &BuildAction,
+        scratch: &Path,
+    ) -> Result<BTreeMap<Name, Output>, BuildError> {
+        let mut outputs = BTreeMap::new();
+        for name in &build.recipe.outputs {
+            let path = scratch.join(format!("{name}.nar"));
+            let file = fs::File::open(&path).map_err(io("open an output"))?;
+            let path = tempfile::TempPath::try_from_path(path).map_err(io("open an output"))?;
+            let file = tempfile::NamedTempFile::from_parts(file, path);
+            let store = self.store.clone();
+            let admitted =
+                tokio::task::spawn_blocking(move || store.add_archive_file(file, None)).await;
+            let admitted = admitted
+                .map_err(|e| BuildError::Io { operation: "store an output", source: e.into() })?
+                .map_err(|source| BuildError::AddArchive { output: name.clone(), source })?;
+            outputs.insert(name.clone(), Output { nar: admitted.hash, size: admitted.size });
+        }
+        Ok(outputs)
+    }
+}
+
+/// The reason why a worker process exited without responding.
+enum WorkerExit {
+    Crashed(ExitStatus),
+    Error(BuildError),
+}
+
+impl From<BuildError> for WorkerExit {
+    fn from(error: BuildError) -> Self {
+        Self::Error(error)
+    }
+}
+
+async fn listen(
+    from: &mut (impl AsyncRead + Unpin),
+    steps: usize,
+    log: &mut Log,
+    progress: &(dyn Fn(Progress<'_>) + Send + Sync),
+) -> Result<Answer, BuildError> {
+    loop {
+        match frames::next(from).await.map_err(BuildError::Communication)? {
+            Some((Frame::Log, bytes)) => {
+                log.append(&bytes)?;
+                progress(Progress::Log(&bytes));
+            }
+            Some((Frame::Step, bytes)) => {
+                let step = serde_json::from_slice(&bytes)
+                    .map_err(|e| BuildError::Communication(e.into()))?;
+                progress(Progress::Step { step, total: steps });
+            }
+            Some((Frame::Answer, bytes)) => {
+                return serde_json::from_slice(&bytes)
+                    .map_err(|e| BuildError::Communication(e.into()));
+            }
+            None => return Err(BuildError::Communication(FrameError::Closed)),
+        }
+    }
+}
+
+/// Returns `path`, with a number appended if `path` already exists.
+fn unused(path: &Path) -> PathBuf {
+    let numbered = |n| PathBuf::from(format!("{}-{n}", path.display()));
+    let candidates = std::iter::once(path.to_owned()).chain((2..1000).map(numbered));
+    candidates.into_iter().find(|path| !path.exists()).unwrap_or_else(|| path.to_owned())
+}
+
+/// Unpacks the files of a failed build into `to`.
+fn keep(scratch: &Path, to: &Path) -> Result<PathBuf, BuildError> {
+    let failed = io("keep the files of the failed build");
+    let result = (|| {
+        fs::create_dir_all(to)?;
+        for entry in fs::read_dir(scratch)? {
+            let path = entry?.path();
+            let name = path.file_stem().and_then(|n| n.to_str()).unwrap_or_default();
+            if let Some(directory) = name.strip_prefix("kept-") {
+                let archive = store::Archive::open(&path).map_err(io::Error::other)?;
+                archive.unpack(&to.join(directory)).map_err(io::Error::other)?;
+            }
+        }
+        Ok(to.to_owned())
+    })();
+    result.map_err(failed)
+}
+
+/// The log of a build. The whole log is written to a file in the store, and its last bytes are also
+/// kept in memory.
+struct Log {
+    file: fs::File,
+    tail: Vec<u8>,
+}
+
+impl Log {
+    fn new(store: &Store, id: &ActionId) -> Result<Self, BuildError> {
+        let file = store.create_log(id).map_err(io("create the log"))?;
+        Ok(Self { file, tail: Vec::new() })
+    }
+
+    fn append(&mut self, bytes: &[u8]) -> Result<(), BuildError> {
+        io::Write::write_all(&mut self.file, bytes).map_err(io("write the log"))?;
+        self.tail.extend_from_slice(bytes);
+        if self.tail.len() > 2 * TAIL_BYTES_MAX {
+            self.tail.drain(..self.tail.len() - TAIL_BYTES_MAX);
+        }
+        Ok(())
+    }
+
+    /// Returns the last lines of the log.
+    fn tail(&self) -> String {
+        let text =
+            String::from_utf8_lossy(&self.tail[self.tail.len().saturating_sub(TAIL_BYTES_MAX)..]);
+        let lines: Vec<_> = text.lines().collect();
+        lines[lines.len().saturating_sub(TAIL_LINES_MAX)..].join("\n")
+    }
+}

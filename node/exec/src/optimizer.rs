@@ -1,0 +1,116 @@
+//! Produces optimized code for a module that is running with baseline code.
+//!
+//! The optimizer is a separate process that outlives its command. Otherwise, a program that always
+//! exits quickly would never be optimized. Only a confined worker parses the module.
+
+use std::{
+    fs::File,
+    io::{self, Read as _, Seek as _, Write as _},
+    os::unix::process::{CommandExt as _, parent_id},
+    path::{Path, PathBuf},
+    process::{Command, Stdio},
+    thread,
+    time::{Duration, Instant, SystemTime},
+};
+
+use local::cache::{self, Cache};
+use platform::{priority, process};
+use sandbox::module::MODULE_BYTES_MAX;
+
+use super::modules::Modules;
+
+/// Time for which the optimizer leaves the processors to its command. Competing for them would cost
+/// a shorter command more time than optimized code saves.
+const HEAD_START: Duration = Duration::from_secs(30);
+
+/// Maximum time that the optimizer waits for its command.
+const WAIT_MAX: Duration = Duration::from_mins(10);
+
+/// Maximum time for optimizing one module.
+const TIME_MAX: Duration = Duration::from_mins(30);
+
+/// Time after which a failed optimization is tried again.
+const RETRY_INTERVAL: Duration = Duration::from_hours(7 * 24);
+
+/// The path of this program. It stays valid if Assize is upgraded in the meantime.
+const EXECUTABLE: &str = "/proc/self/exe";
+
+/// Starts the optimizer for the module whose baseline code is in `baseline`. Fails if that
+/// optimizer is already running.
+pub(super) fn start(
+    executable: &Path,
+    cache: &Cache,
+    baseline: &Path,
+    wasm: &[u8],
+    memory: u64,
+    code: u64,
+) -> io::Result<()> {
+    let failure = failure_path(cache, wasm);
+    if failure.exists() && !cache::is_unused_for(&failure, RETRY_INTERVAL) {
+        return Ok(());
+    }
+    let claim = File::open(baseline)?;
+    claim.try_lock()?;
+    let mut module = tempfile::tempfile_in(cache.modules())?;
+    module.write_all(wasm)?;
+    module.rewind()?;
+    let mut child = process::worker(executable, "optimize")
+        .arg(cache.directory())
+        .args([memory, code, std::process::id().into()].map(|number| number.to_string()))
+        .stdin(module)
+        // The descriptor is read-only. It keeps the lock until the optimizer exits.
+        .stdout(claim)
+        .stderr(Stdio::null())
+        .current_dir("/")
+        // Ctrl-C ends the command, but not the optimizer.
+        .process_group(0)
+        .spawn()?;
+    thread::Builder::new().spawn(move || child.wait()).map(drop)
+}
+
+/// Tells waiting optimizers that a program is starting with baseline code.
+pub(super) fn note_demand(modules: &Modules) {
+    let _ = File::open(modules.key_path()).and_then(|key| key.set_modified(SystemTime::now()));
+}
+
+/// Optimizes the module on stdin for the process `parent`. This function implements
+/// `assize worker optimize`.
+pub fn optimize(cache: &Path, memory: u64, code: u64, parent: u32) -> io::Result<()> {
+    // Inherited locks and pipes must not outlive the command. Without unsafe code, only `exec` can
+    // close them.
+    if close_fds::iter_open_fds(3).next().is_some() {
+        close_fds::set_fds_cloexec(3, &[]);
+        return Err(Command::new(EXECUTABLE).args(std::env::args_os().skip(1)).exec());
+    }
+    let begun = Instant::now();
+    let modules = Modules::new(&Cache::new(cache), Path::new(EXECUTABLE));
+    // A running program keeps its code, so only programs that start later can benefit.
+    let earliest = SystemTime::now() + HEAD_START;
+    while parent_id() == parent
+        && begun.elapsed() < WAIT_MAX
+        && modules.key_path().metadata()?.modified()? < earliest
+    {
+        thread::sleep(Duration::from_millis(200));
+    }
+    if parent_id() != parent {
+        priority::lower();
+    }
+    // Optimizers take turns, because each can need gigabytes of memory.
+    let turn = File::open(modules.key_path())?;
+    turn.lock()?;
+    // Do not recreate a cache that was deleted in the meantime.
+    modules.key_path().metadata()?;
+    let mut wasm = Vec::new();
+    io::stdin().take(MODULE_BYTES_MAX).read_to_end(&mut wasm)?;
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    let compiled = modules.compiled(&wasm, memory, code, |_| {});
+    let compiled = runtime.block_on(async { tokio::time::timeout(TIME_MAX, compiled).await });
+    if !matches!(compiled, Ok(Ok(_))) {
+        std::fs::write(failure_path(modules.cache(), &wasm), format!("{compiled:?}\n"))?;
+    }
+    Ok(())
+}
+
+fn failure_path(cache: &Cache, wasm: &[u8]) -> PathBuf {
+    cache.modules().join(format!("{}.failed", Modules::hash(wasm)))
+}

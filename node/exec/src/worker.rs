@@ -1,0 +1,269 @@
+//! The worker process, which executes one action. The steps run in order and share one file system.
+//!
+//! ```text
+//! stdin: Job ─▶ mount inputs ─▶ for each step: load, run ─▶ archive outputs ─▶ stdout: Answer
+//! ```
+//!
+//! Before it parses any untrusted data, the process lowers its own resource limits, and gives up
+//! access to all files except those in its job. It exits when its parent exits.
+
+use std::{
+    fs::File,
+    io::{self, Read as _, Write as _},
+    path::Path,
+    process::ExitCode,
+    sync::Arc,
+};
+
+use platform::{confine, priority, process};
+use protocol::action::Action;
+use sandbox::{
+    errno::Abort,
+    execution::{self, Engine, LoadError},
+    failure::Failure,
+    module::MODULE_BYTES_MAX,
+    recorder::Recorder,
+    vfs::{Quota, ROOT, Vfs},
+    wasi::{self, End, Guest, World},
+};
+use wasmtime::{Module, ThrownException, Trap, WasmBacktrace};
+
+use super::{
+    engine::{self, THREAD_STACK_BYTES, Tier},
+    files::{self, Scratch},
+    instance::{Loader, Process},
+    job::{Answer, Done, Frame, Job, Usage, send},
+    limits::Limiter,
+};
+
+/// Maximum length of a job, in bytes. A job contains the paths of all inputs, and an action can
+/// have thousands of them.
+const JOB_BYTES_MAX: u64 = 64 << 20;
+
+/// Maximum number of WebAssembly frames in a backtrace.
+const BACKTRACE_FRAMES_MAX: usize = 32;
+
+/// Reads a job from stdin and runs it. This function implements `assize worker build`.
+pub fn main() -> ExitCode {
+    process::die_with_parent();
+    priority::lower();
+    let mut text = Vec::new();
+    if io::stdin().take(JOB_BYTES_MAX).read_to_end(&mut text).is_err() {
+        return ExitCode::FAILURE;
+    }
+    let Ok(job) = serde_json::from_slice::<Job>(&text) else { return ExitCode::FAILURE };
+    process::limit_self(job.limits.process_memory());
+    process::raise_descriptors();
+    let readable = job.inputs.values().chain(job.modules.values());
+    if let Err(error) = confine::confine(readable, Some(&job.scratch)) {
+        return answer(&Answer::Failed(Failure::Setup(error.to_string())));
+    }
+    let thread = std::thread::Builder::new().name("guest".into()).stack_size(THREAD_STACK_BYTES);
+    answer(&match thread.spawn(move || build(&job)).map(std::thread::JoinHandle::join) {
+        Ok(Ok(Ok(done))) => Answer::Built(done),
+        Ok(Ok(Err(failure))) => Answer::Failed(*failure),
+        Ok(Err(_panic)) => return ExitCode::FAILURE,
+        Err(error) => Answer::Failed(Failure::Setup(error.to_string())),
+    })
+}
+
+/// Sends the final frame and returns the process exit code.
+fn answer(answer: &impl serde::Serialize) -> ExitCode {
+    let bytes = serde_json::to_vec(answer).map_err(io::Error::other);
+    match bytes.and_then(|bytes| send(&mut io::stdout(), Frame::Answer, &bytes)) {
+        Ok(()) => ExitCode::SUCCESS,
+        Err(_) => ExitCode::FAILURE,
+    }
+}
+
+type Result<T, E = Box<Failure>> = std::result::Result<T, E>;
+
+fn setup(error: impl std::fmt::Display) -> Box<Failure> {
+    Box::new(Failure::Setup(error.to_string()))
+}
+
+fn build(job: &Job) -> Result<Done> {
+    let action = match Action::from_bytes(&job.action) {
+        Ok(action @ Action::Build(_)) => action,
+        Ok(Action::Fetch(_)) => return Err(setup("the action is a fetch, not a build")),
+        Err(error) => return Err(setup(error)),
+    };
+    let id = action.id();
+    let Action::Build(build) = &action else {
+        return Err(setup("the action is a fetch, not a build"));
+    };
+    let quota = Quota { bytes: job.limits.disk, files: job.limits.files };
+    let disk = Box::new(Scratch(job.scratch.clone()));
+    let vfs = execution::mount(build, quota, Some(disk), |name| {
+        let missing = || setup(format!("no archive for input `{name}`"));
+        files::open_archive(job.inputs.get(name.as_str()).ok_or_else(missing)?).map_err(setup)
+    })?;
+    let log = Box::new(Pipe { left: job.limits.log, limit: job.limits.log });
+    let world = World::new(vfs, log, &id, Recorder::new(&id, job.tracing));
+    let loader = Arc::new(Loader::new(job.modules.clone()));
+    let mut engine = Wasmtime { loader, memory_limit: job.limits.memory, memory_peak: 0 };
+    let (World { vfs, recorder, .. }, result) = execution::execute(build, world, &mut engine);
+    let transcript = *recorder.finish().as_bytes();
+    write_trace(recorder, &job.scratch).map_err(setup)?;
+    if result.is_err() && job.keep_failed {
+        // If the files cannot be kept, the failure itself is still reported.
+        let _ = keep_files(&vfs, &job.scratch);
+    }
+    result?;
+    for name in &build.recipe.outputs {
+        let failure =
+            |e: io::Error| Failure::Output { output: name.to_string(), why: e.to_string() };
+        let file = File::create(job.scratch.join(format!("{name}.nar"))).map_err(failure)?;
+        let mut file = io::BufWriter::with_capacity(1 << 20, file);
+        execution::pack_output(&vfs, build, name, &mut file)?;
+        file.flush().map_err(failure)?;
+    }
+    let usage = Usage { memory: engine.memory_peak, disk: vfs.peak_bytes(), ..Usage::default() };
+    Ok(Done { usage, transcript })
+}
+
+/// Writes the files `trace` and `call`, if the job asks for them.
+fn write_trace(recorder: Recorder, scratch: &Path) -> io::Result<()> {
+    let Some((trace, call)) = recorder.into_trace() else { return Ok(()) };
+    std::fs::write(scratch.join("trace"), trace.to_bytes())?;
+    call.map_or(Ok(()), |call| std::fs::write(scratch.join("call"), serde_json::to_vec(&call)?))
+}
+
+/// Archives the directories that a failed build could write to. Each archive is named
+/// `kept-<directory>.nar`.
+fn keep_files(vfs: &Vfs, scratch: &Path) -> io::Result<()> {
+    for (name, id) in vfs.entries(ROOT, None) {
+        if name == b"in" || name == b"dev" {
+            continue;
+        }
+        let path = scratch.join(format!("kept-{}.nar", String::from_utf8_lossy(name)));
+        if execution::pack(vfs, id, &[], &mut io::BufWriter::new(File::create(&path)?)).is_err() {
+            std::fs::remove_file(&path)?;
+        }
+    }
+    Ok(())
+}
+
+/// Sends the log to the parent as frames.
+struct Pipe {
+    left: u64,
+    limit: u64,
+}
+
+impl wasi::Log for Pipe {
+    fn write(&mut self, bytes: &[u8]) -> Result<(), Abort> {
+        let pass = self.left.min(bytes.len() as u64) as usize;
+        self.left -= pass as u64;
+        send(&mut io::stdout().lock(), Frame::Log, &bytes[..pass])
+            .map_err(|e| Abort::Host(e.to_string()))?;
+        if pass < bytes.len() {
+            return Err(Abort::Log { limit: self.limit });
+        }
+        Ok(())
+    }
+}
+
+/// Wasmtime, as the engine of one build.
+struct Wasmtime {
+    loader: Arc<Loader>,
+    memory_limit: u64,
+    memory_peak: u64,
+}
+
+impl Engine for Wasmtime {
+    type Module = Module;
+
+    fn begin(&mut self, step: usize) {
+        let _ = send(&mut io::stdout(), Frame::Step, step.to_string().as_bytes());
+    }
+
+    fn load(&mut self, vfs: &Vfs, path: &str) -> Result<Module, LoadError> {
+        self.loader.load(vfs, path)
+    }
+
+    fn run(&mut self, module: &Module, guest: Guest) -> (Guest, End) {
+        let process = Process::new(guest, Limiter::new(self.memory_limit), &self.loader);
+        let (Process { guest, limiter, .. }, result) = process.run(module);
+        self.memory_peak = self.memory_peak.max(limiter.peak());
+        (guest, result.map_or_else(|error| end(error, &limiter), |()| End::Exit(0)))
+    }
+}
+
+fn end(error: wasmtime::Error, limiter: &Limiter) -> End {
+    error.downcast().unwrap_or_else(|error| match limiter.failed_allocation(&error) {
+        Some(abort) => End::Abort(abort),
+        None => End::Trap {
+            trap: trap_message(&error),
+            backtrace: error.downcast_ref().map(backtrace_frames).unwrap_or_default(),
+            deterministic: is_deterministic(&error),
+        },
+    })
+}
+
+/// Returns `true` if every execution would end with this error. All other errors may be due to the
+/// engine or to this machine.
+fn is_deterministic(error: &wasmtime::Error) -> bool {
+    match error.downcast_ref::<Trap>() {
+        Some(
+            Trap::UnreachableCodeReached
+            | Trap::MemoryOutOfBounds
+            | Trap::TableOutOfBounds
+            | Trap::IndirectCallToNull
+            | Trap::BadSignature
+            | Trap::NullReference
+            | Trap::IntegerOverflow
+            | Trap::IntegerDivisionByZero
+            | Trap::BadConversionToInteger
+            | Trap::HeapMisaligned
+            | Trap::AtomicWaitNonSharedMemory,
+        ) => true,
+        Some(_) => false,
+        // An exception that the module does not catch.
+        None => error.is::<ThrownException>(),
+    }
+}
+
+pub fn trap_message(error: &wasmtime::Error) -> String {
+    match error.is::<ThrownException>() {
+        true => "uncaught exception".into(),
+        false => error.root_cause().to_string(),
+    }
+}
+
+/// Returns the WebAssembly frames of a trap, innermost first, each with its offset and name.
+pub fn backtrace_frames(backtrace: &WasmBacktrace) -> Vec<String> {
+    let frame = |frame: &wasmtime::FrameInfo| {
+        let name = frame.func_name().map_or_else(
+            || format!("wasm-function[{}]", frame.func_index()),
+            |name| name.escape_debug().take(200).collect(),
+        );
+        match frame.module_offset() {
+            Some(at) => format!("{at:#x} {name}"),
+            None => name,
+        }
+    };
+    backtrace.frames().iter().take(BACKTRACE_FRAMES_MAX).map(frame).collect()
+}
+
+/// Reads a module from stdin and compiles it using at most `memory` bytes of memory. This function
+/// implements `assize worker compile`. It writes the answer, a `Result<(), Refused>`, to stdout as
+/// a [`Frame::Answer`]. The rest of the output is the machine code, so this process needs no file
+/// system access.
+pub fn compile(memory: u64, tier: Tier) -> ExitCode {
+    process::die_with_parent();
+    priority::lower();
+    process::limit_self(memory);
+    let mut wasm = Vec::new();
+    if confine::confine::<&Path>([], None).is_err()
+        || io::stdin().take(MODULE_BYTES_MAX + 1).read_to_end(&mut wasm).is_err()
+    {
+        return ExitCode::FAILURE;
+    }
+    let compiled = engine::precompile(&wasm, tier);
+    let sent = answer(&compiled.as_ref().map(drop));
+    let mut stdout = io::stdout();
+    match compiled.map(|code| stdout.write_all(&code).and_then(|()| stdout.flush())) {
+        Ok(Err(_closed)) => ExitCode::FAILURE,
+        _ => sent,
+    }
+}

@@ -1,0 +1,758 @@
+//! HTTP downloads, with support for redirects, proxies, resumption and stall detection.
+//!
+//! ```text
+//! download ── thread ── exchange: connect, follow redirects, read ── chunks ──▶ partial.rs
+//!    ▲ returns immediately if the fetch is cancelled or stalls
+//! ```
+//!
+//! A separate thread reads from the connection, so that a cancelled fetch returns immediately. The
+//! abandoned thread exits when it receives its next chunk or times out.
+//!
+//! Files are stored as received. Decoding a content encoding would change the file, so no encoding
+//! is requested and none is decoded.
+
+use std::{
+    sync::{
+        atomic::AtomicBool,
+        mpsc::{self, Receiver, RecvTimeoutError, SyncSender},
+    },
+    time::{Duration, Instant},
+};
+
+use access::address::private_network;
+use ureq::{
+    Agent, Body, ProxyProtocol,
+    http::{HeaderMap, Request, Response, StatusCode, Uri, header},
+    tls::{PemItem, RootCerts, TlsConfig, parse_pem},
+    unversioned::{
+        resolver::{DefaultResolver, ResolvedSocketAddrs, Resolver},
+        transport::{Connector, DefaultConnector, NextTimeout},
+    },
+};
+use url::{Host, Url};
+
+use super::{
+    Config, Progress, STALL_BYTES_MIN,
+    error::{FetchError, quote},
+    forward::Forward,
+    partial::{POLL_INTERVAL, Partial, check_cancelled},
+    proxy::Proxies,
+};
+
+/// Maximum number of redirects that a request follows.
+const REDIRECTS_MAX: usize = 10;
+
+/// Number of bytes read from a connection at a time.
+const CHUNK_BYTES: usize = 64 << 10;
+
+/// Maximum number of received chunks waiting to be written to disk.
+const QUEUED_CHUNKS_MAX: usize = 8;
+
+/// Number of new bytes that a download must receive before its retry count is reset.
+const RETRY_RESET_BYTES: u64 = 1 << 20;
+
+/// Minimum time between two progress reports.
+const PROGRESS_INTERVAL: Duration = Duration::from_millis(100);
+
+/// Maximum delay that a server can request with `Retry-After`.
+const RETRY_AFTER_MAX: Duration = Duration::from_secs(60);
+
+/// Maximum length of a stored validator (`ETag` or `Last-Modified`), in bytes. Real validators are
+/// shorter than 100 bytes.
+const VALIDATOR_BYTES_MAX: usize = 512;
+
+/// Settings for HTTP requests.
+#[derive(Debug, Clone)]
+pub(super) struct Client {
+    pub(super) proxies: Proxies,
+    roots: RootCerts,
+    /// Hosts whose certificates are not checked, as `host` or `host:port`. They come from pip's
+    /// `trusted-host` setting. Files from these hosts are still checked against their hashes.
+    pub(super) unverified_hosts: Vec<String>,
+    /// An `Authorization` header, and the only server that gets it.
+    pub(super) login: Option<(url::Origin, String)>,
+    /// Hosts that are allowed to be on this machine or on a private network, as `host` or
+    /// `host:port`.
+    private_hosts: Vec<String>,
+    connect_timeout: Duration,
+    stall_timeout: Duration,
+}
+
+/// Context of a fetch: its settings, its progress callback and its cancellation flag.
+pub(super) struct Job<'a> {
+    pub(super) config: &'a Config,
+    pub(super) progress: &'a mut dyn FnMut(Progress),
+    pub(super) cancel: &'a AtomicBool,
+}
+
+/// Downloads `url` into `partial`, but does not check the hash. Returns `true` if bytes from an
+/// earlier download were reused.
+pub(super) fn download(
+    client: &Client,
+    url: &Url,
+    partial: &mut Partial,
+    job: &mut Job,
+) -> Result<bool, FetchError> {
+    let mut retry = Retry::new(job.config);
+    loop {
+        match attempt(client, url, partial, job) {
+            Ok(resumed) => return Ok(resumed),
+            Err(error) => retry.pause(error, partial.length(), job.cancel)?,
+        }
+    }
+}
+
+/// Downloads a document of at most `limit` bytes. Returns its bytes, its content type, and its URL
+/// after all redirects.
+pub(super) fn document(
+    client: &Client,
+    url: &Url,
+    accept: &'static str,
+    limit: u64,
+    job: &mut Job,
+) -> Result<(Vec<u8>, String, Url), FetchError> {
+    let mut retry = Retry::new(job.config);
+    loop {
+        match read_document(client, url, accept, limit, job.cancel) {
+            Ok(document) => return Ok(document),
+            Err(error) => retry.pause(error, 0, job.cancel)?,
+        }
+    }
+}
+
+/// Returns a URL for display, without its user name, password, query or fragment.
+pub(super) fn redacted(url: &Url) -> String {
+    let mut url = url.clone();
+    let secret = url.query().is_some();
+    url.set_query(None);
+    url.set_fragment(None);
+    let _ = url.set_username("");
+    let _ = url.set_password(None);
+    let text = quote(url.as_str(), 256);
+    if secret { format!("{text}?…") } else { text }
+}
+
+/// Parses an http or https URL.
+pub(super) fn parse(text: &str) -> Result<Url, FetchError> {
+    let url = Url::parse(text).map_err(|_| not_url(text))?;
+    if matches!(url.scheme(), "http" | "https") { Ok(url) } else { Err(not_url(text)) }
+}
+
+/// Creates the error for an invalid URL. If the text cannot be parsed, there may be secrets
+/// anywhere after the scheme, so only the scheme is shown.
+fn not_url(text: &str) -> FetchError {
+    let start = || format!("{}:…", quote(text.split(':').next().unwrap_or_default(), 64));
+    FetchError::NotUrl { text: Url::parse(text).map_or_else(|_| start(), |url| redacted(&url)) }
+}
+
+impl Client {
+    /// Creates a client that uses the proxies from the environment and the operating system's
+    /// certificates.
+    pub(super) fn new(config: &Config) -> Self {
+        Self {
+            proxies: Proxies::from_env(),
+            roots: RootCerts::PlatformVerifier,
+            unverified_hosts: Vec::new(),
+            login: None,
+            private_hosts: config.private_hosts.clone(),
+            connect_timeout: config.connect_timeout,
+            stall_timeout: config.stall_timeout,
+        }
+    }
+
+    /// Allows requests to the host of a URL that the owner of this machine has configured, even if
+    /// the host is on a private network.
+    pub(super) fn allow_private_host(&mut self, url: &Url) {
+        self.private_hosts.push(host_and_port(url));
+    }
+
+    /// Replaces the system's root certificates with those in a PEM file.
+    pub(super) fn trust_only(&mut self, path: &std::path::Path) -> Result<(), FetchError> {
+        let refused = || FetchError::Certificates { path: path.into() };
+        let pem = std::fs::read(path).map_err(|_| refused())?;
+        let certificates = parse_pem(&pem).filter_map(|item| match item {
+            Ok(PemItem::Certificate(certificate)) => Some(certificate),
+            _ => None,
+        });
+        let certificates: Vec<_> = certificates.collect();
+        if certificates.is_empty() {
+            return Err(refused());
+        }
+        self.roots = RootCerts::Specific(certificates.into());
+        Ok(())
+    }
+
+    fn get(&self, get: Get) -> Transfer {
+        let (sender, receiver) = mpsc::sync_channel(QUEUED_CHUNKS_MAX);
+        let (client, url) = (self.clone(), redacted(&get.url));
+        std::thread::spawn(move || {
+            let end =
+                client.exchange(&get, &sender).map_or_else(Message::Failed, |()| Message::End);
+            // If the fetch was cancelled, the receiver has been dropped and sending fails.
+            let _ = sender.send(end);
+        });
+        let window = (Instant::now(), 0);
+        Transfer { receiver, url, stall_timeout: self.stall_timeout, window }
+    }
+
+    /// Sends a request, follows its redirects, and forwards the final response to the fetching
+    /// thread.
+    fn exchange(&self, get: &Get, sender: &SyncSender<Message>) -> Result<(), FetchError> {
+        let mut url = get.url.clone();
+        for _ in 0..=REDIRECTS_MAX {
+            let response = self.request(get, &url)?;
+            match redirect(&url, &response)? {
+                Some(next) => url = next,
+                None => return self.forward_response(&url, response, sender),
+            }
+        }
+        Err(FetchError::TooManyRedirects { url: redacted(&get.url), limit: REDIRECTS_MAX })
+    }
+
+    /// Sends one request, without following redirects.
+    fn request(&self, get: &Get, url: &Url) -> Result<Response<Body>, FetchError> {
+        let failed = |source| self.failed(url, source);
+        let may_be_private = is_listed(&self.private_hosts, url);
+        if !may_be_private && names_private_address(url) {
+            return Err(private_host(url));
+        }
+        let proxy = self.proxies.choose(url)?;
+        let tunnel = |p: &ureq::Proxy| {
+            url.scheme() == "https"
+                || !matches!(p.protocol(), ProxyProtocol::Http | ProxyProtocol::Https)
+        };
+        let (through, forwarder) = match proxy {
+            Some(proxy) if tunnel(&proxy) => (Some(proxy), None),
+            other => (None, other),
+        };
+        let timeout = Some(self.stall_timeout);
+        let tls = TlsConfig::builder()
+            .root_certs(self.roots.clone())
+            .disable_verification(is_listed(&self.unverified_hosts, url));
+        let config = Agent::config_builder()
+            .http_status_as_error(false)
+            .max_redirects(0)
+            .proxy(through)
+            .tls_config(tls.build())
+            .timeout_resolve(Some(self.connect_timeout))
+            .timeout_connect(Some(self.connect_timeout))
+            .timeout_send_request(timeout)
+            .timeout_recv_response(timeout)
+            .timeout_per_read(timeout)
+            .timeout_per_write(timeout)
+            .user_agent(concat!("assize/", env!("CARGO_PKG_VERSION")))
+            .build();
+        let agent = match &forwarder {
+            Some(_) => {
+                let forward = Forward { origin: format!("http://{}", authority(url)) };
+                Agent::with_parts(
+                    config,
+                    DefaultConnector::new().chain(forward),
+                    DefaultResolver::default(),
+                )
+            }
+            // A proxy resolves host names itself and decides where to connect.
+            None if may_be_private || config.proxy().is_some() => config.new_agent(),
+            None => Agent::with_parts(config, DefaultConnector::new(), PublicResolver::default()),
+        };
+        let mut request = Request::get(target(url, forwarder.as_ref()).map_err(failed)?)
+            .header(header::ACCEPT, get.accept)
+            .header(header::ACCEPT_ENCODING, "identity");
+        if let Some(proxy) = &forwarder {
+            request = request.header(header::HOST, authority(url));
+            if let Some(name) = proxy.username() {
+                let login = basic_auth(name, proxy.password().unwrap_or_default());
+                request = request.header(header::PROXY_AUTHORIZATION, login);
+            }
+        }
+        if !url.username().is_empty() || url.password().is_some() {
+            let password = percent_decode(url.password().unwrap_or_default());
+            let login = basic_auth(&percent_decode(url.username()), &password);
+            request = request.header(header::AUTHORIZATION, login);
+        } else if let Some((_, login)) = self.login.as_ref().filter(|(to, _)| *to == url.origin()) {
+            request = request.header(header::AUTHORIZATION, login);
+        }
+        if let Some((at, validator)) = &get.resume_from {
+            request = request
+                .header(header::RANGE, format!("bytes={at}-"))
+                .header(header::IF_RANGE, validator);
+        }
+        let request = request.body(()).map_err(|e| failed(e.into()))?;
+        agent.run(request).map_err(failed)
+    }
+
+    /// Sends the response head and body to the fetching thread.
+    fn forward_response(
+        &self,
+        url: &Url,
+        response: Response<Body>,
+        sender: &SyncSender<Message>,
+    ) -> Result<(), FetchError> {
+        let (parts, body) = response.into_parts();
+        let head = Head { status: parts.status, headers: parts.headers, url: url.clone() };
+        if sender.send(Message::Head(Box::new(head))).is_err() {
+            return Ok(());
+        }
+        let mut reader = body.into_reader();
+        loop {
+            let mut chunk = vec![0; CHUNK_BYTES];
+            let n = std::io::Read::read(&mut reader, &mut chunk)
+                .map_err(|e| self.failed(url, e.into()))?;
+            chunk.truncate(n);
+            if n == 0 || sender.send(Message::Chunk(chunk)).is_err() {
+                return Ok(());
+            }
+        }
+    }
+
+    fn failed(&self, url: &Url, source: ureq::Error) -> FetchError {
+        match source {
+            ureq::Error::Timeout(
+                ureq::Timeout::PerRead | ureq::Timeout::RecvResponse | ureq::Timeout::PerWrite,
+            ) => FetchError::Stalled { url: redacted(url), timeout: self.stall_timeout },
+            ureq::Error::Other(e) if e.is::<OnlyPrivateAddresses>() => private_host(url),
+            source => FetchError::Transport { url: redacted(url), source: Box::new(source) },
+        }
+    }
+}
+
+/// Resolves host names and filters out private addresses. The connection uses the filtered result,
+/// so a DNS server cannot change its answer after the check.
+#[derive(Debug, Default)]
+struct PublicResolver(DefaultResolver);
+
+#[derive(Debug, thiserror::Error)]
+#[error("the host has only private addresses")]
+struct OnlyPrivateAddresses;
+
+impl Resolver for PublicResolver {
+    fn resolve(
+        &self,
+        uri: &Uri,
+        config: &ureq::config::Config,
+        timeout: NextTimeout,
+    ) -> Result<ResolvedSocketAddrs, ureq::Error> {
+        let found = self.0.resolve(uri, config, timeout)?;
+        let mut public = self.empty();
+        for address in found.iter().filter(|address| private_network(address.ip()).is_none()) {
+            public.push(*address);
+        }
+        match public.is_empty() {
+            true => Err(ureq::Error::Other(Box::new(OnlyPrivateAddresses))),
+            false => Ok(public),
+        }
+    }
+}
+
+/// Returns `true` if the host of a URL is a private address, or a name that stands for one.
+fn names_private_address(url: &Url) -> bool {
+    match url.host() {
+        Some(Host::Ipv4(address)) => private_network(address.into()).is_some(),
+        Some(Host::Ipv6(address)) => private_network(address.into()).is_some(),
+        Some(Host::Domain(name)) => name == "localhost" || name.ends_with(".localhost"),
+        None => false,
+    }
+}
+
+fn private_host(url: &Url) -> FetchError {
+    FetchError::PrivateHost { url: redacted(url), host: host_and_port(url) }
+}
+
+/// Parameters of a request.
+struct Get {
+    url: Url,
+    accept: &'static str,
+    /// Offset at which to resume a download, and the validator that shows whether the file has
+    /// changed since.
+    resume_from: Option<(u64, String)>,
+}
+
+/// A message from the reader thread. The head comes first, then the chunks, and finally `End` or
+/// `Failed`.
+enum Message {
+    Head(Box<Head>),
+    Chunk(Vec<u8>),
+    End,
+    Failed(FetchError),
+}
+
+struct Head {
+    status: StatusCode,
+    headers: HeaderMap,
+    url: Url,
+}
+
+impl Head {
+    fn text(&self, name: header::HeaderName) -> Option<&str> {
+        self.headers.get(name)?.to_str().ok()
+    }
+
+    fn length(&self) -> Option<u64> {
+        self.text(header::CONTENT_LENGTH)?.trim().parse().ok()
+    }
+
+    /// Returns the offset at which a partial response begins.
+    fn range_start(&self) -> Option<u64> {
+        let range = self.text(header::CONTENT_RANGE)?.strip_prefix("bytes ")?;
+        range.split_once('-')?.0.trim().parse().ok()
+    }
+
+    /// Returns the validator for `If-Range`. RFC 9110 §13.1.5 does not allow weak tags there.
+    fn validator(&self) -> Option<String> {
+        let strong = self.text(header::ETAG).filter(|tag| tag.starts_with('"'));
+        let validator = strong.or_else(|| self.text(header::LAST_MODIFIED))?;
+        (validator.len() <= VALIDATOR_BYTES_MAX).then(|| validator.to_owned())
+    }
+
+    fn status_error(&self) -> FetchError {
+        let seconds = self.text(header::RETRY_AFTER).and_then(|s| s.trim().parse().ok());
+        FetchError::Status {
+            url: redacted(&self.url),
+            status: self.status.as_u16(),
+            retry_after: seconds.map(Duration::from_secs),
+        }
+    }
+}
+
+/// Receives messages from a reader thread.
+struct Transfer {
+    receiver: Receiver<Message>,
+    url: String,
+    stall_timeout: Duration,
+    /// Start of the current stall window, and the number of bytes received since then.
+    window: (Instant, usize),
+}
+
+impl Transfer {
+    fn head(&mut self, cancel: &AtomicBool) -> Result<Head, FetchError> {
+        loop {
+            match self.receiver.recv_timeout(POLL_INTERVAL) {
+                Ok(Message::Head(head)) => {
+                    self.window = (Instant::now(), 0);
+                    return Ok(*head);
+                }
+                Ok(Message::Failed(error)) => return Err(error),
+                Ok(Message::Chunk(_) | Message::End) | Err(RecvTimeoutError::Disconnected) => {
+                    return Err(self.lost_thread_error());
+                }
+                Err(RecvTimeoutError::Timeout) => check_cancelled(cancel)?,
+            }
+        }
+    }
+
+    /// Returns the next chunk, or `None` at the end.
+    fn chunk(&mut self, cancel: &AtomicBool) -> Result<Option<Vec<u8>>, FetchError> {
+        loop {
+            let message = self.receiver.recv_timeout(POLL_INTERVAL);
+            check_cancelled(cancel)?;
+            match message {
+                Ok(Message::Chunk(bytes)) => {
+                    self.window.1 += bytes.len();
+                    self.check_speed()?;
+                    return Ok(Some(bytes));
+                }
+                Ok(Message::End) => return Ok(None),
+                Ok(Message::Failed(error)) => return Err(error),
+                Ok(Message::Head(_)) | Err(RecvTimeoutError::Disconnected) => {
+                    return Err(self.lost_thread_error());
+                }
+                Err(RecvTimeoutError::Timeout) => self.check_speed()?,
+            }
+        }
+    }
+
+    fn check_speed(&mut self) -> Result<(), FetchError> {
+        let (since, bytes) = self.window;
+        if since.elapsed() < self.stall_timeout {
+            return Ok(());
+        }
+        self.window = (Instant::now(), 0);
+        if bytes < STALL_BYTES_MIN {
+            return Err(FetchError::Stalled { url: self.url.clone(), timeout: self.stall_timeout });
+        }
+        Ok(())
+    }
+
+    /// Creates the error for a reader thread that exited without sending its final message. This
+    /// happens only if the thread panicked.
+    fn lost_thread_error(&self) -> FetchError {
+        FetchError::Transport {
+            url: self.url.clone(),
+            source: Box::new(ureq::Error::ConnectionFailed),
+        }
+    }
+}
+
+/// Makes one request and adds the response to `partial`. Returns `true` if the server resumed an
+/// earlier download.
+fn attempt(
+    client: &Client,
+    url: &Url,
+    partial: &mut Partial,
+    job: &mut Job,
+) -> Result<bool, FetchError> {
+    let mut from = partial.resumable(url.as_str());
+    let (mut transfer, head) = loop {
+        let mut transfer =
+            client.get(Get { url: url.clone(), accept: "*/*", resume_from: from.clone() });
+        let head = transfer.head(job.cancel)?;
+        match (head.status, &from) {
+            (StatusCode::PARTIAL_CONTENT, Some((at, _))) if head.range_start() == Some(*at) => {
+                partial.resume(job.cancel)?;
+                (job.progress)(Progress::Resuming { at: *at });
+                break (transfer, head);
+            }
+            (StatusCode::PARTIAL_CONTENT | StatusCode::RANGE_NOT_SATISFIABLE, Some(_)) => {
+                from = None
+            }
+            (StatusCode::OK, _) => {
+                partial.restart(url.as_str(), head.validator())?;
+                from = None;
+                break (transfer, head);
+            }
+            _ => return Err(head.status_error()),
+        }
+    };
+    let total = head.length().map(|length| partial.length().saturating_add(length));
+    match receive(&mut transfer, total, url, partial, job) {
+        Err(FetchError::Transport { source, .. })
+            if is_unexpected_eof(&source) && total.is_some() =>
+        {
+            let (expected, found) = (total.unwrap_or_default(), partial.length());
+            Err(FetchError::Truncated { url: redacted(url), expected, found })
+        }
+        Err(error @ FetchError::TooLong { .. }) => {
+            partial.restart(url.as_str(), None)?;
+            Err(error)
+        }
+        other => other.map(|()| from.is_some()),
+    }
+}
+
+fn receive(
+    transfer: &mut Transfer,
+    total: Option<u64>,
+    url: &Url,
+    partial: &mut Partial,
+    job: &mut Job,
+) -> Result<(), FetchError> {
+    let limit = job.config.limit;
+    let too_long = |found| FetchError::TooLong { location: redacted(url), found, limit };
+    if total.is_some_and(|total| total > limit) {
+        return Err(too_long(total));
+    }
+    let mut reported = None::<Instant>;
+    while let Some(bytes) = transfer.chunk(job.cancel)? {
+        if partial.length() + bytes.len() as u64 > limit {
+            return Err(too_long(None));
+        }
+        partial.append(&bytes)?;
+        if reported.is_none_or(|at| at.elapsed() >= PROGRESS_INTERVAL) {
+            reported = Some(Instant::now());
+            (job.progress)(Progress::Bytes { done: partial.length(), total });
+        }
+    }
+    let found = partial.length();
+    (job.progress)(Progress::Bytes { done: found, total });
+    match total {
+        Some(expected) if found < expected => {
+            Err(FetchError::Truncated { url: redacted(url), expected, found })
+        }
+        _ => Ok(()),
+    }
+}
+
+fn read_document(
+    client: &Client,
+    url: &Url,
+    accept: &'static str,
+    limit: u64,
+    cancel: &AtomicBool,
+) -> Result<(Vec<u8>, String, Url), FetchError> {
+    let mut transfer = client.get(Get { url: url.clone(), accept, resume_from: None });
+    let head = transfer.head(cancel)?;
+    if head.status != StatusCode::OK {
+        return Err(head.status_error());
+    }
+    let mut document = Vec::new();
+    while let Some(bytes) = transfer.chunk(cancel)? {
+        if document.len() as u64 + bytes.len() as u64 > limit {
+            return Err(FetchError::PageTooLong { url: redacted(url), limit });
+        }
+        document.extend_from_slice(&bytes);
+    }
+    let kind = head.text(header::CONTENT_TYPE).unwrap_or_default().to_ascii_lowercase();
+    Ok((document, kind, head.url))
+}
+
+/// Number of retries left, and the delay before the next one.
+struct Retry {
+    retries_left: u32,
+    retries: u32,
+    delay: Duration,
+    first_delay: Duration,
+    /// Length of the file when the retry count was last reset.
+    length_at_reset: u64,
+}
+
+impl Retry {
+    fn new(config: &Config) -> Self {
+        let (left, delay) = (config.retries, config.retry_delay);
+        Self { retries_left: left, retries: left, delay, first_delay: delay, length_at_reset: 0 }
+    }
+
+    /// Waits before the next attempt, or returns `error` if it is not retryable.
+    ///
+    /// If an attempt downloads at least [`RETRY_RESET_BYTES`], the retry count is reset, so that
+    /// large files can be downloaded over an unreliable connection.
+    fn pause(
+        &mut self,
+        error: FetchError,
+        length: u64,
+        cancel: &AtomicBool,
+    ) -> Result<(), FetchError> {
+        if !error.is_transient() {
+            return Err(error);
+        }
+        if length >= self.length_at_reset + RETRY_RESET_BYTES {
+            (self.retries_left, self.delay, self.length_at_reset) =
+                (self.retries, self.first_delay, length);
+        }
+        if self.retries_left == 0 {
+            return Err(error);
+        }
+        self.retries_left -= 1;
+        let requested = match error {
+            FetchError::Status { retry_after, .. } => {
+                retry_after.unwrap_or_default().min(RETRY_AFTER_MAX)
+            }
+            _ => Duration::ZERO,
+        };
+        let until = Instant::now() + self.delay.max(requested);
+        self.delay *= 2;
+        while let Some(rest) = until.checked_duration_since(Instant::now()) {
+            check_cancelled(cancel)?;
+            std::thread::sleep(rest.min(POLL_INTERVAL));
+        }
+        Ok(())
+    }
+}
+
+/// Returns the target of a redirect, or `None` for any other response.
+fn redirect(url: &Url, response: &Response<Body>) -> Result<Option<Url>, FetchError> {
+    if !matches!(response.status().as_u16(), 301 | 302 | 303 | 307 | 308) {
+        return Ok(None);
+    }
+    let to =
+        response.headers().get(header::LOCATION).map(|v| String::from_utf8_lossy(v.as_bytes()));
+    let to = to.unwrap_or_default();
+    let mut next = url.join(&to).map_err(|_| not_url(&to))?;
+    match (url.scheme(), next.scheme()) {
+        ("https", "http") => {
+            return Err(FetchError::Downgrade { from: redacted(url), to: redacted(&next) });
+        }
+        (_, "http" | "https") => {}
+        _ => return Err(not_url(next.as_str())),
+    }
+    // Credentials are sent only to the origin for which they are intended.
+    let login =
+        if next.origin() == url.origin() { (url.username(), url.password()) } else { ("", None) };
+    next.set_username(login.0)
+        .and_then(|()| next.set_password(login.1))
+        .map_err(|()| not_url(&to))?;
+    Ok(Some(next))
+}
+
+/// Returns the URI to request, which is the URL without its credentials or fragment. If a proxy
+/// forwards the request, the URI contains the proxy's address instead of the server's, with the
+/// same path and query.
+fn target(url: &Url, forwarder: Option<&ureq::Proxy>) -> Result<Uri, ureq::Error> {
+    let path = &url[url::Position::BeforePath..url::Position::AfterQuery];
+    let text = match forwarder {
+        None => format!("{}://{}{path}", url.scheme(), authority(url)),
+        Some(proxy) => {
+            let scheme = if proxy.protocol() == ProxyProtocol::Https { "https" } else { "http" };
+            format!("{scheme}://{}:{}{path}", proxy.host(), proxy.port())
+        }
+    };
+    text.parse::<Uri>().map_err(|e| ureq::Error::Http(e.into()))
+}
+
+fn authority(url: &Url) -> String {
+    let host = url.host_str().unwrap_or_default();
+    url.port().map_or_else(|| host.to_owned(), |port| format!("{host}:{port}"))
+}
+
+fn host_and_port(url: &Url) -> String {
+    let port = url.port_or_known_default().unwrap_or_default();
+    format!("{}:{port}", url.host_str().unwrap_or_default())
+}
+
+/// Returns `true` if `hosts` contains the host of a URL, with or without its port.
+fn is_listed(hosts: &[String], url: &Url) -> bool {
+    let names = [url.host_str().unwrap_or_default(), &host_and_port(url)];
+    hosts.iter().any(|host| names.iter().any(|name| name.eq_ignore_ascii_case(host)))
+}
+
+pub(super) fn basic_auth(name: &str, password: &str) -> String {
+    format!("Basic {}", data_encoding::BASE64.encode(format!("{name}:{password}").as_bytes()))
+}
+
+fn percent_decode(text: &str) -> String {
+    percent_encoding::percent_decode_str(text).decode_utf8_lossy().into_owned()
+}
+
+fn is_unexpected_eof(error: &ureq::Error) -> bool {
+    matches!(error, ureq::Error::Io(e) if e.kind() == std::io::ErrorKind::UnexpectedEof)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn redacted_url_has_no_secrets() {
+        let url = parse("https://user:secret@h.example/a?token=secret#secret").unwrap();
+        assert_eq!(redacted(&url), "https://h.example/a?…");
+        let error = parse("gopher://user:secret@h/?secret").unwrap_err();
+        assert!(!error.to_string().contains("secret"), "{error}");
+    }
+
+    #[test]
+    fn resolver_leaves_out_private_addresses() {
+        let resolve = |url: &str| {
+            let timeout = NextTimeout {
+                after: ureq::unversioned::transport::time::Duration::NotHappening,
+                reason: ureq::Timeout::Resolve,
+                ..NextTimeout::default()
+            };
+            let config = ureq::config::Config::default();
+            PublicResolver::default().resolve(&url.parse().unwrap(), &config, timeout)
+        };
+        assert_eq!(resolve("http://1.1.1.1/").unwrap()[..], ["1.1.1.1:80".parse().unwrap()]);
+        let error = resolve("http://localhost/").unwrap_err();
+        assert!(matches!(error, ureq::Error::Other(e) if e.is::<OnlyPrivateAddresses>()));
+    }
+
+    #[test]
+    fn login_is_decoded_and_encoded() {
+        assert_eq!(percent_decode("a%40b%2"), "a@b%2");
+        assert_eq!(basic_auth("Aladdin", "open sesame"), "Basic QWxhZGRpbjpvcGVuIHNlc2FtZQ==");
+    }
+
+    #[test]
+    fn weak_etag_is_no_validator() {
+        let head = |pairs: &[(header::HeaderName, &str)]| Head {
+            status: StatusCode::OK,
+            headers: pairs.iter().map(|(k, v)| (k.clone(), v.parse().unwrap())).collect(),
+            url: parse("http://h/").unwrap(),
+        };
+        let date = "Wed, 21 Oct 2015 07:28:00 GMT";
+        assert_eq!(head(&[(header::ETAG, "\"a\"")]).validator().unwrap(), "\"a\"");
+        let weak = head(&[(header::ETAG, "W/\"a\""), (header::LAST_MODIFIED, date)]);
+        assert_eq!(weak.validator().unwrap(), date);
+        assert_eq!(head(&[(header::ETAG, "W/\"a\"")]).validator(), None);
+        assert_eq!(head(&[(header::CONTENT_RANGE, "bytes 5-9/10")]).range_start(), Some(5));
+        assert_eq!(head(&[(header::CONTENT_RANGE, "bytes */10")]).range_start(), None);
+    }
+}

@@ -1,0 +1,407 @@
+//! Downloads files from the network and checks their hashes. Fetches are the only impure actions.
+//!
+//! ```text
+//! Fetch ── local copies ── mirrors ── locations, in order ──▶ bytes ── hash ──▶ file in `work`
+//!          (cargo's cache)    │           │
+//!                  http.rs ◀──┴── URL ────┤
+//!            npm.rs, pypi.rs, cargo.rs ◀──┴── package: ask npm, pip or cargo
+//! ```
+//!
+//! Only the hash (SPEC §5.3) is trusted. Servers, mirrors, registries and package managers may all
+//! be dishonest. Receiving the wrong file only wastes one attempt: the fetch moves on to the next
+//! location. This module never executes a fetched file. Only Go modules are unpacked (`go.rs`).
+//!
+//! The code is deliberately blocking, because a fetch is a single thread that mostly waits.
+//! Registry addresses are not built in. They come from the package managers' configuration.
+#![forbid(unsafe_code)]
+
+use std::{
+    path::{Path, PathBuf},
+    sync::atomic::AtomicBool,
+};
+
+use protocol::{
+    action::FetchAction,
+    derivation::Fetch,
+    location::Location,
+    nar::{Node, NodeId},
+    sri::Algorithm,
+};
+
+use self::{
+    http::Job,
+    partial::{Partial, disk_error},
+};
+
+mod cargo;
+mod client;
+mod config;
+mod debian;
+mod error;
+mod forward;
+mod go;
+mod http;
+pub mod newest;
+mod npm;
+mod partial;
+#[doc(hidden)]
+pub mod probe;
+mod proxy;
+mod pypi;
+mod settings;
+
+pub use self::{
+    config::{Config, MirrorError, Mirrors, Prefix, Template},
+    error::FetchError,
+};
+
+/// Minimum number of bytes that a server must send within each [`Config::stall_timeout`].
+/// Otherwise, a malicious server could block a fetch by sending one byte at a time.
+pub const STALL_BYTES_MIN: usize = 1024;
+
+/// Progress of a fetch.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Progress {
+    /// A location, or its mirror, is about to be tried.
+    Trying {
+        /// The location, formatted for display. URLs are shown without credentials or query
+        /// strings.
+        location: String,
+    },
+    /// Bytes have arrived. Reported at most ten times a second, and at the end.
+    Bytes {
+        /// Bytes received so far, including bytes from earlier attempts.
+        done: u64,
+        /// Length of the file, or `None` if the server did not declare it.
+        total: Option<u64>,
+    },
+    /// The download is resuming where an earlier attempt left off.
+    Resuming {
+        /// Number of bytes that are already on disk.
+        at: u64,
+    },
+    /// The file is complete, and its hash is being checked.
+    Verifying,
+    /// A package manager is running.
+    Running { client: &'static str },
+}
+
+/// Fetches a file and checks it against its hash (SPEC §5.3).
+///
+/// Tries local copies first, then each location in order. The mirror of a location is
+/// tried before the location itself.
+///
+/// The caller provides the directory `work`, where incomplete files are kept between calls. Only
+/// one fetch per hash runs at a time, even across processes. `progress` is only called on the
+/// calling thread. `cancel` is checked several times a second.
+///
+/// Returns the path of the verified file, which is in `work` and is named after its hash. The
+/// caller must store the file and then remove it from `work`. The file of a Go module is the archive
+/// of its directory.
+///
+/// # Errors
+///
+/// Returns the location's own [`FetchError`] if there is only one location, and
+/// [`FetchError::AllFailed`] otherwise. Hostile servers cannot exhaust this machine's resources:
+/// [`Config::limit`] caps the file size, and timeouts bound the time spent waiting. Fixed limits
+/// apply to redirects, headers, index pages and package manager output.
+pub fn fetch(
+    fetch: &Fetch,
+    config: &Config,
+    work: &Path,
+    progress: &mut dyn FnMut(Progress),
+    cancel: &AtomicBool,
+) -> Result<PathBuf, FetchError> {
+    fetch_with(
+        fetch,
+        Partial::open(work, &fetch.sri, cancel)?,
+        work,
+        Job { config, progress, cancel },
+    )
+}
+
+fn fetch_with<'a>(
+    fetch: &'a Fetch,
+    partial: Partial,
+    work: &'a Path,
+    job: Job<'a>,
+) -> Result<PathBuf, FetchError> {
+    let locations =
+        fetch.locations.iter().map(|text| text.parse()).collect::<Result<Vec<Location>, _>>();
+    let mut fetching = Fetching { fetch, work, partial, job };
+    let result = locations.map_err(FetchError::Location).and_then(|it| fetching.run(&it));
+    fetching.partial.close();
+    result
+}
+
+/// Returns `true` if `archive` is a valid output of `action`: a single file with the right hash and
+/// executable bit (SPEC §5.3). Outputs from other builders are untrusted, just like files from a
+/// server.
+pub fn output_matches(action: &FetchAction, archive: &store::Archive) -> bool {
+    if action.sri.algorithm() == Algorithm::GoModule {
+        return go::hash(archive).as_ref() == Some(&action.sri);
+    }
+    let Node::File { executable, .. } = archive.index().node_of(NodeId::ROOT) else { return false };
+    let content = archive.index().content(NodeId::ROOT, archive.bytes());
+    executable == action.executable
+        && content.is_some_and(|bytes| partial::hash(action.sri.algorithm(), bytes) == action.sri)
+}
+
+/// State of a running fetch.
+struct Fetching<'a> {
+    fetch: &'a Fetch,
+    work: &'a Path,
+    partial: Partial,
+    job: Job<'a>,
+}
+
+impl Fetching<'_> {
+    fn run(&mut self, locations: &[Location]) -> Result<PathBuf, FetchError> {
+        if let Some(path) = self.partial.verified(self.job.cancel)? {
+            return Ok(path);
+        }
+        for location in locations {
+            if let Location::Crate { name, version } = location
+                && let Ok(path) = self.copy_cached_crate(name.as_str(), version.as_str(), location)
+            {
+                return Ok(path);
+            }
+        }
+        if self.job.config.offline {
+            return Err(FetchError::Offline { name: self.fetch.name.to_string() });
+        }
+        let mut attempts = Vec::new();
+        for location in locations {
+            let mirror = self.mirror(location);
+            let tried = mirror.map(|url| (redacted(&url), self.fetch_mirror(&url)));
+            if let Some(path) = record_attempt(tried, &mut attempts)? {
+                return Ok(path);
+            }
+            let shown = match location {
+                Location::Url(url) => redacted(url.as_str()),
+                package => package.to_string(),
+            };
+            let tried = Some((shown, self.fetch_location(location)));
+            if let Some(path) = record_attempt(tried, &mut attempts)? {
+                return Ok(path);
+            }
+        }
+        match attempts.len() {
+            1 => Err(attempts.remove(0).1),
+            _ => Err(FetchError::AllFailed { name: self.fetch.name.to_string(), attempts }),
+        }
+    }
+
+    /// Returns the URL of the mirror to try before `location`, if one is configured.
+    fn mirror(&self, location: &Location) -> Option<String> {
+        let mirrors = &self.job.config.mirrors;
+        let (template, name, version, file) = match location {
+            Location::Url(url) => return mirrors.rewrite(url.as_str()),
+            Location::Archive(_) => return Some(mirrors.archive.as_ref()?.join(&self.fetch.name)),
+            Location::Debian { source, file } => {
+                return Some(
+                    mirrors.debian.as_ref()?.join(&debian::path(source.as_str(), file.as_str())),
+                );
+            }
+            Location::Go { .. } => return None,
+            Location::Npm { name, version } => (
+                &mirrors.npm,
+                name,
+                version,
+                Some(npm::tarball_name(name.as_str(), version.as_str())),
+            ),
+            Location::Pypi { name, version, file } => {
+                (&mirrors.pypi, name, version, file.as_ref().map(ToString::to_string))
+            }
+            Location::Crate { name, version } => (
+                &mirrors.crates,
+                name,
+                version,
+                Some(cargo::archive_name(name.as_str(), version.as_str())),
+            ),
+        };
+        template.as_ref()?.fill(name.as_str(), version.as_str(), file.as_deref())
+    }
+
+    fn fetch_location(&mut self, location: &Location) -> Result<PathBuf, FetchError> {
+        match location {
+            // The caller has already asked the peers.
+            Location::Archive(archive) => {
+                Err(FetchError::NoArchive { name: self.fetch.name.to_string(), nar: archive.nar })
+            }
+            Location::Url(url) => {
+                let url = http::parse(url.as_str())?;
+                self.fetch_url(&http::Client::new(self.job.config), &url)
+            }
+            Location::Npm { name, version } => {
+                self.fetch_npm(name.as_str(), version.as_str(), location)
+            }
+            Location::Pypi { name, version, file } => {
+                let file = file.as_ref().map(|f| f.as_str());
+                self.fetch_pypi(name.as_str(), version.as_str(), file, location)
+            }
+            Location::Crate { name, version } => {
+                self.fetch_crate(name.as_str(), version.as_str(), location)
+            }
+            Location::Debian { source, file } => {
+                let scratch = self.prepare_client(debian::NAME, location)?;
+                let Job { config, cancel, .. } = self.job;
+                let mirror = debian::mirror(&location.to_string(), scratch.path(), config, cancel)?;
+                self.fetch_mirror(&(mirror + &debian::path(source.as_str(), file.as_str())))
+            }
+            Location::Go { name, version } => {
+                self.fetch_module(&format!("{name}@{version}"), location)
+            }
+        }
+    }
+
+    fn fetch_mirror(&mut self, url: &str) -> Result<PathBuf, FetchError> {
+        let url = http::parse(url)?;
+        let mut client = http::Client::new(self.job.config);
+        client.allow_private_host(&url);
+        self.fetch_url(&client, &url)
+    }
+
+    fn fetch_url(&mut self, client: &http::Client, url: &url::Url) -> Result<PathBuf, FetchError> {
+        (self.job.progress)(Progress::Trying { location: http::redacted(url) });
+        self.download(client, url, http::redacted(url))
+    }
+
+    fn fetch_npm(
+        &mut self,
+        name: &str,
+        version: &str,
+        location: &Location,
+    ) -> Result<PathBuf, FetchError> {
+        let scratch = self.prepare_client(npm::NAME, location)?;
+        match npm::pack(name, version, scratch.path(), self.job.config, self.job.cancel) {
+            Err(FetchError::MissingClient { .. }) => {
+                let (client, url) = npm::find(name, version, &mut self.job)?;
+                (self.job.progress)(Progress::Trying { location: http::redacted(&url) });
+                self.download(&client, &url, location.to_string())
+            }
+            tarball => self.copy(&tarball?, location),
+        }
+    }
+
+    fn fetch_pypi(
+        &mut self,
+        name: &str,
+        version: &str,
+        file: Option<&str>,
+        location: &Location,
+    ) -> Result<PathBuf, FetchError> {
+        let scratch = self.prepare_client(pypi::NAME, location)?;
+        let (sri, shown) = (&self.fetch.sri, location.to_string());
+        let wanted = pypi::Wanted { name, version, file, sri, location: &shown };
+        let (client, url) = pypi::find(&wanted, scratch.path(), &mut self.job)?;
+        (self.job.progress)(Progress::Trying { location: http::redacted(&url) });
+        self.download(&client, &url, shown)
+    }
+
+    fn fetch_crate(
+        &mut self,
+        name: &str,
+        version: &str,
+        location: &Location,
+    ) -> Result<PathBuf, FetchError> {
+        let scratch = self.prepare_client(cargo::NAME, location)?;
+        cargo::download(name, version, scratch.path(), self.job.config, self.job.cancel)?;
+        self.copy_cached_crate(name, version, location)
+    }
+
+    fn fetch_module(&mut self, module: &str, location: &Location) -> Result<PathBuf, FetchError> {
+        let scratch = self.prepare_client(go::NAME, location)?;
+        let (archive, found) =
+            go::download(module, scratch.path(), self.job.config, self.job.cancel)?;
+        if found != self.fetch.sri {
+            let (expected, location) = (self.fetch.sri.clone(), location.to_string());
+            return Err(FetchError::Hash { expected, found, location });
+        }
+        let path = scratch.path().with_extension("nar");
+        std::fs::rename(archive, &path).map_err(disk_error(&path))?;
+        Ok(path)
+    }
+
+    /// Copies the crate from cargo's cache if a copy there has the expected hash.
+    fn copy_cached_crate(
+        &mut self,
+        name: &str,
+        version: &str,
+        location: &Location,
+    ) -> Result<PathBuf, FetchError> {
+        let mut result = Err(FetchError::MissingResult { client: cargo::NAME, missing: "crate" });
+        for copy in cargo::cached_copies(name, version) {
+            result = self.copy(&copy, location);
+            if result.as_ref().map_or_else(FetchError::is_final, |_| true) {
+                break;
+            }
+        }
+        result
+    }
+
+    /// Reports that a package manager is about to run, and creates its working directory. The
+    /// directory is removed on drop.
+    fn prepare_client(
+        &mut self,
+        client: &'static str,
+        location: &Location,
+    ) -> Result<tempfile::TempDir, FetchError> {
+        (self.job.progress)(Progress::Trying { location: location.to_string() });
+        (self.job.progress)(Progress::Running { client });
+        tempfile::Builder::new()
+            .prefix("client-")
+            .tempdir_in(self.work)
+            .map_err(disk_error(self.work))
+    }
+
+    fn download(
+        &mut self,
+        client: &http::Client,
+        url: &url::Url,
+        location: String,
+    ) -> Result<PathBuf, FetchError> {
+        loop {
+            let resumed = http::download(client, url, &mut self.partial, &mut self.job)?;
+            match self.verify(&location) {
+                // The old and the new bytes belong to different files, although the server claimed
+                // otherwise. Download the whole file again.
+                Err(FetchError::Hash { .. }) if resumed => {}
+                result => return result,
+            }
+        }
+    }
+
+    fn copy(&mut self, path: &Path, location: &Location) -> Result<PathBuf, FetchError> {
+        self.partial.copy(path, self.job.config.limit, self.job.cancel)?;
+        self.verify(&location.to_string())
+    }
+
+    fn verify(&mut self, location: &str) -> Result<PathBuf, FetchError> {
+        (self.job.progress)(Progress::Verifying);
+        let (expected, location) = (self.fetch.sri.clone(), location.to_owned());
+        self.partial.verify()?.map_err(|found| FetchError::Hash { expected, found, location })
+    }
+}
+
+/// Returns the path of the file, or an error that is fatal to the fetch. Adds any other error to
+/// `attempts`.
+fn record_attempt(
+    tried: Option<(String, Result<PathBuf, FetchError>)>,
+    attempts: &mut Vec<(String, FetchError)>,
+) -> Result<Option<PathBuf>, FetchError> {
+    match tried {
+        None => Ok(None),
+        Some((_, Ok(path))) => Ok(Some(path)),
+        Some((_, Err(error))) if error.is_final() => Err(error),
+        Some((location, Err(error))) => {
+            attempts.push((location, error));
+            Ok(None)
+        }
+    }
+}
+
+/// Returns a URL for display, with any secrets removed.
+fn redacted(url: &str) -> String {
+    http::parse(url).map_or_else(|error| error.to_string(), |url| http::redacted(&url))
+}

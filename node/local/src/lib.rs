@@ -1,0 +1,9 @@
+//! Keeps files outside the store: sources, the cache and small documents.
+#![forbid(unsafe_code)]
+
+pub mod builtin;
+pub mod cache;
+pub mod document;
+pub mod ignored;
+pub mod source;
+pub mod tree;

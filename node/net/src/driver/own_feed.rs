@@ -1,0 +1,181 @@
+//! Compares this machine's feed with its peers' copies (SPEC §10.7).
+//!
+//! The replicator downloads missing entries, as it does for any followed feed. This module detects
+//! when the feed is complete.
+
+use std::time::Duration;
+
+use attest::key::{Doubt, Keys};
+use libp2p::PeerId;
+use protocol::{
+    evidence::UnverifiedEvidence,
+    key::AttesterKey,
+    message::{Request, Response},
+};
+use replication::Input;
+use store::Store;
+
+use super::Driver;
+
+/// Grace period for other nodes to reconnect to a node that has no configured peers.
+const RECONNECT_TIME: Duration = Duration::from_secs(10);
+
+/// A peer's report on this machine's feed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Report {
+    /// The peer did not send its heads.
+    Silent,
+    /// The peer has this many entries.
+    Entries(u64),
+}
+
+impl Report {
+    /// Returns `None` if the exchange says nothing about the feed of `own`.
+    pub(super) fn from_exchange(
+        own: AttesterKey,
+        request: &Request,
+        response: Option<&Response>,
+    ) -> Option<Self> {
+        match (request, response) {
+            (Request::Heads { after }, _) if *after >= Some(own) => None,
+            (Request::Heads { .. }, Some(Response::Heads { heads, more })) => {
+                match heads.iter().find(|head| head.attester >= own) {
+                    Some(head) if head.attester == own => Some(Self::Entries(head.len)),
+                    None if *more => None,
+                    _ => Some(Self::Entries(0)),
+                }
+            }
+            (Request::Heads { .. }, _) => Some(Self::Silent),
+            // The peer announced more entries than it has.
+            (Request::Statements { attester, from }, Some(Response::Items(items)))
+                if *attester == own && items.is_empty() =>
+            {
+                Some(Self::Entries(*from))
+            }
+            _ => None,
+        }
+    }
+}
+
+impl Driver {
+    pub(super) fn on_report(&mut self, peer: &PeerId, own: AttesterKey, report: Report) {
+        if let Some(link) = self.connected.get_mut(peer)
+            && self.own == Some(own)
+            && (report != Report::Silent || link.report.is_none())
+        {
+            link.report = Some(report);
+            self.confirm_own_feed();
+        }
+    }
+
+    /// Follows the feed of a key that was created, restored or rotated while the node was running.
+    pub(super) fn read_own_key(&mut self) {
+        match self.keys.file.attester() {
+            Ok(own) if own == self.own => {}
+            Ok(own) => {
+                self.own = own;
+                self.connected.values_mut().for_each(|link| link.report = None);
+                let attesters = self.replicator.followed().iter().copied().chain(own).collect();
+                self.input(Input::Follow { attesters });
+            }
+            Err(error) => self.warn(&error),
+        }
+    }
+
+    /// Returns this machine's key if there is no peer left to wait for. If one of the peers has
+    /// answered, also clears any `Doubt` caused by a restore or reboot.
+    pub(super) fn confirm_own_feed(&self) -> Option<AttesterKey> {
+        let own = self.own?;
+        let len = self.replicator.head(&own).map_or(0, |head| head.len);
+        let is_complete = |report| matches!(report, Some(Report::Entries(n)) if n <= len);
+        let named = || self.dials.all().filter_map(|peer| Some(self.connected.get(peer)?.report));
+        let is_settled = self.dials.all_tried(|peer| self.connected.contains_key(peer))
+            && named().all(|report| is_complete(report) || report == Some(Report::Silent))
+            // The replicator also counts entries that have not been moved to the store yet.
+            && !self.is_moving_feeds
+            && self.unknown.head(&own).is_none();
+        if !is_settled {
+            return None;
+        }
+        let doubt = self.keys.file.doubt().ok()?;
+        // A peer that lacks even the first entry has never seen the feed.
+        let vouches =
+            |report| is_complete(report) && (len == 0 || report != Some(Report::Entries(0)));
+        let is_confirmed = match doubt {
+            // Most reboots do not involve a restore, so a node with no configured peers may rely on
+            // inbound peers.
+            Some(Doubt::Rebooted) if self.dials.all().next().is_none() => {
+                if self.began.elapsed() < RECONNECT_TIME {
+                    return None;
+                }
+                self.connected.values().any(|link| vouches(link.report))
+                    && self.replicator.status().missing == 0
+            }
+            Some(Doubt::Rebooted) => named().any(is_complete),
+            Some(Doubt::Restored) => named().any(vouches),
+            Some(Doubt::UsedElsewhere { .. }) | None => false,
+        };
+        if is_confirmed {
+            self.keys.file.change_doubt(|now| now.filter(|_| now != doubt)).ok()?;
+        }
+        Some(own)
+    }
+}
+
+/// Returns a warning if a batch from a peer contains a statement by this machine's key that the store
+/// lacks. If the feed was complete, the key must be in use elsewhere, so this machine stops signing
+/// with it.
+///
+/// Call this before the batch is stored, so that no command can sign in between.
+pub(super) fn check_batch(
+    store: &Store,
+    own: AttesterKey,
+    items: &[UnverifiedEvidence],
+) -> Option<String> {
+    let mut statements = items
+        .iter()
+        .filter_map(|item| match item {
+            UnverifiedEvidence::Statement(signed) if item.attester() == own => Some(signed),
+            _ => None,
+        })
+        .peekable();
+    statements.peek()?;
+    let keys = Keys::new(store.home());
+    let was_complete = !matches!(keys.doubt(), Ok(Some(_)));
+    let seq = store.head(&own).ok()?.len();
+    statements.find(|&signed| signed.statement().seq >= seq && signed.clone().verify().is_ok())?;
+    if !was_complete {
+        return Some(format!(
+            "a peer sent this machine's own statements, starting at entry {seq}; this is normal only after a restore"
+        ));
+    }
+    let doubt = Doubt::UsedElsewhere { seq };
+    Some(match keys.change_doubt(|known| known.or(Some(doubt))) {
+        Ok(()) => doubt.to_string(),
+        Err(error) => format!("{doubt}; {error}"),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use protocol::{id::StatementId, message::FeedHead};
+
+    use super::*;
+
+    #[test]
+    fn only_page_with_own_key_is_a_report() {
+        let key = |n| AttesterKey::from_bytes([n; 32]);
+        let report = |after: Option<u8>, listed: u8, more| {
+            let last = StatementId::from_bytes([1; 32]);
+            let heads =
+                vec![FeedHead { attester: key(listed), len: 7, last, proofs: Default::default() }];
+            let request = Request::Heads { after: after.map(key) };
+            Report::from_exchange(key(5), &request, Some(&Response::Heads { heads, more }))
+        };
+        assert_eq!(report(Some(4), 5, true), Some(Report::Entries(7)));
+        assert_eq!(report(None, 4, false), Some(Report::Entries(0)));
+        assert_eq!(report(None, 6, true), Some(Report::Entries(0)));
+        assert_eq!(report(None, 4, true), None);
+        assert_eq!(report(Some(5), 6, false), None);
+    }
+}

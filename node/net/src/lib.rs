@@ -1,0 +1,157 @@
+//! Configures the libp2p network, and sets limits where libp2p has none by default.
+//!
+//! ```text
+//! driver.rs ── dial, request, publish ──▶ Swarm ── connection, request, gossip ──▶ driver.rs
+//! ```
+//!
+//! * `behaviour.rs`: the network protocols and their settings.
+//! * `node_id.rs`: converts between node keys and peer ids.
+//! * `addresses.rs`: limits the connections from each address.
+//! * `gate.rs`: refuses private addresses advertised by peers.
+//! * `memory.rs`: refuses connections when memory is low.
+//! * `streams.rs`: streams for Assize's own protocols.
+//! * `frame.rs`: length-prefixed messages with a maximum length.
+//! * `blob.rs`: pieces of archives with their proofs.
+//! * `peers.rs`: the configured peers.
+//!
+//! This module decides neither what to trust nor what to forward. Gossip is held back until the
+//! driver accepts, ignores or rejects it.
+#![forbid(unsafe_code)]
+
+mod addresses;
+mod behaviour;
+pub mod blob;
+pub mod compat;
+pub mod control;
+pub mod driver;
+mod frame;
+mod gate;
+mod memory;
+mod node_id;
+pub mod peers;
+mod streams;
+
+use std::time::Duration;
+
+pub use libp2p::{Multiaddr, PeerId};
+use libp2p::{StreamProtocol, Swarm, SwarmBuilder, noise, yamux};
+use protocol::{key::SigningKey, message};
+use serde::Deserialize;
+
+pub(crate) use self::{
+    addresses::group as address_group,
+    behaviour::{
+        Behaviour, BehaviourEvent, PROVIDED_MAX, RELAY_HOP, feeds_topic, provider_key,
+        rebuild_requests_topic,
+    },
+};
+
+use self::gate::{Gate, Gated};
+
+/// Default addresses to listen on.
+pub const LISTEN: [&str; 4] = [
+    "/ip4/0.0.0.0/tcp/4720",
+    "/ip6/::/tcp/4720",
+    "/ip4/0.0.0.0/udp/4720/quic-v1",
+    "/ip6/::/udp/4720/quic-v1",
+];
+
+/// Stream protocol for requests.
+pub(crate) const QUERY: StreamProtocol = StreamProtocol::new(message::QUERY_PROTOCOL);
+
+/// Stream protocol for pieces of archives.
+pub(crate) const BLOB: StreamProtocol = StreamProtocol::new(message::BLOB_PROTOCOL);
+
+/// Maximum number of inbound streams per connection that are still being negotiated.
+const NEGOTIATING_STREAMS_MAX: usize = 16;
+
+/// Timeout for establishing a connection.
+///
+/// An autonat server dials its client to test whether the client is reachable. The client waits 10
+/// seconds for the result, so a failing dial must time out earlier. Otherwise, a node behind a
+/// router that drops unsolicited packets would never learn that it is unreachable.
+///
+/// A short timeout also frees the slots held by connections that never send anything.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Time after which a connection without streams is closed. Connections to active peers stay open,
+/// because heads are requested every minute.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(180);
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
+#[serde(default, deny_unknown_fields, rename_all = "camelCase")]
+pub struct Config {
+    /// Addresses to listen on. Default: [`LISTEN`].
+    pub listen: Option<Vec<Multiaddr>>,
+    /// Enables mDNS, so that this node and other nodes on the local network can find each other.
+    /// Default: `true`.
+    pub mdns: Option<bool>,
+    /// Addresses at which this node is known to be reachable, for example through a forwarded port
+    /// or a host name. Other addresses are tested automatically.
+    pub external: Vec<Multiaddr>,
+    /// Relays connections to nodes that cannot be reached directly. Relayed connections are
+    /// short-lived and carry little data. This node must itself be reachable. Default: `true`.
+    pub relay: Option<bool>,
+    /// Connects only to the configured peers, and refuses all others.
+    pub peers_only: bool,
+    /// Maximum upload rate for archives, in bytes per second across all peers. Default: no limit.
+    pub upload: Option<u64>,
+}
+
+impl Config {
+    /// Returns the configured addresses to listen on, or the default ones.
+    pub fn listen(&self) -> Vec<Multiaddr> {
+        let default = || {
+            LISTEN.map(|address| address.parse().expect("the default addresses are valid")).to_vec()
+        };
+        self.listen.clone().unwrap_or_else(default)
+    }
+}
+
+/// An error that can occur while setting up the network.
+#[derive(Debug, thiserror::Error)]
+pub enum NetError {
+    #[error("cannot set up the network: {0}")]
+    Setup(String),
+    #[error("cannot listen on `{address}`")]
+    Listen {
+        address: Multiaddr,
+        #[source]
+        source: libp2p::TransportError<std::io::Error>,
+    },
+}
+
+/// Creates a swarm that listens on the configured addresses.
+pub(crate) fn swarm(key: &SigningKey, config: &Config) -> Result<Swarm<Behaviour>, NetError> {
+    let failed = |error: &dyn std::fmt::Display| NetError::Setup(error.to_string());
+    let gate = Gate::default();
+    let mut swarm = SwarmBuilder::with_existing_identity(node_id::keypair(key))
+        .with_tokio()
+        .with_other_transport(|key| Gated::new(key, gate.clone()))
+        .map_err(|e| failed(&e))?
+        .with_dns()
+        .map_err(|e| failed(&e))?
+        .with_relay_client(noise::Config::new, yamux::Config::default)
+        .map_err(|e| failed(&e))?
+        .with_behaviour(|key, relay| {
+            Behaviour::new(key, relay, gate, config)
+                .map_err(|e| e as Box<dyn std::error::Error + Send + Sync>)
+        })
+        .map_err(|e| failed(&e))?
+        .with_swarm_config(|config| {
+            config
+                .with_idle_connection_timeout(IDLE_TIMEOUT)
+                .with_max_negotiating_inbound_streams(NEGOTIATING_STREAMS_MAX)
+        })
+        .with_connection_timeout(CONNECT_TIMEOUT)
+        .build();
+    for topic in behaviour::topics() {
+        swarm.behaviour_mut().gossip.subscribe(&topic).map_err(|e| failed(&e))?;
+    }
+    for address in config.listen() {
+        let listening = swarm.listen_on(address.clone());
+        listening.map_err(|source| NetError::Listen { address, source })?;
+    }
+    config.external.iter().for_each(|address| swarm.add_external_address(address.clone()));
+    Ok(swarm)
+}

@@ -1,0 +1,401 @@
+//! Runs a program that Assize has built. The program can access only what its user grants.
+//!
+//! Unlike a build, such a program need not be deterministic, so it uses wasmtime-wasi, the standard
+//! implementation of WASI. The program always gets stdin, stdout, stderr and its arguments.
+//! Directories, variables and network access must be granted individually.
+//!
+//! Core modules get WASI preview 1 (`net.rs`). Components get WASI 0.2 (the `component` crate).
+#![forbid(unsafe_code)]
+
+mod files;
+mod net;
+pub mod profile;
+pub mod program;
+mod view;
+
+use std::{
+    fs, io,
+    net::{IpAddr, SocketAddr},
+    path::{Path, PathBuf},
+    sync::{Arc, Once},
+};
+
+use exec::{Abort, Limiter, load_compiled, load_component, stack_bytes, trap_message};
+use local::{
+    cache::{self, Cache},
+    tree::Tree,
+};
+use protocol::{id::NarHash, wrapper::Wrapper};
+use sandbox::wasi::End;
+use store::Archive;
+use tokio::sync::oneshot;
+use wasmtime::{Linker, Module, ResourceLimiter, Store, WasmBacktrace, component::Component};
+use wasmtime_wasi::{FsPerms, I32Exit, WasiCtxBuilder};
+
+pub use component::{Destination, Rule};
+pub use net::ListenError;
+pub use view::{Ambiguous, View};
+
+/// The exit code that shells report for a program that was killed by `SIGPIPE`.
+pub const CLOSED_PIPE: i32 = 141;
+
+/// A directory that a program may use.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Grant {
+    /// Path on this machine.
+    pub host: PathBuf,
+    /// Path that the program sees.
+    pub guest: String,
+    pub read_only: bool,
+}
+
+/// A program's arguments, and everything that it may access.
+#[derive(Debug, Default)]
+pub struct Grants {
+    /// Arguments, beginning with the program's own name.
+    pub args: Vec<String>,
+    /// Environment variables. `LISTEN_FDS` and `LISTEN_FDNAMES` are added for listeners, unless
+    /// they are set here.
+    pub env: Vec<(String, String)>,
+    pub directories: Vec<Grant>,
+    /// The directories of the program's own package.
+    pub mounts: Vec<Grant>,
+    /// The files that an installed program may access. If this is set, `directories` is ignored.
+    pub view: Option<Arc<View>>,
+    /// Network access. A core module sees its TCP listeners as descriptors 3, 4 and so on.
+    pub network: Vec<Rule>,
+    /// Maximum total size of linear memory and tables, in bytes.
+    pub memory: u64,
+}
+
+/// Returns the directories that a wrapper in the archive `nar` mounts. Calls `open` and unpacks the
+/// archive unless its files are in the cache. The files stay there until this process ends.
+pub fn mounts(
+    cache: &Cache,
+    wrapper: &Wrapper,
+    nar: &NarHash,
+    open: impl FnOnce() -> io::Result<Archive>,
+) -> io::Result<Vec<Grant>> {
+    if wrapper.mounts.is_empty() {
+        return Ok(Vec::new());
+    }
+    // The first lock covers the check of an existing tree, and the second covers a new tree.
+    cache::hold(&cache.trees().join(nar.to_hex()));
+    let tree = Tree::find(cache, nar).map_or_else(|| Tree::unpack(cache, &open()?), Ok)?;
+    cache::hold(&tree.path);
+    if tree.archive.nar != *nar {
+        return Err(io::Error::other(format!("the archive {nar} is corrupted")));
+    }
+    let root = tree.path.canonicalize()?;
+    let grant = |(guest, path): (&String, _)| Grant {
+        host: root.join(path),
+        guest: guest.clone(),
+        read_only: true,
+    };
+    Ok(wrapper.mounts.iter().map(grant).collect())
+}
+
+impl Grants {
+    /// Adds the arguments and the variables of a wrapper. This must be the last change, so that a
+    /// package cannot use its own arguments to get access to files.
+    pub fn apply(&mut self, wrapper: &Wrapper) {
+        self.args = wrapper.arguments(&self.args);
+        self.env = wrapper.variables(std::mem::take(&mut self.env));
+    }
+
+    fn bases(&self) -> impl Iterator<Item = Grant> {
+        self.view.iter().flat_map(|view| view.bases()).map(|base| Grant {
+            host: base.path.clone(),
+            guest: "/".into(),
+            read_only: !base.writable,
+        })
+    }
+
+    /// Returns the directories to open: the visible ones, and the base directories of the view.
+    fn preopened(&self) -> Vec<Grant> {
+        self.visible().into_iter().chain(self.bases()).collect()
+    }
+
+    /// Returns the directories that the program can see. With a view, the first one is its `/`.
+    fn visible(&self) -> Vec<Grant> {
+        let granted = self.bases().next().map_or_else(|| self.directories.clone(), |it| vec![it]);
+        [granted, self.mounts.clone()].concat()
+    }
+
+    /// Also grants directories under their absolute paths, if an argument uses such a path.
+    pub fn add_absolute_names(&mut self) {
+        for grant in self.directories.clone() {
+            let Ok(host) = grant.host.canonicalize() else { continue };
+            let paths = paths_in(&self.args).map(Path::new).filter(|path| path.is_absolute());
+            let mut names = paths.flat_map(Path::ancestors);
+            let name = names.find(|name| name.canonicalize().is_ok_and(|found| found == host));
+            if let Some(guest) = name.and_then(Path::to_str)
+                && self.directories.iter().all(|grant| grant.guest != guest)
+            {
+                self.directories.push(Grant { guest: guest.into(), ..grant });
+            }
+        }
+    }
+
+    /// Returns an argument that leads out of the program's `/` through `..`, unless `PWD` is set. A
+    /// program that resolves `..` itself would take `../a` for `/a`.
+    pub fn upward_argument(&self) -> Option<&str> {
+        let step = |depth: usize, name: &str| match name {
+            ".." => depth.checked_sub(1),
+            "" | "." => Some(depth),
+            _ => Some(depth + 1),
+        };
+        let has_root = self.directories.iter().any(|grant| grant.guest == "/");
+        let has_pwd = self.env.iter().any(|(name, _)| name == "PWD");
+        let found = paths_in(&self.args).find(|path| path.split('/').try_fold(0, step).is_none());
+        found.filter(|_| has_root && !has_pwd)
+    }
+
+    /// Returns an argument that names a file outside all granted directories, along with the
+    /// directory that would have to be granted.
+    pub fn missing_directory(&self) -> Option<(String, String)> {
+        let granted: Vec<_> = self.directories.iter().flat_map(|d| d.host.canonicalize()).collect();
+        let is_missing = |path: PathBuf| !granted.iter().any(|host| path.starts_with(host));
+        let file =
+            paths_in(&self.args).find(|path| fs::canonicalize(path).is_ok_and(is_missing))?;
+        let path = Path::new(file);
+        let directory = if path.is_dir() { file } else { path.parent()?.to_str()? };
+        Some((file.into(), if directory.is_empty() { "." } else { directory }.into()))
+    }
+}
+
+/// Returns the arguments that may be paths, including the values in `--name=value`. Skips the
+/// program name and arguments such as `/` and `..`, which are often separators or filters.
+fn paths_in(args: &[String]) -> impl Iterator<Item = &str> {
+    let words = args.iter().skip(1).map(|arg| match arg.split_once('=') {
+        // A program could create a file named `-a=SECRET` and wait for a glob to match it.
+        Some((option, value)) if option.starts_with('-') && fs::symlink_metadata(arg).is_err() => {
+            value
+        }
+        _ => arg,
+    });
+    words.filter(|word| word.contains(|c| c != '.' && c != '/'))
+}
+
+/// The reason why a program did not run to completion.
+#[derive(Debug, thiserror::Error)]
+pub enum RunError {
+    /// A granted directory cannot be opened.
+    #[error("cannot open the granted directory `{path}`: {reason}")]
+    Directory { path: PathBuf, reason: String },
+    #[error("the program trapped: {trap}")]
+    Trap {
+        trap: String,
+        /// The WebAssembly frames, innermost first.
+        backtrace: Vec<String>,
+    },
+    /// The program reached its memory limit.
+    #[error("the program {0}")]
+    Abort(Abort),
+    #[error("cannot start the program: {0}")]
+    Start(String),
+    #[error(transparent)]
+    Listen(#[from] ListenError),
+    #[error(
+        "`{0}` needs a component, because WASI preview 1 has no UDP and no outgoing connections"
+    )]
+    NeedsComponent(Rule),
+    #[error("the program handles HTTP requests, but has no address to listen on")]
+    NeedsAddress,
+}
+
+/// An event while a program runs.
+#[derive(Debug)]
+pub enum Event {
+    /// Assize is listening on behalf of the program. A core module gets the socket as `descriptor`.
+    Listening { address: SocketAddr, descriptor: u32 },
+    /// Network access was refused for the first time. Contains the missing rule, if it is known.
+    Refused(Option<Rule>),
+    /// The program failed to handle an HTTP request.
+    RequestFailed(RunError),
+}
+
+/// Runs compiled code to completion, and returns its exit code. Only one program can run at a time,
+/// because it uses this process's stdin.
+///
+/// The program runs on its own thread, which stops only when the program or this process exits. A
+/// caller that drops the future must therefore exit.
+pub async fn run(
+    compiled: &Path,
+    grants: Grants,
+    on_event: impl Fn(Event) + Send + Sync + 'static,
+) -> Result<i32, RunError> {
+    let thread = std::thread::Builder::new().name("guest".into()).stack_size(stack_bytes());
+    let compiled = compiled.to_owned();
+    let running = Running { grants, on_event: Box::new(on_event), refusal: Once::new() };
+    let (sender, receiver) = oneshot::channel();
+    let guest = thread.spawn(move || {
+        // If the receiver is gone, this process is about to exit.
+        let _ = sender.send(Arc::new(running).run(&compiled));
+    });
+    let guest = guest.map_err(|e| RunError::Start(e.to_string()))?;
+    if let Ok(result) = receiver.await {
+        return result;
+    }
+    match guest.join() {
+        Ok(()) => Err(RunError::Start("its thread ended without a result".into())),
+        Err(panic) => std::panic::resume_unwind(panic),
+    }
+}
+
+struct Running {
+    grants: Grants,
+    on_event: Box<dyn Fn(Event) + Send + Sync>,
+    refusal: Once,
+}
+
+impl Running {
+    fn run(self: Arc<Self>, compiled: &Path) -> Result<i32, RunError> {
+        match load_component(compiled).map_err(cannot_start)? {
+            Some(component) => self.run_component(&component),
+            None => self.run_module(&load_compiled(compiled).map_err(cannot_start)?),
+        }
+    }
+
+    fn run_component(self: Arc<Self>, component: &Component) -> Result<i32, RunError> {
+        if !self.grants.mounts.is_empty() {
+            return Err(RunError::Start(
+                "its wrapper has mounts, which a component cannot use".into(),
+            ));
+        }
+        let files = self.grants.view.clone().map(|view| view as _);
+        let program = component::Program::link(component, files).map_err(cannot_start)?;
+        // A server must report a missing directory before its first request.
+        self.context(&self.grants.visible())?;
+        if !component::is_http_handler(component) {
+            return program.run(self).map(|ok| i32::from(!ok)).or_else(|error| ending(&error));
+        }
+        let listeners: Vec<_> = self.listen()?.into_iter().map(|it| it.socket).collect();
+        if listeners.is_empty() {
+            return Err(RunError::NeedsAddress);
+        }
+        program.serve(self, listeners).map(|()| 0).map_err(cannot_start)
+    }
+
+    fn run_module(self: Arc<Self>, module: &Module) -> Result<i32, RunError> {
+        let Grants { env, view, network, memory, .. } = &self.grants;
+        if let Some(rule) = network.iter().find(|rule| !matches!(rule, Rule::Tcp(_))) {
+            return Err(RunError::NeedsComponent(rule.clone()));
+        }
+        let preopened = self.grants.preopened();
+        let (mut builder, listeners) = (self.context(&preopened)?, self.listen()?);
+        for (name, value) in net::listen_variables(&listeners) {
+            if !env.iter().any(|(given, _)| *given == name) {
+                builder.env(name, value);
+            }
+        }
+        let mut linker = Linker::new(module.engine());
+        net::define(&mut linker).map_err(cannot_start)?;
+        if let Some(view) = view {
+            net::paths::define(&mut linker, view).map_err(cannot_start)?;
+        }
+        // A view has its own `/dev/null`.
+        let has_null = view.is_some();
+        let guest = net::Guest::new(
+            Limiter::new(*memory),
+            builder.build_p1(),
+            listeners,
+            self.grants.visible().into_iter().map(|grant| grant.host).collect(),
+            move || (self.on_event)(Event::Refused(None)),
+        );
+        let guest = guest.and_then(|it| if has_null { Ok(it) } else { it.with_null() });
+        let mut store = Store::new(module.engine(), guest.map_err(|e| cannot_start(e.into()))?);
+        store.limiter(|guest| &mut guest.limiter);
+        // The program may exit as early as the module's start function.
+        let ended =
+            match linker.instantiate_pre(module).map_err(cannot_start)?.instantiate(&mut store) {
+                Ok(instance) => {
+                    let main = instance.get_typed_func::<(), ()>(&mut store, "_start");
+                    main.map_err(cannot_start)?.call(&mut store, ())
+                }
+                Err(error) => Err(error),
+            };
+        let Err(error) = ended else { return Ok(0) };
+        match store.data().limiter.failed_allocation(&error) {
+            Some(abort) => Err(RunError::Abort(abort)),
+            None => ending(&error),
+        }
+    }
+
+    fn context(&self, directories: &[Grant]) -> Result<WasiCtxBuilder, RunError> {
+        let mut builder = WasiCtxBuilder::new();
+        builder.inherit_stdio().args(&self.grants.args).envs(&self.grants.env);
+        // The guest has its thread to itself.
+        builder.allow_blocking_current_thread(true);
+        for Grant { host, guest, read_only } in directories {
+            let perms = if *read_only { FsPerms::ReadOnly } else { FsPerms::ReadWrite };
+            builder.preopened_dir(host, guest, perms).map_err(|e| RunError::Directory {
+                path: host.clone(),
+                reason: e.root_cause().to_string(),
+            })?;
+        }
+        Ok(builder)
+    }
+
+    /// Listens on all granted TCP addresses.
+    fn listen(&self) -> Result<Vec<net::Listener>, ListenError> {
+        let mut listeners = Vec::new();
+        for rule in &self.grants.network {
+            if let Rule::Tcp(address) = rule {
+                listeners.push(net::Listener::bind(*address)?);
+            }
+        }
+        for (descriptor, listener) in (3..).zip(&listeners) {
+            (self.on_event)(Event::Listening { address: listener.address, descriptor });
+        }
+        Ok(listeners)
+    }
+}
+
+impl component::Host for Running {
+    fn wasi(&self) -> wasmtime::Result<WasiCtxBuilder> {
+        Ok(self.context(&self.grants.visible())?)
+    }
+
+    fn limiter(&self) -> Box<dyn ResourceLimiter> {
+        Box::new(Limiter::new(self.grants.memory))
+    }
+
+    fn stack_bytes(&self) -> usize {
+        stack_bytes()
+    }
+
+    fn rules(&self) -> &[Rule] {
+        &self.grants.network
+    }
+
+    fn is_private(&self, address: IpAddr) -> bool {
+        access::address::private_network(address).is_some()
+    }
+
+    fn refused(&self, missing: Rule) {
+        self.refusal.call_once(|| (self.on_event)(Event::Refused(Some(missing))));
+    }
+
+    fn failed(&self, error: wasmtime::Error) {
+        if let Err(error) = ending(&error) {
+            (self.on_event)(Event::RequestFailed(error));
+        }
+    }
+}
+
+fn cannot_start(error: wasmtime::Error) -> RunError {
+    RunError::Start(format!("{error:#}"))
+}
+
+/// Returns the exit code or the failure that an engine's error stands for.
+fn ending(error: &wasmtime::Error) -> Result<i32, RunError> {
+    if let Some(I32Exit(code)) = error.downcast_ref() {
+        return Ok(*code);
+    }
+    if let Some(End::Abort(abort)) = error.downcast_ref() {
+        return Err(RunError::Abort(abort.clone()));
+    }
+    let backtrace = error.downcast_ref::<WasmBacktrace>().map(exec::frames_of).unwrap_or_default();
+    Err(RunError::Trap { trap: trap_message(error), backtrace })
+}

@@ -1,0 +1,427 @@
+//! The installed programs. Each change creates a generation, and switches to it atomically.
+//!
+//! ```text
+//! bin                          symlink to profile/current/bin; this directory is on the PATH
+//! profile/assize               symlink to the program that made the last change
+//! profile/current              symlink to a generation
+//! profile/7/generation.json    the programs of generation 7
+//! profile/7/bin/jq             a script that starts `assize --launch`
+//! profile/7/nar:…              protects an archive (`store::roots`)
+//! profile/tmp-…                a generation that is being created or deleted
+//! profile/shell-…              the programs of a shell, which holds a lock on the directory
+//! ```
+//!
+//! The programs of a generation never change, so readers do not need a lock. This module never
+//! opens the store.
+
+mod launch;
+mod launcher;
+
+use std::{
+    collections::BTreeMap,
+    fs::{self, File},
+    io::{self, Write as _},
+    os::unix::fs::{OpenOptionsExt as _, symlink},
+    path::{Path, PathBuf},
+};
+
+use access::Access;
+use local::document;
+use protocol::{
+    format::{Format, Newer},
+    id::NarHash,
+    name::Name,
+    wrapper::Wrapper,
+};
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use store::roots;
+
+pub use launch::LaunchError;
+
+/// The first argument that a launcher passes to `assize`. It is followed by the store path, the
+/// generation name, the command name and the user's arguments.
+pub const LAUNCH: &str = "--launch";
+
+/// The name of the symlink to the current generation.
+const CURRENT: &str = "current";
+
+/// The name of the file that describes a generation.
+const MANIFEST: &str = "generation.json";
+
+/// The format of that file. A file without `version` has version 1.
+const FORMAT: Format = Format { name: "generation", version: 1 };
+
+/// Maximum size of the manifest file, in bytes.
+const MANIFEST_BYTES_MAX: u64 = 16 << 20;
+
+/// The name prefix for temporary files.
+const TEMPORARY: &str = "tmp-";
+
+/// The name prefix for generations that belong to shells.
+const SHELL: &str = "shell-";
+
+/// The location that a program was installed from. Upgrades look there for a new version.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Selection {
+    /// The absolute path of the project or the release file. `None` for the built-in packages and
+    /// for releases from a feed.
+    pub file: Option<PathBuf>,
+    /// The root directory of the project, if the user has chosen one.
+    pub root: Option<PathBuf>,
+    /// The attribute, or the name of a release.
+    pub attribute: String,
+    /// The path of the program in the output, if the user has chosen one.
+    pub program: Option<String>,
+}
+
+/// An installed program.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Installed {
+    pub from: Selection,
+    pub description: Option<String>,
+    /// The version of the release. `None` if the program does not come from a release.
+    pub version: Option<Name>,
+    pub nar: NarHash,
+    /// The path of the program in the archive.
+    pub path: String,
+    /// The content of that file, if it is a wrapper.
+    pub wrapper: Option<Wrapper>,
+    /// The hash of the module.
+    #[serde(with = "access::text")]
+    pub module: blake3::Hash,
+    /// The permissions that the user has granted.
+    pub access: Access,
+    /// The memory limit in bytes. It is copied from the configuration, which would otherwise have
+    /// to be evaluated on every launch.
+    pub memory: u64,
+}
+
+/// Programs, keyed by command name.
+pub type Programs = BTreeMap<Name, Installed>;
+
+/// The installed programs at one point in time.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub struct Generation {
+    /// The generation that this one replaced.
+    pub parent: Option<u32>,
+    /// The creation time, in seconds since the Unix epoch.
+    pub created: u64,
+    pub programs: Programs,
+}
+
+/// A switch from one generation to another.
+#[derive(Debug)]
+pub struct Switch {
+    /// The current generation after the change. `None` if nothing was ever installed.
+    pub generation: Option<u32>,
+    pub before: Programs,
+    pub after: Programs,
+}
+
+/// The error type for operations on a [`Profile`].
+#[derive(Debug, thiserror::Error)]
+pub enum ProfileError {
+    #[error("cannot use `{0}`")]
+    Io(PathBuf, #[source] io::Error),
+    #[error(transparent)]
+    Lock(#[from] store::DiskError),
+    #[error("`{0}` is damaged")]
+    Damaged(PathBuf, #[source] io::Error),
+    #[error("`{0}` is not installed")]
+    NotInstalled(Name),
+    #[error("another command has changed `{0}` in the meantime")]
+    Changed(Name),
+    #[error("generation {0} does not exist")]
+    NoGeneration(u32),
+    #[error("there is no earlier generation")]
+    NoParent,
+}
+
+fn failed(path: &Path) -> impl FnOnce(io::Error) -> ProfileError {
+    move |source| ProfileError::Io(path.to_owned(), source)
+}
+
+/// The generations in a store.
+#[derive(Debug)]
+pub struct Profile {
+    home: PathBuf,
+    directory: PathBuf,
+    executable: PathBuf,
+}
+
+impl Profile {
+    /// Returns the profile for the store in `home`. `executable` is the path to the `assize`
+    /// binary.
+    pub fn new(home: &Path, executable: &Path) -> Self {
+        Self { home: home.into(), directory: roots::directory(home), executable: executable.into() }
+    }
+
+    /// Returns the directory that contains the launchers.
+    pub fn bin(&self) -> PathBuf {
+        self.home.join("bin")
+    }
+
+    /// Returns the number of the current generation, or `None` if nothing was ever installed.
+    pub fn current(&self) -> Result<Option<u32>, ProfileError> {
+        let link = self.directory.join(CURRENT);
+        let number = match fs::read_link(&link) {
+            Err(e) if e.kind() == io::ErrorKind::NotFound => return Ok(None),
+            target => target.map_err(failed(&link))?.to_string_lossy().parse(),
+        };
+        number.map(Some).map_err(|e| ProfileError::Damaged(link, io::Error::other(e)))
+    }
+
+    /// Returns the programs in the current generation.
+    pub fn programs(&self) -> Result<Programs, ProfileError> {
+        self.current()?.map_or(Ok(Programs::new()), |_| Ok(self.read(CURRENT)?.programs))
+    }
+
+    /// Returns the numbers of all generations, in ascending order.
+    pub fn numbers(&self) -> Result<Vec<u32>, ProfileError> {
+        let mut numbers: Vec<u32> = self.names()?.iter().flat_map(|name| name.parse()).collect();
+        numbers.sort_unstable();
+        Ok(numbers)
+    }
+
+    /// Reads a generation. `name` is its number, or the name passed by a launcher.
+    pub fn read(&self, name: &str) -> Result<Generation, ProfileError> {
+        Ok(self.read_manifest(name)?.0)
+    }
+
+    /// Returns a generation, and the JSON from which it was read.
+    fn read_manifest(&self, name: &str) -> Result<(Generation, Value), ProfileError> {
+        let path = self.directory.join(name).join(MANIFEST);
+        let read = || -> io::Result<Value> {
+            let text = document::read(&path, MANIFEST_BYTES_MAX)?.ok_or(io::ErrorKind::NotFound)?;
+            Ok(serde_json::from_str(&text)?)
+        };
+        let damaged = |e| ProfileError::Damaged(path.clone(), e);
+        let stored = read().map_err(damaged)?;
+        FORMAT
+            .check(stored["version"].as_u64().unwrap_or(1))
+            .map_err(|e| failed(&path)(e.into()))?;
+        Ok((Generation::deserialize(&stored).map_err(|e| damaged(e.into()))?, stored))
+    }
+
+    /// Fails if a successor of the current generation would lose a field.
+    fn check_understood(&self) -> Result<(), ProfileError> {
+        let (generation, stored) = self.read_manifest(CURRENT)?;
+        let known = manifest(&generation).map_err(failed(&self.directory))?;
+        let Some(field) = unknown_field(&stored, &known) else { return Ok(()) };
+        let cause = io::Error::other(format!("the field {field:?} {}", Newer::WORDS));
+        Err(ProfileError::Io(self.directory.join(CURRENT).join(MANIFEST), cause))
+    }
+
+    /// Adds or replaces programs. Fails if any of them has changed since the caller took the `seen`
+    /// snapshot. The caller must have the store open, so that garbage collection cannot remove the
+    /// archives.
+    pub fn install(&self, seen: &Programs, new: Programs) -> Result<Switch, ProfileError> {
+        self.change(|programs| {
+            for (name, program) in new {
+                if ![seen.get(&name), Some(&program)].contains(&programs.get(&name)) {
+                    return Err(ProfileError::Changed(name));
+                }
+                programs.insert(name, program);
+            }
+            Ok(())
+        })
+    }
+
+    /// Removes programs. If any of them is not installed, fails without removing anything.
+    pub fn remove(&self, names: &[Name]) -> Result<Switch, ProfileError> {
+        self.change(|programs| {
+            if let Some(name) = names.iter().find(|name| !programs.contains_key(*name)) {
+                return Err(ProfileError::NotInstalled(name.clone()));
+            }
+            programs.retain(|name, _| !names.contains(name));
+            Ok(())
+        })
+    }
+
+    /// Switches to generation `to`. If `to` is `None`, switches to the current generation's parent.
+    pub fn rollback(&self, to: Option<u32>) -> Result<Switch, ProfileError> {
+        let _lock = self.lock()?;
+        let to = match to {
+            Some(to) => to,
+            None if self.current()?.is_none() => return Err(ProfileError::NoParent),
+            None => self.read(CURRENT)?.parent.ok_or(ProfileError::NoParent)?,
+        };
+        if !self.numbers()?.contains(&to) {
+            return Err(ProfileError::NoGeneration(to));
+        }
+        // Ignore read errors, so that the user can roll back from a damaged generation.
+        let before = self.programs().unwrap_or_default();
+        let after = self.read(&to.to_string())?.programs;
+        self.switch(to)?;
+        Ok(Switch { generation: Some(to), before, after })
+    }
+
+    /// Deletes old generations, retaining the current one plus the `keep` most recent of the rest.
+    /// Returns the number of generations deleted.
+    pub fn prune(&self, keep: usize) -> Result<usize, ProfileError> {
+        let _lock = self.lock()?;
+        let current = self.current()?;
+        let mut old = self.numbers()?;
+        old.retain(|number| Some(*number) != current);
+        old.truncate(old.len().saturating_sub(keep));
+        for number in &old {
+            let path = self.directory.join(number.to_string());
+            let doomed = self.directory.join(format!("{TEMPORARY}{number}"));
+            fs::rename(&path, doomed).map_err(failed(&path))?;
+        }
+        sync(&self.directory).map_err(failed(&self.directory))?;
+        self.remove_temporary()?;
+        Ok(old.len())
+    }
+
+    /// Creates temporary launchers without installing the programs. Returns the launchers'
+    /// directory and a file that holds a lock. Once the file is closed, the next change to the
+    /// profile deletes the launchers.
+    pub fn lend(&self, programs: Programs) -> Result<(PathBuf, File), ProfileError> {
+        let _lock = self.lock()?;
+        self.link_executable()?;
+        let generation = Generation { parent: None, created: platform::now(), programs };
+        let create = || {
+            let name = format!("{SHELL}{:016x}", getrandom::u64()?);
+            let directory = self.directory.join(&name);
+            self.write(&directory, &name, &generation)?;
+            let held = File::open(&directory)?;
+            held.lock()?;
+            Ok((directory.join("bin"), held))
+        };
+        create().map_err(failed(&self.directory))
+    }
+
+    /// Creates a generation and switches to it, unless `change` leaves the programs as they are.
+    fn change(
+        &self,
+        change: impl FnOnce(&mut Programs) -> Result<(), ProfileError>,
+    ) -> Result<Switch, ProfileError> {
+        let _lock = self.lock()?;
+        let mut generation = self.current()?;
+        let before = self.programs()?;
+        let mut after = before.clone();
+        change(&mut after)?;
+        if after != before {
+            if generation.is_some() {
+                self.check_understood()?;
+            }
+            let number = self.numbers()?.last().map_or(1, |last| last.saturating_add(1));
+            let new = Generation {
+                parent: generation,
+                created: platform::now(),
+                programs: after.clone(),
+            };
+            let staged = self.directory.join(format!("{TEMPORARY}{number}"));
+            self.write(&staged, CURRENT, &new)
+                .and_then(|()| fs::rename(&staged, self.directory.join(number.to_string())))
+                .map_err(failed(&staged))?;
+            generation = Some(number);
+        }
+        // Switch even if nothing changed: an earlier command may have been killed before it synced
+        // its switch to disk.
+        generation.map(|number| self.switch(number)).transpose()?;
+        Ok(Switch { generation, before, after })
+    }
+
+    /// Writes a generation to `directory` and syncs it to disk. The launchers refer to the
+    /// generation as `name`.
+    fn write(&self, directory: &Path, name: &str, generation: &Generation) -> io::Result<()> {
+        let manifest = serde_json::to_string_pretty(&manifest(generation)?)?;
+        if manifest.len() as u64 > MANIFEST_BYTES_MAX {
+            return Err(io::ErrorKind::FileTooLarge.into());
+        }
+        self.write_launchers(directory, name, generation.programs.keys())?;
+        create(&directory.join(MANIFEST), 0o444, &manifest)?;
+        for program in generation.programs.values() {
+            roots::protect(directory, &program.nar)?;
+        }
+        sync(directory)
+    }
+
+    fn switch(&self, number: u32) -> Result<(), ProfileError> {
+        // The launchers of release `a195a45` do not follow a store that has moved. They work otherwise,
+        // so a full disk need not stop a rollback.
+        let programs = self.read(&number.to_string())?.programs;
+        let directory = self.directory.join(number.to_string());
+        let _ = self.write_launchers(&directory, CURRENT, programs.keys());
+        let current = self.directory.join(CURRENT);
+        let relative = current.strip_prefix(&self.home).unwrap_or(&current);
+        self.link(&self.bin(), &relative.join("bin"))?;
+        // This also syncs the generation's directory entry to disk before `current` points to it.
+        self.link_executable()?;
+        self.link(&current, Path::new(&number.to_string()))
+    }
+
+    /// Points every generation's launchers at the running `assize` binary.
+    fn link_executable(&self) -> Result<(), ProfileError> {
+        self.link(&self.directory.join("assize"), &self.executable)
+    }
+
+    /// Creates or replaces a symlink, atomically and durably.
+    fn link(&self, path: &Path, target: &Path) -> Result<(), ProfileError> {
+        let new = self.directory.join(format!("{TEMPORARY}link"));
+        symlink(target, &new)
+            .and_then(|()| fs::rename(&new, path))
+            .and_then(|()| sync(path.parent().unwrap_or(path)))
+            .map_err(failed(path))
+    }
+
+    /// Locks the profile, waiting for any other change to finish. Then removes files left by
+    /// killed commands.
+    fn lock(&self) -> Result<File, ProfileError> {
+        let lock = roots::lock(&self.home)?;
+        self.remove_temporary()?;
+        Ok(lock)
+    }
+
+    fn remove_temporary(&self) -> Result<(), ProfileError> {
+        for name in self.names()? {
+            let path = self.directory.join(&name);
+            let is_unused = || File::open(&path).is_ok_and(|held| held.try_lock().is_ok());
+            if name.starts_with(TEMPORARY) || name.starts_with(SHELL) && is_unused() {
+                fs::remove_dir_all(&path).map_err(failed(&path))?;
+            }
+        }
+        Ok(())
+    }
+
+    fn names(&self) -> Result<Vec<String>, ProfileError> {
+        let entries = match fs::read_dir(&self.directory) {
+            Err(e) if e.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
+            entries => entries.map_err(failed(&self.directory))?,
+        };
+        let names = entries.map(|entry| Ok(entry?.file_name().to_string_lossy().into_owned()));
+        names.collect::<io::Result<_>>().map_err(failed(&self.directory))
+    }
+}
+
+fn manifest(generation: &Generation) -> io::Result<Value> {
+    let mut manifest = serde_json::to_value(generation)?;
+    manifest["version"] = FORMAT.version.into();
+    Ok(manifest)
+}
+
+/// Returns a field at any depth of `stored` that `known` lacks.
+fn unknown_field<'v>(stored: &'v Value, known: &Value) -> Option<&'v str> {
+    match stored {
+        Value::Object(fields) => fields.iter().find_map(|(name, value)| {
+            known.get(name).map_or(Some(name.as_str()), |known| unknown_field(value, known))
+        }),
+        Value::Array(items) => {
+            items.iter().enumerate().find_map(|(n, item)| unknown_field(item, &known[n]))
+        }
+        _ => None,
+    }
+}
+
+fn create(path: &Path, mode: u32, text: &str) -> io::Result<()> {
+    let mut file = File::options().write(true).create_new(true).mode(mode).open(path)?;
+    file.write_all(text.as_bytes())?;
+    file.sync_all()
+}
+
+fn sync(directory: &Path) -> io::Result<()> {
+    File::open(directory)?.sync_all()
+}

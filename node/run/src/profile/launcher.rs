@@ -1,0 +1,50 @@
+//! The scripts that start installed programs.
+
+use std::{fs, io, path::Path};
+
+use platform::shell::quote;
+use protocol::name::Name;
+
+use super::{LAUNCH, MANIFEST, Profile, TEMPORARY, create, sync};
+
+impl Profile {
+    /// Writes the launchers that are missing from the generation in `directory`, or out of date.
+    /// They refer to the generation as `name`.
+    pub(super) fn write_launchers<'c>(
+        &self,
+        directory: &Path,
+        name: &str,
+        commands: impl Iterator<Item = &'c Name>,
+    ) -> io::Result<()> {
+        let home = self.home.to_str().ok_or_else(|| io::Error::other("the path is not UTF-8"))?;
+        let bin = directory.join("bin");
+        fs::create_dir_all(&bin)?;
+        let staged = tempfile::Builder::new().prefix(TEMPORARY).tempdir_in(&self.directory)?;
+        for command in commands {
+            let [path, new] = [&bin, staged.path()].map(|dir| dir.join(command.as_str()));
+            let text = script(&quote(home), name, command);
+            if !fs::read(&path).is_ok_and(|found| found == text.as_bytes()) {
+                create(&new, 0o555, &text)?;
+                fs::rename(new, path)?;
+            }
+        }
+        sync(&bin)
+    }
+}
+
+/// Returns a launcher. It finds the store from its own path, so that the store can move. A copy of
+/// the launcher outside the store uses `home`, even if another user has put a manifest near it.
+fn script(home: &str, generation: &str, command: &Name) -> String {
+    // The variables have unusual names, because the program could see a change to an exported one.
+    format!(
+        r#"#!/bin/sh
+assize=$0
+[ ! -L "$0" ] || assize=$(readlink -f -- "$0")
+assize_home=${{assize%/*}}/../../..
+[ -O "${{assize%/*}}/.." ] && [ -f "${{assize%/*}}/../{MANIFEST}" ] || assize_home={home}
+assize=$assize_home/profile/assize
+[ -x "$assize" ] || assize=assize
+exec "$assize" {LAUNCH} "$assize_home" {generation} {command} "$@"
+"#
+    )
+}
