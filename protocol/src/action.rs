@@ -164,6 +164,20 @@ impl<'b, C> minicbor::Decode<'b, C> for Action {
     }
 }
 
+impl BuildAction {
+    /// Returns `true` if the action does not say which inputs are sources (SPEC §6.3). All inputs
+    /// then count as sources.
+    pub fn has_two_part_inputs(&self) -> bool {
+        self.sources.first().is_some_and(|name| name.as_str().is_empty())
+    }
+
+    /// Selects the two-part encoding. The mark is a source that no input can be named after,
+    /// because another field would break programs that construct this type.
+    pub(crate) fn set_two_part_inputs(&mut self) {
+        self.sources.insert(Name::empty());
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -2,24 +2,10 @@
 
 use minicbor::{Decoder, decode::Error as Malformed};
 
-use crate::{action::BuildAction, encode::list, id::NarHash, limits, name::Name, recipe::Abi};
+use crate::{encode::list, id::NarHash, limits, name::Name, recipe::Abi};
 
 /// The topic on which release `9ad8e62` publishes rebuild requests.
 pub const WISH_TOPIC: &str = "/assize/wish/1";
-
-impl BuildAction {
-    /// Returns `true` if the action does not say which inputs are sources (SPEC §6.3). All inputs
-    /// then count as sources.
-    pub fn has_two_part_inputs(&self) -> bool {
-        self.sources.first().is_some_and(|name| name.as_str().is_empty())
-    }
-
-    /// Selects the two-part encoding. The mark is a source that no input can be named after,
-    /// because another field would break programs that construct this type.
-    pub(crate) fn set_two_part_inputs(&mut self) {
-        self.sources.insert(Name::empty());
-    }
-}
 
 /// An input's name, its hash, and whether it is a source.
 type Input = (Name, NarHash, bool);

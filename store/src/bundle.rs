@@ -26,9 +26,7 @@ use protocol::{
 
 use crate::{
     AddArchiveError, AddedArchive, DiskError, Fact, GetError, LookupError, RecordError, Store,
-    disk::IoContext as _,
-    nars::{hash, map_whole},
-    pack::Content,
+    disk::IoContext as _, map::map_whole, nars::hash, pack::Content,
 };
 
 /// The two directories in a bundle, in the order in which they appear.

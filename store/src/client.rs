@@ -19,7 +19,7 @@ use protocol::{
 use crate::{
     AppendSignedError, IngestError, Kept, LookupError, Notice, PrefixMatch, Realisation,
     RecordError, ServedError, VerifyReport,
-    entries::{in_chunks, new_entries},
+    entries::{in_chunks, new_entries, sign_next},
     fact::{FACT_BYTES_MAX, Fact},
     journal::Location,
     link::Link,
@@ -306,7 +306,7 @@ impl Client {
             }
             // Sign all statements before sending any, so that nothing is sent if one of them is
             // invalid.
-            let next = crate::feeds::sign_next(key, head, time, &bodies[appended.len()..])?;
+            let next = sign_next(key, head, time, &bodies[appended.len()..])?;
             for list in wire::lists(next, |signed| signed.bytes().len()) {
                 let len = list.len();
                 let kept = self.append_statements(&list);

@@ -1,11 +1,16 @@
-//! Checks facts before they are recorded, and divides them into chunks.
+//! Prepares facts for the journal: signs statements, checks facts, and divides them into chunks.
 
 use std::collections::BTreeSet;
 
-use protocol::id::ActionId;
+use protocol::{
+    feed::Head,
+    id::ActionId,
+    key::Signer,
+    statement::{Body, Signed, Statement},
+};
 
 use crate::{
-    error::RecordError,
+    error::{AppendSignedError, RecordError},
     fact::{FACT_BYTES_MAX, Fact, check_pin},
     index_update::IndexUpdate,
     journal::Entry,
@@ -66,4 +71,21 @@ pub(crate) fn in_chunks(
         give(chunk.collect())?;
     }
     Ok(())
+}
+
+/// Signs the statements that follow `head`.
+pub(crate) fn sign_next(
+    key: &dyn Signer,
+    mut head: Head,
+    time: u64,
+    bodies: &[Body],
+) -> Result<Vec<Signed>, AppendSignedError> {
+    let sign = |body| {
+        let attester = head.attester();
+        let signed =
+            Statement { attester, seq: head.len(), prev: head.last(), time, body }.sign(key)?;
+        head = head.follow(&signed)?;
+        Ok(signed)
+    };
+    bodies.iter().cloned().map(sign).collect()
 }

@@ -22,6 +22,7 @@ use protocol::{
 use crate::{
     AppendSignedError, DiskError, IngestError, Kept, LookupError, RecordError, Store,
     backend::{Backend, LocalBackend},
+    entries::sign_next,
     fact::Fact,
     index::Index,
     journal::newer,
@@ -219,23 +220,6 @@ impl Store {
             Backend::Remote(client) => client.key_evidence(attester),
         }
     }
-}
-
-/// Signs the statements that follow `head`.
-pub(crate) fn sign_next(
-    key: &dyn Signer,
-    mut head: Head,
-    time: u64,
-    bodies: &[Body],
-) -> Result<Vec<Signed>, AppendSignedError> {
-    let sign = |body| {
-        let attester = head.attester();
-        let signed =
-            Statement { attester, seq: head.len(), prev: head.last(), time, body }.sign(key)?;
-        head = head.follow(&signed)?;
-        Ok(signed)
-    };
-    bodies.iter().cloned().map(sign).collect()
 }
 
 impl LocalBackend {

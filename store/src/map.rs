@@ -15,7 +15,9 @@
 //! change bytes between two reads. Anyone who controls the disk can do the same.
 #![allow(unsafe_code)]
 
-use std::{fs::File, io, ops::Deref};
+use std::{fs::File, ops::Deref, path::Path};
+
+use crate::disk::{DiskError, IoContext as _};
 
 /// The content of a mapped file.
 #[derive(Debug)]
@@ -23,10 +25,10 @@ pub(crate) struct Map(memmap2::Mmap);
 
 /// Maps the whole `file`, which must be one of the kinds of file listed in the module
 /// documentation.
-pub(crate) fn map(file: &File) -> io::Result<Map> {
+pub(crate) fn map_whole(file: &File, path: &Path) -> Result<Map, DiskError> {
     // SAFETY: nothing modifies or truncates the file, for the reasons given in the module
     // documentation.
-    unsafe { memmap2::Mmap::map(file) }.map(Map)
+    unsafe { memmap2::Mmap::map(file) }.map(Map).context("map", path)
 }
 
 impl Deref for Map {

@@ -22,7 +22,7 @@ use tempfile::NamedTempFile;
 use crate::{
     NarFault, Store,
     disk::{DiskError, IoContext as _, sync_content, sync_dir, sync_file},
-    map::{self, Map},
+    map::{Map, map_whole},
     verify::{HASH_BYTES, check_archive},
 };
 
@@ -384,11 +384,6 @@ fn seal_digits(hash: &NarHash) -> u64 {
     // Zero is never a valid seal, because file systems without nanosecond timestamps always report
     // zero.
     1 + u64::from_le_bytes(*bytes) % (SEALS - 1)
-}
-
-/// Maps a whole file, which may be empty.
-pub(crate) fn map_whole(file: &File, path: &Path) -> Result<Map, DiskError> {
-    map::map(file).context("map", path)
 }
 
 /// Returns the BLAKE3 hash of `bytes`. Long data is hashed on all cores.

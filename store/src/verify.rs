@@ -22,13 +22,12 @@ use crate::{
     DamagedNar, DiskError, IndexError, NarFault, Notice, OpenError, RebuildReason, Store,
     VerifyReport,
     backend::{Backend, LocalBackend},
-    disk,
-    disk::IoContext as _,
+    disk::{self, IoContext as _},
     fact::Fact,
     index::{Index, IndexEntry, claims::Claim},
     index_update::IndexUpdate,
     journal::{JournalRecord, Location, recover},
-    nars::map_whole,
+    map::map_whole,
     open,
 };
 

@@ -10,6 +10,9 @@
 pub mod archives;
 #[cfg(target_arch = "wasm32")]
 mod engine;
+#[cfg(target_arch = "wasm32")]
+#[allow(unsafe_code, reason = "names its symbols")]
+mod exports;
 pub mod feeds;
 #[cfg(target_arch = "wasm32")]
 #[allow(unsafe_code, reason = "exchanges bytes with JavaScript")]

@@ -12,8 +12,8 @@ use serde_json::Value;
 use crate::{
     Error, Kind, Locked, Options, Outline, Result,
     lock::Lock,
-    manifest::{self, Dependency, Manifest, Phase},
-    outline::{entries, join, strings},
+    manifest::{Dependency, Manifest, Phase},
+    outline::{MANIFEST_FILE, entries, join, strings},
 };
 
 /// A package has one set of features for code that runs during the build, and one for all other
@@ -233,7 +233,7 @@ impl Resolver<'_> {
             return Ok(Some(match locked.hash {
                 Some(_) => Manifest::read(&outline, "", &Value::Null)?,
                 None => {
-                    let root = outline.toml(manifest::FILE).unwrap_or_default();
+                    let root = outline.toml(MANIFEST_FILE).unwrap_or_default();
                     find(&outline, &root["workspace"], &locked.name)?
                 }
             }));

@@ -113,7 +113,9 @@ pub enum Error {
 impl Error {
     pub fn hint(&self) -> Option<&'static str> {
         match self {
-            Self::NoFile(file) if file == lock::FILE => Some("run `cargo generate-lockfile`"),
+            Self::NoFile(file) if file == outline::LOCK_FILE => {
+                Some("run `cargo generate-lockfile`")
+            }
             Self::NoFile(_) => Some("set `src` to a workspace that contains all path dependencies"),
             Self::Outdated(_) => Some("run `cargo update --workspace`"),
             _ => None,
@@ -131,7 +133,7 @@ pub fn plan(
     options: &Options,
     fetch: &mut dyn FnMut(&Locked) -> Option<Outline>,
 ) -> Result<Plan> {
-    let root = workspace.toml(manifest::FILE)?;
+    let root = workspace.toml(outline::MANIFEST_FILE)?;
     let profiles = profile::Profiles::new(&root, options.profile.as_deref().unwrap_or("release"))?;
     units::plan(&graph::Graph::resolve(workspace, &root, options, fetch)?, &profiles, options.tests)
 }

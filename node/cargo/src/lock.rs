@@ -4,9 +4,7 @@ use data_encoding::{BASE64, HEXLOWER};
 use semver::{Version, VersionReq};
 use serde::{Deserialize, Serialize};
 
-use crate::{Error, Outline, Result, manifest::Dependency};
-
-pub(crate) const FILE: &str = "Cargo.lock";
+use crate::{Error, Outline, Result, manifest::Dependency, outline::LOCK_FILE};
 
 /// A package in the lock file.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -35,8 +33,8 @@ pub(crate) struct Lock(pub(crate) Vec<Locked>);
 
 impl Lock {
     pub(crate) fn read(workspace: &Outline) -> Result<Self> {
-        let invalid = |why| Error::Invalid { file: FILE.into(), why };
-        let packages = Vec::<Locked>::deserialize(&workspace.toml(FILE)?["package"]);
+        let invalid = |why| Error::Invalid { file: LOCK_FILE.into(), why };
+        let packages = Vec::<Locked>::deserialize(&workspace.toml(LOCK_FILE)?["package"]);
         let mut packages = packages.map_err(|error| invalid(error.to_string()))?;
         for hash in packages.iter_mut().filter_map(|package| package.hash.as_mut()) {
             let digest = HEXLOWER.decode(hash.as_bytes());

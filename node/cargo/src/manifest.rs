@@ -6,11 +6,9 @@ use serde_json::Value;
 
 use crate::{
     Error, Kind, Outline, Result,
-    outline::{directory_of, elements, entries, join, strings},
+    outline::{MANIFEST_FILE, directory_of, elements, entries, join, strings},
     platform,
 };
-
-pub(crate) const FILE: &str = "Cargo.toml";
 
 /// Files next to a manifest that change often, but that no compilation reads.
 const UNUSED_FILES: [&str; 3] = ["Cargo.lock", "assize.lock", "build.jsonnet"];
@@ -73,7 +71,7 @@ fn inherit<'v>(own: &'v Value, shared: &'v Value) -> &'v Value {
 impl Manifest {
     /// Reads the manifest in `directory`. `workspace` is the table that it inherits from.
     pub(crate) fn read(outline: &Outline, directory: &str, workspace: &Value) -> Result<Self> {
-        let file = join(directory, FILE);
+        let file = join(directory, MANIFEST_FILE);
         let toml = outline.toml(&file)?;
         let invalid = |why| Error::Invalid { file: file.clone(), why };
         if !toml["package"]["name"].is_string() {
@@ -233,7 +231,7 @@ impl Manifest {
         .chain([("version", self.version()), ("version-pre", pre), ("authors", &authors)]);
         let directory = format!("/{}", join("in/src", &self.directory));
         (fields.map(|(key, value)| (variable("CARGO_PKG", key), value.into())))
-            .chain([("CARGO_MANIFEST_PATH".into(), format!("{directory}/{FILE}"))])
+            .chain([("CARGO_MANIFEST_PATH".into(), format!("{directory}/{MANIFEST_FILE}"))])
             .chain([("CARGO_MANIFEST_DIR".into(), directory), ("CARGO".into(), "cargo".into())])
             .collect()
     }

@@ -6,7 +6,11 @@ use protocol::nar::{Index, Node, NodeId};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::{Error, Result, lock, manifest};
+use crate::{Error, Result};
+
+pub(crate) const MANIFEST_FILE: &str = "Cargo.toml";
+
+pub(crate) const LOCK_FILE: &str = "Cargo.lock";
 
 /// Maximum total length of the paths and manifests in a tree, in bytes.
 const BYTES_MAX: usize = 32 << 20;
@@ -22,7 +26,7 @@ impl Outline {
         let mut pending = vec![(Rc::from(""), NodeId::ROOT)];
         while let Some((parent, id)) = pending.pop() {
             let path = join(&parent, &String::from_utf8_lossy(index.name(id, archive)));
-            let is_read = path == lock::FILE || directory_of(&path).is_some();
+            let is_read = path == LOCK_FILE || directory_of(&path).is_some();
             let text = index.content(id, archive).filter(|_| is_read);
             total += path.len() + text.map_or(0, <[u8]>::len);
             if total > BYTES_MAX {
@@ -70,7 +74,7 @@ pub fn parse_toml(text: &str) -> std::result::Result<Value, String> {
 
 pub(crate) fn directory_of(path: &str) -> Option<&str> {
     let (directory, name) = path.rsplit_once('/').unwrap_or(("", path));
-    (name == manifest::FILE).then_some(directory)
+    (name == MANIFEST_FILE).then_some(directory)
 }
 
 /// Joins two paths, and removes `.` and `..` where possible.

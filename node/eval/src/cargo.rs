@@ -8,11 +8,11 @@ use protocol::glob::Glob;
 use serde::Serialize;
 
 use super::{
-    contents::{self, Question},
+    Question, contents,
     error::Fault,
     handle::{self, Token},
-    json, library,
-    native::Call,
+    json,
+    native::{self, Call},
     session::Session,
 };
 
@@ -52,8 +52,8 @@ pub(super) fn plan(session: &Rc<Session>, call: &Call<'_>) -> Result<Val> {
     let workspace = outline(session, &src)?.ok_or(cargo_plan::Error::Incomplete);
     let plan = workspace.and_then(|workspace| {
         cargo_plan::plan(&workspace, &options, &mut |package| {
-            let found = library::apply(&fetch, &(to_jsonnet(package),))
-                .and_then(|it| outline(session, &it));
+            let found =
+                native::apply(&fetch, &(to_jsonnet(package),)).and_then(|it| outline(session, &it));
             found.map_err(|error| _ = first_error.get_or_insert(error)).ok()?
         })
     });

@@ -17,10 +17,10 @@ use protocol::{
     name::Name,
     nar::{Index, Node, NodeId},
 };
-use serde::{Deserialize, Serialize, de::DeserializeOwned};
+use serde::{Serialize, de::DeserializeOwned};
 
 use super::{
-    Root,
+    Question, Root,
     error::Fault,
     handle::{self, Token},
     native::Call,
@@ -30,17 +30,6 @@ use super::{
 
 /// Maximum length of a file that is read, and total length of the paths in a tree, in bytes.
 const BYTES_MAX: usize = 32 << 20;
-
-/// A question about an archive.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub enum Question {
-    /// The manifests and the Rust files of a Cargo workspace.
-    Outline,
-    /// The paths of all files and symlinks.
-    Files,
-    /// The text of the file at this path.
-    Text(String),
-}
 
 impl Question {
     /// Returns the answer as JSON.

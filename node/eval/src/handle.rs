@@ -43,7 +43,7 @@ use super::{
     json,
     native::{Opaque, lazy},
     read::{Fields, describe, name_of},
-    session::Session,
+    session::{Base, Session},
 };
 
 /// The hidden field that makes an object a handle.
@@ -316,14 +316,6 @@ fn node(session: &Rc<Session>, kind: Kind, at: Option<&Span>, args: ObjValue) ->
     handle.with_super(base.object);
     handle.field(TOKEN_FIELD.with(IStr::clone)).hide().value(Opaque::hide(Token::Derivation(node)));
     Ok(Val::Obj(handle.build()))
-}
-
-/// The common part of all handles whose derivations have the same outputs.
-#[derive(Clone)]
-pub(super) struct Base {
-    outputs: Rc<BTreeSet<Name>>,
-    /// The object that these handles extend. It has all of their fields except the token.
-    object: ObjValue,
 }
 
 fn base(session: &Rc<Session>, outputs: &BTreeSet<Name>) -> Base {

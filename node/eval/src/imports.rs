@@ -17,7 +17,7 @@ use jrsonnet_gcmodule::Trace;
 use super::{
     error::{Fault, SourceLocation},
     nesting::{self, Import, Kind},
-    session::Session,
+    session::{Session, project_file},
 };
 
 /// The name under which every file can import the library.
@@ -27,11 +27,6 @@ const LIBRARY_TEXT: &str = include_str!("assize.libsonnet");
 
 /// Maximum combined size of all imported files, in bytes.
 const TOTAL_BYTES_MAX: u64 = 64 << 20;
-
-/// Returns the path of the project file that `source` refers to, or `None` for the library.
-pub(super) fn project_file(source: &SourcePath) -> Option<&Path> {
-    source.downcast_ref::<SourceFile>().map(SourceFile::path)
-}
 
 /// Resolves and reads imports for the evaluator.
 #[derive(Trace)]

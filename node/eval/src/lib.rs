@@ -47,11 +47,12 @@ mod read;
 mod run;
 mod session;
 mod standard;
+mod stderr;
 mod wire;
 mod worker;
 
 pub use cached::{Derivations, evaluate_cached};
-pub use contents::{Question, save_answer};
+pub use contents::save_answer;
 pub use error::{EvalError, Fault, SourceLocation};
 pub use files::FileUse;
 pub use local::source::PackFailed;
@@ -61,6 +62,17 @@ pub use worker::worker;
 
 /// The name of the file that is evaluated in a directory.
 pub const BUILD_FILE: &str = "build.jsonnet";
+
+/// A question about an archive.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum Question {
+    /// The manifests and the Rust files of a Cargo workspace.
+    Outline,
+    /// The paths of all files and symlinks.
+    Files,
+    /// The text of the file at this path.
+    Text(String),
+}
 
 /// A request to evaluate a file.
 #[derive(Debug, Clone, Serialize, Deserialize)]

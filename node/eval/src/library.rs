@@ -9,7 +9,7 @@ use std::{any::Any, rc::Rc};
 
 use jrsonnet_evaluator::{
     ContextBuilder, ContextInitializer, ObjValueBuilder, Result, Thunk, Val,
-    function::{CallLocation, FuncVal, TlaArg},
+    function::{CallLocation, TlaArg},
     parser::{Source, SourceVirtual, Span},
     trace::PathResolver,
 };
@@ -21,11 +21,11 @@ use super::{
     contents,
     error::Fault,
     handle,
-    imports::{LIBRARY, project_file},
-    native::{Call, Native, Opaque, lazy},
+    imports::LIBRARY,
+    native::{Call, Native, Opaque, apply, lazy},
     read::{Fields, describe},
-    session::{Session, span_location},
-    standard, worker,
+    session::{Session, project_file, span_location},
+    standard, stderr,
 };
 
 /// The global variables: `std` in all files, and `native` in the library.
@@ -81,8 +81,8 @@ struct Traces;
 impl TracePrinter for Traces {
     fn print_trace(&self, loc: CallLocation<'_>, value: jrsonnet_evaluator::IStr) {
         match loc.0.and_then(span_location) {
-            Some(at) => worker::trace(&format!("{}:{}: {value}", at.file, at.line)),
-            None => worker::trace(&value),
+            Some(at) => stderr::trace(&format!("{}:{}: {value}", at.file, at.line)),
+            None => stderr::trace(&value),
         }
     }
 }
@@ -195,13 +195,4 @@ fn located(_: &Rc<Session>, call: &Call<'_>) -> Result<Val> {
         let args = TlaArg::Lazy(call.arg(0).unwrap_or_default());
         apply(&helper, &(at, args))
     }))
-}
-
-/// Calls a Jsonnet function from Rust.
-pub(super) fn apply(
-    function: &FuncVal,
-    args: &dyn jrsonnet_evaluator::function::ArgsLike,
-) -> Result<Val> {
-    let empty_context = ContextBuilder::dangerous_empty_state().build();
-    function.evaluate(empty_context, CallLocation::native(), args, false)
 }

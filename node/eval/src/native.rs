@@ -3,7 +3,7 @@
 use std::{any::Any, rc::Rc};
 
 use jrsonnet_evaluator::{
-    Context, Error, IStr, Result, Thunk, Val,
+    Context, ContextBuilder, Error, IStr, Result, Thunk, Val,
     function::{
         ArgsLike, CallLocation, FuncVal,
         builtin::{Builtin, BuiltinParam, ParamDefault, ParamName},
@@ -136,4 +136,13 @@ impl ThunkValue for Lazy {
 
 pub(super) fn lazy(make: impl FnOnce() -> Result<Val> + 'static) -> Thunk<Val> {
     Thunk::new(Lazy(Box::new(make)))
+}
+
+/// Calls a Jsonnet function from Rust.
+pub(super) fn apply(
+    function: &FuncVal,
+    args: &dyn jrsonnet_evaluator::function::ArgsLike,
+) -> Result<Val> {
+    let empty_context = ContextBuilder::dangerous_empty_state().build();
+    function.evaluate(empty_context, CallLocation::native(), args, false)
 }

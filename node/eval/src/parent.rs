@@ -16,8 +16,9 @@ use platform::process;
 use super::{
     EvalError, EvalLimits, Evaluation, Fault, Request,
     error::clean,
+    stderr::{DOING, TRACE},
     wire,
-    worker::{DOING, JOB_BYTES_MAX, Job, TRACE},
+    worker::{JOB_BYTES_MAX, Job},
 };
 
 /// Maximum number of `std.trace` lines that are forwarded to the caller.

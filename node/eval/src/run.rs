@@ -270,7 +270,7 @@ impl Run {
 /// If a file evaluates to a function with no parameters, calls it and returns the result.
 fn call_if_function(val: Val) -> Result<Val> {
     match &val {
-        Val::Func(function) if function.params_len() == 0 => library::apply(function, &()),
+        Val::Func(function) if function.params_len() == 0 => super::native::apply(function, &()),
         _ => Ok(val),
     }
 }

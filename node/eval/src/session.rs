@@ -11,9 +11,9 @@ use std::{
 };
 
 use jrsonnet_evaluator::{
-    Error,
+    Error, ObjValue,
     error::ErrorKind,
-    parser::{Source, Span},
+    parser::{Source, SourceFile, SourcePath, Span},
 };
 use protocol::{
     derivation::Derivation,
@@ -25,8 +25,6 @@ use protocol::{
 use super::{
     FileUse, Pack, Request, SourceUse,
     error::{EvalError, Fault, SourceLocation, clean},
-    handle::Base,
-    imports::project_file,
 };
 
 /// Maximum number of nested calls. Chains of derivations do not count towards this limit, because
@@ -42,6 +40,14 @@ const MARK: char = '\u{1}';
 
 /// A function that receives the canonical encoding of each new derivation.
 pub(super) type OnDerivation = Box<dyn FnMut(&[u8])>;
+
+/// The common part of all handles whose derivations have the same outputs.
+#[derive(Clone)]
+pub(super) struct Base {
+    pub(super) outputs: Rc<BTreeSet<Name>>,
+    /// The object that these handles extend. It has all of their fields except the token.
+    pub(super) object: ObjValue,
+}
 
 /// The state of one evaluation.
 pub(super) struct Session {
@@ -274,7 +280,7 @@ pub(super) struct Activity {
 }
 
 impl Activity {
-    /// Creates an activity that is also reported on stderr (`worker.rs`).
+    /// Creates an activity that is also reported on stderr.
     pub(super) fn reporting() -> Self {
         Self { report: true, ..Self::default() }
     }
@@ -282,7 +288,7 @@ impl Activity {
     /// Records that the parser has started to parse a file.
     pub(super) fn parsing(&self, file: String) {
         if self.report {
-            super::worker::report(&format!("parsing {file}"));
+            super::stderr::report(&format!("parsing {file}"));
         }
         *self.parsing.lock().unwrap_or_else(PoisonError::into_inner) = Some((file, Instant::now()));
     }
@@ -291,7 +297,7 @@ impl Activity {
     pub(super) fn parsed(&self) {
         let was = self.parsing.lock().unwrap_or_else(PoisonError::into_inner).take();
         if self.report && was.is_some() {
-            super::worker::report("");
+            super::stderr::report("");
         }
     }
 
@@ -300,4 +306,9 @@ impl Activity {
         let parsing = self.parsing.lock().unwrap_or_else(PoisonError::into_inner);
         parsing.as_ref().filter(|(_, since)| since.elapsed() > limit).map(|(file, _)| file.clone())
     }
+}
+
+/// Returns the path of the project file that `source` refers to, or `None` for the library.
+pub(super) fn project_file(source: &SourcePath) -> Option<&Path> {
+    source.downcast_ref::<SourceFile>().map(SourceFile::path)
 }

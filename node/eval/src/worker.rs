@@ -11,7 +11,7 @@
 
 use std::{
     fs::File,
-    io::{Read, Write},
+    io::Read,
     os::fd::AsFd,
     panic::{AssertUnwindSafe, catch_unwind},
     process::ExitCode,
@@ -53,39 +53,6 @@ const PARSE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Interval at which the main thread checks the parser.
 const PARSE_CHECK_INTERVAL: Duration = Duration::from_millis(50);
-
-/// Prefix that marks a stderr line as a report of the current activity.
-pub(super) const DOING: char = '\u{1d}';
-
-/// Prefix that marks a stderr line as `std.trace` output.
-pub(super) const TRACE: char = '\u{1e}';
-
-/// Maximum output length per `std.trace` call, in bytes.
-const TRACE_BYTES_MAX: usize = 16 << 10;
-
-/// Reports the current activity. If the parent has to kill this process, it includes the activity
-/// in its error message.
-pub(super) fn report(doing: &str) {
-    write_line(DOING, doing);
-}
-
-/// Sends `std.trace` output to the parent.
-pub(super) fn trace(text: &str) {
-    let end = (0..=TRACE_BYTES_MAX.min(text.len()))
-        .rev()
-        .find(|b| text.is_char_boundary(*b))
-        .unwrap_or(0);
-    let dots = if end < text.len() { "…" } else { "" };
-    for line in format!("{}{dots}", &text[..end]).lines() {
-        write_line(TRACE, line);
-    }
-}
-
-fn write_line(kind: char, text: &str) {
-    let line = format!("{kind}{}\n", clean(text).replace('\n', " "));
-    // An error means that the parent has closed the pipe, so the error cannot be reported.
-    let _ = std::io::stderr().lock().write_all(line.as_bytes());
-}
 
 /// Runs this process as a worker. The CLI calls this function from a hidden subcommand.
 ///

@@ -15,6 +15,8 @@
 //! Without the secret, an attacker cannot replace the code without being detected. Each process
 //! verifies a file's digest before first use, and again whenever the file changes.
 
+pub(crate) mod background;
+
 use std::{
     collections::HashMap,
     fs,
@@ -23,6 +25,7 @@ use std::{
     path::{Path, PathBuf},
     process::Stdio,
     sync::{Arc, Mutex, PoisonError},
+    time::SystemTime,
 };
 
 use local::cache::{self, Cache, set_used};
@@ -38,7 +41,6 @@ use super::{
     estimate,
     frames::{self, FrameError},
     job::Frame,
-    optimizer,
 };
 
 /// Minimum size of a module for the baseline compiler. Smaller ones are optimized in a few seconds.
@@ -173,11 +175,13 @@ impl Modules {
             // Only the optimizing compiler decides that a module is refused.
             if self.refresh(&path, &mut verified, wasm, memory, code, &mut compiling).await.is_ok()
             {
-                optimizer::note_demand(self);
+                // This tells waiting optimizers that a program is starting with baseline code.
+                let _ = fs::File::open(self.key_path())
+                    .and_then(|key| key.set_modified(SystemTime::now()));
                 if is_first_use {
                     // If this fails, the next command tries again.
                     let _ =
-                        optimizer::start(&self.executable, &self.cache, &path, wasm, memory, code);
+                        background::start(&self.executable, &self.cache, &path, wasm, memory, code);
                 }
                 return Ok(path);
             }

@@ -5,19 +5,19 @@
 
 use std::{
     fs::File,
-    io::{self, Read as _, Seek as _, Write as _},
+    io::{self, Read as _},
     os::unix::process::{CommandExt as _, parent_id},
-    path::{Path, PathBuf},
-    process::{Command, Stdio},
+    path::Path,
+    process::Command,
     thread,
     time::{Duration, Instant, SystemTime},
 };
 
-use local::cache::{self, Cache};
-use platform::{priority, process};
+use local::cache::Cache;
+use platform::priority;
 use sandbox::module::MODULE_BYTES_MAX;
 
-use super::modules::Modules;
+use super::modules::{Modules, background::failure_path};
 
 /// Time for which the optimizer leaves the processors to its command. Competing for them would cost
 /// a shorter command more time than optimized code saves.
@@ -29,49 +29,8 @@ const WAIT_MAX: Duration = Duration::from_mins(10);
 /// Maximum time for optimizing one module.
 const TIME_MAX: Duration = Duration::from_mins(30);
 
-/// Time after which a failed optimization is tried again.
-const RETRY_INTERVAL: Duration = Duration::from_hours(7 * 24);
-
 /// The path of this program. It stays valid if Assize is upgraded in the meantime.
 const EXECUTABLE: &str = "/proc/self/exe";
-
-/// Starts the optimizer for the module whose baseline code is in `baseline`. Fails if that
-/// optimizer is already running.
-pub(super) fn start(
-    executable: &Path,
-    cache: &Cache,
-    baseline: &Path,
-    wasm: &[u8],
-    memory: u64,
-    code: u64,
-) -> io::Result<()> {
-    let failure = failure_path(cache, wasm);
-    if failure.exists() && !cache::is_unused_for(&failure, RETRY_INTERVAL) {
-        return Ok(());
-    }
-    let claim = File::open(baseline)?;
-    claim.try_lock()?;
-    let mut module = tempfile::tempfile_in(cache.modules())?;
-    module.write_all(wasm)?;
-    module.rewind()?;
-    let mut child = process::worker(executable, "optimize")
-        .arg(cache.directory())
-        .args([memory, code, std::process::id().into()].map(|number| number.to_string()))
-        .stdin(module)
-        // The descriptor is read-only. It keeps the lock until the optimizer exits.
-        .stdout(claim)
-        .stderr(Stdio::null())
-        .current_dir("/")
-        // Ctrl-C ends the command, but not the optimizer.
-        .process_group(0)
-        .spawn()?;
-    thread::Builder::new().spawn(move || child.wait()).map(drop)
-}
-
-/// Tells waiting optimizers that a program is starting with baseline code.
-pub(super) fn note_demand(modules: &Modules) {
-    let _ = File::open(modules.key_path()).and_then(|key| key.set_modified(SystemTime::now()));
-}
 
 /// Optimizes the module on stdin for the process `parent`. This function implements
 /// `assize worker optimize`.
@@ -109,8 +68,4 @@ pub fn optimize(cache: &Path, memory: u64, code: u64, parent: u32) -> io::Result
         std::fs::write(failure_path(modules.cache(), &wasm), format!("{compiled:?}\n"))?;
     }
     Ok(())
-}
-
-fn failure_path(cache: &Cache, wasm: &[u8]) -> PathBuf {
-    cache.modules().join(format!("{}.failed", Modules::hash(wasm)))
 }

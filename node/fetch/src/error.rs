@@ -203,6 +203,9 @@ pub enum FetchError {
     },
 }
 
+/// The name of the client for Go modules.
+pub(super) const GO: &str = "go";
+
 impl FetchError {
     /// Returns the safest next step for the user, if any.
     pub fn hint(&self) -> Option<String> {
@@ -247,7 +250,7 @@ impl FetchError {
             Self::NoDebianMirror { .. } => {
                 Some("set `fetch.mirrors.debian` to the URL of a Debian mirror".into())
             }
-            Self::MissingClient { client: super::go::NAME, .. } => Some("install Go".into()),
+            Self::MissingClient { client: GO, .. } => Some("install Go".into()),
             Self::MissingClient { .. } => {
                 Some("install Rust's cargo, or set a URL template in `fetch.mirrors.crate`".into())
             }

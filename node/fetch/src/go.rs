@@ -18,10 +18,12 @@ use protocol::{
 use sha2::{Digest as _, Sha256};
 use store::Archive;
 
-use super::{Config, client::Client, error::FetchError, partial::disk_error};
-
-/// Name of the program, also used in error messages.
-pub(super) const NAME: &str = "go";
+use super::{
+    Config,
+    client::Client,
+    error::{FetchError, GO},
+    partial::disk_error,
+};
 
 /// Maximum total length of the paths in a module, in bytes.
 const PATHS_BYTES_MAX: usize = 64 << 20;
@@ -37,7 +39,7 @@ pub(super) fn download(
     let run = |env: &[(&str, &str)], args: &[&str]| {
         let env = [&[("GOTOOLCHAIN", "local"), ("GOWORK", "off")], env].concat();
         let (location, timeout) = (&location, config.client_timeout);
-        Client { name: NAME, programs: &[&[NAME]], dir: scratch, env: &env, location, timeout }
+        Client { name: GO, programs: &[&[GO]], dir: scratch, env: &env, location, timeout }
             .run(args, cancel)
     };
     // With `direct`, a build file could make `go` contact any host.
@@ -70,7 +72,7 @@ pub(super) fn download(
         Archive::open(&path).map_err(io::Error::other)
     };
     let found = hash(&pack().map_err(disk_error(scratch))?);
-    Ok((path, found.ok_or(FetchError::MissingResult { client: NAME, missing: "module" })?))
+    Ok((path, found.ok_or(FetchError::MissingResult { client: GO, missing: "module" })?))
 }
 
 /// Returns the hash of the files in an archive. Returns `None` if the archive contains anything

@@ -311,7 +311,7 @@ impl Fetching<'_> {
     }
 
     fn fetch_module(&mut self, module: &str, location: &Location) -> Result<PathBuf, FetchError> {
-        let scratch = self.prepare_client(go::NAME, location)?;
+        let scratch = self.prepare_client(error::GO, location)?;
         let (archive, found) =
             go::download(module, scratch.path(), self.job.config, self.job.cancel)?;
         if found != self.fetch.sri {

@@ -107,7 +107,7 @@ pub(super) struct Guest {
     pub(super) limiter: Limiter,
     wasi: WasiP1Ctx,
     descriptors: Descriptors,
-    opened: paths::Opened,
+    opened: locks::Opened,
     locks: locks::Locks,
     /// Called once if the program tries to accept a connection but has no listener.
     refused: Option<Box<dyn FnOnce() + Send>>,

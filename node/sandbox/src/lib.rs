@@ -15,6 +15,7 @@ mod content;
 pub mod errno;
 pub mod execution;
 pub mod failure;
+mod imports;
 pub mod memory;
 pub mod module;
 pub mod recorder;

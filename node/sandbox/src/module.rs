@@ -2,7 +2,7 @@
 
 use wasmparser::{ExternalKind, Parser, Payload, TypeRef};
 
-use crate::{spawn, wasi};
+use crate::imports;
 
 /// Maximum size of a module, in bytes. Clang is 75 MB.
 pub const MODULE_BYTES_MAX: u64 = 256 << 20;
@@ -81,8 +81,8 @@ pub fn check(wasm: &[u8]) -> Result<(), Refused> {
                 for import in imports.into_imports() {
                     let import = import?;
                     let known = match import.module {
-                        wasi::MODULE => wasi::FUNCTIONS,
-                        spawn::MODULE => &spawn::FUNCTIONS,
+                        imports::MODULE => imports::FUNCTIONS,
+                        imports::SPAWN_MODULE => &imports::SPAWN_FUNCTIONS,
                         _ => &[],
                     };
                     if !known.contains(&import.name) || !matches!(import.ty, TypeRef::Func(_)) {
@@ -123,7 +123,7 @@ pub fn spawns(wasm: &[u8]) -> bool {
         Payload::ImportSection(imports) => Some(imports.into_imports()),
         _ => None,
     });
-    imports.into_iter().flatten().map_while(Result::ok).any(|it| it.module == spawn::MODULE)
+    imports.into_iter().flatten().map_while(Result::ok).any(|it| it.module == imports::SPAWN_MODULE)
 }
 
 /// Rejects a module that is too large to compile.

@@ -7,7 +7,7 @@ use protocol::{
 };
 use serde::{Deserialize, Serialize};
 
-use crate::wasi;
+use crate::imports;
 
 /// Limits for a [`Call`]: the number of its regions, and the number of bytes shown for each region.
 const REGIONS_MAX: usize = 16;
@@ -84,7 +84,7 @@ impl Recorder {
                 let start = bytes[..bytes.len().min(REGION_BYTES_MAX)].escape_ascii().to_string();
                 Region { len: bytes.len(), start }
             };
-            let function = wasi::function_name(function).unwrap_or_default().to_owned();
+            let function = imports::function_name(function).unwrap_or_default().to_owned();
             let regions = regions.take(REGIONS_MAX).map(region).collect();
             *call = Some(Call { function, arguments: arguments.to_vec(), errno, regions });
         }

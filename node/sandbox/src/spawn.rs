@@ -2,12 +2,8 @@
 //!
 //! Only one instance runs at a time, so a build stays deterministic.
 
+pub use crate::imports::{SPAWN_FUNCTIONS as FUNCTIONS, SPAWN_MODULE as MODULE};
 use crate::{execution::LoadError, memory::Memory, wasi::Guest};
-
-/// The module from which guests import [`FUNCTIONS`].
-pub const MODULE: &str = "assize";
-
-pub const FUNCTIONS: [&str; 4] = ["plugin_call", "plugin_load", "plugin_read", "process_run"];
 
 /// Maximum number of ancestors of a process. All share one thread, and each may use a whole stack.
 pub const ANCESTORS_MAX: usize = 2;

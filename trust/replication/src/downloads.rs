@@ -21,46 +21,15 @@ use protocol::{
     message::Request,
 };
 
-use super::limits::{
-    DOWNLOADS_MAX, PEERS_PER_PIECE_MAX, PIECE_BUSY_MAX, PIECE_FAILURES_MAX, PIECE_REQUESTS_MAX,
-    PIECE_REQUESTS_PER_PEER_MAX, PIECE_TIMEOUT, RETRY_DELAY, SEARCH_GRACE, SLOW_CHECK_INTERVAL,
-    SLOW_PIECE, SLOW_PIECE_MIN, ZSTD_SPEED_MAX,
-};
-use super::{Effect, Misbehaviour, NodeId, Replicator, Time, peers::Link};
-
-/// The result of a piece request.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum PieceResult {
-    /// The piece was received, verified and stored.
-    Received {
-        /// Number of bytes transferred, after compression.
-        bytes: u64,
+use super::{
+    DownloadError, Effect, Misbehaviour, NodeId, PieceResult, Replicator, Time,
+    limits::{
+        DOWNLOADS_MAX, PEERS_PER_PIECE_MAX, PIECE_BUSY_MAX, PIECE_FAILURES_MAX, PIECE_REQUESTS_MAX,
+        PIECE_REQUESTS_PER_PEER_MAX, PIECE_TIMEOUT, RETRY_DELAY, SEARCH_GRACE, SLOW_CHECK_INTERVAL,
+        SLOW_PIECE, SLOW_PIECE_MIN, ZSTD_SPEED_MAX,
     },
-    /// The peer does not have the archive.
-    Absent,
-    /// The peer is busy.
-    Busy,
-    /// The received data is not part of the archive.
-    Corrupt,
-    /// The piece did not arrive, or arrived incomplete.
-    Failed,
-    /// This machine could not store the piece.
-    Disk,
-}
-
-/// The reason for a failed download.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub enum DownloadError {
-    /// No reachable peer has the archive.
-    NotFound,
-    /// This machine could not store the archive.
-    Disk,
-    /// All pieces were received, but the stored file is not a valid archive with the expected hash.
-    Corrupt,
-    /// The maximum number of downloads has been reached.
-    TooMany,
-}
+    peers::Link,
+};
 
 /// All downloads in progress.
 #[derive(Debug, Clone, Default)]

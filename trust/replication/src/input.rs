@@ -1,6 +1,6 @@
 //! Inputs to the replication state machine.
 
-use std::{collections::BTreeSet, fmt, net::IpAddr};
+use std::{collections::BTreeSet, net::IpAddr};
 
 use protocol::{
     evidence::{Equivocation, UnverifiedEvidence},
@@ -10,18 +10,7 @@ use protocol::{
     rebuild_request::{RebuildRequest, UnverifiedRebuildRequest},
 };
 
-use super::{DownloadError, LookupKey, PieceResult};
-
-/// The id of a node on the network, which is its 32-byte Ed25519 public key. Node keys are separate
-/// from attester keys.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct NodeId(pub [u8; 32]);
-
-impl fmt::Debug for NodeId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0[..4].iter().try_for_each(|byte| write!(f, "{byte:02x}"))
-    }
-}
+use super::{DownloadError, LookupKey, NodeId};
 
 /// An event that the state machine must handle.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -182,4 +171,24 @@ pub enum IngestResult {
     Forged,
     /// This machine could not store the item.
     Failed,
+}
+
+/// The result of a piece request.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum PieceResult {
+    /// The piece was received, verified and stored.
+    Received {
+        /// Number of bytes transferred, after compression.
+        bytes: u64,
+    },
+    /// The peer does not have the archive.
+    Absent,
+    /// The peer is busy.
+    Busy,
+    /// The received data is not part of the archive.
+    Corrupt,
+    /// The piece did not arrive, or arrived incomplete.
+    Failed,
+    /// This machine could not store the piece.
+    Disk,
 }

@@ -34,6 +34,7 @@ mod lookups;
 mod peers;
 mod rebuild_requests;
 mod unknown;
+mod values;
 
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
@@ -55,10 +56,9 @@ use self::{
     unknown::UnknownFeeds,
 };
 pub use self::{
-    downloads::{DownloadError, PieceResult},
     effect::{Effect, Misbehaviour, Relay, Serve},
-    input::{IngestResult, Input, NodeId},
-    lookups::LookupKey,
+    input::{IngestResult, Input, PieceResult},
+    values::{DownloadError, LookupKey, NodeId},
 };
 
 use self::limits::{

@@ -3,22 +3,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use protocol::{
-    id::ActionId,
-    message::{Request, Response},
-};
+use protocol::message::{Request, Response};
 
-use super::limits::LOOKUPS_MAX;
-use super::{Effect, Misbehaviour, NodeId, Replicator, Time};
-
-/// The subject of a lookup.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum LookupKey {
-    /// The definition of an action.
-    Action(ActionId),
-    /// The log of a peer's last execution of an action.
-    Log(ActionId),
-}
+use super::{Effect, LookupKey, Misbehaviour, NodeId, Replicator, Time, limits::LOOKUPS_MAX};
 
 impl LookupKey {
     /// Returns the subject of a lookup request, or `None` for other requests.

@@ -17,13 +17,17 @@ use nix::{
     libc,
 };
 
-use super::{Errno, paths::Opened};
+use super::Errno;
 
 /// The first bytes of a database whose users take locks by directory.
 const SQLITE: &[u8] = b"SQLite format 3\0";
 
 /// The rights to read and to write.
 const UPDATE: u64 = 1 << 1 | 1 << 6;
+
+/// The paths of the descriptors that a program has opened, keyed by wasmtime-wasi descriptor
+/// number.
+pub(super) type Opened = BTreeMap<u32, PathBuf>;
 
 /// The locks that a program holds, by the path of their directory.
 pub(super) type Locks = BTreeMap<PathBuf, File>;

@@ -1,4 +1,4 @@
-//! The memory of a program that is not a build.
+//! The memory of a program that is not a build, and the results of its calls.
 
 use sandbox::errno::Errno;
 
@@ -42,5 +42,50 @@ impl<'m> Mem<'m> {
     pub(crate) fn vector(&self, at: u32, n: u32) -> Result<(u32, u32), Errno> {
         let at = at.checked_add(n * 8).ok_or(Errno::Fault)?;
         Ok((self.u32(at)?, self.u32(at.wrapping_add(4))?))
+    }
+}
+
+/// The reason why a call fails: an error that the program can handle, or a trap.
+pub(super) enum CallError {
+    Errno(i32),
+    Trap(wasmtime::Error),
+}
+
+impl From<Errno> for CallError {
+    fn from(errno: Errno) -> Self {
+        Self::Errno(errno as i32)
+    }
+}
+
+impl From<wasmtime::Error> for CallError {
+    fn from(error: wasmtime::Error) -> Self {
+        Self::Trap(error)
+    }
+}
+
+impl CallError {
+    /// Converts a call's result into a host function's return value.
+    pub(super) fn answer(result: Result<(), Self>) -> wasmtime::Result<i32> {
+        match result {
+            Ok(()) => Ok(0),
+            Err(Self::Errno(errno)) => Ok(errno),
+            Err(Self::Trap(error)) => Err(error),
+        }
+    }
+}
+
+/// Memory for a call to wasmtime-wasi, which requires alignment in the host's memory as well.
+pub(super) struct AlignedMemory(Vec<u8>);
+
+impl AlignedMemory {
+    const ALIGNMENT: usize = 8;
+
+    pub(super) fn new(bytes: usize) -> Self {
+        Self(vec![0; bytes + Self::ALIGNMENT - 1])
+    }
+
+    pub(super) fn memory(&mut self) -> &mut [u8] {
+        let skip = self.0.as_ptr().align_offset(Self::ALIGNMENT).min(Self::ALIGNMENT - 1);
+        &mut self.0[skip..]
     }
 }

@@ -7,7 +7,7 @@
 //! Programs cannot create links. A link could preserve access to a file for later runs, or
 //! redirect the writes of other programs.
 
-use std::{collections::BTreeMap, path::PathBuf, sync::Arc};
+use std::sync::Arc;
 
 use component::{Lookup, Purpose};
 use wasmtime::{Caller, Linker};
@@ -16,9 +16,9 @@ use wiggle::GuestMemory;
 
 use super::{
     Descriptor, Errno, Guest, MODULE, Stream,
-    calls::{AlignedMemory, CallError, enter},
+    calls::enter,
     locks,
-    memory::Mem,
+    memory::{AlignedMemory, CallError, Mem},
     stream::set_identity,
 };
 use crate::view::{PATH_BYTES_MAX, Target, View};
@@ -49,10 +49,6 @@ const FILESTAT_BYTES: usize = 64;
 /// written at offset 0.
 const FIRST: usize = FILESTAT_BYTES;
 const SECOND: usize = FIRST + PATH_BYTES_MAX;
-
-/// The paths of the descriptors that a program has opened, keyed by wasmtime-wasi descriptor
-/// number.
-pub(super) type Opened = BTreeMap<u32, PathBuf>;
 
 /// Calls a wasmtime-wasi function using a [`Call`]'s scratch memory.
 macro_rules! pass_on {

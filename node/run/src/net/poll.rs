@@ -21,9 +21,8 @@ use wiggle::GuestMemory;
 
 use super::{
     Descriptor, Errno, Guest,
-    calls::{AlignedMemory, CallError},
     descriptors::Descriptors,
-    memory::Mem,
+    memory::{AlignedMemory, CallError, Mem},
     socket::{Socket, errno},
     stream::Stream,
 };

@@ -1,0 +1,56 @@
+//! Starts the process of `optimizer.rs`.
+
+use std::{
+    fs::File,
+    io::{self, Seek as _, Write as _},
+    os::unix::process::CommandExt as _,
+    path::{Path, PathBuf},
+    process::Stdio,
+    thread,
+    time::Duration,
+};
+
+use local::cache::{self, Cache};
+use platform::process;
+
+use super::Modules;
+
+/// Time after which a failed optimization is tried again.
+const RETRY_INTERVAL: Duration = Duration::from_hours(7 * 24);
+
+/// Starts the optimizer for the module whose baseline code is in `baseline`. Fails if that
+/// optimizer is already running.
+pub(super) fn start(
+    executable: &Path,
+    cache: &Cache,
+    baseline: &Path,
+    wasm: &[u8],
+    memory: u64,
+    code: u64,
+) -> io::Result<()> {
+    let failure = failure_path(cache, wasm);
+    if failure.exists() && !cache::is_unused_for(&failure, RETRY_INTERVAL) {
+        return Ok(());
+    }
+    let claim = File::open(baseline)?;
+    claim.try_lock()?;
+    let mut module = tempfile::tempfile_in(cache.modules())?;
+    module.write_all(wasm)?;
+    module.rewind()?;
+    let mut child = process::worker(executable, "optimize")
+        .arg(cache.directory())
+        .args([memory, code, std::process::id().into()].map(|number| number.to_string()))
+        .stdin(module)
+        // The descriptor is read-only. It keeps the lock until the optimizer exits.
+        .stdout(claim)
+        .stderr(Stdio::null())
+        .current_dir("/")
+        // Ctrl-C ends the command, but not the optimizer.
+        .process_group(0)
+        .spawn()?;
+    thread::Builder::new().spawn(move || child.wait()).map(drop)
+}
+
+pub(crate) fn failure_path(cache: &Cache, wasm: &[u8]) -> PathBuf {
+    cache.modules().join(format!("{}.failed", Modules::hash(wasm)))
+}
