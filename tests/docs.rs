@@ -190,7 +190,7 @@ fn commands_and_options_exist() {
 fn all_kinds_of_json_output_are_documented() {
     let text = |path: &Path| fs::read_to_string(repository().join(path)).unwrap_or_default();
     let code: String =
-        files().iter().filter(|it| it.starts_with("cli/src")).map(|it| text(it)).collect();
+        files().iter().filter(|it| it.starts_with("cli")).map(|it| text(it)).collect();
     let calls = ["output::json(", "output::envelope("].map(|call| code.split(call).skip(1));
     let kinds: BTreeSet<_> = calls
         .into_iter()

@@ -1,23 +1,15 @@
 //! Pins, unpacks and prints the requested outputs of a build or a download.
 
-use std::{
-    collections::BTreeMap,
-    path::{Path, PathBuf},
-};
+use std::path::{Path, PathBuf};
 
-use node::eval::Evaluation;
-use protocol::{
-    id::{ActionId, DerivationId, NarHash},
-    name::Name,
-    output::Outputs,
-};
-use store::Store;
-
-use crate::{
-    context::{Context, label},
+use node::machine::RequestedOutput;
+use protocol::id::NarHash;
+use report::{
+    Context,
     exit::{CliError, Code},
     output,
 };
+use store::Store;
 
 /// The options that control what happens to the outputs.
 #[derive(clap::Args, Debug)]
@@ -59,76 +51,6 @@ impl OutputArgs {
         }
         print(context, outputs)
     }
-}
-
-/// A requested output.
-#[derive(Debug, serde::Serialize)]
-pub(crate) struct RequestedOutput {
-    attribute: String,
-    output: String,
-    #[serde(serialize_with = "as_text")]
-    pub(crate) nar: NarHash,
-    pub(crate) size: u64,
-    action: String,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    derivation: Option<String>,
-    /// The number of executions that produced this output. Set by `--check` and `--rebuild`.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) checked: Option<u16>,
-}
-
-impl RequestedOutput {
-    /// Returns `true` if this is the default output, `out`.
-    pub(crate) fn is_default(&self) -> bool {
-        self.output == Name::out().as_str()
-    }
-}
-
-fn as_text<S: serde::Serializer>(value: &NarHash, to: S) -> Result<S::Ok, S::Error> {
-    to.collect_str(value)
-}
-
-/// Returns the requested outputs. If none are named, returns all outputs of the derivation.
-pub(crate) fn requested_outputs(
-    evaluation: &Evaluation,
-    realised: &BTreeMap<DerivationId, (ActionId, Outputs)>,
-) -> Vec<RequestedOutput> {
-    let mut wanted = Vec::new();
-    for root in &evaluation.roots {
-        let Some((action, outputs)) = realised.get(&root.derivation) else { continue };
-        let chosen: BTreeMap<_, _> = match &root.output {
-            Some(name) => outputs.iter().filter(|(n, _)| *n == name).collect(),
-            None => outputs.iter().collect(),
-        };
-        for (name, output) in chosen {
-            wanted.push(RequestedOutput {
-                attribute: label(root),
-                output: name.to_string(),
-                nar: output.nar,
-                size: output.size,
-                action: action.to_string(),
-                derivation: Some(root.derivation.to_string()),
-                checked: None,
-            });
-        }
-    }
-    wanted
-}
-
-/// Returns all outputs of an action that was requested by its id.
-pub(crate) fn outputs_of_action(
-    action: &ActionId,
-    outputs: &Outputs,
-) -> impl Iterator<Item = RequestedOutput> {
-    outputs.iter().map(|(name, output)| RequestedOutput {
-        attribute: action.to_string(),
-        output: name.to_string(),
-        nar: output.nar,
-        size: output.size,
-        action: action.to_string(),
-        derivation: None,
-        checked: None,
-    })
 }
 
 /// Prints one line for each output.

@@ -2,6 +2,14 @@
 
 use std::{path::PathBuf, process::ExitCode};
 
+use clap::{CommandFactory as _, FromArgMatches as _};
+use report::{
+    Context,
+    exit::{self, CliError, Code},
+    hints::Hints,
+    output::Colour,
+};
+
 /// Formats the examples at the end of a help text. `tests/help.rs` runs them.
 macro_rules! examples {
     ($($command:literal),+) => { concat!("Examples:", $("\n  ", $command),+) };
@@ -40,16 +48,6 @@ mod store;
 mod trust;
 mod watch;
 mod why;
-mod worker;
-
-use clap::{CommandFactory as _, FromArgMatches as _};
-
-use crate::{
-    context::Context,
-    exit::{self, CliError, Code},
-    hints::Hints,
-    output::Colour,
-};
 
 const EXAMPLES: &str = examples!("assize demo", "assize build lua");
 
@@ -142,8 +140,6 @@ enum Command {
     #[command(hide = true)]
     Complete(completions::Complete),
     Man(manual::Man),
-    #[command(subcommand, hide = true)]
-    Worker(worker::Worker),
 }
 
 impl Cli {
@@ -152,7 +148,9 @@ impl Cli {
         let mut command = Self::command();
         let matches = command.try_get_matches_from_mut(std::env::args_os());
         match matches.and_then(|matches| Ok((Self::from_arg_matches(&matches)?, matches))) {
-            Ok((cli, matches)) => cli.run(&Hints::new(&command, &matches), is_offline(&matches)),
+            Ok((cli, matches)) => {
+                cli.run(&crate::args::hints(&command, &matches), is_offline(&matches))
+            }
             // Clap reports `--help` as an error, too. Lay out the help only here, so that ordinary
             // commands avoid the cost.
             Err(error) => {
@@ -163,14 +161,12 @@ impl Cli {
 
     fn run(self, hints: &Hints, offline: bool) -> ExitCode {
         self.color.decide();
-        if let Command::Worker(worker) = self.command {
-            return worker.run();
-        }
+
         let json = self.json;
-        let context = Context::new(self.home, json, self.quiet);
+        let context = crate::context::create(self.home, json, self.quiet);
         let result = context.and_then(|mut context| {
             context.hints = hints.clone();
-            context.offline = offline;
+            context.machine.offline = offline;
             check_layout(&self.command, &context)?;
             dispatch(self.command, &context)
         });
@@ -191,7 +187,7 @@ fn check_layout(command: &Command, context: &Context) -> Result<(), CliError> {
             | Command::Demo(_)
             | Command::Node(node::NodeCommand::Stop)
     );
-    match ::store::Layout::read(&context.home) {
+    match ::store::Layout::read(context.machine.home()) {
         Err(error) if !is_harmless && error.source.kind() == std::io::ErrorKind::Unsupported => {
             Err(CliError::from_error(Code::Failed, &error))
         }
@@ -268,6 +264,5 @@ fn dispatch(command: Command, context: &Context) -> Result<ExitCode, CliError> {
         Command::Completions(command) => command.run(),
         Command::Complete(command) => command.run(),
         Command::Man(command) => command.run(context),
-        Command::Worker(worker) => Ok(worker.run()),
     }
 }

@@ -1,20 +1,18 @@
 //! Evidence files: statements, and proofs against keys.
 
-use std::{collections::BTreeSet, io::Write, path::Path, sync::Arc};
+use std::{io::Write, path::Path, sync::Arc};
 
 use protocol::{
     evidence::{self, Evidence, EvidenceError},
-    id::ActionId,
     key::AttesterKey,
     limits,
 };
-use store::{Kept, Store};
-
-use crate::{
-    context::Context,
+use report::{
+    Context,
     exit::{CliError, Code},
     file,
 };
+use store::{Kept, Store};
 
 /// Maximum number of items that are verified and stored in one batch.
 const BATCH_ITEMS_MAX: usize = 4096;
@@ -40,29 +38,6 @@ pub(crate) fn export_feeds(
         }
     }
     Ok(count)
-}
-
-/// Returns the statements about `actions`, and the evidence against the keys that signed them and
-/// against `keys`.
-pub(crate) fn collect(
-    store: &Store,
-    actions: impl IntoIterator<Item = ActionId>,
-    keys: impl IntoIterator<Item = AttesterKey>,
-) -> Result<Vec<Evidence>, CliError> {
-    let mut items = Vec::new();
-    for action in actions {
-        items.extend(store.claims(&action)?.into_iter().map(Evidence::Statement));
-    }
-    let keys: BTreeSet<_> = items.iter().map(Evidence::attester).chain(keys).collect();
-    for key in keys {
-        items.extend(store.key_evidence(&key)?);
-    }
-    Ok(items)
-}
-
-/// Returns the content of an evidence file.
-pub(crate) fn encode(items: &[Evidence]) -> Vec<u8> {
-    evidence::MAGIC.iter().copied().chain(items.iter().flat_map(Evidence::to_bytes)).collect()
 }
 
 /// A summary of an import: the number of items for each result.
@@ -191,7 +166,7 @@ pub(crate) fn evidence_error(path: &Path, error: &EvidenceError) -> CliError {
 /// Reports the items of unknown kinds in a file.
 pub(crate) fn tell_skipped(context: &Context, skipped: u64) {
     if skipped > 0 {
-        let items = crate::output::count(skipped, "item");
+        let items = report::output::count(skipped, "item");
         context.tell(&format!(
             "skipped {items} of an unknown kind; keep the file for a newer version of Assize"
         ));

@@ -14,11 +14,10 @@ use node::{
     run::{Event, RunError},
 };
 use protocol::name::Name;
-
-use crate::{
-    context::Context,
+use report::{
+    Context,
     exit::{CliError, Code},
-    output::Colour,
+    output::{self, Colour},
     program,
 };
 
@@ -52,8 +51,8 @@ fn run(
         CliError::unreadable(&home, &e)
             .hint("if the store has moved, run `assize upgrade --home DIR` with its new place")
     })?;
-    let context = Context::new(Some(home), false, false)?;
-    let profile = context.profile()?;
+    let context = crate::context::create(Some(home), false, false)?;
+    let profile = context.machine.profile()?;
     let program = profile.read(generation)?.programs.remove(name);
     let program = program.ok_or_else(|| ProfileError::NotInstalled(name.clone()))?;
     let cannot_start = |error: LaunchError| {
@@ -66,7 +65,7 @@ fn run(
         }
     };
     let grants = profile
-        .grants(context.cache(), &program, args, &own_files(&context))
+        .grants(context.machine.cache(), &program, args, &own_files(&context))
         .map_err(cannot_start)?;
     let view = grants.view.clone();
     let compiling = |percent| {
@@ -74,11 +73,11 @@ fn run(
             context.tell(&format!("compiling `{name}` to machine code, which is needed only once"));
         }
     };
-    // Unlike `Context::block_on`, this lets Ctrl-C kill the process. A shell breaks out of a loop
+    // Unlike `Machine::block_on`, this lets Ctrl-C kill the process. A shell breaks out of a loop
     // only if the process was killed by the signal.
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let code = runtime
-        .block_on(profile.code(context.cache(), &program, compiling))
+        .block_on(profile.code(context.machine.cache(), &program, compiling))
         .map_err(cannot_start)?;
     let teller = context.clone();
     let on_event = move |event| match event {
@@ -91,7 +90,7 @@ fn run(
     let ended = runtime.block_on(node::run::run(&code, grants, on_event));
     if let Some(path) = view.and_then(|view| view.refused()).filter(|_| program::has_failed(&ended))
     {
-        context.tell(&program::hint(&format!(
+        context.tell(&output::hint(&format!(
             "`{name}` has no access to `{}`; name it in an argument, or change to its directory",
             path.display()
         )));
@@ -99,7 +98,7 @@ fn run(
     let reached_limit = matches!(ended, Err(RunError::Abort(_)));
     let code = program::exit_code(name.as_str(), ended, false);
     if reached_limit {
-        context.tell(&program::hint(&format!("then run `assize upgrade {name}`")));
+        context.tell(&output::hint(&format!("then run `assize upgrade {name}`")));
     }
     code
 }
@@ -107,23 +106,25 @@ fn run(
 /// Returns the paths that a program could use to steal the key or take control of Assize.
 fn own_files(context: &Context) -> Vec<PathBuf> {
     let mut paths = vec![
-        context.home.clone(),
-        context.config_file().into(),
-        context.cache().directory().into(),
+        context.machine.home().to_owned(),
+        context.machine.config_file().into(),
+        context.machine.cache().directory().into(),
     ];
     paths.extend(env::current_exe());
     let variables =
-        ["ASSIZE_HOME", "ASSIZE_CACHE", crate::signing::PASSPHRASE_FILE].map(env::var_os);
+        ["ASSIZE_HOME", "ASSIZE_CACHE", crate::passphrase::PASSPHRASE_FILE].map(env::var_os);
     paths.extend(variables.into_iter().flatten().flat_map(std::path::absolute));
     let search_path = env::var_os("PATH").unwrap_or_default();
     let directories = env::split_paths(&search_path).filter(|dir| dir.is_absolute());
     paths.extend(directories.map(|dir| dir.join("assize")));
     // The configuration may be a symlink, and can import the files next to its target.
     for config in context
+        .machine
+        .paths()
         .user_config
         .as_deref()
         .into_iter()
-        .chain([context.config_file()])
+        .chain([context.machine.config_file()])
         .flat_map(Path::canonicalize)
     {
         let imports = config.parent().map(Path::to_owned);

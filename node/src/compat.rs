@@ -19,3 +19,8 @@ pub(crate) fn rename_settings(config: &mut Value) -> Result<(), serde_json::Erro
     }
     Ok(())
 }
+/// The text before the policy in a file that an earlier `assize policy use` wrote.
+pub(crate) const POLICY_STARTS: [&str; 2] = [
+    "// What is not said here has its default: see docs/config.md.\n{\n  policy: ",
+    "// All other settings have their defaults: see docs/config.md.\n{\n  policy: ",
+];

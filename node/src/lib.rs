@@ -1,5 +1,5 @@
 //! Combines evaluation, builds, fetches, votes and the network. Trust decisions are made in the
-//! `trust` crate.
+//! `trust` crate. Begin with [`Machine`].
 //!
 //! ```text
 //! eval ─▶ derivations ─▶ schedule.rs ─▶ realise.rs ─┬▶ exec            runs WebAssembly in a worker
@@ -9,9 +9,12 @@
 //!
 //! The crates in the subdirectories are re-exported, so that a program needs only this one.
 #![forbid(unsafe_code)]
+#![deny(clippy::print_stdout, clippy::print_stderr, clippy::exit)]
 
 pub mod compat;
 pub mod config;
+pub mod evidence;
+pub mod machine;
 pub mod provenance;
 pub mod realise;
 pub mod rebuild;
@@ -23,6 +26,8 @@ pub mod substitute;
 pub mod template;
 pub mod watch;
 
+#[doc(inline)]
+pub use machine::Machine;
 #[doc(inline)]
 pub use {
     access, attest,

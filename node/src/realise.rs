@@ -56,6 +56,8 @@ pub trait Observer: Send + Sync {
     fn on_event(&self, derivation: &DerivationId, event: Event<'_>);
     /// Handles a change in the overall progress.
     fn on_progress(&self, counts: &Counts<'_>);
+    /// Handles the end of a build of a [`crate::Machine`], whether or not it has succeeded.
+    fn on_end(&self) {}
 }
 
 /// An event during the execution of a derivation.

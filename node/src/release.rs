@@ -33,6 +33,7 @@ use protocol::{
     output::{Output, Outputs},
 };
 use store::LookupError;
+use trust::resolve::Resolution;
 
 use crate::schedule::{Known, Schedule, ScheduleError};
 
@@ -192,4 +193,11 @@ impl Known for Votes<'_> {
     fn has(&self, _: &NarHash) -> bool {
         true
     }
+}
+
+/// The votes for a released package.
+pub struct Judged {
+    pub resolution: Resolution,
+    /// The voters that have reproduced the package from its sources, with the actions involved.
+    pub reproducers: BTreeMap<Name, BTreeSet<ActionId>>,
 }

@@ -11,7 +11,7 @@ mod verify;
 
 use std::process::ExitCode;
 
-use crate::{context::Context, exit::CliError};
+use report::{Context, exit::CliError};
 
 /// List, sign, retract and exchange statements about builds
 #[derive(clap::Subcommand, Debug)]

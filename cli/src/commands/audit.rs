@@ -10,7 +10,7 @@ mod show;
 
 use std::process::ExitCode;
 
-use crate::{compat, context::Context, exit::CliError};
+use ::report::{Context, compat, exit::CliError};
 
 /// Find out who disagrees about a build, where the outputs differ, and who is right
 #[derive(clap::Subcommand, Debug)]

@@ -4,18 +4,20 @@ use std::{path::Path, process::ExitCode, sync::Arc};
 
 use node::{
     eval::{Evaluation, Mode},
-    realise::RealiseOptions,
+    machine::{BuildOptions, RequestedOutput, label, requested_outputs},
+    realise::Realised,
     shell::quote,
+};
+use report::{
+    Context,
+    exit::{CliError, Code, execution_error},
+    output::{self, Style},
 };
 use store::Store;
 
 use crate::{
-    build_args::BuildArgs,
-    build_output::{self, OutputArgs, RequestedOutput, requested_outputs},
-    context::{Context, Project, label},
-    exit::{CliError, Code},
-    output::{self, Style},
-    progress::Display,
+    args::{BuildArgs, ProjectArgs},
+    build_output::{self, OutputArgs},
 };
 
 /// Build packages and print the hashes of their outputs
@@ -31,7 +33,7 @@ pub(crate) struct Build {
     attributes: Vec<String>,
 
     #[command(flatten)]
-    project: Project,
+    project: ProjectArgs,
 
     #[command(flatten)]
     building: BuildArgs,
@@ -62,14 +64,15 @@ impl Build {
         let attributes =
             if self.attributes.is_empty() { &everything[..] } else { &self.attributes };
         let mode = if self.all { Mode::All } else { Mode::Build };
-        let (root, evaluation) = context.evaluate_all(&self.project, attributes, mode)?;
+        let (root, evaluation) =
+            context.machine.evaluate_all(&self.project.get(), attributes, mode)?;
         if evaluation.roots.is_empty() {
             return Err(CliError::new(Code::NotFound, "found nothing to build")
                 .hint("run `assize eval --list` to list the attributes"));
         }
         self.to.check()?;
-        let store = context.store()?;
-        context.add_sources(&store, &evaluation)?;
+        let store = context.machine.store()?;
+
         if self.dry_run {
             self.print_plan(context, &store, &evaluation)?;
             return Ok(ExitCode::SUCCESS);
@@ -87,30 +90,16 @@ impl Build {
         root: &Path,
         evaluation: &Evaluation,
     ) -> Result<Vec<RequestedOutput>, CliError> {
-        let (substitutes, _local) = self.building.substitutes(context, store, evaluation)?;
-        let times = self.check.unwrap_or(1);
-        let again = self.rebuild || self.check.is_some();
-        let title = title(evaluation);
-        let mut outputs = Vec::new();
-        let mut private = 0;
-        for _ in 0..times {
-            let options = RealiseOptions {
-                substituter: substitutes.clone(),
-                again,
-                ..self.building.project_options(context, store, root, evaluation)?
-            };
-            let display = Display::new(title.clone(), context.quiet, context.json);
-            let realiser = context.realiser(store, options, display.observer());
-            let (realised, error) = context.realise_some(&realiser, evaluation)?;
-            drop(display);
-            outputs = requested_outputs(evaluation, &realised.roots);
-            private = private.max(realised.private);
-            if let Some(error) = error {
-                if self.building.keep_going {
-                    build_output::print(context, &outputs)?;
-                }
-                return Err(error);
+        let repeat = self.check.or(self.rebuild.then_some(1));
+        let options = BuildOptions { repeat, ..self.building.options() };
+        let Realised { roots, failed, private, .. } =
+            context.machine.build_some(store, root, evaluation, &options)?;
+        let mut outputs = requested_outputs(evaluation, &roots);
+        if let Some(failed) = failed.first() {
+            if options.keep_going {
+                build_output::print(context, &outputs)?;
             }
+            return Err(execution_error(failed));
         }
         if let Some(n) = self.check {
             context.tell(&format!(
@@ -126,9 +115,7 @@ impl Build {
                 self.share_command()
             ));
         }
-        if again {
-            outputs.iter_mut().for_each(|output| output.checked = Some(times));
-        }
+        outputs.iter_mut().for_each(|output| output.checked = repeat);
         Ok(outputs)
     }
 
@@ -156,11 +143,7 @@ impl Build {
         store: &Arc<Store>,
         evaluation: &Evaluation,
     ) -> Result<(), CliError> {
-        let options = self.building.realise_options(context)?;
-        let display = Display::new(String::new(), true, false);
-        let realiser = context.realiser(store, options, display.observer());
-        let roots = evaluation.roots.iter().map(|r| r.derivation).collect();
-        let known = realiser.known(&evaluation.derivations, &roots)?;
+        let known = context.machine.known(store, evaluation)?;
         let mut data = Vec::new();
         let mut missing = None;
         for root in &evaluation.roots {
@@ -190,16 +173,5 @@ impl Build {
             context.tell(&context.hints.complete(&hint));
         }
         Ok(())
-    }
-}
-
-/// Returns the title of the progress display: the names of the first few packages.
-fn title(evaluation: &Evaluation) -> String {
-    let names: Vec<_> = evaluation.roots.iter().map(label).collect();
-    match names.as_slice() {
-        [first, second, third, _, ..] => {
-            format!("{first}, {second}, {third} and {} more", names.len() - 3)
-        }
-        few => few.join(", "),
     }
 }

@@ -5,15 +5,15 @@ use std::process::ExitCode;
 use clap::{Arg, Args as _, Command, CommandFactory as _, FromArgMatches as _, ValueHint};
 use clap_complete::Shell;
 use node::{eval::Mode, net::peers::PeersFile, shell::quote};
+use report::{
+    Context,
+    exit::{CliError, Code},
+    output,
+};
 use trust::{policy::Preset, roster::SELF};
 
 use super::Cli;
-use crate::{
-    context::{Context, Project},
-    exit::{CliError, Code},
-    hints::value_name,
-    output,
-};
+use crate::args::{ProjectArgs, value_name};
 
 const BASH: &str = r#"_assize() {
     local found
@@ -175,11 +175,14 @@ impl<'c> Line<'c> {
 
     fn values(&self, argument: &Arg, word: &str) -> Result<Vec<String>, CliError> {
         let home = self.options.iter().find(|(name, _)| *name == "home");
-        let mut context =
-            Context::new(home.and_then(|(_, dir)| dir.as_ref()).map(Into::into), false, true)?;
-        context.offline = true;
+        let mut context = crate::context::create(
+            home.and_then(|(_, dir)| dir.as_ref()).map(Into::into),
+            false,
+            true,
+        )?;
+        context.machine.offline = true;
         let attesters = || -> Result<Vec<_>, CliError> {
-            Ok(context.roster().read()?.iter().map(|(name, _)| name.to_string()).collect())
+            Ok(context.machine.roster().read()?.iter().map(|(name, _)| name.to_string()).collect())
         };
         Ok(match (self.command.get_bin_name().unwrap_or_default(), value_name(argument)) {
             (_, name) if name.starts_with("ATTR") => self.attributes(&context, word)?,
@@ -188,7 +191,7 @@ impl<'c> Line<'c> {
             }
             (_, "NAME|key:…") => [attesters()?, vec![SELF.into()]].concat(),
             (_, "GROUP" | "GROUPS") => {
-                context.roster().read()?.groups().iter().map(ToString::to_string).collect()
+                context.machine.roster().read()?.groups().iter().map(ToString::to_string).collect()
             }
             (
                 "assize trust remove"
@@ -197,8 +200,10 @@ impl<'c> Line<'c> {
                 | "assize who-can-fool-me",
                 "NAME",
             ) => attesters()?,
-            ("assize store unpin", "NAME") => context.store()?.pins()?.into_keys().collect(),
-            ("assize peer remove", "ID") => PeersFile::new(&context.home)
+            ("assize store unpin", "NAME") => {
+                context.machine.store()?.pins()?.into_keys().collect()
+            }
+            ("assize peer remove", "ID") => PeersFile::new(context.machine.home())
                 .read()?
                 .peers
                 .keys()
@@ -209,7 +214,7 @@ impl<'c> Line<'c> {
     }
 
     fn attributes(&self, context: &Context, word: &str) -> Result<Vec<String>, CliError> {
-        let parser = Project::augment_args(Command::new("project").no_binary_name(true));
+        let parser = ProjectArgs::augment_args(Command::new("project").no_binary_name(true));
         let mut words = Vec::new();
         for (name, value) in &self.options {
             if parser.get_arguments().any(|arg| arg.get_long() == Some(name)) {
@@ -218,12 +223,12 @@ impl<'c> Line<'c> {
             }
         }
         let project =
-            parser.try_get_matches_from(words).and_then(|it| Project::from_arg_matches(&it));
+            parser.try_get_matches_from(words).and_then(|it| ProjectArgs::from_arg_matches(&it));
         let project = project.map_err(|e| CliError::from_error(Code::Usage, &e))?;
         let parent = word.rsplit_once('.').map(|(parent, _)| parent);
         let mut context = context.clone();
-        context.may_build = false;
-        let (_, listed) = context.evaluate(&project, parent, Mode::List)?;
+        context.machine.may_build = false;
+        let (_, listed) = context.machine.evaluate(&project.get(), parent, Mode::List)?;
         Ok(listed.attributes.into_iter().map(|attribute| attribute.path).collect())
     }
 }

@@ -3,9 +3,8 @@
 use std::process::ExitCode;
 
 use node::control::NodeClient;
-
-use crate::{
-    context::Context,
+use report::{
+    Context,
     exit::{CliError, Code},
     output,
 };
@@ -20,8 +19,8 @@ pub(crate) struct DashboardCommand {}
 
 impl DashboardCommand {
     pub(crate) fn run(self, context: &Context) -> Result<ExitCode, CliError> {
-        let node = NodeClient::connect(&context.home)?;
-        let url = context.block_on(async move { node.dashboard().await })??;
+        let node = NodeClient::connect(context.machine.home())?;
+        let url = context.machine.block_on(async move { node.dashboard().await })??;
         let url = url.ok_or_else(|| {
             CliError::new(Code::NotFound, "the running node has no dashboard")
                 .hint("run `assize node stop`, then `assize node start` without `--no-dashboard`")

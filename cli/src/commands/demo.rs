@@ -23,13 +23,13 @@ use protocol::{
     output::{Output, Outputs},
     statement::{Attestation, Body, Statement},
 };
-
-use self::machine::{Built, Machine};
-use crate::{
-    context::Context,
+use report::{
+    Context,
     exit::{CliError, Code},
     output::{self, Style, duration},
 };
+
+use self::machine::{Built, Machine};
 
 /// The demo's project files. Building these packages requires no downloads.
 const PROJECT_FILES: [(&str, &[u8]); 4] = [

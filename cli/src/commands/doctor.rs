@@ -6,15 +6,14 @@ use node::{
     attest::{AttestError, Attester},
     key::{Doubt, KeyFile},
 };
-use serde::Serialize;
-
-use crate::{
-    context::Context,
-    exit::CliError,
-    file::{DISK_FREE_MIN, free_space},
+use platform::files::free_space;
+use report::{
+    Context,
+    exit::{CliError, signing_hint},
+    file::DISK_FREE_MIN,
     output::{self, Style, bytes},
-    signing,
 };
+use serde::Serialize;
 
 /// Check this machine and the store for problems, and suggest fixes
 #[derive(clap::Args, Debug)]
@@ -61,7 +60,11 @@ impl Doctor {
         let mut checks = vec![engine(), sandbox(), memory(), processors(), config(context)];
         checks.extend(store(context));
         checks.extend(key(context));
-        checks.extend(context.shared().ok().map(|shared| Check::good("visible", shared)));
+        checks.extend(
+            report::network::shared(&context.machine)
+                .ok()
+                .map(|shared| Check::good("visible", shared)),
+        );
         checks.extend(clients());
         let bad = checks.iter().any(|check| check.state == State::Bad);
         if context.json {
@@ -132,21 +135,21 @@ fn processors() -> Check {
 }
 
 fn config(context: &Context) -> Check {
-    let path = context.config_file();
-    match context.config() {
+    let path = context.machine.config_file();
+    match context.machine.config() {
         Ok(_) if path.exists() => Check::good("config", path.display().to_string()),
         Ok(_) => Check::good("config", "default settings; a configuration file is optional"),
         Err(error) => Check::problem(
             State::Bad,
             "config",
-            error.summary().0,
+            CliError::from(error).summary().0,
             format!("fix `{}`", path.display()),
         ),
     }
 }
 
 fn key(context: &Context) -> Option<Check> {
-    let key = match context.keys().load() {
+    let key = match context.machine.keys().load() {
         Ok(key) => key?,
         Err(error) => {
             let error = CliError::from(error);
@@ -165,32 +168,33 @@ fn key(context: &Context) -> Option<Check> {
         KeyFile::Public(_) => "signs through ssh-agent",
     };
     let attester = Attester { key, sync: None };
-    let Err(error) = attester.check(&context.store().ok()?) else {
+    let Err(error) = attester.check(&context.machine.store().ok()?) else {
         return Some(Check::good("key", format!("{}, {form}", attester.public())));
     };
     let state = match error {
         AttestError::Doubt(Doubt::Rebooted | Doubt::Restored) => State::Warning,
         _ => State::Bad,
     };
-    Some(Check::problem(state, "key", error.to_string(), signing::hint(&error)))
+    Some(Check::problem(state, "key", error.to_string(), signing_hint(&error)))
 }
 
 fn store(context: &Context) -> Vec<Check> {
     let mut checks = Vec::new();
-    match context.store() {
+    match context.machine.store() {
         Err(error) => {
             let remedy = format!(
                 "make `{}` writable for you alone, or choose another directory with `--home DIR`",
-                context.home.display()
+                context.machine.home().display()
             );
-            checks.push(Check::problem(State::Bad, "store", error.to_string(), remedy));
+            let found = CliError::from(error).to_string();
+            checks.push(Check::problem(State::Bad, "store", found, remedy));
         }
         Ok(store) => match store.usage() {
             Ok(usage) => checks.push(Check::good(
                 "store",
                 format!(
                     "{}: {}, {}; {} in total",
-                    context.home.display(),
+                    context.machine.home().display(),
                     output::count(usage.nars.files, "archive"),
                     bytes(usage.nars.bytes),
                     bytes(usage.bytes())
@@ -204,7 +208,7 @@ fn store(context: &Context) -> Vec<Check> {
             )),
         },
     }
-    if let Some(free) = free_space(&context.home) {
+    if let Some(free) = free_space(context.machine.home()) {
         checks.push(if free >= DISK_FREE_MIN {
             Check::good("disk", format!("{} free", bytes(free)))
         } else {

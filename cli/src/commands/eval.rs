@@ -3,12 +3,9 @@
 use std::process::ExitCode;
 
 use node::eval::Mode;
+use report::{Context, exit::CliError, output};
 
-use crate::{
-    context::{Context, Project},
-    exit::CliError,
-    output,
-};
+use crate::args::ProjectArgs;
 
 /// Evaluate the project and print the result as JSON
 ///
@@ -22,7 +19,7 @@ pub(crate) struct Eval {
     attribute: Option<String>,
 
     #[command(flatten)]
-    project: Project,
+    project: ProjectArgs,
 
     /// List the attributes, without evaluating their derivations
     #[arg(short, long)]
@@ -32,7 +29,8 @@ pub(crate) struct Eval {
 impl Eval {
     pub(crate) fn run(self, context: &Context) -> Result<ExitCode, CliError> {
         let mode = if self.list { Mode::List } else { Mode::Json };
-        let (_, evaluation) = context.evaluate(&self.project, self.attribute.as_deref(), mode)?;
+        let (_, evaluation) =
+            context.machine.evaluate(&self.project.get(), self.attribute.as_deref(), mode)?;
         if !self.list {
             let json = evaluation.json.unwrap_or_default();
             if context.json {

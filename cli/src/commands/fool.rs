@@ -7,8 +7,17 @@ use std::{
     sync::Arc,
 };
 
-use node::{eval::Mode, judgement::TrustState};
+use node::{
+    eval::Mode,
+    judgement::{TrustState, package_name},
+};
 use protocol::name::Name;
+use report::{
+    Context,
+    exit::{CliError, Code},
+    output,
+    policy::packages,
+};
 use serde::Serialize;
 use serde_json::json;
 use store::Store;
@@ -17,13 +26,7 @@ use trust::{
     policy::{PackagePolicy, Policy, RuleSource},
 };
 
-use crate::{
-    context::{Context, Project},
-    exit::{CliError, Code},
-    output,
-    policy::packages,
-    target::package_name,
-};
+use crate::args::ProjectArgs;
 
 /// Maximum number of packages to list.
 const PACKAGES_SHOWN_MAX: usize = 6;
@@ -41,7 +44,7 @@ pub(crate) struct WhoCanFoolMe {
     attributes: Vec<String>,
 
     #[command(flatten)]
-    project: Project,
+    project: ProjectArgs,
 
     /// Show which verdicts would change if this attester lied, or did not vote
     #[arg(long, value_name = "NAME", conflicts_with = "attributes")]
@@ -50,8 +53,8 @@ pub(crate) struct WhoCanFoolMe {
 
 impl WhoCanFoolMe {
     pub(crate) fn run(self, context: &Context) -> Result<ExitCode, CliError> {
-        let store = context.store()?;
-        let judgement = context.judgement(&store, None)?;
+        let store = context.machine.store()?;
+        let judgement = context.machine.judgement(&store, None)?;
         if let Some(attester) = &self.attester {
             return print_impact(context, &store, &judgement, attester);
         }
@@ -70,7 +73,8 @@ impl WhoCanFoolMe {
         }
         let mut answers = Vec::new();
         for attribute in &self.attributes {
-            let (_, evaluation) = context.evaluate(&self.project, Some(attribute), Mode::Build)?;
+            let (_, evaluation) =
+                context.machine.evaluate(&self.project.get(), Some(attribute), Mode::Build)?;
             let packages: BTreeSet<Name> = evaluation
                 .derivations
                 .values()

@@ -4,9 +4,8 @@ use std::{path::PathBuf, process::ExitCode};
 
 use node::{sets::Origin, shell::quote, template};
 use protocol::name::Name;
-
-use crate::{
-    context::Context,
+use report::{
+    Context,
     exit::{CliError, Code},
     output,
 };
@@ -31,7 +30,7 @@ impl Init {
         let name = name.replace(|c: char| !c.is_ascii_alphanumeric() && c != '_', "-");
         let name =
             Name::new(name.trim_matches('-')).or(Name::new("main")).expect("`main` is a name");
-        let packages = context.pin_newest(&name, &Origin::Builtin)?;
+        let packages = context.machine.pin_newest(&name, &Origin::Builtin)?;
         template::create(&self.directory, &name, packages).map_err(|e| {
             CliError::from_error(Code::Failed, &e)
                 .hint("choose a new directory with `assize init DIR`")

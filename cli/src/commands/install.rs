@@ -6,19 +6,13 @@ use std::{
 };
 
 use node::{
-    eval::BUILD_FILE,
-    profile::{Installed, ProfileError, Programs, Selection},
-    shell::quote,
+    machine::InstallRequest,
+    shell::{find_command, quote},
 };
 use protocol::name::Name;
+use report::{Context, exit::CliError, output::hint};
 
-use crate::{
-    context::Context,
-    exit::{CliError, Code},
-    installation::{Candidate, Candidates, InstallArgs, describe, report, search_path},
-    program::hint,
-    releases,
-};
+use crate::installation::{InstallArgs, print_switch};
 
 /// Install programs, so that you can run them from any directory
 ///
@@ -57,90 +51,25 @@ pub(crate) struct Install {
 
 impl Install {
     pub(crate) fn run(self, context: &Context) -> Result<ExitCode, CliError> {
-        let profile = context.profile()?;
-        let installed = profile.programs()?;
-        let mut candidates = Candidates::new();
-        for attribute in &self.attributes {
-            let candidate = self.evaluate(context, attribute)?;
-            let name = self.command_name(&candidate, &installed)?;
-            candidate.add_to(&mut candidates, name)?;
-        }
-        let names: Vec<_> = candidates.keys().cloned().collect();
-        let (_store, programs) = self.installing.build(context, candidates, &installed)?;
-        report(context, &profile.install(&installed, programs)?)?;
-        check_path(context, &profile.bin(), &names);
+        let Self { attributes, file, root, name, program, installing } = self;
+        let plan = context.machine.plan_install(&InstallRequest {
+            attributes,
+            file,
+            root,
+            name,
+            program,
+        })?;
+        let names: Vec<_> = plan.commands().map(|(name, _)| name.clone()).collect();
+        let options = installing.approve(context, &plan)?;
+        print_switch(context, &context.machine.install(plan, &options)?)?;
+        check_path(context, &context.machine.profile()?.bin(), &names);
         Ok(ExitCode::SUCCESS)
     }
-
-    fn evaluate(&self, context: &Context, attribute: &str) -> Result<Candidate, CliError> {
-        let canonical =
-            |path: &Path| path.canonicalize().map_err(|e| CliError::unreadable(path, &e));
-        let mut file = self.file.as_deref().map(canonical).transpose()?;
-        if let Some(file) = file.as_mut().filter(|file| file.ends_with(BUILD_FILE)) {
-            file.pop();
-        }
-        let root = self.root.as_deref().map(canonical).transpose()?;
-        let from =
-            Selection { file, root, attribute: attribute.into(), program: self.program.clone() };
-        if self.file.is_none() && releases::is_file(attribute) {
-            let found = context.open_release_file(attribute.as_ref())?;
-            let from = Selection {
-                file: Some(canonical(attribute.as_ref())?),
-                attribute: found.name(),
-                ..from
-            };
-            return Candidate::of_release(context, from, found);
-        }
-        let may_be_here =
-            self.file.is_none() && !attribute.contains('/') && Path::new(BUILD_FILE).exists();
-        Candidate::evaluate(context, from).map_err(|error| match error.code {
-            Code::NotFound if may_be_here => {
-                let attribute = quote(attribute);
-                CliError::new(Code::NotFound, format!("there is no built-in package `{attribute}`"))
-                    .hint(format!("for this project, run `assize install -f . {attribute}`"))
-            }
-            _ => error,
-        })
-    }
-
-    /// Returns the command name. A project cannot shadow another command, such as `sudo`,
-    /// unless the user has typed that name.
-    fn command_name(&self, candidate: &Candidate, installed: &Programs) -> Result<Name, CliError> {
-        let from = &candidate.from;
-        let name = self.name.clone().unwrap_or_else(|| candidate.name());
-        let is_expected = self.name.is_some()
-            || from.file.is_none()
-            || candidate.release.is_none()
-                && from.attribute.rsplit('.').next() == Some(name.as_str());
-        let is_same_package = |old: &Installed| match &candidate.release {
-            Some(found) => old.from.attribute.split('@').next() == Some(&found.name()),
-            None => (&old.from.file, &old.from.attribute) == (&from.file, &from.attribute),
-        };
-        match (installed.get(&name), find_command(&name)) {
-            (Some(old), _) if !is_same_package(old) => {
-                let what = format!("`{name}` is already installed: {}", describe(&old.from));
-                Err(CliError::new(Code::Failed, what)
-                    .hint(format!("run `assize remove {name}` first, or add `--as NAME`")))
-            }
-            (None, Some(other)) if !is_expected => {
-                let what =
-                    format!("`{}` would hide the command `{}`", from.attribute, other.display());
-                Err(CliError::new(Code::Failed, what)
-                    .hint(format!("add `--as {name}` to confirm this, or choose another name")))
-            }
-            _ => Ok(name),
-        }
-    }
-}
-
-/// Returns the file that a shell would run for a command.
-fn find_command(name: &Name) -> Option<PathBuf> {
-    search_path().iter().map(|directory| directory.join(name.as_str())).find(|path| path.is_file())
 }
 
 /// Prints a hint if an installed command is not on the `PATH`, or is shadowed by another command.
 fn check_path(context: &Context, bin: &Path, names: &[Name]) {
-    let problem = names.iter().find_map(|name| match find_command(name) {
+    let problem = names.iter().find_map(|name| match find_command(name.as_str()) {
         Some(found) if found.canonicalize().ok() == bin.join(name.as_str()).canonicalize().ok() => {
             None
         }
@@ -172,28 +101,9 @@ pub(crate) struct Upgrade {
 
 impl Upgrade {
     pub(crate) fn run(self, context: &Context) -> Result<ExitCode, CliError> {
-        let profile = context.profile()?;
-        let installed = profile.programs()?;
-        let names =
-            if self.names.is_empty() { installed.keys().cloned().collect() } else { self.names };
-        let mut candidates = Candidates::new();
-        for name in names {
-            let old =
-                installed.get(&name).ok_or_else(|| ProfileError::NotInstalled(name.clone()))?;
-            if old.version.is_some() && old.from.file.is_some() {
-                context.tell(&format!("skipped `{name}`, which comes from a release file; install a newer file to upgrade it"));
-                continue;
-            }
-            let candidate = Candidate::evaluate(context, old.from.clone()).map_err(|error| {
-                let from = describe(&old.from);
-                error.hint(format!(
-                    "fix {from}, run `assize remove {name}`, or name the programs to upgrade"
-                ))
-            })?;
-            candidates.insert(name, candidate);
-        }
-        let (_store, programs) = self.installing.build(context, candidates, &installed)?;
-        report(context, &profile.install(&installed, programs)?)?;
+        let plan = context.machine.plan_upgrade(&self.names)?;
+        let options = self.installing.approve(context, &plan)?;
+        print_switch(context, &context.machine.install(plan, &options)?)?;
         Ok(ExitCode::SUCCESS)
     }
 }

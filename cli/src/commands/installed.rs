@@ -3,15 +3,16 @@
 use std::process::ExitCode;
 
 use protocol::{name::Name, plain::escape_line};
+use report::{
+    Context,
+    exit::CliError,
+    installed::{describe, short},
+    output,
+};
 use serde_json::json;
 use trust::date::Day;
 
-use crate::{
-    context::Context,
-    exit::CliError,
-    installation::{describe, report, short},
-    output,
-};
+use crate::installation::print_switch;
 
 /// List the installed programs, and the access that you have granted them
 #[derive(clap::Args, Debug)]
@@ -20,7 +21,7 @@ pub(crate) struct List {}
 
 impl List {
     pub(crate) fn run(self, context: &Context) -> Result<ExitCode, CliError> {
-        let programs = context.profile()?.programs()?;
+        let programs = context.machine.profile()?.programs()?;
         if context.json {
             output::json("installed", &programs)?;
             return Ok(ExitCode::SUCCESS);
@@ -54,7 +55,7 @@ pub(crate) struct Remove {
 
 impl Remove {
     pub(crate) fn run(self, context: &Context) -> Result<ExitCode, CliError> {
-        report(context, &context.profile()?.remove(&self.names)?)?;
+        print_switch(context, &context.machine.profile()?.remove(&self.names)?)?;
         Ok(ExitCode::SUCCESS)
     }
 }
@@ -71,7 +72,7 @@ pub(crate) struct Rollback {
 
 impl Rollback {
     pub(crate) fn run(self, context: &Context) -> Result<ExitCode, CliError> {
-        report(context, &context.profile()?.rollback(self.generation)?)?;
+        print_switch(context, &context.machine.profile()?.rollback(self.generation)?)?;
         Ok(ExitCode::SUCCESS)
     }
 }
@@ -90,7 +91,7 @@ pub(crate) struct Generations {
 
 impl Generations {
     pub(crate) fn run(self, context: &Context) -> Result<ExitCode, CliError> {
-        let profile = context.profile()?;
+        let profile = context.machine.profile()?;
         if let Some(keep) = self.keep {
             let deleted = output::count(profile.prune(usize::from(keep) - 1)?, "generation");
             context

@@ -12,6 +12,7 @@ use node::{
     attest::{self, AttestError},
     document,
     key::{self, Doubt, KeyFile},
+    machine::{Reach, is_generated_config},
     net::peers::PeersFile,
     shell::quote_path,
 };
@@ -21,16 +22,17 @@ use protocol::{
     key::{AttesterKey, Context as Signed, Signer as _},
     statement::{Body, succession},
 };
+use report::{
+    Context,
+    exit::{CliError, Code},
+    file,
+    output::{self, Style},
+};
 use store::Store;
 
 use crate::{
-    context::Context,
     evidence_file::{export_feeds, import_file},
-    exit::{CliError, Code},
-    file,
-    network::Reach,
-    output::{self, Style},
-    signing::{passphrase, unlock},
+    passphrase::passphrase,
 };
 
 /// File name of the secret key in a backup.
@@ -128,9 +130,9 @@ impl KeyCommand {
 }
 
 fn show(context: &Context) -> Result<(), CliError> {
-    let attester = context.key()?.attester();
+    let attester = context.machine.key()?.attester();
     if context.json {
-        let file = context.keys().path();
+        let file = context.machine.keys().path();
         return Ok(output::json("key", &serde_json::json!({ "key": attester, "file": file }))?);
     }
     Ok(output::say(&attester.to_string())?)
@@ -138,22 +140,22 @@ fn show(context: &Context) -> Result<(), CliError> {
 
 /// Returns the existing key. Does not create one.
 fn existing_key(context: &Context) -> Result<KeyFile, CliError> {
-    context.keys().load()?.ok_or_else(|| {
+    context.machine.keys().load()?.ok_or_else(|| {
         CliError::new(Code::NotFound, "this machine has no key yet")
             .hint("run `assize key show` to create one")
     })
 }
 
 fn encrypt(context: &Context, is_encrypted: bool) -> Result<(), CliError> {
-    let keys = context.keys();
-    let key = context.key()?;
+    let keys = context.machine.keys();
+    let key = context.machine.key()?;
     let path = keys.path();
     match (&key, is_encrypted) {
         (KeyFile::Plain(_), true) => keys.encrypt(&passphrase(true)?)?,
         (KeyFile::Encrypted { .. }, false) => {
             let passphrase = passphrase(false)?;
             keys.convert(|key| key.decrypt(&passphrase))?;
-            guard_key(&*context.store()?)?;
+            guard_key(&*context.machine.store()?)?;
         }
         (KeyFile::Plain(_), false) => {}
         (KeyFile::Encrypted { .. }, true) => {
@@ -181,12 +183,12 @@ fn encrypt(context: &Context, is_encrypted: bool) -> Result<(), CliError> {
 /// Returns the files that a restored node needs to find its peers and reach the same verdicts. Each
 /// entry pairs a name in the backup with a local path.
 fn settings(context: &Context) -> [(&'static str, PathBuf); 4] {
-    let config = Some(context.config_file().to_owned()).filter(|path| path.exists());
+    let config = Some(context.machine.config_file().to_owned()).filter(|path| path.exists());
     [
-        ("trust.json", context.roster().path().into()),
-        ("peers.json", PeersFile::new(&context.home).path().into()),
-        ("config.jsonnet", config.unwrap_or_else(|| context.home.join("config.jsonnet"))),
-        ("node.secret", context.keys().node_path()),
+        ("trust.json", context.machine.roster().path().into()),
+        ("peers.json", PeersFile::new(context.machine.home()).path().into()),
+        ("config.jsonnet", config.unwrap_or_else(|| context.machine.home().join("config.jsonnet"))),
+        ("node.secret", context.machine.keys().node_path()),
     ]
 }
 
@@ -211,7 +213,7 @@ fn read_key(path: &Path) -> Result<KeyFile, CliError> {
 
 fn backup(context: &Context, dir: &Path) -> Result<(), CliError> {
     let attester = existing_key(context)?.attester();
-    let store = context.store()?;
+    let store = context.machine.store()?;
     fs::DirBuilder::new().mode(0o700).create(dir).map_err(|e| {
         CliError::new(Code::Failed, format!("cannot create `{}`: {e}", dir.display()))
             .hint("choose a directory that does not exist yet")
@@ -221,10 +223,9 @@ fn backup(context: &Context, dir: &Path) -> Result<(), CliError> {
     write_private(&dir.join(FEED_FILE), &feed)?;
     // The key comes last, so that an incomplete backup cannot be restored.
     let files = settings(context).into_iter().filter(|(_, path)| path.exists());
-    for (name, path) in files.chain([(SECRET_FILE, context.keys().path())]) {
+    for (name, path) in files.chain([(SECRET_FILE, context.machine.keys().path())]) {
         let mut content = file::read(&path, SETTINGS_BYTES_MAX)?;
-        if let Some(user) =
-            context.covered_config().filter(|_| crate::settings::is_generated(&path))
+        if let Some(user) = context.machine.covered_config().filter(|_| is_generated_config(&path))
         {
             content = [&b"(\n"[..], &file::read(user, SETTINGS_BYTES_MAX)?, b"\n) +\n", &content]
                 .concat();
@@ -243,8 +244,8 @@ fn backup(context: &Context, dir: &Path) -> Result<(), CliError> {
 fn restore(context: &Context, dir: &Path) -> Result<(), CliError> {
     let key = read_key(&dir.join(SECRET_FILE))
         .map_err(|e| e.hint("choose a directory that `assize key backup` created"))?;
-    context.keys().check_absent()?;
-    let store = context.store()?;
+    context.machine.keys().check_absent()?;
+    let store = context.machine.store()?;
     // The key comes last, so that an interrupted restore can be retried.
     import_file(context, &store, &dir.join(FEED_FILE))?;
     for (name, path) in settings(context).into_iter().filter(|(name, _)| dir.join(name).exists()) {
@@ -253,7 +254,7 @@ fn restore(context: &Context, dir: &Path) -> Result<(), CliError> {
             false => write_private(&path, &file::read(&dir.join(name), SETTINGS_BYTES_MAX)?)?,
         }
     }
-    context.keys().create(&key, Some(Doubt::Restored))?;
+    context.machine.keys().create(&key, Some(Doubt::Restored))?;
     guard_key(&store)?;
     let attester = key.attester();
     let len = store.head(&attester)?.len();
@@ -269,10 +270,10 @@ fn restore(context: &Context, dir: &Path) -> Result<(), CliError> {
 }
 
 fn rotate(context: &Context, ssh_key: Option<&Path>) -> Result<(), CliError> {
-    let keys = context.keys();
-    let store = context.store()?;
-    let chosen =
-        ssh_key.map(|path| unlock(KeyFile::Public(read_key(path)?.attester()))).transpose()?;
+    let keys = context.machine.keys();
+    let store = context.machine.store()?;
+    let chosen = ssh_key.map(read_key).transpose()?.map(|key| KeyFile::Public(key.attester()));
+    let chosen = chosen.map(|key| context.machine.unlock(key)).transpose()?;
     if let (Some(chosen), None) = (&chosen, keys.load()?) {
         keys.create(chosen, Some(Doubt::Restored))?;
         context.tell("if this key has never signed a build, run `assize attest publish --force`");
@@ -316,13 +317,13 @@ fn name_successor(
         return Err(CliError::new(Code::Key, format!("{successor} has already been used"))
             .hint("create a new key with `ssh-keygen -t ed25519`"));
     }
-    let mut attester = context.attester(old, Reach::Peers);
+    let mut attester = context.machine.attester(old, Reach::Peers);
     let counts = match attester.check(store) {
         Err(AttestError::Void { .. }) => false,
         result => result.map(|()| true)?,
     };
     if counts {
-        attester.key = unlock(attester.key)?;
+        attester.key = context.machine.unlock(attester.key)?;
     }
     let consent = new.try_sign(Signed::Succession, &succession(&from, &successor))?;
     // If the old key was protected, protect the new key too.
@@ -330,7 +331,7 @@ fn name_successor(
         KeyFile::Plain(_) if !is_plain => new.encrypt(&passphrase(true)?)?,
         _ => new,
     };
-    context.keys().prepare_successor(&new)?;
+    context.machine.keys().prepare_successor(&new)?;
     if counts {
         attester.append(store, Body::Succeed { successor, consent })?;
     }
@@ -349,13 +350,14 @@ fn revoke(context: &Context, since: u64, output: Option<&Path>, now: bool) -> Re
     let attester = key.attester();
     let anchor =
         since.checked_sub(1).map(|seq| find_anchor(context, &attester, seq)).transpose()?.flatten();
-    let certificate = Evidence::Revocation(Revocation::try_sign(&unlock(key)?, since, anchor)?);
+    let certificate =
+        Evidence::Revocation(Revocation::try_sign(&context.machine.unlock(key)?, since, anchor)?);
     if let Some(path) = output {
         let mut bytes = [evidence::MAGIC, &certificate.to_bytes()].concat();
         if since > 0 {
             // Recipients need the anchor and the entries that lead to it.
             let mut feed = Vec::new();
-            export_feeds(&*context.store()?, &[attester], 0, &mut feed)?;
+            export_feeds(&*context.machine.store()?, &[attester], 0, &mut feed)?;
             bytes.extend(&feed[evidence::MAGIC.len()..]);
         }
         file::write(path, |file| Ok(file.write_all(&bytes)?))?;
@@ -365,7 +367,7 @@ fn revoke(context: &Context, since: u64, output: Option<&Path>, now: bool) -> Re
         ));
     }
     if now {
-        context.store()?.ingest([certificate])?;
+        context.machine.store()?.ingest([certificate])?;
         context
             .tell(&format!("{} {attester}; run `assize attest export -o FILE` and share the file, or start a node to tell others", Style::Busy.paint("revoked")));
         context.tell("run `assize key rotate` to create a new key");
@@ -385,7 +387,7 @@ fn find_anchor(
     own: &AttesterKey,
     seq: u64,
 ) -> Result<Option<StatementId>, CliError> {
-    let store = context.store()?;
+    let store = context.machine.store()?;
     let Some(entry) = store.statements(own, seq).next().transpose()? else {
         return Err(CliError::new(
             Code::Usage,

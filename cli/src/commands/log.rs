@@ -9,16 +9,19 @@ use std::{
     time::Duration,
 };
 
-use node::running::{self, Activity, Running};
+use node::{
+    machine::Reach,
+    running::{self, Activity, Running},
+};
 use protocol::id::ActionId;
+use report::{
+    Context,
+    exit::{CliError, Code},
+    output,
+};
 use store::Store;
 
-use crate::{
-    context::{Context, Project},
-    exit::{CliError, Code},
-    network::Reach,
-    output, target,
-};
+use crate::args::ProjectArgs;
 
 /// Show the log of a build's latest execution
 ///
@@ -32,7 +35,7 @@ pub(crate) struct Log {
     target: String,
 
     #[command(flatten)]
-    project: Project,
+    project: ProjectArgs,
 
     /// Print the log unchanged, even on a terminal
     #[arg(long)]
@@ -49,13 +52,15 @@ pub(crate) struct Log {
 
 impl Log {
     pub(crate) fn run(self, context: &Context) -> Result<ExitCode, CliError> {
-        let store = context.store()?;
-        let target = target::find(context, &store, &self.project, &self.target)?;
+        let store = context.machine.store()?;
+        let target = context.machine.find_target(&store, &self.project.get(), &self.target)?;
         let action = target.require_action()?;
         // Until the first step begins, the file is missing or belongs to an earlier execution.
         let is_starting =
             |running: Running| !matches!(running.activity, Activity::Executing { .. });
-        while self.follow && running::find(&context.home, &action)?.is_some_and(is_starting) {
+        while self.follow
+            && running::find(context.machine.home(), &action)?.is_some_and(is_starting)
+        {
             std::thread::sleep(FOLLOW_INTERVAL);
         }
         let log = match File::open(store.log_path(&action)) {
@@ -72,7 +77,9 @@ impl Log {
         // Close the store now, because a pager may keep this process alive for a long time.
         drop(store);
         match self.follow {
-            true => self.print(context, &action, Followed { log, home: &context.home, action }),
+            true => {
+                self.print(context, &action, Followed { log, home: context.machine.home(), action })
+            }
             false => self.print(context, &action, log),
         }
     }
@@ -134,9 +141,9 @@ fn fetch_log_end(
     store: &Arc<Store>,
     action: &ActionId,
 ) -> Result<Vec<u8>, CliError> {
-    let (node, _local) = context.node(store, Reach::LocalNetwork)?;
+    let (node, _local) = context.machine.node(store, Reach::LocalNetwork)?;
     let response = match node {
-        Some(node) => context.block_on(node.log(*action))??,
+        Some(node) => context.machine.block_on(node.log(*action))??,
         None => None,
     };
     let Some((end, before)) = response else {

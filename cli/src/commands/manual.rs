@@ -8,13 +8,13 @@ use std::{
 
 use clap::{Command, CommandFactory as _};
 use clap_mangen::roff::{Roff, roman};
-
-use super::Cli;
-use crate::{
-    context::Context,
+use report::{
+    Context,
     exit::{CODES_HELP, CliError},
     output,
 };
+
+use super::Cli;
 
 /// The groups in the list of commands. The first group contains all commands that are not named
 /// here.

@@ -13,14 +13,13 @@ use protocol::{
     id::NarHash,
     nar::{Index, Node, NodeId},
 };
-use serde_json::json;
-use store::PackError;
-
-use crate::{
-    context::Context,
+use report::{
+    Context,
     exit::{CliError, Code},
     output,
 };
+use serde_json::json;
+use store::PackError;
 
 /// Create, read and compare NAR archives
 #[derive(clap::Subcommand, Debug)]
@@ -190,7 +189,7 @@ impl Bytes {
             let hash: NarHash = name
                 .parse()
                 .map_err(|e: protocol::id::IdError| CliError::from_error(Code::Usage, &e))?;
-            return Ok(Self::Mapped(context.store()?.open_nar(&hash)?));
+            return Ok(Self::Mapped(context.machine.store()?.open_nar(&hash)?));
         }
         Self::read(Path::new(name))
     }

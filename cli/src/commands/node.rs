@@ -13,9 +13,18 @@ use std::{
 
 use node::{
     control::{Control, ControlError, NodeClient},
-    driver::{Command, Driver, DriverError, NodeEvent, NodeStatus},
+    driver::{Command, Driver, NodeEvent, NodeStatus},
+    machine::{COMMAND_CAPACITY, Reach},
     net::{Config, Multiaddr},
     watch::{Event, Watch},
+};
+use report::{
+    Context,
+    exit::{CliError, Code, UNLOCK_HINT},
+    log_file::LogFile,
+    network::{self, Log},
+    output,
+    rebuild::log_line,
 };
 use rustix::process::Signal;
 use sd_notify::NotifyState;
@@ -23,18 +32,12 @@ use tokio::{
     signal::unix::{SignalKind, signal},
     sync::mpsc,
 };
-
-use crate::{
-    context::Context,
+use web::{
     dashboard::{Dashboard, Monitor},
-    exit::{CliError, Code},
-    log_file::LogFile,
-    network::{self, COMMAND_CAPACITY, Log, Reach, parse_address},
-    output,
-    rebuild::{log_line, rebuilder},
-    signing,
     site::server::Server,
 };
+
+use crate::args::parse_address;
 
 /// Maximum time for in-flight requests to finish when the node stops.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);
@@ -139,23 +142,23 @@ impl Run {
             rustix::process::set_parent_process_death_signal(Some(Signal::KILL))
                 .map_err(std::io::Error::from)?;
         }
-        let configured = context.config()?;
+        let configured = context.machine.config()?;
         let config = self.network_config(configured.network)?;
         let peers = parse_addresses(&self.peer)?;
-        let own = context.keys().attester()?;
-        let (store, service) = context.serve_store()?;
+        let own = context.machine.keys().attester()?;
+        let (store, service) = context.machine.serve_store()?;
         let (commands, received) = mpsc::channel(COMMAND_CAPACITY);
         let watch = match self.watch {
             true => {
                 let node = Some(NodeClient::InProcess(commands.clone()));
-                let rebuilder = rebuilder(context, &store, node, configured.watch.limits)?;
+                let rebuilder = context.machine.rebuilder(&store, node, configured.watch.limits)?;
                 Some(Watch::new(rebuilder, configured.watch))
             }
             false => None,
         };
         let file = self.log.as_deref().map(LogFile::open).transpose()?;
         let log = Arc::new(Mutex::new(Log { json: context.json, quiet: context.quiet, file }));
-        // `Context::block_on` cannot be used here, because Ctrl-C must shut the node down cleanly,
+        // `Machine::block_on` cannot be used here, because Ctrl-C must shut the node down cleanly,
         // as SIGTERM does.
         let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
         let ran = runtime.block_on(async {
@@ -179,7 +182,7 @@ impl Run {
             tokio::spawn(notify_watchdog(commands.clone()));
             tokio::spawn(sign_heads(context.clone(), store.clone(), log.clone()));
             let watches = watch.is_some();
-            let monitor = Monitor::start(context.clone(), store.clone());
+            let monitor = Monitor::start(context.machine.clone(), store.clone());
             if let Some(watch) = watch {
                 tokio::spawn(rebuild(watch, log, monitor.clone()));
             }
@@ -187,7 +190,13 @@ impl Run {
             let controlled = tokio::spawn(control.serve(commands.clone(), url, monitor.clone()));
             if let Some(dashboard) = dashboard {
                 let node = NodeClient::InProcess(commands);
-                tokio::spawn(dashboard.serve(context.clone(), store, node, watches, monitor));
+                tokio::spawn(dashboard.serve(
+                    context.machine.clone(),
+                    store,
+                    node,
+                    watches,
+                    monitor,
+                ));
             }
             // This has no effect without systemd.
             let _ = sd_notify::notify(&[NotifyState::Ready]);
@@ -218,31 +227,34 @@ impl Run {
 
     /// Starts the node in another process, and waits until it responds.
     fn start(self, context: &Context) -> Result<ExitCode, CliError> {
-        if let Ok(node) = NodeClient::connect(&context.home) {
-            let status = context.block_on(async move { node.status().await })??;
+        if let Ok(node) = NodeClient::connect(context.machine.home()) {
+            let status = context.machine.block_on(async move { node.status().await })??;
             context.tell(&format!("{} is already running", status.node));
             if context.json {
                 output::json("status", &status)?;
             }
             return Ok(ExitCode::SUCCESS);
         }
-        let log = self.log.clone().unwrap_or_else(|| context.home.join("node.log"));
-        context.create_home()?;
+        let log = self.log.clone().unwrap_or_else(|| context.machine.home().join("node.log"));
+        context.machine.create_home()?;
         // A background process cannot prompt for a passphrase.
-        if self.watch && !signing::has_passphrase_file() && !context.key()?.is_available() {
+        if self.watch
+            && !crate::passphrase::has_passphrase_file()
+            && !context.machine.key()?.is_available()
+        {
             return Err(CliError::new(
                 Code::Key,
                 "the node cannot sign, because the key is locked",
             )
-            .hint(signing::UNLOCK_HINT));
+            .hint(UNLOCK_HINT));
         }
-        let is_first = !context.keys().has_node();
+        let is_first = !context.machine.keys().has_node();
         // The log file also receives anything that the process prints before it opens the log, or
         // when it crashes.
         let last_words = File::options().append(true).create(true).open(&log)?;
         let before = last_words.metadata()?.len();
         let mut command = Process::new(std::env::current_exe()?);
-        command.arg("--home").arg(&context.home).args(["node", "run", "--log"]).arg(&log);
+        command.arg("--home").arg(context.machine.home()).args(["node", "run", "--log"]).arg(&log);
         command.args(self.listen.iter().flat_map(|address| ["--listen", address]));
         command.args(self.peer.iter().flat_map(|address| ["--peer", address]));
         command.args(self.no_mdns.then_some("--no-mdns"));
@@ -263,19 +275,21 @@ impl Run {
         let mut process = command.spawn()?;
         let begun = Instant::now();
         let node = loop {
-            match NodeClient::connect(&context.home) {
+            match NodeClient::connect(context.machine.home()) {
                 Ok(node) => break node,
                 Err(_) if begun.elapsed() < START_TIMEOUT => {
                     std::thread::sleep(Duration::from_millis(20))
                 }
                 Err(error) => return Err(error.into()),
             }
-            if process.try_wait()?.is_some() && NodeClient::connect(&context.home).is_err() {
+            if process.try_wait()?.is_some() && NodeClient::connect(context.machine.home()).is_err()
+            {
                 return Err(start_error(&log, before));
             }
         };
-        let listens = self.network_config(context.config()?.network)?.listen != Some(Vec::new());
-        let status = context.block_on(first_status(&node, listens))??;
+        let listens =
+            self.network_config(context.machine.config()?.network)?.listen != Some(Vec::new());
+        let status = context.machine.block_on(first_status(&node, listens))??;
         if context.json {
             output::json("status", &status)?;
             return Ok(ExitCode::SUCCESS);
@@ -287,7 +301,7 @@ impl Run {
         if is_first {
             context.tell(&format!(
                 "other nodes can see: {}; run `assize build --share ATTR` to share a package",
-                context.shared()?
+                report::network::shared(&context.machine)?
             ));
         }
         context.tell(&format!(
@@ -350,10 +364,13 @@ fn stop_on_signal(commands: mpsc::Sender<Command>) -> std::io::Result<()> {
 /// Keeps this machine's votes fresh for as long as the node runs (SPEC §10.8).
 async fn sign_heads(context: Context, store: Arc<store::Store>, log: Arc<Mutex<Log>>) {
     let sign = move || {
-        if let Some(key) = context.keys().load()?
+        if let Some(key) = context.machine.keys().load()?
             && node::attest::is_head_due(&store, &key.attester())?
         {
-            context.attester(signing::unlock_silently(key)?, Reach::Peers).refresh_head(&store)?;
+            context
+                .machine
+                .attester(context.machine.unlock_silently(key)?, Reach::Peers)
+                .refresh_head(&store)?;
         }
         Ok::<_, CliError>(())
     };
@@ -409,8 +426,8 @@ async fn notify_watchdog(commands: mpsc::Sender<Command>) {
 }
 
 fn status(context: &Context) -> Result<ExitCode, CliError> {
-    let node = NodeClient::connect(&context.home)?;
-    let status = context.block_on(async move { node.status().await })??;
+    let node = NodeClient::connect(context.machine.home())?;
+    let status = context.machine.block_on(async move { node.status().await })??;
     if context.json {
         output::json("status", &status)?;
         return Ok(ExitCode::SUCCESS);
@@ -422,8 +439,11 @@ fn status(context: &Context) -> Result<ExitCode, CliError> {
         output::say(&format!("address    {}", text(address)))?;
     }
     output::say(&format!("reachable  {}", network::reachable(reachable)))?;
-    output::say(&format!("visible    {}", output::plain(&context.shared()?)))?;
-    let label = context.peer_labels();
+    output::say(&format!(
+        "visible    {}",
+        output::plain(&report::network::shared(&context.machine)?)
+    ))?;
+    let label = report::network::peer_labels(&context.machine);
     for (id, address) in peers {
         output::say(&format!("connected  {}  {}", text(&label(id)), text(address)))?;
     }
@@ -450,38 +470,8 @@ fn status(context: &Context) -> Result<ExitCode, CliError> {
 }
 
 fn stop(context: &Context) -> Result<ExitCode, CliError> {
-    let node = NodeClient::connect(&context.home)?;
-    context.block_on(async move { node.stop().await })??;
+    let node = NodeClient::connect(context.machine.home())?;
+    context.machine.block_on(async move { node.stop().await })??;
     context.tell("stopped");
     Ok(ExitCode::SUCCESS)
-}
-
-impl From<DriverError> for CliError {
-    fn from(error: DriverError) -> Self {
-        match &error {
-            DriverError::Net(_) => Self::from_error(Code::Failed, &error).hint(
-                "stop the program that uses the port, or choose a free port with `--listen /ip4/0.0.0.0/tcp/0`",
-            ),
-            DriverError::Lookup(_) => {
-                Self::from_error(Code::StoreDamaged, &error).hint("run `assize store verify` to check the store")
-            }
-            DriverError::Key(_) => Self::from_error(Code::Key, &error),
-            DriverError::TrustState(_) | DriverError::Peers(_) | DriverError::UnknownFeeds(_) => Self::from_error(Code::Failed, &error),
-        }
-    }
-}
-
-impl From<ControlError> for CliError {
-    fn from(error: ControlError) -> Self {
-        match &error {
-            ControlError::NotRunning { .. } => {
-                Self::new(Code::Unreachable, &error).hint("run `assize node start` to start one")
-            }
-            ControlError::Address { .. } => Self::from_error(Code::Failed, &error)
-                .hint("choose a free port with `--metrics 127.0.0.1:0`"),
-            ControlError::Socket(_) | ControlError::Response(_) => {
-                Self::from_error(Code::Unreachable, &error)
-            }
-        }
-    }
 }

@@ -7,7 +7,7 @@ use node::{
     driver::Reachable,
     net::{
         Multiaddr, PeerId,
-        peers::{self, Peers, PeersError, PeersFile, split},
+        peers::{self, Peers, PeersFile, split},
     },
 };
 use protocol::{
@@ -15,15 +15,14 @@ use protocol::{
     ticket::{Ticket, TicketError},
 };
 use qrcode::{EcLevel, QrCode, render::unicode};
+use report::{
+    Context,
+    exit::{CliError, Code},
+    output,
+};
 use trust::roster::SELF;
 
-use crate::{
-    context::Context,
-    exit::{CliError, Code},
-    network::parse_address,
-    output,
-    statements::find_attester,
-};
+use crate::args::parse_address;
 
 /// Manage the nodes that your node connects to
 ///
@@ -59,7 +58,7 @@ pub(crate) enum PeerCommand {
 
 impl PeerCommand {
     pub(crate) fn run(self, context: &Context) -> Result<ExitCode, CliError> {
-        let file = PeersFile::new(&context.home);
+        let file = PeersFile::new(context.machine.home());
         match self {
             Self::Invite { qr } => invite(context, qr)?,
             Self::Add { address } if address.to_ascii_lowercase().starts_with("peer:") => {
@@ -134,8 +133,8 @@ fn list(context: &Context, file: &PeersFile) -> Result<(), CliError> {
 
 /// Prints a ticket for the running node.
 fn invite(context: &Context, qr: bool) -> Result<(), CliError> {
-    let node = NodeClient::connect(&context.home)?;
-    let status = context.block_on(async move { node.status().await })??;
+    let node = NodeClient::connect(context.machine.home())?;
+    let status = context.machine.block_on(async move { node.status().await })??;
     let id: PeerId =
         status.node.parse().map_err(|e| CliError::new(Code::Unreachable, format!("{e}")))?;
     let reachable = match &status.reachable {
@@ -155,7 +154,7 @@ fn invite(context: &Context, qr: bool) -> Result<(), CliError> {
         addresses.retain(|address| !peers::is_loopback(address));
     }
     let addresses = addresses.iter().take(TICKET_ADDRESSES_MAX).map(ToString::to_string).collect();
-    let attester = Some(find_attester(context, SELF)?);
+    let attester = Some(context.machine.find_attester(SELF)?);
     context.recommend_backup();
     let node = peers::key_of(&id).ok_or_else(|| {
         CliError::new(Code::Unreachable, "the key of the running node has an unsupported type")
@@ -178,17 +177,4 @@ fn parse_ticket(text: &str) -> Result<Ticket, CliError> {
         CliError::from_error(Code::Usage, &e)
             .hint("copy the whole line that `assize peer invite` printed")
     })
-}
-
-impl From<PeersError> for CliError {
-    fn from(error: PeersError) -> Self {
-        match &error {
-            PeersError::MissingPeerId(_) => Self::from_error(Code::Usage, &error).hint(
-                "copy the whole address that `assize node status` prints on the other machine",
-            ),
-            PeersError::Io { .. } | PeersError::Content { .. } | PeersError::TooMany { .. } => {
-                Self::from_error(Code::Failed, &error)
-            }
-        }
-    }
 }

@@ -2,18 +2,18 @@
 
 use std::process::ExitCode;
 
-use serde_json::{Value, json};
-use trust::policy::{Policy, Preset};
-
-use crate::{
-    commands::why::Subject,
-    context::Context,
+use node::machine::{generate_config, is_generated_config};
+use report::{
+    Context,
     exit::{CliError, Code},
     file,
     output::{self, Style},
     policy::{Change, changes, describe, parse_threshold, preset_names, read_policy},
-    settings,
 };
+use serde_json::{Value, json};
+use trust::policy::{Policy, Preset};
+
+use crate::commands::why::Subject;
 
 /// Show the policy, choose a preset, or test another policy
 #[derive(clap::Subcommand, Debug)]
@@ -65,9 +65,9 @@ impl PolicyCommand {
 }
 
 fn show(context: &Context) -> Result<(), CliError> {
-    let store = context.store()?;
-    let configured = context.config()?.policy;
-    let judgement = context.judgement(&store, None)?;
+    let store = context.machine.store()?;
+    let configured = context.machine.config()?.policy;
+    let judgement = context.machine.judgement(&store, None)?;
     let policy = judgement.policy();
     if context.json {
         let views: Vec<_> = policy
@@ -81,12 +81,12 @@ fn show(context: &Context) -> Result<(), CliError> {
             })
             .collect();
         let data = json!({
-            "file": context.config_file(), "configured": configured, "parts": views, "notes": policy.notes(),
+            "file": context.machine.config_file(), "configured": configured, "parts": views, "notes": policy.notes(),
         });
         return Ok(output::json("policy", &data)?);
     }
     let origin = match &configured {
-        Some(_) => format!("policy from `{}`", context.config_file().display()),
+        Some(_) => format!("policy from `{}`", context.machine.config_file().display()),
         None => "default policy".into(),
     };
     output::say(&Style::Dim.paint(&origin))?;
@@ -103,12 +103,11 @@ fn use_policy(context: &Context, text: &str) -> Result<(), CliError> {
     let policy = match (Preset::from_name(text), parse_threshold(text)) {
         (Some(preset), _) => format!("'{}'", preset.name()),
         (None, Some(policy)) => {
-            Policy::compile(&policy, &context.roster().read()?, node::attest::now()).map_err(
-                |e| {
+            Policy::compile(&policy, &context.machine.roster().read()?, node::attest::now())
+                .map_err(|e| {
                     CliError::from_error(Code::Policy, &e)
                         .hint("run `assize trust list` to see the names; this machine is `self`")
-                },
-            )?;
+                })?;
             policy.to_string()
         }
         (None, None) => {
@@ -120,24 +119,24 @@ fn use_policy(context: &Context, text: &str) -> Result<(), CliError> {
             ));
         }
     };
-    let path = context.config_file();
-    if path.exists() && !settings::is_generated(path) {
+    let path = context.machine.config_file();
+    if path.exists() && !is_generated_config(path) {
         let what = format!("`{}` was written by hand, so it is not changed", path.display());
         return Err(
             CliError::new(Code::Policy, what).hint(format!("set `policy: {policy}` in that file"))
         );
     }
-    let path = context.home.join("config.jsonnet");
-    context.create_home()?;
-    file::write(&path, |file| Ok(file.write_all(settings::generate(&policy).as_bytes())?))?;
+    let path = context.machine.home().join("config.jsonnet");
+    context.machine.create_home()?;
+    file::write(&path, |file| Ok(file.write_all(generate_config(&policy).as_bytes())?))?;
     context.tell(&format!("wrote `{}`", path.display()));
     Ok(())
 }
 
 fn diff(context: &Context, policy: &Value) -> Result<(), CliError> {
-    let store = context.store()?;
-    let now = context.judgement(&store, None)?;
-    let then = context.judgement(&store, Some(policy.clone()))?;
+    let store = context.machine.store()?;
+    let now = context.machine.judgement(&store, None)?;
+    let then = context.machine.judgement(&store, Some(policy.clone()))?;
     let changes = changes(&store, store.attested_actions()?, &now, &then)?;
     if context.json {
         return Ok(output::json("policyDiff", &changes)?);

@@ -1,27 +1,24 @@
 //! `assize search`, `assize release` and `assize verify`: find releases, write them to files, and
 //! check them.
 
-use std::{collections::BTreeSet, path::PathBuf, process::ExitCode};
+use std::{collections::BTreeSet, io, path::PathBuf, process::ExitCode};
 
 use node::{
     eval::Mode,
-    release::{Reference, ReleaseFile},
+    machine::{Found, Match, is_release_file},
+    release::{Judged, Reference, ReleaseFile},
 };
-use protocol::{evidence::Evidence, name::Name, plain::escape_line};
-use serde::Serialize;
-use serde_json::json;
-use trust::{date::Day, roster::SELF, verdict::Outcome};
-
-use crate::{
-    context::{Context, Project},
-    evidence_file,
+use protocol::{evidence::Evidence, plain::escape_line};
+use report::{
+    Context,
     exit::{CliError, Code},
     file,
-    output::{self, Style},
+    output::{self, Style, hint},
     policy::read_policy,
-    program::hint,
-    releases::{self, Found, Judged},
+    releases,
 };
+use serde_json::json;
+use trust::{date::Day, roster::SELF, verdict::Outcome};
 
 /// Find packages by name or description
 ///
@@ -39,44 +36,9 @@ pub(crate) struct Search {
     offline: bool,
 }
 
-#[derive(Serialize)]
-struct Match {
-    name: String,
-    version: Option<Name>,
-    set: bool,
-    description: String,
-}
-
 impl Search {
     pub(crate) fn run(self, context: &Context) -> Result<ExitCode, CliError> {
-        let (_, builtin) = context.evaluate(&Project::builtin(), None, Mode::List)?;
-        let builtin = builtin.attributes.into_iter().filter_map(|attribute| {
-            Some(Match {
-                name: attribute.path,
-                version: None,
-                set: false,
-                description: attribute.description?,
-            })
-        });
-        let mut found: Vec<_> = builtin.collect();
-        let store = context.store()?;
-        let _connected = context.node(&store, context.reach())?;
-        let trust = context.judgement(&store, None)?;
-        for publisher in trust.voters().keys().map(|(_, name)| name).collect::<BTreeSet<_>>() {
-            for published in context.releases(&trust, publisher, None)?.newest() {
-                let release = published.release.clone();
-                found.push(Match {
-                    name: format!("{publisher}/{}", release.name),
-                    version: Some(release.version),
-                    set: release.package.is_none(),
-                    description: release.description,
-                });
-            }
-        }
-        found.retain(|Match { name, description, .. }| {
-            let text = format!("{name} {description}").to_lowercase();
-            self.words.iter().all(|word| text.contains(&word.to_lowercase()))
-        });
+        let found = context.machine.search(&self.words)?;
         if found.is_empty() {
             return Err(CliError::new(
                 Code::NotFound,
@@ -130,36 +92,19 @@ fn own_by_default(text: &str) -> Result<Reference, &'static str> {
 
 impl Release {
     pub(crate) fn run(self, context: &Context) -> Result<ExitCode, CliError> {
-        let store = context.store()?;
-        let found = context.find_release(&self.release).map_err(|error| match error.code {
-            Code::NotFound if self.release.publisher == SELF => {
-                error.hint("run `assize publish` in the project first")
-            }
-            _ => error,
-        })?;
-        let judged = found.judge(context, &store, &found.evaluate(context, Mode::Build)?, None)?;
-        // The publisher could have named a private archive of this machine as the output.
-        if !judged.resolution.is_complete() {
-            let error =
-                CliError::new(Code::Pending, format!("`{}` is not accepted", found.label()));
-            return Err(
-                error.hint(format!("run `assize verify {}` to see the votes", found.label()))
-            );
-        }
-        // A reader's roster may contain an earlier key of any voter.
-        let trust = context.judgement(&store, None)?;
-        let voters = judged.reproducers.keys().chain([&found.publisher]);
-        let mut keys: Vec<_> = voters.flat_map(|name| trust.voters().keys_of(name)).collect();
-        keys.extend(context.keys().attesters()?);
-        let actions: BTreeSet<_> = judged.reproducers.values().flatten().copied().collect();
-        let mut items = vec![Evidence::Statement(found.published.signed.clone())];
-        items.extend(evidence_file::collect(&store, actions, keys)?);
-        let evidence = evidence_file::encode(&items);
-        let output = context.published_archive(&store, found.package()?.output)?;
-        file::write(&self.output, |to| {
-            Ok(ReleaseFile::write(context.cache(), &evidence, &found.source, &output, to)?)
-        })?;
-        context.tell(&format!("wrote {}, {}", found.label(), judged.reproduced_by()));
+        let store = context.machine.store()?;
+        let found = context.machine.find_release(&self.release).map_err(CliError::from).map_err(
+            |error| match error.code {
+                Code::NotFound if self.release.publisher == SELF => {
+                    error.hint("run `assize publish` in the project first")
+                }
+                _ => error,
+            },
+        )?;
+        let write =
+            |to: &mut dyn io::Write| Ok(context.machine.write_release_file(&store, &found, to)?);
+        let judged = file::write(&self.output, write)?;
+        context.tell(&format!("wrote {}, {}", found.label(), releases::reproduced_by(&judged)));
         Ok(ExitCode::SUCCESS)
     }
 }
@@ -191,13 +136,18 @@ impl Verify {
     pub(crate) fn run(self, context: &Context) -> Result<ExitCode, CliError> {
         let policy = self.policy.as_deref().map(read_policy).transpose()?;
         let found = match self.release.parse() {
-            Ok(reference) if !releases::is_file(&self.release) => {
-                context.find_release(&reference)?
+            Ok(reference) if !is_release_file(&self.release) => {
+                context.machine.find_release(&reference)?
             }
-            _ => context.open_release_file(self.release.as_ref())?,
+            _ => context.machine.open_release_file(self.release.as_ref())?,
         };
-        let evaluation = found.evaluate(context, Mode::Build)?;
-        let judged = found.judge(context, &context.store()?, &evaluation, policy)?;
+        let evaluation = context.machine.evaluate_release(&found, Mode::Build)?;
+        let judged = context.machine.judge_release(
+            &found,
+            &context.machine.store()?,
+            &evaluation,
+            policy,
+        )?;
         print_verification(context, &found, &judged)?;
         if judged.resolution.is_complete() {
             return Ok(ExitCode::SUCCESS);
@@ -237,8 +187,8 @@ fn print_verification(context: &Context, found: &Found, judged: &Judged) -> Resu
         format!("output  {}", found.package()?.output.nar),
     ];
     lines.extend(sums.iter().flat_map(|sums| sums.lines()).map(|line| format!("sha256  {line}")));
-    lines.push(judged.reproduced_by());
-    lines.extend(judged.objections());
+    lines.push(releases::reproduced_by(judged));
+    lines.extend(releases::objections(judged));
     lines.push(if accepted {
         Style::Good.paint("✔ accepted")
     } else {

@@ -1,29 +1,23 @@
 //! `assize run`: builds a package and runs its program.
 
-use std::{net::SocketAddr, path::PathBuf, process::ExitCode, sync::Arc};
+use std::{net::SocketAddr, path::PathBuf, process::ExitCode};
 
 use node::{
     access::Permission,
     build::Limits,
     eval::Mode,
-    provenance::ProvenanceJudge,
+    machine::{Compiled, single_root},
     run::{Event, Grant, Grants, Rule},
     shell::quote,
 };
-use protocol::name::Name;
-use store::Store;
-use trust::verdict::Outcome;
-
-use crate::{
-    build_args::BuildArgs,
-    context::{Context, Project},
+use report::{
+    Context,
     exit::{CliError, Code},
-    network::Reach,
-    output,
-    program::{self, Compiled, Package, hint},
-    provenance, target,
-    verdict::summary,
+    output::{self, hint},
+    program,
 };
+
+use crate::args::{BuildArgs, ProjectArgs};
 
 /// Run a program from a package, building it if necessary
 ///
@@ -39,7 +33,7 @@ pub(crate) struct Run {
     attribute: String,
 
     #[command(flatten)]
-    project: Project,
+    project: ProjectArgs,
 
     #[command(flatten)]
     building: BuildArgs,
@@ -76,7 +70,7 @@ pub(crate) struct Run {
 impl Run {
     pub(crate) fn run(self, context: &Context) -> Result<ExitCode, CliError> {
         let mut grants = self.grants()?;
-        let limits = context.config()?.limits;
+        let limits = context.machine.config()?.limits;
         // `prepare` closes the store before it returns, so that other commands can use the store
         // while the program runs.
         let (label, program) = self.prepare(context, limits, &mut grants)?;
@@ -96,7 +90,7 @@ impl Run {
             Event::RequestFailed(error) => program::tell_failed_request(&teller, &error),
         }
         };
-        let ended = context.block_on(node::run::run(&program.code, grants, on_event))?;
+        let ended = context.machine.block_on(node::run::run(&program.code, grants, on_event))?;
         if let Some((file, directory)) = missing.filter(|_| program::has_failed(&ended)) {
             let directory = quote(&directory);
             context.tell(&hint(&format!(
@@ -116,13 +110,14 @@ impl Run {
     ) -> Result<(String, Compiled), CliError> {
         let store;
         let package = if self.attribute.starts_with("act:") {
-            store = context.store()?;
-            self.accepted_output(context, &store)?
+            store = context.machine.store()?;
+            context.machine.accepted_package(&store, &self.attribute)?
         } else {
-            let project = self.project.for_program(context, &self.attribute)?;
+            let project =
+                context.machine.project_for_program(&self.project.get(), &self.attribute)?;
             let (root, evaluation) =
-                context.evaluate(&project, Some(&self.attribute), Mode::Build)?;
-            let access = &target::single_root(&evaluation, &self.attribute)?.access;
+                context.machine.evaluate(&project, Some(&self.attribute), Mode::Build)?;
+            let access = &single_root(&evaluation, &self.attribute)?.access;
             if access.iter().any(Permission::is_current_directory)
                 && let Some(path) = grants.upward_argument()
             {
@@ -130,46 +125,16 @@ impl Run {
                 return Err(CliError::new(Code::Usage, what)
                     .hint("use an absolute path, and grant its directory with `--dir`"));
             }
-            store = context.store()?;
-            program::realise(context, &store, &self.building, &root, &evaluation)?
+            store = context.machine.store()?;
+            context.machine.build_package(&store, &root, &evaluation, &self.building.options())?
         };
-        let program = package.compile(context, &store, self.program.as_deref(), limits)?;
+        let program = context.machine.compile(&package, &store, self.program.as_deref(), limits)?;
         if let Some(wrapper) = &program.wrapper {
             let open = || store.open_nar(&package.nar).map_err(std::io::Error::other);
-            grants.mounts = node::run::mounts(context.cache(), wrapper, &package.nar, open)?;
+            grants.mounts =
+                node::run::mounts(context.machine.cache(), wrapper, &package.nar, open)?;
         }
         Ok((package.label, program))
-    }
-
-    /// Returns the output of an action, which must be accepted and in the store. Downloading is
-    /// left to `assize fetch`, because the user must check the sources listed by that command.
-    fn accepted_output(&self, context: &Context, store: &Arc<Store>) -> Result<Package, CliError> {
-        let action =
-            target::find(context, store, &self.project, &self.attribute)?.require_action()?;
-        let reach = if self.building.offline { Reach::Offline } else { Reach::Peers };
-        let (substituter, _local) = context.substitutes(store, reach)?;
-        let mut judge = ProvenanceJudge::new(store.clone(), substituter.node().cloned());
-        let judged =
-            provenance::judge(context, &mut judge, &context.judgement(store, None)?, action)?;
-        for (id, verdict) in judged.verdicts.iter().filter(|(_, verdict)| verdict.reasoning.alarm) {
-            let (style, sign, text) = summary(&id.to_string(), verdict);
-            context.tell(&format!("{}{text}", style.paint(sign)));
-        }
-        let Some(outputs) = &judged.outputs else {
-            let is_disputed =
-                judged.open_verdicts().values().any(|v| matches!(v.outcome, Outcome::Disputed));
-            let code = if is_disputed { Code::Disputed } else { Code::Pending };
-            return Err(CliError::new(code, format!("the output of {action} is not accepted"))
-                .hint(format!("run `assize why {action}` to see the votes")));
-        };
-        let nar = program::choose_output(outputs, None)?;
-        if !store.contains(&nar) {
-            let what = format!("the output of {action} is not in the store");
-            return Err(CliError::new(Code::NotFound, what).hint(format!(
-                "run `assize fetch {action}`, and check the sources that it lists"
-            )));
-        }
-        Ok(Package { label: self.attribute.clone(), name: Name::unknown(), nar, main: None })
     }
 
     fn grants(&self) -> Result<Grants, CliError> {

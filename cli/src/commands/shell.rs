@@ -10,18 +10,14 @@ use std::{
     process::{Command, ExitCode},
 };
 
-use node::{
-    eval::Mode,
-    profile::{Programs, Selection},
+use node::{machine::InstallPlan, shell::search_path};
+use report::{
+    Context,
+    exit::{CliError, Code},
 };
-use protocol::name::Name;
 use rustix::io::{FdFlags, fcntl_dupfd_cloexec, fcntl_setfd};
 
-use crate::{
-    context::{Context, Project},
-    exit::{CliError, Code},
-    installation::{Candidate, Candidates, InstallArgs, search_path},
-};
+use crate::{args::ProjectArgs, installation::InstallArgs};
 
 /// Lowest number to use for the file descriptor that the shell inherits. Lower numbers are left
 /// free for scripts.
@@ -38,7 +34,7 @@ pub(crate) struct Shell {
     attributes: Vec<String>,
 
     #[command(flatten)]
-    project: Project,
+    project: ProjectArgs,
 
     #[command(flatten)]
     installing: InstallArgs,
@@ -66,34 +62,20 @@ impl Shell {
 
     /// Creates the commands. Closes the store before returning.
     fn prepare(&self, context: &Context) -> Result<(PathBuf, File), CliError> {
-        let mut candidates = Candidates::new();
+        let mut plan = InstallPlan::default();
         for attribute in &self.attributes {
-            let project = self.project.for_program(context, attribute)?;
-            let evaluated = context.evaluate(&project, Some(attribute), Mode::Build);
-            let (directory, evaluation) = evaluated.map_err(|error| match error.code {
+            let planned = context.machine.plan_lending(&mut plan, &self.project.get(), attribute);
+            planned.map_err(CliError::from).map_err(|error| match error.code {
                 Code::NotFound if attribute == "shell" => {
                     error.hint("name the packages, as in `assize shell jq`")
                 }
                 _ => error,
             })?;
-            let is_release = directory.as_os_str().is_empty();
-            let file = (!is_release).then(|| project.path(context, false)).transpose()?;
-            for package in evaluation.roots {
-                let root = project.root.clone();
-                let from = Selection {
-                    file: file.clone(),
-                    root,
-                    attribute: package.attribute,
-                    program: None,
-                };
-                let candidate = Candidate::evaluate(context, from)?;
-                let name = candidate.name();
-                candidate.add_to(&mut candidates, name)?;
-            }
         }
-        let (_store, programs) = self.installing.build(context, candidates, &Programs::new())?;
-        let names: Vec<_> = programs.keys().map(Name::as_str).collect();
+        let names: Vec<_> = plan.commands().map(|(name, _)| name.to_string()).collect();
+        let options = self.installing.approve(context, &plan)?;
+        let lent = context.machine.lend(plan, &options)?;
         context.tell(&format!("added to the PATH: {}", names.join(", ")));
-        Ok(context.profile()?.lend(programs)?)
+        Ok(lent)
     }
 }

@@ -2,16 +2,16 @@
 
 use std::process::ExitCode;
 
-use node::eval::About;
+use node::{eval::About, machine::ran_without_outputs};
 use protocol::action::Action;
-use serde_json::{Value, json};
-
-use crate::{
-    context::{Context, Project},
+use report::{
+    Context,
     exit::{CliError, Code},
     output::{self, Style, bytes},
-    target::{self, ran_without_outputs},
 };
+use serde_json::{Value, json};
+
+use crate::args::ProjectArgs;
 
 /// Show an action: its inputs, its steps and its outputs
 #[derive(clap::Args, Debug)]
@@ -23,13 +23,13 @@ pub(crate) struct Show {
     target: String,
 
     #[command(flatten)]
-    project: Project,
+    project: ProjectArgs,
 }
 
 impl Show {
     pub(crate) fn run(self, context: &Context) -> Result<ExitCode, CliError> {
-        let store = context.store()?;
-        let target = target::find(context, &store, &self.project, &self.target)?;
+        let store = context.machine.store()?;
+        let target = context.machine.find_target(&store, &self.project.get(), &self.target)?;
         let id = target.require_action()?;
         let realisation = store.realisation(&id)?;
         let Some(action) = store.action(&id)?.or(target.voted) else {

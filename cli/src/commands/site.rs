@@ -5,14 +5,13 @@ use std::{
     ffi::OsStr,
     path::{Path, PathBuf},
     process::ExitCode,
-    sync::Arc,
 };
 
 use node::{
     attest,
     eval::{Evaluation, FileUse, Mode, Root},
+    machine::{choose_output, label},
     program,
-    realise::RealiseOptions,
 };
 use protocol::{
     action::Action,
@@ -25,26 +24,26 @@ use protocol::{
     output::Outputs,
     site::{in_order_of_use, write_graph},
 };
+use report::{
+    Context,
+    exit::{CliError, Code},
+    file, output,
+};
 use serde_json::{Value, json};
 use store::Store;
 use trust::{
     policy::Policy,
     roster::{Attester, Roster},
 };
+use web::site::{
+    self, FEEDS, GRAPH, INDEX, PAGE,
+    manual::{self, Manual},
+    writer::Writer,
+};
 
 use crate::{
-    build_args::BuildArgs,
-    context::{Context, Project, label},
+    args::{Ignored, ProjectArgs},
     evidence_file::export_feeds,
-    exit::{self, CliError, Code},
-    file, output,
-    progress::Display,
-    sharing::Ignored,
-    site::{
-        self, FEEDS, GRAPH, INDEX, PAGE,
-        manual::{self, Manual},
-        writer::Writer,
-    },
 };
 
 /// Maximum number of a package's files that visitors can edit.
@@ -108,7 +107,7 @@ pub(crate) struct Site {
     ignored: Ignored,
 
     #[command(flatten)]
-    project: Project,
+    project: ProjectArgs,
 }
 
 #[derive(clap::ValueEnum, Clone, Copy, Debug)]
@@ -127,19 +126,20 @@ impl Site {
         let everything = [String::new()];
         let attributes =
             if self.attributes.is_empty() { &everything[..] } else { &self.attributes };
-        let (root, evaluation) = context.evaluate_all(&self.project, attributes, Mode::Build)?;
+        let (root, evaluation) =
+            context.machine.evaluate_all(&self.project.get(), attributes, Mode::Build)?;
         if evaluation.roots.is_empty() {
             return Err(CliError::new(Code::NotFound, "found nothing to show")
                 .hint("run `assize eval --list` to list the attributes"));
         }
         self.check_outside(&evaluation)?;
         self.check_imports(&root, &evaluation)?;
-        let store = context.store()?;
-        context.add_sources(&store, &evaluation)?;
+        let store = context.machine.store()?;
+        context.machine.add_sources(&store, &evaluation)?;
         let editable = self.text_files(&store, &root, &evaluation)?;
-        self.ignored.with_hidden(self.hidden).check_sources(context, &store, &evaluation)?;
+        context.machine.check_sources(self.ignored.allowed(self.hidden), &store, &evaluation)?;
         let (roster, policy) = self.proposal(context)?;
-        let outputs = realise(context, &store, &evaluation)?;
+        let outputs = context.machine.share_all(&store, &evaluation)?;
         let packages = evaluation
             .roots
             .iter()
@@ -177,7 +177,7 @@ impl Site {
         if !self.no_traces {
             writer.write_traces(context, &store, &actions)?;
         }
-        let judgement = context.judgement(&store, None)?;
+        let judgement = context.machine.judgement(&store, None)?;
         for (key, _) in judgement.voters().keys() {
             let mut feed = Vec::new();
             export_feeds(&store, &[*key], 0, &mut feed)?;
@@ -294,11 +294,11 @@ impl Site {
 
     /// Returns the roster and the policy that the page proposes.
     fn proposal(&self, context: &Context) -> Result<(Roster, Value), CliError> {
-        let known = context.roster().read()?;
+        let known = context.machine.roster().read()?;
         let others =
             known.iter().map(|(name, it)| (name.clone(), Attester { note: None, ..it.clone() }));
-        let own = match context.config()?.attests() {
-            true => Some((self.name.clone(), Attester::new(context.key()?.attester()))),
+        let own = match context.machine.config()?.attests() {
+            true => Some((self.name.clone(), Attester::new(context.machine.key()?.attester()))),
             false => None,
         };
         let mut roster = Roster::default();
@@ -308,7 +308,7 @@ impl Site {
             })?;
         }
         let usual = if roster.len() == 1 { "one" } else { "majority" };
-        let policy = crate::policy::read_policy(self.policy.as_deref().unwrap_or(usual))?;
+        let policy = report::policy::read_policy(self.policy.as_deref().unwrap_or(usual))?;
         Policy::compile(&policy, &roster, attest::now())
             .map_err(|e| CliError::from_error(Code::Usage, &e))?;
         Ok((roster, policy))
@@ -336,32 +336,6 @@ impl Site {
     }
 }
 
-/// Builds or downloads every derivation, and shares it.
-fn realise(
-    context: &Context,
-    store: &Arc<Store>,
-    evaluation: &Evaluation,
-) -> Result<BTreeMap<DerivationId, Outputs>, CliError> {
-    let all = evaluation.derivations.keys().copied().collect();
-    let mut outputs = BTreeMap::new();
-    // The first build is private, so that a failure shares nothing.
-    for share in [false, true] {
-        let building = BuildArgs { share, ..BuildArgs::default() };
-        let (substituter, _local) = building.substitutes(context, store, evaluation)?;
-        let options = RealiseOptions { substituter, ..building.realise_options(context)? };
-        let attester = options.attester.clone().filter(|_| share);
-        let display = Display::new("site".into(), context.quiet, context.json);
-        let realiser = context.realiser(store, options, display.observer());
-        let realised = context.block_on(realiser.realise(&evaluation.derivations, &all))??;
-        if let Some(failed) = realised.failed.first() {
-            return Err(exit::execution_error(failed));
-        }
-        attester.map_or(Ok(()), |attester| attester.refresh_head(store))?;
-        outputs = realised.roots.into_iter().map(|(id, (_, outputs))| (id, outputs)).collect();
-    }
-    Ok(outputs)
-}
-
 /// Returns the entry of a package in the index.
 fn package(
     store: &Store,
@@ -371,7 +345,7 @@ fn package(
     editable: &BTreeMap<NarHash, Vec<Value>>,
 ) -> Result<Value, CliError> {
     let outputs = &outputs[&root.derivation];
-    let nar = crate::program::choose_output(outputs, root.output.as_ref())?;
+    let nar = choose_output(outputs, root.output.as_ref())?;
     let archive = store.open_nar(&nar)?;
     let path = root.main.clone().or_else(|| program::guess(&archive, root.name.as_str()));
     let is_program = |path: &String| {

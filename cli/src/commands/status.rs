@@ -6,8 +6,7 @@ use node::{
     attest,
     running::{self, Activity, Running},
 };
-
-use crate::{context::Context, exit::CliError, output};
+use report::{Context, exit::CliError, output};
 
 /// List the builds that are running, in any terminal or in the node
 ///
@@ -18,7 +17,7 @@ pub(crate) struct Status;
 
 impl Status {
     pub(crate) fn run(self, context: &Context) -> Result<ExitCode, CliError> {
-        let all = running::list(&context.home)?;
+        let all = running::list(context.machine.home())?;
         if context.json {
             output::json("running", &all)?;
             return Ok(ExitCode::SUCCESS);

@@ -5,21 +5,20 @@ use std::{
     time::Duration,
 };
 
-use node::eval::Mode;
+use node::{
+    eval::Mode,
+    machine::{BuildOptions, Project, requested_outputs},
+};
 use protocol::id::{ActionId, NarHash};
-use store::{AddArchiveError, Area, GcOptions, ImportError, Store};
-
-use crate::{
-    build_args::BuildArgs,
-    build_output::requested_outputs,
-    context::{Context, Project},
+use report::{
+    Context,
     exit::{CliError, Code},
     file,
     output::{self, Style, bytes, count},
-    progress::Display,
-    sharing::Ignored,
-    target,
 };
+use store::{AddArchiveError, Area, GcOptions, ImportError, Store};
+
+use crate::args::{Ignored, ProjectArgs};
 
 /// Manage the store: disk usage, pins, integrity, export and import
 #[derive(clap::Subcommand, Debug)]
@@ -60,7 +59,7 @@ pub(crate) enum StoreCommand {
         #[arg(required = true, value_name = "ATTR|nar:…")]
         targets: Vec<String>,
         #[command(flatten)]
-        project: Project,
+        project: ProjectArgs,
         #[command(flatten)]
         ignored: Ignored,
     },
@@ -82,7 +81,7 @@ pub(crate) enum StoreCommand {
         #[arg(required = true, value_name = "ATTR|nar:…|act:…")]
         targets: Vec<String>,
         #[command(flatten)]
-        project: Project,
+        project: ProjectArgs,
         #[command(flatten)]
         ignored: Ignored,
         /// File to write, or `-` for stdout
@@ -107,14 +106,15 @@ const IMPORT_BYTES_MAX: u64 = 1 << 40;
 
 impl StoreCommand {
     pub(crate) fn run(self, context: &Context) -> Result<ExitCode, CliError> {
-        let store = context.store()?;
+        let store = context.machine.store()?;
         match self {
             Self::Df => df(context, &store)?,
             Self::Ls => ls(context, &store)?,
             Self::Verify { repair } => return verify(context, &store, repair),
             Self::Gc { dry_run, older_than } => gc(context, &store, dry_run, older_than)?,
             Self::Pin { name, targets, project, ignored } => {
-                let (nars, _) = resolve_targets(context, &store, &project, ignored, &targets)?;
+                let (nars, _) =
+                    resolve_targets(context, &store, &project.get(), ignored, &targets)?;
                 if let Some(nar) = nars.iter().find(|nar| !store.contains(nar)) {
                     return Err(CliError::new(
                         Code::NotFound,
@@ -142,7 +142,7 @@ impl StoreCommand {
             Self::Pins => pins(context, &store)?,
             Self::Export { targets, project, ignored, output } => {
                 let (nars, actions) =
-                    resolve_targets(context, &store, &project, ignored, &targets)?;
+                    resolve_targets(context, &store, &project.get(), ignored, &targets)?;
                 export(context, &store, &nars, &actions, &output)?;
             }
             Self::Import { file } => import(context, &store, &file)?,
@@ -165,7 +165,7 @@ fn df(context: &Context, store: &Store) -> Result<(), CliError> {
     let usage = store.usage().map_err(|e| CliError::from_error(Code::Failed, &e))?;
     let areas = [
         ("archives", usage.nars),
-        ("cache", context.cache().usage()),
+        ("cache", context.machine.cache().usage()),
         ("logs", usage.logs),
         ("journal", usage.journal),
         ("index", usage.index),
@@ -231,7 +231,7 @@ fn verify(context: &Context, store: &Arc<Store>, repair: bool) -> Result<ExitCod
     let report = store
         .verify(repair, |_, _| {})
         .map_err(|e| CliError::from_error(Code::StoreDamaged, &e))?;
-    let modules = context.builder(store).modules().verify(repair);
+    let modules = context.machine.builder(store).modules().verify(repair);
     let modules = modules.map_err(|e| CliError::from_error(Code::Failed, &e))?;
     let clean = report.damaged.is_empty()
         && report.journal.is_empty()
@@ -295,7 +295,7 @@ fn gc(context: &Context, store: &Store, dry_run: bool, days: Option<u32>) -> Res
     };
     let options = GcOptions { dry_run, keep: BTreeSet::new(), older_than };
     let report = store.gc_or_wait(&options, waiting)?;
-    let cached = context.cache().sweep(older_than, dry_run)?;
+    let cached = context.machine.cache().sweep(older_than, dry_run)?;
     let all = report.nar_bytes + report.logs.bytes + cached.bytes;
     if context.json {
         return Ok(output::json(
@@ -359,23 +359,18 @@ fn resolve_targets(
                     .map_err(|e: protocol::id::IdError| CliError::from_error(Code::Usage, &e))?,
             );
         } else if target.starts_with("act:") {
-            let action = target::find(context, store, project, target)?.require_action()?;
+            let action = context.machine.find_action(store, project, target)?;
             match store.realisation(&action)? {
                 Some(built) => nars.extend(built.outputs.values().map(|output| output.nar)),
                 None => context.tell(&format!("note: {action} has no outputs on this machine")),
             }
             actions.insert(action);
         } else {
-            let (root, evaluation) = context.evaluate(project, Some(target), Mode::Build)?;
-            context.add_sources(store, &evaluation)?;
-            let building = BuildArgs { no_substitute: true, ignored, ..BuildArgs::default() };
-            let display = Display::new(target.clone(), context.quiet, context.json);
-            let realiser = context.realiser(
-                store,
-                building.project_options(context, store, &root, &evaluation)?,
-                display.observer(),
-            );
-            let realised = context.realise(&realiser, &evaluation)?;
+            let (root, evaluation) =
+                context.machine.evaluate(project, Some(target), Mode::Build)?;
+            let allowed = ignored.allowed(false);
+            let options = BuildOptions { no_substitute: true, allowed, ..BuildOptions::default() };
+            let realised = context.machine.build(store, &root, &evaluation, &options)?;
             nars.extend(
                 requested_outputs(&evaluation, &realised.roots).iter().map(|output| output.nar),
             );

@@ -2,23 +2,23 @@
 
 use std::{collections::BTreeSet, path::PathBuf, process::ExitCode, sync::Arc};
 
-use node::{attest::now, judgement::TrustStateError};
+use node::{
+    attest::now,
+    judgement::{TrustStateError, package_name},
+};
 use protocol::{id::ActionId, key::AttesterKey, name::Name, ticket::Ticket};
+use report::{
+    Context,
+    exit::{CliError, Code},
+    file,
+    output::{self, Style},
+};
 use serde_json::json;
 use store::Store;
 use trust::{
     date::Day,
     roster::{Attester, Roster, RosterError, SELF},
     verdict::Outcome,
-};
-
-use crate::{
-    context::Context,
-    exit::{CliError, Code},
-    file,
-    output::{self, Style},
-    statements::find_attester,
-    target::package_name,
 };
 
 /// Maximum size of an imported roster, in bytes.
@@ -137,7 +137,8 @@ impl TrustCommand {
     pub(crate) fn run(self, context: &Context) -> Result<ExitCode, CliError> {
         match self {
             Self::Add { name, key, groups, operator, until, note } => {
-                if context.roster().read()?.get(&name).is_some_and(|known| known.key != key) {
+                if context.machine.roster().read()?.get(&name).is_some_and(|known| known.key != key)
+                {
                     let what = format!("`{name}` is already in the roster, with another key");
                     return Err(CliError::new(Code::Policy, what).hint(format!(
                         "to replace the key, run `assize trust remove {name}` first"
@@ -146,14 +147,14 @@ impl TrustCommand {
                 let groups = groups.into_iter().collect();
                 let until = until.map(Day::end);
                 let attester = Attester { key, groups, operator, until, note };
-                let own = context.keys().attester()?;
-                context.roster().change(|roster| {
+                let own = context.machine.keys().attester()?;
+                context.machine.roster().change(|roster| {
                     roster.add(name.clone(), attester)?;
                     own.map_or(Ok(()), |own| roster.check_own(&own)).map_err(ChangeError::from)
                 })?;
                 print(context, |n| *n == name)?;
                 print_policy_notes(context)?;
-                if context.roster().read()?.len() == 1 {
+                if context.machine.roster().read()?.len() == 1 {
                     context.recommend_backup();
                 }
             }
@@ -161,7 +162,7 @@ impl TrustCommand {
             Self::Remove { name } => remove(context, &name)?,
             Self::Group { name, groups } => {
                 let groups: BTreeSet<Name> = groups.into_iter().collect();
-                context.roster().change(|roster| {
+                context.machine.roster().change(|roster| {
                     roster.regroup(&name, groups.clone()).map_err(ChangeError::from)
                 })?;
                 print(context, |n| *n == name)?;
@@ -174,7 +175,7 @@ impl TrustCommand {
 }
 
 fn print(context: &Context, wanted: impl Fn(&Name) -> bool) -> Result<(), CliError> {
-    let roster = context.roster().read()?;
+    let roster = context.machine.roster().read()?;
     let chosen: Vec<_> = roster.iter().filter(|(name, _)| wanted(name)).collect();
     if context.json {
         let data: Vec<_> =
@@ -206,8 +207,8 @@ fn print(context: &Context, wanted: impl Fn(&Name) -> bool) -> Result<(), CliErr
 
 /// Prints the notes about the policy, which may have changed with the roster.
 fn print_policy_notes(context: &Context) -> Result<(), CliError> {
-    let policy = context.config()?.policy;
-    let roster = context.roster().read()?;
+    let policy = context.machine.config()?.policy;
+    let roster = context.machine.roster().read()?;
     let policy = match &policy {
         Some(policy) => trust::policy::Policy::compile(policy, &roster, now()),
         None => Ok(trust::policy::Policy::default_for(&roster, now())),
@@ -221,7 +222,7 @@ fn print_policy_notes(context: &Context) -> Result<(), CliError> {
 
 /// Returns the actions whose outputs are accepted.
 fn accepted(context: &Context, store: &Arc<Store>) -> Result<BTreeSet<ActionId>, CliError> {
-    let judgement = match context.judgement(store, None) {
+    let judgement = match context.machine.judgement(store, None).map_err(CliError::from) {
         Ok(judgement) => judgement,
         // An invalid policy accepts nothing.
         Err(error) if error.code == Code::Policy => return Ok(BTreeSet::new()),
@@ -238,9 +239,9 @@ fn accepted(context: &Context, store: &Arc<Store>) -> Result<BTreeSet<ActionId>,
 }
 
 fn remove(context: &Context, name: &Name) -> Result<(), CliError> {
-    let store = context.store()?;
+    let store = context.machine.store()?;
     let before = accepted(context, &store)?;
-    context.roster().change(|roster| roster.remove(name).map_err(ChangeError::from))?;
+    context.machine.roster().change(|roster| roster.remove(name).map_err(ChangeError::from))?;
     let after = accepted(context, &store)?;
     let doubtful: Vec<_> = before.difference(&after).collect();
     if context.json {
@@ -269,9 +270,9 @@ fn remove(context: &Context, name: &Name) -> Result<(), CliError> {
 }
 
 fn export(context: &Context, own_name: Option<Name>) -> Result<(), CliError> {
-    let mut roster = context.roster().read()?;
+    let mut roster = context.machine.roster().read()?;
     match own_name {
-        Some(name) => roster.add(name, Attester::new(find_attester(context, SELF)?))?,
+        Some(name) => roster.add(name, Attester::new(context.machine.find_attester(SELF)?))?,
         None => context.tell("note: to include this machine, add `--as NAME`"),
     }
     Ok(output::raw(roster.to_json().as_bytes())?)
@@ -281,8 +282,14 @@ fn import(context: &Context, path: &std::path::Path) -> Result<(), CliError> {
     let bytes = file::read(path, ROSTER_BYTES_MAX)?;
     let text = String::from_utf8(bytes).map_err(|e| CliError::from_error(Code::Failed, &e))?;
     let others = Roster::parse(&text)?;
-    let own = context.keys().path().exists().then(|| find_attester(context, SELF)).transpose()?;
-    let count = context.roster().change(|roster| {
+    let own = context
+        .machine
+        .keys()
+        .path()
+        .exists()
+        .then(|| context.machine.find_attester(SELF))
+        .transpose()?;
+    let count = context.machine.roster().change(|roster| {
         let mut added = 0;
         for (name, attester) in others.iter() {
             // An identical entry is not a conflict.

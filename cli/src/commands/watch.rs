@@ -2,15 +2,16 @@
 
 use std::process::ExitCode;
 
-use node::watch::{self, Config, Event, Hours, RequestSource};
+use node::{
+    machine::Reach,
+    watch::{self, Config, Event, Hours, RequestSource},
+};
 use protocol::{glob::Glob, name::Name};
-
-use crate::{
-    context::Context,
+use report::{
+    Context,
     exit::{CliError, Code},
-    network::Reach,
     output,
-    rebuild::{log_line, rebuilder},
+    rebuild::log_line,
 };
 
 /// Rebuild packages that others have built, and sign the results
@@ -34,7 +35,7 @@ pub(crate) struct Watch {
     package: Vec<Glob>,
 
     /// Accept rebuild requests from these senders
-    #[arg(long, value_name = "SENDERS", alias = crate::compat::WISHES)]
+    #[arg(long, value_name = "SENDERS", alias = report::compat::WISHES)]
     accept_requests: Option<Senders>,
 
     /// Do not rebuild actions that already have this many votes
@@ -93,11 +94,11 @@ impl From<Senders> for RequestSource {
 
 impl Watch {
     pub(crate) fn run(self, context: &Context) -> Result<ExitCode, CliError> {
-        let store = context.store()?;
-        let (node, _local) = context.node(&store, Reach::LocalNetwork)?;
+        let store = context.machine.store()?;
+        let (node, _local) = context.machine.node(&store, Reach::LocalNetwork)?;
         let (once, named) = (self.once, !self.attesters.is_empty());
-        let config = self.override_config(context.config()?.watch);
-        let roster = context.roster().read()?;
+        let config = self.override_config(context.machine.config()?.watch);
+        let roster = context.machine.roster().read()?;
         let known = |name: &&Name| roster.get(name).is_some() || roster.groups().contains(name);
         for name in config.attesters.iter().filter(|name| !known(name)) {
             let what = format!("unknown attester or group `{name}`");
@@ -109,7 +110,7 @@ impl Watch {
             // later.
             context.tell(&what);
         }
-        let rebuilder = rebuilder(context, &store, node, config.limits)?;
+        let rebuilder = context.machine.rebuilder(&store, node, config.limits)?;
         let (json, quiet) = (context.json, context.quiet);
         let observe = move |event: Event<'_>| {
             if let Some(text) = log_line(&event, json, quiet) {
@@ -123,7 +124,7 @@ impl Watch {
             };
             context.tell(&format!("rebuilding the packages of {whose}; press Ctrl-C to stop"));
         }
-        context.block_on(watch::Watch::new(rebuilder, config).run(observe, once))??;
+        context.machine.block_on(watch::Watch::new(rebuilder, config).run(observe, once))??;
         Ok(ExitCode::SUCCESS)
     }
 
@@ -147,14 +148,5 @@ impl Watch {
         limits.memory = self.memory.map_or(limits.memory, |mib| mib.saturating_mul(MIB));
         limits.disk = self.disk.map_or(limits.disk, |mib| mib.saturating_mul(MIB));
         config
-    }
-}
-
-impl From<watch::WatchError> for CliError {
-    fn from(error: watch::WatchError) -> Self {
-        match error {
-            watch::WatchError::TrustState(error) => error.into(),
-            watch::WatchError::Lookup(error) => error.into(),
-        }
     }
 }

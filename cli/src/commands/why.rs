@@ -3,9 +3,20 @@
 use std::{collections::BTreeMap, process::ExitCode, sync::Arc};
 
 use node::{
-    control::NodeClient, eval::Mode, judgement::TrustState, provenance::ProvenanceJudge, substitute,
+    control::NodeClient,
+    eval::Mode,
+    judgement::{TrustState, package_name},
+    machine::{list_sources, ran_without_outputs, single_root},
+    substitute,
 };
 use protocol::id::ActionId;
+use report::{
+    Context,
+    exit::{CliError, Code},
+    output::{self, Line, Style},
+    provenance,
+    verdict::{exit_code, explain, mark, next_step},
+};
 use serde_json::{Value, json};
 use store::Store;
 use trust::{
@@ -13,14 +24,7 @@ use trust::{
     verdict::{Outcome, Verdict},
 };
 
-use crate::{
-    context::{Context, Project},
-    exit::{CliError, Code},
-    output::{self, Line, Style},
-    provenance,
-    target::{self, package_name, ran_without_outputs, single_root},
-    verdict::{exit_code, explain, mark, next_step},
-};
+use crate::args::ProjectArgs;
 
 /// Explain why outputs are accepted, disputed or pending
 ///
@@ -48,7 +52,7 @@ pub(crate) struct Subject {
     target: String,
 
     #[command(flatten)]
-    project: Project,
+    project: ProjectArgs,
 }
 
 impl Why {
@@ -66,14 +70,14 @@ impl Subject {
         policy: Option<Value>,
         all: bool,
     ) -> Result<ExitCode, CliError> {
-        let store = context.store()?;
-        let judgement = context.judgement(&store, policy)?;
+        let store = context.machine.store()?;
+        let judgement = context.machine.judgement(&store, policy)?;
         if self.target.starts_with("act:") {
-            let action =
-                target::find(context, &store, &self.project, &self.target)?.require_action()?;
+            let action = context.machine.find_action(&store, &self.project.get(), &self.target)?;
             return explain_action(context, &store, &judgement, action, all);
         }
-        let (_, evaluation) = context.evaluate(&self.project, Some(&self.target), Mode::Build)?;
+        let (_, evaluation) =
+            context.machine.evaluate(&self.project.get(), Some(&self.target), Mode::Build)?;
         let only = single_root(&evaluation, &self.target)?;
         let prebuilt = &only.about.prebuilt;
         if let Some(origin) = prebuilt.as_ref().filter(|_| !context.json) {
@@ -128,10 +132,9 @@ fn explain_action(
     root: ActionId,
     all: bool,
 ) -> Result<ExitCode, CliError> {
-    let node = NodeClient::connect(&context.home).ok();
-    let mut judge = ProvenanceJudge::new(store.clone(), node);
-    let mut judged = provenance::judge(context, &mut judge, trust, root)?;
-    let sources = provenance::list(trust, std::mem::take(&mut judged.sources))?;
+    let node = NodeClient::connect(context.machine.home()).ok();
+    let mut judged = context.machine.judge_provenance(store, node, trust, root)?;
+    let sources = list_sources(trust, std::mem::take(&mut judged.sources))?;
     let verdict = &judged.verdicts[&root];
     let package = package_name(store, &root)?;
     if context.json {

@@ -55,6 +55,11 @@ pub struct EvalError {
 }
 
 impl EvalError {
+    /// Returns `true` if the file is valid, but lacks what was requested.
+    pub fn is_missing(&self) -> bool {
+        matches!(*self.fault, Fault::MissingAttribute { .. } | Fault::NoDerivations { .. })
+    }
+
     /// Returns a hint, if any, on how to fix the error.
     pub fn hint(&self) -> Option<String> {
         self.fault.hint()

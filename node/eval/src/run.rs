@@ -10,7 +10,7 @@ use super::{
     handle::{self, Token},
     imports::Imports,
     json,
-    library::{self, Globals},
+    library::Globals,
     nesting,
     read::describe,
     session::{Activity, CALL_DEPTH_MAX, OnDerivation, Session},

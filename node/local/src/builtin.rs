@@ -14,7 +14,7 @@ use crate::{
 
 /// The files of a project, each with its relative path and its content. None of the files is
 /// executable.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, Default)]
 pub struct Files(pub &'static [(&'static str, &'static [u8])]);
 
 impl Files {

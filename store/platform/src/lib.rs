@@ -2,6 +2,7 @@
 #![forbid(unsafe_code)]
 
 pub mod confine;
+pub mod files;
 pub mod priority;
 pub mod process;
 pub mod shell;

@@ -1,4 +1,6 @@
-//! Quoting for POSIX shell command lines.
+//! Quotes words and finds commands as a POSIX shell does.
+
+use std::{env, path::PathBuf};
 
 /// Quotes a word if it contains characters that are special to the shell.
 pub fn quote(word: &str) -> String {
@@ -16,4 +18,14 @@ pub fn quote_path(path: &std::path::Path) -> String {
 
 fn quoted(word: &str) -> String {
     format!("'{}'", word.replace('\'', r"'\''"))
+}
+
+/// Returns the directories listed in `PATH`.
+pub fn search_path() -> Vec<PathBuf> {
+    env::var_os("PATH").map(|path| env::split_paths(&path).collect()).unwrap_or_default()
+}
+
+/// Returns the file that a shell would run for a command.
+pub fn find_command(name: &str) -> Option<PathBuf> {
+    search_path().iter().map(|directory| directory.join(name)).find(|path| path.is_file())
 }

@@ -3,18 +3,16 @@
 use std::path::PathBuf;
 
 use protocol::statement::Body;
+use report::{
+    Context,
+    exit::{CliError, Code},
+    file, output,
+};
 use serde_json::json;
 use store::GetError;
 use trust::roster::SELF;
 
-use crate::{
-    context::{Context, Project},
-    evidence_file::{self, export_feeds},
-    exit::{CliError, Code},
-    file, output,
-    statements::find_attester,
-    target,
-};
+use crate::{args::ProjectArgs, evidence_file::export_feeds};
 
 /// Write feeds to a file, along with any revocations and proofs of equivocation
 #[derive(clap::Args, Debug)]
@@ -35,7 +33,7 @@ pub(crate) struct Export {
     #[arg(long, value_name = "ATTR|act:…", conflicts_with_all = ["attesters", "from", "in_toto"])]
     package: Option<String>,
     #[command(flatten)]
-    project: Project,
+    project: ProjectArgs,
     /// File to write, or `-` for stdout
     #[arg(short, long, value_name = "FILE")]
     output: PathBuf,
@@ -55,23 +53,23 @@ impl Export {
         let attesters = if self.attesters.is_empty() { &own[..] } else { &self.attesters };
         let keys = attesters
             .iter()
-            .map(|text| find_attester(context, text))
+            .map(|text| context.machine.find_attester(text))
             .collect::<Result<Vec<_>, _>>()?;
-        let store = context.store()?;
+        let store = context.machine.store()?;
         let count = file::write(&self.output, |file| export_feeds(&store, &keys, self.from, file))?;
         self.report(context, count)
     }
 
     fn write_package(&self, context: &Context, target: &str) -> Result<(), CliError> {
-        let store = context.store()?;
-        let action = target::find(context, &store, &self.project, target)?.require_action()?;
-        let items = evidence_file::collect(&store, [action], [])?;
+        let store = context.machine.store()?;
+        let action = context.machine.find_action(&store, &self.project.get(), target)?;
+        let items = node::evidence::collect(&store, [action], [])?;
         if items.is_empty() {
             let what = format!("there are no statements about {action}");
             return Err(CliError::new(Code::NotFound, what)
                 .hint("run `assize build --share` to share the package and sign the build"));
         }
-        file::write(&self.output, |file| Ok(file.write_all(&evidence_file::encode(&items))?))?;
+        file::write(&self.output, |file| Ok(file.write_all(&node::evidence::encode(&items))?))?;
         context
             .tell("note: without whole feeds, the file does not prove that no vote was withdrawn");
         self.report(context, items.len() as u64)
@@ -86,9 +84,9 @@ impl Export {
     }
 
     fn write_in_toto(&self, context: &Context, target: &str) -> Result<(), CliError> {
-        let key = context.unlocked_key()?;
-        let store = context.store()?;
-        let action = target::find(context, &store, &self.project, target)?.require_action()?;
+        let key = context.machine.unlocked_key()?;
+        let store = context.machine.store()?;
+        let action = context.machine.find_action(&store, &self.project.get(), target)?;
         let own = key.attester();
         let claims = store.claims(&action)?;
         let found = claims.iter().rev().find_map(|signed| match &signed.statement().body {

@@ -2,14 +2,15 @@
 
 use node::judgement::TrustState;
 use protocol::key::{AttesterKey, KeyError};
-use serde_json::json;
-use trust::roster::SELF;
-
-use crate::{
-    context::Context,
+use report::{
+    Context,
     exit::{CliError, Code},
     output,
 };
+use serde_json::json;
+use trust::roster::SELF;
+
+use crate::terminal::Terminal;
 
 /// Remove the statements of an attester that is no longer in your roster
 ///
@@ -25,9 +26,9 @@ impl Forget {
     pub(super) fn run(self, context: &Context) -> Result<(), CliError> {
         let key: AttesterKey =
             self.key.parse().map_err(|e: KeyError| CliError::from_error(Code::Key, &e))?;
-        let store = context.store()?;
-        let own = context.keys().attester()?;
-        let trust = TrustState::new(store.clone(), context.roster().read()?, None, own)?;
+        let store = context.machine.store()?;
+        let own = context.machine.keys().attester()?;
+        let trust = TrustState::new(store.clone(), context.machine.roster().read()?, None, own)?;
         if let Some(voter) = trust.voters().name_of(&key) {
             let error = CliError::new(Code::Usage, format!("{key} belongs to `{voter}`"));
             return Err(match voter.as_str() {
@@ -38,7 +39,7 @@ impl Forget {
         let statements = store.head(&key)?.len();
         if statements > 0 || !store.key_evidence(&key)?.is_empty() {
             let notices = store.forget(&key);
-            context
+            Terminal { json: context.json, quiet: context.quiet }
                 .tell_repairs(&notices.map_err(|e| CliError::from_error(Code::StoreDamaged, &e))?);
         }
         if context.json {

@@ -2,7 +2,9 @@
 
 use std::path::PathBuf;
 
-use crate::{context::Context, evidence_file::import_file, exit::CliError, output};
+use report::{Context, exit::CliError, output};
+
+use crate::evidence_file::import_file;
 
 /// Import statements and proofs from a file, checking every signature
 #[derive(clap::Args, Debug)]
@@ -14,7 +16,7 @@ pub(crate) struct Import {
 
 impl Import {
     pub(super) fn run(self, context: &Context) -> Result<(), CliError> {
-        let summary = import_file(context, &context.store()?, &self.file)?;
+        let summary = import_file(context, &context.machine.store()?, &self.file)?;
         match context.json {
             true => output::json("import", &summary)?,
             false => output::say(&summary.to_string())?,

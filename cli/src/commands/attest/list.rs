@@ -2,15 +2,14 @@
 
 use node::attest;
 use protocol::{key::AttesterKey, statement::Body};
-use serde_json::json;
-use trust::{date::Day, key_status::KeyStatus, roster::SELF};
-
-use crate::{
-    context::Context,
+use report::{
+    Context,
     exit::CliError,
     output,
-    statements::{describe, describe_invalidation, find_attester, to_json},
+    statements::{describe, describe_invalidation, to_json},
 };
+use serde_json::json;
+use trust::{date::Day, key_status::KeyStatus, roster::SELF};
 
 /// Maximum number of successors to follow when checking whether a key belongs to this machine.
 const SUCCESSIONS_MAX: usize = 64;
@@ -37,9 +36,9 @@ impl List {
 }
 
 fn list_feeds(context: &Context) -> Result<(), CliError> {
-    let store = context.store()?;
-    let roster = context.roster().read()?;
-    let own = context.keys().attester()?;
+    let store = context.machine.store()?;
+    let roster = context.machine.roster().read()?;
+    let own = context.machine.keys().attester()?;
     let attesters = store.attesters()?;
     let statuses = attest::key_statuses(&store, attesters.iter().copied())?;
     let successor = |key: &AttesterKey| statuses.get(key).and_then(KeyStatus::successor);
@@ -75,8 +74,8 @@ fn list_feeds(context: &Context) -> Result<(), CliError> {
 }
 
 fn list_statements(context: &Context, attester: &str, from: u64) -> Result<(), CliError> {
-    let key = find_attester(context, attester)?;
-    let store = context.store()?;
+    let key = context.machine.find_attester(attester)?;
+    let store = context.machine.store()?;
     let status = attest::key_status(&store, &key)?;
     for signed in store.statements(&key, from) {
         let signed = signed?;

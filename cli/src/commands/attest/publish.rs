@@ -1,11 +1,9 @@
 //! `assize attest publish`: signs shared builds that have not been signed yet.
 
-use node::attest::{self, Attested};
-
-use crate::{
-    context::Context,
+use node::machine::SignedBuilds;
+use report::{
+    Context,
     exit::CliError,
-    network::Reach,
     output,
     statements::{describe, to_json},
 };
@@ -29,33 +27,8 @@ pub(crate) struct Publish {
 
 impl Publish {
     pub(super) fn run(self, context: &Context) -> Result<(), CliError> {
-        let reach = if self.force { Reach::Offline } else { Reach::Peers };
-        let key = context.attester(context.unlocked_key()?, reach);
-        if self.force {
-            context.keys().change_doubt(|_| None)?;
-        }
-        let store = context.store()?;
-        key.check(&store)?;
-        let mut unsigned = attest::unsigned_builds(&store, &key.public())?;
-        // Sign the oldest build first.
-        unsigned.reverse();
-        let mut statements = Vec::new();
-        let mut contradictions = Vec::new();
-        let mut private = 0;
-        let own_keys = attest::key_statuses(&store, context.keys().attesters()?)?;
-        for built in unsigned {
-            if !self.retracted && attest::was_retracted(&store, &own_keys, &built)? {
-                context.tell(&format!("skipped {}, because it was retracted", built.action));
-                continue;
-            }
-            match attest::attest(&store, &key, &built)? {
-                Attested::New(signed) => statements.push(signed),
-                Attested::Known => {}
-                Attested::Private => private += 1,
-                Attested::Contradicts { seq } => contradictions.push((built.action, seq)),
-            }
-        }
-        key.refresh_head(&store)?;
+        let SignedBuilds { statements, contradictions, private } =
+            context.machine.sign_builds(self.force, self.retracted)?;
         for (action, seq) in &contradictions {
             context.tell(&format!(
                 "{action} is not signed: entry {seq} of this machine's feed has a different result"

@@ -2,18 +2,19 @@
 
 use std::{collections::BTreeMap, process::ExitCode};
 
-use node::rebuild::{RebuildError, Rebuilder, Rebuilt, Subject};
+use node::{
+    machine::{Reach, list_sources},
+    rebuild::{RebuildError, Rebuilder, Rebuilt, Subject},
+};
 use protocol::id::ActionId;
+use report::{
+    Context,
+    exit::{CliError, Code},
+    output, provenance,
+    rebuild::{describe_result, rebuild_error, to_json},
+};
 use serde_json::json;
 use trust::{audit::Support, provenance::Source};
-
-use crate::{
-    context::Context,
-    exit::{CliError, Code},
-    network::Reach,
-    output, provenance,
-    rebuild::{describe_result, rebuild_error, rebuilder, to_json},
-};
 
 /// Execute an action that others have attested, and sign the result
 ///
@@ -40,18 +41,19 @@ pub(crate) struct Rebuild {
 
 impl Rebuild {
     pub(super) fn run(self, context: &Context) -> Result<ExitCode, CliError> {
-        let store = context.store()?;
+        let store = context.machine.store()?;
         let reach = if self.offline { Reach::Offline } else { Reach::LocalNetwork };
-        let (node, _local) = context.node(&store, reach)?;
-        let rebuilder = rebuilder(context, &store, node, context.config()?.watch.limits)?;
+        let (node, _local) = context.machine.node(&store, reach)?;
+        let rebuilder =
+            context.machine.rebuilder(&store, node, context.machine.config()?.watch.limits)?;
         let mut code = ExitCode::SUCCESS;
         for action in &self.actions {
-            let rebuilt = context.block_on(self.rebuild(context, &rebuilder, action))?;
+            let rebuilt = context.machine.block_on(self.rebuild(context, &rebuilder, action))?;
             let (rebuilt, sources) = rebuilt.map_err(|error| rebuild_error(action, &error))?;
-            let judgement = context.judgement(&store, None)?;
+            let judgement = context.machine.judgement(&store, None)?;
             let others =
                 judgement.dispute(action)?.compare_claims(rebuilt.action_result().as_ref());
-            let sources = provenance::list(&judgement, sources)?;
+            let sources = list_sources(&judgement, sources)?;
             if context.json {
                 let mut data = to_json(action, &rebuilt, &others);
                 data["sources"] = json!(sources);

@@ -1,12 +1,10 @@
 //! `assize attest retract`: retracts statements that this machine has signed.
 
-use node::attest;
+use node::{attest, machine::Reach};
 use protocol::statement::Body;
-
-use crate::{
-    context::Context,
+use report::{
+    Context,
     exit::{CliError, Code},
-    network::Reach,
     output,
     statements::{describe, to_json},
 };
@@ -25,8 +23,8 @@ impl Retract {
     pub(super) fn run(self, context: &Context) -> Result<(), CliError> {
         let first = self.first;
         let last = self.last.unwrap_or(first);
-        let key = context.attester(context.unlocked_key()?, Reach::Peers);
-        let store = context.store()?;
+        let key = context.machine.attester(context.machine.unlocked_key()?, Reach::Peers);
+        let store = context.machine.store()?;
         let attester = key.public();
         let len = store.head(&attester)?.len();
         if first > last || last >= len {

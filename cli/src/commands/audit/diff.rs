@@ -2,26 +2,23 @@
 
 use std::path::PathBuf;
 
-use node::{judgement::TrustState, substitute};
+use node::{judgement::TrustState, machine::Reach, substitute};
 use protocol::name::Name;
+use report::{
+    Context,
+    comparison::{Pair, download},
+    disputes::list_attesters,
+    exit::{CliError, Code},
+    file, output,
+};
 use serde_json::json;
 use trust::{
     audit::{ActionResult, Claimant, Dispute},
     roster::SELF,
 };
+use web::dashboard::page;
 
-use crate::{
-    comparison::{Pair, download},
-    context::{Context, Project},
-    dashboard::page,
-    disputes::list_attesters,
-    exit::{CliError, Code},
-    file,
-    network::Reach,
-    output,
-    statements::find_attester,
-    target,
-};
+use crate::args::ProjectArgs;
 
 /// Show where the outputs of two attesters differ
 ///
@@ -44,7 +41,7 @@ pub(crate) struct Diff {
     #[arg(long, value_name = "FILE")]
     html: Option<PathBuf>,
     #[command(flatten)]
-    project: Project,
+    project: ProjectArgs,
     /// Run without network access
     #[arg(long)]
     offline: bool,
@@ -52,10 +49,9 @@ pub(crate) struct Diff {
 
 impl Diff {
     pub(super) fn run(self, context: &Context) -> Result<(), CliError> {
-        let store = context.store()?;
-        let action =
-            target::find(context, &store, &self.project, &self.target)?.require_action()?;
-        let judgement = context.judgement(&store, None)?;
+        let store = context.machine.store()?;
+        let action = context.machine.find_action(&store, &self.project.get(), &self.target)?;
+        let judgement = context.machine.judgement(&store, None)?;
         let dispute = judgement.dispute(&action)?;
         let between = match &self.between[..] {
             [one, other] => Some((
@@ -68,10 +64,10 @@ impl Diff {
         let missing = pair.missing(&store);
         if !missing.is_empty() {
             let reach = if self.offline { Reach::Offline } else { Reach::LocalNetwork };
-            let (node, _local) = context.node(&store, reach)?;
+            let (node, _local) = context.machine.node(&store, reach)?;
             let bytes = output::bytes(substitute::total(&missing));
             context.tell(&format!("downloading {bytes} to compare"));
-            context.block_on(download(node.as_ref(), &missing))??;
+            context.machine.block_on(download(node.as_ref(), &missing))??;
         }
         let difference = pair.compare(&store)?;
         let [left, right] = [pair.left.1, pair.right.1].map(|result| {
@@ -104,7 +100,7 @@ fn claimed_result<'d>(
 ) -> Result<&'d ActionResult, CliError> {
     let key = match attester {
         SELF => None,
-        attester => Some(find_attester(context, attester)?),
+        attester => Some(context.machine.find_attester(attester)?),
     };
     let name = key.and_then(|key| judgement.voters().name_of(&key));
     let is_selected = |claimant: &Claimant| match (key, name) {

@@ -2,20 +2,16 @@
 
 use std::{collections::BTreeSet, sync::Arc};
 
-use node::judgement::TrustState;
+use node::judgement::{TrustState, displayed_name};
 use protocol::{glob::Glob, id::ActionId, key::AttesterKey, name::Name};
+use report::{
+    Context, compat,
+    disputes::{Disagreement, Equivocator, equivocations},
+    exit::CliError,
+};
 use serde::Serialize;
 use store::Store;
 use trust::{audit::Severity, date::Day};
-
-use crate::{
-    compat,
-    context::Context,
-    disputes::{Disagreement, Equivocator, equivocations},
-    exit::CliError,
-    statements::find_attester,
-    target::displayed_name,
-};
 
 /// The options that filter the list of disagreements.
 #[derive(clap::Args, Debug)]
@@ -84,7 +80,7 @@ impl Filter {
         context: &Context,
         store: &Arc<Store>,
     ) -> Result<Findings, CliError> {
-        let judgement = context.judgement(store, None)?;
+        let judgement = context.machine.judgement(store, None)?;
         let mut disputes = Vec::new();
         for action in suspects(store)? {
             let dispute = judgement.dispute(&action)?;
@@ -95,7 +91,7 @@ impl Filter {
         }
         let mut found = Findings { equivocations: equivocations(&judgement, store)?, disputes };
         let attester =
-            self.attester.as_deref().map(|text| find_attester(context, text)).transpose()?;
+            self.attester.as_deref().map(|text| context.machine.find_attester(text)).transpose()?;
         self.retain_matching(&judgement, attester, &mut found);
         found.disputes.sort_by_key(Disagreement::order);
         Ok(found)

@@ -1,7 +1,7 @@
 //! `assize audit list`: lists disagreements.
 
-use crate::{
-    context::Context,
+use report::{
+    Context,
     disputes::{disagreement, equivocation},
     exit::CliError,
     output,
@@ -19,7 +19,7 @@ pub(crate) struct List {
 
 impl List {
     pub(super) fn run(self, context: &Context) -> Result<(), CliError> {
-        let found = self.filter.find_matching(context, &context.store()?)?;
+        let found = self.filter.find_matching(context, &context.machine.store()?)?;
         if context.json {
             return Ok(output::json("disagreements", &found)?);
         }

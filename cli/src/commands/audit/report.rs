@@ -5,22 +5,21 @@ use std::path::PathBuf;
 
 use data_encoding::BASE64;
 use maud::html;
+use node::judgement::displayed_name;
 use protocol::{evidence::Evidence, statement::Body};
-use store::Store;
-use trust::date::Day;
-
-use super::filter::{Filter, Findings};
-use crate::{
-    context::Context,
-    dashboard::page::{self, Plain},
+use report::{
+    Context,
     disputes::{Disagreement, describe, equivocation},
-    evidence_file,
     exit::CliError,
     file,
     output::{self, Line},
     statements::describe_entry,
-    target::displayed_name,
 };
+use store::Store;
+use trust::date::Day;
+use web::dashboard::page::{self, Plain};
+
+use super::filter::{Filter, Findings};
 
 /// Write all disagreements to an HTML file, or to a JSON file with --json
 #[derive(clap::Args, Debug)]
@@ -35,12 +34,12 @@ pub(crate) struct Report {
 
 impl Report {
     pub(super) fn run(self, context: &Context) -> Result<(), CliError> {
-        let store = context.store()?;
+        let store = context.machine.store()?;
         let found = self.filter.find_matching(context, &store)?;
         let actions = found.disputes.iter().filter_map(|one| one.action.parse().ok());
         let keys = found.equivocations.iter().map(|one| one.key);
-        let items = evidence_file::collect(&store, actions, keys)?;
-        let evidence = evidence_file::encode(&items);
+        let items = node::evidence::collect(&store, actions, keys)?;
+        let evidence = node::evidence::encode(&items);
         let report = if context.json {
             let mut report = output::envelope("disagreements", &found);
             report["data"]["evidence"] = BASE64.encode(&evidence).into();

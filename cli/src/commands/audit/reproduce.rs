@@ -9,6 +9,7 @@ use std::{
 
 use node::{
     build::{self, Call},
+    machine::Reach,
     rebuild::{RebuildError, Rebuilder, Subject},
 };
 use protocol::{
@@ -16,24 +17,22 @@ use protocol::{
     name::Name,
     trace::{Divergence, Event, Trace},
 };
+use report::{
+    Context,
+    disputes::describe_result,
+    exit::{CliError, Code},
+    file,
+    output::{self, Style},
+    rebuild::rebuild_error,
+    statements::describe_invalidation,
+};
 use serde_json::json;
 use trust::{
     audit::{ActionResult, Dispute, Support},
     roster::SELF,
 };
 
-use crate::{
-    context::{Context, Project},
-    disputes::describe_result,
-    evidence_file,
-    exit::{CliError, Code},
-    file,
-    network::{self, Reach},
-    output::{self, Style},
-    rebuild::{rebuild_error, rebuilder},
-    statements::describe_invalidation,
-    target,
-};
+use crate::args::ProjectArgs;
 
 /// Build an action again on this machine, and show who got the same result
 ///
@@ -62,7 +61,7 @@ pub(crate) struct Reproduce {
     #[arg(long, value_name = "FILE")]
     trace: Vec<PathBuf>,
     #[command(flatten)]
-    project: Project,
+    project: ProjectArgs,
     /// Run without network access
     #[arg(long)]
     offline: bool,
@@ -70,30 +69,30 @@ pub(crate) struct Reproduce {
 
 impl Reproduce {
     pub(super) fn run(self, context: &Context, kind: &str) -> Result<ExitCode, CliError> {
-        let store = context.store()?;
-        let action =
-            target::find(context, &store, &self.project, &self.target)?.require_action()?;
+        let store = context.machine.store()?;
+        let action = context.machine.find_action(&store, &self.project.get(), &self.target)?;
         let reach = if self.offline { Reach::Offline } else { Reach::LocalNetwork };
-        let (node, _local) = context.node(&store, reach)?;
+        let (node, _local) = context.machine.node(&store, reach)?;
         if let (true, Some(node)) = (self.ask, &node) {
-            let request = network::rebuild_request(context, [action])?;
-            context.block_on(node.publish_rebuild_request(request))??;
+            let request = context.machine.rebuild_request([action])?;
+            context.machine.block_on(node.publish_rebuild_request(request))??;
         }
         let traces = self
             .trace
             .iter()
             .map(|path| Ok((path.as_path(), read_trace(path, &action)?)))
             .collect::<Result<Vec<_>, CliError>>()?;
-        let rebuilder = rebuilder(context, &store, node, context.config()?.watch.limits)?;
+        let rebuilder =
+            context.machine.rebuilder(&store, node, context.machine.config()?.watch.limits)?;
         // An attribute belongs to the user's own project, so its sources may be private.
         let is_own = !self.target.starts_with("act:");
         let (subject, result) = execute(context, &rebuilder, &action, is_own, self.times)?;
-        let dispute = context.judgement(&store, None)?.dispute(&action)?;
+        let dispute = context.machine.judgement(&store, None)?.dispute(&action)?;
         let tracer = Tracer { context, rebuilder: &rebuilder, subject: &subject, action: &action };
         let comparisons = self.compare_traces(&tracer, &traces)?;
         if let Some(to) = &self.output {
-            let items = evidence_file::collect(&store, [action], [])?;
-            file::write(to, |file| Ok(file.write_all(&evidence_file::encode(&items))?))?;
+            let items = node::evidence::collect(&store, [action], [])?;
+            file::write(to, |file| Ok(file.write_all(&node::evidence::encode(&items))?))?;
         }
         let attesters = dispute.compare_claims(result.as_ref());
         let not_counted = not_counted(&dispute, &attesters);
@@ -136,6 +135,7 @@ fn execute(
     times: u32,
 ) -> Result<(Subject, Option<ActionResult>), CliError> {
     let (subject, rebuilt) = context
+        .machine
         .block_on(async {
             let found = rebuilder.find(*action).await?;
             let subject = if is_own { found.into_own() } else { found };
@@ -246,7 +246,8 @@ struct Comparison<'a> {
 impl Tracer<'_> {
     /// Records a trace, and the arguments of one call if requested.
     fn trace(&self, call: Option<usize>) -> Result<(Trace, Option<Call>), CliError> {
-        let traced = self.context.block_on(self.rebuilder.trace(self.subject, call, &|_| ()))?;
+        let traced =
+            self.context.machine.block_on(self.rebuilder.trace(self.subject, call, &|_| ()))?;
         traced.map_err(|e| rebuild_error(self.action, &e))
     }
 

@@ -1,12 +1,14 @@
 //! `assize audit show`: shows all statements about an action.
 
-use crate::{
-    context::{Context, Project},
+use node::judgement::displayed_name;
+use report::{
+    Context,
     disputes::{Disagreement, describe},
     exit::{CliError, Code},
     output::{self, Line, Style},
-    target::{self, displayed_name},
 };
+
+use crate::args::ProjectArgs;
 
 /// Show all statements about an action
 #[derive(clap::Args, Debug)]
@@ -16,15 +18,14 @@ pub(crate) struct Show {
     #[arg(value_name = "ATTR|act:…")]
     target: String,
     #[command(flatten)]
-    project: Project,
+    project: ProjectArgs,
 }
 
 impl Show {
     pub(super) fn run(self, context: &Context) -> Result<(), CliError> {
-        let store = context.store()?;
-        let action =
-            target::find(context, &store, &self.project, &self.target)?.require_action()?;
-        let dispute = context.judgement(&store, None)?.dispute(&action)?;
+        let store = context.machine.store()?;
+        let action = context.machine.find_action(&store, &self.project.get(), &self.target)?;
+        let dispute = context.machine.judgement(&store, None)?.dispute(&action)?;
         let package = displayed_name(&store, &action)?;
         if dispute.sides.is_empty() {
             let what = format!("there are no statements about {action}");

@@ -14,10 +14,9 @@ use protocol::{
     id::{ActionId, IdError, NarHash},
     key::AttesterKey,
 };
+use report::exit::{CliError, Code};
 use serde_json::Value;
 use store::Store;
-
-use crate::exit::{CliError, Code};
 
 /// Timeout for each step.
 const STEP_TIMEOUT: Duration = Duration::from_secs(60);

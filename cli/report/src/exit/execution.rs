@@ -1,0 +1,78 @@
+//! The exit codes and hints for failed builds and fetches.
+
+use std::error::Error as _;
+
+use node::{
+    build::{BuildError, Failure},
+    realise::RealiseError,
+};
+use store::GetError;
+
+use crate::exit::{CliError, Code};
+
+/// Maximum length of a log line in the error message of a failed build, in characters.
+const LOG_LINE_CHARS_MAX: usize = 240;
+
+/// Converts a build or fetch failure into a `CliError`.
+pub fn execution_error(failed: &node::realise::Failed) -> CliError {
+    let verb = if matches!(failed.error, RealiseError::Fetch(_)) { "fetch" } else { "build" };
+    let code = match &failed.error {
+        RealiseError::Build(BuildError::TimedOut { .. }) => Code::TimedOut,
+        RealiseError::Build(BuildError::Input { source: GetError::Damaged { .. }, .. }) => {
+            Code::StoreDamaged
+        }
+        RealiseError::Build(_) => Code::BuildFailed,
+        RealiseError::Fetch(fetch) if fetch.is_mismatch() => Code::HashMismatch,
+        RealiseError::Transcript => Code::NotDeterministic,
+        _ => Code::Failed,
+    };
+    let what = format!("cannot {verb} `{}`: {}", failed.name, failed.error);
+    let mut error = CliError::new(code, what).caused_by(failed.error.source());
+    match &failed.error {
+        RealiseError::Fetch(fetch) => {
+            error.hint = fetch.hint();
+        }
+        RealiseError::Build(build) => {
+            if let BuildError::Failed { failure: Failure::Trap { backtrace, .. }, .. } = build {
+                error.details.extend(backtrace.iter().map(|frame| format!("at {frame}")));
+            }
+            if let BuildError::Failed { tail, .. }
+            | BuildError::TimedOut { tail, .. }
+            | BuildError::Crashed { tail, .. } = build
+            {
+                error.details.extend(
+                    tail.lines().map(|line| line.chars().take(LOG_LINE_CHARS_MAX).collect()),
+                );
+            }
+            error.hint = Some(match build {
+                BuildError::Failed { kept: Some(kept), .. } => {
+                    format!(
+                        "its files are in `{}`; run `assize log {}` for the full log",
+                        kept.display(),
+                        failed.action
+                    )
+                }
+                BuildError::Failed { .. } => format!(
+                    "run `assize log {}` for the full log, or build with `--keep-failed` to keep the files",
+                    failed.action
+                ),
+                BuildError::Input { source: GetError::Damaged { .. }, .. } => {
+                    "run `assize store verify --repair`, then build again".into()
+                }
+                BuildError::TimedOut { .. } => {
+                    "if the build needs more time, raise `limits.seconds` in the derivation or the configuration".into()
+                }
+                _ => format!("run `assize log {}` for the full log", failed.action),
+            });
+        }
+        RealiseError::Transcript => error.hint = Some(not_deterministic(&failed.action)),
+        _ => {}
+    }
+    error
+}
+
+pub(super) fn not_deterministic(action: &protocol::id::ActionId) -> String {
+    format!(
+        "run `assize show {action}` to see the action, and report it, because a difference between two executions is a bug in assize"
+    )
+}

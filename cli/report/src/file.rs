@@ -1,0 +1,63 @@
+//! Reads and writes files for commands. The path `-` means stdin or stdout.
+
+use std::{
+    fs::File,
+    io::{self, Read, Write},
+    path::Path,
+};
+
+use crate::{
+    exit::{CliError, Code},
+    output::Stdout,
+};
+
+/// Free disk space, in bytes, below which a warning is shown. A large compiler and its outputs need
+/// about this much.
+pub const DISK_FREE_MIN: u64 = 4 << 30;
+
+/// Returns `true` if the path means stdin or stdout.
+pub fn is_standard(path: &Path) -> bool {
+    path == Path::new("-")
+}
+
+/// Writes a file atomically. If an error occurs, the old content is kept.
+pub fn write<T>(
+    path: &Path,
+    content: impl FnOnce(&mut dyn Write) -> Result<T, CliError>,
+) -> Result<T, CliError> {
+    if is_standard(path) {
+        return content(&mut Stdout);
+    }
+    let cannot = |e: io::Error| {
+        CliError::new(Code::Failed, format!("cannot write `{}`: {e}", path.display()))
+            .hint("choose a file in an existing directory, on a disk with free space")
+    };
+    let directory = path.parent().filter(|p| !p.as_os_str().is_empty()).unwrap_or(Path::new("."));
+    let file = tempfile::NamedTempFile::new_in(directory).map_err(cannot)?;
+    let mut writer = io::BufWriter::with_capacity(1 << 20, file);
+    let result = content(&mut writer)?;
+    let file = writer.into_inner().map_err(|e| cannot(e.into_error()))?;
+    file.persist(path).map_err(|e| cannot(e.error))?;
+    Ok(result)
+}
+
+/// Reads a whole file of at most `limit` bytes.
+pub fn read(path: &Path, limit: u64) -> Result<Vec<u8>, CliError> {
+    let cannot = |e: io::Error| {
+        CliError::new(Code::NotFound, format!("cannot read `{}`: {e}", path.display()))
+    };
+    let mut from: Box<dyn Read> = if is_standard(path) {
+        Box::new(io::stdin())
+    } else {
+        Box::new(File::open(path).map_err(cannot)?)
+    };
+    let mut bytes = Vec::new();
+    from.by_ref().take(limit + 1).read_to_end(&mut bytes).map_err(cannot)?;
+    match bytes.len() as u64 > limit {
+        true => Err(CliError::new(
+            Code::Failed,
+            format!("`{}` is larger than the limit of {limit} bytes", path.display()),
+        )),
+        false => Ok(bytes),
+    }
+}

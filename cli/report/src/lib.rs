@@ -1,0 +1,30 @@
+//! Describes the results, errors and progress of a machine, for terminals and for the dashboard.
+//!
+//! ```text
+//! exit.rs        error ─▶ exit code, causes, hint
+//! output.rs      results on stdout, as text or as JSON
+//! progress.rs    live progress on a terminal, plain lines elsewhere
+//! ```
+#![forbid(unsafe_code)]
+
+pub mod comparison;
+pub mod compat;
+mod context;
+pub mod disputes;
+pub mod exit;
+pub mod file;
+pub mod hints;
+pub mod installed;
+pub mod log_file;
+pub mod network;
+pub mod output;
+pub mod policy;
+pub mod program;
+pub mod progress;
+pub mod provenance;
+pub mod rebuild;
+pub mod releases;
+pub mod statements;
+pub mod verdict;
+
+pub use context::Context;

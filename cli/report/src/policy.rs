@@ -1,0 +1,114 @@
+//! Reads and describes policies, and compares their verdicts.
+
+use std::path::Path;
+
+use node::judgement::{TrustState, package_name};
+use protocol::{id::ActionId, name::Name};
+use serde::Serialize;
+use serde_json::{Value, json};
+use store::Store;
+use trust::policy::{PackagePolicy, Preset, RuleSource};
+
+use crate::{
+    exit::{CliError, Code},
+    file,
+    output::{Line, count},
+    verdict::mark,
+};
+
+/// Maximum size of a policy file, in bytes.
+const POLICY_BYTES_MAX: u64 = 1 << 20;
+
+/// Parses a rule such as `2 of alice,bob,carol`, and returns the corresponding policy.
+pub fn parse_threshold(text: &str) -> Option<Value> {
+    let (count, names) = text.split_once(" of ")?;
+    let names: Vec<_> = names.split(',').map(str::trim).collect();
+    Some(json!({ "rule": { "atLeast": count.trim().parse::<u32>().ok()?, "of": names } }))
+}
+
+/// Reads a policy, which is given as a preset name, a threshold rule or a file path.
+pub fn read_policy(text: &str) -> Result<Value, CliError> {
+    if Preset::from_name(text).is_some() {
+        return Ok(Value::from(text));
+    }
+    if let Some(policy) = parse_threshold(text) {
+        return Ok(policy);
+    }
+    let bytes = file::read(Path::new(text), POLICY_BYTES_MAX)
+        .map_err(|e| e.hint(format!("choose a file, or one of the presets {}", preset_names())))?;
+    serde_json::from_slice(&bytes).map_err(|e| {
+        CliError::from_error(Code::Policy, &e)
+            .hint("write the value of the configuration's `policy` field to the file, as JSON")
+    })
+}
+
+/// Returns the names of all presets, for messages.
+pub fn preset_names() -> String {
+    let names: Vec<_> = Preset::ALL.iter().map(|preset| preset.name()).collect();
+    names.join(", ")
+}
+
+/// Returns the packages to which a part of the policy applies, as text.
+pub fn packages(view: &PackagePolicy<'_>) -> String {
+    match (view.source(), view.overriding()) {
+        (RuleSource::Everything, _) => "all packages".into(),
+        (RuleSource::Exemption { package, .. }, Some(overriding)) if package != overriding => {
+            format!("`{package}`, with the override for `{overriding}`")
+        }
+        (RuleSource::Override { package, .. } | RuleSource::Exemption { package, .. }, _) => {
+            format!("`{package}`")
+        }
+    }
+}
+
+/// Describes a part of the policy in one line.
+pub fn describe(view: &PackagePolicy<'_>) -> Line {
+    let packages = packages(view);
+    let of = match view.source() {
+        RuleSource::Exemption { until, why, .. } => {
+            format!("{packages} (exempt until {until}: {why})")
+        }
+        RuleSource::Everything | RuleSource::Override { .. } => packages,
+    };
+    let preset = view.preset().map_or_else(String::new, |preset| format!("{preset}: "));
+    let (dissent, proof) = (json!(view.dissent()), json!(view.execution_proof()));
+    let fresh = match view.fresh().map(|age| age.as_secs() / 3600) {
+        Some(hours) if hours % 24 == 0 => format!("; fresh: {}", count(hours / 24, "day")),
+        Some(hours) => format!("; fresh: {}", count(hours, "hour")),
+        None => String::new(),
+    };
+    Line::new(format!(
+        "{of}: {preset}{}; dissent: {}; execution proof: {}{fresh}",
+        view.rule(),
+        dissent.as_str().unwrap_or_default(),
+        proof.as_str().unwrap_or_default()
+    ))
+}
+
+/// A verdict that another policy would change.
+#[derive(Serialize)]
+pub struct Change {
+    pub action: String,
+    pub package: Name,
+    pub now: &'static str,
+    pub then: &'static str,
+}
+
+/// Returns the verdicts that differ between two policies.
+pub fn changes(
+    store: &Store,
+    actions: impl IntoIterator<Item = ActionId>,
+    now: &TrustState,
+    then: &TrustState,
+) -> Result<Vec<Change>, CliError> {
+    let mut changes = Vec::new();
+    for action in actions {
+        let package = package_name(store, &action)?;
+        let (before, after) = (now.verdict(&action, &package)?, then.verdict(&action, &package)?);
+        if before.outcome != after.outcome {
+            let (now, then) = (mark(&before.outcome).2, mark(&after.outcome).2);
+            changes.push(Change { action: action.to_string(), package, now, then });
+        }
+    }
+    Ok(changes)
+}

@@ -1,0 +1,28 @@
+//! Describes the votes for a release.
+
+use node::release::Judged;
+use protocol::name::Name;
+
+use crate::verdict::summary;
+
+/// Maximum number of verdicts to show.
+const VERDICTS_SHOWN_MAX: usize = 8;
+
+pub fn reproduced_by(judged: &Judged) -> String {
+    let names: Vec<_> = judged.reproducers.keys().map(Name::as_str).collect();
+    let names = if names.is_empty() { "nobody in your roster".into() } else { names.join(", ") };
+    format!("reproduced from source by {names}")
+}
+
+/// Describes the verdicts that prevent acceptance, and those with an alarm.
+pub fn objections(judged: &Judged) -> impl Iterator<Item = String> {
+    let lines = judged.resolution.nodes.iter().filter_map(|node| {
+        let verdict = node
+            .state
+            .verdict()
+            .filter(|it| it.reasoning.alarm || node.state.outputs().is_none())?;
+        let (style, sign, text) = summary(node.name.as_str(), verdict);
+        Some(style.paint(sign) + &text)
+    });
+    lines.take(VERDICTS_SHOWN_MAX)
+}

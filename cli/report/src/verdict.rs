@@ -1,0 +1,232 @@
+//! Explains verdicts: the votes, the rules, and the next step.
+
+use std::process::ExitCode;
+
+use protocol::{id::ActionId, name::Name, output::Output};
+use trust::{
+    date::Day,
+    key_status::Invalidation,
+    ledger::{ExcludedClaim, ExclusionReason, Ineligible, ProofStatus},
+    policy::RuleSource,
+    roster::SELF,
+    verdict::{Outcome, Reasoning, RuleDetails, RuleStatus, Side, Verdict, Vote, VoterStatus},
+};
+
+use crate::{
+    exit::Code,
+    output::{self, Line, Style},
+    statements::describe_invalidation,
+};
+
+/// Returns the exit code for a verdict.
+pub fn exit_code(outcome: &Outcome) -> ExitCode {
+    match outcome {
+        Outcome::Accepted { .. } => ExitCode::SUCCESS,
+        Outcome::Pending | Outcome::Untrusted => Code::Pending.into(),
+        Outcome::Disputed => Code::Disputed.into(),
+    }
+}
+
+/// Returns the colour, the symbol and the word for a verdict.
+pub fn mark(outcome: &Outcome) -> (Style, &'static str, &'static str) {
+    match outcome {
+        Outcome::Accepted { .. } => (Style::Good, "✔", "accepted"),
+        Outcome::Pending => (Style::Busy, "·", "pending"),
+        Outcome::Untrusted => (Style::Busy, "·", "untrusted"),
+        Outcome::Disputed => (Style::Error, "✘", "disputed"),
+    }
+}
+
+/// Describes a verdict in one line. Returns the symbol's style, the symbol itself and the rest of
+/// the line.
+pub fn summary(name: &str, verdict: &Verdict) -> (Style, &'static str, String) {
+    let (style, sign, _) = mark(&verdict.outcome);
+    (style, sign, format!(" {name}: {verdict}"))
+}
+
+/// Explains a verdict, one line for each reason.
+pub fn explain(action: &ActionId, package: &Name, verdict: &Verdict) -> Vec<Line> {
+    let Verdict { outcome, reasoning } = verdict;
+    let word = match mark(outcome) {
+        (Style::Good, _, word) if reasoning.alarm => {
+            Line::styled(Style::Busy, format!("{word}, with dissent"))
+        }
+        (style, _, word) => Line::styled(style, word),
+    };
+    let mut lines = vec![
+        word.and(format!("  {package}  {action}")),
+        Line::new(describe_rule_source(reasoning)),
+    ];
+    add_rule_lines(&reasoning.rule, &reasoning.excluded, 0, &mut lines);
+    for side in &reasoning.sides {
+        lines.push(describe_side(side));
+        lines.extend(side.votes.iter().map(|vote| Line::new(describe_vote(vote)).indented(2)));
+    }
+    for claim in &reasoning.excluded {
+        let place = claim.seq.map_or_else(String::new, |seq| format!(", entry {seq}"));
+        let why = match &claim.reason {
+            ExclusionReason::Ineligible(ineligible) => describe_ineligibility(ineligible),
+            ExclusionReason::Invalidated(invalidation) => describe_invalidation(*invalidation),
+            ExclusionReason::Contradiction => {
+                "signed two different results and retracted neither".into()
+            }
+            ExclusionReason::WrongProof => "copied the result: the execution proof is wrong".into(),
+            ExclusionReason::OtherOutputs => {
+                "its output names do not match those of the action".into()
+            }
+            ExclusionReason::Failed { step, .. } => format!("the build failed in step {step}"),
+        };
+        lines.push(Line::new(format!("not counted: {}{place}: {why}", claim.voter)));
+    }
+    if reasoning.unknown_keys > 0 {
+        lines.push(Line::new(format!(
+            "not counted: claims from {}",
+            output::count(reasoning.unknown_keys, "unknown key")
+        )));
+    }
+    lines
+}
+
+fn describe_rule_source(reasoning: &Reasoning) -> String {
+    let preset =
+        reasoning.preset.map_or_else(|| "the policy".into(), |preset| format!("policy `{preset}`"));
+    match &reasoning.source {
+        RuleSource::Everything => format!("by {preset}:"),
+        RuleSource::Override { package, .. } => {
+            format!("by {preset}, as overridden for `{package}`:")
+        }
+        RuleSource::Exemption { package, until, why } => {
+            format!("by the exemption for `{package}` until {until} ({}):", output::plain(why))
+        }
+    }
+}
+
+fn add_rule_lines(
+    node: &RuleStatus,
+    excluded: &[ExcludedClaim],
+    depth: usize,
+    lines: &mut Vec<Line>,
+) {
+    let mark =
+        if node.met { Line::styled(Style::Good, "✔") } else { Line::styled(Style::Dim, "·") };
+    let line = mark.and(format!(" {}: ", node.rule)).indented(depth);
+    match &node.is {
+        RuleDetails::Voter { status, as_of } => {
+            let line = match status {
+                VoterStatus::Agrees => line.and("agrees"),
+                VoterStatus::Unproven => {
+                    line.and("agrees, but without the required execution proof")
+                }
+                VoterStatus::Stale => line.and("agreed, but the policy requires more recent news"),
+                VoterStatus::Differs => line.and_styled(Style::Error, "got different outputs"),
+                VoterStatus::Nothing => {
+                    match excluded.iter().any(|claim| claim.voter.as_str() == node.rule) {
+                        true => line.and("no vote that counts"),
+                        false => line.and("no vote yet"),
+                    }
+                }
+                VoterStatus::Ineligible(ineligible) => line.and(describe_ineligibility(ineligible)),
+            };
+            lines.push(match as_of {
+                Some(time) => {
+                    line.and_styled(Style::Dim, format!(", as of {}", describe_time(*time)))
+                }
+                None => line,
+            });
+        }
+        RuleDetails::AtLeast { have, need, distinct, of } => {
+            let distinct: Vec<_> = distinct
+                .iter()
+                .map(|(attribute, count)| format!("{count} different {attribute}"))
+                .collect();
+            let distinct = if distinct.is_empty() {
+                String::new()
+            } else {
+                format!(" ({})", distinct.join(", "))
+            };
+            lines.push(line.and(format!("{have} of {need} needed{distinct}")));
+            of.iter().for_each(|node| add_rule_lines(node, excluded, depth + 1, lines));
+        }
+    }
+}
+
+fn describe_time(time: u64) -> String {
+    match node::attest::now().saturating_sub(time) / 60 {
+        0 => "a moment ago".into(),
+        minutes @ ..120 => format!("{} ago", output::count(minutes, "minute")),
+        minutes @ ..2880 => format!("{} hours ago", minutes / 60),
+        minutes => format!("{} days ago", minutes / 1440),
+    }
+}
+
+fn describe_ineligibility(ineligible: &Ineligible) -> String {
+    match ineligible {
+        Ineligible::Expired { until } => {
+            format!("expired after {}", Day::from_time(until.saturating_sub(1)))
+        }
+        Ineligible::SameAs { other } => {
+            format!("has the same key as `{other}`, and votes under that name")
+        }
+        Ineligible::TooManySuccessors => "its key has been replaced too often".into(),
+        Ineligible::Invalidated(invalidation) => describe_invalidation(*invalidation),
+    }
+}
+
+fn describe_side(side: &Side) -> Line {
+    let of = |(name, output): (&Name, &Output)| match *name == Name::out() {
+        true => output.nar.to_string(),
+        false => format!("{name} {}", output.nar),
+    };
+    let outputs: Vec<_> = side.outputs.iter().map(of).collect();
+    let mark =
+        if side.met { Line::styled(Style::Good, "✔") } else { Line::styled(Style::Dim, "·") };
+    mark.and(format!(" {}", outputs.join(", ")))
+}
+
+fn describe_vote(vote: &Vote) -> String {
+    let proof = match vote.execution_proof {
+        ProofStatus::Absent => "no execution proof",
+        ProofStatus::Unchecked => "execution proof not checked",
+        ProofStatus::Known => "execution proof not checked, but earlier ones were correct",
+        ProofStatus::Verified => "execution proof verified",
+        ProofStatus::Wrong => "WRONG execution proof",
+    };
+    let platform = &vote.platform;
+    let place = vote.seq.map_or_else(|| "built here".into(), |seq| format!("entry {seq}"));
+    format!(
+        "{}  {} {} {}  {proof}  {place}",
+        vote.voter, platform.engine, platform.arch, platform.os
+    )
+}
+
+/// Returns the best next step for the user, if any.
+pub fn next_step(verdict: &Verdict) -> Option<String> {
+    let Verdict { outcome, reasoning } = verdict;
+    let is_revoked = |name: &Name| {
+        reasoning.excluded.iter().any(|claim| {
+            claim.voter == *name
+                && matches!(
+                    claim.reason,
+                    ExclusionReason::Invalidated(Invalidation::Revoked { .. })
+                )
+        })
+    };
+    let others = verdict.stale_voters().chain(&reasoning.missing).filter(|name| !is_revoked(name));
+    let others = others.map(Name::as_str).filter(|name| *name != SELF);
+    let others: Vec<_> = others.take(5).collect();
+    match outcome {
+        Outcome::Accepted { .. } => None,
+        Outcome::Pending | Outcome::Untrusted => Some(match (others.is_empty(), reasoning.missing.is_empty()) {
+            (true, true) => "run `assize policy show` to see what is required".into(),
+            (true, false) => "run `assize build` to add the vote of this machine".into(),
+            (false, _) => {
+                let who = others.join(" or ");
+                format!("run `assize node start` to receive the vote of {who}, or `assize attest import FILE` to read it from a file")
+            }
+        }),
+        Outcome::Disputed => Some(
+            "run `assize build --rebuild` to find out who is right, and `assize trust remove NAME` to stop trusting an attester"
+                .into(),
+        ),
+    }
+}

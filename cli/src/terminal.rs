@@ -1,0 +1,167 @@
+//! The front end of the machine: shows its events on stderr, and asks for the passphrase.
+
+use std::{
+    path::Path,
+    pin::Pin,
+    sync::{Arc, Once},
+};
+
+use node::{
+    driver::NodeEvent,
+    eval::BUILD_FILE,
+    machine::{Event, Frontend},
+    realise::Observer,
+    release::Judged,
+    shell::quote,
+};
+use report::{
+    exit::{CliError, Code},
+    network::Log,
+    output::{self, Style},
+    progress::{Display, Meter},
+    releases,
+    verdict::summary,
+};
+use store::{Notice, StoreEvent};
+
+use crate::passphrase;
+
+pub(crate) struct Terminal {
+    pub(crate) json: bool,
+    pub(crate) quiet: bool,
+}
+
+impl Frontend for Terminal {
+    fn notify(&self, event: Event<'_>) {
+        let text = match event {
+            Event::Interrupted => {
+                output::print_error("interrupted");
+                // Worker processes exit when this process does.
+                std::process::exit(130)
+            }
+            Event::Store(event) => return self.tell_store_event(&event),
+            Event::Node(event) => return self.tell_node_event(event),
+            Event::HiddenSettings { keys, user, own } => return self.tell_hidden(keys, user, own),
+            Event::ReleaseJudged { label, judged } => return self.tell_judged(label, judged),
+            Event::NotSynced => {
+                "the node has not received all statements yet, so some may be missing".into()
+            }
+            Event::Migrating => {
+                "upgrading the store: signed builds stay public, and new builds need `--share`"
+                    .into()
+            }
+            Event::NotMigrated(error) => {
+                let (cause, _) = CliError::from_error(Code::Failed, error).summary();
+                format!("note: the store will be upgraded later: {cause}")
+            }
+            Event::Trace(line) => format!("{} {}", Style::Dim.paint("trace:"), output::plain(line)),
+            Event::ShadowsRelease(name) => {
+                format!("using `{name}` from `./{BUILD_FILE}`; for the release, add `--builtin`")
+            }
+            Event::ShadowsBuiltin(name) => format!(
+                "using `{name}` from `./{BUILD_FILE}`; for the built-in `{name}`, add `--builtin`"
+            ),
+            Event::DownloadingSet(name) => format!("downloading the package set `{name}`"),
+            Event::KeptNewerSet { name, origin } => format!(
+                "kept `{name}`, because only an older version is known here; \
+                 `assize add {name} {}` uses that one",
+                quote(&origin.to_string())
+            ),
+            Event::FetchNotEditable(location) => format!(
+                "skipped {location}: its version and its hash are not unique string literals"
+            ),
+            Event::NotUpgradable(name) => format!(
+                "skipped `{name}`, which comes from a release file; \
+                 install a newer file to upgrade it"
+            ),
+            Event::Retracted(action) => format!("skipped {action}, because it was retracted"),
+            Event::Alarm { action, verdict } => {
+                let (style, sign, text) = summary(&action.to_string(), verdict);
+                style.paint(sign) + &text
+            }
+        };
+        self.tell(&text);
+    }
+
+    fn building(&self, packages: &[String]) -> Arc<dyn Observer> {
+        Display::start(packages, self.quiet, self.json)
+    }
+
+    fn compiling(&self, name: &str, bytes: usize) -> Box<dyn FnMut(u8)> {
+        Box::new(Meter::compiling(name.into(), bytes, self.quiet, self.json))
+    }
+
+    fn passphrase(&self) -> Result<Vec<u8>, Box<dyn std::error::Error + Send + Sync>> {
+        Ok(passphrase::passphrase(false)?)
+    }
+
+    fn knows_passphrase(&self) -> bool {
+        passphrase::has_passphrase_file()
+    }
+
+    fn interruption(&self) -> Pin<Box<dyn Future<Output = ()>>> {
+        Box::pin(async { _ = tokio::signal::ctrl_c().await })
+    }
+}
+
+impl Terminal {
+    fn tell(&self, text: &str) {
+        output::tell(self.quiet, self.json, text);
+    }
+
+    fn tell_store_event(&self, event: &StoreEvent<'_>) {
+        match event {
+            StoreEvent::Waiting { pid: Some(pid) } => {
+                self.tell(&format!("waiting for process {pid}, which has the store open"));
+            }
+            StoreEvent::Waiting { pid: None } => self.tell("waiting for the store"),
+            StoreEvent::Suspended { pid } => self.tell(&format!(
+                "waiting for process {pid}, which is suspended; run `kill -CONT {pid}` to continue it"
+            )),
+            StoreEvent::CollectingGarbage => self.tell("waiting for garbage collection"),
+            StoreEvent::Repaired(notices) => self.tell_repairs(notices),
+        }
+    }
+
+    /// Prints the problems that were found and repaired in the store.
+    pub(crate) fn tell_repairs(&self, notices: &[Notice]) {
+        // A newer version may have written thousands of records.
+        let (unknown, others): (Vec<_>, Vec<_>) =
+            notices.iter().partition(|notice| matches!(notice, Notice::UnknownFact { .. }));
+        if !unknown.is_empty() {
+            let records = output::count(unknown.len(), "record");
+            self.tell(&format!("the journal has {records} of a newer version, which this version keeps but cannot use"));
+        }
+        for notice in others {
+            self.tell(&format!("{}: {notice}", Style::Busy.paint("repaired")));
+        }
+    }
+
+    fn tell_hidden(&self, keys: &[String], user: &Path, own: &Path) {
+        static TOLD: Once = Once::new();
+        let [user, own] = [user, own].map(Path::display);
+        let keys = keys.join("`, `");
+        TOLD.call_once(|| {
+            self.tell(&format!(
+                "note: ignoring `{keys}` in `{user}`, because the store has `{own}`"
+            ))
+        });
+    }
+
+    fn tell_node_event(&self, event: &NodeEvent) {
+        if let NodeEvent::Equivocation { .. }
+        | NodeEvent::Warning { .. }
+        | NodeEvent::Banned { .. } = event
+        {
+            Log { json: self.json, quiet: true, file: None }.write_event(event);
+        }
+    }
+
+    fn tell_judged(&self, label: &str, judged: &Judged) {
+        self.tell(&format!("{label} was {}", releases::reproduced_by(judged)));
+        releases::objections(judged).for_each(|line| self.tell(&line));
+        if !judged.resolution.is_complete() {
+            self.tell("your policy does not accept the release, so it is built from its sources");
+        }
+    }
+}

@@ -1,0 +1,112 @@
+//! The state of a node's store, key and rebuilder, for the dashboard, `/health` and `/metrics`.
+
+use std::sync::Arc;
+
+use node::{Machine, attest, control, running};
+use platform::files::free_space;
+use report::{exit::CliError, output, statements::describe_invalidation, verdict::mark};
+use store::Store;
+use trust::{audit::Severity, key_status::Invalidation, roster::SELF};
+
+use super::{
+    Live,
+    survey::{Survey, Surveyor},
+};
+
+/// Free disk space below which the disk counts as full, in bytes. This is the size of one journal
+/// segment.
+const DISK_FULL_BYTES: u64 = 64 << 20;
+
+/// The name, the description and the value of a gauge. A gauge without a value is left out.
+type Gauge = (&'static str, &'static str, Option<u64>);
+
+pub struct Monitor {
+    machine: Machine,
+    store: Arc<Store>,
+    pub(super) surveyor: Surveyor,
+    pub live: Live,
+}
+
+impl Monitor {
+    pub fn start(machine: Machine, store: Arc<Store>) -> Arc<Self> {
+        let surveyor = Surveyor::start(machine.clone(), store.clone());
+        Arc::new(Self { machine, store, surveyor, live: Live::default() })
+    }
+
+    /// Returns the reason why this machine's new statements do not count, if there is one.
+    fn own_invalidation(&self) -> Result<Option<Invalidation>, CliError> {
+        if !self.machine.keys().path().exists() {
+            return Ok(None);
+        }
+        Ok(attest::invalidation_of_next(&self.store, &self.machine.find_attester(SELF)?)?)
+    }
+
+    fn gauges(&self) -> [Gauge; 4] {
+        let is_invalid = !matches!(self.own_invalidation(), Ok(None));
+        let running = running::list(self.store.home()).ok().map(|all| all.len() as u64);
+        let waiting = self.live.activity().waiting as u64;
+        [
+            ("own_key_invalid", "1 if this machine cannot vote", Some(is_invalid.into())),
+            ("disk_free_bytes", "Free space on the disk", free_space(self.store.home())),
+            ("builds_running", "Executions in the node and in commands", running),
+            ("rebuilds_waiting", "Actions in the queue of the rebuilder", Some(waiting)),
+        ]
+    }
+}
+
+fn survey_gauges(survey: &Survey) -> [Gauge; 7] {
+    let actions =
+        |word| Some(survey.packages.iter().filter(|it| mark(&it.outcome).2 == word).count() as u64);
+    // Anyone can create a key, so unknown keys must not be able to raise an alert.
+    let disputes =
+        survey.disputes.iter().filter(|it| it.dispute.severity() != Severity::UnknownKeys);
+    let dead = survey.equivocations.iter().filter(|it| it.who.is_some());
+    [
+        ("actions_accepted", "Actions with accepted outputs", actions("accepted")),
+        ("actions_pending", "Actions with too few votes", actions("pending")),
+        ("actions_disputed", "Actions with disputed outputs", actions("disputed")),
+        ("actions_untrusted", "Actions without a trusted vote", actions("untrusted")),
+        ("disagreements", "Actions about which voters disagree", Some(disputes.count() as u64)),
+        ("keys_equivocated", "Keys of voters that have equivocated", Some(dead.count() as u64)),
+        ("store_bytes", "Size of the store", survey.usage.as_ref().map(|usage| usage.bytes())),
+    ]
+}
+
+fn encode(name: &str, help: &str, labels: &str, value: u64) -> String {
+    format!(
+        "# HELP assize_{name} {help}.\n# TYPE assize_{name} gauge\nassize_{name}{labels} {value}\n"
+    )
+}
+
+impl control::Monitor for Monitor {
+    fn problems(&self) -> Vec<String> {
+        let key = match self.own_invalidation() {
+            Ok(why) => {
+                why.map(|why| format!("this machine cannot vote: {}", describe_invalidation(why)))
+            }
+            // Omit the underlying error: it may contain paths, and other machines may be able to
+            // read this text.
+            Err(_) => Some("the key or the store cannot be read; run `assize doctor`".into()),
+        };
+        let free = free_space(self.store.home()).filter(|free| *free < DISK_FULL_BYTES);
+        let disk = free.map(|free| format!("the disk is full: {} free", output::bytes(free)));
+        let doubt = self.machine.keys().doubt().ok().flatten().map(|doubt| doubt.to_string());
+        key.or(doubt).into_iter().chain(disk).collect()
+    }
+
+    async fn metrics(self: Arc<Self>) -> String {
+        let latest = self.surveyor.latest().await;
+        let text = tokio::task::spawn_blocking(move || {
+            let survey = latest.as_deref().and_then(|survey| survey.as_ref().ok());
+            let version = concat!("{version=\"", env!("CARGO_PKG_VERSION"), "\"}");
+            let mut text = encode("version", "Always 1", version, 1);
+            for (name, help, value) in
+                self.gauges().into_iter().chain(survey.into_iter().flat_map(survey_gauges))
+            {
+                text.extend(value.map(|value| encode(name, help, "", value)));
+            }
+            text
+        });
+        text.await.unwrap_or_default()
+    }
+}

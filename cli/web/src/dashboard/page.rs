@@ -1,0 +1,241 @@
+//! The layout of all pages, and the elements that several pages share.
+//!
+//! [`maud`] escapes all text. Untrusted text passes through [`output::plain`] first, which makes
+//! control characters visible.
+
+use difference::{Row, RowKind};
+use maud::{DOCTYPE, Markup, PreEscaped, Render, html};
+use protocol::{id::ActionId, name::Name};
+use report::{
+    exit::CliError,
+    output::{self, Line, Style},
+};
+
+pub(super) const STYLE: &str = include_str!("style.css");
+pub(super) const SCRIPT: &str = include_str!("live.js");
+pub(super) const ICON: &str = include_str!("icon.svg");
+
+/// The entries in the navigation bar, each with its path and title.
+const PAGES: [(&str, &str); 7] = [
+    ("/", "Overview"),
+    ("/packages", "Packages"),
+    ("/disagreements", "Disagreements"),
+    ("/attesters", "Attesters"),
+    ("/builds", "Builds"),
+    ("/policy", "Policy"),
+    ("/peers", "Peers"),
+];
+
+/// Maximum length of untrusted text, in characters. The rest is not shown.
+const TEXT_CHARS_MAX: usize = 4096;
+
+/// Untrusted text, which is truncated and escaped when it is rendered.
+pub struct Plain<T>(pub T);
+
+impl<T: AsRef<str>> Render for Plain<T> {
+    fn render_to(&self, buffer: &mut String) {
+        let text = self.0.as_ref();
+        let cut = text.char_indices().nth(TEXT_CHARS_MAX).map_or(text.len(), |(at, _)| at);
+        output::plain(&text[..cut]).render_to(buffer);
+        if cut < text.len() {
+            buffer.push('…');
+        }
+    }
+}
+
+/// Renders a page. `section` is the path of its entry in the navigation bar. If `live` is set, the
+/// page refreshes itself.
+pub(super) fn frame(title: &str, section: &str, live: bool, body: &Markup) -> Markup {
+    let machine = std::fs::read_to_string("/proc/sys/kernel/hostname");
+    html! {
+        (DOCTYPE)
+        html lang="en" {
+            head {
+                meta charset="utf-8";
+                meta name="viewport" content="width=device-width, initial-scale=1";
+                title { (title) " · Assize" }
+                link rel="icon" href="/icon.svg";
+                link rel="stylesheet" href="/style.css";
+                @if live { script src="/live.js" defer {} }
+            }
+            body {
+                a.skip href="#content" { "Skip to the content" }
+                header {
+                    p { strong { "Assize" } @if let Ok(name) = &machine { " on " (Plain(name.trim())) } }
+                    nav aria-label="Pages" {
+                        ul {
+                            @for (address, name) in PAGES {
+                                li { a href=(address) aria-current=[(address == section).then_some("page")] { (name) } }
+                            }
+                        }
+                    }
+                }
+                main id="content" tabindex="-1" data-live[live] {
+                    h1 { (title) }
+                    (body)
+                }
+            }
+        }
+    }
+}
+
+/// Renders a page as a single file without external resources.
+pub fn standalone(title: &str, body: &Markup) -> Markup {
+    html! {
+        (DOCTYPE)
+        html lang="en" {
+            head {
+                meta charset="utf-8";
+                meta http-equiv="Content-Security-Policy" content="default-src 'none'; style-src 'unsafe-inline'";
+                meta name="viewport" content="width=device-width, initial-scale=1";
+                title { (title) }
+                style { (PreEscaped(STYLE)) }
+            }
+            body { main { h1 { (title) } (body) } }
+        }
+    }
+}
+
+/// Renders an error with its hint.
+pub(super) fn failed(error: &CliError) -> Markup {
+    let (what, hint) = error.summary();
+    html! {
+        p.error role="alert" { (Plain(what)) }
+        @if let Some(hint) = hint { p { (Plain(hint)) } }
+    }
+}
+
+fn class(style: Style) -> &'static str {
+    match style {
+        Style::Error => "error",
+        Style::Hint => "hint",
+        Style::Good => "good",
+        Style::Busy => "busy",
+        Style::Dim => "dim",
+        Style::Bold => "bold",
+    }
+}
+
+/// Renders text in the given style.
+pub(super) fn styled(style: Style, text: &str) -> Markup {
+    html! { span class=(class(style)) { (Plain(text)) } }
+}
+
+fn line(line: &Line) -> Markup {
+    html! {
+        @for (style, text) in &line.parts {
+            @match style {
+                Some(style) => (styled(*style, text)),
+                None => (Plain(text)),
+            }
+        }
+    }
+}
+
+/// Renders lines as they would appear on a terminal.
+pub fn lines<'l>(all: impl IntoIterator<Item = &'l Line>) -> Markup {
+    html! {
+        ul.lines {
+            @for one in all { li class={ "d" (one.depth.min(8)) } { (line(one)) } }
+        }
+    }
+}
+
+/// Renders the name of a package.
+pub(super) fn package(name: &Name) -> Markup {
+    html! { @if *name == Name::unknown() { span.dim { "unnamed" } } @else { (Plain(name.as_str())) } }
+}
+
+/// Renders a link to an action's page.
+pub(super) fn action(action: &str) -> Markup {
+    let short = action.get(..16).unwrap_or(action);
+    html! { a href={ "/packages/" (action) } title=(action) { code { (short) "…" } } }
+}
+
+/// Parses an action id from a URL.
+pub(super) fn parse(text: &str) -> Result<ActionId, CliError> {
+    text.parse().map_err(|e: protocol::id::IdError| {
+        CliError::from_error(report::exit::Code::NotFound, &e).hint("go back and follow a link")
+    })
+}
+
+/// Renders a table, which scrolls horizontally if the screen is too narrow.
+pub(super) fn table(caption: &str, heads: &[&str], rows: &[Markup]) -> Markup {
+    html! {
+        div.scroll role="region" aria-label=(caption) tabindex="0" {
+            table {
+                caption { (caption) }
+                thead { tr { @for head in heads { th scope="col" { (head) } } } }
+                tbody { @for row in rows { tr { (row) } } }
+            }
+        }
+    }
+}
+
+/// Renders the last `lines_max` lines of a log.
+pub(super) fn log(name: &str, text: &[u8], lines_max: usize) -> Markup {
+    let text = String::from_utf8_lossy(text);
+    let lines: Vec<_> = text.lines().collect();
+    html! {
+        div.log tabindex="0" role="region" aria-label=(name) {
+            @for line in &lines[lines.len().saturating_sub(lines_max)..] { (Plain(line)) "\n" }
+        }
+    }
+}
+
+/// Renders links to the previous and the next page of a long list. The page number is appended to
+/// `address`.
+pub(super) fn parts(address: &str, part: usize, of: usize) -> Markup {
+    html! {
+        @if of > 1 {
+            nav.parts aria-label="Pages of the list" {
+                @if part > 1 { a rel="prev" href={ (address) (part - 1) } { "Previous" } }
+                span { "Page " (part) " of " (of) }
+                @if part < of { a rel="next" href={ (address) (part + 1) } { "Next" } }
+            }
+        }
+    }
+}
+
+/// Renders a side-by-side comparison of two archives.
+pub fn side_by_side(left: &str, right: &str, rows: &[Row]) -> Markup {
+    let mut shown = Vec::new();
+    let mut at = 0;
+    while let Some(row) = rows.get(at) {
+        let side = |place| rows[at..].iter().take_while(move |row| row.kind == place);
+        match row.kind {
+            RowKind::Heading => {
+                shown.push(
+                    html! { td.above colspan="2" class={ "d" (row.depth.min(8)) } { (Plain(&row.text)) } },
+                );
+                at += 1;
+            }
+            RowKind::Common => {
+                shown.push(html! { td { (Plain(&row.text)) } td { (Plain(&row.text)) } });
+                at += 1;
+            }
+            RowKind::Left | RowKind::Right => {
+                let lefts: Vec<_> = side(RowKind::Left).collect();
+                let rights: Vec<_> = rows[at + lefts.len()..]
+                    .iter()
+                    .take_while(|row| row.kind == RowKind::Right)
+                    .collect();
+                for n in 0..lefts.len().max(rights.len()) {
+                    let cell = |row: Option<&&Row>, sign: &str, class: &str| {
+                        html! {
+                            @match row {
+                                Some(row) => td class=(class) { span.sign { (sign) } (Plain(&row.text)) },
+                                None => td {},
+                            }
+                        }
+                    };
+                    shown.push(
+                        html! { (cell(lefts.get(n), "−", "left")) (cell(rights.get(n), "+", "right")) },
+                    );
+                }
+                at += lefts.len() + rights.len();
+            }
+        }
+    }
+    html! { div.diff { (table("Side-by-side comparison", &[left, right], &shown)) } }
+}

@@ -1,0 +1,55 @@
+//! The `/builds` page: the activity of this node's rebuilder.
+
+use maud::{Markup, html};
+use node::{attest, running::Running};
+use report::output::{self, Line};
+
+use crate::dashboard::{
+    live::Activity,
+    page::{self, Plain},
+};
+
+/// Renders the page.
+pub(in crate::dashboard) fn builds(
+    seen: &Activity,
+    of_commands: &[Running],
+    watches: bool,
+) -> Markup {
+    let now = attest::now();
+    let ago =
+        |time: u64| output::duration(std::time::Duration::from_secs(now.saturating_sub(time)));
+    let events: Vec<_> = seen
+        .events
+        .iter()
+        .map(|(time, line)| {
+            let mut shown = Line::new(format!("{} ago  ", ago(*time)));
+            shown.parts.extend(line.parts.iter().cloned());
+            shown
+        })
+        .collect();
+    html! {
+        @if !watches {
+            p { "This node does not rebuild packages that others have built. To change that, start it with " code { "assize node start --watch" } "." }
+        }
+        h2 { "Now" }
+        @if seen.executions.is_empty() && of_commands.is_empty() { p { "Nothing is running." } }
+        @if seen.waiting > 0 { p { "The queue has " (output::count(seen.waiting, "rebuild")) "." } }
+        @for running in of_commands {
+            section {
+                h3 { (Plain(&running.name)) }
+                p { (page::action(&running.action)) " for " (ago(running.began)) ", in process " (running.pid) }
+            }
+        }
+        @for (action, execution) in &seen.executions {
+            section {
+                h3 { (Plain(execution.name.as_str())) }
+                p { (page::action(&action.to_string())) " for " (output::duration(execution.begun.elapsed())) ": " (Plain(&execution.doing)) }
+                @if !execution.log.is_empty() {
+                    (page::log(&format!("Log of {}", execution.name), &execution.log, 25))
+                }
+            }
+        }
+        h2 { "Recent events" }
+        @if events.is_empty() { p { "There are no events yet." } } @else { (page::lines(&events)) }
+    }
+}

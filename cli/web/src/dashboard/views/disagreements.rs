@@ -1,0 +1,131 @@
+//! The `/disagreements` and `/disagreements/act:…` pages: actions with conflicting results, and the
+//! differences between their outputs.
+
+use maud::{Markup, html};
+use node::{judgement::displayed_name, substitute};
+use protocol::id::ActionId;
+use report::{
+    comparison::Pair,
+    disputes::{self, Disagreement, list_attesters},
+    exit::CliError,
+    output::{self, Style},
+};
+use serde::Deserialize;
+use store::Store;
+use trust::{
+    audit::{ActionResult, Severity},
+    date::Day,
+};
+
+use super::part;
+use crate::dashboard::{
+    page::{self, Plain},
+    survey::Survey,
+};
+
+/// The query parameters of the list.
+#[derive(Debug, Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub(in crate::dashboard) struct Wanted {
+    /// Show only disagreements that involve this attester. If empty, all are shown.
+    attester: String,
+    part: usize,
+}
+
+/// Renders the list of disagreements.
+pub(in crate::dashboard) fn list(survey: &Survey, wanted: &Wanted) -> Markup {
+    let has_part = |d: &&Disagreement| {
+        let mut names = d.dispute.claimants().filter_map(|(saying, _)| saying.voter.as_ref());
+        wanted.attester.is_empty() || names.any(|name| name.as_str() == wanted.attester)
+    };
+    let found: Vec<_> = survey.disputes.iter().filter(has_part).collect();
+    let (shown, number, of) = part(&found, wanted.part);
+    let row = |Disagreement { action, package, dispute }: &&Disagreement| {
+        let severity = dispute.severity();
+        let style = if severity == Severity::UnknownKeys { Style::Dim } else { Style::Error };
+        let sides: Vec<_> =
+            dispute.sides.iter().map(|side| list_attesters(&side.claimants)).collect();
+        html! {
+            td { (page::styled(style, disputes::severity_name(severity))) }
+            td { a href={ "/disagreements/" (action) } { (page::package(package)) } }
+            td { (Plain(sides.join(" ≠ "))) }
+            td { (Day::from_time(dispute.last).to_string()) }
+            td { (page::action(action)) }
+        }
+    };
+    let rows: Vec<_> = shown.iter().map(row).collect();
+    let equivocations: Vec<_> = survey
+        .equivocations
+        .iter()
+        .filter(|one| {
+            wanted.attester.is_empty()
+                || one.who.as_ref().is_some_and(|who| who.as_str() == wanted.attester)
+        })
+        .map(disputes::equivocation)
+        .collect();
+    html! {
+        form method="get" action="/disagreements" {
+            label {
+                "Involving"
+                select name="attester" {
+                    option value="" { "anyone" }
+                    @for name in survey.records.keys() {
+                        option value=(name.as_str()) selected[name.as_str() == wanted.attester] { (Plain(name.as_str())) }
+                    }
+                }
+            }
+            button { "Show" }
+        }
+        @if !equivocations.is_empty() {
+            h2 { "Keys that signed contradicting statements" }
+            (page::lines(&equivocations))
+        }
+        @if found.is_empty() {
+            @if equivocations.is_empty() { p { "No disagreements are known." } }
+        } @else {
+            (page::table("Disagreements, most serious first", &["Severity", "Package", "Between", "Last statement", "Action"], &rows))
+            (page::parts(&format!("/disagreements?attester={}&part=", wanted.attester), number, of))
+        }
+    }
+}
+
+/// Renders the page for one disagreement.
+pub(in crate::dashboard) fn show(
+    survey: &Survey,
+    store: &Store,
+    action: &ActionId,
+) -> Result<(String, Markup), CliError> {
+    let package = displayed_name(store, action)?;
+    let dispute = survey.judgement.dispute(action)?;
+    let pair = Pair::select(&dispute, None, None);
+    let difference = match &pair {
+        Ok(pair) if pair.missing(store).is_empty() => Some(pair.compare(store)?),
+        _ => None,
+    };
+    let who = |found: &ActionResult| {
+        let side = dispute.sides.iter().find(|side| side.result == *found);
+        side.map_or_else(String::new, |side| output::plain(&list_attesters(&side.claimants)))
+    };
+    let body = html! {
+        (page::lines(&disputes::describe(action, &package, &dispute)))
+        p { a href={ "/packages/" (action) } { "Verdict and reasons" } }
+        h2 { "Differences" }
+        @match (&pair, difference) {
+            (Err(error), _) => (page::failed(error)),
+            (Ok(pair), None) => {
+                p { "Some of these outputs are not in the store. If you download them for a comparison, they still do not count as accepted." }
+                form method="post" action={ "/disagreements/" (action) "/download" } {
+                    button { "Download " (output::bytes(substitute::total(&pair.missing(store)))) " to compare" }
+                }
+            }
+            (Ok(pair), Some(difference)) => {
+                p { "Output " code { (Plain(pair.output.as_str())) } "." }
+                (page::side_by_side(&who(pair.left.1), &who(pair.right.1), &difference.rows()))
+            }
+        }
+        h2 { "Find out who is right" }
+        p { "Build it on this machine: run " code { "assize audit reproduce " (action) } "." }
+        p { "An attester can withdraw a wrong result with " code { "assize attest retract" } ". To stop trusting an attester, run " code { "assize trust remove NAME" } "." }
+    };
+    Ok((format!("Disagreement about {}", output::plain(package.as_str())), body))
+}

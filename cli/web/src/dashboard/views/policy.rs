@@ -1,0 +1,134 @@
+//! The `/policy` page: the current policy, and the effect of switching to another.
+
+use std::{
+    sync::Arc,
+    time::{Duration, Instant},
+};
+
+use maud::{Markup, html};
+use node::Machine;
+use report::{
+    exit::CliError,
+    output,
+    policy::{self, Change},
+};
+use serde::Deserialize;
+use serde_json::json;
+use store::Store;
+use trust::policy::Preset;
+
+use super::part;
+use crate::dashboard::{
+    page::{self, Plain},
+    survey::Survey,
+};
+
+/// Maximum time for trying out another policy. The first limit keeps the page fast. The second one
+/// applies if the user wants to try all packages.
+const TRIAL_TIME_MAX: Duration = Duration::from_millis(60);
+const LONG_TRIAL_TIME_MAX: Duration = Duration::from_secs(50);
+
+/// The query parameters for trying out another policy.
+#[derive(Debug, Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub(in crate::dashboard) struct Wanted {
+    /// The name of a preset, or `k` to require `k` votes out of all voters.
+    rule: String,
+    k: Option<usize>,
+    /// Try all packages, even if this takes a long time.
+    all: bool,
+    part: usize,
+}
+
+/// Renders the page.
+pub(in crate::dashboard) fn policy(
+    machine: &Machine,
+    store: &Arc<Store>,
+    survey: &Survey,
+    wanted: &Wanted,
+) -> Result<Markup, CliError> {
+    let views: Vec<_> =
+        survey.judgement.policy().package_policies().map(|view| policy::describe(&view)).collect();
+    // The number of possible voters: the attesters in the roster, and this machine.
+    let everybody = survey.records.len() + 1;
+    let k = wanted.k.unwrap_or(1).clamp(1, everybody);
+    let tried = match wanted.rule.as_str() {
+        "" => None,
+        "k" => Some(json!({ "rule": { "atLeast": k, "of": "everyone" } })),
+        preset => Some(json!(preset)),
+    };
+    let changes = match tried {
+        None => None,
+        Some(policy) => {
+            let then = machine.judgement(store, Some(policy))?;
+            let (begun, trial) =
+                (Instant::now(), if wanted.all { LONG_TRIAL_TIME_MAX } else { TRIAL_TIME_MAX });
+            let mut tried = 0;
+            let packages = survey.packages.iter().take_while(|_| begun.elapsed() < trial);
+            let actions = packages.inspect(|_| tried += 1).map(|package| package.action);
+            let changes = policy::changes(store, actions, &survey.judgement, &then)?;
+            Some((changes, tried))
+        }
+    };
+    Ok(html! {
+        h2 { "Current policy" }
+        (page::lines(&views))
+        h2 { "Try another policy" }
+        p { "This changes nothing. It only shows which verdicts would be different." }
+        form method="get" action="/policy" {
+            label {
+                "Rule"
+                select name="rule" {
+                    option value="k" selected[wanted.rule == "k"] { "at least this many voters" }
+                    @for preset in Preset::ALL {
+                        option value=(preset.name()) selected[wanted.rule == preset.name()] { (preset.name()) }
+                    }
+                }
+            }
+            label {
+                "At least, out of " (everybody)
+                input type="number" name="k" min="1" max=(everybody) value=(k);
+            }
+            button { "Try" }
+        }
+        @if let Some((changes, tried)) = changes {
+            (changed(&changes, wanted, k, everybody))
+            @if tried < survey.packages.len() {
+                p {
+                    "The first " (tried) " of " (survey.packages.len()) " packages were tried. "
+                    @if !wanted.all { a href={ "/policy?rule=" (wanted.rule) "&k=" (k) "&all=true" } { "Try all packages" } }
+                }
+            }
+        }
+    })
+}
+
+fn changed(changes: &[Change], wanted: &Wanted, k: usize, everybody: usize) -> Markup {
+    let rule = match wanted.rule.as_str() {
+        "k" => format!("{k} of {everybody}"),
+        preset => preset.to_owned(),
+    };
+    let lost = changes.iter().filter(|change| change.now == "accepted").count();
+    let won = changes.iter().filter(|change| change.then == "accepted").count();
+    let packages = |n: usize| if n == 1 { "one package".into() } else { format!("{n} packages") };
+    let (shown, number, of) = part(changes, wanted.part);
+    let row = |change: &Change| {
+        html! {
+            td { a href={ "/packages/" (change.action) } { (Plain(change.package.as_str())) } }
+            td { (change.now) }
+            td { (change.then) }
+            td { (page::action(&change.action)) }
+        }
+    };
+    let rows: Vec<_> = shown.iter().map(row).collect();
+    html! {
+        p role="status" {
+            "With " strong { (Plain(rule)) } " you would lose " (packages(lost)) " and gain " (packages(won)) "; "
+            (output::count(changes.len(), "verdict")) " would change."
+        }
+        @if !rows.is_empty() {
+            (page::table("Verdicts that would change", &["Package", "Now", "With this policy", "Action"], &rows))
+            (page::parts(&format!("/policy?rule={}&k={k}&all={}&part=", wanted.rule, wanted.all), number, of))
+        }
+    }
+}

@@ -1,0 +1,6 @@
+//! Serves the dashboard, and writes and serves the files of `assize site`.
+#![forbid(unsafe_code)]
+
+pub mod dashboard;
+mod listener;
+pub mod site;

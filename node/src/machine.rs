@@ -1,0 +1,161 @@
+//! The one interface for evaluating, building, fetching, installing and publishing.
+//!
+//! ```text
+//! program ── method ──▶ Machine ──▶ result, or Error
+//!    ▲                     │
+//!    └───── Frontend ◀─────┘   events, progress, the passphrase
+//! ```
+//!
+//! A [`Machine`] never prints, prompts or exits. Where a user must agree, one method makes a plan
+//! and another applies it. Each file in `machine/` adds the methods for one task. They block, so
+//! asynchronous code must call them on a thread of its own.
+//!
+//! `examples/build.rs` is a complete program.
+
+mod building;
+mod error;
+mod evaluation;
+mod fetching;
+mod frontend;
+mod installing;
+mod judging;
+mod network;
+mod opening;
+mod outputs;
+mod programs;
+mod project;
+mod publishing;
+mod releases;
+mod sets;
+mod settings;
+mod sharing;
+mod signing;
+mod updating;
+mod worker;
+
+use std::{
+    path::{Path, PathBuf},
+    sync::{Arc, Mutex, OnceLock},
+};
+
+use local::{builtin::Files, cache::Cache};
+use net::driver::Command;
+use tokio::sync::mpsc;
+
+pub use self::{
+    building::BuildOptions,
+    error::{
+        Error, InstallError, PackageError, ProjectError, PublishError, ReleaseError, Result,
+        SetError,
+    },
+    evaluation::{label, single_root},
+    fetching::{FetchPlan, FetchRequest},
+    frontend::{Event, Frontend, Unattended},
+    installing::{InstallPlan, InstallRequest},
+    judging::{ListedSource, Target, list_sources, ran_without_outputs},
+    network::{COMMAND_CAPACITY, LocalNode, Reach},
+    outputs::{RequestedOutput, choose_output, requested_outputs},
+    programs::{Compiled, Package},
+    project::Project,
+    publishing::{Draft, PublishOptions},
+    releases::{Found, Match, is_release_file},
+    settings::{generate_config, is_generated_config},
+    sharing::Allowed,
+    signing::SignedBuilds,
+    updating::{Change, Pinned},
+    worker::worker,
+};
+
+/// The files that a [`Machine`] uses. All paths are absolute.
+#[derive(Debug, Clone)]
+pub struct Paths {
+    /// The directory of the store.
+    pub home: PathBuf,
+    /// The cache that all stores share. Without a usable one, the store has its own.
+    pub cache: Option<PathBuf>,
+    /// The user's configuration file, which need not exist.
+    pub user_config: Option<PathBuf>,
+    /// A program that begins by calling [`worker`]. Launchers of installed programs also start it,
+    /// so installing needs `assize` itself.
+    pub executable: PathBuf,
+}
+
+/// The packages that are embedded in a program.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Builtin {
+    pub files: Files,
+    /// The hash and the compressed archive of each release's set. Lock files pin these hashes.
+    pub released: &'static [(&'static str, &'static [u8])],
+}
+
+/// A store with its key, settings and peers. Each part is opened when a method needs it.
+#[derive(Clone)]
+pub struct Machine {
+    /// `true` if nothing may be requested from servers or peers.
+    pub offline: bool,
+    /// `false` if an evaluation must fail instead of fetching and unpacking crates.
+    pub may_build: bool,
+    paths: Paths,
+    builtin: Builtin,
+    frontend: Arc<dyn Frontend>,
+    config_file: PathBuf,
+    cache: OnceLock<Cache>,
+    /// The temporary node. All clones share it, because a second node would have the same peer id.
+    local_node: Arc<Mutex<Option<mpsc::WeakSender<Command>>>>,
+}
+
+impl Machine {
+    pub fn new(paths: Paths, builtin: Builtin, frontend: Arc<dyn Frontend>) -> Self {
+        let own = paths.home.join("config.jsonnet");
+        let config_file = paths.user_config.clone().filter(|_| !own.exists()).unwrap_or(own);
+        Self {
+            offline: false,
+            may_build: true,
+            paths,
+            builtin,
+            frontend,
+            config_file,
+            cache: OnceLock::new(),
+            local_node: Arc::default(),
+        }
+    }
+
+    pub fn paths(&self) -> &Paths {
+        &self.paths
+    }
+
+    /// Returns the directory of the store.
+    pub fn home(&self) -> &Path {
+        &self.paths.home
+    }
+
+    /// Runs a future until it completes or the user interrupts it.
+    pub fn block_on<T>(&self, work: impl Future<Output = T>) -> Result<T> {
+        let runtime =
+            tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build()?;
+        let result = runtime.block_on(async {
+            tokio::select! {
+                result = work => Ok(result),
+                () = self.frontend.interruption() => Err(Error::Interrupted),
+            }
+        });
+        if result.is_err() {
+            self.notify(Event::Interrupted);
+        }
+        runtime.shutdown_background();
+        result
+    }
+
+    /// Runs a blocking function until it returns or the user interrupts it.
+    fn block_on_thread<T: Send + 'static>(
+        &self,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> Result<T> {
+        let ended = self.block_on(async { tokio::task::spawn_blocking(work).await })?;
+        Ok(ended.unwrap_or_else(|panic| std::panic::resume_unwind(panic.into_panic())))
+    }
+
+    fn notify(&self, event: Event<'_>) {
+        self.frontend.notify(event);
+    }
+}

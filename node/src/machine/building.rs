@@ -1,0 +1,206 @@
+//! Makes the outputs of an evaluation available, by downloading or by building them.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    path::{Path, PathBuf},
+    sync::Arc,
+};
+
+use eval::Evaluation;
+use protocol::{id::DerivationId, output::Outputs};
+use store::Store;
+
+use super::{Allowed, Error, LocalNode, Machine, Result, Unattended, label};
+use crate::{
+    realise::{RealiseOptions, Realised, Realiser, State},
+    substitute::Substituter,
+};
+
+/// The options of one build. Everything else comes from the configuration.
+#[derive(Debug, Clone, Default)]
+pub struct BuildOptions {
+    /// Maximum number of concurrent executions.
+    pub jobs: Option<usize>,
+    /// The directory for the files of failed builds.
+    pub keep_failed: Option<PathBuf>,
+    /// After a failure, continue with everything that does not depend on it.
+    pub keep_going: bool,
+    /// Build even what trusted builders agree on.
+    pub no_substitute: bool,
+    /// Execute the roots this many times, even if their outputs are known, and compare the results.
+    pub repeat: Option<u16>,
+    /// Sign the results, and let other nodes download them with their sources. This cannot be undone.
+    pub share: bool,
+    pub allowed: Allowed,
+}
+
+impl Machine {
+    /// Builds the roots of an evaluation. `root` is the project's directory, which the configuration
+    /// may share.
+    pub fn build(
+        &self,
+        store: &Arc<Store>,
+        root: &Path,
+        evaluation: &Evaluation,
+        options: &BuildOptions,
+    ) -> Result<Realised> {
+        complete(self.build_some(store, root, evaluation, options)?)
+    }
+
+    /// Like [`Machine::build`], but lists failed executions in the result.
+    pub fn build_some(
+        &self,
+        store: &Arc<Store>,
+        root: &Path,
+        evaluation: &Evaluation,
+        options: &BuildOptions,
+    ) -> Result<Realised> {
+        self.add_sources(store, evaluation)?;
+        let (substituter, _node) = self.substituter(options, store, evaluation)?;
+        let share = options.share || self.config()?.shares(root);
+        if share {
+            self.check_sources(options.allowed, store, evaluation)?;
+        }
+        let realising =
+            self.realise_options(&BuildOptions { share, ..options.clone() }, substituter)?;
+        let names = Vec::from_iter(evaluation.roots.iter().map(label));
+        let once =
+            || self.realise(store, realising.clone(), &names, evaluation, &roots(evaluation));
+        let mut realised = once()?;
+        for _ in 1..options.repeat.unwrap_or(1) {
+            if !realised.failed.is_empty() {
+                break;
+            }
+            let next = once()?;
+            realised = Realised { private: next.private.max(realised.private), ..next };
+        }
+        Ok(realised)
+    }
+
+    /// Builds or downloads every derivation of an evaluation, and shares it. The sources must have
+    /// passed [`Machine::check_sources`].
+    pub fn share_all(
+        &self,
+        store: &Arc<Store>,
+        evaluation: &Evaluation,
+    ) -> Result<BTreeMap<DerivationId, Outputs>> {
+        let all = evaluation.derivations.keys().copied().collect();
+        let mut realised = Realised::default();
+        // The first build is private, so that a failure shares nothing.
+        for share in [false, true] {
+            let options = BuildOptions { share, ..BuildOptions::default() };
+            let (substituter, _node) = self.substituter(&options, store, evaluation)?;
+            let options = self.realise_options(&options, substituter)?;
+            let attester = options.attester.clone().filter(|_| share);
+            realised =
+                complete(self.realise(store, options, &["site".into()], evaluation, &all)?)?;
+            attester.map_or(Ok(()), |attester| attester.refresh_head(store))?;
+        }
+        Ok(realised.roots.into_iter().map(|(id, (_, outputs))| (id, outputs)).collect())
+    }
+
+    pub(super) fn build_for_evaluation(
+        &self,
+        store: &Arc<Store>,
+        needed: &Evaluation,
+    ) -> Result<Realised> {
+        self.add_sources(store, needed)?;
+        let options = BuildOptions::default();
+        let (substituter, _node) = self.substituter(&options, store, needed)?;
+        // Evaluations are cached for all stores and policies, so they must not depend on votes.
+        let options =
+            self.realise_options(&options, substituter.map(|it| it.only_for_fetches()))?;
+        complete(self.realise(store, options, &["sources".into()], needed, &roots(needed))?)
+    }
+
+    /// Returns the actions and the outputs of the roots, as far as this machine's builds determine
+    /// them. Nothing is executed.
+    pub fn known(
+        &self,
+        store: &Arc<Store>,
+        evaluation: &Evaluation,
+    ) -> Result<BTreeMap<DerivationId, State>> {
+        self.add_sources(store, evaluation)?;
+        let options = self.realise_options(&BuildOptions::default(), None)?;
+        let realiser = Realiser::new(self.builder(store), options, Arc::new(Unattended));
+        Ok(realiser.known(&evaluation.derivations, &roots(evaluation))?)
+    }
+
+    fn realise(
+        &self,
+        store: &Arc<Store>,
+        options: RealiseOptions,
+        names: &[String],
+        evaluation: &Evaluation,
+        roots: &BTreeSet<DerivationId>,
+    ) -> Result<Realised> {
+        let observer = self.frontend.building(names);
+        let realiser = Realiser::new(self.builder(store), options, observer.clone());
+        let realised = self.block_on(realiser.realise(&evaluation.derivations, roots));
+        observer.on_end();
+        Ok(realised??)
+    }
+
+    fn realise_options(
+        &self,
+        options: &BuildOptions,
+        substituter: Option<Substituter>,
+    ) -> Result<RealiseOptions> {
+        let config = self.config()?;
+        let mut fetch = config.fetch.clone();
+        fetch.offline |= self.offline;
+        let share = options.share;
+        let key = match config.attests() {
+            true if share => Some(self.unlocked_key()?),
+            // A private build is signed only if others have built it too. That possibility alone
+            // does not justify prompting for a passphrase.
+            true => Some(self.unlock_silently(self.key()?)?),
+            false => None,
+        };
+        Ok(RealiseOptions {
+            jobs: options.jobs.unwrap_or_else(|| config.jobs()),
+            again: options.repeat.is_some(),
+            keep_going: options.keep_going,
+            baseline: config.uses_baseline(),
+            limits: config.limits,
+            keep_failed: options.keep_failed.as_deref().map(std::path::absolute).transpose()?,
+            fetch,
+            substituter: substituter.map(Arc::new),
+            share,
+            attester: key.map(|key| self.attester(key, self.reach())),
+        })
+    }
+
+    /// Returns a substituter with its temporary node, unless nothing can or needs to be downloaded.
+    fn substituter(
+        &self,
+        options: &BuildOptions,
+        store: &Arc<Store>,
+        evaluation: &Evaluation,
+    ) -> Result<(Option<Substituter>, Option<LocalNode>)> {
+        let nobody_else = self.roster().read()?.iter().next().is_none();
+        let is_here = |(_, outputs): &State| {
+            outputs.as_ref().is_some_and(|all| all.values().all(|it| store.contains(&it.nar)))
+        };
+        if options.no_substitute
+            || nobody_else
+            || self.known(store, evaluation)?.values().all(is_here)
+        {
+            return Ok((None, None));
+        }
+        let (substituter, node) = self.substitutes(store, self.reach())?;
+        Ok((Some(substituter), node))
+    }
+}
+
+fn roots(evaluation: &Evaluation) -> BTreeSet<DerivationId> {
+    evaluation.roots.iter().map(|root| root.derivation).collect()
+}
+
+/// Turns the first failure into an error. The observer has seen all of them.
+fn complete(mut realised: Realised) -> Result<Realised> {
+    match realised.failed.is_empty() {
+        true => Ok(realised),
+        false => Err(Error::Failed(realised.failed.remove(0).into())),
+    }
+}

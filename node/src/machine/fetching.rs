@@ -1,0 +1,264 @@
+//! Downloads the outputs that enough trusted builders agree on, and builds nothing.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::{Duration, Instant},
+};
+
+use attest::judgement::TrustState;
+use eval::Evaluation;
+use net::control::NodeClient;
+use protocol::{
+    action::{Action, FetchAction},
+    derivation::{Derivation, Kind},
+    id::{ActionId, NarHash},
+    output::Outputs,
+};
+use replication::limits::REBUILD_REQUEST_INTERVAL;
+use serde_json::Value;
+use store::Store;
+use trust::{
+    resolve::{NodeState, OutputSource, Resolution},
+    verdict::{Outcome, Verdict},
+};
+
+use super::{
+    ListedSource, LocalNode, Machine, PackageError, Reach, RequestedOutput, Result, list_sources,
+    outputs::outputs_of_action, requested_outputs,
+};
+use crate::{
+    provenance::{JudgedProvenance, ProvenanceJudge},
+    substitute,
+};
+
+/// Minimum interval between checks for new votes.
+const CHECK_INTERVAL_MIN: Duration = Duration::from_secs(1);
+
+/// Intervals between identical rebuild requests. The first interval is short, because a node that
+/// has just started may not have reached any rebuilders yet. Each interval is twice as long as the
+/// previous one, up to the maximum.
+const REQUEST_INTERVAL_MIN: Duration = REBUILD_REQUEST_INTERVAL;
+
+const REQUEST_INTERVAL_MAX: Duration = Duration::from_secs(60);
+
+/// The outputs that [`Machine::plan_fetch`] judges.
+pub struct FetchRequest {
+    pub evaluation: Evaluation,
+    /// Further actions, which are judged together with everything that they were built from.
+    pub actions: Vec<ActionId>,
+    /// Replaces the configured policy.
+    pub policy: Option<Value>,
+    /// Maximum time to wait for votes. Meanwhile, rebuilders are asked for the missing ones.
+    pub wait: Duration,
+}
+
+/// The verdicts, and the resulting downloads.
+#[derive(Default)]
+pub struct FetchPlan {
+    /// The requested outputs, if all of them are accepted.
+    pub outputs: Option<Vec<RequestedOutput>>,
+    /// The requested archives that are missing from the store, with their sizes.
+    pub download: BTreeMap<NarHash, u64>,
+    /// The verdict for each target, or for the dependencies that it is waiting for. `None` if the
+    /// output was built here.
+    pub lines: Vec<(String, Option<Verdict>)>,
+    /// Actions whose outputs are not accepted yet.
+    pending: BTreeSet<ActionId>,
+    /// The targets that are fetches, with their accepted outputs.
+    fetches: Vec<(FetchAction, Outputs)>,
+    /// The sources of the requested actions.
+    pub sources: Vec<ListedSource>,
+    /// The requested actions that are not accepted.
+    pub unaccepted: Vec<JudgedProvenance>,
+    connection: (Option<NodeClient>, Option<LocalNode>),
+}
+
+impl Machine {
+    /// Returns the plan as soon as all outputs are accepted, or when the time is up. `on_wait` is
+    /// called before the first pause.
+    pub fn plan_fetch(
+        &self,
+        store: &Arc<Store>,
+        request: &FetchRequest,
+        on_wait: impl FnOnce(&FetchPlan),
+    ) -> Result<FetchPlan> {
+        let FetchRequest { evaluation, actions, policy, wait } = request;
+        let reach = if self.offline { Reach::Offline } else { Reach::LocalNetwork };
+        let (node, local) = self.node(store, reach)?;
+        let begun = Instant::now();
+        let mut on_wait = Some(on_wait);
+        let mut requester = RebuildRequester::new(node.as_ref());
+        let mut judge = ProvenanceJudge::new(store.clone(), node.clone());
+        loop {
+            let judgement = self.judgement(store, policy.clone())?;
+            let checked_at = Instant::now();
+            let mut plan = FetchPlan::make(store, &judgement, evaluation)?;
+            for action in actions {
+                let judged = self.block_on(judge.judge(&judgement, *action))??;
+                plan.add_action(store, &judgement, action, judged)?;
+            }
+
+            if plan.outputs.is_some() || begun.elapsed() >= *wait {
+                requester.cancel(self);
+                return Ok(FetchPlan { connection: (node, local), ..plan });
+            }
+            if let Some(on_wait) = on_wait.take() {
+                on_wait(&plan);
+            }
+            requester.request(self, plan.pending)?;
+            std::thread::sleep(CHECK_INTERVAL_MIN.max(4 * checked_at.elapsed()));
+        }
+    }
+
+    /// Downloads the missing archives of an accepted plan. `progress` receives the number of bytes so far.
+    pub fn fetch(&self, store: &Store, plan: &FetchPlan, progress: impl Fn(u64)) -> Result<()> {
+        plan.accepted()?;
+        let node = plan.connection.0.as_ref();
+        self.block_on(substitute::download(node, &plan.download, |done, _| progress(done)))?
+            .map_err(PackageError::Download)?;
+        for (fetch, outputs) in &plan.fetches {
+            substitute::verify(store, fetch, outputs).map_err(PackageError::WrongFile)?;
+        }
+        Ok(())
+    }
+}
+
+impl FetchPlan {
+    /// Returns the requested outputs, or the reason why they are not accepted.
+    pub fn accepted(&self) -> Result<&[RequestedOutput]> {
+        let is_disputed = |verdict: &Verdict| verdict.outcome == Outcome::Disputed;
+        match (
+            &self.outputs,
+            self.lines.iter().find(|(_, it)| it.as_ref().is_some_and(is_disputed)),
+        ) {
+            (Some(outputs), _) => Ok(outputs),
+            (None, Some((name, _))) => Err(PackageError::Disputed(name.clone()).into()),
+            (None, None) => Err(PackageError::Pending.into()),
+        }
+    }
+
+    /// Decides which outputs of an evaluation are accepted, based on the known statements.
+    fn make(store: &Store, judgement: &TrustState, evaluation: &Evaluation) -> Result<Self> {
+        let roots: BTreeSet<_> = evaluation.roots.iter().map(|root| root.derivation).collect();
+        let resolution = judgement.resolve(&evaluation.derivations, &roots)?;
+        let lines = verdicts(&resolution);
+        let execute = resolution.nodes.iter().filter_map(|node| match &node.state {
+            NodeState::Execute { action, .. } => Some(*action),
+            NodeState::Accepted { .. } | NodeState::Blocked { .. } => None,
+        });
+        let pending = execute.collect();
+        let mut accepted = true;
+        let mut known = BTreeMap::new();
+        let mut fetches = Vec::new();
+        for node in resolution.nodes.iter().filter(|node| node.root) {
+            let NodeState::Accepted { action, outputs, .. } = &node.state else {
+                accepted = false;
+                continue;
+            };
+            known.insert(node.derivation, (*action, outputs.clone()));
+            let derivation = evaluation.derivations.get(&node.derivation);
+            if let Some(Kind::Fetch(fetch)) = derivation.map(Derivation::kind) {
+                let fetch = FetchAction { sri: fetch.sri.clone(), executable: fetch.executable };
+                fetches.push((fetch, outputs.clone()));
+            }
+        }
+        let outputs = requested_outputs(evaluation, &known);
+        let download = missing(store, &outputs);
+        let outputs = accepted.then_some(outputs);
+
+        Ok(Self { outputs, download, lines, pending, fetches, ..Self::default() })
+    }
+
+    /// Adds an action that was requested by its id.
+    fn add_action(
+        &mut self,
+        store: &Store,
+        judgement: &TrustState,
+        action: &ActionId,
+        mut judged: JudgedProvenance,
+    ) -> Result<()> {
+        self.sources.extend(list_sources(judgement, std::mem::take(&mut judged.sources))?);
+        let open = judged.open_verdicts();
+        let lines = open.iter().map(|(id, verdict)| (id.to_string(), Some((*verdict).clone())));
+        self.lines.extend(lines);
+        if let Some(decided) = &judged.outputs {
+            let outputs: Vec<_> = outputs_of_action(action, decided).collect();
+            self.download.extend(missing(store, &outputs));
+            if let Some(Action::Fetch(fetch)) = store.action(action)? {
+                self.fetches.push((fetch, decided.clone()));
+            }
+            if let Some(all) = &mut self.outputs {
+                all.extend(outputs);
+            }
+        } else {
+            self.outputs = None;
+            self.pending.extend(open.keys());
+            self.unaccepted.push(judged);
+        }
+
+        Ok(())
+    }
+}
+
+/// Asks rebuilders for missing votes. The request is repeated, because rebuilders forget it after a
+/// while.
+struct RebuildRequester<'s> {
+    node: Option<&'s NodeClient>,
+    /// The actions in the last request, and the time it was sent.
+    last: Option<(BTreeSet<ActionId>, Instant)>,
+    pause: Duration,
+}
+
+impl<'s> RebuildRequester<'s> {
+    fn new(node: Option<&'s NodeClient>) -> Self {
+        Self { node, last: None, pause: REQUEST_INTERVAL_MIN }
+    }
+
+    fn request(&mut self, machine: &Machine, wanted: BTreeSet<ActionId>) -> Result<()> {
+        let Some(node) = self.node else { return Ok(()) };
+        let same = self.last.as_ref().is_some_and(|(before, _)| *before == wanted);
+        let pause = if same { self.pause } else { REQUEST_INTERVAL_MIN };
+        if self.last.as_ref().is_none_or(|(_, when)| when.elapsed() > pause) {
+            self.pause =
+                if same { (2 * pause).min(REQUEST_INTERVAL_MAX) } else { REQUEST_INTERVAL_MIN };
+            let request = machine.rebuild_request(wanted.iter().copied())?;
+            machine.block_on(node.publish_rebuild_request(request))??;
+            self.last = Some((wanted, Instant::now()));
+        }
+        Ok(())
+    }
+
+    /// Cancels the request. If no peer receives the cancellation, the request expires on its own.
+    fn cancel(&self, machine: &Machine) {
+        if let (Some(node), Some(_)) = (self.node, &self.last)
+            && let Ok(request) = machine.rebuild_request([])
+        {
+            let _ = machine.block_on(node.publish_rebuild_request(request));
+        }
+    }
+}
+
+/// Returns the outputs that are missing from the store, with their sizes.
+fn missing(store: &Store, outputs: &[RequestedOutput]) -> BTreeMap<NarHash, u64> {
+    let missing = outputs.iter().filter(|output| !store.contains(&output.nar));
+    missing.map(|output| (output.nar, output.size)).collect()
+}
+
+/// Returns the verdicts to show: those for all roots, for dependencies that are accepted with an
+/// alarm, and for dependencies that are not accepted even though all of their inputs are.
+fn verdicts(resolution: &Resolution) -> Vec<(String, Option<Verdict>)> {
+    let line = |node: &trust::resolve::ResolvedNode| match &node.state {
+        NodeState::Accepted { by: OutputSource::Local, .. } if node.root => {
+            Some((node.name.to_string(), None))
+        }
+        NodeState::Accepted { by: OutputSource::Quorum, verdict, .. }
+            if node.root || verdict.reasoning.alarm =>
+        {
+            Some((node.name.to_string(), Some(verdict.clone())))
+        }
+        NodeState::Execute { verdict, .. } => Some((node.name.to_string(), Some(verdict.clone()))),
+        NodeState::Accepted { .. } | NodeState::Blocked { .. } => None,
+    };
+    resolution.nodes.iter().filter_map(line).collect()
+}

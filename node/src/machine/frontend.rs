@@ -1,0 +1,113 @@
+//! The connection from a machine to its user.
+
+use std::{path::Path, pin::Pin, sync::Arc};
+
+use net::driver::NodeEvent;
+use protocol::{
+    id::{ActionId, DerivationId},
+    location::Location,
+    name::Name,
+};
+use store::StoreEvent;
+use trust::verdict::Verdict;
+
+use crate::{
+    compat::MigrationError,
+    realise::{self, Observer},
+    release::Judged,
+    schedule::Counts,
+    sets::Origin,
+};
+
+/// Shows what a [`super::Machine`] does, and asks its user. The methods are called from several
+/// threads. By default, they show nothing and answer nothing.
+pub trait Frontend: Send + Sync {
+    fn notify(&self, _event: Event<'_>) {}
+
+    /// Returns the observer for one build of these packages. [`Observer::on_end`] is called last.
+    fn building(&self, _packages: &[String]) -> Arc<dyn Observer> {
+        Arc::new(Unattended)
+    }
+
+    /// Returns a function that receives the progress of compiling a module, in percent. It is never
+    /// called if the machine code is cached.
+    fn compiling(&self, _name: &str, _bytes: usize) -> Box<dyn FnMut(u8)> {
+        Box::new(|_| {})
+    }
+
+    /// Returns the passphrase of the key. The machine passes an error on as [`super::Error::Passphrase`].
+    fn passphrase(&self) -> std::result::Result<Vec<u8>, Box<dyn std::error::Error + Send + Sync>> {
+        Err("the key needs a passphrase".into())
+    }
+
+    /// Returns `true` if [`Frontend::passphrase`] would not disturb the user.
+    fn knows_passphrase(&self) -> bool {
+        false
+    }
+
+    /// Completes when the user wants to stop the running operation. It is polled in a tokio runtime.
+    fn interruption(&self) -> Pin<Box<dyn Future<Output = ()>>> {
+        Box::pin(std::future::pending())
+    }
+}
+
+/// A front end without a user.
+#[derive(Debug)]
+pub struct Unattended;
+
+impl Frontend for Unattended {}
+
+impl Observer for Unattended {
+    fn on_event(&self, _: &DerivationId, _: realise::Event<'_>) {}
+
+    fn on_progress(&self, _: &Counts<'_>) {}
+}
+
+/// Something that the user should know, and that does not make an operation fail. All texts may
+/// come from other people.
+pub enum Event<'e> {
+    /// An operation was stopped, and is about to return [`super::Error::Interrupted`].
+    Interrupted,
+    Store(StoreEvent<'e>),
+    /// An event of the temporary node.
+    Node(&'e NodeEvent),
+    /// Peers have statements that did not arrive in time.
+    NotSynced,
+    /// A store in which all builds were public is being migrated.
+    Migrating,
+    NotMigrated(&'e MigrationError),
+    /// The store's configuration `own` replaces some of the user's settings. Sent each time they are read.
+    HiddenSettings {
+        keys: &'e [String],
+        user: &'e Path,
+        own: &'e Path,
+    },
+    /// A line from `std.trace`.
+    Trace(&'e str),
+    /// The project's attribute is used instead of the release with this name.
+    ShadowsRelease(&'e str),
+    /// The project's attribute is used instead of the built-in package with this name.
+    ShadowsBuiltin(&'e str),
+    DownloadingSet(&'e Name),
+    /// A set was not updated, because its origin has only an older version.
+    KeptNewerSet {
+        name: &'e Name,
+        origin: &'e Origin,
+    },
+    /// A fetch was not updated, because its version and its hash are not unique string literals.
+    FetchNotEditable(&'e Location),
+    /// A release is about to be installed. Unless it is accepted, it is built from its sources.
+    ReleaseJudged {
+        label: &'e str,
+        judged: &'e Judged,
+    },
+    /// A program was not upgraded, because it comes from a release file.
+    NotUpgradable(&'e Name),
+    /// A build was not signed, because its statement was retracted.
+    Retracted(&'e ActionId),
+    /// An action is accepted although some voters got other outputs.
+    Alarm {
+        action: &'e ActionId,
+        verdict: &'e Verdict,
+    },
+}

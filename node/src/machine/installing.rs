@@ -1,0 +1,307 @@
+//! Installs programs in two steps. Between them, the user approves the permissions in the plan.
+
+use std::{
+    collections::BTreeMap,
+    fs::File,
+    path::{Path, PathBuf},
+    sync::Arc,
+};
+
+use access::Permission;
+use eval::{BUILD_FILE, Evaluation, Mode, Root};
+use platform::shell::find_command;
+use protocol::name::Name;
+use run::profile::{Installed, ProfileError, Programs, Selection, Switch};
+use store::Store;
+
+use super::{
+    BuildOptions, Error, Event, Found, InstallError, Machine, Package, Project, Result,
+    is_release_file, single_root,
+};
+
+/// Maximum length of an installed program's description, in characters.
+const DESCRIPTION_CHARS_MAX: usize = 200;
+
+/// The programs to install.
+#[derive(Debug, Clone, Default)]
+pub struct InstallRequest {
+    /// Packages, releases or release files.
+    pub attributes: Vec<String>,
+    /// See [`Project::file`]. The default is the built-in packages, never the current directory.
+    pub file: Option<PathBuf>,
+    pub root: Option<PathBuf>,
+    /// The name of the command. The default is that of the package.
+    pub name: Option<Name>,
+    /// The path of the program in the package.
+    pub program: Option<String>,
+}
+
+/// Evaluated packages with the names of their commands.
+#[derive(Default)]
+pub struct InstallPlan {
+    installed: Programs,
+    candidates: Candidates,
+}
+
+impl InstallPlan {
+    /// Returns each command with the permissions that the user has not granted to it yet.
+    pub fn commands(&self) -> impl Iterator<Item = (&Name, Vec<&Permission>)> {
+        self.candidates.iter().map(|(name, candidate)| {
+            let old = self.installed.get(name);
+            let is_new = |it: &&Permission| {
+                !it.is_current_directory() && old.is_none_or(|old| !old.access.contains(it))
+            };
+            (name, candidate.root().access.iter().filter(is_new).collect())
+        })
+    }
+}
+
+/// A package that has been evaluated, but not built yet.
+struct Candidate {
+    from: Selection,
+    /// The root directory of the project.
+    directory: PathBuf,
+    /// An evaluation with exactly one root.
+    evaluation: Evaluation,
+    release: Option<Found>,
+}
+
+/// Packages, keyed by command name.
+type Candidates = BTreeMap<Name, Candidate>;
+
+impl Machine {
+    pub fn plan_install(&self, request: &InstallRequest) -> Result<InstallPlan> {
+        let installed = self.profile()?.programs()?;
+        let mut candidates = Candidates::new();
+        for attribute in &request.attributes {
+            let candidate = self.requested_candidate(request, attribute)?;
+            let name = request.command_name(&candidate, &installed)?;
+            candidate.add_to(&mut candidates, name)?;
+        }
+        Ok(InstallPlan { installed, candidates })
+    }
+
+    /// Plans the current versions of the named programs, or else of all.
+    pub fn plan_upgrade(&self, names: &[Name]) -> Result<InstallPlan> {
+        let installed = self.profile()?.programs()?;
+        let names =
+            if names.is_empty() { installed.keys().cloned().collect() } else { names.to_vec() };
+        let mut candidates = Candidates::new();
+        for name in names {
+            let old =
+                installed.get(&name).ok_or_else(|| ProfileError::NotInstalled(name.clone()))?;
+            if old.version.is_some() && old.from.file.is_some() {
+                self.notify(Event::NotUpgradable(&name));
+                continue;
+            }
+            let candidate =
+                self.candidate(old.from.clone()).map_err(|error| InstallError::Upgrade {
+                    name: name.clone(),
+                    from: old.from.clone().into(),
+                    source: error.into(),
+                })?;
+            candidates.insert(name, candidate);
+        }
+        Ok(InstallPlan { installed, candidates })
+    }
+
+    /// Adds all packages in an attribute to a plan for [`Machine::lend`].
+    pub fn plan_lending(
+        &self,
+        plan: &mut InstallPlan,
+        project: &Project,
+        attribute: &str,
+    ) -> Result<()> {
+        let project = self.project_for_program(project, attribute)?;
+        let (directory, evaluation) = self.evaluate(&project, Some(attribute), Mode::Build)?;
+        let is_release = directory.as_os_str().is_empty();
+        let file = (!is_release).then(|| self.project_path(&project, false)).transpose()?;
+        for Root { attribute, .. } in evaluation.roots {
+            let root = project.root.clone();
+            let candidate =
+                self.candidate(Selection { file: file.clone(), root, attribute, program: None })?;
+            let name = candidate.name();
+            candidate.add_to(&mut plan.candidates, name)?;
+        }
+        Ok(())
+    }
+
+    /// Switches to a new generation with the programs of a plan, and grants all their permissions.
+    pub fn install(&self, plan: InstallPlan, options: &BuildOptions) -> Result<Switch> {
+        let (_store, programs) = self.build_programs(plan.candidates, options)?;
+        Ok(self.profile()?.install(&plan.installed, programs)?)
+    }
+
+    /// Like [`Machine::install`], but returns a directory of commands that lasts while the file is open.
+    pub fn lend(&self, plan: InstallPlan, options: &BuildOptions) -> Result<(PathBuf, File)> {
+        let (_store, programs) = self.build_programs(plan.candidates, options)?;
+        Ok(self.profile()?.lend(programs)?)
+    }
+
+    fn requested_candidate(&self, request: &InstallRequest, attribute: &str) -> Result<Candidate> {
+        let canonical = |path: &Path| {
+            path.canonicalize().map_err(|source| Error::Unreadable { path: path.into(), source })
+        };
+        let mut file = request.file.as_deref().map(canonical).transpose()?;
+        if let Some(file) = file.as_mut().filter(|file| file.ends_with(BUILD_FILE)) {
+            file.pop();
+        }
+        let root = request.root.as_deref().map(canonical).transpose()?;
+        let from =
+            Selection { file, root, attribute: attribute.into(), program: request.program.clone() };
+        if request.file.is_none() && is_release_file(attribute) {
+            let found = self.open_release_file(attribute.as_ref())?;
+            let from = Selection {
+                file: Some(canonical(attribute.as_ref())?),
+                attribute: found.name(),
+                ..from
+            };
+            return self.release_candidate(from, found);
+        }
+        let may_be_here =
+            request.file.is_none() && !attribute.contains('/') && Path::new(BUILD_FILE).exists();
+        self.candidate(from).map_err(|error| match may_be_here && error.is_missing() {
+            true => InstallError::NotBuiltin(attribute.into()).into(),
+            false => error,
+        })
+    }
+
+    fn candidate(&self, from: Selection) -> Result<Candidate> {
+        if let (None, Ok(reference)) = (&from.file, from.attribute.parse()) {
+            return self.release_candidate(from, self.find_release(&reference)?);
+        }
+        let builtin = from.file.is_none();
+        let project = Project { file: from.file.clone(), root: from.root.clone(), builtin };
+        let (directory, evaluation) =
+            self.evaluate(&project, Some(&from.attribute), Mode::Build)?;
+        single_root(&evaluation, &from.attribute).map_err(|error| {
+            let packages = evaluation.roots.iter().map(|root| root.attribute.clone()).collect();
+            InstallError::Several { packages, source: error.into() }
+        })?;
+        Ok(Candidate { from, directory, evaluation, release: None })
+    }
+
+    fn release_candidate(&self, from: Selection, found: Found) -> Result<Candidate> {
+        let evaluation = self.evaluate_release(&found, Mode::Build)?;
+        Ok(Candidate { from, directory: PathBuf::new(), evaluation, release: Some(found) })
+    }
+
+    /// Gets the output: from a release file or from peers if it is accepted, and otherwise by
+    /// building it.
+    fn obtain(
+        &self,
+        candidate: &Candidate,
+        store: &Arc<Store>,
+        building: &BuildOptions,
+    ) -> Result<Package> {
+        let realise = |building: &BuildOptions| {
+            self.build_package(store, &candidate.directory, &candidate.evaluation, building)
+        };
+        let Some(found) = &candidate.release else { return realise(building) };
+        let judged = self.judge_release(found, store, &candidate.evaluation, None)?;
+        self.notify(Event::ReleaseJudged { label: &found.label(), judged: &judged });
+        if judged.resolution.is_complete()
+            && let Some(file) = found.file.as_ref().filter(|_| !building.no_substitute)
+        {
+            file.add_output(store)?;
+            let Root { name, main, .. } = candidate.root().clone();
+            return Ok(Package {
+                label: found.label(),
+                name,
+                nar: found.package()?.output.nar,
+                main,
+            });
+        }
+        // The substituter does not know the dissent that a file may contain.
+        let no_substitute = building.no_substitute || found.file.is_some();
+        let package = realise(&BuildOptions { no_substitute, ..building.clone() })?;
+        found.check_output(package.nar).map(|()| package)
+    }
+
+    /// Builds and compiles programs. Garbage collection keeps their archives while the returned store
+    /// is open.
+    fn build_programs(
+        &self,
+        candidates: Candidates,
+        options: &BuildOptions,
+    ) -> Result<(Arc<Store>, Programs)> {
+        let limits = self.config()?.limits;
+        let store = self.store()?;
+        let mut programs = Programs::new();
+        for (name, candidate) in candidates {
+            let Root { access, description, .. } = candidate.root().clone();
+            let package = self.obtain(&candidate, &store, options)?;
+            let Candidate { from, release, .. } = candidate;
+            let compiled = self.compile(&package, &store, from.program.as_deref(), limits)?;
+            let program = Installed {
+                from,
+                description: description
+                    .map(|text| text.chars().take(DESCRIPTION_CHARS_MAX).collect()),
+                version: release.map(|found| found.published.release.version),
+                nar: package.nar,
+                path: compiled.path,
+                wrapper: compiled.wrapper,
+                module: compiled.module,
+                access,
+                memory: limits.memory,
+            };
+            programs.insert(name, program);
+        }
+        Ok((store, programs))
+    }
+}
+
+impl InstallRequest {
+    /// Returns the command name. A project cannot shadow another command, such as `sudo`,
+    /// unless the user has typed that name.
+    fn command_name(&self, candidate: &Candidate, installed: &Programs) -> Result<Name> {
+        let from = &candidate.from;
+        let name = self.name.clone().unwrap_or_else(|| candidate.name());
+        let is_expected = self.name.is_some()
+            || from.file.is_none()
+            || candidate.release.is_none()
+                && from.attribute.rsplit('.').next() == Some(name.as_str());
+        let is_same_package = |old: &Installed| match &candidate.release {
+            Some(found) => old.from.attribute.split('@').next() == Some(&found.name()),
+            None => (&old.from.file, &old.from.attribute) == (&from.file, &from.attribute),
+        };
+        match (installed.get(&name), find_command(name.as_str())) {
+            (Some(old), _) if !is_same_package(old) => {
+                Err(InstallError::Installed { name, from: old.from.clone().into() }.into())
+            }
+            (None, Some(other)) if !is_expected => Err(InstallError::WouldHide {
+                name,
+                attribute: from.attribute.clone(),
+                command: other,
+            }
+            .into()),
+            _ => Ok(name),
+        }
+    }
+}
+
+impl Candidate {
+    fn root(&self) -> &Root {
+        &self.evaluation.roots[0]
+    }
+
+    /// Returns the default command name, which is the name of the chosen program or, failing that,
+    /// the name of the release or the derivation.
+    fn name(&self) -> Name {
+        let stem =
+            self.from.program.as_ref().and_then(|path| Path::new(path).file_stem()?.to_str());
+        let chosen = stem.and_then(|stem| Name::new(stem).ok());
+        let released = self.release.as_ref().map(|found| found.release().name.clone());
+        chosen.or(released).unwrap_or_else(|| self.root().name.clone())
+    }
+
+    /// Adds this package to `all` as the command `name`.
+    fn add_to(self, all: &mut Candidates, name: Name) -> Result<()> {
+        if name.as_str() == "assize" || all.get(&name).is_some_and(|other| other.from != self.from)
+        {
+            return Err(InstallError::NameTaken { name, attribute: self.from.attribute }.into());
+        }
+        all.insert(name, self);
+        Ok(())
+    }
+}

@@ -1,0 +1,141 @@
+//! Reaches peers through the running node, or through a temporary node in this process.
+
+use std::{
+    sync::{Arc, PoisonError},
+    time::Duration,
+};
+
+use net::{
+    control::NodeClient,
+    driver::{Command, Driver, NodeEvent},
+    peers::PeersFile,
+};
+use store::Store;
+use tokio::{runtime::Runtime, sync::mpsc, task::JoinHandle};
+
+use super::{Event, Machine, Result};
+use crate::substitute::Substituter;
+
+/// Capacity of a node's command channel.
+pub const COMMAND_CAPACITY: usize = 64;
+
+/// Maximum time for a temporary node to shut down.
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// Maximum time to wait for statements from peers. After that, a command continues with the
+/// statements in the store.
+const SYNC_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The nodes that a command may ask for statements and archives.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Reach {
+    /// No nodes: only the store is used.
+    Offline,
+    /// The running node or, if no node is running, the peers that were added with `assize peer
+    /// add`.
+    Peers,
+    /// Like [`Reach::Peers`], but if no peers were added, looks for nodes on the local network.
+    LocalNetwork,
+}
+
+/// A temporary node in this process, which runs until it is dropped.
+pub struct LocalNode {
+    commands: mpsc::Sender<Command>,
+    runtime: Option<Runtime>,
+    running: Option<JoinHandle<()>>,
+}
+
+impl Drop for LocalNode {
+    fn drop(&mut self) {
+        if let (Some(runtime), Some(running)) = (self.runtime.take(), self.running.take()) {
+            // When the node shuts down, it records partial downloads. If this takes longer than the
+            // timeout, these downloads start from the beginning next time.
+            let end = async {
+                let _ = self.commands.send(Command::Stop).await;
+                let _ = running.await;
+            };
+            let _ = runtime.block_on(async { tokio::time::timeout(SHUTDOWN_TIMEOUT, end).await });
+            runtime.shutdown_background();
+        }
+    }
+}
+
+impl Machine {
+    /// Starts a node that accepts no incoming connections.
+    fn start_node(&self, store: &Arc<Store>) -> Result<LocalNode> {
+        let config = net::Config { listen: Some(Vec::new()), ..self.config()?.network };
+        let own = self.keys().attester()?;
+        let runtime =
+            tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build()?;
+        let (commands, heard) = mpsc::channel(COMMAND_CAPACITY);
+        let frontend = self.frontend.clone();
+        let note = move |event: NodeEvent| frontend.notify(Event::Node(&event));
+        let running = {
+            let _entered = runtime.enter();
+            let driver = Driver::new(store.clone(), &config, &[], own, note)?;
+            runtime.spawn(driver.run(heard))
+        };
+        *self.local_node.lock().unwrap_or_else(PoisonError::into_inner) =
+            Some(commands.downgrade());
+        Ok(LocalNode { commands, runtime: Some(runtime), running: Some(running) })
+    }
+
+    /// Returns a client for this process's temporary node, if one is running.
+    fn local_client(&self) -> Option<NodeClient> {
+        let commands =
+            self.local_node.lock().unwrap_or_else(PoisonError::into_inner).as_ref()?.upgrade()?;
+        (!commands.is_closed()).then_some(NodeClient::InProcess(commands))
+    }
+
+    /// Returns the nodes that may usually be asked.
+    pub fn reach(&self) -> Reach {
+        if self.offline { Reach::Offline } else { Reach::Peers }
+    }
+
+    /// Returns the substituter, and the temporary node that it uses, if any. That node runs until
+    /// it is dropped.
+    pub(super) fn substitutes(
+        &self,
+        store: &Arc<Store>,
+        reach: Reach,
+    ) -> Result<(Substituter, Option<LocalNode>)> {
+        let (node, local) = self.node(store, reach)?;
+        Ok((Substituter::new(self.judgement(store, None)?, node), local))
+    }
+
+    /// Returns a client for the running node, or starts a temporary node if `reach` allows it. A
+    /// temporary node runs until it is dropped. Waits up to [`SYNC_TIMEOUT`] for statements from
+    /// peers.
+    pub fn node(
+        &self,
+        store: &Arc<Store>,
+        reach: Reach,
+    ) -> Result<(Option<NodeClient>, Option<LocalNode>)> {
+        let (node, local) = self.connect(store, reach)?;
+        if let Some(node) = node.clone()
+            && !self.block_on(async move { node.wait_for_sync(SYNC_TIMEOUT).await })??
+        {
+            self.notify(Event::NotSynced);
+        }
+        Ok((node, local))
+    }
+
+    /// Like [`Machine::node`], but does not wait.
+    pub fn connect(
+        &self,
+        store: &Arc<Store>,
+        reach: Reach,
+    ) -> Result<(Option<NodeClient>, Option<LocalNode>)> {
+        Ok(match (reach, self.local_client().or_else(|| NodeClient::connect(self.home()).ok())) {
+            (Reach::Offline, _) => (None, None),
+            (_, Some(node)) => (Some(node), None),
+            (Reach::Peers, None) if PeersFile::new(self.home()).read()?.peers.is_empty() => {
+                (None, None)
+            }
+            (Reach::Peers | Reach::LocalNetwork, None) => {
+                let local = self.start_node(store)?;
+                (Some(NodeClient::InProcess(local.commands.clone())), Some(local))
+            }
+        })
+    }
+}

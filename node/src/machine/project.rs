@@ -1,0 +1,142 @@
+//! Finds the project to evaluate: a named one, the one in the current directory, or the built-in
+//! packages.
+
+use std::path::{Path, PathBuf};
+
+use eval::{BUILD_FILE, Mode, Request};
+
+use super::{Event, Machine, ProjectError, Result};
+use crate::sets;
+
+/// The project to evaluate. The default is the current directory if it has a build file, and
+/// otherwise the built-in packages.
+#[derive(Debug, Clone, Default)]
+pub struct Project {
+    /// A Jsonnet file, or a directory with a build file.
+    pub file: Option<PathBuf>,
+    /// The directory that contains all imports and sources. The default is that of the file.
+    pub root: Option<PathBuf>,
+    /// `true` to ignore the current directory.
+    pub builtin: bool,
+}
+
+impl Project {
+    pub fn builtin() -> Self {
+        Self { builtin: true, ..Self::default() }
+    }
+
+    pub fn at(path: impl Into<PathBuf>) -> Self {
+        Self { file: Some(path.into()), ..Self::default() }
+    }
+}
+
+impl Machine {
+    /// Returns the file or directory to evaluate. `is_everything` is `true` for a request to build
+    /// all packages. Such a request never falls back to the built-in packages.
+    pub(super) fn project_path(&self, project: &Project, is_everything: bool) -> Result<PathBuf> {
+        if let Some(file) = &project.file {
+            return Ok(file.clone());
+        }
+        if !project.builtin && (has_build_file()? || is_everything || project.root.is_some()) {
+            return Ok(".".into());
+        }
+        self.create_home()?;
+        self.builtin.files.in_cache(self.cache()).map_err(|e| ProjectError::Builtin(e).into())
+    }
+
+    /// Returns the canonical root directory, and the file to evaluate relative to it.
+    fn locate(&self, project: &Project, is_everything: bool) -> Result<(PathBuf, PathBuf)> {
+        let canonical = |path: &Path| {
+            path.canonicalize()
+                .map_err(|source| ProjectError::Unreadable { path: path.into(), source })
+        };
+        let mut file = canonical(&self.project_path(project, is_everything)?)?;
+        if file.is_dir() {
+            file = canonical(&file.join(BUILD_FILE))?;
+        }
+        let root = match &project.root {
+            Some(root) => canonical(root)?,
+            None => file.parent().unwrap_or(Path::new("/")).to_owned(),
+        };
+        let Ok(relative) = file.strip_prefix(&root) else {
+            return Err(ProjectError::OutsideRoot { file, root }.into());
+        };
+        Ok((root, relative.into()))
+    }
+
+    /// Returns the root directory, for a command that changes or publishes the whole project.
+    pub(super) fn own_root(&self, project: &Project) -> Result<PathBuf> {
+        if project.builtin {
+            return Err(ProjectError::NotOwn.into());
+        }
+        Ok(self.locate(project, true)?.0)
+    }
+
+    /// Returns the request that evaluates an attribute. Downloads missing package sets. `pins`
+    /// replaces the lock file.
+    pub fn request(
+        &self,
+        project: &Project,
+        pins: Option<sets::Pins>,
+        attribute: Option<&str>,
+        mode: Mode,
+    ) -> Result<Request> {
+        // An empty attribute and `.` both mean the top-level value of the file.
+        let attribute = attribute.filter(|a| !matches!(*a, "" | ".")).map(str::to_owned);
+        let (root, file) = self.locate(project, attribute.is_none() && mode == Mode::Build)?;
+        let pins = pins.map_or_else(|| sets::read(&root), Ok)?;
+        let sets = sets::directories(&root, pins, |name, pin| self.pinned_set(name, pin))?;
+        Ok(Request { root, sets, outlines: None, file, attribute, mode })
+    }
+
+    /// Returns `true` if the build file in the current directory has an attribute that is named
+    /// like a release. The project cannot shadow a release without a warning.
+    pub(super) fn defines(&self, project: &Project, attribute: Option<&str>) -> bool {
+        let list = || self.evaluate_request(&self.request(project, None, attribute, Mode::List)?);
+        let is_defined = !project.builtin && has_build_file().unwrap_or(false) && list().is_ok();
+        if let Some(name) = attribute.filter(|_| is_defined) {
+            self.notify(Event::ShadowsRelease(name));
+        }
+        is_defined
+    }
+
+    /// Returns the project for running `attribute`. Built-in programs remain available inside a
+    /// project directory, and the project cannot shadow them without a warning.
+    pub fn project_for_program(&self, project: &Project, attribute: &str) -> Result<Project> {
+        if project.file.is_some() || project.root.is_some() || project.builtin || !has_build_file()?
+        {
+            return Ok(project.clone());
+        }
+        let first = attribute.split('.').next().unwrap_or_default();
+        let (_, builtin) = self.evaluate(&Project::builtin(), None, Mode::List)?;
+        if builtin.attributes.iter().all(|attribute| attribute.path != first) {
+            // The list omits hidden packages, such as those that need the Rust compiler.
+            let found = |project| self.evaluate(project, Some(first), Mode::List).map(drop);
+            let builtin = Project::builtin();
+            let is_missing = found(project).is_err_and(|error| error.is_missing());
+            let is_hidden = is_missing && found(&builtin).is_ok();
+            return Ok(if is_hidden { builtin } else { project.clone() });
+        }
+
+        match self.evaluate(project, Some(first), Mode::List) {
+            Ok(_) => self.notify(Event::ShadowsBuiltin(first)),
+            Err(error) if error.is_missing() => return Ok(Project::builtin()),
+            Err(error) => {
+                return Err(
+                    ProjectError::Shadowing { name: first.into(), source: error.into() }.into()
+                );
+            }
+        }
+        Ok(project.clone())
+    }
+}
+
+/// Returns `true` if the current directory has a build file. Fails if another user created the
+/// file, which anyone can do in `/tmp`.
+fn has_build_file() -> Result<bool> {
+    let Ok(metadata) = Path::new(BUILD_FILE).symlink_metadata() else { return Ok(false) };
+    if !platform::files::is_foreign(&metadata) {
+        return Ok(true);
+    }
+    Err(ProjectError::Foreign.into())
+}

@@ -1,0 +1,133 @@
+//! Gets the files of package sets: the pinned version for an evaluation, or the newest one.
+
+use std::path::Path;
+
+use fetch::{FetchError, newest};
+use local::tree::{self, Tree};
+use protocol::{location::Location, name::Name, output::Output};
+
+use super::{Error, Event, Machine, Result, SetError};
+use crate::{
+    release::Reference,
+    sets::{Origin, Pin, archive},
+};
+
+/// The tool that unpacks archives, in the built-in packages.
+const UNPACK: &str = "stage0/seeds/unpack.wasm";
+
+impl Machine {
+    /// Returns the files of a pinned set. Downloads them unless they are in the cache.
+    pub(super) fn pinned_set(&self, name: &Name, pin: &Pin) -> Result<Tree> {
+        if pin.origin == Origin::Builtin && Tree::find(self.cache(), &pin.nar).is_none() {
+            self.create_home()?;
+            match self.builtin.released.iter().find(|(nar, _)| *nar == pin.nar.to_string()) {
+                Some((_, archive)) => local::builtin::unpack_released(self.cache(), archive)?,
+                None => self.builtin_set()?,
+            };
+        }
+        if let Some(tree) = Tree::find(self.cache(), &pin.nar) {
+            return Ok(tree);
+        }
+
+        if pin.locations.is_empty() {
+            return self.tree_from_peers(Output { nar: pin.nar, size: pin.size }).map_err(
+                |error| {
+                    SetError::Unavailable {
+                        name: name.clone(),
+                        origin: pin.origin.clone().into(),
+                        source: error.into(),
+                    }
+                    .into()
+                },
+            );
+        }
+        let tree = self.download_set(name, pin.locations.clone())?;
+        if tree.archive.nar != pin.nar {
+            return Err(SetError::Changed {
+                name: name.clone(),
+                pin: pin.clone().into(),
+                found: tree.archive.nar,
+            }
+            .into());
+        }
+        Ok(tree)
+    }
+
+    /// Downloads the newest version of a set, and returns its pin.
+    pub fn pin_newest(&self, name: &Name, origin: &Origin) -> Result<Pin> {
+        let of_archive = |location: Location| {
+            (
+                newest::package(&location).map(|(_, version)| version.into()),
+                vec![location.to_string()],
+            )
+        };
+        let (version, locations) = match origin.clone() {
+            Origin::Builtin => {
+                let version = Some(env!("CARGO_PKG_VERSION").into());
+                return Ok(Pin::new(Origin::Builtin, version, vec![], &self.builtin_set()?));
+            }
+            Origin::Release(reference) => return self.pin_release(reference),
+            Origin::Archive(location) => of_archive(location),
+            Origin::Registry(any) => of_archive(
+                self.fetching(move |config, scratch| {
+                    newest::location(&any, None, config, scratch)
+                })?
+                .0,
+            ),
+            Origin::Git { repository, reference } => {
+                let missing = SetError::NoReference {
+                    repository: repository.clone(),
+                    reference: reference.clone(),
+                };
+                let url = repository.clone();
+                let (commit, _) =
+                    self.fetching(move |config, _| newest::commit(&url, &reference, config))?;
+                let commit = commit.ok_or(missing)?;
+                (Some(commit.clone()), archive::forge_locations(&repository, &commit))
+            }
+        };
+        let tree = self.download_set(name, locations.clone())?;
+        Ok(Pin::new(origin.clone(), version, locations, &tree))
+    }
+
+    fn pin_release(&self, reference: Reference) -> Result<Pin> {
+        let found = self.find_release(&reference)?;
+        if found.release().package.is_some() {
+            return Err(SetError::IsPackage(reference).into());
+        }
+        // Other users of the lock file may know the publisher by another name.
+        let publisher = found.published.signed.statement().attester.to_string();
+        let origin = Origin::Release(Reference { publisher, ..reference });
+        Ok(Pin::new(origin, Some(found.release().version.to_string()), vec![], &found.source))
+    }
+
+    fn builtin_set(&self) -> Result<Tree> {
+        self.create_home()?;
+        Ok(Tree::create(self.cache(), |to| self.builtin.files.write(to))?)
+    }
+
+    fn download_set(&self, name: &Name, locations: Vec<String>) -> Result<Tree> {
+        self.notify(Event::DownloadingSet(name));
+        let (builder, label) = (self.builder(&self.store()?), name.clone());
+        let (file, _scratch) = self.fetching(move |config, scratch| {
+            newest::download(locations, &label, config, scratch)
+        })?;
+        let tool = self.builtin.files.in_cache(self.cache())?.join(UNPACK);
+        self.block_on(archive::unpack(&builder, &tool, &file))?
+            .map_err(|source| SetError::Unpack { name: name.clone(), source }.into())
+    }
+
+    /// Calls a function with the settings for fetches and an empty directory. Also returns that
+    /// directory, which is removed when it is dropped.
+    pub fn fetching<T: Send + 'static>(
+        &self,
+        work: impl FnOnce(&fetch::Config, &Path) -> Result<T, FetchError> + Send + 'static,
+    ) -> Result<(T, tempfile::TempDir)> {
+        let mut config = self.config()?.fetch;
+        config.offline |= self.offline;
+        let scratch = tree::scratch(self.cache())?;
+        let result =
+            self.block_on_thread(move || work(&config, scratch.path()).map(|it| (it, scratch)))?;
+        result.map_err(|error| Error::Fetch(error.into()))
+    }
+}

@@ -1,0 +1,100 @@
+//! Chooses between the user's configuration file and the store's own.
+//!
+//! A store's file replaces the user's, so that the store can act as a separate node. A file that
+//! `assize policy use` wrote is an exception: it replaces only the policy.
+
+use std::path::{Path, PathBuf};
+
+use serde_json::{Value, json};
+use trust::policy::Preset;
+
+use super::{Error, Event, Machine, Result};
+use crate::config::{Config, ConfigError, Settings};
+
+/// The text before and after the policy in a configuration that `assize policy use` has written.
+const START: &str = "// While this file sets only the policy, the user's other settings apply: see docs/config.md.\n{\n  policy: ";
+
+const END: &str = ",\n}\n";
+
+/// Returns the configuration that `assize policy use` writes.
+pub fn generate_config(policy: &str) -> String {
+    format!("{START}{policy}{END}")
+}
+
+/// Returns `true` if `assize policy use` could have written this file.
+pub fn is_generated_config(path: &Path) -> bool {
+    let text = local::document::read(path, 1 << 20).ok().flatten().unwrap_or_default();
+    let policy = [START]
+        .iter()
+        .chain(&crate::compat::POLICY_STARTS)
+        .find_map(|start| text.strip_prefix(start)?.strip_suffix(END));
+    let is_threshold = |policy: Value| {
+        policy
+            == json!({ "rule": { "atLeast": policy["rule"]["atLeast"], "of": policy["rule"]["of"] } })
+    };
+    policy.is_some_and(|policy| {
+        Preset::from_name(policy.trim_matches('\'')).is_some()
+            || serde_json::from_str(policy).is_ok_and(is_threshold)
+    })
+}
+
+impl Machine {
+    /// Returns the path of the configuration file.
+    pub fn config_file(&self) -> &Path {
+        &self.config_file
+    }
+
+    /// Returns the user's file, if it exists and the store has its own.
+    pub fn covered_config(&self) -> Option<&PathBuf> {
+        self.paths.user_config.as_ref().filter(|path| *path != self.config_file() && path.exists())
+    }
+
+    /// Reads the configuration. Reports the user's settings that a store's file hides.
+    pub fn config(&self) -> Result<Config> {
+        let failed = |path: &Path, error: ConfigError| Error::Config {
+            path: path.into(),
+            source: error.into(),
+        };
+        let read = |path| {
+            Config::settings(&self.paths.executable, self.cache(), path)
+                .map_err(|e| failed(path, e))
+        };
+        let mut path = self.config_file();
+        let mut settings = read(path)?;
+        match self.covered_config() {
+            Some(user) if is_generated_config(path) => {
+                let base = read(user)?;
+                if base.get("policy").is_some_and(|it| Some(it) != settings.get("policy")) {
+                    self.notify_hidden(user, &["policy".into()]);
+                }
+                settings = base.into_iter().chain(settings).collect();
+                path = user;
+            }
+            Some(user) => {
+                let base = read(user).unwrap_or_default();
+                let hidden = unset("", &base, &settings);
+                if !hidden.is_empty() {
+                    self.notify_hidden(user, &hidden);
+                }
+            }
+            None => {}
+        }
+        Config::from_settings(settings).map_err(|e| failed(path, e))
+    }
+
+    fn notify_hidden(&self, user: &Path, keys: &[String]) {
+        self.notify(Event::HiddenSettings { keys, user, own: self.config_file() });
+    }
+}
+
+/// Returns the paths of the settings in `user` that `own` lacks. A policy is one setting.
+fn unset(prefix: &str, user: &Settings, own: &Settings) -> Vec<String> {
+    let paths = |(key, value): (&String, &Value)| match (value, own.get(key)) {
+        (_, None) => vec![format!("{prefix}{key}")],
+        (Value::Object(user), Some(Value::Object(own))) if key != "policy" => {
+            unset(&format!("{prefix}{key}."), user, own)
+        }
+        _ => Vec::new(),
+    };
+    user.iter().flat_map(paths).collect()
+}

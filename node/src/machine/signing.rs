@@ -1,0 +1,179 @@
+//! Prepares this machine's key for signing, and gets the latest entries of its feed.
+
+use std::{
+    fmt, io,
+    sync::{Arc, Mutex, PoisonError},
+    time::{Duration, Instant, SystemTime, UNIX_EPOCH},
+};
+
+use attest::{Attested, Attester, FeedSync, key::KeyFile};
+use exec::Limits;
+use net::control::NodeClient;
+use protocol::{
+    id::ActionId, key::AttesterKey, rebuild_request::RebuildRequest, statement::Signed,
+};
+use store::Store;
+
+use super::{Error, Event, Machine, Reach, Result};
+use crate::rebuild::Rebuilder;
+
+/// Maximum time to wait for peers before signing.
+const SYNC_TIMEOUT: Duration = Duration::from_secs(35);
+
+/// Minimum interval between queries to peers.
+const SYNC_INTERVAL: Duration = Duration::from_secs(60);
+
+/// The result of [`Machine::sign_builds`].
+#[derive(Debug, Default)]
+pub struct SignedBuilds {
+    pub statements: Vec<Box<Signed>>,
+    /// The actions for which an earlier entry of the feed has another result, with that entry.
+    pub contradictions: Vec<(ActionId, u64)>,
+    /// The number of builds that stay unsigned because they are private.
+    pub private: usize,
+}
+
+impl Machine {
+    /// Returns this machine's key, which may be encrypted. Creates it on first use.
+    pub fn key(&self) -> Result<KeyFile> {
+        Ok(self.keys().load_or_create()?.0)
+    }
+
+    /// Returns this machine's key, ready to sign.
+    pub fn unlocked_key(&self) -> Result<KeyFile> {
+        self.unlock(self.key()?)
+    }
+
+    /// Returns an attester that asks the nodes within `reach` for its feed before it signs.
+    pub fn attester(&self, key: KeyFile, reach: Reach) -> Attester {
+        let sync = AskPeers { machine: self.clone(), reach, last: Mutex::default() };
+        Attester { key, sync: Some(Arc::new(sync)) }
+    }
+
+    /// Decrypts a key, unless ssh-agent has it.
+    pub fn unlock(&self, key: KeyFile) -> Result<KeyFile> {
+        match key {
+            _ if key.is_available() => Ok(key),
+            KeyFile::Encrypted { .. } => {
+                Ok(key.decrypt(&self.frontend.passphrase().map_err(Error::Passphrase)?)?)
+            }
+            _ => Err(Error::NotInAgent(key.attester())),
+        }
+    }
+
+    /// Decrypts a key if that is possible without prompting the user.
+    pub fn unlock_silently(&self, key: KeyFile) -> Result<KeyFile> {
+        match key {
+            KeyFile::Encrypted { .. } if self.frontend.knows_passphrase() => self.unlock(key),
+            _ => Ok(key),
+        }
+    }
+
+    /// Signs a rebuild request for these actions. The current time serves as the request number, so
+    /// that later requests have higher numbers.
+    pub fn rebuild_request(
+        &self,
+        actions: impl IntoIterator<Item = ActionId>,
+    ) -> Result<RebuildRequest> {
+        let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+        let number = u64::try_from(now.as_millis()).unwrap_or(u64::MAX);
+        Ok(RebuildRequest::try_sign(&self.unlocked_key()?, number, actions)?)
+    }
+
+    /// Creates a rebuilder that signs with this machine's key. Fails if this system cannot confine
+    /// worker processes, because a rebuilder executes untrusted code.
+    pub fn rebuilder(
+        &self,
+        store: &Arc<Store>,
+        node: Option<NodeClient>,
+        limits: Limits,
+    ) -> Result<Rebuilder> {
+        platform::confine::check().map_err(Error::Unconfined)?;
+        let reach = if node.is_some() { Reach::Peers } else { Reach::Offline };
+        let attester = self.attester(self.unlocked_key()?, reach);
+        Ok(Rebuilder::new(self.builder(store), node, attester, limits))
+    }
+
+    /// Signs the shared builds that have no statement yet, and then the head of the feed. `force`
+    /// declares that the store has everything that its key has signed. `retracted` includes results
+    /// that were retracted.
+    pub fn sign_builds(&self, force: bool, retracted: bool) -> Result<SignedBuilds> {
+        let reach = if force { Reach::Offline } else { self.reach() };
+        let key = self.attester(self.unlocked_key()?, reach);
+        if force {
+            self.keys().change_doubt(|_| None)?;
+        }
+        let store = self.store()?;
+        key.check(&store)?;
+        let mut unsigned = attest::unsigned_builds(&store, &key.public())?;
+        // Sign the oldest build first.
+        unsigned.reverse();
+        let mut statements = Vec::new();
+        let mut contradictions = Vec::new();
+        let mut private = 0;
+        let own_keys = attest::key_statuses(&store, self.keys().attesters()?)?;
+        for built in unsigned {
+            if !retracted && attest::was_retracted(&store, &own_keys, &built)? {
+                self.notify(Event::Retracted(&built.action));
+                continue;
+            }
+            match attest::attest(&store, &key, &built)? {
+                Attested::New(signed) => statements.push(signed),
+                Attested::Known => {}
+                Attested::Private => private += 1,
+                Attested::Contradicts { seq } => contradictions.push((built.action, seq)),
+            }
+        }
+        key.refresh_head(&store)?;
+        Ok(SignedBuilds { statements, contradictions, private })
+    }
+}
+
+struct AskPeers {
+    machine: Machine,
+    reach: Reach,
+    /// The time and the result of the last attempt.
+    last: Mutex<Option<(Instant, Result<(), String>)>>,
+}
+
+impl AskPeers {
+    fn ask(&self, store: &Arc<Store>, own: &AttesterKey) -> Result<()> {
+        let (Some(node), _local) = self.machine.connect(store, self.reach)? else { return Ok(()) };
+        let synced = async {
+            while node.status().await?.synced_key != Some(own.to_string()) {
+                tokio::time::sleep(Duration::from_millis(20)).await;
+            }
+            Ok(())
+        };
+        // `Machine::block_on` cannot be used here: it intercepts Ctrl-C, and a node has its own
+        // handler for that signal.
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+        let result = runtime.block_on(async { tokio::time::timeout(SYNC_TIMEOUT, synced).await });
+        result.unwrap_or_else(|_| Err(io::Error::other("a peer has not sent them in time").into()))
+    }
+}
+
+impl FeedSync for AskPeers {
+    fn sync(&self, store: &Arc<Store>, own: &AttesterKey) -> Result<(), String> {
+        tokio::task::block_in_place(|| {
+            let mut last = self.last.lock().unwrap_or_else(PoisonError::into_inner);
+            last.take_if(|(time, _)| time.elapsed() >= SYNC_INTERVAL);
+            let ask = || {
+                let result = self.ask(store, own).map_err(|error| with_causes(&error));
+                (Instant::now(), result)
+            };
+            last.get_or_insert_with(ask).1.clone()
+        })
+    }
+}
+
+impl fmt::Debug for AskPeers {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("AskPeers").field("reach", &self.reach).finish_non_exhaustive()
+    }
+}
+
+fn with_causes(error: &dyn std::error::Error) -> String {
+    let chain = std::iter::successors(Some(error), |error| error.source());
+    Vec::from_iter(chain.map(ToString::to_string)).join(": ")
+}
