@@ -1,5 +1,8 @@
 //! The layout of `--help`, and `assize man`, which turns the help texts into manual pages.
 
+#[cfg(test)]
+mod reference;
+
 use std::{
     io::{self, Write},
     path::{Path, PathBuf},
@@ -16,10 +19,14 @@ use report::{
 
 use super::Cli;
 
-/// The groups in the list of commands. The first group contains all commands that are not named
-/// here.
-const GROUPS: [(&str, &[&str]); 5] = [
-    ("Package", &[]),
+/// The groups in the list of commands.
+const GROUPS: [(&str, &[&str]); 7] = [
+    (
+        "Program",
+        &["run", "install", "list", "upgrade", "remove", "rollback", "generations", "shell"],
+    ),
+    ("Package", &["build", "fetch", "init", "port", "add", "update"]),
+    ("Inspection", &["eval", "show", "log", "status"]),
     ("Release", &["publish", "search", "release", "verify", "site"]),
     ("Trust", &["why", "who-can-fool-me", "trust", "policy", "attest", "audit", "watch", "key"]),
     ("Network", &["node", "peer", "dashboard"]),
