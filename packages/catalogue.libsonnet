@@ -32,7 +32,7 @@ function(packages)
       'Assize has these %d packages built in. To use one, run `assize install NAME` or `assize run NAME`.' %
       std.length(names),
       'Packages marked † need a compiler that no registry has, or builders who agree on them',
-      '([Rust](rust.md), [Go](go.md)).',
+      '([Rust](packaging/rust.md), [Go](packaging/go.md)).',
       '',
       "The licence covers a project's own code and the files that it bundles. It omits public-domain files,",
       'and LGPL files in GPL programs. **Dependencies have their own licences:** other packages, the C',

@@ -1,4 +1,4 @@
-// `tools.command`, which adapts a module that was made for another host. Its manual is docs/prebuilt.md.
+// `tools.command`, which adapts a module that was made for another host. Its manual is docs/packaging/prebuilt.md.
 function(assize, stage0) function(args)
   local passed = ['description', 'version', 'access', 'limits'];
   local known = passed + ['name', 'from', 'module', 'start', 'imports', 'traps', 'replace'];

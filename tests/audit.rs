@@ -1,4 +1,4 @@
-//! Runs the commands in `docs/audit.md` on four nodes. One node's engine miscompiles an
+//! Runs the commands in `docs/guides/audit.md` on four nodes. One node's engine miscompiles an
 //! instruction.
 
 use std::{
@@ -102,7 +102,7 @@ fn run_until_documented(machine: &Machine, command: &Command<'_>, action: &str) 
 
 #[test]
 fn manual_commands_have_documented_output() {
-    let manual = fs::read_to_string(repository().join("docs/audit.md")).expect("the manual");
+    let manual = fs::read_to_string(repository().join("docs/guides/audit.md")).expect("the manual");
     let machines = connected_machines();
     let [alice, _, mallory, carol] = &machines;
     let [policy, watch] = blocks(&manual, "jsonnet")[..] else { panic!("two configurations") };

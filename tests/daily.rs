@@ -234,7 +234,7 @@ fn monitoring_shows_equivocation_of_own_key() {
     wait_until(|| get(sandbox, "/metrics").contains("\nassize_keys_equivocated 1\n"));
     let metrics = get(sandbox, "/metrics");
     assert!(metrics.contains("\nassize_own_key_invalid 1\n"), "{metrics}");
-    let pages = page("network.md") + &page("upgrading.md");
+    let pages = page("guides/operate.md") + &page("upgrading.md");
     for line in metrics.lines().filter_map(|line| line.strip_prefix("# TYPE assize_")) {
         let name = line.replace(" counter", "_total").replace(" gauge", "");
         assert!(pages.contains(&format!("`{name}`")), "{name} is not documented");
@@ -277,7 +277,7 @@ fn commands_in_operating_manual_work() {
     // `assize policy use` does not replace a configuration that was written by hand.
     machines[3].sandbox.shell("rm $XDG_CONFIG_HOME/assize/config.jsonnet");
     let project = machines[0].sandbox.project();
-    for command in manual::commands(&page("operating.md"), &people) {
+    for command in manual::commands(&page("guides/operate.md"), &people) {
         let at = people.iter().position(|person| *person == command.person).expect("a person");
         let sandbox = &machines[at].sandbox;
         if command.line.starts_with("assize node status") {

@@ -166,7 +166,7 @@ fn browser_shows_all_pages_without_errors() {
     let mut command = look.command();
     command.arg(url.trim()).env("CHROMIUM", chromium);
     // If this variable is set, the script saves screenshots to the given directory. See
-    // docs/dashboard.md.
+    // the manual.
     command.args(std::env::var_os("ASSIZE_SCREENSHOTS"));
     let output = command.output().expect("Node.js starts");
     let errors = String::from_utf8_lossy(&output.stderr);

@@ -52,7 +52,7 @@ fn script(text: &str) -> Command {
 
 /// Verifies an envelope using the script from the manual.
 fn verify(key: &str, envelope: &Value) -> CommandOutput {
-    let manual = fs::read_to_string(repository().join("docs/trust.md")).expect("the manual");
+    let manual = fs::read_to_string(repository().join("docs/guides/trust.md")).expect("the manual");
     let text = manual.split("```python\n").nth(1).and_then(|rest| rest.split("```").next());
     let file = tempfile::NamedTempFile::new().expect("a temporary file");
     fs::write(file.path(), envelope.to_string()).expect("a temporary file");

@@ -30,25 +30,25 @@ fn follow(path: &str, store: &str) {
 #[test]
 #[ignore = "needs the package set, and uv"]
 fn set_builds_from_lock_files() {
-    follow("docs/lock-files.md", "set");
+    follow("docs/packaging/lock-files.md", "set");
 }
 
 #[test]
 #[ignore = "needs the package set"]
 fn set_draws_figure() {
-    follow("docs/examples/figure.md", "set");
+    follow("docs/packaging/examples/figure.md", "set");
 }
 
 #[test]
 #[ignore = "needs the package set"]
 fn set_writes_bitstream() {
-    follow("docs/examples/bitstream.md", "set");
+    follow("docs/packaging/examples/bitstream.md", "set");
 }
 
 #[test]
 #[ignore = "needs the package set"]
 fn set_simulates_circuits() {
-    follow("docs/examples/circuits.md", "set");
+    follow("docs/packaging/examples/circuits.md", "set");
 }
 
 #[test]
@@ -66,7 +66,7 @@ fn set_builds_firmware() {
 #[test]
 #[ignore = "needs the package set"]
 fn set_becomes_site() {
-    follow("docs/site.md", "set");
+    follow("docs/guides/site.md", "set");
 }
 
 #[test]
@@ -88,11 +88,11 @@ fn set_is_built_in() {
 #[test]
 #[ignore = "needs the Go tools"]
 fn go_builds_module() {
-    follow("docs/go.md", "go/home");
+    follow("docs/packaging/go.md", "go/home");
 }
 
 #[test]
 #[ignore = "needs the Rust compiler"]
 fn rust_builds_typst() {
-    follow("docs/examples/pdf.md", "rust/home");
+    follow("docs/packaging/examples/pdf.md", "rust/home");
 }

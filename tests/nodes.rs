@@ -134,7 +134,8 @@ fn node_is_exclusive_and_restarts_after_kill() {
 /// Runs the six commands from the manual on two machines.
 #[test]
 fn manual_commands_connect_two_machines() {
-    let manual = std::fs::read_to_string(repository().join("docs/network.md")).expect("the manual");
+    let manual =
+        std::fs::read_to_string(repository().join("docs/guides/share.md")).expect("the manual");
     let machines = [("alice$ ", Machine::new(ASSIZE)), ("bob$ ", Machine::new(ASSIZE))];
     // By default, all projects are private.
     machines.iter().for_each(|(_, machine)| _ = machine.sandbox.configure("{ share: [] }"));
@@ -198,7 +199,8 @@ fn manual_commands_connect_two_machines() {
 /// checked here.
 #[test]
 fn manual_contains_only_tested_commands() {
-    let manual = std::fs::read_to_string(repository().join("docs/network.md")).expect("the manual");
+    let manual =
+        std::fs::read_to_string(repository().join("docs/guides/share.md")).expect("the manual");
     let commands: Vec<_> = manual.lines().filter_map(|line| line.strip_prefix("$ ")).collect();
     let [run, add, status] = commands[..] else { panic!("{commands:?}") };
     assert_eq!((run, status), ("assize node run", "assize node status"));

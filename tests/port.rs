@@ -173,7 +173,8 @@ fn unusable_builds_are_explained() {
 
 #[test]
 fn manual_has_documented_output() {
-    let manual = fs::read_to_string(repository().join("docs/porting.md")).expect("the manual");
+    let manual =
+        fs::read_to_string(repository().join("docs/packaging/porting.md")).expect("the manual");
     let sandbox = sandbox();
     for command in commands(&manual, &[""]) {
         if command.line.starts_with("assize run") {

@@ -1,4 +1,4 @@
-//! Tests of releases, with honest and lying publishers. `packages.rs` runs docs/publishing.md.
+//! Tests of releases, with honest and lying publishers. `packages.rs` runs docs/guides/publish.md.
 
 use node::{attest, key::Keys};
 use protocol::{output::Output, release::Release, statement::Body};

@@ -1,5 +1,5 @@
 //! Builds Rust programs. The ignored tests need the compiler in the cache, which
-//! `packages/rust/rebuild` makes; docs/testing.md has the commands.
+//! `packages/rust/rebuild` makes; docs/contributing/testing.md has the commands.
 
 use std::{fs, path::PathBuf, sync::LazyLock};
 
@@ -15,7 +15,7 @@ const ASSIZE: &str = env!("CARGO_BIN_EXE_assize");
 /// A store with the compiler, and with the dependencies of `rust/`. It persists between runs.
 static STORE: LazyLock<PathBuf> = LazyLock::new(|| {
     let home = cache().join("rust/home");
-    assert!(home.exists(), "the compiler is missing; see docs/testing.md");
+    assert!(home.exists(), "the compiler is missing; see docs/contributing/testing.md");
     let sandbox = project(Sandbox::new(ASSIZE).with_home(&home), "");
     copy_workspace(&sandbox).ok(["build", "app"]);
     home
@@ -190,7 +190,8 @@ fn c_code_of_a_build_script_can_be_declared() {
 #[test]
 #[ignore = "needs the compiler"]
 fn manual_has_documented_output() {
-    let manual = fs::read_to_string(repository().join("docs/rust.md")).expect("the manual");
+    let manual =
+        fs::read_to_string(repository().join("docs/packaging/rust.md")).expect("the manual");
     let sandbox = with_compiler("");
     sandbox.script("rm assize.lock build.jsonnet");
     for command in commands(&manual, &[""]) {
@@ -281,7 +282,8 @@ mod large {
     #[track_caller]
     fn assert_reproduced(sandbox: &Sandbox, attribute: &str) {
         let row = format!("| `{attribute}` | `{}` |", sandbox.build(attribute));
-        let page = fs::read_to_string(repository().join("docs/rust-status.md")).expect("the page");
+        let page =
+            fs::read_to_string(repository().join("docs/packaging/rust.md")).expect("the page");
         assert!(page.contains(&row), "{row}");
     }
 

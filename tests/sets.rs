@@ -171,7 +171,7 @@ fn update_rewrites_versions_and_hashes_of_fetches() {
 
 #[test]
 fn manual_has_documented_output() {
-    let page = fs::read_to_string(repository().join("docs/sets.md")).unwrap();
+    let page = fs::read_to_string(repository().join("docs/packaging/sets.md")).unwrap();
     let sandbox = project(&manual::blocks(&page, "jsonnet").concat());
     for command in manual::commands(&page, &[""]) {
         let output = sandbox.shell(command.line);

@@ -1,5 +1,5 @@
-//! Runs the commands in `docs/trust.md` for three people, each with their own store, and tests
-//! the other key and trust commands.
+//! Runs the commands in `docs/guides/trust.md` for three people, each with their own store, and
+//! tests the other key and trust commands.
 
 use std::{collections::BTreeMap, fs, path::PathBuf, process::Command};
 
@@ -140,7 +140,7 @@ impl Workspace {
 
 #[test]
 fn manual_commands_have_documented_output() {
-    let manual = fs::read_to_string(repository().join("docs/trust.md")).unwrap();
+    let manual = fs::read_to_string(repository().join("docs/guides/trust.md")).unwrap();
     let workspace = Workspace::new(blocks(&manual, "jsonnet")[0]);
     let commands = commands(&manual, &["alice", "bob", "carol", "dave"]);
     assert!(commands.len() > 30, "only {} commands were found", commands.len());
@@ -169,8 +169,8 @@ fn manual_commands_have_documented_output() {
 #[test]
 fn manuals_about_keys_have_documented_output() {
     let read = |page| fs::read_to_string(repository().join("docs").join(page)).unwrap();
-    for manual in ["keys.md", "stolen-key.md"].map(read) {
-        let workspace = Workspace::new(blocks(&read("trust.md"), "jsonnet")[0]);
+    for manual in ["guides/keys.md", "guides/stolen-key.md"].map(read) {
+        let workspace = Workspace::new(blocks(&read("guides/trust.md"), "jsonnet")[0]);
         let commands = commands(&manual, &["alice", "bob", "carol", "new", "thief"]);
         assert!(commands.len() > 10, "only {} commands were found", commands.len());
         for command in commands {

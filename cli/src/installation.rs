@@ -33,7 +33,8 @@ pub(crate) struct InstallArgs {
 }
 
 impl InstallArgs {
-    /// Fails unless the user approves the new permissions in a plan. Returns the options to apply it with.
+    /// Fails unless the user approves the new permissions in a plan. Returns the options to apply
+    /// it with.
     pub(crate) fn approve(
         &self,
         context: &Context,

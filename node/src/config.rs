@@ -63,7 +63,8 @@ impl Config {
         Self::from_settings(Self::settings(executable, cache, path)?)
     }
 
-    /// Like [`Config::read`], but returns only the keys that the file sets, and does not check them.
+    /// Like [`Config::read`], but returns only the keys that the file sets, and does not check
+    /// them.
     pub fn settings(
         executable: &Path,
         cache: &Cache,

@@ -301,8 +301,8 @@ impl ProvenanceJudge {
 }
 
 impl JudgedProvenance {
-    /// Returns the verdict on the action. If its outputs are not accepted, also returns the verdicts
-    /// on the actions that prevent acceptance.
+    /// Returns the verdict on the action. If its outputs are not accepted, also returns the
+    /// verdicts on the actions that prevent acceptance.
     pub fn open_verdicts(&self) -> BTreeMap<ActionId, &Verdict> {
         let refused = self.refused.iter().filter(|_| self.outputs.is_none());
         let open = refused.chain([&self.root]);

@@ -1,4 +1,4 @@
-// The Go toolchain. Its manual is docs/go.md.
+// The Go toolchain. Its manual is docs/packaging/go.md.
 function(assize, packages)
   local tools = packages.tools;
   local files(args) = { run: '/in/files', args: ['files'] + args };

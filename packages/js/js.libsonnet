@@ -1,4 +1,4 @@
-// JavaScript applications on QuickJS. docs/lock-files.md describes `app`.
+// JavaScript applications on QuickJS. docs/packaging/lock-files.md describes `app`.
 function(assize, packages) {
   local js = self,
   local tools = packages.tools,

@@ -1,4 +1,4 @@
-// The base of the Python packages. docs/lock-files.md describes `app`.
+// The base of the Python packages. docs/packaging/lock-files.md describes `app`.
 function(assize, packages) assize.package {
   local python = self,
   local tools = packages.tools,

@@ -19,8 +19,8 @@
 //! * [`seed`]: random numbers that are the same on every machine.
 //!
 //! Replication, the ledger, policies and verdicts use the same code as real nodes. Everything
-//! around them is a model. `docs/simulations.md` lists what the model omits. This crate depends
-//! only on the workspace crates `protocol`, `trust` and `replication`.
+//! around them is a model. `docs/contributing/simulations.md` lists what the model omits. This
+//! crate depends only on the workspace crates `protocol`, `trust` and `replication`.
 #![forbid(unsafe_code)]
 
 pub mod builds;

@@ -1,4 +1,4 @@
-//! A client of the process that has the store open (docs/internals.md).
+//! A client of the process that has the store open (docs/contributing/internals.md).
 //!
 //! The owner can change between two requests, and a request can be carried out twice (`link.rs`).
 

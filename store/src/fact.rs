@@ -1,4 +1,4 @@
-//! Facts, which are the records in the journal (docs/internals.md).
+//! Facts, which are the records in the journal (docs/contributing/internals.md).
 
 use std::{collections::BTreeSet, time::Duration};
 

@@ -1,5 +1,5 @@
 //! The index, which contains the location of each fact in the journal. The index can safely be
-//! deleted at any time (docs/internals.md).
+//! deleted at any time (docs/contributing/internals.md).
 //!
 //! The index is a single sled tree. Its progress marker, which records how much of the journal has
 //! been applied, is always written last.

@@ -1,5 +1,5 @@
 //! The journal, which stores facts in append-only segments. All other data about facts can be
-//! rebuilt from it (docs/internals.md).
+//! rebuilt from it (docs/contributing/internals.md).
 //!
 //! ```text
 //! frame.rs     [len][crc][payload]: finds intact records, even after corrupted data

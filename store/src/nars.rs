@@ -1,4 +1,4 @@
-//! Archives: files that are named by the hash of their content (docs/internals.md).
+//! Archives: files that are named by the hash of their content (docs/contributing/internals.md).
 //!
 //! There is only one way to add an archive: write a temporary file, hash it and check it strictly,
 //! set its mode to 0444, fsync it, rename it, and fsync the directory. As a result, files in `cas/`

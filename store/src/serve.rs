@@ -1,5 +1,5 @@
 //! Serves the journal and the index to other processes running as the same user
-//! (docs/internals.md).
+//! (docs/contributing/internals.md).
 //!
 //! ```text
 //! accept ─▶ thread ─▶ check user ─▶ Hello ─▶ Greeting ─▶ requests

@@ -1,4 +1,4 @@
-//! The protocol between the owner of a store and its clients (docs/internals.md).
+//! The protocol between the owner of a store and its clients (docs/contributing/internals.md).
 //!
 //! ```text
 //! frame     [length: u32 LE][canonical encoding], at most FRAME_BYTES_MAX

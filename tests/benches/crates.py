@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Builds the newest versions of popular crates, and prints the tables in docs/crates.md.
+"""Builds the newest versions of popular crates, and prints the tables in tests/benches/crates.md.
 
 usage: crates.py DIRECTORY [NAME...]
 

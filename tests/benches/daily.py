@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Measures the waiting times of everyday use. docs/comparison.md explains the results.
+"""Measures the waiting times of everyday use. docs/performance.md explains the results.
 
 usage: daily.py ASSIZE [NAME...]
 

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Compares Rust builds with those of Cargo for the same target. docs/rust-status.md has the results.
+"""Compares Rust builds with those of Cargo for the same target. docs/performance.md has the results.
 
 usage: rust.py FILES [NAME...]
 

@@ -393,7 +393,7 @@ async function tour () {
   await compile('offline')
   await scripts()
   await visitor.press('Manual')
-  await page.goto(`${origin}/site/manual/docs/site.html`)
+  await page.goto(`${origin}/site/manual/docs/guides/site.html`)
   await page.getByText(/Try .*lua/).click()
   await page.frameLocator('details[open] iframe').getByRole('button', { name: 'Run' }).click()
   await page.frameLocator('details[open] iframe').getByRole('log').getByText('42').waitFor()

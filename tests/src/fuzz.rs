@@ -2,7 +2,7 @@
 //! function that panics if a property does not hold.
 //!
 //! ```text
-//! tests/fuzz/targets/<name>.rs   libFuzzer searches for inputs that break a property (docs/testing.md)
+//! tests/fuzz/targets/<name>.rs   libFuzzer searches for inputs that break a property (docs/contributing/testing.md)
 //! tests/replay.rs                every test run checks all seeds and a fixed number of corrupted inputs
 //! tests/fuzz/seeds/<name>/       initial inputs, and every input that once broke a property
 //! ```
@@ -759,7 +759,7 @@ pub fn journal(data: &[u8]) -> bool {
 }
 
 /// Returns the facts in a segment before the first invalid frame. This is an independent
-/// implementation of the format in docs/internals.md.
+/// implementation of the format in docs/contributing/internals.md.
 fn intact(mut bytes: &[u8]) -> Vec<Fact> {
     let mut facts = Vec::new();
     while let Some((head, rest)) = bytes.split_first_chunk::<8>() {

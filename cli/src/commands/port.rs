@@ -1,4 +1,4 @@
-//! `assize port`, and the hidden command behind the compilers that it gives to a build system.
+//! `assize port`, and the hidden command that a build system calls as its compiler.
 
 use std::{path::PathBuf, process::ExitCode};
 

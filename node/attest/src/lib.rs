@@ -101,8 +101,8 @@ pub fn is_head_due(store: &Store, own: &AttesterKey) -> Result<bool, LookupError
     Ok(as_of.is_none_or(|time| now().saturating_sub(time) >= HEAD_INTERVAL.as_secs()))
 }
 
-/// Returns a function that verifies evidence. It prepares a key only once for consecutive statements
-/// by the same attester.
+/// Returns a function that verifies evidence. It prepares a key only once for consecutive
+/// statements by the same attester.
 pub fn verifier() -> impl FnMut(UnverifiedEvidence) -> Result<Evidence, EvidenceError> {
     let mut prepared: Option<Verifier> = None;
     move |item| {

@@ -424,7 +424,7 @@ local c = {
     }),
 };
 
-// A Rust compiler for Cargo workspaces. Its manual is docs/rust.md.
+// A Rust compiler for Cargo workspaces. Its manual is docs/packaging/rust.md.
 local rust = {
   local this = self,
   local unset(field) = error "rust: `%s` is not set; use `(import '@packages').rust`" % field,

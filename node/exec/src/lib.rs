@@ -213,8 +213,8 @@ pub struct Builder {
     store: Arc<Store>,
     modules: Modules,
     executable: PathBuf,
-    /// The hashes of modules, by archive and path. Hashing clang takes longer than compiling a small
-    /// file.
+    /// The hashes of modules, by archive and path. Hashing clang takes longer than compiling a
+    /// small file.
     hashes: Mutex<BTreeMap<(NarHash, String), blake3::Hash>>,
 }
 
@@ -455,7 +455,8 @@ impl Builder {
         *hashes.entry((*nar, path.into())).or_insert_with(|| Modules::hash(wasm))
     }
 
-    /// Returns the files `/in/*/*.wasm`, which are compiled in advance so that their code is cached.
+    /// Returns the files `/in/*/*.wasm`, which are compiled in advance so that their code is
+    /// cached.
     fn further_modules(&self, build: &BuildAction) -> Result<Vec<GuestPath>, BuildError> {
         let mut paths = Vec::new();
         for (input, hash) in &build.inputs {

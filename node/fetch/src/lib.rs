@@ -12,7 +12,7 @@
 //! location. This module never executes a fetched file. Only Go modules are unpacked (`go.rs`).
 //!
 //! The code is deliberately blocking, because a fetch is a single thread that mostly waits.
-//! Registry addresses are not built in. They come from the package managers' configuration.
+//! The package managers' configuration chooses the registries.
 #![forbid(unsafe_code)]
 
 use std::{
@@ -96,8 +96,8 @@ pub enum Progress {
 /// calling thread. `cancel` is checked several times a second.
 ///
 /// Returns the path of the verified file, which is in `work` and is named after its hash. The
-/// caller must store the file and then remove it from `work`. The file of a Go module is the archive
-/// of its directory.
+/// caller must store the file and then remove it from `work`. The file of a Go module is the
+/// archive of its directory.
 ///
 /// # Errors
 ///

@@ -1,9 +1,9 @@
 //! Data that all stores of a user share, and that can be created again.
 //!
 //! ```text
-//! modules/        machine code (`build/modules.rs`)
+//! modules/        machine code (`exec/src/modules.rs`)
 //! evaluations/    results of evaluations, and the actions of their roots
-//! outlines/       the parts of outputs that evaluations read (`eval/contents.rs`)
+//! outlines/       the parts of outputs that evaluations read (`eval/src/contents.rs`)
 //! trees/          the files of package sets and releases (`tree.rs`)
 //! ```
 //!

@@ -1,9 +1,11 @@
-//! Configures the libp2p network, and sets limits where libp2p has none by default.
+//! Connects a store to other nodes, and sets limits where libp2p has none by default.
 //!
 //! ```text
 //! driver.rs ── dial, request, publish ──▶ Swarm ── connection, request, gossip ──▶ driver.rs
 //! ```
 //!
+//! * `driver.rs`: the event loop, which executes the decisions of `replication`.
+//! * `control.rs`: the socket through which commands reach a running node.
 //! * `behaviour.rs`: the network protocols and their settings.
 //! * `node_id.rs`: converts between node keys and peer ids.
 //! * `addresses.rs`: limits the connections from each address.
@@ -14,7 +16,7 @@
 //! * `blob.rs`: pieces of archives with their proofs.
 //! * `peers.rs`: the configured peers.
 //!
-//! This module decides neither what to trust nor what to forward. Gossip is held back until the
+//! This crate decides neither what to trust nor what to forward. Gossip is held back until the
 //! driver accepts, ignores or rejects it.
 #![forbid(unsafe_code)]
 

@@ -1,4 +1,4 @@
-//! Decides which host files an installed program can use (docs/install.md).
+//! Decides which host files an installed program can use (docs/guides/use.md).
 //!
 //! WASI can grant only whole directories. The program therefore gets a single directory, `/`, and
 //! this module resolves each path that the program uses. `net/paths.rs` or `files.rs` then performs

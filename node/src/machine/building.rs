@@ -29,14 +29,15 @@ pub struct BuildOptions {
     pub no_substitute: bool,
     /// Execute the roots this many times, even if their outputs are known, and compare the results.
     pub repeat: Option<u16>,
-    /// Sign the results, and let other nodes download them with their sources. This cannot be undone.
+    /// Sign the results, and let other nodes download them with their sources. This cannot be
+    /// undone.
     pub share: bool,
     pub allowed: Allowed,
 }
 
 impl Machine {
-    /// Builds the roots of an evaluation. `root` is the project's directory, which the configuration
-    /// may share.
+    /// Builds the roots of an evaluation. `root` is the project's directory, which the
+    /// configuration may share.
     pub fn build(
         &self,
         store: &Arc<Store>,

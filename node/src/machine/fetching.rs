@@ -111,7 +111,8 @@ impl Machine {
         }
     }
 
-    /// Downloads the missing archives of an accepted plan. `progress` receives the number of bytes so far.
+    /// Downloads the missing archives of an accepted plan. `progress` receives the number of bytes
+    /// so far.
     pub fn fetch(&self, store: &Store, plan: &FetchPlan, progress: impl Fn(u64)) -> Result<()> {
         plan.accepted()?;
         let node = plan.connection.0.as_ref();

@@ -35,7 +35,8 @@ pub trait Frontend: Send + Sync {
         Box::new(|_| {})
     }
 
-    /// Returns the passphrase of the key. The machine passes an error on as [`super::Error::Passphrase`].
+    /// Returns the passphrase of the key. The machine passes an error on as
+    /// [`super::Error::Passphrase`].
     fn passphrase(&self) -> std::result::Result<Vec<u8>, Box<dyn std::error::Error + Send + Sync>> {
         Err("the key needs a passphrase".into())
     }
@@ -45,7 +46,8 @@ pub trait Frontend: Send + Sync {
         false
     }
 
-    /// Completes when the user wants to stop the running operation. It is polled in a tokio runtime.
+    /// Completes when the user wants to stop the running operation. It is polled in a tokio
+    /// runtime.
     fn interruption(&self) -> Pin<Box<dyn Future<Output = ()>>> {
         Box::pin(std::future::pending())
     }
@@ -76,7 +78,8 @@ pub enum Event<'e> {
     /// A store in which all builds were public is being migrated.
     Migrating,
     NotMigrated(&'e MigrationError),
-    /// The store's configuration `own` replaces some of the user's settings. Sent each time they are read.
+    /// The store's configuration `own` replaces some of the user's settings. Sent each time they
+    /// are read.
     HiddenSettings {
         keys: &'e [String],
         user: &'e Path,

@@ -132,7 +132,8 @@ impl Machine {
         Ok(self.profile()?.install(&plan.installed, programs)?)
     }
 
-    /// Like [`Machine::install`], but returns a directory of commands that lasts while the file is open.
+    /// Like [`Machine::install`], but returns a directory of commands that lasts while the file is
+    /// open.
     pub fn lend(&self, plan: InstallPlan, options: &BuildOptions) -> Result<(PathBuf, File)> {
         let (_store, programs) = self.build_programs(plan.candidates, options)?;
         Ok(self.profile()?.lend(programs)?)
@@ -218,8 +219,8 @@ impl Machine {
         found.check_output(package.nar).map(|()| package)
     }
 
-    /// Builds and compiles programs. Garbage collection keeps their archives while the returned store
-    /// is open.
+    /// Builds and compiles programs. Garbage collection keeps their archives while the returned
+    /// store is open.
     fn build_programs(
         &self,
         candidates: Candidates,

@@ -84,7 +84,8 @@ impl Machine {
         named.ok_or_else(|| Error::UnknownAttester(text.into()))
     }
 
-    /// Resolves `text` to an action. `text` is an action id, an unambiguous id prefix, or an attribute.
+    /// Resolves `text` to an action. `text` is an action id, an unambiguous id prefix, or an
+    /// attribute.
     pub fn find_target(&self, store: &Arc<Store>, project: &Project, text: &str) -> Result<Target> {
         let by_id = |action| Target {
             label: text.into(),
@@ -92,8 +93,8 @@ impl Machine {
             voted: None,
             about: About::default(),
         };
-        // Accept a complete id even if the store has no record of the action, because failed actions
-        // have logs, too.
+        // Accept a complete id even if the store has no record of the action, because failed
+        // actions have logs, too.
         if let Ok(action) = text.parse() {
             return Ok(by_id(action));
         }
@@ -137,8 +138,8 @@ impl Machine {
         self.find_target(store, project, text)?.require_action()
     }
 
-    /// Judges an action together with everything that it was built from. `node` is asked for unknown
-    /// actions.
+    /// Judges an action together with everything that it was built from. `node` is asked for
+    /// unknown actions.
     pub fn judge_provenance(
         &self,
         store: &Arc<Store>,

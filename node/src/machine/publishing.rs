@@ -40,7 +40,8 @@ enum Content {
     Package { original: Box<Evaluation>, copy: Box<Evaluation> },
 }
 
-/// The options of [`Machine::publish`]. The version and the description default to those of the package.
+/// The options of [`Machine::publish`]. The version and the description default to those of the
+/// package.
 #[derive(Debug, Clone, Default)]
 pub struct PublishOptions {
     pub version: Option<Name>,

@@ -53,7 +53,8 @@ pub struct Match {
 }
 
 impl Machine {
-    /// Returns the built-in packages and the newest releases whose names or descriptions have all `words`.
+    /// Returns the built-in packages and the newest releases whose names or descriptions have all
+    /// `words`.
     pub fn search(&self, words: &[String]) -> Result<Vec<Match>> {
         let (_, builtin) = self.evaluate(&Project::builtin(), None, Mode::List)?;
         let builtin = builtin.attributes.into_iter().filter_map(|attribute| {
@@ -199,8 +200,8 @@ impl Machine {
         Ok(evaluation)
     }
 
-    /// Applies the policy to the result of [`Machine::evaluate_release`]. Fails if the sources are known to
-    /// give an output other than the released one.
+    /// Applies the policy to the result of [`Machine::evaluate_release`]. Fails if the sources are
+    /// known to give an output other than the released one.
     pub fn judge_release(
         &self,
         found: &Found,

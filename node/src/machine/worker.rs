@@ -5,8 +5,8 @@ use std::{path::Path, process::ExitCode};
 use exec::Tier;
 use local::source;
 
-/// Acts as a worker if a machine has started this process as one, and returns the exit code. Returns
-/// `None` otherwise. A program must call this before it does anything else.
+/// Acts as a worker if a machine has started this process as one, and returns the exit code.
+/// Returns `None` otherwise. A program must call this before it does anything else.
 pub fn worker() -> Option<ExitCode> {
     let args: Vec<_> = std::env::args_os().skip(1).collect();
     let words: Vec<_> = args.iter().map(|arg| arg.to_str().unwrap_or_default()).collect();

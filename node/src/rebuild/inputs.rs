@@ -160,8 +160,9 @@ impl InputRebuild<'_> {
         Ok(true)
     }
 
-    /// Returns the actions that may have produced one of the missing archives, and that have not been
-    /// considered yet. `claimed` selects candidates from among the producers listed in statements.
+    /// Returns the actions that may have produced one of the missing archives, and that have not
+    /// been considered yet. `claimed` selects candidates from among the producers listed in
+    /// statements.
     fn candidates(
         &self,
         missing: &BTreeSet<NarHash>,

@@ -1,4 +1,4 @@
-// From Verilog to a bitstream for an iCE40 UP5K. See docs/examples/bitstream.md.
+// From Verilog to a bitstream for an iCE40 UP5K. See docs/packaging/examples/bitstream.md.
 function(assize, packages) assize.derivation({
   name: 'blinky',
   description: 'A bitstream that blinks the LEDs of an iCE40 UP5K',

@@ -114,7 +114,7 @@ function(assize, packages) packages.python {
 
   fromWheel:: (import 'wheel/wheel.libsonnet')(assize, packages, function(it) check(it, ['check'])),
 
-  // docs/examples/figure.md describes this example.
+  // docs/packaging/examples/figure.md describes this example.
   example:: assize.run({
     name: 'figure',
     description: 'a figure by numpy, scipy and matplotlib',

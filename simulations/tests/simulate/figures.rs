@@ -26,13 +26,13 @@ fn small_figures_match_stored_ones() {
 /// produces the same output as the library.
 #[test]
 fn figures_are_in_manual() {
-    let manual = fs::read_to_string(repository().join("docs/simulations.md")).unwrap();
+    let manual = fs::read_to_string(repository().join("docs/contributing/simulations.md")).unwrap();
     for figure in Figure::ALL {
         let name = figure.name();
         let whole =
             fs::read_to_string(repository().join(format!("docs/figures/{name}.svg"))).unwrap();
         assert!(whole.starts_with("<svg ") && !whole.contains("<script"), "{name}");
-        assert!(manual.contains(&format!("](figures/{name}.svg)")), "{name} is not shown");
+        assert!(manual.contains(&format!("](../figures/{name}.svg)")), "{name} is not shown");
     }
     let drawn = simulate(&["figure", "liars", "--small"]);
     let plot = Figure::Liars.draw(Extent::Small).unwrap();

@@ -4,7 +4,7 @@
 //! * `variants.rs`: the scenarios detect deliberate bugs.
 //! * `replays.rs`: the same seed always gives the same world.
 //! * `figures.rs`: the figures can be reproduced.
-//! * `manual.rs`: the examples in `docs/simulations.md` are correct.
+//! * `manual.rs`: the examples in `docs/contributing/simulations.md` are correct.
 
 mod figures;
 mod manual;

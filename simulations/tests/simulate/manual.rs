@@ -5,7 +5,7 @@ use simulations::variant::Variant;
 use super::{all_scenarios, repository, simulate};
 
 fn manual() -> String {
-    fs::read_to_string(repository().join("docs/simulations.md")).unwrap()
+    fs::read_to_string(repository().join("docs/contributing/simulations.md")).unwrap()
 }
 
 /// Runs every `$ simulate` command in the manual, and checks that it prints the documented output.
@@ -40,13 +40,12 @@ fn manual_commands_give_shown_output() {
     assert!(commands >= 4, "only {commands} commands were found");
 }
 
-/// Checks that the manual's tables contain one row for each scenario and each deliberate bug, and
-/// nothing else.
+/// Checks that the manual's tables name each scenario and each deliberate bug, and nothing else.
 #[test]
 fn manual_lists_all_scenarios_and_variants() {
     let manual = manual();
-    let cell = |line: &str| Some(line.strip_prefix("| `")?.split_once('`')?.0.to_owned());
-    let listed: BTreeSet<String> = manual.lines().filter_map(cell).collect();
+    let cells = manual.lines().filter_map(|line| line.strip_prefix("| `")?.split_once("` |"));
+let listed = BTreeSet::from_iter(cells.flat_map(|(cell, _)| cell.split("`, `")).map(String::from));
     let scenarios = all_scenarios().into_iter().map(|(name, _)| name);
     let variants = Variant::ALL.into_iter().map(|variant| variant.name().to_owned());
     assert_eq!(listed, scenarios.chain(variants).collect());

@@ -1,5 +1,6 @@
-//! The feeds of unknown keys (docs/internals.md), which this node only relays. They are stored
-//! outside the journal, so they never affect a verdict, and removing a feed frees its disk space.
+//! The feeds of unknown keys (docs/contributing/internals.md), which this node only relays. They
+//! are stored outside the journal, so they never affect a verdict, and removing a feed frees its
+//! disk space.
 //!
 //! Each key has its own evidence file (SPEC §12). The files need not be synced: peers resend any
 //! lost statements. The replicator decides which keys to keep, and how many bytes they may take up.
