@@ -4,15 +4,16 @@
 use tests::Sandbox;
 
 const PROJECT: &str = "local assize = import 'assize.libsonnet';
-local copy(name, from, to) = assize.derivation({
+local copy(name, from, to, access={}) = assize.derivation({
   name: name,
+  access: access,
   inputs: { from: assize.source(from), files: assize.source('files.wasm') },
   steps: [{ run: '/in/files', args: ['files', 'copy', '/in/from', to] }],
 });
 {
   tool: copy('tool', 'program.wasm', '/out/bin/tool.wasm'),
-  greedy: self.tool { name: 'greedy', access: { read: ['~/notes'] } },
-  sneaky: self.tool { name: 'sneaky-name' },
+  greedy: copy('greedy', 'program.wasm', '/out/greedy.wasm', { read: ['~/notes'] }),
+  sneaky: copy('sneaky-name', 'program.wasm', '/out/sneaky.wasm'),
   data: copy('data', 'data', '/out/data'),
 }";
 
@@ -71,7 +72,7 @@ fn errors_of_projects() {
          assize -q run data
          assize -q run tool --program other
          assize -q build data --share
-         mkdir -m 777 open; assize --home open store ls
+         mkdir -m 777 open open/cas; assize --home open store ls
          echo '{ lua: error 1 }' > build.jsonnet; assize run lua
          assize update
          echo '{ jobs: 0 }' > $ASSIZE_HOME/config.jsonnet; assize policy show"
