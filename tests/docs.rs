@@ -216,19 +216,27 @@ fn anchors_are_those_of_github() {
 
 #[test]
 fn crates_import_only_later_rows_of_the_architecture() {
-let page = fs::read_to_string(repository().join("docs/contributing/architecture.md")).unwrap();
-let rows = Vec::from_iter(page.lines().filter_map(|it| it.strip_prefix("| `")?.split('`').next()));
-let order = [&["tests", "simulations"][..], &rows].concat();
-let mut cargo = std::process::Command::new("cargo");
-cargo.args(["metadata", "--no-deps", "--format-version=1"]).current_dir(repository());
-let metadata: serde_json::Value = serde_json::from_str(&tests::run_command(cargo).out).unwrap();
-let row = |path: &str| {
-let path = Path::new(path).strip_prefix(metadata["workspace_root"].as_str().unwrap()).unwrap();
-order.iter().position(|it| Path::new(it) == path).unwrap_or_else(|| panic!("no row for {path:?}"))
-};
-for package in metadata["packages"].as_array().unwrap() {
-let own = row(package["manifest_path"].as_str().unwrap().trim_end_matches("/Cargo.toml"));
-let needed = package["dependencies"].as_array().unwrap().iter().filter(|it| it["kind"].is_null());
-for other in needed.filter_map(|it| it["path"].as_str()).map(row) { assert!(own < other, "{} imports {}", order[own], order[other]); }
-}
+    let page = fs::read_to_string(repository().join("docs/contributing/architecture.md")).unwrap();
+    let rows =
+        Vec::from_iter(page.lines().filter_map(|it| it.strip_prefix("| `")?.split('`').next()));
+    let order = [&["tests", "simulations"][..], &rows].concat();
+    let mut cargo = std::process::Command::new("cargo");
+    cargo.args(["metadata", "--no-deps", "--format-version=1"]).current_dir(repository());
+    let metadata: serde_json::Value = serde_json::from_str(&tests::run_command(cargo).out).unwrap();
+    let row = |path: &str| {
+        let path =
+            Path::new(path).strip_prefix(metadata["workspace_root"].as_str().unwrap()).unwrap();
+        order
+            .iter()
+            .position(|it| Path::new(it) == path)
+            .unwrap_or_else(|| panic!("no row for {path:?}"))
+    };
+    for package in metadata["packages"].as_array().unwrap() {
+        let own = row(package["manifest_path"].as_str().unwrap().trim_end_matches("/Cargo.toml"));
+        let needed =
+            package["dependencies"].as_array().unwrap().iter().filter(|it| it["kind"].is_null());
+        for other in needed.filter_map(|it| it["path"].as_str()).map(row) {
+            assert!(own < other, "{} imports {}", order[own], order[other]);
+        }
+    }
 }

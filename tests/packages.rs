@@ -410,12 +410,13 @@ fn baseline_code_gives_same_results() {
 fn install_manual_has_documented_output() {
     let manual = fs::read_to_string(repository().join("docs/guides/use.md")).expect("the manual");
     // `network.rs` and `components.rs` test the rest, with programs of their own.
-let (manual, _) = manual.split_once("## Run a program").expect("the heading");
-let shell = Sandbox::new("sh");
+    let (manual, _) = manual.split_once("## Run a program").expect("the heading");
+    let shell = Sandbox::new("sh");
     copy_dir(store_with_packages(), &shell.project().join(".local/share/assize"));
     let directory = Path::new(env!("CARGO_BIN_EXE_assize")).parent().expect("a directory");
     let path = format!("{}:{}", directory.display(), std::env::var("PATH").expect("a PATH"));
-    let profile = blocks(manual, "sh").concat(); let commands = commands(manual, &[""]);
+    let profile = blocks(manual, "sh").concat();
+    let commands = commands(manual, &[""]);
     assert!(commands.len() > 20);
     for command in commands {
         let mut process = shell.command(["-c", &format!("{profile}{}", command.line)]);

@@ -195,7 +195,8 @@ fn check_layout(command: &Command, context: &Context) -> Result<(), CliError> {
     }
 }
 
-/// Returns `true` if `--offline` was passed to the command.
+/// Returns `true` if `--offline` was passed to the command. The machine applies it, so most
+/// commands only declare the option.
 fn is_offline(matches: &clap::ArgMatches) -> bool {
     match matches.subcommand() {
         Some((_, inner)) => is_offline(inner),

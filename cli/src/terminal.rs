@@ -19,8 +19,7 @@ use report::{
     network::Log,
     output::{self, Style},
     progress::{Display, Meter},
-    releases,
-    verdict::summary,
+    releases, verdict,
 };
 use store::{Notice, StoreEvent};
 
@@ -75,10 +74,7 @@ impl Frontend for Terminal {
                  install a newer file to upgrade it"
             ),
             Event::Retracted(action) => format!("skipped {action}, because it was retracted"),
-            Event::Alarm { action, verdict } => {
-                let (style, sign, text) = summary(&action.to_string(), verdict);
-                style.paint(sign) + &text
-            }
+            Event::Alarm { action, verdict } => verdict::line(&action.to_string(), verdict),
         };
         self.tell(&text);
     }

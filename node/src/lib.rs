@@ -7,7 +7,7 @@
 //!                                                   └▶ substitute.rs   downloads accepted outputs
 //! ```
 //!
-//! The crates in the subdirectories are re-exported, so that a program needs only this one.
+//! The crates in the subdirectories are re-exported under their public paths.
 #![forbid(unsafe_code)]
 #![deny(clippy::print_stdout, clippy::print_stderr, clippy::exit)]
 

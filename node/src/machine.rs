@@ -6,9 +6,11 @@
 //!    └───── Frontend ◀─────┘   events, progress, the passphrase
 //! ```
 //!
-//! A [`Machine`] never prints, prompts or exits. Where a user must agree, one method makes a plan
-//! and another applies it. Each file in `machine/` adds the methods for one task. They block, so
-//! asynchronous code must call them on a thread of its own.
+//! A [`Machine`] never prints, prompts or exits. Fetching, installing and publishing each have one
+//! method that makes a plan for the user to review, and another that applies it.
+//!
+//! Each file in `machine/` adds the methods for one task. They block, so asynchronous code must
+//! call them on a thread of its own.
 //!
 //! `examples/build.rs` is a complete program.
 
@@ -80,7 +82,8 @@ pub struct Paths {
     pub executable: PathBuf,
 }
 
-/// The packages that are embedded in a program.
+/// The packages that are embedded in a program. They contain the tool that unpacks archives, so
+/// the empty default cannot download package sets.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Builtin {
     pub files: Files,
@@ -88,7 +91,8 @@ pub struct Builtin {
     pub released: &'static [(&'static str, &'static [u8])],
 }
 
-/// A store with its key, settings and peers. Each part is opened when a method needs it.
+/// A store with its key, settings and peers. Each part is opened when a method needs it. Create
+/// one machine for each store, and clone it.
 #[derive(Clone)]
 pub struct Machine {
     /// `true` if nothing may be requested from servers or peers.

@@ -79,6 +79,9 @@ fn package_is_published_and_installed(root: &Path) -> String {
     let fetch = || machine.fetch(&store, &machine.plan_fetch(&store, &request, |_| {})?, |_| {});
     assert!(matches!(fetch(), Err(Error::Package(PackageError::Pending))));
 
+    let (node, _) = machine.connect(&store, machine::Reach::LocalNetwork).unwrap();
+    assert!(node.is_none(), "the machine is offline");
+
     let publish = || {
         machine.publish(&store, machine.draft_package(&project, "tool")?, PublishOptions::default())
     };

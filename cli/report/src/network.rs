@@ -75,6 +75,7 @@ pub fn reachable(reachable: &Reachable) -> String {
         Reachable::No { tried } => format!("no; peers tried {}", list(tried)),
     }
 }
+
 /// Returns a function that formats a peer id. If the key from the peer's ticket is in the
 /// roster, the attester's name is included.
 pub fn peer_labels(machine: &Machine) -> impl Fn(&str) -> String + use<> {

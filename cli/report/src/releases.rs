@@ -3,10 +3,7 @@
 use node::release::Judged;
 use protocol::name::Name;
 
-use crate::verdict::summary;
-
-/// Maximum number of verdicts to show.
-const VERDICTS_SHOWN_MAX: usize = 8;
+use crate::verdict::{self, VERDICTS_SHOWN_MAX};
 
 pub fn reproduced_by(judged: &Judged) -> String {
     let names: Vec<_> = judged.reproducers.keys().map(Name::as_str).collect();
@@ -21,8 +18,7 @@ pub fn objections(judged: &Judged) -> impl Iterator<Item = String> {
             .state
             .verdict()
             .filter(|it| it.reasoning.alarm || node.state.outputs().is_none())?;
-        let (style, sign, text) = summary(node.name.as_str(), verdict);
-        Some(style.paint(sign) + &text)
+        Some(verdict::line(node.name.as_str(), verdict))
     });
     lines.take(VERDICTS_SHOWN_MAX)
 }

@@ -18,6 +18,9 @@ use crate::{
     statements::describe_invalidation,
 };
 
+/// Maximum number of verdicts to show.
+pub const VERDICTS_SHOWN_MAX: usize = 8;
+
 /// Returns the exit code for a verdict.
 pub fn exit_code(outcome: &Outcome) -> ExitCode {
     match outcome {
@@ -42,6 +45,12 @@ pub fn mark(outcome: &Outcome) -> (Style, &'static str, &'static str) {
 pub fn summary(name: &str, verdict: &Verdict) -> (Style, &'static str, String) {
     let (style, sign, _) = mark(&verdict.outcome);
     (style, sign, format!(" {name}: {verdict}"))
+}
+
+/// Like [`summary`], but formatted for a terminal.
+pub fn line(name: &str, verdict: &Verdict) -> String {
+    let (style, sign, text) = summary(name, verdict);
+    style.paint(sign) + &text
 }
 
 /// Explains a verdict, one line for each reason.

@@ -13,15 +13,12 @@ use report::{
     policy::read_policy,
     progress::Meter,
     provenance,
-    verdict::summary,
+    verdict::{self, VERDICTS_SHOWN_MAX},
 };
 use serde_json::json;
 use trust::verdict::{Outcome, Verdict};
 
 use crate::{args::ProjectArgs, build_output::OutputArgs};
-
-/// Maximum number of verdicts to show.
-const VERDICTS_SHOWN_MAX: usize = 8;
 
 /// Download outputs that enough trusted builders agree on
 ///
@@ -133,10 +130,7 @@ fn explain(context: &Context, plan: &FetchPlan) {
     for (name, verdict) in lines.iter().take(VERDICTS_SHOWN_MAX) {
         let line = match verdict {
             None => format!("{} {name}: built here", Style::Good.paint("✔")),
-            Some(verdict) => {
-                let (style, sign, text) = summary(name, verdict);
-                format!("{}{text}", style.paint(sign))
-            }
+            Some(verdict) => verdict::line(name, verdict),
         };
         context.tell(&line);
     }

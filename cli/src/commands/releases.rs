@@ -1,7 +1,7 @@
 //! `assize search`, `assize release` and `assize verify`: find releases, write them to files, and
 //! check them.
 
-use std::{collections::BTreeSet, io, path::PathBuf, process::ExitCode};
+use std::{collections::BTreeSet, path::PathBuf, process::ExitCode};
 
 use node::{
     eval::Mode,
@@ -101,9 +101,8 @@ impl Release {
                 _ => error,
             },
         )?;
-        let write =
-            |to: &mut dyn io::Write| Ok(context.machine.write_release_file(&store, &found, to)?);
-        let judged = file::write(&self.output, write)?;
+        let (judged, write) = context.machine.prepare_release_file(&store, &found)?;
+        file::write(&self.output, |to| Ok(write(to)?))?;
         context.tell(&format!("wrote {}, {}", found.label(), releases::reproduced_by(&judged)));
         Ok(ExitCode::SUCCESS)
     }

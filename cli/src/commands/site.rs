@@ -137,9 +137,9 @@ impl Site {
         let store = context.machine.store()?;
         context.machine.add_sources(&store, &evaluation)?;
         let editable = self.text_files(&store, &root, &evaluation)?;
-        context.machine.check_sources(self.ignored.allowed(self.hidden), &store, &evaluation)?;
         let (roster, policy) = self.proposal(context)?;
-        let outputs = context.machine.share_all(&store, &evaluation)?;
+        let outputs =
+            context.machine.share_all(&store, &evaluation, self.ignored.allowed(self.hidden))?;
         let packages = evaluation
             .roots
             .iter()

@@ -10,9 +10,9 @@ use eval::Evaluation;
 use protocol::{id::DerivationId, output::Outputs};
 use store::Store;
 
-use super::{Allowed, Error, LocalNode, Machine, Result, Unattended, label};
+use super::{Allowed, Error, LocalNode, Machine, Reach, Result, Unattended, label};
 use crate::{
-    realise::{RealiseOptions, Realised, Realiser, State},
+    realise::{Observer, RealiseOptions, Realised, Realiser, State},
     substitute::Substituter,
 };
 
@@ -36,8 +36,8 @@ pub struct BuildOptions {
 }
 
 impl Machine {
-    /// Builds the roots of an evaluation. `root` is the project's directory, which the
-    /// configuration may share.
+    /// Builds the roots of an evaluation. `root` is the directory from [`Machine::evaluate`]. If the
+    /// setting `share` covers it, the build is shared whatever the options say.
     pub fn build(
         &self,
         store: &Arc<Store>,
@@ -78,13 +78,16 @@ impl Machine {
         Ok(realised)
     }
 
-    /// Builds or downloads every derivation of an evaluation, and shares it. The sources must have
-    /// passed [`Machine::check_sources`].
+    /// Builds or downloads every derivation of an evaluation, and shares it. This cannot be undone.
     pub fn share_all(
         &self,
         store: &Arc<Store>,
         evaluation: &Evaluation,
+        allowed: Allowed,
     ) -> Result<BTreeMap<DerivationId, Outputs>> {
+        self.add_sources(store, evaluation)?;
+        self.check_sources(allowed, store, evaluation)?;
+        let names = Vec::from_iter(evaluation.roots.iter().map(label));
         let all = evaluation.derivations.keys().copied().collect();
         let mut realised = Realised::default();
         // The first build is private, so that a failure shares nothing.
@@ -93,8 +96,7 @@ impl Machine {
             let (substituter, _node) = self.substituter(&options, store, evaluation)?;
             let options = self.realise_options(&options, substituter)?;
             let attester = options.attester.clone().filter(|_| share);
-            realised =
-                complete(self.realise(store, options, &["site".into()], evaluation, &all)?)?;
+            realised = complete(self.realise(store, options, &names, evaluation, &all)?)?;
             attester.map_or(Ok(()), |attester| attester.refresh_head(store))?;
         }
         Ok(realised.roots.into_iter().map(|(id, (_, outputs))| (id, outputs)).collect())
@@ -115,7 +117,7 @@ impl Machine {
     }
 
     /// Returns the actions and the outputs of the roots, as far as this machine's builds determine
-    /// them. Nothing is executed.
+    /// them. Adds the sources to the store, but executes nothing.
     pub fn known(
         &self,
         store: &Arc<Store>,
@@ -135,11 +137,9 @@ impl Machine {
         evaluation: &Evaluation,
         roots: &BTreeSet<DerivationId>,
     ) -> Result<Realised> {
-        let observer = self.frontend.building(names);
-        let realiser = Realiser::new(self.builder(store), options, observer.clone());
-        let realised = self.block_on(realiser.realise(&evaluation.derivations, roots));
-        observer.on_end();
-        Ok(realised??)
+        let observer = EndOnDrop(self.frontend.building(names));
+        let realiser = Realiser::new(self.builder(store), options, observer.0.clone());
+        Ok(self.block_on(realiser.realise(&evaluation.derivations, roots))??)
     }
 
     fn realise_options(
@@ -159,7 +159,7 @@ impl Machine {
             false => None,
         };
         Ok(RealiseOptions {
-            jobs: options.jobs.unwrap_or_else(|| config.jobs()),
+            jobs: options.jobs.unwrap_or_else(|| config.jobs()).max(1),
             again: options.repeat.is_some(),
             keep_going: options.keep_going,
             baseline: config.uses_baseline(),
@@ -168,7 +168,7 @@ impl Machine {
             fetch,
             substituter: substituter.map(Arc::new),
             share,
-            attester: key.map(|key| self.attester(key, self.reach())),
+            attester: key.map(|key| self.attester(key, Reach::Peers)),
         })
     }
 
@@ -189,8 +189,17 @@ impl Machine {
         {
             return Ok((None, None));
         }
-        let (substituter, node) = self.substitutes(store, self.reach())?;
-        Ok((Some(substituter), node))
+        let (node, local) = self.node(store, Reach::Peers)?;
+        Ok((Some(Substituter::new(self.judgement(store, None)?, node)), local))
+    }
+}
+
+/// Ends a display even after a panic, whose message it would overwrite.
+struct EndOnDrop(Arc<dyn Observer>);
+
+impl Drop for EndOnDrop {
+    fn drop(&mut self) {
+        self.0.on_end();
     }
 }
 

@@ -60,7 +60,7 @@ pub enum Error {
     UnknownAttester(String),
     #[error("cannot execute the builds of others without a sandbox")]
     Unconfined(#[source] platform::confine::Unsupported),
-    #[error("cannot build `{}`: {}", .0.name, .0.error)]
+    #[error("cannot realise `{}`: {}", .0.name, .0.error)]
     Failed(Box<Failed>),
     #[error(transparent)]
     Io(#[from] io::Error),

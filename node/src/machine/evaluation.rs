@@ -23,7 +23,7 @@ impl Machine {
     ) -> Result<(PathBuf, Evaluation)> {
         if project.file.is_none()
             && let Some(Ok(reference)) = attribute.map(str::parse)
-            && !self.defines(project, attribute)
+            && !self.defines(project, attribute)?
         {
             return Ok((
                 PathBuf::new(),

@@ -39,7 +39,6 @@ const CHECK_INTERVAL_MIN: Duration = Duration::from_secs(1);
 /// has just started may not have reached any rebuilders yet. Each interval is twice as long as the
 /// previous one, up to the maximum.
 const REQUEST_INTERVAL_MIN: Duration = REBUILD_REQUEST_INTERVAL;
-
 const REQUEST_INTERVAL_MAX: Duration = Duration::from_secs(60);
 
 /// The outputs that [`Machine::plan_fetch`] judges.
@@ -53,7 +52,7 @@ pub struct FetchRequest {
     pub wait: Duration,
 }
 
-/// The verdicts, and the resulting downloads.
+/// The verdicts, and the resulting downloads. A temporary node runs until the plan is dropped.
 #[derive(Default)]
 pub struct FetchPlan {
     /// The requested outputs, if all of them are accepted.
@@ -84,8 +83,7 @@ impl Machine {
         on_wait: impl FnOnce(&FetchPlan),
     ) -> Result<FetchPlan> {
         let FetchRequest { evaluation, actions, policy, wait } = request;
-        let reach = if self.offline { Reach::Offline } else { Reach::LocalNetwork };
-        let (node, local) = self.node(store, reach)?;
+        let (node, local) = self.node(store, Reach::LocalNetwork)?;
         let begun = Instant::now();
         let mut on_wait = Some(on_wait);
         let mut requester = RebuildRequester::new(node.as_ref());
@@ -107,7 +105,8 @@ impl Machine {
                 on_wait(&plan);
             }
             requester.request(self, plan.pending)?;
-            std::thread::sleep(CHECK_INTERVAL_MIN.max(4 * checked_at.elapsed()));
+            let pause = CHECK_INTERVAL_MIN.max(4 * checked_at.elapsed());
+            self.block_on(async { tokio::time::sleep(pause).await })?;
         }
     }
 
@@ -167,7 +166,6 @@ impl FetchPlan {
         let outputs = requested_outputs(evaluation, &known);
         let download = missing(store, &outputs);
         let outputs = accepted.then_some(outputs);
-
         Ok(Self { outputs, download, lines, pending, fetches, ..Self::default() })
     }
 

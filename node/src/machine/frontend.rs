@@ -68,7 +68,7 @@ impl Observer for Unattended {
 /// Something that the user should know, and that does not make an operation fail. All texts may
 /// come from other people.
 pub enum Event<'e> {
-    /// An operation was stopped, and is about to return [`super::Error::Interrupted`].
+    /// An operation was stopped, and fails with [`super::Error::Interrupted`] as its error or cause.
     Interrupted,
     Store(StoreEvent<'e>),
     /// An event of the temporary node.

@@ -14,7 +14,6 @@ use store::Store;
 use tokio::{runtime::Runtime, sync::mpsc, task::JoinHandle};
 
 use super::{Event, Machine, Result};
-use crate::substitute::Substituter;
 
 /// Capacity of a node's command channel.
 pub const COMMAND_CAPACITY: usize = 64;
@@ -26,7 +25,7 @@ const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);
 /// statements in the store.
 const SYNC_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The nodes that a command may ask for statements and archives.
+/// The nodes to ask for statements and archives, unless the machine is offline.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Reach {
     /// No nodes: only the store is used.
@@ -80,31 +79,15 @@ impl Machine {
         Ok(LocalNode { commands, runtime: Some(runtime), running: Some(running) })
     }
 
-    /// Returns a client for this process's temporary node, if one is running.
+    /// Returns a client for this machine's temporary node, if one is running.
     fn local_client(&self) -> Option<NodeClient> {
         let commands =
             self.local_node.lock().unwrap_or_else(PoisonError::into_inner).as_ref()?.upgrade()?;
         (!commands.is_closed()).then_some(NodeClient::InProcess(commands))
     }
 
-    /// Returns the nodes that may usually be asked.
-    pub fn reach(&self) -> Reach {
-        if self.offline { Reach::Offline } else { Reach::Peers }
-    }
-
-    /// Returns the substituter, and the temporary node that it uses, if any. That node runs until
-    /// it is dropped.
-    pub(super) fn substitutes(
-        &self,
-        store: &Arc<Store>,
-        reach: Reach,
-    ) -> Result<(Substituter, Option<LocalNode>)> {
-        let (node, local) = self.node(store, reach)?;
-        Ok((Substituter::new(self.judgement(store, None)?, node), local))
-    }
-
     /// Returns a client for the running node, or starts a temporary node if `reach` allows it. A
-    /// temporary node runs until it is dropped. Waits up to [`SYNC_TIMEOUT`] for statements from
+    /// temporary node runs until it is dropped. Waits some seconds for statements from
     /// peers.
     pub fn node(
         &self,
@@ -126,6 +109,7 @@ impl Machine {
         store: &Arc<Store>,
         reach: Reach,
     ) -> Result<(Option<NodeClient>, Option<LocalNode>)> {
+        let reach = if self.offline { Reach::Offline } else { reach };
         Ok(match (reach, self.local_client().or_else(|| NodeClient::connect(self.home()).ok())) {
             (Reach::Offline, _) => (None, None),
             (_, Some(node)) => (Some(node), None),

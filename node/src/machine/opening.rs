@@ -23,7 +23,6 @@ impl Machine {
                     .chain([&self.paths.home])
                     .filter(|it| store::create_home(it).is_ok())
             };
-
             let found =
                 private().find(|it| platform::files::is_writable(it)).or_else(|| private().next());
             // Every access below `/dev/null` fails. Opening the store reports the cause.

@@ -17,13 +17,12 @@ use super::{PackageError, Result, label};
 pub struct RequestedOutput {
     pub attribute: String,
     pub output: String,
-
     pub nar: NarHash,
     pub size: u64,
     pub action: String,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub derivation: Option<String>,
-    /// The number of executions that produced this output. Set only for repeated builds.
+    /// The number of executions that produced this output. The caller of a repeated build sets it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub checked: Option<u16>,
 }

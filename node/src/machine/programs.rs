@@ -13,7 +13,8 @@ use store::Store;
 use trust::verdict::Outcome;
 
 use super::{
-    BuildOptions, Event, Machine, PackageError, Project, Result, choose_output, label, single_root,
+    BuildOptions, Event, Machine, PackageError, Project, Reach, Result, choose_output, label,
+    single_root,
 };
 
 /// An output that should contain a program.
@@ -59,7 +60,7 @@ impl Machine {
     /// left to `assize fetch`, because the user must check the sources listed by that command.
     pub fn accepted_package(&self, store: &Arc<Store>, id: &str) -> Result<Package> {
         let action = self.find_action(store, &Project::default(), id)?;
-        let (node, _local) = self.node(store, self.reach())?;
+        let (node, _local) = self.node(store, Reach::Peers)?;
         let judged = self.judge_provenance(store, node, &self.judgement(store, None)?, action)?;
         for (action, verdict) in
             judged.verdicts.iter().filter(|(_, verdict)| verdict.reasoning.alarm)
@@ -69,7 +70,6 @@ impl Machine {
         let Some(outputs) = &judged.outputs else {
             let is_disputed =
                 judged.open_verdicts().values().any(|v| matches!(v.outcome, Outcome::Disputed));
-
             return Err(PackageError::NotAccepted { action, is_disputed }.into());
         };
         let nar = choose_output(outputs, None)?;
@@ -96,7 +96,6 @@ impl Machine {
             path.or_else(|| program::guess(&archive, package.name.as_str())).ok_or_else(|| {
                 PackageError::NoMainProgram { label: label.clone(), programs: programs() }
             })?;
-
         let (wasm, wrapper) = program::resolve(&archive, &path).map_err(|error| match error {
             ProgramError::NoFile(_) => {
                 PackageError::NoProgram { label: label.clone(), error, programs: programs() }

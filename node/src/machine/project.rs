@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use eval::{BUILD_FILE, Mode, Request};
 
-use super::{Event, Machine, ProjectError, Result};
+use super::{Error, Event, Machine, ProjectError, Result};
 use crate::sets;
 
 /// The project to evaluate. The default is the current directory if it has a build file, and
@@ -91,13 +91,14 @@ impl Machine {
 
     /// Returns `true` if the build file in the current directory has an attribute that is named
     /// like a release. The project cannot shadow a release without a warning.
-    pub(super) fn defines(&self, project: &Project, attribute: Option<&str>) -> bool {
+    pub(super) fn defines(&self, project: &Project, attribute: Option<&str>) -> Result<bool> {
         let list = || self.evaluate_request(&self.request(project, None, attribute, Mode::List)?);
-        let is_defined = !project.builtin && has_build_file().unwrap_or(false) && list().is_ok();
+        let is_defined =
+            !project.builtin && has_build_file().unwrap_or(false) && succeeded(list())?;
         if let Some(name) = attribute.filter(|_| is_defined) {
             self.notify(Event::ShadowsRelease(name));
         }
-        is_defined
+        Ok(is_defined)
     }
 
     /// Returns the project for running `attribute`. Built-in programs remain available inside a
@@ -113,8 +114,10 @@ impl Machine {
             // The list omits hidden packages, such as those that need the Rust compiler.
             let found = |project| self.evaluate(project, Some(first), Mode::List).map(drop);
             let builtin = Project::builtin();
-            let is_missing = found(project).is_err_and(|error| error.is_missing());
-            let is_hidden = is_missing && found(&builtin).is_ok();
+            let is_hidden = match found(project) {
+                Err(error) if error.is_missing() => succeeded(found(&builtin))?,
+                other => succeeded(other).map(|_| false)?,
+            };
             return Ok(if is_hidden { builtin } else { project.clone() });
         }
 
@@ -139,4 +142,12 @@ fn has_build_file() -> Result<bool> {
         return Ok(true);
     }
     Err(ProjectError::Foreign.into())
+}
+
+/// Returns `true` if a trial has succeeded. An interruption is no answer, so it stays an error.
+fn succeeded<T>(trial: Result<T>) -> Result<bool> {
+    match trial {
+        Err(Error::Interrupted) => Err(Error::Interrupted),
+        other => Ok(other.is_ok()),
+    }
 }

@@ -20,7 +20,9 @@ use protocol::{
 use store::{LookupError, Store};
 use trust::roster::SELF;
 
-use super::{Allowed, BuildOptions, Error, Machine, Project, PublishError, Result, single_root};
+use super::{
+    Allowed, BuildOptions, Error, Machine, Project, PublishError, Reach, Result, single_root,
+};
 use crate::{
     release,
     sets::{self, Origin},
@@ -117,7 +119,7 @@ impl Machine {
         let version = version.ok_or_else(|| PublishError::NoVersion(draft.name.clone()))?;
         let mut description = description.or_else(|| root?.description.clone()).unwrap_or_default();
         description.truncate(description.floor_char_boundary(RELEASE_TEXT_BYTES_MAX));
-        let attester = self.attester(self.unlocked_key()?, self.reach());
+        let attester = self.attester(self.unlocked_key()?, Reach::Peers);
         attester.check(store)?;
         // Another command could otherwise take the version, or replace its pin.
         let _publishing = store.lock_publishing().map_err(LookupError::from)?;

@@ -24,7 +24,7 @@ use trust::{
     roster::SELF,
 };
 
-use super::{Error, Machine, Project, ReleaseError, Result, choose_output, single_root};
+use super::{Error, Machine, Project, Reach, ReleaseError, Result, choose_output, single_root};
 use crate::{
     release::{self, Judged, Reference, ReleaseFile},
     substitute,
@@ -67,7 +67,7 @@ impl Machine {
         });
         let mut found: Vec<_> = builtin.collect();
         let store = self.store()?;
-        let _connected = self.node(&store, self.reach())?;
+        let _connected = self.node(&store, Reach::Peers)?;
         let trust = self.judgement(&store, None)?;
         for publisher in trust.voters().keys().map(|(_, name)| name).collect::<BTreeSet<_>>() {
             for published in self.releases(&trust, publisher, None)?.newest() {
@@ -118,7 +118,7 @@ impl Machine {
     /// Asks peers for new releases, and returns the one that `reference` names.
     pub fn find_release(&self, reference: &Reference) -> Result<Found> {
         let store = self.store()?;
-        let _connected = self.node(&store, self.reach())?;
+        let _connected = self.node(&store, Reach::Peers)?;
         let trust = self.judgement(&store, None)?;
         let publisher = self.publisher(&trust, &reference.publisher)?;
         let releases = self.releases(&trust, &publisher, None)?;
@@ -160,13 +160,13 @@ impl Machine {
         })
     }
 
-    /// Writes an accepted release with its votes as a release file.
-    pub fn write_release_file(
+    /// Collects an accepted release with its votes. Also returns a function that writes them as a
+    /// release file, and neither waits nor uses the network.
+    pub fn prepare_release_file(
         &self,
         store: &Arc<Store>,
         found: &Found,
-        to: &mut dyn io::Write,
-    ) -> Result<Judged> {
+    ) -> Result<(Judged, impl FnOnce(&mut dyn io::Write) -> io::Result<()>)> {
         let judged =
             self.judge_release(found, store, &self.evaluate_release(found, Mode::Build)?, None)?;
         // The publisher could have named a private archive of this machine as the output.
@@ -183,8 +183,9 @@ impl Machine {
         items.extend(crate::evidence::collect(store, actions, keys)?);
         let evidence = crate::evidence::encode(&items);
         let output = self.published_archive(store, found.package()?.output)?;
-        ReleaseFile::write(self.cache(), &evidence, &found.source, &output, to)?;
-        Ok(judged)
+        Ok((judged, move |to: &mut dyn io::Write| {
+            ReleaseFile::write(self.cache(), &evidence, &found.source, &output, to)
+        }))
     }
 
     /// Evaluates the released package. In [`Mode::Build`], the result has exactly one root.
@@ -211,7 +212,7 @@ impl Machine {
     ) -> Result<Judged> {
         let evidence = found.file.as_ref().map_or(&[][..], |file| &file.evidence);
         let trust = self.judgement_with(store, policy, evidence)?;
-        let root = &evaluation.roots[0];
+        let root = single_root(evaluation, &found.label())?;
         let resolution = trust.resolve(&evaluation.derivations, &[root.derivation].into())?;
         if let Some(outputs) =
             resolution.nodes.iter().find(|it| it.root).and_then(|it| it.state.outputs())
@@ -245,7 +246,7 @@ impl Machine {
         Output { nar, size }: Output,
     ) -> Result<store::Archive> {
         if !store.contains(&nar) {
-            let (node, _local) = self.node(store, self.reach())?;
+            let (node, _local) = self.node(store, Reach::Peers)?;
             self.block_on(substitute::download(node.as_ref(), &[(nar, size)].into(), |_, _| {}))?
                 .map_err(ReleaseError::Download)?;
         }
@@ -280,7 +281,7 @@ impl Found {
     }
 
     /// Fails unless `built` is the released output.
-    pub fn check_output(&self, built: NarHash) -> Result<()> {
+    pub(super) fn check_output(&self, built: NarHash) -> Result<()> {
         let released = self.package()?.output.nar;
         if built == released {
             return Ok(());

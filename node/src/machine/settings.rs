@@ -13,7 +13,6 @@ use crate::config::{Config, ConfigError, Settings};
 
 /// The text before and after the policy in a configuration that `assize policy use` has written.
 const START: &str = "// While this file sets only the policy, the user's other settings apply: see docs/config.md.\n{\n  policy: ";
-
 const END: &str = ",\n}\n";
 
 /// Returns the configuration that `assize policy use` writes.

@@ -13,7 +13,8 @@ use super::{Machine, PublishError, Result};
 pub struct Allowed {
     /// `.git`, and the files that Git ignores.
     pub ignored: bool,
-    /// Names that begin with a dot.
+    /// Names that begin with a dot, even if Git ignores them. Without this, a release refuses all
+    /// such names, and a shared build only the ignored ones.
     pub hidden: bool,
 }
 
@@ -38,7 +39,7 @@ impl Allowed {
 
 impl Machine {
     /// Checks the sources of an evaluation, which must be in the store.
-    pub fn check_sources(
+    pub(super) fn check_sources(
         &self,
         allowed: Allowed,
         store: &Store,

@@ -1,4 +1,4 @@
-//! Prepares this machine's key for signing, and gets the latest entries of its feed.
+//! Signs with this machine's key, after getting the latest entries of its feed.
 
 use std::{
     fmt, io,
@@ -98,7 +98,7 @@ impl Machine {
     /// declares that the store has everything that its key has signed. `retracted` includes results
     /// that were retracted.
     pub fn sign_builds(&self, force: bool, retracted: bool) -> Result<SignedBuilds> {
-        let reach = if force { Reach::Offline } else { self.reach() };
+        let reach = if force { Reach::Offline } else { Reach::Peers };
         let key = self.attester(self.unlocked_key()?, reach);
         if force {
             self.keys().change_doubt(|_| None)?;
@@ -108,9 +108,7 @@ impl Machine {
         let mut unsigned = attest::unsigned_builds(&store, &key.public())?;
         // Sign the oldest build first.
         unsigned.reverse();
-        let mut statements = Vec::new();
-        let mut contradictions = Vec::new();
-        let mut private = 0;
+        let mut result = SignedBuilds::default();
         let own_keys = attest::key_statuses(&store, self.keys().attesters()?)?;
         for built in unsigned {
             if !retracted && attest::was_retracted(&store, &own_keys, &built)? {
@@ -118,14 +116,14 @@ impl Machine {
                 continue;
             }
             match attest::attest(&store, &key, &built)? {
-                Attested::New(signed) => statements.push(signed),
+                Attested::New(signed) => result.statements.push(signed),
                 Attested::Known => {}
-                Attested::Private => private += 1,
-                Attested::Contradicts { seq } => contradictions.push((built.action, seq)),
+                Attested::Private => result.private += 1,
+                Attested::Contradicts { seq } => result.contradictions.push((built.action, seq)),
             }
         }
         key.refresh_head(&store)?;
-        Ok(SignedBuilds { statements, contradictions, private })
+        Ok(result)
     }
 }
 
@@ -145,8 +143,8 @@ impl AskPeers {
             }
             Ok(())
         };
-        // `Machine::block_on` cannot be used here: it intercepts Ctrl-C, and a node has its own
-        // handler for that signal.
+        // `Machine::block_on` cannot be used here: the front end would intercept Ctrl-C, and a node
+        // has its own handler for that signal.
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let result = runtime.block_on(async { tokio::time::timeout(SYNC_TIMEOUT, synced).await });
         result.unwrap_or_else(|_| Err(io::Error::other("a peer has not sent them in time").into()))
@@ -175,5 +173,7 @@ impl fmt::Debug for AskPeers {
 
 fn with_causes(error: &dyn std::error::Error) -> String {
     let chain = std::iter::successors(Some(error), |error| error.source());
-    Vec::from_iter(chain.map(ToString::to_string)).join(": ")
+    let mut texts = Vec::from_iter(chain.map(ToString::to_string));
+    texts.dedup_by(|cause, above| above.contains(cause.as_str()));
+    texts.join(": ")
 }

@@ -28,12 +28,12 @@ pub struct Pinned {
 }
 
 impl Change {
-    fn of_set(name: &Name, old: Option<&Pin>, new: &Pin) -> Self {
+    fn from_set(name: &Name, old: Option<&Pin>, new: &Pin) -> Self {
         let state = |pin: &Pin| Pinned { version: pin.version.clone(), hash: pin.nar.to_string() };
         Self { name: name.to_string(), before: old.map(state), after: state(new) }
     }
 
-    fn of_fetch(old: &OwnFetch, location: &Location, hash: &Sri) -> Self {
+    fn from_fetch(old: &OwnFetch, location: &Location, hash: &Sri) -> Self {
         let state = |location, hash: &Sri| Pinned {
             version: newest::package(location).map(|(_, version)| version.into()),
             hash: hash.to_string(),
@@ -52,7 +52,7 @@ impl Machine {
         let root = self.own_root(project)?;
         let old = sets::read(&root)?.remove(name);
         let new = self.pin_newest(name, origin)?;
-        let change = Change::of_set(name, old.as_ref(), &new);
+        let change = Change::from_set(name, old.as_ref(), &new);
         sets::write(&root, [(name.clone(), new)].into())?;
         Ok(change)
     }
@@ -69,7 +69,6 @@ impl Machine {
         let mut changes = Vec::new();
         for (name, old) in pins.iter().filter(|(name, _)| selects(names, name.as_str())) {
             let new = self.pin_newest(name, &old.origin)?;
-
             if new.is_older_than(old) {
                 self.notify(Event::KeptNewerSet { name, origin: &old.origin });
             } else if new.nar != old.nar
@@ -83,7 +82,7 @@ impl Machine {
                 }
                 .into());
             } else if new != *old {
-                changes.push(Change::of_set(name, Some(old), &new));
+                changes.push(Change::from_set(name, Some(old), &new));
                 changed.insert(name.clone(), new);
             }
         }
@@ -94,7 +93,7 @@ impl Machine {
             if let Some((location, hash)) =
                 self.fetching(move |config, dir| old.newest(config, dir))?.0
             {
-                changes.push(Change::of_fetch(&fetch, &location, &hash));
+                changes.push(Change::from_fetch(&fetch, &location, &hash));
                 edits.push((fetch, location, hash));
             }
         }

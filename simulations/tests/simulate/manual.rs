@@ -45,7 +45,8 @@ fn manual_commands_give_shown_output() {
 fn manual_lists_all_scenarios_and_variants() {
     let manual = manual();
     let cells = manual.lines().filter_map(|line| line.strip_prefix("| `")?.split_once("` |"));
-let listed = BTreeSet::from_iter(cells.flat_map(|(cell, _)| cell.split("`, `")).map(String::from));
+    let listed =
+        BTreeSet::from_iter(cells.flat_map(|(cell, _)| cell.split("`, `")).map(String::from));
     let scenarios = all_scenarios().into_iter().map(|(name, _)| name);
     let variants = Variant::ALL.into_iter().map(|variant| variant.name().to_owned());
     assert_eq!(listed, scenarios.chain(variants).collect());

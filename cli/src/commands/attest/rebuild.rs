@@ -42,8 +42,7 @@ pub(crate) struct Rebuild {
 impl Rebuild {
     pub(super) fn run(self, context: &Context) -> Result<ExitCode, CliError> {
         let store = context.machine.store()?;
-        let reach = if self.offline { Reach::Offline } else { Reach::LocalNetwork };
-        let (node, _local) = context.machine.node(&store, reach)?;
+        let (node, _local) = context.machine.node(&store, Reach::LocalNetwork)?;
         let rebuilder =
             context.machine.rebuilder(&store, node, context.machine.config()?.watch.limits)?;
         let mut code = ExitCode::SUCCESS;

@@ -63,8 +63,7 @@ impl Diff {
         let pair = Pair::select(&dispute, between, self.output)?;
         let missing = pair.missing(&store);
         if !missing.is_empty() {
-            let reach = if self.offline { Reach::Offline } else { Reach::LocalNetwork };
-            let (node, _local) = context.machine.node(&store, reach)?;
+            let (node, _local) = context.machine.node(&store, Reach::LocalNetwork)?;
             let bytes = output::bytes(substitute::total(&missing));
             context.tell(&format!("downloading {bytes} to compare"));
             context.machine.block_on(download(node.as_ref(), &missing))??;

@@ -71,8 +71,7 @@ impl Reproduce {
     pub(super) fn run(self, context: &Context, kind: &str) -> Result<ExitCode, CliError> {
         let store = context.machine.store()?;
         let action = context.machine.find_action(&store, &self.project.get(), &self.target)?;
-        let reach = if self.offline { Reach::Offline } else { Reach::LocalNetwork };
-        let (node, _local) = context.machine.node(&store, reach)?;
+        let (node, _local) = context.machine.node(&store, Reach::LocalNetwork)?;
         if let (true, Some(node)) = (self.ask, &node) {
             let request = context.machine.rebuild_request([action])?;
             context.machine.block_on(node.publish_rebuild_request(request))??;
