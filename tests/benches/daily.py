@@ -3,7 +3,7 @@
 
 usage: daily.py ASSIZE [NAME...]
 
-`first` must run before `start`, `peers` and `busy`. `start` needs `/usr/bin/jq`.
+`first` must run before `start`, `peers` and `busy`. `start` needs `wasmtime` on the PATH.
 """
 
 import os
@@ -36,7 +36,8 @@ def first():
 
 
 def start():
-    compare("second start: assize / native", PROGRAMS["jq"], "/usr/bin/jq -n 1", "wall", 101)
+    run("assize build jq -o jq")
+    compare("second start: assize / wasmtime run", PROGRAMS["jq"], "wasmtime run jq/bin/jq.wasm -n 1", "wall", 101)
 
 
 def peers():

@@ -42,7 +42,7 @@ pub(crate) struct Fetch {
     #[arg(long, value_name = "SECONDS", num_args = 0..=1, default_missing_value = "31536000")]
     wait: Option<u32>,
 
-    /// Use another policy: a preset such as `one` or `strict`, or a JSON file
+    /// Use another policy: a preset such as `one`, a rule such as `2 of alice,bob`, or a JSON file
     #[arg(long, value_name = "POLICY")]
     policy: Option<String>,
 

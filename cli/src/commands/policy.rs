@@ -37,14 +37,14 @@ pub(crate) enum PolicyCommand {
     Test {
         #[command(flatten)]
         subject: Subject,
-        /// Preset, or JSON file with a policy
+        /// Preset, rule such as `2 of alice,bob`, or JSON file with a policy
         #[arg(long, value_name = "PRESET|FILE")]
         policy: String,
     },
     /// List the verdicts that another policy would change
     #[command(after_help = examples!("assize policy diff majority", "assize policy diff two-thirds"))]
     Diff {
-        /// Preset, or JSON file with a policy
+        /// Preset, rule such as `2 of alice,bob`, or JSON file with a policy
         #[arg(value_name = "PRESET|FILE")]
         policy: String,
     },

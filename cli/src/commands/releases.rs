@@ -122,7 +122,7 @@ pub(crate) struct Verify {
     #[arg(value_name = "FILE|PUBLISHER/NAME")]
     release: String,
 
-    /// Use another policy: a preset such as `one` or `strict`, or a JSON file
+    /// Use another policy: a preset such as `one`, a rule such as `2 of alice,bob`, or a JSON file
     #[arg(long, value_name = "POLICY")]
     policy: Option<String>,
 

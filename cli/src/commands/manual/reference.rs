@@ -34,6 +34,7 @@ fn line(arg: &Arg) -> String {
             line += &format!(" [values: {}]", names.join(", "));
         }
         if let [default] = arg.get_default_values()
+            && !default.is_empty()
             && !arg.is_hide_default_value_set()
         {
             line += &format!(" [default: {}]", default.display());
