@@ -264,11 +264,12 @@ async fn spread() {
     }
     // Wait until the nodes are idle. At first, they open additional connections to maintain the
     // distributed hash table.
+    let begun = Instant::now();
     let idle = loop {
         let used = cpu();
         tokio::time::sleep(Duration::from_secs(10)).await;
         let share = (cpu() - used) / 10.0;
-        if share < 0.5 {
+        if share < 0.5 || begun.elapsed() > Duration::from_secs(120) {
             break share;
         }
     };
