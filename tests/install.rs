@@ -1,5 +1,8 @@
 //! Tests of the built-in packages, and of running and installing programs.
 
+#[path = "install/access.rs"]
+mod access;
+
 use std::{env, fs, path::Path, thread, time::Instant};
 
 use store::Store;
@@ -267,200 +270,6 @@ fn project_cannot_take_over_commands() {
 }
 
 #[test]
-fn files_and_pipes_in_arguments_can_be_used() {
-    let shell = Shell::with("files", &files());
-    shell.0.write("work/a", "a").write("other/b", "b").write("other/tree/sub/c", "c");
-    let ok = |line: &str| shell.ok(&format!("cd work; {line}"));
-    assert_eq!(
-        ok("files concat ~/other/new a ./a ~/work/a ../other/b ~/other/b; cat ~/other/new"),
-        "aaabb"
-    );
-    assert_eq!(
-        ok("echo in | files concat /dev/stdout <(echo pipe) /dev/null /dev/stdin"),
-        "pipe\nin\n"
-    );
-    assert_eq!(ok("files copy ~/other/tree copy; files remove ../other/tree; cat copy/sub/c"), "c");
-    assert_eq!(ok("ls . ../other"), ".:\na\ncopy\n\n../other:\nb\nnew\n");
-    // Create the same path relative to the current directory.
-    ok("mkdir -p .$HOME/other; printf B > .$HOME/other/b");
-    assert_eq!(
-        ok("files concat /dev/stdout ~/other/b; files concat /dev/stdout .$HOME/other/b"),
-        "bB"
-    );
-    shell.fails("cd work; files copy ~/other/b .$HOME/other/b", 1, "cannot tell");
-    assert_eq!(shell.run("cd work; files link a link").code, 1);
-    shell.fails(r"files $'\xff'", 2, "not UTF-8");
-}
-
-/// Returns a program that reads a letter and a path from stdin, makes a WASI call, and exits with
-/// the resulting error number. The letter selects the call: `r` opens the file, `w` creates it, `m`
-/// renames it, `l` links it, and `d` opens it from a second descriptor. With `e`, the exit code is
-/// the number of environment variables.
-fn intruder() -> Vec<u8> {
-    let import = |name: &str, types: &str| {
-        format!(
-            r#"(import "wasi_snapshot_preview1" "{name}" (func ${name} (param {types}) (result i32)))"#
-        )
-    };
-    let imports = [("fd_read", 4), ("path_rename", 6), ("path_link", 7), ("environ_sizes_get", 2)];
-    let imports = imports.map(|(name, count)| import(name, &"i32 ".repeat(count))).concat()
-        + &import("path_open", "i32 i32 i32 i32 i32 i64 i64 i32 i32");
-    let path = "i32.const 101 (i32.sub (i32.load (i32.const 8)) (i32.const 1))";
-    let loot = "i32.const 3 i32.const 17 i32.const 4";
-    let open = |fd: u32, path: &str, create: u32| {
-        format!(
-            "i32.const {fd} i32.const 1 {path} i32.const {create}
-             i64.const 2 i64.const 0 i32.const 0 i32.const 12 call $path_open"
-        )
-    };
-    let cases = [
-        (b'r', open(3, path, 0)),
-        (b'w', open(3, path, 1)),
-        (b'd', format!("{} drop {}", open(3, "i32.const 16 i32.const 1", 0), open(4, path, 0))),
-        (b'm', format!("i32.const 3 {path} {loot} call $path_rename")),
-        (b'l', format!("i32.const 3 i32.const 0 {path} {loot} call $path_link")),
-        (b'e', "i32.const 8 i32.const 12 call $environ_sizes_get drop i32.const 8 i32.load".into()),
-    ];
-    let cases = cases.map(|(letter, call)| {
-        format!("(if (i32.eq (i32.load8_u (i32.const 100)) (i32.const {letter})) (then {call} call $exit))")
-    });
-    let text = format!(
-        r#"(module {imports} (import "wasi_snapshot_preview1" "proc_exit" (func $exit (param i32)))
-          (memory (export "memory") 1)
-          (data (i32.const 0) "\64\00\00\00\00\10\00\00") (data (i32.const 16) ".loot")
-          (func (export "_start")
-            (drop (call $fd_read (i32.const 0) (i32.const 0) (i32.const 1) (i32.const 8)))
-            {} unreachable))"#,
-        cases.concat()
-    );
-    wat::parse_str(text).expect("the test's own module")
-}
-
-/// WASI error numbers.
-const LOOP: i32 = 32;
-const NOENT: i32 = 44;
-const PERM: i32 = 63;
-
-#[test]
-fn other_files_cannot_be_reached() {
-    let shell = Shell::with("x", &intruder());
-    shell.ok(
-        "mkdir -p work other/sub .ssh; touch work/a other/named other/secret .ssh/key; cd work
-         ln -s ../other/secret link; ln -s ~/other out; ln -s ~/.ssh/key key; ln -s loop loop
-         ln -s ../.ssh ../other/cache; ln -s a ../other/sub/link; mkdir -p ./-a=../other; cd
-         mkdir store; touch store/key; mkdir bin; ln -s /bin/true bin/assize",
-    );
-    for (directory, args, call, expected) in [
-        ("work", "", "ra", 0),
-        ("work", "", "da", 0),
-        ("work", "", "e", 0),
-        ("work", "--in=../other/named", "w../other/named", 0),
-        ("work", "../other/named", "r../other/secret", NOENT),
-        ("work", "../other/named", "d../other/secret", NOENT),
-        ("work", "../other/named", "r$HOME/other/secret", NOENT),
-        ("work", "../other/named", "r../other/sub/../named", NOENT),
-        ("work", "../other/named", "w../other/new", NOENT),
-        ("work", "../other/named", "r../other", PERM),
-        ("work", "../other/named", "m../other", PERM),
-        ("work", "../other/named", "l../other/named", PERM),
-        ("work", "../other", "r../other/secret", 0),
-        ("work", ".. / ''", "r../other/secret", NOENT),
-        ("work", "", "rlink", NOENT),
-        ("work", "link", "rlink", 0),
-        ("work", "link", "wlink", PERM),
-        ("work", "out", "rout/secret", NOENT),
-        ("work", "key", "rkey", NOENT),
-        ("work", "loop", "rloop", LOOP),
-        ("work", "", "ma", 0),
-        (".", "", "r.ssh/key", NOENT),
-        (".", "", "w.profile", NOENT),
-        (".", ".ssh/key", "r.ssh/key", 0),
-        (".", ".ssh", "r.ssh/key", NOENT),
-        (".", ".profile", "w.profile", NOENT),
-        (".", "./.profile", "w.profile", 0),
-        ("work", "-a=../other", "r../other/secret", NOENT),
-        ("work", "../other/cache", "r../other/cache/key", NOENT),
-        ("work", "../other/sub", "m../other/sub/link", PERM),
-        ("work", "/dev/fd/7 7<../other/secret", "w/dev/fd/7", NOENT),
-        (".ssh", "", "rkey", 0),
-        (".", "\"$ASSIZE_HOME\"", "r$ASSIZE_HOME/lock", NOENT),
-        (".", "", "mdata", PERM),
-        ("..", "", "mproject", PERM),
-        ("..", "", "wconfig/assize/config.jsonnet", NOENT),
-        ("/", "", "rproc/self/mem", NOENT),
-    ] {
-        shell.fails(&format!("cd {directory}; printf %s \"{call}\" | x {args}"), expected, "");
-    }
-    shell.fails("printf rstore/key | ASSIZE_HOME=~/store x", NOENT, "");
-    shell.fails("printf mbin/assize | PATH=$PATH:~/bin x", PERM, "");
-    shell.fails("cd work; printf rlink | x", NOENT, "other/secret`; name it in an argument");
-}
-
-#[test]
-fn program_that_declares_pwd_passes_absolute_paths() {
-    let shell = Shell::new();
-    shell.declare("x", &intruder(), "{ env: ['PWD'] }");
-    shell.ok("assize install -f . x; mkdir -p work/sub; touch work/a work/secret work/sub/b");
-    // The local directory must not attract the absolute paths.
-    shell.ok("cd work/sub; mkdir -p .$(pwd -P)");
-    for (command, call, expected) in [
-        ("env -u PWD x", "e", 1),
-        ("x", "r$above/sub/b", 0),
-        ("x", "rb", NOENT),
-        ("x ../a", "w$above/a", 0),
-        ("x ../a", "r$above/secret", NOENT),
-        ("x $above/a .$above/a", "r$above/a", 0),
-    ] {
-        let line = format!("cd work; above=$(pwd -P); cd sub; printf %s \"{call}\" | {command}");
-        shell.fails(&line, expected, "");
-    }
-    shell.fails("printf e | assize run x --dir . -- work/../a", 0, "");
-    shell.fails("assize run x --dir . -- work/../../a </dev/null", 2, "cannot use `work/../../a`");
-}
-
-#[test]
-fn declared_access_needs_agreement() {
-    let shell = Shell::new();
-    shell.0.write(".notes/a", "");
-    let call = |call: &str| shell.run(&format!("printf %s {call} | x")).code;
-    shell.declare("x", &intruder(), "{ read: ['~/.notes'], env: ['HOME', 'NOT_SET'] }");
-    shell.fails("echo y | assize install -f . x", 1, "read ~/.notes");
-    assert!(
-        shell
-            .ok("assize install -f . x -y; assize upgrade; assize list")
-            .contains("may read ~/.notes")
-    );
-    assert_eq!(["r$HOME/.notes/a", "w$HOME/.notes/a", "e"].map(call), [0, PERM, 1]);
-    shell.declare("x", &intruder(), "{ write: ['~/.cache/x'] }");
-    shell.fails("assize upgrade", 1, "read and write ~/.cache/x");
-    assert_eq!(call("w$HOME/.cache/x"), NOENT);
-    shell.ok("assize upgrade --yes");
-    assert_eq!(
-        ["w$HOME/.cache/x", "w$HOME/.cache/y", "r$HOME/.notes/a"].map(call),
-        [0, NOENT, NOENT]
-    );
-    // A symlink at a declared path would give the program access to the symlink's target on the
-    // next run.
-    shell.declare("x", &intruder(), "{ write: ['~/loot'] }");
-    shell.ok("assize upgrade --yes; ln -s .notes link; touch file");
-    assert_eq!(["mlink", "mfile"].map(call), [PERM, 0]);
-    shell.ok("rm loot; mv link loot");
-    assert_eq!(call("r$HOME/loot/a"), NOENT);
-    // The program receives two environment variables that describe the socket.
-    shell.declare("x", &intruder(), "{ listen: ['127.0.0.1:0'] }");
-    shell.fails("assize upgrade --yes; printf e | x", 2, "accept connections");
-    for misleading in [
-        "{ read: ['~/.cache/../.ssh'] }",
-        "{ read: ['~//etc'] }",
-        r"{ read: ['/a\nb'] }",
-        "{ env: ['V' + n for n in std.range(0, 16)] }",
-    ] {
-        shell.declare("x", &intruder(), misleading);
-        shell.fails("assize upgrade --yes", 3, "`access.");
-    }
-}
-
-#[test]
 fn new_project_replaces_no_files() {
     let shell = Shell::new();
     shell.0.write("my tool.2/src/main.c", "mine");
@@ -476,4 +285,13 @@ fn programs_of_shell_are_kept_while_it_runs() {
     assert_eq!(shell.run(&format!("assize shell x -- sh -ec '{sweep}; x'")).code, 7);
     assert_eq!(shell.run("x").code, 127);
     assert_eq!(shell.ok(&format!(r#"{sweep}; find "$ASSIZE_HOME/cas" -type f"#)), "");
+}
+
+#[test]
+fn launchers_survive_an_upgrade_behind_a_symlink() {
+    let shell = Shell::new();
+    shell.0.write_program("x", &exiting(7));
+    shell.ok("mkdir -p bin 1; cp \"$(type -P assize)\" 1; ln -s ../1/assize bin; bin/assize install -f . x");
+    let upgraded = "mv 1 2; ln -sf ../2/assize bin; PATH=/nowhere \"$ASSIZE_HOME/bin/x\"";
+    assert_eq!(shell.run(upgraded).code, 7);
 }

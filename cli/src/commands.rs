@@ -15,6 +15,7 @@ macro_rules! examples {
     ($($command:literal),+) => { concat!("Examples:", $("\n  ", $command),+) };
 }
 
+mod allow;
 mod attest;
 mod audit;
 mod build;
@@ -94,6 +95,7 @@ enum Command {
     Install(install::Install),
     List(installed::List),
     Upgrade(install::Upgrade),
+    Allow(allow::Allow),
     Remove(installed::Remove),
     Rollback(installed::Rollback),
     Generations(installed::Generations),
@@ -230,6 +232,7 @@ fn dispatch(command: Command, context: &Context) -> Result<ExitCode, CliError> {
         Command::Install(command) => command.run(context),
         Command::List(command) => command.run(context),
         Command::Upgrade(command) => command.run(context),
+        Command::Allow(command) => command.run(context),
         Command::Remove(command) => command.run(context),
         Command::Rollback(command) => command.run(context),
         Command::Generations(command) => command.run(context),

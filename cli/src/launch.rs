@@ -3,6 +3,7 @@
 
 use std::{
     env,
+    ffi::OsString,
     io::{self, IsTerminal as _},
     path::{Path, PathBuf},
     process::ExitCode,
@@ -11,9 +12,10 @@ use std::{
 use etcetera::BaseStrategy as _;
 use node::{
     profile::{LAUNCH, LaunchError, ProfileError},
-    run::{Event, RunError},
+    run::{Event, Refusal, RunError},
+    shell::quote,
 };
-use protocol::name::Name;
+use protocol::{name::Name, plain::escape_line};
 use report::{
     Context,
     exit::{CliError, Code},
@@ -29,14 +31,8 @@ pub(crate) fn main() -> Option<ExitCode> {
     let generation = args.next()?.into_string().ok()?;
     let name = Name::new(args.next()?.into_string().ok()?).ok()?;
     Colour::Auto.decide();
-    let args = std::iter::once(Ok(name.to_string())).chain(args.map(|arg| arg.into_string()));
-    let args = args.collect::<Result<_, _>>().map_err(|arg| {
-        CliError::new(
-            Code::Usage,
-            format!("the argument {arg:?} is not UTF-8, which WASI requires"),
-        )
-    });
-    let ended = args.and_then(|args| run(home, &generation, &name, args));
+    let args = std::iter::once(name.as_str().into()).chain(args).collect();
+    let ended = run(home, &generation, &name, args);
     Some(ended.unwrap_or_else(|error| error.complete_hint(&Default::default()).report(false)))
 }
 
@@ -44,7 +40,7 @@ fn run(
     home: PathBuf,
     generation: &str,
     name: &Name,
-    args: Vec<String>,
+    args: Vec<OsString>,
 ) -> Result<ExitCode, CliError> {
     // The path leads through a generation, which can be deleted while the program runs.
     let home = home.canonicalize().map_err(|e| {
@@ -54,7 +50,8 @@ fn run(
     let context = crate::context::create(Some(home), false, false)?;
     let profile = context.machine.profile()?;
     let program = profile.read(generation)?.programs.remove(name);
-    let program = program.ok_or_else(|| ProfileError::NotInstalled(name.clone()))?;
+    let mut program = program.ok_or_else(|| ProfileError::NotInstalled(name.clone()))?;
+    program.access.extend(profile.allowed(name, &program)?);
     let cannot_start = |error: LaunchError| {
         let described =
             |code| CliError::new(code, format!("cannot start `{name}`")).caused_by(Some(&error));
@@ -64,10 +61,13 @@ fn run(
             _ => described(Code::Failed),
         }
     };
-    let grants = profile
-        .grants(context.machine.cache(), &program, args, &own_files(&context))
+    let launch = profile
+        .launch(context.machine.cache(), &program, args, &own_files(&context))
         .map_err(cannot_start)?;
-    let view = grants.view.clone();
+    for variable in &launch.withheld {
+        context.tell(&output::hint(&format!("`{name}` does not get the variable {variable}; run `assize allow {name} --env {variable}`")));
+    }
+    let view = launch.view.clone();
     let compiling = |percent| {
         if percent == 0 && io::stderr().is_terminal() {
             context.tell(&format!("compiling `{name}` to machine code, which is needed only once"));
@@ -87,13 +87,16 @@ fn run(
         Event::RequestFailed(error) => program::tell_failed_request(&teller, &error),
         Event::Listening { .. } | Event::Refused(None) => {}
     };
-    let ended = runtime.block_on(node::run::run(&code, grants, on_event));
-    if let Some(path) = view.and_then(|view| view.refused()).filter(|_| program::has_failed(&ended))
-    {
-        context.tell(&output::hint(&format!(
-            "`{name}` has no access to `{}`; name it in an argument, or change to its directory",
+    let ended = runtime.block_on(launch.run(&code, on_event));
+    for refusal in view.refusals(program::has_failed(&ended)) {
+        context.tell(&output::hint(&explain(name, &refusal)));
+    }
+    for path in view.disguised() {
+        let text = format!(
+            "`{name}` may not choose the name of a new file there, so it is `{}`",
             path.display()
-        )));
+        );
+        context.tell(&output::hint(&escape_line(&text)));
     }
     let reached_limit = matches!(ended, Err(RunError::Abort(_)));
     let code = program::exit_code(name.as_str(), ended, false);
@@ -101,6 +104,19 @@ fn run(
         context.tell(&output::hint(&format!("then run `assize upgrade {name}`")));
     }
     code
+}
+
+fn explain(name: &Name, refusal: &Refusal) -> String {
+    let path = refusal.path.to_string_lossy();
+    let option = if refusal.writes { "--write" } else { "--read" };
+    let advice = match refusal.can_be_granted {
+        true => format!(
+            "name it in an argument, or run `assize allow {name} {option} {}`",
+            quote(&path)
+        ),
+        false => "it belongs to Assize".into(),
+    };
+    escape_line(&format!("`{name}` has no access to `{path}`; {advice}"))
 }
 
 /// Returns the paths that a program could use to steal the key or take control of Assize.

@@ -17,6 +17,7 @@ mod evidence_file;
 mod installation;
 mod launch;
 mod passphrase;
+mod shells;
 mod terminal;
 
 use std::process::ExitCode;

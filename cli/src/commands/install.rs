@@ -5,14 +5,14 @@ use std::{
     process::ExitCode,
 };
 
-use node::{
-    machine::InstallRequest,
-    shell::{find_command, quote},
-};
+use node::{machine::InstallRequest, shell::find_command};
 use protocol::name::Name;
 use report::{Context, exit::CliError, output::hint};
 
-use crate::installation::{InstallArgs, print_switch};
+use crate::{
+    installation::{InstallArgs, print_switch},
+    shells::path_advice,
+};
 
 /// Install programs, so that you can run them from any directory
 ///
@@ -20,7 +20,7 @@ use crate::installation::{InstallArgs, print_switch};
 /// command appears in the store's `bin` directory, which must be on your PATH.
 ///
 /// An installed program can access the current directory and any files named in its arguments. Any
-/// additional access must be declared by the package and approved by you.
+/// additional access must be declared by the package and approved by you, or added with `assize allow`.
 #[derive(clap::Args, Debug)]
 #[command(after_help = examples!("assize install numbers.numbers", "assize install -f . lua"))]
 pub(crate) struct Install {
@@ -77,10 +77,9 @@ fn check_path(context: &Context, bin: &Path, names: &[Name]) {
         None => Some(format!("`{name}` is not on your PATH")),
     });
     if let Some(problem) = problem {
-        let bin = quote(&bin.to_string_lossy());
-        context.tell(&hint(&format!(
-            "{problem}; run `export PATH={bin}:\"$PATH\"`, and add that line to `~/.profile`"
-        )));
+        let shell = std::env::var_os("SHELL").unwrap_or_default();
+        let advice = path_advice(shell.as_ref(), bin, &std::env::home_dir().unwrap_or_default());
+        context.tell(&hint(&format!("{problem}; {advice}")));
     }
 }
 

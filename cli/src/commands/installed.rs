@@ -21,7 +21,11 @@ pub(crate) struct List {}
 
 impl List {
     pub(crate) fn run(self, context: &Context) -> Result<ExitCode, CliError> {
-        let programs = context.machine.profile()?.programs()?;
+        let profile = context.machine.profile()?;
+        let mut programs = profile.programs()?;
+        for (name, program) in &mut programs {
+            program.access.extend(profile.allowed(name, program)?);
+        }
         if context.json {
             output::json("installed", &programs)?;
             return Ok(ExitCode::SUCCESS);

@@ -23,7 +23,17 @@ use super::Cli;
 const GROUPS: [(&str, &[&str]); 7] = [
     (
         "Program",
-        &["run", "install", "list", "upgrade", "remove", "rollback", "generations", "shell"],
+        &[
+            "run",
+            "install",
+            "list",
+            "upgrade",
+            "allow",
+            "remove",
+            "rollback",
+            "generations",
+            "shell",
+        ],
     ),
     ("Package", &["build", "fetch", "init", "port", "add", "update"]),
     ("Inspection", &["eval", "show", "log", "status"]),

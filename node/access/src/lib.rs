@@ -23,8 +23,14 @@ pub const PERMISSIONS_MAX: usize = 16;
 /// Maximum length of a path or a variable name, in bytes.
 const VALUE_BYTES_MAX: usize = 128;
 
+/// The same for a value that the user has chosen.
+const OWN_VALUE_BYTES_MAX: usize = 4096;
+
 /// The fields of `access` in a derivation.
-pub const KINDS: &[&str] = &["read", "write", "env", "listen", "connect"];
+pub const KINDS: &[&str] = &["read", "write", "env", "listen", "connect", "config"];
+
+/// Stands for the parent directories in a path to read. To earlier releases, that path does not exist.
+const ABOVE: &str = "/.../";
 
 /// The set of permissions that a package declares.
 pub type Access = BTreeSet<Permission>;
@@ -61,13 +67,29 @@ impl Permission {
         matches!(self, Self::Env(name) if name == "PWD")
     }
 
+    /// Returns the pattern of a permission to read settings in parent directories.
+    pub fn settings(&self) -> Option<&str> {
+        let Self::Read(path) = self else { return None };
+        path.strip_prefix(ABOVE)
+    }
+
     /// Parses an element of the `access` field named by `kind`. Rejects values that could mislead
     /// the user.
     pub fn new(kind: &str, value: String) -> Result<Self, String> {
-        if value.is_empty() || value.len() > VALUE_BYTES_MAX || !value.chars().all(is_plain) {
-            return Err(format!(
-                "expected 1 to {VALUE_BYTES_MAX} bytes without control characters"
-            ));
+        Self::parse(kind, value, VALUE_BYTES_MAX)
+    }
+
+    /// Like [`Permission::new`], for a permission that the user adds.
+    pub fn from_user(kind: &str, value: String) -> Result<Self, String> {
+        match Self::parse(kind, value, OWN_VALUE_BYTES_MAX)? {
+            it if it.is_current_directory() => Err("only a package can ask for `PWD`".into()),
+            it => Ok(it),
+        }
+    }
+
+    fn parse(kind: &str, value: String, bytes_max: usize) -> Result<Self, String> {
+        if value.is_empty() || value.len() > bytes_max || !value.chars().all(is_plain) {
+            return Err(format!("expected 1 to {bytes_max} bytes without control characters"));
         }
         let is_path = (value.starts_with('/') || value.starts_with("~/"))
             && value.split('/').skip(1).all(|name| !["", ".", ".."].contains(&name));
@@ -78,6 +100,10 @@ impl Permission {
             ("env", _) if is_variable => return Ok(Self::Env(value)),
             ("listen", Ok(address)) => return Ok(Self::Listen(address)),
             ("connect", _) => return Ok(Self::Connect(value.parse()?)),
+            ("config", _) if !value.strip_suffix('*').unwrap_or(&value).contains(['/', '*']) => {
+                return Self::parse("read", format!("{ABOVE}{value}"), bytes_max);
+            }
+            ("config", _) => "the name of a file, which may end in `*`",
             ("read" | "write", _) => "a path such as `/a/b` or `~/a`, without `..`",
             ("env", _) => "the name of a variable",
             ("listen", _) => "an IP address and a port",
@@ -87,9 +113,19 @@ impl Permission {
     }
 }
 
+/// Deserializes permissions with [`Permission::from_user`].
+pub fn from_user<'de, D: serde::Deserializer<'de>>(from: D) -> Result<Access, D::Error> {
+    let all = Vec::<Unchecked>::deserialize(from)?.into_iter();
+    all.map(|it| Permission::from_user(&it.kind, it.value).map_err(serde::de::Error::custom))
+        .collect()
+}
+
 impl fmt::Display for Permission {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
+            _ if let Some(pattern) = self.settings() => {
+                write!(f, "read {pattern} in parent directories")
+            }
             Self::Read(path) => write!(f, "read {path}"),
             Self::Write(path) => write!(f, "read and write {path}"),
             Self::Env(name) => write!(f, "read the variable {name}"),

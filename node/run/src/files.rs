@@ -1,54 +1,52 @@
 //! Applies a [`View`] to a component.
 
-use std::{fs::File, io, path::Path};
+use std::io;
 
 use component::{Entry, Files, Lookup, Place, Purpose};
-use rustix::{
-    fs::{Mode, OFlags, openat},
-    io::Errno as Os,
+use rustix::stdio::{stderr, stdin, stdout};
+
+use crate::{
+    resolve::open_parent,
+    view::{Target, Use, View},
 };
 
-use super::view::{Target, View};
-use sandbox::errno::Errno;
+impl View {
+    fn target(&self, Lookup { from, path, follows, purpose }: Lookup<'_>) -> io::Result<Target> {
+        let purpose = match purpose {
+            Purpose::Read => Use::Read,
+            Purpose::Write => Use::Write,
+            Purpose::Move => Use::Move,
+        };
+        self.settle_claims();
+        Ok(self.look_up(from, path.as_ref(), follows, purpose)?)
+    }
+}
 
 impl Files for View {
     fn find(&self, lookup: Lookup<'_>) -> io::Result<Place<'_>> {
         let reads = lookup.purpose == Purpose::Read;
-        Ok(match self.look_up(lookup).map_err(os_error)? {
-            Target::File { base, path } => Place::Entry(Entry {
-                directory: open_without_symlinks(path.parent().unwrap_or(&path))?,
-                is_writable: self.bases()[base].writable,
+        Ok(match self.target(lookup)? {
+            Target::File { path, writable } => Place::Entry(Entry {
+                directory: open_parent(&path)?.into(),
+                is_writable: writable,
                 path,
             }),
             Target::Passage(_) => Place::Passage,
-            stream @ (Target::Stdio(_) | Target::Stream(..)) => {
-                Place::Stream(Box::new(move || {
-                    stream.open_stream(reads, !reads).map(File::from).map_err(os_error)
-                }))
+            Target::Stdio(fd) => Place::Stream(Box::new(move || {
+                Ok([stdin(), stdout(), stderr()][fd as usize].try_clone_to_owned()?.into())
+            })),
+            Target::Stream(stream) => {
+                Place::Stream(Box::new(move || Ok(stream.open(reads, !reads)?.into())))
             }
         })
     }
 
     fn check_move(&self, old: Lookup<'_>, new: Lookup<'_>) -> io::Result<()> {
-        let check = || self.check_rename(&self.look_up(old)?, &self.look_up(new)?);
-        check().map_err(os_error)
+        match (self.target(old)?, self.target(new)?) {
+            (Target::File { path: old, .. }, Target::File { path: new, .. }) => {
+                Ok(self.check_rename(&old, &new)?)
+            }
+            _ => Ok(()),
+        }
     }
-}
-
-/// Opens each directory in turn, so that another process cannot redirect a path after its check.
-fn open_without_symlinks(directory: &Path) -> io::Result<File> {
-    let flags = OFlags::PATH | OFlags::DIRECTORY | OFlags::NOFOLLOW | OFlags::CLOEXEC;
-    let root = rustix::fs::open("/", flags, Mode::empty())?;
-    let mut names = directory.iter().skip(1);
-    Ok(names.try_fold(root, |at, name| openat(at, name, flags, Mode::empty()))?.into())
-}
-
-fn os_error(errno: Errno) -> io::Error {
-    io::Error::from(match errno {
-        Errno::Noent => Os::NOENT,
-        Errno::Notdir => Os::NOTDIR,
-        Errno::Loop => Os::LOOP,
-        Errno::Nametoolong => Os::NAMETOOLONG,
-        _ => Os::PERM,
-    })
 }

@@ -1,19 +1,21 @@
 //! Runs a program that Assize has built. The program can access only what its user grants.
 //!
-//! Unlike a build, such a program need not be deterministic, so it uses wasmtime-wasi, the standard
-//! implementation of WASI. The program always gets stdin, stdout, stderr and its arguments.
-//! Directories, variables and network access must be granted individually.
+//! Unlike a build, such a program need not be deterministic. It always gets stdin, stdout, stderr
+//! and its arguments. Directories, variables and network access must be granted individually.
 //!
-//! Core modules get WASI preview 1 (`net.rs`). Components get WASI 0.2 (the `component` crate).
-#![forbid(unsafe_code)]
+//! Core modules get WASI preview 1 (`system.rs`). Components get WASI 0.2 (the `component` crate).
+#![deny(unsafe_code)]
 
 mod files;
-mod net;
 pub mod profile;
 pub mod program;
+mod resolve;
+mod signals;
+mod system;
 mod view;
 
 use std::{
+    ffi::OsString,
     fs, io,
     net::{IpAddr, SocketAddr},
     path::{Path, PathBuf},
@@ -33,8 +35,11 @@ use wasmtime::{Linker, Module, ResourceLimiter, Store, WasmBacktrace, component:
 use wasmtime_wasi::{FsPerms, I32Exit, WasiCtxBuilder};
 
 pub use component::{Destination, Rule};
-pub use net::ListenError;
-pub use view::{Ambiguous, View};
+pub use resolve::real_path;
+use signals::Signals;
+pub use system::socket::ListenError;
+use system::socket::Listener;
+pub use view::{Ambiguous, Refusal, View};
 
 /// The exit code that shells report for a program that was killed by `SIGPIPE`.
 pub const CLOSED_PIPE: i32 = 141;
@@ -103,22 +108,12 @@ impl Grants {
         self.env = wrapper.variables(std::mem::take(&mut self.env));
     }
 
-    fn bases(&self) -> impl Iterator<Item = Grant> {
-        self.view.iter().flat_map(|view| view.bases()).map(|base| Grant {
-            host: base.path.clone(),
-            guest: "/".into(),
-            read_only: !base.writable,
-        })
-    }
-
-    /// Returns the directories to open: the visible ones, and the base directories of the view.
-    fn preopened(&self) -> Vec<Grant> {
-        self.visible().into_iter().chain(self.bases()).collect()
-    }
-
     /// Returns the directories that the program can see. With a view, the first one is its `/`.
     fn visible(&self) -> Vec<Grant> {
-        let granted = self.bases().next().map_or_else(|| self.directories.clone(), |it| vec![it]);
+        let root = |view: &Arc<View>| {
+            vec![Grant { host: view.current().into(), guest: "/".into(), read_only: false }]
+        };
+        let granted = self.view.as_ref().map_or_else(|| self.directories.clone(), root);
         [granted, self.mounts.clone()].concat()
     }
 
@@ -164,17 +159,8 @@ impl Grants {
     }
 }
 
-/// Returns the arguments that may be paths, including the values in `--name=value`. Skips the
-/// program name and arguments such as `/` and `..`, which are often separators or filters.
 fn paths_in(args: &[String]) -> impl Iterator<Item = &str> {
-    let words = args.iter().skip(1).map(|arg| match arg.split_once('=') {
-        // A program could create a file named `-a=SECRET` and wait for a glob to match it.
-        Some((option, value)) if option.starts_with('-') && fs::symlink_metadata(arg).is_err() => {
-            value
-        }
-        _ => arg,
-    });
-    words.filter(|word| word.contains(|c| c != '.' && c != '/'))
+    view::paths_in(args).filter_map(Path::to_str)
 }
 
 /// The reason why a program did not run to completion.
@@ -225,9 +211,21 @@ pub async fn run(
     grants: Grants,
     on_event: impl Fn(Event) + Send + Sync + 'static,
 ) -> Result<i32, RunError> {
+    let args = grants.args.iter().map(Into::into).collect();
+    run_with(compiled, grants, args, Arc::default(), Box::new(on_event)).await
+}
+
+async fn run_with(
+    compiled: &Path,
+    grants: Grants,
+    args: Vec<OsString>,
+    signals: Arc<Signals>,
+    on_event: Box<dyn Fn(Event) + Send + Sync>,
+) -> Result<i32, RunError> {
+    platform::process::raise_descriptors();
     let thread = std::thread::Builder::new().name("guest".into()).stack_size(stack_bytes());
     let compiled = compiled.to_owned();
-    let running = Running { grants, on_event: Box::new(on_event), refusal: Once::new() };
+    let running = Running { grants, args, signals, on_event, refusal: Once::new() };
     let (sender, receiver) = oneshot::channel();
     let guest = thread.spawn(move || {
         // If the receiver is gone, this process is about to exit.
@@ -245,6 +243,9 @@ pub async fn run(
 
 struct Running {
     grants: Grants,
+    /// The arguments of `grants`, without the loss of bytes that are not UTF-8.
+    args: Vec<OsString>,
+    signals: Arc<Signals>,
     on_event: Box<dyn Fn(Event) + Send + Sync>,
     refusal: Once,
 }
@@ -263,6 +264,14 @@ impl Running {
                 "its wrapper has mounts, which a component cannot use".into(),
             ));
         }
+        if let Some(arg) = self.args.iter().find(|it| it.to_str().is_none()) {
+            return Err(RunError::Start(format!(
+                "the argument {arg:?} is not UTF-8, which a component requires"
+            )));
+        }
+        if let Some(ambiguous) = self.grants.view.as_ref().and_then(|it| it.ambiguous()) {
+            return ending(&ambiguous.into());
+        }
         let files = self.grants.view.clone().map(|view| view as _);
         let program = component::Program::link(component, files).map_err(cannot_start)?;
         // A server must report a missing directory before its first request.
@@ -278,33 +287,20 @@ impl Running {
     }
 
     fn run_module(self: Arc<Self>, module: &Module) -> Result<i32, RunError> {
-        let Grants { env, view, network, memory, .. } = &self.grants;
-        if let Some(rule) = network.iter().find(|rule| !matches!(rule, Rule::Tcp(_))) {
+        if let Some(rule) = self.grants.network.iter().find(|rule| !matches!(rule, Rule::Tcp(_))) {
             return Err(RunError::NeedsComponent(rule.clone()));
         }
-        let preopened = self.grants.preopened();
-        let (mut builder, listeners) = (self.context(&preopened)?, self.listen()?);
-        for (name, value) in net::listen_variables(&listeners) {
-            if !env.iter().any(|(given, _)| *given == name) {
-                builder.env(name, value);
-            }
-        }
         let mut linker = Linker::new(module.engine());
-        net::define(&mut linker).map_err(cannot_start)?;
-        if let Some(view) = view {
-            net::paths::define(&mut linker, view).map_err(cannot_start)?;
-        }
-        // A view has its own `/dev/null`.
-        let has_null = view.is_some();
-        let guest = net::Guest::new(
-            Limiter::new(*memory),
-            builder.build_p1(),
-            listeners,
-            self.grants.visible().into_iter().map(|grant| grant.host).collect(),
-            move || (self.on_event)(Event::Refused(None)),
-        );
-        let guest = guest.and_then(|it| if has_null { Ok(it) } else { it.with_null() });
-        let mut store = Store::new(module.engine(), guest.map_err(|e| cannot_start(e.into()))?);
+        system::define(&mut linker).map_err(cannot_start)?;
+        let this = self.clone();
+        let guest = system::Guest::new(
+            &self.grants,
+            self.args.clone(),
+            self.signals.clone(),
+            || Ok(self.listen()?),
+            move || (this.on_event)(Event::Refused(None)),
+        )?;
+        let mut store = Store::new(module.engine(), guest);
         store.limiter(|guest| &mut guest.limiter);
         // The program may exit as early as the module's start function.
         let ended =
@@ -338,11 +334,11 @@ impl Running {
     }
 
     /// Listens on all granted TCP addresses.
-    fn listen(&self) -> Result<Vec<net::Listener>, ListenError> {
+    fn listen(&self) -> Result<Vec<Listener>, ListenError> {
         let mut listeners = Vec::new();
         for rule in &self.grants.network {
             if let Rule::Tcp(address) = rule {
-                listeners.push(net::Listener::bind(*address)?);
+                listeners.push(Listener::bind(*address)?);
             }
         }
         for (descriptor, listener) in (3..).zip(&listeners) {
@@ -392,6 +388,9 @@ fn cannot_start(error: wasmtime::Error) -> RunError {
 fn ending(error: &wasmtime::Error) -> Result<i32, RunError> {
     if let Some(I32Exit(code)) = error.downcast_ref() {
         return Ok(*code);
+    }
+    if let Some(ambiguous) = error.downcast_ref::<Ambiguous>() {
+        return Err(RunError::Start(ambiguous.to_string()));
     }
     if let Some(End::Abort(abort)) = error.downcast_ref() {
         return Err(RunError::Abort(abort.clone()));

@@ -3,6 +3,8 @@
 //! ```text
 //! bin                          symlink to profile/current/bin; this directory is on the PATH
 //! profile/assize               symlink to the program that made the last change
+//! profile/allowed.json         the access that the user has added
+//! profile/links/…              an empty file for each symlink that a program has made or moved
 //! profile/current              symlink to a generation
 //! profile/7/generation.json    the programs of generation 7
 //! profile/7/bin/jq             a script that starts `assize --launch`
@@ -14,8 +16,10 @@
 //! The programs of a generation never change, so readers do not need a lock. This module never
 //! opens the store.
 
+mod allowed;
 mod launch;
 mod launcher;
+mod variables;
 
 use std::{
     collections::BTreeMap,
@@ -37,7 +41,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use store::roots;
 
-pub use launch::LaunchError;
+pub use launch::{Launch, LaunchError};
 
 /// The first argument that a launcher passes to `assize`. It is followed by the store path, the
 /// generation name, the command name and the user's arguments.
@@ -235,7 +239,7 @@ impl Profile {
                 return Err(ProfileError::NotInstalled(name.clone()));
             }
             programs.retain(|name, _| !names.contains(name));
-            Ok(())
+            self.forget_allowed(names)
         })
     }
 
@@ -352,11 +356,6 @@ impl Profile {
         // This also syncs the generation's directory entry to disk before `current` points to it.
         self.link_executable()?;
         self.link(&current, Path::new(&number.to_string()))
-    }
-
-    /// Points every generation's launchers at the running `assize` binary.
-    fn link_executable(&self) -> Result<(), ProfileError> {
-        self.link(&self.directory.join("assize"), &self.executable)
     }
 
     /// Creates or replaces a symlink, atomically and durably.

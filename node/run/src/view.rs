@@ -1,35 +1,45 @@
-//! Decides which host files an installed program can use (docs/guides/use.md).
+//! Decides which host files an installed program can use (docs/guides/access.md).
 //!
 //! WASI can grant only whole directories. The program therefore gets a single directory, `/`, and
-//! this module resolves each path that the program uses. `net/paths.rs` or `files.rs` then performs
+//! this module resolves each path that the program uses. `system.rs` or `files.rs` then performs
 //! the call.
+
+mod arguments;
+mod links;
+mod refusals;
+mod scratch;
+mod spellings;
+mod target;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    ffi::OsString,
-    fs::{self, Metadata},
-    os::{
-        fd::OwnedFd,
-        unix::fs::{FileTypeExt as _, MetadataExt as _},
+    ffi::OsStr,
+    os::unix::ffi::OsStrExt as _,
+    path::{Path, PathBuf},
+    sync::{
+        Mutex, MutexGuard, PoisonError,
+        atomic::{AtomicBool, Ordering},
     },
-    path::{Component, Path, PathBuf},
-    sync::{Mutex, PoisonError},
 };
 
-use component::{Lookup, Purpose};
-use rustix::stdio::{stderr, stdin, stdout};
+use rustix::io::{Errno, Result};
 
-use super::paths_in;
-use sandbox::errno::Errno;
-
-/// Maximum number of symlinks in one path, as on Linux.
-const SYMLINKS_MAX: usize = 40;
-
-/// Maximum length of a path in bytes, as on Linux.
-pub(super) const PATH_BYTES_MAX: usize = 4096;
+use crate::resolve::{literally, resolve, trace};
+pub(crate) use arguments::paths_in;
+pub use refusals::Refusal;
+pub use spellings::Ambiguous;
+pub(crate) use target::{Stream, Target, Use};
 
 /// The paths that refer to descriptors 0, 1 and 2.
-const STDIO: [&str; 3] = ["/dev/stdin", "/dev/stdout", "/dev/stderr"];
+const STDIO: [&str; 6] =
+    ["/dev/stdin", "/dev/stdout", "/dev/stderr", "/dev/fd/0", "/dev/fd/1", "/dev/fd/2"];
+
+/// Devices that reveal nothing, and the rules of time zones.
+const DEVICES: [&str; 4] = ["/dev/null", "/dev/random", "/dev/urandom", "/dev/zero"];
+const ZONES: [&str; 2] = ["/usr/share/zoneinfo", "/etc/localtime"];
+
+/// A database is corrupted by a program that sees it without the files that have these suffixes.
+const JOURNALS: [&str; 4] = ["-journal", "-shm", "-wal", ".wal"];
 
 /// The files that a program can use. Unless noted otherwise, paths are absolute and contain no
 /// symlinks before their last component.
@@ -37,13 +47,23 @@ const STDIO: [&str; 3] = ["/dev/stdin", "/dev/stdout", "/dev/stderr"];
 pub struct View {
     current: PathBuf,
     /// `true` if the program knows `current`, and passes only absolute paths.
-    is_absolute: bool,
+    is_absolute: AtomicBool,
+    spellings: spellings::Spellings,
     user_home: Option<PathBuf>,
-    /// The granted files and directories, each with an index into `bases`.
-    granted: BTreeMap<PathBuf, usize>,
-    bases: Vec<Base>,
+    /// The granted files and directories. The value is `true` if they can be changed.
+    granted: BTreeMap<PathBuf, bool>,
     /// The directories and symlinks on the way to granted files.
     passages: BTreeSet<PathBuf>,
+    /// The directories of named files, in which the program may create others.
+    beside: BTreeSet<PathBuf>,
+    /// The named files, without their extensions.
+    stems: BTreeSet<PathBuf>,
+    /// The directories in which the program may read the files in `settings`.
+    above: BTreeSet<PathBuf>,
+    /// Names, or their beginnings followed by `*`.
+    settings: Vec<String>,
+    /// `true` after an argument such as `..` or `../*`, which grants nothing.
+    names_ancestor: bool,
     /// Directories that no grant applies to.
     hidden: Vec<PathBuf>,
     /// The directories and symlinks on the way to hidden files. Moving any of them would expose the
@@ -52,69 +72,22 @@ pub struct View {
     /// The paths that are granted in every run, plus the directories and symlinks that lead to
     /// them.
     lasting: BTreeSet<PathBuf>,
-    /// User-supplied paths, in the form in which the program passes them to WASI. The value is
-    /// `true` if the original path was absolute.
-    named: BTreeMap<PathBuf, bool>,
-    /// The directories on the way to the absolute paths in `named`, in the same form.
-    leading: BTreeSet<PathBuf>,
-    /// Pipes and devices. Their paths may contain symlinks.
-    streams: BTreeMap<PathBuf, Metadata>,
-    /// The mounted directories of the program's own package, each with an index into `bases`.
-    mounts: Vec<usize>,
-    refused: Mutex<Option<PathBuf>>,
+    streams: BTreeMap<PathBuf, Stream>,
+    /// The mounted directories of the program's own package.
+    mounts: Vec<PathBuf>,
+    link_records: Option<PathBuf>,
+    temporary: Option<scratch::Temporary>,
+    claims: Mutex<scratch::Claims>,
+    refusals: Mutex<refusals::Refusals>,
 }
-
-/// A directory that contains granted files. It is opened at startup.
-#[derive(Debug, PartialEq, Eq)]
-pub(super) struct Base {
-    pub(super) path: PathBuf,
-    pub(super) writable: bool,
-}
-
-/// The object that a path resolves to.
-#[derive(Debug)]
-pub(super) enum Target<'v> {
-    /// A granted path. `base` is the index of the base directory that contains it.
-    File { base: usize, path: PathBuf },
-    /// A directory on the way to a granted file. The program can see only that the directory
-    /// exists.
-    Passage(PathBuf),
-    /// This process's descriptor 0, 1 or 2.
-    Stdio(usize),
-    /// A pipe or device, with the metadata that it had when the program started.
-    Stream(&'v Path, &'v Metadata),
-}
-
-impl Target<'_> {
-    /// Opens a pipe or a device, unless it has been replaced since it was granted.
-    pub(super) fn open_stream(&self, reads: bool, writes: bool) -> Result<OwnedFd, Errno> {
-        let identity = |m: &Metadata| (m.dev(), m.ino(), m.file_type());
-        match self {
-            Self::Stdio(number) => [stdin(), stdout(), stderr()][*number]
-                .try_clone_to_owned()
-                .map_err(|_| Errno::Mfile),
-            Self::Stream(path, granted) => {
-                let file = fs::File::options().read(reads).append(writes).open(path).ok();
-                let is_same = |file: &fs::File| {
-                    file.metadata().is_ok_and(|it| identity(&it) == identity(granted))
-                };
-                file.filter(is_same).map(Into::into).ok_or(Errno::Perm)
-            }
-            Self::File { .. } | Self::Passage(_) => Err(Errno::Perm),
-        }
-    }
-}
-
-/// An error returned when a program could not tell two path arguments apart.
-#[derive(Debug, thiserror::Error)]
-#[error("the program cannot tell `{0}` from `/{0}`; use absolute paths for both")]
-pub struct Ambiguous(PathBuf);
 
 impl View {
     /// Creates a view of the directory `current`, whose path must be canonical. Dotfiles in
     /// `user_home` must be granted explicitly. The paths in `hidden` can never be granted.
     pub fn new(current: &Path, user_home: Option<&Path>, hidden: &[PathBuf]) -> Self {
-        let mut view = Self { current: current.into(), ..Self::default() };
+        let mut view = Self::default();
+        view.granted.insert(current.into(), true);
+        view.current = current.into();
         let mut fix = |path: &Path| {
             let (resolved, visited) = trace(&current.join(path))?;
             view.fixed.extend(visited);
@@ -124,11 +97,15 @@ impl View {
         let hidden = hidden.iter().map(PathBuf::as_path).chain([Path::new("/proc")]);
         view.hidden = hidden.filter_map(&mut fix).collect();
         view.user_home = user_home.and_then(fix);
-        view.passages.extend(current.ancestors().map(Path::to_owned));
-        view.grant(current, current, true);
-        view.streams.extend(fs::metadata("/dev/null").map(|null| ("/dev/null".into(), null)));
-        for device in STDIO.into_iter().chain(["/dev/null"]) {
-            view.named.insert(as_passed(Path::new(device)), true);
+        view.above.extend(current.ancestors().map(Path::to_owned));
+        view.passages = view.above.iter().cloned().chain(["/dev".into(), "/tmp".into()]).collect();
+        view.streams
+            .extend(DEVICES.iter().filter_map(|it| Some((it.into(), Stream::at(it.as_ref())?))));
+        for device in STDIO.into_iter().chain(DEVICES) {
+            view.spellings.add_exactly(device.as_ref());
+        }
+        for (path, visited) in ZONES.iter().filter_map(|it| trace(it.as_ref())) {
+            view.grant(&path, visited, false);
         }
         view
     }
@@ -136,324 +113,189 @@ impl View {
     /// Treats all paths that the program passes as absolute. Call this before
     /// [`View::add_arguments`].
     pub fn expect_absolute_paths(&mut self) {
-        self.is_absolute = true;
+        self.know_directory();
     }
 
-    /// Grants access to the file or directory at an absolute path. Used for paths that are granted
-    /// on every run.
-    pub fn add_path(&mut self, path: &Path, writable: bool) {
-        self.name(path);
-        if let Some((resolved, visited)) = trace(path) {
-            self.lasting.extend(visited.iter().cloned());
-            // The user agreed to the path, not to the target of a symlink in some checkout.
-            let in_home =
-                |at: &Path| self.user_home.as_ref().is_some_and(|home| at.starts_with(home));
-            let is_redirected = visited.iter().any(|at| in_home(at) && self.is_untrusted_link(at));
-            if !is_redirected && !self.links_to_dotfile(&visited) {
-                self.grant_resolved(&resolved, visited, writable);
-            }
-        }
+    pub(crate) fn know_directory(&self) {
+        self.is_absolute.store(true, Ordering::Relaxed);
+    }
+
+    pub(crate) fn current(&self) -> &Path {
+        &self.current
+    }
+
+    pub(crate) fn ambiguous(&self) -> Option<Ambiguous> {
+        self.spellings.ambiguous.clone().filter(|_| !self.is_absolute.load(Ordering::Relaxed))
     }
 
     /// Grants read access to a directory of the program's own package, although it is hidden. The
     /// program can reach it only through its descriptor.
     pub fn add_mount(&mut self, directory: &Path) {
-        self.mounts.push(self.bases.len());
-        self.bases.push(Base { path: directory.into(), writable: false });
+        self.mounts.push(directory.into());
     }
 
-    pub(super) fn mount_count(&self) -> usize {
-        self.mounts.len()
+    /// Grants read access to the files of this name above the current directory and the arguments.
+    pub(crate) fn add_settings(&mut self, pattern: &str) {
+        self.settings.push(pattern.into());
     }
 
-    /// Returns the base of the mount that contains `path`.
-    fn mount_of(&self, path: &Path) -> Option<usize> {
-        self.mounts.iter().copied().find(|base| path.starts_with(&self.bases[*base].path))
+    pub(crate) fn is_mounted(&self, path: &Path) -> bool {
+        self.mounts.iter().any(|it| is_within(path, it))
+    }
+
+    /// Returns the directory in which a path begins. `None` is the program's `/`.
+    fn start<'v>(&'v self, from: Option<&'v Path>, text: &Path) -> &'v Path {
+        let is_absolute = || {
+            self.is_absolute.load(Ordering::Relaxed)
+                || self.spellings.is_absolute(text, &self.current)
+        };
+        from.unwrap_or_else(|| if is_absolute() { Path::new("/") } else { &self.current })
+    }
+
+    /// Returns the readable file that a path names if it has no symlinks, without asking the system.
+    pub(crate) fn shortcut(&self, from: Option<&Path>, text: &Path) -> Option<Target> {
+        if let Some(mounted) = from.filter(|it| self.is_mounted(it)) {
+            return Some(Target::File { path: literally(mounted, text, None)?, writable: false });
+        }
+        let path = literally(self.start(from, text), text, Some(&self.current))?;
+        let is_plain = self.ambiguous().is_none()
+            && !self.is_hidden(&path)
+            && !is_within(&path, "/dev".as_ref());
+        let writable =
+            self.access(&path).filter(|_| is_plain && self.prepare_temporary(&path).is_ok())?;
+        Some(Target::File { path, writable })
+    }
+
+    /// Resolves and checks a path that a program has passed. Other files appear not to exist.
+    pub(crate) fn look_up(
+        &self,
+        from: Option<&Path>,
+        text: &Path,
+        follows: bool,
+        purpose: Use,
+    ) -> Result<Target> {
+        let follow = purpose.follows(text, follows)?;
+        let path = self.start(from, text).join(text);
+        if from.is_some_and(|it| self.is_mounted(it)) {
+            self.mounted(&path, follow, purpose)?.spelled(text)
+        } else if let Some(number) = stdio_number(&path) {
+            Ok(Target::Stdio(number))
+        } else if let Some(stream) = self.streams.get(&path) {
+            Ok(Target::Stream(stream.clone()))
+        } else {
+            self.file(&path, follow, purpose)
+                .map_err(|it| self.note_failure(&path, follow, purpose).unwrap_or(it))?
+                .spelled(text)
+        }
     }
 
     /// Resolves and checks a path that begins in a mount, and must stay in the mounts.
-    fn mounted(&self, path: &Path, follow: bool, purpose: Purpose) -> Result<Target<'_>, Errno> {
-        let leads_to_mount =
-            |at: &Path| self.mounts.iter().any(|it| self.bases[*it].path.starts_with(at));
-        let path = resolve(path, follow, |at| leads_to_mount(at) || self.mount_of(at).is_some())?;
-        let base = self.mount_of(&path).ok_or(Errno::Noent)?;
-        if purpose == Purpose::Read { Ok(Target::File { base, path }) } else { Err(Errno::Rofs) }
-    }
-
-    /// Grants access to the files named in a program's arguments. The files need not exist yet.
-    pub fn add_arguments(&mut self, args: &[String]) -> Result<(), Ambiguous> {
-        for argument in paths_in(args).map(Path::new) {
-            let passed = as_passed(argument);
-            let meanings = [self.current.join(&passed), Path::new("/").join(&passed)];
-            if self.name(argument) == Some(argument.is_relative())
-                && !self.is_absolute
-                && meanings[0] != meanings[1]
-                && meanings.iter().any(|path| path.exists())
-            {
-                return Err(Ambiguous(passed));
-            }
-            let path = self.current.join(argument);
-            // A bare word such as `.config` is more likely to be a filter expression than a request
-            // to grant `~/.config`.
-            let is_word = !argument.as_os_str().as_encoded_bytes().contains(&b'/');
-            if !(is_word && self.is_dotfile(&path)) {
-                self.add_argument(path);
-            }
-        }
-        Ok(())
-    }
-
-    fn add_argument(&mut self, path: PathBuf) {
-        let Some((resolved, visited)) = trace(&path) else { return };
-        // An attacker may have planted a harmless-looking symlink in the current directory.
-        let is_local = |path: &PathBuf| path.starts_with(&self.current) && path.is_symlink();
-        let is_descriptor =
-            ["/dev/fd", "/proc/self/fd"].map(|fds| Some(Path::new(fds))).contains(&path.parent());
-        let is_stream = |m: &Metadata| m.file_type().is_fifo() || m.file_type().is_char_device();
-        if STDIO.iter().any(|stdio| path == Path::new(stdio)) {
-            // The program gets the descriptor, but cannot open the underlying file by name.
-            self.passages.insert("/dev".into());
-        } else if !is_descriptor && visited.iter().any(is_local) {
-            if resolved.is_file() && !resolved.ancestors().any(|at| self.is_dotfile(at)) {
-                self.grant_resolved(&resolved, visited, false);
-            }
-        } else if let Some(metadata) = fs::metadata(&path).ok().filter(is_stream) {
-            self.passages.extend(visited.into_iter().filter(|at| at.is_dir()));
-            self.streams.insert(path, metadata);
-        } else if !is_descriptor && !self.links_to_dotfile(&visited) {
-            self.grant_resolved(&resolved, visited, true);
+    fn mounted(&self, path: &Path, follow: bool, purpose: Use) -> Result<Target> {
+        let leads_to_mount = |at: &Path| self.mounts.iter().any(|it| is_within(it, at));
+        match resolve(path, follow, |at| leads_to_mount(at) || self.is_mounted(at))? {
+            path if !self.is_mounted(&path) => Err(Errno::NOENT),
+            _ if purpose.changes() => Err(Errno::ROFS),
+            path => Ok(Target::File { path, writable: false }),
         }
     }
 
-    /// Returns `true` for a symlink that someone other than the user may have created.
-    fn is_untrusted_link(&self, path: &Path) -> bool {
-        !self.fixed.contains(path) && !self.is_dotfile(path) && path.is_symlink()
-    }
-
-    /// Returns `true` if a path enters a dotfile only because of an untrusted symlink.
-    fn links_to_dotfile(&self, visited: &[PathBuf]) -> bool {
-        let link = visited.iter().position(|at| self.is_untrusted_link(at));
-        let (typed, linked) = visited.split_at(link.unwrap_or(visited.len()));
-        linked.iter().any(|at| self.is_dotfile(at) && !typed.contains(at))
-    }
-
-    /// Records whether a path is absolute or relative. Returns the previous entry in `named`.
-    fn name(&mut self, path: &Path) -> Option<bool> {
-        let passed = as_passed(path);
-        if path.is_absolute() {
-            self.leading.extend(passed.ancestors().map(Path::to_owned));
-        }
-        self.named.insert(passed, path.is_absolute())
-    }
-
-    fn grant_resolved(&mut self, path: &Path, visited: Vec<PathBuf>, writable: bool) {
-        let base = path.parent().unwrap_or(path);
-        if base.is_dir() {
-            self.passages.extend(visited);
-            if self.base_of(path, writable).is_none() {
-                self.grant(path, base, writable);
-            }
-        }
-    }
-
-    fn grant(&mut self, path: &Path, base: &Path, writable: bool) {
-        let base = Base { path: base.into(), writable };
-        let index = self.bases.iter().rposition(|known| *known == base).unwrap_or_else(|| {
-            self.bases.push(base);
-            self.bases.len() - 1
-        });
-        self.granted.insert(path.into(), index);
-    }
-
-    /// Returns the last file that the program was denied access to, ignoring files that cannot be
-    /// granted.
-    pub fn refused(&self) -> Option<PathBuf> {
-        self.refused.lock().unwrap_or_else(PoisonError::into_inner).clone()
-    }
-
-    /// Records a path for [`View::refused`].
-    pub(super) fn refuse(&self, path: &Path) {
-        *self.refused.lock().unwrap_or_else(PoisonError::into_inner) = Some(path.into());
-    }
-
-    /// Refuses to move a symlink, or a directory that may contain one, to a place where it would
-    /// redirect a grant in later runs.
-    pub(super) fn check_rename(&self, old: &Target<'_>, new: &Target<'_>) -> Result<(), Errno> {
-        match (old, new) {
-            (Target::File { path: old, base: from }, Target::File { path: new, base: to })
-                if (from != to || self.lasting.contains(new))
-                    && (old.is_symlink() || old.is_dir()) =>
-            {
-                Err(Errno::Perm)
-            }
-            _ => Ok(()),
-        }
-    }
-
-    /// Returns the bases. The first one is the current directory.
-    pub(super) fn bases(&self) -> &[Base] {
-        &self.bases
-    }
-
-    /// Resolves and checks a path that a program has passed.
-    pub(super) fn look_up(&self, lookup: Lookup<'_>) -> Result<Target<'_>, Errno> {
-        let Lookup { from, path: text, follows, purpose } = lookup;
-        let path = match from {
-            _ if text.is_empty() => return Err(Errno::Noent),
-            _ if text.len() > PATH_BYTES_MAX => return Err(Errno::Nametoolong),
-            Some(directory) => directory.join(text),
-            None => self.absolute(Path::new(text)),
-        };
-        let is_directory = text.ends_with('/') || text.ends_with("/.");
-        let follow = follows || is_directory && purpose == Purpose::Read;
-        let target = match from.and_then(|directory| self.mount_of(directory)) {
-            Some(_) => self.mounted(&path, follow, purpose)?,
-            None => self.target(&path, follow, purpose)?,
-        };
-        match target {
-            Target::File { path, .. } if is_directory && path.is_file() => Err(Errno::Notdir),
-            target => Ok(target),
-        }
-    }
-
-    /// Returns the absolute form of a path that a program has passed relative to its `/` directory.
-    ///
-    /// wasi-libc turns both `/a/b` and `a/b` into `a/b`, so this function has to guess which was
-    /// meant. A wrong guess cannot grant access, because [`View::target`] checks the result.
-    fn absolute(&self, path: &Path) -> PathBuf {
-        let passed = as_passed(path);
-        let exists_in = |dir: &Path, path: &Path| dir.join(path).symlink_metadata().is_ok();
-        let root = Path::new("/");
-        if self.is_absolute {
-            return root.join(path);
-        }
-        let guess = || match passed.components().next() {
-            Some(Component::Normal(_)) if self.leading.contains(&passed) => {
-                !exists_in(&self.current, &passed)
-            }
-            Some(Component::Normal(first)) if passed != first => {
-                !exists_in(&self.current, first.as_ref()) && exists_in(root, first.as_ref())
-            }
-            _ => false,
-        };
-        let named = passed.ancestors().filter(|at| *at != "").find_map(|at| self.named.get(at));
-        if named.copied().unwrap_or_else(guess) { root } else { &self.current }.join(path)
-    }
-
-    /// Resolves and checks an absolute path. Files that are not granted appear not to exist.
-    fn target(&self, path: &Path, follow: bool, purpose: Purpose) -> Result<Target<'_>, Errno> {
-        if let Some(number) = STDIO.iter().position(|stdio| path == Path::new(stdio)) {
-            return Ok(Target::Stdio(number));
-        }
-        if let Some((path, metadata)) = self.streams.get_key_value(path) {
-            return Ok(Target::Stream(path, metadata));
-        }
-        let target = self.file(path, follow, purpose);
-        if target.is_err()
-            && let Some((path, _)) = trace(path)
-            && !self.is_hidden(&path)
-            && self.base_of(&path, purpose != Purpose::Read).is_none()
-            && (path.is_file() || purpose != Purpose::Read)
-        {
-            self.refuse(&path);
-        }
-        target
-    }
-
-    fn file(&self, path: &Path, follow: bool, purpose: Purpose) -> Result<Target<'_>, Errno> {
+    fn file(&self, path: &Path, follow: bool, purpose: Use) -> Result<Target> {
         let is_visible = |at: &Path| {
-            !self.is_hidden(at) && (self.passages.contains(at) || self.base_of(at, false).is_some())
+            let is_known =
+                self.passages.contains(at) || self.access(at).is_some() || self.is_setting(at);
+            !self.is_hidden(at) && (is_known || self.is_free(at))
         };
         let mut path = resolve(path, follow, is_visible)?;
-        if self.base_of(&path, false).is_none() && purpose != Purpose::Move {
+        if self.access(&path).is_none() && purpose != Use::Move {
             // A symlink on the way to a granted file appears to the program as the symlink's
             // target.
             path = resolve(&path, true, is_visible)?;
         }
-        if purpose == Purpose::Move && (self.fixed.contains(&path) || path == self.current) {
-            return Err(Errno::Perm);
+        if purpose == Use::Move && (self.fixed.contains(&path) || path == self.current) {
+            return Err(Errno::PERM);
         }
-        match self.base_of(&path, purpose != Purpose::Read) {
-            Some(base) => Ok(Target::File { base, path }),
-            None if path.is_dir() => Ok(Target::Passage(path)),
-            None => Err(Errno::Perm),
+        self.prepare_temporary(&path)?;
+        if self.access(&path).is_none() && self.is_free(&path) {
+            path = self.disguise(&path).unwrap_or(path);
+        }
+        if purpose.changes() {
+            self.claim(&path, self.access(&path).is_none() && self.is_free(&path));
+        }
+        match self.access(&path) {
+            Some(writable) if writable || !purpose.changes() => Ok(Target::File { path, writable }),
+            _ if path.is_dir() => Ok(Target::Passage(path)),
+            None if purpose.changes() || path.exists() && !self.is_setting(&path) => {
+                Err(Errno::PERM)
+            }
+            None if path.is_file() => Ok(Target::File { path, writable: false }),
+            None => Err(Errno::NOENT),
+            Some(_) => Err(Errno::PERM),
         }
     }
 
-    /// Returns the base of a grant that applies to `path`.
-    fn base_of(&self, path: &Path, writable: bool) -> Option<usize> {
+    /// Returns `Some(true)` if a grant lets the program change `path`, and `Some(false)` if it can
+    /// only read it.
+    fn access(&self, path: &Path) -> Option<bool> {
+        let has_no_dotfiles =
+            self.user_home.as_ref().is_none_or(|home| !is_within(home, &self.current));
+        if has_no_dotfiles && is_within(path, &self.current) {
+            return Some(true);
+        }
+        let (mut found, claims) = (None, locked(&self.claims));
         for at in path.ancestors() {
-            let base = self.granted.get(at).filter(|base| self.bases[**base].writable || !writable);
-            if base.is_some() || self.is_dotfile(at) {
-                return base.copied();
+            found = found
+                .max(self.granted.get(at).copied())
+                .max(claims.paths.contains(at).then_some(true));
+            if found == Some(true) || self.is_dotfile(at) {
+                break;
             }
         }
-        None
+        found.or_else(|| {
+            let database = JOURNALS
+                .iter()
+                .find_map(|it| path.as_os_str().as_bytes().strip_suffix(it.as_bytes()))?;
+            let database = Path::new(OsStr::from_bytes(database));
+            self.granted.get(database).copied().filter(|_| !path.is_dir() && !database.is_dir())
+        })
+    }
+
+    /// Some programs find their settings by listing the directories above. If the user has asked
+    /// for such a directory, a partial list would be a wrong result.
+    pub(crate) fn lists_settings(&self, directory: &Path) -> bool {
+        !self.settings.is_empty() && !self.names_ancestor && self.above.contains(directory)
+    }
+
+    pub(crate) fn is_setting(&self, path: &Path) -> bool {
+        let name = path.file_name().and_then(OsStr::to_str).unwrap_or_default();
+        let matches =
+            |it: &String| it.strip_suffix('*').map_or(it == name, |start| name.starts_with(start));
+        self.settings.iter().any(matches) && path.parent().is_some_and(|it| self.above.contains(it))
     }
 
     /// Returns `true` for paths such as `~/.ssh` and `~/.profile`.
     fn is_dotfile(&self, path: &Path) -> bool {
-        let has_dot =
-            path.file_name().is_some_and(|name| name.as_encoded_bytes().starts_with(b"."));
-        has_dot && path.parent() == self.user_home.as_deref()
+        has_dot(path) && path.parent() == self.user_home.as_deref()
     }
 
     fn is_hidden(&self, path: &Path) -> bool {
-        self.hidden.iter().any(|hidden| path.starts_with(hidden))
+        self.hidden.iter().any(|hidden| is_within(path, hidden))
     }
 }
 
-/// Removes `/` and `./` from the beginning of a path, as wasi-libc does.
-fn as_passed(path: &Path) -> PathBuf {
-    path.components().filter(|c| !matches!(c, Component::RootDir | Component::CurDir)).collect()
+fn has_dot(path: &Path) -> bool {
+    path.file_name().is_some_and(|name| name.as_bytes().starts_with(b"."))
 }
 
-/// Resolves all symlinks in a path. Also returns all paths that were visited on the way.
-fn trace(path: &Path) -> Option<(PathBuf, Vec<PathBuf>)> {
-    let mut visited = Vec::new();
-    let visit = |at: &Path| {
-        visited.push(at.to_owned());
-        true
-    };
-    Some((resolve(path, true, visit).ok()?, visited))
+/// Like [`Path::starts_with`], but much faster, and only for resolved paths.
+fn is_within(path: &Path, top: &Path) -> bool {
+    let [path, top] = [path, top].map(|it| it.as_os_str().as_bytes());
+    top == b"/" || matches!(path.strip_prefix(top), Some([] | [b'/', ..]))
 }
 
-/// Resolves `..` and the symlinks in an absolute path, which need not exist. A symlink in the final
-/// component is resolved only if `follow` is set. Fails at the first path for which `visit` returns
-/// `false`.
-fn resolve(
-    path: &Path,
-    follow: bool,
-    mut visit: impl FnMut(&Path) -> bool,
-) -> Result<PathBuf, Errno> {
-    if path.as_os_str().len() > PATH_BYTES_MAX {
-        return Err(Errno::Nametoolong);
-    }
-    let mut pending: Vec<OsString> = path.iter().rev().map(Into::into).collect();
-    let mut at = PathBuf::new();
-    let mut symlinks = 0;
-    while let Some(name) = pending.pop() {
-        if name == ".." {
-            if !at.is_dir() {
-                return Err(Errno::Noent);
-            }
-            at.pop();
-        } else if name != "." {
-            at.push(name);
-            if !visit(&at) {
-                return Err(Errno::Noent);
-            }
-            if (follow || !pending.is_empty())
-                && let Ok(target) = fs::read_link(&at)
-            {
-                symlinks += 1;
-                if symlinks > SYMLINKS_MAX {
-                    return Err(Errno::Loop);
-                }
-                at.pop();
-                pending.extend(target.iter().rev().map(Into::into));
-            }
-        }
-    }
-    Ok(at)
+fn stdio_number(path: &Path) -> Option<u32> {
+    STDIO.iter().position(|it| path == Path::new(it)).map(|n| n as u32 % 3)
+}
+
+fn locked<T>(value: &Mutex<T>) -> MutexGuard<'_, T> {
+    value.lock().unwrap_or_else(PoisonError::into_inner)
 }

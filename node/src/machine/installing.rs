@@ -48,8 +48,13 @@ impl InstallPlan {
     pub fn commands(&self) -> impl Iterator<Item = (&Name, Vec<&Permission>)> {
         self.candidates.iter().map(|(name, candidate)| {
             let old = self.installed.get(name);
+            // The built-in packages come with Assize, and name only their own settings.
+            let is_builtin = candidate.from.file.is_none() && candidate.release.is_none();
+            let is_implied = |it: &Permission| {
+                it.is_current_directory() || is_builtin && it.settings().is_some()
+            };
             let is_new = |it: &&Permission| {
-                !it.is_current_directory() && old.is_none_or(|old| !old.access.contains(it))
+                !is_implied(it) && old.is_none_or(|old| !old.access.contains(it))
             };
             (name, candidate.root().access.iter().filter(is_new).collect())
         })

@@ -77,6 +77,14 @@ fn lower(resource: Resource, to: u64) {
     let _ = setrlimit(resource, Rlimit { current: Some(to), maximum: Some(to) });
 }
 
+/// Returns the signals that this process ignores, for example because `nohup` has started it.
+pub fn ignored_signals() -> Vec<i32> {
+    let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
+    let field = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
+    let bits = field.and_then(|it| u64::from_str_radix(it.trim(), 16).ok()).unwrap_or(0);
+    (1..=64).filter(|signal| bits >> (signal - 1) & 1 != 0).collect()
+}
+
 #[cfg(test)]
 mod tests {
     use tokio::io::AsyncReadExt as _;

@@ -1,16 +1,25 @@
 //! Prepares to launch an installed program without evaluating Jsonnet or opening the store.
 
-use std::{env, fs, io, path::PathBuf, sync::Arc};
+use std::{
+    env,
+    ffi::OsString,
+    fs, io,
+    path::{Path, PathBuf},
+    sync::Arc,
+};
 
 use access::{Permission, expand};
 use exec::{Limits, ModuleError, Modules, Tier};
 use local::cache::Cache;
-use platform::process;
+
 use protocol::id::NarHash;
 use store::{Archive, roots};
 
-use super::{Installed, Profile};
-use crate::{Ambiguous, Grants, Rule, View, program};
+use super::{
+    Installed, Profile,
+    variables::{self, Variables},
+};
+use crate::{Ambiguous, Event, Grants, Rule, RunError, View, program, signals::Signals};
 
 /// The reason why an installed program cannot start.
 #[derive(Debug, thiserror::Error)]
@@ -25,6 +34,32 @@ pub enum LaunchError {
     Module(#[from] ModuleError),
     #[error(transparent)]
     Ambiguous(#[from] Ambiguous),
+}
+
+/// One run of an installed program.
+#[derive(Debug)]
+pub struct Launch {
+    pub view: Arc<View>,
+    /// The variables that are set and that the program's script reads, but that it does not get.
+    pub withheld: Vec<String>,
+    grants: Grants,
+    args: Vec<OsString>,
+}
+
+impl Launch {
+    /// Like [`crate::run`], but the program also gets the signals of this process, and can die of one.
+    pub async fn run(
+        self,
+        compiled: &Path,
+        on_event: impl Fn(Event) + Send + Sync + 'static,
+    ) -> Result<i32, RunError> {
+        let (signals, view) = (Arc::new(Signals::default()), self.view.clone());
+        signals.watch(move || view.clean_up()).map_err(|e| RunError::Start(e.to_string()))?;
+        let ended =
+            crate::run_with(compiled, self.grants, self.args, signals, Box::new(on_event)).await;
+        self.view.clean_up();
+        ended
+    }
 }
 
 impl Profile {
@@ -67,14 +102,39 @@ impl Profile {
         args: Vec<String>,
         hidden: &[PathBuf],
     ) -> Result<Grants, LaunchError> {
-        // Every directory that contains a granted file needs an open descriptor.
-        process::raise_descriptors();
+        let launch =
+            self.launch(cache, program, args.into_iter().map(Into::into).collect(), hidden)?;
+        launch.view.ambiguous().map_or(Ok(launch.grants), |it| Err(it.into()))
+    }
+
+    /// Like [`Profile::grants`], for arguments of any bytes.
+    pub fn launch(
+        &self,
+        cache: &Cache,
+        program: &Installed,
+        mut args: Vec<OsString>,
+        hidden: &[PathBuf],
+    ) -> Result<Launch, LaunchError> {
         let current = env::current_dir().map_err(LaunchError::Directory)?;
         let user_home = env::home_dir().filter(|home| home.is_absolute());
-        let mut view = View::new(&current, user_home.as_deref(), hidden);
-        let mut grants = Grants { args, memory: program.memory, ..Grants::default() };
+        let mut view = View::new(
+            &current,
+            user_home.as_deref(),
+            &[hidden, &[self.executable_link()]].concat(),
+        );
+        view.record_links_in(self.directory.join("links"));
+        let all: Variables = env::vars_os()
+            .filter_map(|(name, value)| name.into_string().ok().zip(value.into_string().ok()))
+            .collect();
+        let mut chosen = variables::select(&all, &args);
+        chosen
+            .retain(|name, _| program.wrapper.as_ref().is_none_or(|it| !it.env.contains_key(name)));
+        chosen
+            .extend(view.add_temporary().map(|it| ("TMPDIR".into(), it.to_string_lossy().into())));
+        let mut grants = Grants { memory: program.memory, ..Grants::default() };
         for permission in &program.access {
             match permission {
+                _ if let Some(pattern) = permission.settings() => view.add_settings(pattern),
                 Permission::Read(path) | Permission::Write(path) => {
                     let Some(path) = expand(path, user_home.as_deref()) else { continue };
                     let writable = matches!(permission, Permission::Write(_));
@@ -86,25 +146,31 @@ impl Profile {
                 }
                 // The caller's own `PWD` may be missing, or out of date.
                 Permission::Env(name) if permission.is_current_directory() => {
-                    let not_utf8 = || io::Error::other("its path is not UTF-8");
-                    let path = current.to_str().ok_or_else(not_utf8);
-                    grants.env.push((name.clone(), path.map_err(LaunchError::Directory)?.into()));
+                    chosen.insert(name.clone(), current.to_string_lossy().into());
                     view.expect_absolute_paths();
                 }
                 Permission::Env(name) => {
-                    grants.env.extend(env::var(name).map(|value| (name.clone(), value)))
+                    chosen.extend(all.get(name).map(|it| (name.clone(), it.clone())))
                 }
                 Permission::Listen(address) => grants.network.push(Rule::Tcp(*address)),
                 Permission::Connect(to) => grants.network.push(Rule::Connect(to.clone())),
             }
         }
-        view.add_arguments(&grants.args)?;
+        view.add_any_arguments(&args);
+        let is_withheld = |name: &String| all.contains_key(name) && !chosen.contains_key(name);
+        let withheld = variables::in_script(&args).into_iter().filter(is_withheld).collect();
+        grants.env = chosen.into_iter().collect();
+        grants.args = args.iter().map(|it| it.to_string_lossy().into()).collect();
         if let Some(wrapper) = &program.wrapper {
             let mounts = crate::mounts(cache, wrapper, &program.nar, || self.archive(program));
             grants.mounts = mounts.map_err(LaunchError::Unpack)?;
             grants.mounts.iter().for_each(|mount| view.add_mount(&mount.host));
             grants.apply(wrapper);
+            let leading = grants.args[..=wrapper.args.len()].iter().map(Into::into);
+            args = leading.chain(args.into_iter().skip(1)).collect();
         }
-        Ok(Grants { view: Some(Arc::new(view)), ..grants })
+        let view = Arc::new(view);
+        grants.view = Some(view.clone());
+        Ok(Launch { view, withheld, grants, args })
     }
 }

@@ -1,13 +1,41 @@
 //! The scripts that start installed programs.
 
-use std::{fs, io, path::Path};
+use std::{
+    env, fs, io,
+    path::{Path, PathBuf},
+};
 
-use platform::shell::quote;
+use platform::shell::{quote, search_path};
 use protocol::name::Name;
 
-use super::{LAUNCH, MANIFEST, Profile, TEMPORARY, create, sync};
+use super::{LAUNCH, MANIFEST, Profile, ProfileError, TEMPORARY, create, failed, sync};
+use crate::resolve::trace;
 
 impl Profile {
+    /// Returns the symlink through which all launchers start Assize.
+    pub(super) fn executable_link(&self) -> PathBuf {
+        self.directory.join("assize")
+    }
+
+    /// Points the launchers at the running executable. Package managers keep each version in its own
+    /// directory, so the name under which the user finds it lasts longer than its real path.
+    pub(super) fn link_executable(&self) -> Result<(), ProfileError> {
+        let on_path =
+            search_path().into_iter().filter(|it| it.is_absolute()).map(|it| it.join("assize"));
+        let invoked = env::args_os().take(1).flat_map(std::path::absolute);
+        let own = self.directory.canonicalize().map_err(failed(&self.directory))?;
+        let is_alias = |path: &PathBuf| {
+            let is_lasting = |at: &PathBuf| !at.starts_with(&own) && !at.starts_with("/proc");
+            trace(path).is_some_and(|(real, visited)| {
+                real == self.executable
+                    && visited.iter().all(is_lasting)
+                    && visited.iter().any(|it| it.is_symlink())
+            })
+        };
+        let alias = on_path.chain(invoked).find(is_alias);
+        self.link(&self.executable_link(), alias.as_ref().unwrap_or(&self.executable))
+    }
+
     /// Writes the launchers that are missing from the generation in `directory`, or out of date.
     /// They refer to the generation as `name`.
     pub(super) fn write_launchers<'c>(

@@ -1,0 +1,82 @@
+//! The access that the user has added to what packages declare.
+//!
+//! It is not part of a generation, so that a rollback cannot bring back what the user has revoked.
+
+use std::{collections::BTreeMap, io, path::PathBuf};
+
+use access::Access;
+use local::document;
+use protocol::{format::Format, name::Name};
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use super::{Installed, MANIFEST_BYTES_MAX, Profile, ProfileError, failed};
+
+const FILE: &str = "allowed.json";
+const FORMAT: Format = Format { name: "list of permissions", version: 1 };
+
+#[derive(Serialize, Deserialize)]
+struct Allowed {
+    /// Another package can have the same command in a shell, or in another generation.
+    package: (Option<PathBuf>, String),
+    #[serde(deserialize_with = "access::from_user")]
+    access: Access,
+}
+
+type All = BTreeMap<Name, Allowed>;
+
+fn package(program: &Installed) -> (Option<PathBuf>, String) {
+    let without_version = program.from.attribute.split('@').next().unwrap_or_default();
+    (program.from.file.clone(), without_version.into())
+}
+
+impl Profile {
+    /// Returns the permissions that the user has added to a program.
+    pub fn allowed(&self, name: &Name, program: &Installed) -> Result<Access, ProfileError> {
+        let found = self.read_allowed()?.remove(name).filter(|it| it.package == package(program));
+        Ok(found.map(|it| it.access).unwrap_or_default())
+    }
+
+    /// Changes the permissions that the user has added to a command, and returns them.
+    pub fn allow(
+        &self,
+        name: &Name,
+        change: impl FnOnce(&mut Access),
+    ) -> Result<Access, ProfileError> {
+        let _lock = self.lock()?;
+        let program = self
+            .programs()?
+            .remove(name)
+            .ok_or_else(|| ProfileError::NotInstalled(name.clone()))?;
+        let (mut all, mut access) = (self.read_allowed()?, self.allowed(name, &program)?);
+        change(&mut access);
+        all.insert(name.clone(), Allowed { package: package(&program), access: access.clone() });
+        self.write_allowed(&all).map(|()| access)
+    }
+
+    /// The caller must hold the lock.
+    pub(super) fn forget_allowed(&self, names: &[Name]) -> Result<(), ProfileError> {
+        let mut all = self.read_allowed()?;
+        let removed = names.iter().filter_map(|name| all.remove(name)).count();
+        if removed == 0 { Ok(()) } else { self.write_allowed(&all) }
+    }
+
+    fn read_allowed(&self) -> Result<All, ProfileError> {
+        let path = self.directory.join(FILE);
+        let read = || -> io::Result<All> {
+            let Some(text) = document::read(&path, MANIFEST_BYTES_MAX)? else {
+                return Ok(All::new());
+            };
+            let stored: Value = serde_json::from_str(&text)?;
+            FORMAT.check(u64::deserialize(&stored["version"])?)?;
+            Ok(All::deserialize(&stored["programs"])?)
+        };
+        read().map_err(failed(&path))
+    }
+
+    fn write_allowed(&self, all: &All) -> Result<(), ProfileError> {
+        let path = self.directory.join(FILE);
+        let text = format!("{:#}\n", json!({ "version": FORMAT.version, "programs": all }));
+        document::write(&path, text.as_bytes()).map_err(failed(&path))
+    }
+}

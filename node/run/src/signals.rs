@@ -1,0 +1,152 @@
+//! Passes the signals of this process on to a program.
+//!
+//! WebAssembly cannot be interrupted for free, so a handler runs during the program's next call to
+//! the host. A thread ends the process if the program has no handler, or makes no call.
+
+use std::{
+    io,
+    os::fd::OwnedFd,
+    sync::{
+        Arc, OnceLock,
+        atomic::{AtomicU8, AtomicU32, Ordering::SeqCst},
+    },
+    thread,
+    time::{Duration, Instant},
+};
+
+use rustix::{
+    event::{EventfdFlags, PollFd, PollFlags, Timespec, eventfd},
+    io::Errno,
+};
+use signal_hook::consts::{SIGALRM, SIGHUP, SIGINT, SIGPIPE, SIGQUIT, SIGTERM, SIGUSR1, SIGUSR2};
+
+/// The signals that ask a program to end.
+const URGENT: [i32; 4] = [SIGHUP, SIGINT, SIGQUIT, SIGTERM];
+const OTHERS: [i32; 3] = [SIGALRM, SIGUSR1, SIGUSR2];
+
+/// The time in which a program must receive an urgent signal.
+const PATIENCE: Duration = Duration::from_secs(1);
+
+/// What a program does with a signal.
+const DEFAULT: u8 = 0;
+const IGNORE: u8 = 1;
+const HANDLE: u8 = 2;
+
+#[derive(Default)]
+pub(crate) struct Signals {
+    dispositions: [AtomicU8; 32],
+    /// One bit for each signal that waits for its handler.
+    pending: AtomicU32,
+    watcher: OnceLock<Watcher>,
+}
+
+struct Watcher {
+    /// Becomes readable when a signal is pending.
+    bell: OwnedFd,
+    clean_up: Box<dyn Fn() + Send + Sync>,
+}
+
+impl Signals {
+    /// Takes over the signals of this process for good. Calls `clean_up` before one ends it.
+    pub(crate) fn watch(
+        self: &Arc<Self>,
+        clean_up: impl Fn() + Send + Sync + 'static,
+    ) -> io::Result<()> {
+        let watched = URGENT.into_iter().chain(OTHERS);
+        let ignored = platform::process::ignored_signals();
+        for signal in watched.clone().filter(|it| ignored.contains(it)) {
+            self.dispose(signal as usize, Some(IGNORE));
+        }
+        let bell = eventfd(0, EventfdFlags::CLOEXEC | EventfdFlags::NONBLOCK)?;
+        self.watcher.get_or_init(|| Watcher { bell, clean_up: Box::new(clean_up) });
+        let (mut arrivals, this) = (signal_hook::iterator::Signals::new(watched)?, self.clone());
+        let thread = thread::Builder::new().name("signals".into());
+        thread.spawn(move || arrivals.forever().for_each(|it| this.arrived(it))).map(drop)
+    }
+
+    fn arrived(&self, signal: i32) {
+        if !self.post(signal) {
+            self.end_process(signal);
+        }
+        let deadline = Instant::now() + PATIENCE;
+        while URGENT.contains(&signal) && self.pending.load(SeqCst) >> signal & 1 != 0 {
+            if Instant::now() > deadline {
+                self.end_process(signal);
+            }
+            thread::sleep(PATIENCE / 100);
+        }
+    }
+
+    /// Returns `false` if the program neither handles nor ignores the signal.
+    fn post(&self, signal: i32) -> bool {
+        let disposition = self.dispositions[signal as usize].load(SeqCst);
+        if disposition == HANDLE {
+            self.pending.fetch_or(1 << signal, SeqCst);
+            // This fails only if the bell is ringing already.
+            let _ = self.watcher.get().map(|it| rustix::io::write(&it.bell, &1u64.to_ne_bytes()));
+        }
+        disposition != DEFAULT
+    }
+
+    pub(crate) fn survives_closed_pipe(&self) -> bool {
+        self.post(SIGPIPE)
+    }
+
+    /// Dies of a watched signal. A shell leaves a loop only for that, and not for an exit code.
+    pub(crate) fn end_process(&self, signal: i32) {
+        if let Some(watcher) =
+            self.watcher.get().filter(|_| URGENT.contains(&signal) || OTHERS.contains(&signal))
+        {
+            (watcher.clean_up)();
+            // This fails only for an unknown signal.
+            let _ = signal_hook::low_level::emulate_default_handler(signal);
+        }
+    }
+
+    /// Returns the previous disposition, or `None` for an invalid signal.
+    pub(crate) fn dispose(&self, signal: usize, new: Option<u8>) -> Option<u8> {
+        let it = self.dispositions.get(signal)?;
+        Some(new.map_or_else(|| it.load(SeqCst), |new| it.swap(new.min(HANDLE), SeqCst)))
+    }
+
+    pub(crate) fn has_handlers(&self) -> bool {
+        self.watcher.get().is_some() && self.dispositions.iter().any(|it| it.load(SeqCst) == HANDLE)
+    }
+
+    pub(crate) fn is_pending(&self) -> bool {
+        self.pending.load(SeqCst) != 0
+    }
+
+    pub(crate) fn take(&self) -> Option<u32> {
+        let signal = Some(self.pending.load(SeqCst)).filter(|it| *it != 0)?.trailing_zeros();
+        self.pending.fetch_and(!(1 << signal), SeqCst);
+        Some(signal)
+    }
+
+    /// Returns the rest of the previous alarm, or `None` if signals are not watched.
+    pub(crate) fn alarm(&self, seconds: u32) -> Option<u32> {
+        use nix::unistd::alarm::{cancel, set};
+        self.watcher.get().map(|_| if seconds == 0 { cancel() } else { set(seconds) }.unwrap_or(0))
+    }
+
+    /// Waits for a descriptor or the deadline. Fails with [`Errno::INTR`] if a signal is pending.
+    pub(crate) fn poll<'s>(
+        &'s self,
+        fds: &mut Vec<PollFd<'s>>,
+        deadline: Option<Instant>,
+    ) -> Result<(), Errno> {
+        let (own, bell) = (fds.len(), self.watcher.get().map(|it| &it.bell));
+        fds.extend(bell.map(|it| PollFd::new(it, PollFlags::IN)));
+        while !self.is_pending() {
+            let left = deadline.map(|it| it.saturating_duration_since(Instant::now()));
+            match rustix::event::poll(fds, left.and_then(|it| Timespec::try_from(it).ok()).as_ref())
+            {
+                Ok(0) => return Ok(()),
+                Ok(_) if fds[..own].iter().any(|it| !it.revents().is_empty()) => return Ok(()),
+                Ok(_) | Err(Errno::INTR) => _ = bell.map(|it| rustix::io::read(it, &mut [0; 8])),
+                Err(error) => return Err(error),
+            }
+        }
+        Err(Errno::INTR)
+    }
+}

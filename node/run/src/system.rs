@@ -1,0 +1,222 @@
+//! The operating system of a core module: WASI preview 1, and requests for what that lacks.
+//!
+//! wasmtime-wasi is not used, because it has no sockets, no names that are not UTF-8, and no way to
+//! lock or duplicate a descriptor.
+#![allow(clippy::too_many_arguments, reason = "the standard defines the signatures")]
+
+mod attributes;
+mod contents;
+mod descriptors;
+mod errno;
+mod listing;
+mod locks;
+mod lookup;
+mod mapping;
+mod memory;
+mod paths;
+mod plain;
+mod poll;
+mod process;
+mod requests;
+pub(crate) mod socket;
+mod zone;
+
+use std::{
+    collections::BTreeSet, ffi::OsString, fs::File, io, path::PathBuf, sync::Arc, time::Instant,
+};
+
+use exec::Limiter;
+use rustix::{
+    fs::{Mode, OFlags, Stat},
+    io::Errno,
+    stdio,
+};
+use sandbox::wasi::MODULE;
+use wasmtime::{Caller, Extern, Linker};
+use wasmtime_wasi::I32Exit;
+
+use crate::{Grant, Grants, RunError, resolve::open_exactly, signals::Signals, view::View};
+use descriptors::{Descriptor, Descriptors, Role};
+use memory::Memory;
+use socket::Listener;
+
+/// The export that runs a program's signal handlers.
+const DELIVER: &str = "assize_signal";
+
+/// The state of a running program.
+pub(crate) struct Guest {
+    pub(crate) limiter: Limiter,
+    args: Vec<OsString>,
+    env: Vec<OsString>,
+    view: Option<Arc<View>>,
+    signals: Arc<Signals>,
+    memory: Option<wasmtime::Memory>,
+    descriptors: Descriptors,
+    started: Instant,
+    zones: zone::Zones,
+    /// `true` once the program has shown that it knows the requests.
+    is_greeted: bool,
+    creation_mode: Option<Mode>,
+    last_stat: Option<Stat>,
+    /// The file whose attributes were read last.
+    recent: Option<lookup::Entry>,
+    record_locks: locks::Locked,
+    directory_locks: plain::Locks,
+    /// The new files of a program that knows no modes.
+    created: BTreeSet<PathBuf>,
+    /// Ends the program after the current call.
+    end: Option<wasmtime::Error>,
+    /// Called once if the program tries to accept a connection but has no listener.
+    refused: Option<Box<dyn FnOnce() + Send>>,
+}
+
+impl Guest {
+    /// `args` replaces the arguments in `grants`, which must be UTF-8.
+    pub(crate) fn new(
+        grants: &Grants,
+        args: Vec<OsString>,
+        signals: Arc<Signals>,
+        listen: impl FnOnce() -> Result<Vec<Listener>, RunError>,
+        refused: impl FnOnce() + Send + 'static,
+    ) -> Result<Self, RunError> {
+        let mut directories =
+            grants.visible().iter().map(open_granted).collect::<Result<Vec<_>, _>>()?;
+        if grants.view.is_some() {
+            directories[0].role = Role::Root;
+        }
+        let listeners = listen()?;
+        let mut added = socket::listen_variables(&listeners);
+        added.retain(|(name, _)| grants.env.iter().all(|(given, _)| given != name));
+        Ok(Self {
+            limiter: Limiter::new(grants.memory),
+            args,
+            env: grants
+                .env
+                .iter()
+                .chain(&added)
+                .map(|(name, value)| format!("{name}={value}").into())
+                .collect(),
+            view: grants.view.clone(),
+            signals,
+            memory: None,
+            refused: listeners.is_empty().then(|| Box::new(refused) as _),
+            descriptors: preopen(listeners, directories, grants.view.is_none())
+                .map_err(|e| RunError::Start(e.to_string()))?,
+            started: Instant::now(),
+            zones: zone::Zones::new(grants.view.is_some()),
+            is_greeted: false,
+            creation_mode: None,
+            last_stat: None,
+            recent: None,
+            record_locks: locks::Locked::default(),
+            directory_locks: plain::Locks::new(),
+            created: BTreeSet::new(),
+            end: None,
+        })
+    }
+
+    fn exit(&mut self, code: i32) {
+        self.end = Some(I32Exit(code).into());
+    }
+}
+
+fn open_granted(grant: &Grant) -> Result<Descriptor, RunError> {
+    let open = || -> io::Result<_> {
+        let path = grant.host.canonicalize()?;
+        let fd = open_exactly(&path, OFlags::DIRECTORY, Mode::empty())?;
+        Ok(Descriptor::new(fd, Role::File { path, writable: !grant.read_only }, true, false)
+            .named(&grant.guest))
+    };
+    open().map_err(|e| RunError::Directory { path: grant.host.clone(), reason: e.to_string() })
+}
+
+fn preopen(
+    listeners: Vec<Listener>,
+    directories: Vec<Descriptor>,
+    adds_null: bool,
+) -> io::Result<Descriptors> {
+    let mut all = Descriptors::default();
+    for (fd, reads) in [(stdio::stdin(), true), (stdio::stdout(), false), (stdio::stderr(), false)]
+    {
+        all.add(Descriptor::new(fd.try_clone_to_owned()?, Role::Stream, reads, !reads))?;
+    }
+    let listeners = listeners
+        .into_iter()
+        .map(|it| Descriptor::new(it.socket.into(), Role::Listener, true, false).named(""));
+    for descriptor in listeners.chain(directories) {
+        all.add(descriptor)?;
+    }
+    if adds_null {
+        // A libc opens this path as `.` in a directory of that name. Preopening `/dev` would hide
+        // the relative path `dev`.
+        let null = File::options().read(true).write(true).open("/dev/null")?;
+        all.add(Descriptor::new(null.into(), Role::Stream, true, true).named("/dev/null"))?;
+    }
+    Ok(all)
+}
+
+/// One call of a program. Each function of WASI is a method.
+struct Call<'c> {
+    guest: &'c mut Guest,
+    memory: Memory<'c>,
+}
+
+/// Defines the functions that a program may import.
+pub(crate) fn define(linker: &mut Linker<Guest>) -> wasmtime::Result<()> {
+    macro_rules! define {
+        ($($name:ident($($arg:ident: $type:ty),*);)*) => {$(
+            linker.func_wrap(MODULE, stringify!($name), |mut caller: Caller<'_, Guest>, $($arg: $type),*| {
+                perform(&mut caller, stringify!($name), &|call| call.$name($($arg),*))
+            })?;
+        )*};
+    }
+    sandbox::with_functions!(define);
+    let exit = |code: i32| -> wasmtime::Result<()> { Err(I32Exit(code).into()) };
+    linker.func_wrap(MODULE, "proc_exit", exit)?;
+    linker.func_wrap(MODULE, "proc_raise", |_: i32| i32::from(errno::number(Errno::NOTSUP)))?;
+    Ok(())
+}
+
+fn perform(
+    caller: &mut Caller<'_, Guest>,
+    name: &str,
+    body: &dyn Fn(&mut Call<'_>) -> Result<(), Errno>,
+) -> wasmtime::Result<i32> {
+    let memory = caller.data().memory.or_else(|| caller.get_export("memory")?.into_memory());
+    let Some(memory) = memory else { wasmtime::bail!("the program exports no memory") };
+    loop {
+        let (bytes, guest) = memory.data_and_store_mut(&mut *caller);
+        guest.memory = Some(memory);
+        if !matches!(name, "path_filestat_get" | "fd_advise") {
+            // The call may move directories, or wait while another process does.
+            guest.recent = None;
+        }
+        let result = body(&mut Call { guest, memory: Memory(bytes) });
+        guest.view.iter().for_each(|it| it.settle_claims());
+        if let Some(end) = guest.end.take() {
+            return Err(end);
+        }
+        // A sleep that started again would last too long.
+        let interrupts = deliver_signals(caller)? || name == "poll_oneoff";
+        if result != Err(Errno::INTR) || interrupts {
+            return Ok(result.map_or_else(errno::number, |()| 0).into());
+        }
+    }
+}
+
+/// Runs the handlers of pending signals. Returns `true` if one of them interrupts a waiting call.
+fn deliver_signals(caller: &mut Caller<'_, Guest>) -> wasmtime::Result<bool> {
+    if !caller.data().signals.is_pending() {
+        return Ok(false);
+    }
+    // A program without this export asks for its signals.
+    let Some(Extern::Func(deliver)) = caller.get_export(DELIVER) else { return Ok(true) };
+    let mut interrupts = false;
+    while let Some(signal) = caller.data().signals.take() {
+        // The handler may run between a call and the request that belongs to it.
+        let saved = (caller.data().last_stat, caller.data_mut().creation_mode.take());
+        interrupts |= deliver.typed::<u32, u32>(&*caller)?.call(&mut *caller, signal)? != 0;
+        (caller.data_mut().last_stat, caller.data_mut().creation_mode) = saved;
+    }
+    Ok(interrupts)
+}

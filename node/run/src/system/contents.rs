@@ -1,0 +1,125 @@
+//! The calls that read, write and close open files.
+
+use std::io::IoSliceMut;
+
+use rustix::{
+    event::PollFlags,
+    fs::{self, FallocateFlags, FileType, OFlags, SeekFrom},
+    io::{self, Errno, Result, retry_on_intr},
+};
+
+use super::{
+    Call,
+    descriptors::{Descriptor, Role},
+    requests,
+};
+
+impl Call<'_> {
+    pub(super) fn fd_read(&mut self, fd: u32, vectors: u32, count: u32, to: u32) -> Result<()> {
+        let it = self.guest.descriptors.readable(fd)?;
+        if it.is_socket() {
+            return self.receive(fd, vectors, count, 0, to);
+        }
+        self.guest.wait_for(it, PollFlags::IN)?;
+        self.memory.fill(vectors, count, to, |all: &mut [IoSliceMut<'_>]| {
+            retry_on_intr(|| io::readv(&it.fd, all))
+        })
+    }
+
+    pub(super) fn fd_pread(
+        &mut self,
+        fd: u32,
+        vectors: u32,
+        count: u32,
+        at: u64,
+        to: u32,
+    ) -> Result<()> {
+        let it = self.guest.descriptors.readable(fd)?;
+        self.memory.fill(vectors, count, to, |all| io::preadv(&it.fd, all, at))
+    }
+
+    pub(super) fn fd_write(&mut self, fd: u32, vectors: u32, count: u32, to: u32) -> Result<()> {
+        let it = self.guest.descriptors.writable(fd)?;
+        if it.is_socket() {
+            return self.sock_send(fd, vectors, count, 0, to);
+        }
+        self.guest.wait_for(it, PollFlags::OUT)?;
+        let result =
+            self.memory.drain(vectors, count, to, |all| retry_on_intr(|| io::writev(&it.fd, all)));
+        if result == Err(Errno::PIPE) && !self.guest.signals.survives_closed_pipe() {
+            self.guest.exit(crate::CLOSED_PIPE);
+        }
+        result
+    }
+
+    pub(super) fn fd_pwrite(
+        &mut self,
+        fd: u32,
+        vectors: u32,
+        count: u32,
+        at: u64,
+        to: u32,
+    ) -> Result<()> {
+        let it = self.guest.descriptors.writable(fd)?;
+        self.memory.drain(vectors, count, to, |all| io::pwritev(&it.fd, all, at))
+    }
+
+    pub(super) fn fd_seek(&mut self, fd: u32, by: i64, whence: u32, to: u32) -> Result<()> {
+        let from = match whence {
+            0 => SeekFrom::Start(by as u64),
+            1 => SeekFrom::Current(by),
+            2 => SeekFrom::End(by),
+            _ => return Err(Errno::INVAL),
+        };
+        let it = self.guest.descriptors.get(fd)?;
+        if it.file_type() == FileType::Directory {
+            return Err(Errno::BADF);
+        }
+        self.memory.put_words(to, [fs::seek(&it.fd, from)?])
+    }
+
+    pub(super) fn fd_tell(&mut self, fd: u32, to: u32) -> Result<()> {
+        self.fd_seek(fd, 0, 1, to)
+    }
+
+    /// `>>` allows a program only to add to a file.
+    fn resizable(&self, fd: u32) -> Result<&Descriptor> {
+        let it = self.guest.descriptors.writable(fd)?;
+        let only_appends =
+            it.role == Role::Stream && fs::fcntl_getfl(&it.fd)?.contains(OFlags::APPEND);
+        if only_appends { Err(Errno::PERM) } else { Ok(it) }
+    }
+
+    pub(super) fn fd_filestat_set_size(&mut self, fd: u32, size: u64) -> Result<()> {
+        fs::ftruncate(&self.resizable(fd)?.fd, size)
+    }
+
+    pub(super) fn fd_allocate(&mut self, fd: u32, at: u64, len: u64) -> Result<()> {
+        fs::fallocate(&self.resizable(fd)?.fd, FallocateFlags::empty(), at, len)
+    }
+
+    pub(super) fn fd_advise(&mut self, fd: u32, at: u64, len: u64, _advice: u32) -> Result<()> {
+        if fd == requests::DESCRIPTOR {
+            return self.request(at, len.try_into().map_err(|_| Errno::FAULT)?);
+        }
+        self.guest.descriptors.get(fd).map(drop)
+    }
+
+    pub(super) fn fd_sync(&mut self, fd: u32) -> Result<()> {
+        fs::fsync(&self.guest.descriptors.get(fd)?.fd)
+    }
+
+    pub(super) fn fd_datasync(&mut self, fd: u32) -> Result<()> {
+        fs::fdatasync(&self.guest.descriptors.get(fd)?.fd)
+    }
+
+    pub(super) fn fd_close(&mut self, fd: u32) -> Result<()> {
+        self.guest.descriptors.close(fd).and_then(|it| self.guest.record_locks.close(it))
+    }
+
+    pub(super) fn fd_renumber(&mut self, from: u32, to: u32) -> Result<()> {
+        let all = &mut self.guest.descriptors;
+        all.get(to)?;
+        all.close(from).and_then(|it| all.set(to, it)).map(drop)
+    }
+}

@@ -1,0 +1,59 @@
+//! `fd_readdir`. A directory is read once, however small the program's buffer is.
+
+use std::{ffi::OsStr, os::unix::ffi::OsStrExt as _};
+
+use rustix::{
+    fs::Dir,
+    io::{Errno, Result},
+};
+
+use super::{Call, attributes::type_number, descriptors::Role};
+
+const HEADER_BYTES: usize = 24;
+
+impl Call<'_> {
+    pub(super) fn fd_readdir(
+        &mut self,
+        fd: u32,
+        buffer: u32,
+        len: u32,
+        cookie: u64,
+        to: u32,
+    ) -> Result<()> {
+        let directory = self.guest.descriptors.get_mut(fd)?;
+        let passage = match (&directory.role, &self.guest.view) {
+            (Role::File { .. } | Role::Root, _) => None,
+            (Role::Passage(path), Some(view)) if view.lists_settings(path) => Some((path, view)),
+            (Role::Passage(path), Some(view)) => return Err(view.refuse_listing(path)),
+            _ => return Err(Errno::NOTDIR),
+        };
+        let is_shown = |name: &[u8]| {
+            passage.is_none_or(|(path, view)| view.is_setting(&path.join(OsStr::from_bytes(name))))
+        };
+        if cookie == 0 || directory.listing.is_none() {
+            directory.listing = Some(list(Dir::read_from(&directory.fd)?, is_shown)?);
+        }
+        let rest =
+            directory.listing.as_ref().and_then(|it| it.get(cookie as usize..)).unwrap_or_default();
+        let part = &rest[..rest.len().min(len as usize)];
+        self.memory.put(buffer, part)?;
+        self.memory.put_u32(to, part.len() as u32)
+    }
+}
+
+fn list(directory: Dir, is_shown: impl Fn(&[u8]) -> bool) -> Result<Vec<u8>> {
+    let mut bytes = Vec::new();
+    for entry in directory {
+        let entry = entry?;
+        let name = entry.file_name().to_bytes();
+        if !is_shown(name) {
+            continue;
+        }
+        bytes.extend(((bytes.len() + HEADER_BYTES + name.len()) as u64).to_le_bytes());
+        bytes.extend(entry.ino().to_le_bytes());
+        bytes.extend((name.len() as u32).to_le_bytes());
+        bytes.extend([type_number(entry.file_type()), 0, 0, 0]);
+        bytes.extend(name);
+    }
+    Ok(bytes)
+}

@@ -1,0 +1,130 @@
+//! Finds the file that a descriptor and a path stand for, if the program may use it.
+
+use std::{
+    ffi::OsStr,
+    os::fd::OwnedFd,
+    path::{Path, PathBuf},
+};
+
+use nix::sys::stat;
+use rustix::{
+    fs::Mode,
+    io::{Errno, Result},
+};
+
+use super::{Call, Guest, descriptors::Role, errno::from_nix};
+use crate::{
+    resolve::{self, last_name, open_parent},
+    view::{Stream, Target, Use},
+};
+
+/// A path as a program has passed it.
+pub(super) struct Name {
+    fd: u32,
+    pub(super) text: PathBuf,
+    /// `true` if a symlink in the last component is followed.
+    pub(super) follows: bool,
+}
+
+impl Name {
+    /// Applies a value of the WASI type `lookupflags`.
+    pub(super) fn following(self, lookup: u32) -> Self {
+        Self { follows: lookup & 1 != 0, ..self }
+    }
+}
+
+/// A checked path with its open directory.
+pub(super) struct Entry {
+    pub(super) directory: OwnedFd,
+    pub(super) path: PathBuf,
+}
+
+impl Entry {
+    pub(super) fn open(target: Target, otherwise: Errno) -> Result<Self> {
+        let Target::File { path, .. } = target else { return Err(otherwise) };
+        Ok(Self { directory: open_parent(&path)?, path })
+    }
+
+    pub(super) fn set_mode(&self, mode: Mode) -> Result<()> {
+        let mode = stat::Mode::from_bits_truncate(mode.bits());
+        stat::fchmodat(&self.directory, self.name(), mode, stat::FchmodatFlags::NoFollowSymlink)
+            .map_err(from_nix)
+    }
+
+    pub(super) fn name(&self) -> &OsStr {
+        last_name(&self.path)
+    }
+}
+
+impl Call<'_> {
+    pub(super) fn name(&self, fd: u32, at: u32, len: u32) -> Result<Name> {
+        Ok(Name { fd, text: self.memory.path(at, len)?, follows: false })
+    }
+}
+
+impl Guest {
+    pub(super) fn find(&mut self, name: &Name, purpose: Use) -> Result<Target> {
+        if let Some(ambiguous) = self.view.as_ref().and_then(|it| it.ambiguous()) {
+            self.end = Some(ambiguous.into());
+            return Err(Errno::INVAL);
+        }
+        let Name { fd, text, follows } = name;
+        let from = self.descriptors.get(*fd)?;
+        match (&from.role, &self.view) {
+            (Role::Root, Some(view)) => view.look_up(None, text, *follows, purpose),
+            (Role::File { path, .. } | Role::Passage(path), Some(view)) => {
+                view.look_up(Some(path), text, *follows, purpose)
+            }
+            (Role::File { path: top, writable }, None) => {
+                let follows = purpose.follows(text, *follows)?;
+                let path = resolve::beneath(top, text, follows)?;
+                if purpose.changes() && !writable || purpose == Use::Move && path == *top {
+                    return Err(Errno::PERM);
+                }
+                Target::File { path, writable: *writable }.spelled(text)
+            }
+            (Role::Stream, _) if *text == *"." => {
+                let device = from.preopened.as_ref().and_then(|it| Stream::at(it.as_ref()));
+                device.map(Target::Stream).ok_or(Errno::NOTDIR)
+            }
+            _ => Err(Errno::NOTDIR),
+        }
+    }
+
+    pub(super) fn entry(&mut self, name: &Name, purpose: Use) -> Result<Entry> {
+        Entry::open(self.find(name, purpose)?, Errno::PERM)
+    }
+
+    /// Calls `action` with a path's target. Most paths have no symlinks, so the first attempt does
+    /// not look for any. `action` must fail with [`Errno::LOOP`] if it meets one.
+    pub(super) fn quickly<T>(
+        &mut self,
+        name: &Name,
+        purpose: Use,
+        action: impl Fn(&mut Self, Target) -> Result<T>,
+    ) -> Result<T> {
+        let guess = match (&self.descriptors.get(name.fd)?.role, &self.view) {
+            _ if purpose.changes() => None,
+            (Role::Root, Some(view)) => view.shortcut(None, &name.text),
+            (Role::File { path, .. }, Some(view)) => view.shortcut(Some(path), &name.text),
+            (Role::File { path, writable }, None) => resolve::literally(path, &name.text, None)
+                .map(|path| Target::File { path, writable: *writable }),
+            _ => None,
+        };
+        match guess.map(|target| action(self, target)) {
+            None | Some(Err(Errno::LOOP | Errno::NOTDIR)) => {
+                self.find(name, purpose).and_then(|it| action(self, it))
+            }
+            Some(result) => result,
+        }
+    }
+
+    /// Returns the directory of a path, and the name in it. A walk asks for the same one many times.
+    pub(super) fn recent_parent<'p>(&mut self, path: &'p Path) -> Result<(&OwnedFd, &'p OsStr)> {
+        let entry = match self.recent.take().filter(|it| it.path.parent() == path.parent()) {
+            Some(entry) => entry,
+            None => Entry { directory: open_parent(path)?, path: path.into() },
+        };
+        Ok((&self.recent.insert(entry).directory, last_name(path)))
+    }
+}

@@ -1,0 +1,228 @@
+//! The calls that open, create, move and remove files.
+//!
+//! A path is resolved and checked first. The operation then follows no symlink, so another process
+//! cannot redirect it after the check.
+
+use rustix::{
+    fs::{self, AtFlags, Mode, OFlags},
+    io::{Errno, Result},
+};
+
+use super::{
+    Call, Guest,
+    attributes::{READ, WRITE, descriptor_flags, select},
+    descriptors::{Descriptor, Role},
+    lookup::{Entry, Name},
+    plain,
+};
+use crate::{
+    resolve::{access, open_exactly, wants_directory},
+    view::{Target, Use},
+};
+
+/// The bits of the WASI type `oflags`, beginning with the lowest.
+const HOW: [OFlags; 4] = [OFlags::CREATE, OFlags::DIRECTORY, OFlags::EXCL, OFlags::TRUNC];
+
+impl Call<'_> {
+    pub(super) fn path_open(
+        &mut self,
+        fd: u32,
+        lookup: u32,
+        path: u32,
+        len: u32,
+        how: u32,
+        rights: u64,
+        _inheriting: u64,
+        flags: u32,
+        to: u32,
+    ) -> Result<()> {
+        self.memory.slice(to, 4)?;
+        let mut name = self.name(fd, path, len)?.following(lookup);
+        let flags = select(&HOW, how)? | descriptor_flags(flags)?;
+        let (reads, writes) = (rights & READ != 0, rights & WRITE != 0);
+        if flags.contains(OFlags::CREATE) && wants_directory(&name.text) {
+            return Err(Errno::ISDIR);
+        }
+        if flags.contains(OFlags::CREATE | OFlags::EXCL) {
+            name.follows = false;
+            self.guest.allow_private(&name);
+        }
+        let changes = writes || flags.intersects(OFlags::CREATE | OFlags::TRUNC);
+        let purpose = if changes { Use::Write } else { Use::Read };
+        let opened =
+            self.guest.quickly(&name, purpose, |guest, it| guest.open(it, flags, reads, writes))?;
+        self.memory.put_u32(to, self.guest.descriptors.add(opened)?)
+    }
+
+    pub(super) fn path_create_directory(&mut self, fd: u32, path: u32, len: u32) -> Result<()> {
+        let name = self.name(fd, path, len)?;
+        let guest = &mut *self.guest;
+        guest.allow_private(&name);
+        let entry = Entry::open(guest.find(&name, Use::Write)?, Errno::EXIST)?;
+        guest.view.iter().try_for_each(|it| it.check_new_directory(&entry.path))?;
+        let lock = plain::lock_for(&entry.path, &mut guest.descriptors)?;
+        fs::mkdirat(&entry.directory, entry.name(), guest.creation_mode.unwrap_or(0o777.into()))?;
+        guest.directory_locks.extend(lock.map(|it| (entry.path, it)));
+        Ok(())
+    }
+
+    pub(super) fn path_remove_directory(&mut self, fd: u32, path: u32, len: u32) -> Result<()> {
+        let entry = self.guest.entry(&self.name(fd, path, len)?, Use::Move)?;
+        self.guest.directory_locks.remove(&entry.path);
+        fs::unlinkat(&entry.directory, entry.name(), AtFlags::REMOVEDIR)
+    }
+
+    pub(super) fn path_unlink_file(&mut self, fd: u32, path: u32, len: u32) -> Result<()> {
+        let name = self.name(fd, path, len)?;
+        let entry = self.guest.entry(&name, Use::Move)?;
+        check_slash(&name, &entry)?;
+        fs::unlinkat(&entry.directory, entry.name(), AtFlags::empty())
+    }
+
+    pub(super) fn path_rename(
+        &mut self,
+        fd: u32,
+        path: u32,
+        len: u32,
+        new_fd: u32,
+        new_path: u32,
+        new_len: u32,
+    ) -> Result<()> {
+        let names = [self.name(fd, path, len)?, self.name(new_fd, new_path, new_len)?];
+        let old = self.guest.entry(&names[0], Use::Move)?;
+        let new = self.guest.entry(&names[1], Use::Move)?;
+        names.iter().try_for_each(|name| check_slash(name, &old))?;
+        self.guest.view.iter().try_for_each(|it| it.check_rename(&old.path, &new.path))?;
+        if self.guest.created.remove(&old.path) {
+            plain::inherit_mode(&old, &new);
+        }
+        fs::renameat(&old.directory, old.name(), &new.directory, new.name())?;
+        self.guest.descriptors.moved(&old.path, &new.path);
+        Ok(())
+    }
+
+    pub(super) fn path_readlink(
+        &mut self,
+        fd: u32,
+        path: u32,
+        len: u32,
+        buffer: u32,
+        room: u32,
+        to: u32,
+    ) -> Result<()> {
+        let target =
+            self.guest.quickly(&self.name(fd, path, len)?, Use::Inspect, |_, target| {
+                let entry = Entry::open(target, Errno::INVAL)?;
+                fs::readlinkat(&entry.directory, entry.name(), [])
+            })?;
+        let part = &target.as_bytes()[..target.count_bytes().min(room as usize)];
+        self.memory.put(buffer, part)?;
+        self.memory.put_u32(to, part.len() as u32)
+    }
+
+    pub(super) fn path_symlink(
+        &mut self,
+        target: u32,
+        target_len: u32,
+        fd: u32,
+        path: u32,
+        len: u32,
+    ) -> Result<()> {
+        let target = self.memory.path(target, target_len)?;
+        let link = self.new_link(fd, path, len)?;
+        match &self.guest.view {
+            Some(view) => view.check_symlink(&link.path)?,
+            // The program's `/` is not the host's.
+            None if target.is_absolute() => return Err(Errno::PERM),
+            None => {}
+        }
+        fs::symlinkat(target, &link.directory, link.name())?;
+        let recorded = self.guest.view.iter().try_for_each(|it| it.record_links(&link.path));
+        recorded.or_else(|error| {
+            fs::unlinkat(&link.directory, link.name(), AtFlags::empty()).and(Err(error))
+        })
+    }
+
+    pub(super) fn path_link(
+        &mut self,
+        fd: u32,
+        lookup: u32,
+        path: u32,
+        len: u32,
+        new_fd: u32,
+        new_path: u32,
+        new_len: u32,
+    ) -> Result<()> {
+        let old = self.guest.entry(&self.name(fd, path, len)?.following(lookup), Use::Write)?;
+        let new = self.new_link(new_fd, new_path, new_len)?;
+        self.guest.view.iter().try_for_each(|it| it.check_hard_link(&old.path, &new.path))?;
+        fs::linkat(&old.directory, old.name(), &new.directory, new.name(), AtFlags::empty())
+    }
+
+    fn new_link(&mut self, fd: u32, path: u32, len: u32) -> Result<Entry> {
+        let name = self.name(fd, path, len)?;
+        let entry = self.guest.entry(&name, Use::Write)?;
+        if wants_directory(&name.text) && !entry.path.is_dir() {
+            Err(Errno::NOENT)
+        } else {
+            Ok(entry)
+        }
+    }
+}
+
+/// A name that ends in a slash fits only a directory, and not a symlink to one.
+fn check_slash(name: &Name, entry: &Entry) -> Result<()> {
+    let is_wrong =
+        wants_directory(&name.text) && entry.path.symlink_metadata().is_ok_and(|it| !it.is_dir());
+    if is_wrong { Err(Errno::NOTDIR) } else { Ok(()) }
+}
+
+impl Guest {
+    /// Many programs pass `/tmp` to `mkstemp`, whatever `TMPDIR` is.
+    fn allow_private(&self, name: &Name) {
+        let is_private = self.creation_mode.is_some_and(|it| Mode::RWXU.contains(it));
+        self.view.iter().filter(|_| is_private).for_each(|it| it.claim_in_tmp(&name.text));
+    }
+
+    fn open(
+        &mut self,
+        target: Target,
+        flags: OFlags,
+        reads: bool,
+        writes: bool,
+    ) -> Result<Descriptor> {
+        let is_directory = flags.contains(OFlags::DIRECTORY);
+        match target {
+            Target::File { path, writable } => {
+                let access = access(reads, writes);
+                if !self.is_greeted && access == OFlags::RDWR {
+                    plain::check_unlocked(&path, &self.directory_locks)?;
+                }
+                let is_new = !self.is_greeted && flags.contains(OFlags::CREATE) && !path.exists();
+                let fd = open_exactly(
+                    &path,
+                    flags | access,
+                    self.creation_mode.unwrap_or(0o666.into()),
+                )?;
+                if is_new && self.created.len() < plain::CREATED_MAX {
+                    self.created.insert(path.clone());
+                }
+                Ok(Descriptor::new(fd, Role::File { path, writable }, reads || !writes, writes))
+            }
+            // Programs open the directory of a file to sync it.
+            Target::Passage(path) if !writes && (is_directory || self.is_greeted) => {
+                let open = |flags| open_exactly(&path, flags | OFlags::DIRECTORY, Mode::empty());
+                let fd = open(OFlags::RDONLY).or_else(|_| open(OFlags::PATH))?;
+                Ok(Descriptor::new(fd, Role::Passage(path), true, false))
+            }
+            Target::Passage(path) => {
+                Err(self.view.as_ref().map_or(Errno::PERM, |it| it.refuse_listing(&path)))
+            }
+            _ if is_directory => Err(Errno::NOTDIR),
+            Target::Stdio(fd) => self.descriptors.get(fd)?.duplicate(),
+            Target::Stream(stream) => {
+                Ok(Descriptor::new(stream.open(reads, writes)?, Role::Stream, reads, writes))
+            }
+        }
+    }
+}

@@ -1,0 +1,238 @@
+//! The requests for what WASI lacks. `packages/system/README.md` defines them.
+
+use std::{os::unix::ffi::OsStrExt as _, path::Path};
+
+use rustix::{
+    fs::{self, Access, AtFlags, FileType, Gid, Mode, Uid},
+    io::{Errno, Result},
+    process,
+};
+
+use super::{Call, descriptors::Role, lookup::Name, mapping};
+use crate::{
+    resolve::open_exactly,
+    view::{Target, Use},
+};
+
+/// `fd_advise` for this descriptor is a request. Every other engine answers `EBADF`.
+pub(super) const DESCRIPTOR: u32 = i32::MAX as u32;
+
+/// The arguments of a request, and afterwards its results.
+pub(super) type Words = [i64; 8];
+
+const VERSION: i64 = 1;
+
+impl Call<'_> {
+    pub(super) fn request(&mut self, number: u64, at: u32) -> Result<()> {
+        let handlers = [
+            Self::hello,
+            Self::details,
+            Self::creation_mode,
+            Self::umask,
+            Self::chmod,
+            Self::chown,
+            Self::access,
+            Self::identity,
+            Self::duplicate,
+            Self::lock_file,
+            Self::lock_record,
+            Self::map,
+            Self::zone,
+            Self::disposition,
+            Self::kill,
+            Self::alarm,
+            Self::directory_path,
+            Self::next_signal,
+        ];
+        let mut words = self.memory.words(at)?.map(u64::cast_signed);
+        handlers.get(number as usize).ok_or(Errno::NOTSUP)?(self, &mut words)?;
+        self.memory.put_words(at, words.map(i64::cast_unsigned))
+    }
+
+    fn hello(&mut self, [buffer, size, version, ..]: &mut Words) -> Result<()> {
+        if let Some(view) = self.guest.view.clone() {
+            self.put_path(view.current(), *buffer, *size)?;
+            view.know_directory();
+        }
+        (self.guest.is_greeted, *version) = (true, VERSION);
+        Ok(())
+    }
+
+    fn directory_path(&mut self, &mut [fd, buffer, size, ..]: &mut Words) -> Result<()> {
+        match (self.guest.descriptors.get(fd as u32)?.role.clone(), &self.guest.view) {
+            (Role::File { path, .. } | Role::Passage(path), Some(view))
+                if !view.is_mounted(&path) =>
+            {
+                self.put_path(&path, buffer, size)
+            }
+            _ => Err(Errno::NOTSUP),
+        }
+    }
+
+    fn put_path(&mut self, path: &Path, buffer: i64, size: i64) -> Result<()> {
+        let text = [path.as_os_str().as_bytes(), b"\0"].concat();
+        if text.len() as i64 > size {
+            Err(Errno::NAMETOOLONG)
+        } else {
+            self.memory.put(buffer as u32, &text)
+        }
+    }
+
+    fn details(&mut self, words: &mut Words) -> Result<()> {
+        let it = self.guest.last_stat.ok_or(Errno::INVAL)?;
+        let (mode, user, group) = (it.st_mode.into(), it.st_uid.into(), it.st_gid.into());
+        *words = [
+            mode,
+            user,
+            group,
+            it.st_rdev as _,
+            it.st_blksize as _,
+            it.st_blocks as _,
+            it.st_atime,
+            it.st_mtime,
+        ];
+        Ok(())
+    }
+
+    fn creation_mode(&mut self, [mode, ..]: &mut Words) -> Result<()> {
+        self.guest.creation_mode = u32::try_from(*mode).ok().map(|it| (it & 0o1777).into());
+        Ok(())
+    }
+
+    fn umask(&mut self, [mask, ..]: &mut Words) -> Result<()> {
+        *mask = process::umask((*mask as u32 & 0o777).into()).bits().into();
+        Ok(())
+    }
+
+    fn named(&self, &[fd, path, len, follows, ..]: &Words) -> Result<Name> {
+        Ok(self.name(fd as u32, path as u32, len as u32)?.following(follows as u32))
+    }
+
+    fn chmod(&mut self, words: &mut Words) -> Result<()> {
+        let [fd, path, _, _, mode, ..] = *words;
+        let mode = Mode::from_raw_mode(mode as u32 & 0o7777);
+        // These bits would let other users run the program's own machine code as this user. The rest
+        // is applied anyway, because many programs ignore the error.
+        let harmless = mode - Mode::SUID - Mode::SGID;
+        if path == 0 {
+            let it = self.guest.descriptors.get(fd as u32)?;
+            if it.file_type() == FileType::Directory {
+                return fs::fchmod(it.changeable()?, mode);
+            }
+            fs::fchmod(it.changeable()?, harmless)?;
+        } else {
+            let entry = self.guest.entry(&self.named(words)?, Use::Write)?;
+            if mode != harmless
+                && let Ok(directory) = open_exactly(&entry.path, fs::OFlags::DIRECTORY, mode)
+            {
+                return fs::fchmod(directory, mode);
+            }
+            entry.set_mode(harmless)?;
+        }
+        if mode == harmless { Ok(()) } else { Err(Errno::PERM) }
+    }
+
+    fn chown(&mut self, words: &mut Words) -> Result<()> {
+        let [fd, path, _, _, user, group, ..] = words.map(|it| it as u32);
+        let [user, group] = [user, group].map(|it| (it != u32::MAX).then_some(it));
+        let (user, group) = (user.map(Uid::from_raw), group.map(Gid::from_raw));
+        if path == 0 {
+            return fs::fchown(self.guest.descriptors.get(fd)?.changeable()?, user, group);
+        }
+        let entry = self.guest.entry(&self.named(words)?, Use::Write)?;
+        fs::chownat(&entry.directory, entry.name(), user, group, AtFlags::SYMLINK_NOFOLLOW)
+    }
+
+    fn access(&mut self, words: &mut Words) -> Result<()> {
+        let wanted = Access::from_bits_truncate(words[4] as u32 & 7);
+        let target = self.guest.find(&self.named(words)?, Use::Inspect)?;
+        let (path, writable) = match &target {
+            Target::File { path, writable } => (path, *writable),
+            Target::Passage(path) => {
+                (path, self.guest.view.as_ref().is_some_and(|it| it.takes_new_files(path)))
+            }
+            Target::Stdio(_) | Target::Stream(_) => return Ok(()),
+        };
+        fs::access(path, wanted)?;
+        if wanted.contains(Access::WRITE_OK) && !writable { Err(Errno::ACCESS) } else { Ok(()) }
+    }
+
+    fn identity(&mut self, words: &mut Words) -> Result<()> {
+        let [user, effective_user] = [process::getuid(), process::geteuid()].map(Uid::as_raw);
+        let [group, effective_group] = [process::getgid(), process::getegid()].map(Gid::as_raw);
+        *words = [user, effective_user, group, effective_group, std::process::id(), 0, 0, 0]
+            .map(i64::from);
+        Ok(())
+    }
+
+    fn duplicate(&mut self, [fd, to, is_exact, ..]: &mut Words) -> Result<()> {
+        let all = &mut self.guest.descriptors;
+        let to = if *is_exact == 0 { all.lowest_free(*to as u32)? } else { *to as u32 };
+        let original = all.get(*fd as u32)?;
+        if to != *fd as u32 {
+            // Without that descriptor, the program could no longer open any file.
+            if all.get(to).is_ok_and(|it| it.preopened.is_some()) {
+                return Err(Errno::BUSY);
+            }
+            *fd = all.set(to, original.duplicate()?)?.into();
+        }
+        Ok(())
+    }
+
+    fn map(&mut self, &mut [fd, at, len, offset, writes, ..]: &mut Words) -> Result<()> {
+        let pages = self.memory.slice_mut(at as u32, len as u32)?;
+        if fd < 0 {
+            return mapping::replace(pages, None);
+        }
+        let it = self.guest.descriptors.readable(fd as u32)?;
+        if it.file_type() != FileType::RegularFile || writes != 0 && !it.writes {
+            return Err(Errno::ACCESS);
+        }
+        mapping::replace(pages, Some((&it.fd, offset as u64, writes != 0)))
+    }
+
+    fn zone(&mut self, words: &mut Words) -> Result<()> {
+        let [time, at, len, ..] = *words;
+        let setting = (at != 0).then(|| self.memory.path(at as u32, len as u32)).transpose()?;
+        let setting = setting.map(|it| it.to_string_lossy().into_owned());
+        let local = self.guest.zones.at(setting, time);
+        let mut name = [0; 8];
+        name.iter_mut()
+            .zip(local.time_zone_designation().bytes())
+            .for_each(|(to, byte)| *to = byte);
+        *words = [
+            local.ut_offset().into(),
+            local.is_dst().into(),
+            i64::from_le_bytes(name),
+            0,
+            0,
+            0,
+            0,
+            0,
+        ];
+        Ok(())
+    }
+
+    fn disposition(&mut self, [signal, new, ..]: &mut Words) -> Result<()> {
+        let old = self.guest.signals.dispose(*signal as usize, u8::try_from(*new).ok());
+        *signal = old.ok_or(Errno::INVAL)?.into();
+        Ok(())
+    }
+
+    fn next_signal(&mut self, [signal, ..]: &mut Words) -> Result<()> {
+        *signal = self.guest.signals.take().unwrap_or(0).into();
+        Ok(())
+    }
+
+    fn kill(&mut self, &mut [signal, ..]: &mut Words) -> Result<()> {
+        let signal = signal as i32 & 31;
+        self.guest.signals.end_process(signal);
+        self.guest.exit(128 + signal);
+        Ok(())
+    }
+
+    fn alarm(&mut self, [seconds, ..]: &mut Words) -> Result<()> {
+        *seconds = self.guest.signals.alarm(*seconds as u32).ok_or(Errno::NOTSUP)?.into();
+        Ok(())
+    }
+}

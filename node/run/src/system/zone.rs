@@ -1,0 +1,63 @@
+//! Finds the rules of a time zone for a program's `TZ`.
+
+use std::{env, fs::File, io::Read as _};
+
+use tz::{LocalTimeType, TimeZone, TimeZoneSettings};
+
+/// Maximum size of a zone's file. Real ones have a few kilobytes.
+const FILE_BYTES_MAX: u64 = 1 << 20;
+
+pub(super) struct Zones {
+    /// `true` if the program may know the zone of this machine.
+    knows_local: bool,
+    last: Option<(Option<String>, TimeZone)>,
+}
+
+impl Zones {
+    pub(super) fn new(knows_local: bool) -> Self {
+        Self { knows_local, last: None }
+    }
+
+    /// An unknown zone is UTC, as in every C library.
+    pub(super) fn at(&mut self, setting: Option<String>, time: i64) -> LocalTimeType {
+        let last = self.last.take().filter(|(known, _)| *known == setting).unwrap_or_else(|| {
+            let zone = self.load(setting.as_deref()).unwrap_or_else(TimeZone::utc);
+            (setting, zone)
+        });
+        let found = self.last.insert(last).1.find_local_time_type(time).ok().copied();
+        let utc = || LocalTimeType::new(0, false, Some(b"UTC")).expect("a valid name");
+        found.filter(|it| !it.time_zone_designation().is_empty()).unwrap_or_else(utc)
+    }
+
+    fn load(&self, setting: Option<&str>) -> Option<TimeZone> {
+        let zones = TimeZoneSettings::new(TimeZoneSettings::DEFAULT_DIRECTORIES, |path| {
+            let mut bytes = Vec::new();
+            File::open(path)?.take(FILE_BYTES_MAX).read_to_end(&mut bytes)?;
+            Ok(bytes)
+        });
+        let name = setting.unwrap_or("localtime").trim_start_matches(':');
+        // Only the user may choose a file.
+        let is_file = name.starts_with('/') || name.contains("..") || name.contains("localtime");
+        let is_users =
+            self.knows_local && (setting.is_none() || env::var("TZ").ok().as_deref() == setting);
+        // Without dates, C libraries take those of the United States.
+        let forms = [name.into(), format!("{name},M3.2.0,M11.1.0")];
+        forms.iter().filter(|_| !is_file || is_users).find_map(|it| zones.parse_posix_tz(it).ok())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn program_can_name_zones_but_not_files() {
+        let offset =
+            |zone: &str| Zones::new(true).at(Some(zone.into()), 1_690_000_000).ut_offset() / 3600;
+        assert_eq!(["JST-9", ":Asia/Tokyo", "CET-1CEST"].map(offset), [9, 9, 2]);
+        assert_eq!(
+            ["/usr/share/zoneinfo/Asia/Tokyo", "../zoneinfo/Asia/Tokyo", "", "?"].map(offset),
+            [0; 4]
+        );
+    }
+}

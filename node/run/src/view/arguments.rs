@@ -1,0 +1,127 @@
+//! Grants the paths that the user names, in arguments or for every run.
+
+use std::{
+    ffi::OsStr,
+    fs,
+    os::unix::ffi::OsStrExt as _,
+    path::{Path, PathBuf},
+};
+
+use super::{Ambiguous, Stream, View, scratch::stem, stdio_number};
+use crate::resolve::trace;
+
+/// Returns the arguments that may be paths, including those in `--name=PATH` and `-oPATH`. Skips the
+/// program name and arguments such as `/` and `..`, which are often separators or filters.
+pub(crate) fn paths_in(args: &[impl AsRef<OsStr>]) -> impl Iterator<Item = &Path> {
+    let words = args.iter().skip(1).map(AsRef::as_ref).map(|arg| match arg.as_bytes() {
+        // A program could create a file named `-a=SECRET` and wait for a glob to match it.
+        whole @ [b'-', _, rest @ ..] if fs::symlink_metadata(arg).is_err() => match rest {
+            [b'/', ..] | [b'.', b'.', b'/', ..] => rest,
+            _ => whole.splitn(2, |it| *it == b'=').last().unwrap_or(whole),
+        },
+        whole => whole,
+    });
+    words
+        .filter(|word| word.iter().any(|it| !b"./".contains(it)))
+        .map(|it| OsStr::from_bytes(it).as_ref())
+}
+
+impl View {
+    /// Grants access to the file or directory at an absolute path. Used for paths that are granted
+    /// on every run.
+    pub fn add_path(&mut self, path: &Path, writable: bool) {
+        self.spellings.add(path);
+        if let Some((resolved, visited)) = trace(path) {
+            self.lasting.extend(visited.iter().cloned());
+            // The user agreed to the path, not to the target of a symlink in some checkout.
+            let in_home =
+                |at: &Path| self.user_home.as_ref().is_some_and(|home| at.starts_with(home));
+            let is_redirected = visited.iter().any(|at| in_home(at) && self.is_untrusted_link(at));
+            if !is_redirected && !self.misleads(&visited) {
+                self.grant(&resolved, visited, writable);
+            }
+        }
+    }
+
+    /// Grants access to the files named in a program's arguments. The files need not exist yet.
+    pub fn add_arguments(&mut self, args: &[String]) -> Result<(), Ambiguous> {
+        self.add_any_arguments(args);
+        self.ambiguous().map_or(Ok(()), Err)
+    }
+
+    /// Like [`View::add_arguments`], but leaves an ambiguity until the program uses a path. By then,
+    /// it may have asked for its directory.
+    pub(crate) fn add_any_arguments(&mut self, args: &[impl AsRef<OsStr>]) {
+        let is_ancestor = |it: &Path| {
+            it.ends_with("..")
+                || it == "/"
+                || it.starts_with("..") && it.as_os_str().as_bytes().contains(&b'*')
+        };
+        self.names_ancestor = args.iter().any(|it| is_ancestor(it.as_ref().as_ref()));
+        for argument in paths_in(args) {
+            self.spellings.add_argument(argument, &self.current);
+            let path = self.current.join(argument);
+            // A bare word such as `.config` is more likely to be a filter expression than a request
+            // to grant `~/.config`.
+            let is_word = !argument.as_os_str().as_bytes().contains(&b'/');
+            if !(is_word && self.is_dotfile(&path)) {
+                self.add_argument(path);
+            }
+        }
+    }
+
+    fn add_argument(&mut self, path: PathBuf) {
+        // The program gets such a descriptor, but cannot open the underlying file by name.
+        if stdio_number(&path).is_some() {
+            return;
+        }
+        let Some((resolved, visited)) = trace(&path) else { return };
+        let is_descriptor =
+            ["/dev/fd", "/proc/self/fd"].map(|it| Some(Path::new(it))).contains(&path.parent());
+        // An attacker may have put a harmless-looking symlink into a checkout.
+        let is_local =
+            |at: &&PathBuf| !is_descriptor && at.starts_with(&self.current) && at.is_symlink();
+        let local: Vec<_> = visited.iter().filter(is_local).collect();
+        if !is_descriptor && self.misleads(&visited) {
+            return;
+        }
+        if !local.is_empty() {
+            let writable = local.iter().all(|link| link.is_dir());
+            let is_too_wide =
+                self.user_home.iter().chain([&self.current]).any(|it| it.starts_with(&resolved));
+            let is_ordinary =
+                fs::metadata(&resolved).map_or(writable, |it| it.is_file() || it.is_dir());
+            if is_ordinary && !is_too_wide && !resolved.ancestors().any(|at| self.is_dotfile(at)) {
+                self.grant_named(&resolved, visited, writable);
+            }
+        } else if let Some(stream) = Stream::at(&path) {
+            self.passages.extend(visited.into_iter().filter(|at| at.is_dir()));
+            self.streams.insert(path, stream);
+        } else if !is_descriptor {
+            self.grant_named(&resolved, visited, true);
+        }
+    }
+
+    fn grant_named(&mut self, path: &Path, visited: Vec<PathBuf>, writable: bool) {
+        // A program may create the directories of its output. A pattern such as `/a/d` names none.
+        let missing = path.ancestors().take_while(|it| !it.exists()).last();
+        let path = missing.filter(|it| it.parent() != Some("/".as_ref())).unwrap_or(path);
+        if self.grant(path, visited, writable) {
+            self.above.extend(path.ancestors().skip(1).map(Path::to_owned));
+            self.stems.insert(stem(path));
+            let parent = path.parent().filter(|it| it.parent().is_some() || missing.is_none());
+            self.beside.extend(parent.filter(|_| writable && !path.is_dir()).map(Path::to_owned));
+        }
+    }
+
+    /// Returns `true` if the program had no such access before.
+    pub(super) fn grant(&mut self, path: &Path, visited: Vec<PathBuf>, writable: bool) -> bool {
+        if !path.parent().unwrap_or(path).is_dir() || self.is_hidden(path) {
+            return false;
+        }
+        self.passages.extend(visited);
+        let is_new = self.access(path) < Some(writable);
+        self.granted.extend(is_new.then(|| (path.into(), writable)));
+        is_new
+    }
+}

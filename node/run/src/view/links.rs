@@ -1,0 +1,119 @@
+//! Keeps a program from using links to get more access in a later run.
+//!
+//! An argument that names a symlink grants its target. Each symlink that a program makes or moves
+//! is therefore recorded, and grants nothing.
+
+use std::{
+    fs, io,
+    os::unix::fs::MetadataExt as _,
+    path::{Path, PathBuf},
+    time::UNIX_EPOCH,
+};
+
+use rustix::io::{Errno, Result};
+
+use super::View;
+
+impl View {
+    /// Lets the program create symlinks, and records them in `directory`.
+    pub(crate) fn record_links_in(&mut self, directory: PathBuf) {
+        self.link_records = Some(directory);
+    }
+
+    /// The name survives a move, but a link that the user makes anew gets another one.
+    fn record_of(&self, link: &Path) -> Option<PathBuf> {
+        let (target, metadata) = (fs::read_link(link).ok()?, link.symlink_metadata().ok()?);
+        let born = metadata
+            .created()
+            .ok()
+            .and_then(|it| it.duration_since(UNIX_EPOCH).ok())
+            .unwrap_or_default();
+        let identity = [
+            &metadata.ino().to_le_bytes()[..],
+            &born.as_nanos().to_le_bytes(),
+            target.as_os_str().as_encoded_bytes(),
+        ];
+        Some(self.link_records.as_ref()?.join(blake3::hash(&identity.concat()).to_hex().as_str()))
+    }
+
+    /// Records a symlink, or all symlinks in a directory.
+    pub(crate) fn record_links(&self, top: &Path) -> Result<()> {
+        let mut pending = vec![top.to_owned()];
+        let mut walk = || -> io::Result<()> {
+            while let Some(path) = pending.pop() {
+                match fs::read_link(&path) {
+                    // A link to a neighbour stays in its area.
+                    Ok(target) if target.file_name() == Some(target.as_os_str()) => {}
+                    Ok(_) => {
+                        self.link_records.iter().try_for_each(fs::create_dir_all)?;
+                        fs::write(self.record_of(&path).ok_or(Errno::PERM)?, "")?;
+                    }
+                    Err(_) => {
+                        for entry in fs::read_dir(path)? {
+                            let entry = entry?;
+                            let kind = entry.file_type()?;
+                            pending
+                                .extend((kind.is_dir() || kind.is_symlink()).then(|| entry.path()));
+                        }
+                    }
+                }
+            }
+            Ok(())
+        };
+        walk().map_err(|_| Errno::PERM)
+    }
+
+    /// Returns `true` for a symlink that someone other than the user may have created.
+    pub(super) fn is_untrusted_link(&self, path: &Path) -> bool {
+        !self.fixed.contains(path) && !self.is_dotfile(path) && path.is_symlink()
+    }
+
+    /// Returns `true` if a path leads through a program's symlink, or enters a dotfile only because
+    /// of an untrusted one.
+    pub(super) fn misleads(&self, visited: &[PathBuf]) -> bool {
+        let link = visited.iter().position(|at| self.is_untrusted_link(at));
+        let (typed, linked) = visited.split_at(link.unwrap_or(visited.len()));
+        let is_recorded = |at: &Path| self.record_of(at).is_some_and(|it| it.exists());
+        linked.iter().any(|at| self.is_dotfile(at) && !typed.contains(at) || is_recorded(at))
+    }
+
+    /// Returns the granted directory that contains `path`, if the program may change all of it.
+    fn area<'p>(&self, path: &'p Path) -> Option<&'p Path> {
+        let inside = path
+            .ancestors()
+            .zip(path.ancestors().skip(1))
+            .take_while(|(at, _)| !self.is_dotfile(at));
+        inside.map(|(_, parent)| parent).take_while(|it| self.access(it) == Some(true)).last()
+    }
+
+    pub(crate) fn check_symlink(&self, link: &Path) -> Result<()> {
+        let is_refused =
+            self.area(link).is_none() || self.lasting.contains(link) || self.fixed.contains(link);
+        if is_refused { Err(Errno::PERM) } else { Ok(()) }
+    }
+
+    /// A link from one area into another would outlast the grant of its file.
+    pub(crate) fn check_hard_link(&self, old: &Path, new: &Path) -> Result<()> {
+        if self.area(old) != self.area(new)
+            || self.area(old).is_none() && old.parent() != new.parent()
+        {
+            return Err(Errno::PERM);
+        }
+        self.check_rename(old, new)
+    }
+
+    /// A relative symlink gets another target when it moves, and a directory may contain one.
+    pub(crate) fn check_rename(&self, old: &Path, new: &Path) -> Result<()> {
+        let stays = old.parent() == new.parent()
+            || self.area(old).is_some_and(|it| Some(it) == self.area(new));
+        match fs::read_link(old) {
+            Ok(_) if stays => self.check_symlink(new)?,
+            Err(_) if !old.is_dir() => return Ok(()),
+            // After this error, programs copy instead.
+            Err(_) if !stays => return Err(Errno::XDEV),
+            Err(_) if !self.lasting.contains(new) => self.check_new_directory(new)?,
+            _ => return Err(Errno::PERM),
+        }
+        if old.parent() == new.parent() { Ok(()) } else { self.record_links(old) }
+    }
+}

@@ -1,0 +1,150 @@
+//! The files that a program may create although nobody has named them.
+
+use std::{
+    collections::BTreeSet,
+    env,
+    ffi::OsString,
+    fs,
+    os::unix::fs::DirBuilderExt as _,
+    path::{Path, PathBuf},
+    sync::OnceLock,
+};
+
+use rustix::io::{Errno, Result};
+
+use super::{View, has_dot, locked};
+use crate::resolve::last_name;
+
+const DISGUISE: &str = ".assize-";
+
+/// A private directory that is created when the program first uses it.
+#[derive(Debug)]
+pub(super) struct Temporary {
+    pub(super) path: PathBuf,
+    is_created: OnceLock<bool>,
+}
+
+/// The new files of this run, in directories whose other files are hidden.
+#[derive(Debug, Default)]
+pub(super) struct Claims {
+    pub(super) paths: BTreeSet<PathBuf>,
+    /// The claims that the current call may have left without a file.
+    unsettled: BTreeSet<PathBuf>,
+}
+
+impl View {
+    /// Grants a directory for temporary files, and returns its path.
+    pub(crate) fn add_temporary(&mut self) -> Option<PathBuf> {
+        let mut places =
+            [env::temp_dir(), "/tmp".into()].into_iter().flat_map(|it| it.canonicalize());
+        let parent = places.find(|it| !self.is_hidden(it))?;
+        let path = parent.join(format!("assize-{:016x}", getrandom::u64().ok()?));
+        self.spellings.add_exactly(&path);
+        self.grant(&path, parent.ancestors().map(Path::to_owned).collect(), true);
+        self.fixed.insert(path.clone());
+        self.temporary = Some(Temporary { path: path.clone(), is_created: OnceLock::new() });
+        Some(path)
+    }
+
+    pub(super) fn prepare_temporary(&self, used: &Path) -> Result<()> {
+        let Some(it) = self.temporary.as_ref().filter(|it| used.starts_with(&it.path)) else {
+            return Ok(());
+        };
+        let create = || fs::DirBuilder::new().mode(0o700).create(&it.path).is_ok();
+        if *it.is_created.get_or_init(create) { Ok(()) } else { Err(Errno::ACCESS) }
+    }
+
+    /// Removes the directory for temporary files.
+    pub(crate) fn clean_up(&self) {
+        if let Some(it) = self.temporary.as_ref().filter(|it| *it.is_created.get_or_init(|| false))
+        {
+            // The program may still be creating files, which it cannot do under another name.
+            let doomed = it.path.with_extension("old");
+            let _ = fs::rename(&it.path, &doomed).and_then(|()| fs::remove_dir_all(doomed));
+        }
+    }
+
+    pub(crate) fn takes_new_files(&self, directory: &Path) -> bool {
+        self.beside.contains(directory)
+    }
+
+    /// Returns `true` for a free name beside a named file.
+    pub(super) fn is_free(&self, path: &Path) -> bool {
+        path.parent().is_some_and(|it| self.takes_new_files(it)) && self.is_unused(path)
+    }
+
+    fn is_unused(&self, path: &Path) -> bool {
+        !self.fixed.contains(path) && path.symlink_metadata().is_err()
+    }
+
+    /// Notes that the current call creates or removes `path`.
+    pub(super) fn claim(&self, path: &Path, is_new: bool) {
+        let mut claims = locked(&self.claims);
+        if is_new || claims.paths.contains(path) {
+            claims.paths.insert(path.into());
+            claims.unsettled.insert(path.into());
+        }
+    }
+
+    pub(crate) fn claim_in_tmp(&self, passed: &Path) {
+        let path = Path::new("/").join(passed);
+        if path.parent() == Some("/tmp".as_ref()) && self.is_unused(&path) {
+            self.claim(&path, true);
+        }
+    }
+
+    /// Gives up the names that have no file. Another process may use them later.
+    pub(crate) fn settle_claims(&self) {
+        let mut claims = locked(&self.claims);
+        while let Some(path) = claims.unsettled.pop_first() {
+            if path.symlink_metadata().is_err() {
+                claims.paths.remove(&path);
+            }
+        }
+    }
+
+    /// Returns where a new file beside a named one is really kept. Other programs execute files such
+    /// as `.envrc`, and those in `~/.ssh` or on the `PATH`. Editing a file in such a place still
+    /// needs a temporary one, whose name cannot be told from a dangerous one.
+    pub(super) fn disguise(&self, path: &Path) -> Option<PathBuf> {
+        let parent = path.parent()?;
+        let is_delicate = has_dot(path)
+            || parent.ancestors().any(|at| self.is_dotfile(at))
+            || self.is_hidden(&parent.join("assize"));
+        let mut name = OsString::from(DISGUISE);
+        name.extend([format!("{}-", std::process::id()).as_ref(), path.file_name()?, "~".as_ref()]);
+        (is_delicate && !self.stems.contains(&stem(path))).then(|| parent.join(name))
+    }
+
+    /// Returns the files that have stayed under another name than the program gave them.
+    pub fn disguised(&self) -> Vec<PathBuf> {
+        locked(&self.claims)
+            .paths
+            .iter()
+            .filter(|it| is_disguise(it) && it.exists())
+            .cloned()
+            .collect()
+    }
+
+    /// The program could not reach the files in a disguised directory.
+    pub(crate) fn check_new_directory(&self, path: &Path) -> Result<()> {
+        if is_disguise(path) { Err(Errno::PERM) } else { Ok(()) }
+    }
+}
+
+fn is_disguise(path: &Path) -> bool {
+    last_name(path).as_encoded_bytes().starts_with(DISGUISE.as_bytes())
+}
+
+/// `a.tar`, `a.tar.gz` and `a~` have the same stem.
+pub(super) fn stem(path: &Path) -> PathBuf {
+    path.with_file_name(
+        path.file_prefix().unwrap_or_default().to_string_lossy().trim_end_matches('~'),
+    )
+}
+
+impl Drop for View {
+    fn drop(&mut self) {
+        self.clean_up();
+    }
+}
