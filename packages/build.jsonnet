@@ -16,18 +16,16 @@ local assize = import 'assize.libsonnet';
 
   // For use in other projects; see README.md.
   tools:: tools,
-  // Programs from this compiler start in the `cwd` of their step.
+  // Programs from this compiler start in the `cwd` of their step, and use the system layer.
   cc:: assize.c {
     clang:: $.clang,
     sysroot:: $.sysroot,
     tools:: tools,
     module:: 'llvm.core.wasm',
     scanner:: stage0.includes,
-    posixHeaders:: assize.source('posix', exclude=['*.c']),
+    posixHeaders:: assize.source('posix'),
     libcxx:: $.libcxx,
-    commonObjects:: [
-      $.cc.object({ name: 'cwd', src: assize.source('posix', exclude=['*.h', 'sys']), file: 'cwd.c' }),
-    ],
+    commonObjects:: (import 'system/system.libsonnet').c($.cc),
   },
 
   catalogue:: (import 'catalogue.libsonnet')($),

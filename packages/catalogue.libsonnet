@@ -20,6 +20,7 @@ function(packages)
       package.updates,
       if origin(package) == null then '' else ' %s |' % origin(package),
     ];
+  local differences = import 'differences.libsonnet';
   local header = '| Package | Version | Description | Licence | New versions |';
   packages.tools.write({
     name: 'catalogue',
@@ -51,5 +52,18 @@ function(packages)
       '',
       header + ' Origin |',
       '|---|---|---|---|---|---|',
-    ] + [line(name) for name in names if origin(packages[name]) != null],
+    ] + [line(name) for name in names if origin(packages[name]) != null] + [
+      '',
+      '## Differences to native builds',
+      '',
+      'All programs [see only some files and variables](guides/access.md), and have these differences:',
+      '',
+      '* There are no processes, threads, terminal control or names of users, and at most 4 GiB of memory.',
+      '* A locale selects only bytes or UTF-8. Messages are in English, and text sorts by code point.',
+      '* A signal handler waits for the next input or output. After a second, Ctrl-C ends a program without it.',
+      '* Times before 1970 cannot be set.',
+      '',
+      '| Package | Difference |',
+      '|---|---|',
+    ] + ['| `%s` | %s |' % [name, differences[name]] for name in std.objectFields(differences)],
   })

@@ -5,6 +5,8 @@
 //! jq, xz, QuickJS and libc++ are also kept there, and are rebuilt only when their inputs change.
 //! Everything else is rebuilt on every test run.
 
+mod system;
+
 use std::{
     fs,
     path::{Path, PathBuf},
@@ -411,13 +413,25 @@ fn install_manual_has_documented_output() {
     let manual = fs::read_to_string(repository().join("docs/guides/use.md")).expect("the manual");
     // `network.rs` and `components.rs` test the rest, with programs of their own.
     let (manual, _) = manual.split_once("## Run a program").expect("the heading");
+    follow_in_home(manual);
+}
+
+#[test]
+fn access_manual_has_documented_output() {
+    follow_in_home(
+        &fs::read_to_string(repository().join("docs/guides/access.md")).expect("the manual"),
+    );
+}
+
+fn follow_in_home(manual: &str) {
     let shell = Sandbox::new("sh");
     copy_dir(store_with_packages(), &shell.project().join(".local/share/assize"));
     let directory = Path::new(env!("CARGO_BIN_EXE_assize")).parent().expect("a directory");
     let path = format!("{}:{}", directory.display(), std::env::var("PATH").expect("a PATH"));
-    let profile = blocks(manual, "sh").concat();
+    let guide = fs::read_to_string(repository().join("docs/guides/use.md")).expect("the manual");
+    let profile = blocks(&guide, "sh")[0];
     let commands = commands(manual, &[""]);
-    assert!(commands.len() > 20);
+    assert!(commands.len() > 10);
     for command in commands {
         let mut process = shell.command(["-c", &format!("{profile}{}", command.line)]);
         process.env("PATH", &path).env("HOME", shell.project());
@@ -462,63 +476,4 @@ fn words(line: &str) -> Vec<String> {
         _ => vec![part.to_owned()],
     });
     words.collect()
-}
-
-#[test]
-fn sqlite_and_native_programs_exclude_each_other() {
-    let script = r#"
-import os, sqlite3, subprocess, sys
-from subprocess import PIPE
-run = lambda *args: subprocess.run([*sys.argv[1:], *args], capture_output=True, text=True)
-app = sqlite3.connect('a.db', isolation_level=None, timeout=0)
-app.executescript('pragma cache_size = 1; create table t(a); begin; insert into t values (zeroblob(999999))')
-assert 'locked' in run('a.db', 'select count(*) from t').stderr
-app.execute('commit')
-assert run('a.db', 'pragma integrity_check; select count(*) from t').stdout == 'ok\n1\n'
-
-with subprocess.Popen([*sys.argv[1:], 'a.db'], stdin=PIPE, stdout=PIPE, text=True) as shell:
-    def send(line):
-        print(line, 'select 1;', file=shell.stdin, flush=True)
-        shell.stdout.readline()
-    send("begin; insert into t values (length(readfile('a.db')));")
-    try:
-        app.execute('delete from t')
-        sys.exit('the native program got the lock')
-    except sqlite3.OperationalError:
-        send('commit;')
-    assert app.execute('delete from t').rowcount == 2
-os.remove('a.db')
-"#;
-    sandbox().write("test.py", script).script(
-        "assize install -y sqlite; python3 test.py sqlite; python3 test.py assize run -q sqlite --dir . --");
-}
-
-#[test]
-fn programs_tell_pipes_apart_and_respect_locks() {
-    let program = r#"
-        #include <fcntl.h>
-        #include <stdio.h>
-        #include <sys/stat.h>
-        int main(int count, char **args) {
-          if (count == 2) return open(args[1], O_RDWR) < 0;
-          struct stat a, b, opened, input;
-          if (stat(args[1], &a) || stat(args[2], &b) || fstat(open(args[1], O_RDONLY), &opened) || fstat(0, &input)) return 2;
-          printf("%d%d%d ", a.st_ino == b.st_ino, a.st_ino == opened.st_ino, b.st_ino == input.st_ino);
-        }"#;
-    // Without a scanner, as in the build files of the first release.
-    let build = "local assize = import 'assize.libsonnet';
-        local set = import '@packages';
-        local cc = assize.c { clang:: set.clang, sysroot:: set.sysroot, tools:: set.tools, module:: set.cc.module };
-        local objects = cc.units({ name: 'same', src: assize.source('src'), files: ['main.c'] });
-        { same: cc.program({ name: 'same', objects: objects }) }";
-    let sandbox = sandbox();
-    sandbox
-        .write("src/main.c", "#include \"all.h\"")
-        .write("src/all.h", program)
-        .write("build.jsonnet", build);
-    let script = r#"{ assize add packages builtin; assize install -f . same; } >&2
-        same <(echo a) <(echo b); echo b | same <(echo a) /dev/stdin
-        echo data >file; same file
-        python3 -c 'import fcntl, os; f = open("file", "a"); fcntl.lockf(f, fcntl.LOCK_EX); print(os.system("same file") >> 8)'"#;
-    assert_eq!(sandbox.script(script), "010 011 1\n");
 }

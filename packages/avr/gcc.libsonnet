@@ -166,7 +166,7 @@ function(assize, packages, this)
     name: name,
     objects: objects,
     libraries: libraries + [libcpp, libiberty, unix.system],
-    ldflags: unix.ldflags + ['--strip-all'],
+    ldflags:  ['--strip-all'],
   });
 
   // Compiles generators from the files of `tree`, and returns `tree` with their results. Each command is a generator,

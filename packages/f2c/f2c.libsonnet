@@ -20,7 +20,7 @@ function(assize, packages)
     generate:: [unix.step('awk', ['{ print "#define", $1, NR }', '/out/src/tokens'], stdout='/out/src/tokdefs.h')],
     files:: ['src/*.c'],
     exclude:: unix.paths('src/%s.c', 'malloc memset sysdeptest xsum'),
-    flags:: ['-Os', '-std=gnu17', '-w', '-DNO_TEMPDIR'],
+    flags:: ['-Os', '-std=gnu17', '-w'],
 
     local translated = self.test([self.run([], stdin='/build/gcd.f', stdout='/out/gcd.c')], {
       'gcd.f': std.join('', ['      %s\n' % line for line in [

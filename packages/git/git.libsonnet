@@ -33,8 +33,10 @@ function(assize, packages)
         ],
         // These values only add to a seed from `getentropy`.
         'src/util/rand.c': [[call, '0'] for call in ['getppid()', 'getpgid(0)', 'getsid(0)']],
-        // WASI does not report which files are executable.
-        'src/libgit2/diff_generate.c': [['GIT_CONFIGMAP_FILEMODE) && val', 'GIT_CONFIGMAP_FILEMODE) && 0']],
+        // Only the system layer reports which files are executable.
+        'src/libgit2/diff_generate.c': [
+          ['FILEMODE) && val', 'FILEMODE) && val && ({ extern int __assize_has_system; __assize_has_system; })'],
+        ],
       },
       files:: [
         'deps/xdiff/*.c',

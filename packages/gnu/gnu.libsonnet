@@ -34,7 +34,7 @@ function(assize, packages)
     },
     config:: {
       'lib/config.h': '#pragma once\n%s#include "template.h"\n#include "gnulib.h"\n' % unix.defines(this.macros),
-      // These modules need signal handlers or `dup`, or their values are in `macros`.
+      // These modules need a signal for stack overflows or `dup`, or their values are in `macros`.
       'lib/c-stack.h': { 'c_stack_action(action)': 0 },
       'lib/configmake.h': '',
       'lib/xstdopen.h': { 'xstdopen()': '' },
@@ -69,10 +69,10 @@ function(assize, packages)
         hash: 'sha256-biJrcy4c1zlGStaGK9Ghq6QteYKSLaelNRljHSSXUYE=',
       },
       template:: 'config_h.in',
-      macros+:: { HAVE___FWRITING: 1 },
+      macros+:: unix.have('FCHOWN READLINK __FWRITING'),
       config+:: {
         'sed/version.h': { Version: 'VERSION' },
-        'lib/acl.h': { 'copy_acl(...)': 0, 'set_acl(...)': 0 },
+        'lib/acl.h': { 'copy_acl(from, input, to, output, mode)': 'fchmod(output, mode)' },
         'lib/selinux/context.h': '',
         'lib/selinux/selinux.h': { [name]: 0 for name in unix.paths('%s(...)', |||
           freecon getfscreatecon is_selinux_enabled lgetfilecon setfscreatecon
@@ -159,8 +159,8 @@ function(assize, packages)
         hash: 'sha256-+Hzuae7CtPy/YKOWsDCtaqNBXxkqpffuhMrV4R9/WuM=',
       },
       macros+:: { EDITOR_PROGRAM: '"ed"', ENABLE_MERGE: 1 } + unix.have('RENAMEAT'),
-      // WASI has no permissions, and `faccessat` reports files in subdirectories as read-only.
-      edits+:: { 'src/patch.c': [['safe_access (inname, W_OK) != 0', 'false']] },
+      // In a build, `faccessat` reports files in subdirectories as read-only.
+      edits+:: { 'src/patch.c': [['safe_access (inname, W_OK) != 0', '!(instat.st_mode & S_IWUSR) && geteuid ()']] },
       config+:: {
         'lib/sys/resource.h': 'typedef unsigned long rlim_t;\nstruct rlimit { rlim_t rlim_cur; };\n' +
                               unix.defines({ RLIM_INFINITY: '-1UL', 'getrlimit(resource, limit)': -1 }),
@@ -195,8 +195,6 @@ function(assize, packages)
       macros+:: {
         GNULIB_FILENAMECAT: 1,
         RENAME_OPEN_FILE_WORKS: 1,
-        SA_NODEFER: 0,
-        SA_RESETHAND: 0,
         SYSCMD_SHELL: '"/bin/sh"',
       },
       config+:: {
@@ -309,7 +307,8 @@ function(assize, packages)
       sources:: ['*.c'],
       exclude:: ['dfltcc.c'],
       gnulib:: 'dirname-lgpl gettime savedir stat-time timespec utimens yesno',
-      macros+:: unix.have('FUTIMENS UTIMENSAT'),
+      // gzip takes this macro as the sign of `sigaction`.
+      macros+:: unix.have('FCHMOD FCHOWN FUTIMENS UTIMENSAT') + { SA_NOCLDSTOP: 0 },
       check:: self.test([
         unix.files(['copy', '/in/src/gzip.c', '/build/a']),
         self.run(['-9', 'a']),

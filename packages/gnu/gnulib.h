@@ -27,13 +27,11 @@
 // wasi-libc has another function of this name.
 #define opendirat gnu_opendirat
 #define c32isprint iswprint
-#define fchownat(directory, path, user, group, flags) 0
 #define getprogname(...) PROGRAM
 #define getrandom(buffer, size, flags) (arc4random_buf(buffer, size), (ssize_t)(size))
 #define S_TYPEISSHM(status) 0
 #define S_TYPEISTMO(status) 0
 #define _GL_ATTRIBUTE_FORMAT_PRINTF_STANDARD(format, arguments)
-#define sigismember(set, signal) 0
 #ifndef static_assert
 #define static_assert _Static_assert
 #endif

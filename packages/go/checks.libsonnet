@@ -37,9 +37,10 @@ function(assize, packages, go)
 
     // Builds cannot run native programs. `.ci/go` runs these, and compares them with those of `go build`.
     programs:: {
-      hello: sample('hello'),
-      features: sample('features', features),
-      vendored: sample('vendored'),
+      local plain = { system: false },
+      hello: sample('hello', plain),
+      features: sample('features', features + plain),
+      vendored: sample('vendored', plain),
       helloLinux: sample('hello', linux),
       featuresLinux: sample('features', features + linux),
     },

@@ -36,6 +36,7 @@ function(assize, packages)
     ldflags: [],
     env: {},
     modulePatches: {},
+    system: true,
   };
   local passedOn = ['description', 'version', 'access', 'limits'];
   local only(args, fields) = { [it]: args[it] for it in fields if std.objectHasAll(args, it) };
@@ -100,7 +101,10 @@ function(assize, packages)
 
     // The derivation of the link, without the fields that need no plan.
     local link(args, file) =
-      local roots = modules(args) + { src: args.src, goroot: go.goroot };
+      local goroot =
+        if args.system && args.os == 'wasip1' then (import '../system/system.libsonnet').go(packages.unix, go.goroot)
+        else go.goroot;
+      local roots = modules(args) + { src: args.src, goroot: goroot };
       local planned = plan(args, 'packages', roots);
       local units = std.mapWithIndex(function(i, it) it { index: i }, planned.packages);
       // A package of the project gets only its own files, so that a change does not rebuild the others.
@@ -155,7 +159,7 @@ function(assize, packages)
     next:: go {
       toolchain:: {
         [name]: {
-          input: go.program({ name: name, src: go.cmd, directory: 'src/cmd', package: './' + name }),
+          input: go.program({ name: name, src: go.cmd, directory: 'src/cmd', package: './' + name, system: false }),
           module: '/bin/%s.wasm' % name,
         }
         for name in toolNames

@@ -11,6 +11,7 @@ function(assize, packages)
   } + fields);
   {
     eslint: app('eslint', {
+      access:: { config: ['eslint.config.*', 'package.json'] },
       plugins:: ['@eslint/js'],
       description:: 'Finds mistakes in JavaScript code',
       license:: 'MIT',
@@ -54,6 +55,7 @@ function(assize, packages)
       expected:: { stdin: '# Tides\n\n*Höhe* ≈ 4\n', contains: ['<h1>Tides</h1>\n<p><em>Höhe</em> ≈ 4</p>'] },
     }),
     prettier: app('prettier', {
+      access:: { config: ['.editorconfig', '.git', '.prettierrc*', 'package.json', 'package.yaml', 'prettier.config.*'] },
       description:: 'Formats JavaScript, TypeScript, CSS, HTML, JSON, Markdown and YAML',
       license:: 'MIT AND Apache-2.0 AND BlueOak-1.0.0 AND BSD-2-Clause AND BSD-3-Clause AND ISC',
       homepage:: 'https://prettier.io/',
@@ -66,6 +68,7 @@ function(assize, packages)
       },
     }),
     svgo: app('svgo', {
+      access:: { config: ['svgo.config.*', 'package.json'] },
       description:: 'Makes SVG files smaller',
       license:: 'MIT',
       homepage:: 'https://svgo.dev/',
@@ -86,6 +89,7 @@ function(assize, packages)
       },
     }),
     tsc: app('tsc', {
+      access:: { config: ['package.json', 'tsconfig.*'] },
       package:: 'typescript',
       description:: 'Checks the types of TypeScript code, and compiles it to JavaScript',
       license:: 'Apache-2.0 AND CC-BY-4.0 AND MIT AND Unicode-DFS-2016 AND W3C-20150513',

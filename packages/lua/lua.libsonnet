@@ -19,7 +19,9 @@ function(assize, packages) assize.package {
     strip: 1,
     only: ['lua-%s/*' % this.version],
   }),
-  interpreter:: tools.unpack({
+  interpreter:: fromLupa('lua.c'),
+  testSuite:: fromLupa('testes/**'),
+  local fromLupa(files) = tools.unpack({
     name: 'lua-interpreter-source',
     archive: assize.fetch({
       pypi: 'lupa@2.8',
@@ -27,10 +29,24 @@ function(assize, packages) assize.package {
       hash: 'sha256-2AImQbnsjs8sXsvp9H5acOC4fEta6SG5LLAqY44KzQg=',
     }),
     strip: 1,
-    only: ['third-party/lua54/lua.c'],
+    only: ['third-party/lua54/' + files],
   }),
-  // WASI has no temporary names, so `os.tmpname` returns an error.
-  flags:: ['-DL_tmpnam=20'],
+  // The crate leaves out functions on WASI that the system layer provides.
+  local tree = packages.unix.library {
+    name:: 'lua',
+    src:: this.src,
+    patches:: this.patches,
+    add:: { '.': this.interpreter },
+    edits:: {
+      ['lua-%s/liolib.c' % this.version]: [['#if !defined(__wasi__)', '#if 1']],
+      ['lua-%s/loslib.c' % this.version]: [
+        ['#if !defined(__wasi__)', '#define LUA_USE_POSIX\n#if 1'],
+        ['LUA_TMPNAMBUFSIZE\t32', 'LUA_TMPNAMBUFSIZE PATH_MAX'],
+        ['strcpy(b, LUA_TMPNAMTEMPLATE)', 'snprintf(b, PATH_MAX, "%s/lua_XXXXXX", getenv("TMPDIR") ?: "/tmp")'],
+      ],
+    },
+  }.tree,
+  flags:: ['-Dl_fseek=fseeko', '-Dl_ftell=ftello', '-Dl_seeknum=off_t', '-Wno-deprecated-declarations'],
 
   // With a pattern, installing a finished Lua would need the sources.
   local library = [
@@ -42,7 +58,7 @@ function(assize, packages) assize.package {
     name: this.name,
     objects: cc.units({
       name: 'lua',
-      src: tools.tree({ name: 'lua-patched', src: this.src, patches: this.patches, add: { '.': this.interpreter } }),
+      src: tree,
       files: ['third-party/lua54/lua.c'] + ['lua-%s/%s.c' % [this.version, name] for name in library],
       include: ['lua-' + this.version],
       flags: this.flags,

@@ -21,10 +21,11 @@ function(unix, prefix)
     signbit snprintf stat static_inline strcoll strftime strlcat strlcpy strnlen strtod strtol strtoll strtoul strtoull
     strxfrm symlink sysconf telldir telldirproto tgamma time timegm times tm_tm_gmtoff tm_tm_zone towlower towupper
     trunc truncate umask uname unsetenv usleep usleepproto vsnprintf wcrtomb wcscmp wcstombs wcsxfrm wctomb
+    alarm chown fchdir fchmod fchown flock flockproto sigaction sigprocmask
   |||, 'define') +
   all('i_%s', |||
     dirent fcntl fenv grp inttypes langinfo locale poll pwd stdbool stdint sysioctl sysselct sysstat systime systimes
-    systypes sysutsname syswait time unistd utime wchar wctype
+    systypes sysutsname syswait time unistd utime wchar wctype sysfile
   |||, 'define') +
   all('%s', 'default_inc_excludes_dot fflushNULL use64bitint uselargefiles usemallocwrap useperlio', 'define') +
   all('%s', 'archlib archlibexp privlib privlibexp', prefix) +

@@ -64,7 +64,7 @@ function(assize, packages) packages.unix.program {
     name: name,
     objects: objects,
     libraries: [unix.system, packages.zlib],
-    ldflags: unix.ldflags + unix.paths(
+    ldflags: unix.paths(
       '--wrap=__wasi_fd_%s', 'close fdstat_get filestat_get filestat_set_size read seek tell write'
     ),
   }),
@@ -106,7 +106,12 @@ function(assize, packages) packages.unix.program {
     av builtin caretx class deb doio doop dquote dump globals gv hv keywords locale mathoms mg mro_core numeric pad peep
     perlio perly pp pp_ctl pp_hot pp_pack pp_sort pp_sys reentr regcomp regcomp_debug regcomp_invlist regcomp_study
     regcomp_trie regexec run scope sv taint time64 toke utf8 util
-  |||), ['-DPERL_CORE']) + [packages.cc.object({ name: 'dup', src: assize.source('wasi'), file: 'dup.c' })],
+  |||), ['-DPERL_CORE']) + [packages.cc.object({
+    name: 'dup',
+    src: assize.source('wasi'),
+    file: 'dup.c',
+    headers: [packages.cc.commonObjects[0].headers],
+  })],
   local special = ['op.c', 'perl.c', 'universal.c'],
   local main = ['-DPERL_CORE', '-DNO_ENV_ARRAY_IN_MAIN'],
   local miniperl = link('miniperl', common + units(

@@ -12,6 +12,7 @@ function(assize, packages)
   } + fields);
   {
     black: app('black', {
+      access:: { config: ['.git', '.gitignore', '.hg', 'pyproject.toml'] },
       description:: 'Formats Python code',
       license:: 'MIT',
       homepage:: 'https://black.readthedocs.io/',
@@ -45,6 +46,7 @@ function(assize, packages)
       },
     }),
     isort: app('isort', {
+      access:: { config: ['.editorconfig', '.git', '.hg', '.isort.cfg', 'pyproject.toml', 'setup.cfg', 'tox.ini'] },
       description:: 'Sorts the imports in Python code',
       license:: 'MIT',
       homepage:: 'https://isort.readthedocs.io/',
@@ -55,6 +57,7 @@ function(assize, packages)
       },
     }),
     mdformat: app('mdformat', {
+      access:: { config: ['.mdformat.toml'] },
       description:: 'Formats Markdown files',
       license:: 'MIT',
       homepage:: 'https://mdformat.readthedocs.io/',
@@ -73,6 +76,7 @@ function(assize, packages)
       },
     }),
     pycodestyle: app('pycodestyle', {
+      access:: { config: ['setup.cfg', 'tox.ini'] },
       description:: 'Checks the style of Python code',
       license:: 'MIT',
       homepage:: 'https://pycodestyle.pycqa.org/',
@@ -118,6 +122,7 @@ function(assize, packages)
       },
     }),
     sqlfluff: app('sqlfluff', {
+      access:: { config: ['.sqlfluff*', 'pep8.ini', 'pyproject.toml', 'setup.cfg', 'tox.ini'] },
       // The wheel of `regex` has the rest of that package, so uv.lock must have the same version.
       local regex = (import 'science/regex.libsonnet')(assize, packages),
       python:: packages.python { extensions+:: { 'regex._regex': { src: regex.tree, files: ['src/*.c'] } } },
@@ -154,6 +159,7 @@ function(assize, packages)
       expected:: { args: ['-1', '-f', 'github'], stdin: 'port tons\nKiel 2\n', contains: ['| Kiel   |      2 |'] },
     }),
     yamllint: app('yamllint', {
+      access:: { config: ['.yamllint*'] },
       description:: 'Checks the syntax and the style of YAML files',
       license:: 'GPL-3.0-or-later',
       homepage:: 'https://github.com/adrienverge/yamllint',

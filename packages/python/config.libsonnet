@@ -1,4 +1,5 @@
-// pyconfig.h, as `configure --host=wasm32-wasip1 --with-pymalloc --without-mimalloc` writes it, but without `dlopen`.
+// pyconfig.h, as `configure --host=wasm32-wasip1 --with-pymalloc --without-mimalloc` writes it, but without `dlopen`,
+// and with the functions of the system layer.
 function(unix)
   local sizes = {
     '1': '_BOOL',
@@ -18,6 +19,8 @@ function(unix)
     SYS_IOCTL_H SYS_PARAM_H SYS_POLL_H SYS_RANDOM_H SYS_SELECT_H SYS_SOCKET_H SYS_STAT_H SYS_TIMES_H SYS_TIME_H
     SYS_TYPES_H SYS_UIO_H SYS_UTSNAME_H TIMEGM TIMES TRUNCATE UNAME UNISTD_H UNLINKAT UTIMENSAT UTIMES UTIME_H WCHAR_H
     WCSCOLL WCSFTIME WCSXFRM WMEMCMP
+    ALARM CHMOD CHOWN DUP DUP2 FCHDIR FCHMOD FCHMODAT FCHOWN FLOCK GETEGID GETEUID GETGID GETUID LCHOWN LOCKF
+    SIGACTION UMASK WORKING_TZSET
   |||) + { [name]: 1 for name in unix.paths('%s', |||
     DOUBLE_IS_LITTLE_ENDIAN_IEEE754 PTHREAD_KEY_T_IS_COMPATIBLE_WITH_INT PY_COERCE_C_LOCALE PY_SQLITE_HAVE_SERIALIZE
     STDC_HEADERS SYS_SELECT_WITH_SYS_TIME USE_ZLIB_CRC32 WITH_DECIMAL_CONTEXTVAR WITH_DOC_STRINGS WITH_FREELISTS

@@ -73,7 +73,7 @@ function(assize, packages) (import 'interpreter.libsonnet')(assize, packages) {
     [name]: [name + 'module']
     for name in words(|||
       _asyncio _bisect _codecs _collections _contextvars _datetime _functools _heapq _locale _queue _random _statistics
-      _thread _typing array atexit cmath errno itertools math posix select time zlib _bz2 _lzma
+      _thread _typing array atexit cmath errno fcntl itertools math posix select time zlib _bz2 _lzma
     |||)
   } + {
     [name]: [name]
@@ -116,6 +116,15 @@ function(assize, packages) (import 'interpreter.libsonnet')(assize, packages) {
         ['void\nmethodcaller_clear', 'int\nmethodcaller_clear'],
         ['}\n\nstatic void\nmethodcaller_dealloc', 'return 0; }\n\nstatic void\nmethodcaller_dealloc'],
       ],
+      // Signals arrive only during calls to the host, which a loop may never make.
+      'Python/ceval_macros.h': [
+        [
+          '#define CHECK_EVAL_BREAKER()',
+          'extern int __assize_has_system, sched_yield(void); static uint16_t turns;\n#define CHECK_EVAL_BREAKER()',
+        ],
+        ['_Py_CHECK_EMSCRIPTEN_SIGNALS_PERIODICALLY()', 'if (!++turns && __assize_has_system) sched_yield()'],
+      ],
+      'Python/pylifecycle.c': [['= SA_ONSTACK;', '= 0;']],
       'Modules/config.c': [
         ['/* -- ADDMODULE MARKER 1 -- */', each('PyObject *%(init)s(void);\n')],
         ['/* -- ADDMODULE MARKER 2 -- */', each('{"%(name)s", %(init)s},\n')],
@@ -123,7 +132,7 @@ function(assize, packages) (import 'interpreter.libsonnet')(assize, packages) {
     },
   }.tree,
   local libraries = [packages.zlib, packages.libbz2, packages.liblzma, packages.sqlite.engine],
-  local units(files, flags=['-DPy_BUILD_CORE'], src=tree, more={}) = cc.units({
+  local units(files, flags=['-DPy_BUILD_CORE'], src=tree, more={}) = cc { posix:: true }.units({
     name: this.name,
     src: src,
     files: files,
@@ -147,7 +156,7 @@ function(assize, packages) (import 'interpreter.libsonnet')(assize, packages) {
   local link(name, objects, more=[]) = cc.program({
     name: name,
     objects: common + objects,
-    libraries: more + libraries + unix.paths('wasi-emulated-%s', 'getpid process-clocks signal'),
+    libraries: more + libraries,
     ldflags: ['--strip-debug'] + this.ldflags,
   }),
 

@@ -7,6 +7,7 @@ function(assize, packages) assize.package {
   description:: 'Searches directories for a regular expression (ripgrep)',
   license:: 'Unlicense OR MIT',
   homepage:: 'https://github.com/BurntSushi/ripgrep',
+  access+:: { config: ['.git', '.gitignore', '.ignore', '.rgignore'] },
   updates:: 'crate:ripgrep',
   src:: tools.unpack({
     name: 'ripgrep-source',
@@ -15,7 +16,7 @@ function(assize, packages) assize.package {
   }),
   build:: packages.rust { rustflags+:: this.flags }.program({
     name: 'rg',
-    src: tools.tree({ name: 'ripgrep-patched', src: this.src, patches: this.patches }),
+    src: tools.tree({ name: 'ripgrep-patched', src: this.src, patches: [assize.source('stdin.patch')] + this.patches }),
     profile: 'release-lto',
   }),
   check:: tools.expect({

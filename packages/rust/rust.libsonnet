@@ -17,6 +17,8 @@ function(assize, cc, tools)
     local rust = self,
 
     cc:: cc,
+    commonObjects::
+      super.commonObjects + if super.commonObjects == [] then [] else [(import '../system/system.libsonnet').rust(rust)],
     rustc:: pinned('rustc-1.95.0.wasm'),
     std:: tools.unpack({ name: 'rust-std', archive: pinned('rust-std-1.95.0.tar') }),
 

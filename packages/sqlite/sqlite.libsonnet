@@ -16,14 +16,29 @@ function(assize, packages) assize.package {
   }),
   patches:: [assize.source('home.patch')],
   flags:: [
-    '-DSQLITE_ENABLE_FTS5', '-DSQLITE_ENABLE_MATH_FUNCTIONS',
-    // WASI has no threads, processes, shared libraries or shared memory.
+    '-DSQLITE_ENABLE_FTS5', '-DSQLITE_ENABLE_MATH_FUNCTIONS', '-DSQLITE_ENABLE_RTREE', '-DHAVE_READLINK',
+    '-DHAVE_LSTAT', '-DHAVE_FCHOWN', '-DHAVE_LOCALTIME_R',
+    // WASI has no threads, processes or shared libraries.
     '-DSQLITE_THREADSAFE=0', '-DSQLITE_OMIT_POPEN', '-DSQLITE_NOHAVE_SYSTEM', '-DSQLITE_OMIT_LOAD_EXTENSION',
-    '-DSQLITE_OMIT_WAL',
   ],
   local objects = cc.units({
     name: 'sqlite',
-    src: packages.tools.tree({ name: 'sqlite-patched', src: this.src, patches: this.patches }),
+    src: packages.unix.library {
+      name:: 'sqlite',
+      src:: this.src,
+      patches:: this.patches,
+      edits:: {
+        'sqlite3.c': [
+          // With the system layer, SQLite works as on Unix. Without it, only a directory can serve as a lock.
+          ['# define SQLITE_WASI 1', |||
+            extern int __assize_has_system, sched_yield(void);
+            #define SQLITE_DEFAULT_UNIX_VFS (__assize_has_system ? "unix" : "unix-dotfile")
+          |||],
+          // Other processes share the index of the write-ahead log. The call to the host is a barrier.
+          ['# define sqlite3MemoryBarrier()', '# define sqlite3MemoryBarrier() sched_yield()'],
+        ],
+      },
+    }.tree,
     files: ['sqlite3.c', 'shell.c'],
     flags: this.flags,
   }),

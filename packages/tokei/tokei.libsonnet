@@ -6,6 +6,7 @@ function(assize, packages) (import '../rust/crate.libsonnet')(assize, packages) 
   description:: 'Counts the lines of code and comments in each language',
   license:: 'MIT OR Apache-2.0',
   homepage:: 'https://github.com/XAMPPRocky/tokei',
+  access+:: { config: ['.git', '.gitignore', '.ignore', '.tokeignore'] },
   hash:: 'sha256:cee2d8d958bbbe166867f95c85eb95ce0c67cdf6377ef8cd3186ce843c3f752c',
   patches:: [assize.source('tera.patch')],
   cargo:: {

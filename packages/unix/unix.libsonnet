@@ -14,10 +14,9 @@ function(assize, packages)
     name: 'unix',
     headers: assize.source('include'),
     objects: [
-      packages.cc.object({ name: 'unix', src: assize.source('src'), file: 'unix.c', flags: ['-D_GNU_SOURCE'] }),
+      posix.object({ name: 'unix', src: assize.source('src'), file: 'unix.c', flags: ['-D_GNU_SOURCE'] }),
     ],
   });
-  local ldflags = ['--wrap=' + name for name in ['stat', 'lstat', 'fstat', 'fstatat']];
 
   local package = assize.package {
     local this = self,
@@ -81,7 +80,6 @@ function(assize, packages)
         name: this.name,
         objects: this.objects,
         libraries: this.dependencies + this.libraries + [system, 'c-printscan-long-double'],
-        ldflags: ldflags,
       }),
       data:: {},
       build:: if this.data == {} then this.executable else tools.wrap({
@@ -134,7 +132,7 @@ function(assize, packages)
 
     // The library and its flags, for a package that links its programs itself.
     system:: system,
-    ldflags:: ldflags,
+    ldflags:: [],
 
     // Steps of `generate` and `test`.
     files:: files,

@@ -8,6 +8,7 @@ function(packages, features, names)
   local headers = numbered('headers', [it.headers for it in dependencies] + [cc.posixHeaders]);
   local libraries = numbered('library', dependencies);
   local archives = numbered('runtime', [it for it in runtime if !std.isString(it)]);
+  local objects = numbered('object', cc.commonObjects);
   local include = std.flatMap(function(it) ['-isystem', '/in/port/' + it], std.objectFields(headers));
   local settings = {
     argv: { [tool]: cc.argv(tool) for tool in ['clang', 'wasm-ld', 'ar', 'nm'] },
@@ -15,7 +16,8 @@ function(packages, features, names)
     cxx: cc.flagsFor(true),
     include: include,
     startup: ['-m', 'wasm32'] + ['-L' + it for it in cc.libraryDirs] +
-             ['-L/in/port/%s/lib' % it for it in std.objectFields(libraries)] + cc.startup,
+             ['-L/in/port/%s/lib' % it for it in std.objectFields(libraries)] + cc.startup  +
+             ['/in/port/%s/%s' % [it, objects[it].object] for it in std.objectFields(objects)],
     runtime: ['/in/port/%s/%s' % [it, libraries[it].library] for it in std.objectFields(libraries)] +
              ['/in/port/%s/%s' % [it, archives[it].library] for it in std.objectFields(archives)] +
              ['-l' + it for it in runtime if std.isString(it)] + cc.runtime,
@@ -28,6 +30,6 @@ function(packages, features, names)
     port: tools.tree({
       name: 'port-files',
       src: tools.write({ name: 'port-settings', file: 'settings.json', text: std.manifestJson(settings) }),
-      add: headers + libraries + archives,
+      add: headers + libraries + archives + objects,
     }),
   }

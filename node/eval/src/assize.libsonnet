@@ -169,6 +169,8 @@ local tools(files, unpack) = {
     } + only(args, common + ['executable']))),
 };
 
+local ldflagsOf(objects) = std.flatMap(function(it) get(it, 'ldflags', []), objects);
+
 // A C compiler. Every `::` field can be overridden: `local cc = assize.c { clang:: …, sysroot:: … };`
 local c = {
   local this = self,
@@ -207,9 +209,9 @@ local c = {
   systemDirs:: ['/in/sysroot/include', '/in/sysroot/include/' + this.target],
   cxxDirs:: ['/in/sysroot/include/c++/v1'],
   libraryDirs:: ['/in/sysroot/lib/wasm32-unknown-wasip1', '/in/sysroot/lib/' + this.target],
-  startup:: ['/in/sysroot/lib/%s/crt1-command.o' % this.target],
+  startup:: ['/in/sysroot/lib/%s/crt1-command.o' % this.target] + ldflagsOf(this.commonObjects),
   runtime:: ['-lc', '/in/sysroot/lib/wasm32-unknown-wasip1/libclang_rt.builtins.a'],
-  // Results of `object` that are linked into every program.
+  // Results of `object` that are linked into every program. Each can have the `ldflags` that it needs.
   commonObjects:: [],
 
   // A derivation that runs one of the tools in `clang`.
@@ -437,6 +439,7 @@ local rust = {
   runtime:: unset('runtime'),
   // The result of `assize.c` whose clang compiles the IR.
   cc:: unset('cc'),
+  commonObjects:: this.cc.commonObjects,
   // Flags for all code that does not run during the build.
   rustflags:: [],
   // Runs rustc and clang in separate builds. The outputs are the same.
@@ -512,7 +515,7 @@ local rust = {
     local crates = { [u.id]: if isLinked then u.builds.whole else u.builds.metadata for u in needs };
     local program = if unit.kind == 'program' then 'bin/%s.wasm' % unit.name;
     local libraries = [l for u in [unit] + needs if isLinked && u.kind != 'script' for l in u.override.libraries];
-    local objects = if isLinked && !unit.isHost then this.cc.commonObjects else [];
+    local objects = if isLinked && !unit.isHost then this.commonObjects else [];
     {
       name: if program != null then unit.name else '%(name)s-%(version)s' % unit.from +
         get({ script: '-script', test: '-test-' + unit.name }, unit.kind, if unit.isHost then '-host' else ''),
@@ -541,7 +544,7 @@ local rust = {
         (if program == null then [] else [filesStep(['mkdir', '/out/bin'])]) +
         if !isLinked then [] else [this.link(
           unit.ldflags + std.mapWithIndex(function(n, l) '/in/library%d/%s' % [n, l.library], libraries) +
-          std.mapWithIndex(function(n, o) '/in/object%d/%s' % [n, o.object], objects) +
+          std.mapWithIndex(function(n, o) '/in/object%d/%s' % [n, o.object], objects) + ldflagsOf(objects) +
           (if unit.isHost then ['--wrap=stat'] else []) +
           (if unit.kind == 'macro' then ['/in/runtime/libplugin.o', '--export=_call'] else []),
           if program != null then '/out/' + program else stem + '.wasm',

@@ -5,6 +5,9 @@
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <poll.h>
+#include <sched.h>
+#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -24,7 +27,9 @@ static JSValue host;
 
 #define CALLS(X) \
   X(open) X(close) X(read) X(write) X(stat) X(lstat) X(fstat) X(readdir) X(mkdir) X(rmdir) X(unlink) X(rename) \
-  X(readlink) X(symlink) X(ftruncate) X(utimes) X(chdir) X(getcwd) X(isatty) X(sleep) X(random) X(exit)
+  X(readlink) X(symlink) X(ftruncate) X(utimes) X(chdir) X(getcwd) X(isatty) X(sleep) X(random) X(exit) \
+  X(access) X(chmod) X(fchmod) X(chown) X(link) X(umask) X(fsync) X(getpid) X(getuid) X(getgid) X(clock) X(catch) \
+  X(caught) X(raise) X(waitForInput)
 #define ENUM(name) CALL_##name,
 enum { CALLS(ENUM) };
 
@@ -58,6 +63,11 @@ static JSValue list_directory(JSContext *ctx, const char *path) {
   return names;
 }
 
+// The signals that wait for the event loop, one bit each.
+static unsigned caught;
+
+static void catch(int number) { caught |= 1u << number; }
+
 // Each argument is in one of `text`, `n` and `bytes`, depending on its type. Returns `-errno` after a failure.
 static JSValue perform(JSContext *ctx, int call, const char **text, double *n, uint8_t *bytes, size_t size) {
   char path[4096];
@@ -65,7 +75,7 @@ static JSValue perform(JSContext *ctx, int call, const char **text, double *n, u
   int fd = n[0];
   long result = 0;
   switch (call) {
-    case CALL_open: result = open(text[0], n[1], 0666); break;
+    case CALL_open: result = open(text[0], n[1], n[2] < 0 ? 0666 : (int)n[2]); break;
     case CALL_close: result = close(fd); break;
     case CALL_read: result = n[2] < 0 ? read(fd, bytes, size) : pread(fd, bytes, size, n[2]); break;
     case CALL_write: result = n[2] < 0 ? write(fd, bytes, size) : pwrite(fd, bytes, size, n[2]); break;
@@ -73,9 +83,9 @@ static JSValue perform(JSContext *ctx, int call, const char **text, double *n, u
       result = call == CALL_fstat ? fstat(fd, &s) : call == CALL_stat ? stat(text[0], &s) : lstat(text[0], &s);
       if (result < 0) break;
       return numbers(ctx, (double[]){s.st_dev, s.st_ino, s.st_mode, s.st_nlink, s.st_size, milliseconds(s.st_atim),
-                                     milliseconds(s.st_mtim), milliseconds(s.st_ctim)}, 8);
+                                     milliseconds(s.st_mtim), milliseconds(s.st_ctim), s.st_uid, s.st_gid}, 10);
     case CALL_readdir: return list_directory(ctx, text[0]);
-    case CALL_mkdir: result = mkdir(text[0], 0777); break;
+    case CALL_mkdir: result = mkdir(text[0], n[1] < 0 ? 0777 : n[1]); break;
     case CALL_rmdir: result = rmdir(text[0]); break;
     case CALL_unlink: result = unlink(text[0]); break;
     case CALL_rename: result = rename(text[0], text[1]); break;
@@ -96,6 +106,21 @@ static JSValue perform(JSContext *ctx, int call, const char **text, double *n, u
       for (size_t at = 0; at < size && !result; at += 256)
         result = getentropy(bytes + at, size - at < 256 ? size - at : 256);
       break;
+    case CALL_access: result = access(text[0], n[1]); break;
+    case CALL_chmod: result = chmod(text[0], n[1]); break;
+    case CALL_fchmod: result = fchmod(fd, n[1]); break;
+    case CALL_chown: result = chown(text[0], (int64_t)n[1], (int64_t)n[2]); break;
+    case CALL_link: result = link(text[0], text[1]); break;
+    case CALL_umask: result = umask(n[0]); break;
+    case CALL_fsync: result = fsync(fd); break;
+    case CALL_getpid: result = getpid(); break;
+    case CALL_getuid: return JS_NewUint32(ctx, getuid());
+    case CALL_getgid: return JS_NewUint32(ctx, getgid());
+    case CALL_clock: return JS_NewNumber(ctx, clock() / (CLOCKS_PER_SEC / 1000000));
+    case CALL_catch: signal(n[0], n[1] ? catch : SIG_DFL); break;
+    case CALL_caught: sched_yield(), result = caught, caught = 0; break;
+    case CALL_raise: result = raise(n[0]); break;
+    case CALL_waitForInput: result = poll(&(struct pollfd){fd, POLLIN}, 1, -1); break;
     case CALL_exit: exit(fd);
   }
   return JS_NewInt32(ctx, result < 0 ? -errno : result);
@@ -204,6 +229,7 @@ static const JSCFunctionListEntry members[] = {
   CONSTANT(EEXIST), CONSTANT(EINVAL), CONSTANT(EIO), CONSTANT(EISDIR), CONSTANT(ELOOP), CONSTANT(EMFILE),
   CONSTANT(ENAMETOOLONG), CONSTANT(ENOENT), CONSTANT(ENOSPC), CONSTANT(ENOSYS), CONSTANT(ENOTDIR), CONSTANT(ENOTEMPTY),
   CONSTANT(ENOTSUP), CONSTANT(EPERM), CONSTANT(EPIPE), CONSTANT(EROFS), CONSTANT(ESPIPE), CONSTANT(EXDEV),
+  CONSTANT(EINTR), CONSTANT(O_NOFOLLOW), CONSTANT(O_DIRECTORY),
 };
 
 int main(int argc, char **argv) {

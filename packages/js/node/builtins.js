@@ -55,6 +55,7 @@ function buffer() {
       ? host.decode(this.subarray(Math.max(start ?? 0, 0), end))
       : toString.call(this, encoding, start, end);
   };
+  exports.constants = { MAX_LENGTH: exports.kMaxLength, MAX_STRING_LENGTH: 2 ** 30 - 1 };
   return exports;
 }
 
@@ -82,12 +83,34 @@ function crypto() {
       digest: (encoding) => (encoding ? Buffer.from(hash.digest()).toString(encoding) : Buffer.from(hash.digest())),
     };
   }
-  return { createHash, getRandomValues, randomBytes, randomUUID };
+  const randomFillSync = (array, start = 0, size) =>
+    getRandomValues(array.subarray(start).subarray(0, size)) && array;
+  return unavailable('crypto', 'createCipheriv createDecipheriv createHmac pbkdf2Sync timingSafeEqual', {
+    createHash,
+    getHashes: () => ['md5', 'sha1', 'sha224', 'sha256', 'sha384', 'sha512'],
+    getRandomValues,
+    randomBytes,
+    randomFillSync,
+    randomUUID,
+    webcrypto: { getRandomValues, randomUUID },
+  })();
 }
 
 function path() {
   const exports = polyfill('path-browserify');
-  return Object.assign(exports, { toNamespacedPath: (it) => it });
+  // Archivers use these two to refuse dangerous names on every system.
+  const rootOf = (it) => /^(?:[\\/]{2}[^\\/]+[\\/]+[^\\/]+|[a-z]:)?[\\/]?/i.exec(it)[0];
+  const win32 = unavailable('path.win32', 'basename dirname extname format join normalize relative resolve', {
+    sep: '\\',
+    delimiter: ';',
+    isAbsolute: (it) => /^([a-z]:)?[\\/]/i.test(it),
+    parse(it) {
+      const root = rootOf(it);
+      const rest = exports.parse(it.slice(root.length).replaceAll('\\', '/'));
+      return { ...rest, root, dir: it.slice(0, root.length + rest.dir.length) };
+    },
+  })();
+  return Object.assign(exports, { win32, toNamespacedPath: (it) => it });
 }
 
 function url() {
@@ -102,7 +125,20 @@ function url() {
       .replace(/(?<!\/)$/, file.endsWith('/') ? '/' : '');
     return new URL(`file://${absolute.replace(/[%?#\\\s]/g, encodeURIComponent)}`);
   }
-  return unavailable('url', 'parse format resolve', { URL, URLSearchParams, fileURLToPath, pathToFileURL })();
+  const legacy = (name) => (...args) => polyfill('url')[name](...args);
+  return {
+    URL,
+    URLSearchParams,
+    fileURLToPath,
+    pathToFileURL,
+    Url: function () {
+      return new (polyfill('url').Url)();
+    },
+    parse: legacy('parse'),
+    resolve: legacy('resolve'),
+    format: (it) => (it instanceof URL ? it.href : legacy('format')(it)),
+    domainToASCII: (name) => require('punycode').toASCII(name.toLowerCase()),
+  };
 }
 
 function util() {
@@ -125,6 +161,7 @@ function util() {
     formatWithOptions,
     stripVTControlCharacters,
     styleText,
+    aborted: (signal) => new Promise((done) => (signal.aborted ? done() : signal.addEventListener('abort', done))),
     TextDecoder,
     TextEncoder,
     parseArgs: (config) => require('@pkgjs/parseargs').parseArgs(config),
@@ -132,9 +169,38 @@ function util() {
   };
 }
 
+function zlib() {
+  const exports = polyfill('browserify-zlib');
+  const constants = Object.fromEntries(Object.entries(exports).filter(([key]) => key.startsWith('Z_')));
+  return { ...exports, constants };
+}
+
+function consumers() {
+  const buffer = async (stream) => Buffer.concat(await Array.fromAsync(stream, (it) => Buffer.from(it)));
+  const text = async (stream) => (await buffer(stream)).toString();
+  return { buffer, text, json: async (stream) => JSON.parse(await text(stream)) };
+}
+
+// Nothing can subscribe, so nothing needs to be published.
+const channel = () => unavailable('Channel', 'subscribe', { hasSubscribers: false, publish() {} })();
+
+// Programs create such objects when they are imported.
+const inert = (name, methods) => class {
+  constructor() {
+    Object.assign(this, unavailable(name, methods)());
+  }
+};
+
+const http = (name) =>
+  unavailable(name, 'ClientRequest IncomingMessage Server ServerResponse createServer get request', {
+    Agent: inert('Agent', 'addRequest'),
+    METHODS: ['CONNECT', 'DELETE', 'GET', 'HEAD', 'OPTIONS', 'PATCH', 'POST', 'PUT', 'TRACE'],
+    STATUS_CODES: {},
+  });
+
 const os = () => ({
   EOL: '\n',
-  constants: { signals: {}, errno: {} },
+  constants: { signals: runtime.signals, errno: {} },
   arch: () => process.arch,
   platform: () => process.platform,
   type: () => 'WASI',
@@ -159,34 +225,55 @@ return {
   path,
   url,
   util,
+  zlib,
   'assert/strict': () => require('assert').strict,
   console: () => console,
   constants: () => require('fs').constants,
-  events: () => polyfill('events'),
-  fs: () => runtime.include('fs'),
+  events: () =>
+    Object.assign(polyfill('events'), unavailable('events', 'addAbortListener on')(), {
+      errorMonitor: Symbol('events.errorMonitor'),
+      setMaxListeners: (count, ...all) => all.forEach((it) => it.setMaxListeners?.(count)),
+    }),
+  fs: () => unavailable('fs', 'unwatchFile watch watchFile', runtime.include('fs'))(),
   'fs/promises': () => require('fs').promises,
   module: () => runtime.Module,
   'path/posix': () => require('path'),
   perf_hooks: () => ({ performance }),
   process: () => process,
-  stream: () => polyfill('readable-stream'),
+  punycode: () => polyfill('punycode'),
+  querystring: () => ({ ...polyfill('querystring-es3'), escape: encodeURIComponent, unescape: decodeURIComponent }),
+  readline: () => unavailable('readline', 'emitKeypressEvents', require('./readline.cjs'))(),
+  'readline/promises': () => require('readline'),
+  stream: () => Object.assign(polyfill('readable-stream'), require('readable-stream/lib/internal/streams/state')),
+  'stream/consumers': consumers,
   'stream/promises': () => require('stream').promises,
   string_decoder: () => polyfill('string_decoder'),
   timers: () => ({ setTimeout, setInterval, setImmediate, clearTimeout, clearInterval, clearImmediate }),
   'timers/promises': () => ({
     setTimeout: (delay, value) => new Promise((resolve) => setTimeout(resolve, delay, value)),
     setImmediate: (value) => new Promise((resolve) => setImmediate(resolve, value)),
+    scheduler: { wait: (delay) => require('timers/promises').setTimeout(delay), yield: () => new Promise(setImmediate) },
   }),
-  tty: () => ({ isatty: (fd) => host.isatty(fd) }),
+  tty: unavailable('tty', 'ReadStream WriteStream', { isatty: (fd) => host.isatty(fd) }),
   'util/types': () => require('util').types,
 
-  child_process: unavailable('child_process', 'exec execFile execFileSync execSync fork spawn spawnSync'),
-  http: unavailable('http', 'Agent createServer get request'),
-  https: unavailable('https', 'Agent createServer get request'),
-  net: unavailable('net', 'Socket connect createConnection createServer'),
-  readline: unavailable('readline', 'clearLine createInterface cursorTo moveCursor'),
+  async_hooks: unavailable('async_hooks', 'AsyncResource createHook executionAsyncId', {
+    AsyncLocalStorage: inert('AsyncLocalStorage', 'enterWith getStore run'),
+  }),
+  child_process: unavailable('child_process', 'ChildProcess exec execFile execFileSync execSync fork spawn spawnSync'),
+  cluster: unavailable('cluster', 'fork', { isPrimary: true, isMaster: true, isWorker: false }),
+  dgram: unavailable('dgram', 'createSocket'),
+  diagnostics_channel: unavailable('diagnostics_channel', 'subscribe', { channel, tracingChannel: channel }),
+  dns: unavailable('dns', 'lookup resolve'),
+  'dns/promises': () => require('dns'),
+  http: http('http'),
+  http2: unavailable('http2', 'connect createServer', { constants: {} }),
+  https: http('https'),
+  inspector: unavailable('inspector', 'Session open'),
+  net: unavailable('net', 'Server Socket connect createConnection createServer isIP isIPv4 isIPv6'),
+  'stream/web': unavailable('stream/web', 'ReadableStream TransformStream WritableStream'),
+  tls: unavailable('tls', 'TLSSocket connect createSecureContext createServer'),
   v8: unavailable('v8', 'deserialize getHeapStatistics serialize'),
   vm: unavailable('vm', 'Script createContext runInContext runInNewContext runInThisContext'),
-  worker_threads: unavailable('worker_threads', 'Worker', { isMainThread: true, parentPort: null, threadId: 0 }),
-  zlib: unavailable('zlib', 'createGunzip createGzip deflateSync gunzipSync gzipSync inflateSync'),
+  worker_threads: unavailable('worker_threads', 'MessageChannel Worker', { isMainThread: true, parentPort: null, threadId: 0 }),
 };

@@ -8,6 +8,7 @@ for (const key in host) if (/^[OS]_/.test(key)) constants[key] = host[key];
 
 const nameOf = (file) => (file?.protocol ? require('url').fileURLToPath(file) : String(file));
 const optionsOf = (options) => (typeof options === 'string' ? { encoding: options } : (options ?? {}));
+const modeOf = (mode) => (typeof mode === 'string' ? parseInt(mode, 8) : mode);
 const isUtf8 = (encoding) => /^utf-?8$/i.test(encoding);
 const bytesOf = (data, encoding) =>
   typeof data !== 'string'
@@ -33,18 +34,16 @@ for (const [name, kind] of Object.entries(kinds)) {
 }
 class Dirent extends Entry {}
 class Stats extends Entry {
-  constructor([dev, ino, kind, nlink, size, atimeMs, mtimeMs, ctimeMs]) {
+  constructor([dev, ino, mode, nlink, size, atimeMs, mtimeMs, ctimeMs, uid, gid]) {
     super();
-    // WASI has no permissions.
-    const mode = kind | ((kind & host.S_IFMT) === host.S_IFDIR ? 0o755 : 0o644);
     Object.assign(this, {
       dev,
       ino,
       mode,
       nlink,
       size,
-      uid: 0,
-      gid: 0,
+      uid,
+      gid,
       atimeMs,
       mtimeMs,
       ctimeMs,
@@ -66,9 +65,9 @@ function flagsOf(flags) {
   return [...flags].reduce((all, letter) => all | letters[letter], access);
 }
 
-function withFile(file, flags, action) {
+function withFile(file, flags, action, mode) {
   if (typeof file === 'number') return action(file);
-  const fd = sync.open(file, flags);
+  const fd = sync.open(file, flags, mode);
   try {
     return action(fd);
   } finally {
@@ -77,7 +76,7 @@ function withFile(file, flags, action) {
 }
 
 const sync = {
-  open: (file, flags) => call('open', nameOf(file), flagsOf(flags ?? 'r')),
+  open: (file, flags, mode) => call('open', nameOf(file), flagsOf(flags ?? 'r'), modeOf(mode)),
   close: (fd) => void call('close', fd),
   read(fd, buffer, offset, length, position) {
     if (typeof offset === 'object') ({ offset, length, position } = offset ?? {});
@@ -109,21 +108,31 @@ const sync = {
     return encoding ? buffer.toString(encoding) : buffer;
   },
   writeFile(file, data, options) {
-    const { encoding, flag = 'w' } = optionsOf(options);
+    const { encoding, flag = 'w', mode } = optionsOf(options);
     let bytes = bytesOf(data, encoding);
-    withFile(file, flag, (fd) => {
+    const write = (fd) => {
       while (bytes.length) bytes = bytes.subarray(call('write', fd, bytes));
-    });
+    };
+    withFile(file, flag, write, mode);
   },
   appendFile: (file, data, options) => sync.writeFile(file, data, { flag: 'a', ...optionsOf(options) }),
-  copyFile: (from, to, mode) => sync.writeFile(to, sync.readFile(from), { flag: mode & 1 ? 'wx' : 'w' }),
+  copyFile(from, to, how) {
+    const mode = sync.stat(from).mode & 0o777;
+    sync.writeFile(to, sync.readFile(from), { flag: how & 1 ? 'wx' : 'w', mode });
+    sync.chmod(to, mode);
+  },
   ftruncate: (fd, size = 0) => void call('ftruncate', fd, size),
   truncate: (file, size) => withFile(file, 'r+', (fd) => sync.ftruncate(fd, size)),
   stat: statWith('stat'),
   lstat: statWith('lstat'),
   fstat: (fd) => new Stats(call('fstat', fd)),
-  access: (file) => void sync.stat(file),
-  chmod: (file) => void sync.stat(file),
+  access: (file, wanted = 0) => void call('access', nameOf(file), wanted),
+  chmod: (file, mode) => void call('chmod', nameOf(file), modeOf(mode)),
+  fchmod: (fd, mode) => void call('fchmod', fd, modeOf(mode)),
+  chown: (file, user, group) => void call('chown', nameOf(file), user, group),
+  fsync: (fd) => void call('fsync', fd),
+  fdatasync: (fd) => sync.fsync(fd),
+  link: (from, to) => void call('link', nameOf(from), nameOf(to)),
   utimes: (file, ...times) =>
     void call('utimes', nameOf(file), ...times.map((it) => (it instanceof Date ? +it : it * 1e3))),
   readdir(directory, options) {
@@ -141,15 +150,15 @@ const sync = {
   },
   mkdir(directory, options) {
     const name = nameOf(directory);
-    if (!options?.recursive) return void call('mkdir', name);
+    if (!options?.recursive) return void call('mkdir', name, modeOf(options?.mode ?? options));
     if (sync.stat(name, { throwIfNoEntry: false })?.isDirectory()) return;
     const first = path.dirname(name) === name ? undefined : sync.mkdir(path.dirname(name), options);
-    call('mkdir', name);
+    call('mkdir', name, modeOf(options?.mode ?? options));
     return first ?? name;
   },
   mkdtemp(prefix) {
     const name = prefix + require('crypto').randomBytes(3).toString('hex');
-    sync.mkdir(name);
+    sync.mkdir(name, 0o700);
     return name;
   },
   rmdir: (directory) => void call('rmdir', nameOf(directory)),
@@ -196,8 +205,8 @@ for (const [name, action] of Object.entries(sync)) {
 fs.realpath.native = fs.realpath;
 fs.realpathSync.native = fs.realpathSync;
 
-promises.open = async (file, flags) => {
-  const fd = sync.open(file, flags);
+promises.open = async (file, flags, mode) => {
+  const fd = sync.open(file, flags, mode);
   const bound =
     (name) =>
     async (...args) =>
@@ -206,20 +215,22 @@ promises.open = async (file, flags) => {
     fd,
     ...Object.fromEntries(['close', 'readFile', 'writeFile', 'appendFile'].map((name) => [name, bound(name)])),
     stat: bound('fstat'),
+    chmod: bound('fchmod'),
+    sync: bound('fsync'),
     truncate: bound('ftruncate'),
     read: async (buffer, ...args) => ({ buffer, bytesRead: sync.read(fd, buffer, ...args) }),
     write: async (buffer, ...args) => ({ buffer, bytesWritten: sync.write(fd, buffer, ...args) }),
   };
 };
 
-function fileStream(Stream, file, { fd, flags, autoClose = true, encoding }, methods) {
+function fileStream(Stream, file, { fd, flags, mode, autoClose = true, encoding }, methods) {
   return Object.assign(
     new Stream({
       ...methods,
       encoding,
       construct(done) {
         if (this.fd !== undefined) return done();
-        fs.open(file, flags, (cause, fd) => {
+        fs.open(file, flags, mode, (cause, fd) => {
           if (!cause) this.emit('open', (this.fd = fd));
           done(cause);
         });
@@ -237,6 +248,7 @@ fs.createReadStream = (file, options) => {
   let left = end + 1 - (start ?? 0);
   return fileStream(require('stream').Readable, file, optionsOf(options), {
     read() {
+      if (runtime.isInterrupted(this.fd)) return void setImmediate(() => this._read());
       fs.read(this.fd, Buffer.alloc(Math.min(left, 1 << 16)), 0, undefined, start, (cause, count, buffer) => {
         if (cause) return this.destroy(cause);
         left -= count;

@@ -2,6 +2,11 @@
 
 globalThis.global = globalThis;
 
+// Libraries read these properties of a frame, of which QuickJS knows nothing.
+Error.prepareStackTrace = (cause, [frame]) =>
+  Object.assign(Object.getPrototypeOf(frame), { isEval: () => false, getThis() {}, getTypeName: () => null });
+void new Error().stack;
+
 const placeOf = (frame) => (frame.isNative() ? 'native' : `${frame.getFileName()}:${frame.getLineNumber()}`);
 // Programs print `stack` alone, because it begins with the message in V8.
 Error.prepareStackTrace = (cause, frames) =>
@@ -75,6 +80,9 @@ lazy(globalThis, {
   AbortController: () => aborting().AbortController,
   AbortSignal: () => aborting().AbortSignal,
   crypto: () => require('crypto'),
+  EventTarget: () => require('event-target-shim').EventTarget,
+  // The other parts need the data of each language.
+  Intl: () => lazy({}, { Segmenter: () => require('unicode-segmenter/intl-adapter').Segmenter }),
 });
 // The package prefers a global function of this name, so it cannot use its own entry point.
 globalThis.structuredClone = (value) => {

@@ -38,7 +38,7 @@ function runTimer() {
   if (!timers.values().some((it) => it.isReferenced)) return false;
   const timer = timers.values().reduce((a, b) => (b.due < a.due ? b : a));
   const wait = timer.due - performance.now();
-  if (wait > 0) host.sleep(wait);
+  if (wait > 0 && host.sleep(wait) === -host.EINTR) return true;
   timers.delete(timer);
   if (timer.repeats) timer.refresh();
   timer.callback(...timer.args);
@@ -78,11 +78,23 @@ const process = (globalThis.process = Object.assign(new EventEmitter(), {
   platform: 'linux',
   arch: 'wasm32',
   features: {},
-  pid: 1,
+  pid: host.getpid(),
+  getuid: () => host.getuid(),
+  getgid: () => host.getgid(),
+  cpuUsage: (before) => ({ user: host.clock() - (before?.user ?? 0), system: 0 }),
+  kill(pid, signal = 'SIGTERM') {
+    if (pid !== process.pid) throw error('EPERM', 'kill EPERM');
+    if (signal) runtime.call('raise', runtime.signals[signal] ?? signal);
+    return true;
+  },
   execArgv: [],
   cwd: () => host.getcwd(),
   chdir: (path) => void runtime.call('chdir', require('path').resolve(path)),
-  umask: () => 0o022,
+  umask(mask) {
+    const old = host.umask(0);
+    host.umask(typeof mask === 'string' ? parseInt(mask, 8) : (mask ?? old));
+    return old;
+  },
   uptime: () => performance.now() / 1e3,
   hrtime: Object.assign(hrtime, { bigint: nanoseconds }),
   memoryUsage: () => ({ rss: 0, heapTotal: 0, heapUsed: 0, external: 0 }),
@@ -110,6 +122,17 @@ lazy(process, {
   stderr: () => output(2),
 });
 
+runtime.signals = { SIGHUP: 1, SIGINT: 2, SIGQUIT: 3, SIGKILL: 9, SIGUSR1: 10, SIGUSR2: 12, SIGALRM: 14, SIGTERM: 15 };
+const handled = new Set();
+function handle(name, isHandled) {
+  if (!Object.hasOwn(runtime.signals, name)) return;
+  handled[isHandled ? 'add' : 'delete'](name);
+  host.catch(runtime.signals[name], +isHandled);
+}
+process.on('newListener', (name) => handle(name, true));
+process.on('removeListener', (name) => handle(name, process.listenerCount(name) > 0));
+runtime.isInterrupted = (fd) => handled.size > 0 && host.waitForInput(fd) === -host.EINTR;
+
 host.rejected = (promise, reason, isHandled) =>
   void (isHandled ? rejections.delete(promise) : rejections.set(promise, reason));
 
@@ -131,7 +154,9 @@ function step() {
     if (process.emit('unhandledRejection', reason, promise)) return true;
     throw reason;
   }
-  return runTimer();
+  const caught = handled.size && host.caught();
+  for (const name of [...handled]) if ((caught >> runtime.signals[name]) & 1) process.emit(name, name);
+  return caught > 0 || runTimer();
 }
 
 return (name, args, environment) => {

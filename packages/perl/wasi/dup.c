@@ -1,7 +1,9 @@
-// `dup` and `dup2`, which WASI lacks, for `open` with `>&` and for redirecting the standard handles.
+// `dup` and `dup2`, which builds lack, for `open` with `>&` and for redirecting the standard handles.
 // A duplicate is another number for the same descriptor. The linker sends the system calls through this file.
 #include <errno.h>
 #include <wasi/api.h>
+
+#include "system.h"
 
 enum { STANDARD = 3, SLOTS = 256, FIRST = 4096, CLOSED = -1 };
 
@@ -18,6 +20,7 @@ static int real(int fd) { return slot(fd) < 0 ? fd : slots[slot(fd)]; }
 __wasi_errno_t __real___wasi_fd_close(int), __real___wasi_fd_fdstat_get(int, __wasi_fdstat_t *);
 
 __wasi_errno_t __wrap___wasi_fd_close(int fd) {
+  if (__assize_has_system) return __real___wasi_fd_close(fd);
   int own = slot(fd), target = real(fd), is_used = own >= 0 && is_owned[own];
   if (target == CLOSED) return EBADF;
   if (own >= 0) slots[own] = CLOSED;
@@ -31,6 +34,7 @@ __wasi_errno_t __wrap___wasi_fd_close(int fd) {
 }
 
 int dup2(int from, int to) {
+  if (__assize_has_system) return __assize_ask(DUPLICATE, (words){from, to, 1}) ? -1 : to;
   __wasi_fdstat_t status;
   if (slot(to) < 0 || __real___wasi_fd_fdstat_get(real(from), &status)) return errno = EBADF, -1;
   if (from == to) return to;
@@ -41,6 +45,8 @@ int dup2(int from, int to) {
 }
 
 int dup(int fd) {
+  words values = {fd};
+  if (__assize_has_system) return __assize_ask(DUPLICATE, values) ? -1 : values[0];
   for (int i = 0; i < SLOTS; i++) if (slots[i] == CLOSED) return dup2(fd, i < STANDARD ? i : FIRST + i);
   return errno = EMFILE, -1;
 }

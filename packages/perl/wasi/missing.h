@@ -6,8 +6,6 @@
 #define pause() posix_no()
 #define sigpending(set) posix_no()
 #define sigsuspend(set) posix_no()
-#define sigdelset(set, n) ((set)->bits &= ~(1ul << ((n) & 31)), 0)
-#define sigismember(set, n) ((set)->bits >> ((n) & 31) & 1)
 #define ttyname(fd) (posix_no(), (char *)0)
 
 // Time::HiRes needs numbers for clocks. WASI has pointers.

@@ -10,7 +10,9 @@ if "PWD" in os.environ and os.path.isdir(os.environ["PWD"]):
 for name in ("getuid", "geteuid", "getgid", "getegid"):
     vars(os).setdefault(name, lambda: 0)
 vars(os).setdefault("umask", lambda mask: 0o022)
-os.chmod = lambda path, mode, **options: os.stat(path, **options) and None
+# A prebuilt interpreter lacks the system layer.
+if not hasattr(os, "lockf"):
+    os.chmod = lambda path, mode, **options: os.stat(path, **options) and None
 os.cpu_count = lambda: 1
 
 

@@ -58,5 +58,15 @@ assert.equal(format('%s %o', 'a', structuredClone(new Map([[1, 2]]))), 'a Map(1)
 assert.equal(parseArgs({ args: ['-v'], strict: false }).values.v, true);
 assert.equal(new TextDecoder().decode(new TextEncoder().encode('é😀')), 'é😀');
 
+const { builtinModules } = await import('node:module');
+const all = Object.fromEntries(await Promise.all(builtinModules.map(async (it) => [it, await import(it)])));
+assert.equal([...new Intl.Segmenter().segment('e\u0301👩‍👩‍👧')].length, 2);
+assert.equal(all.zlib.gunzipSync(all.zlib.gzipSync('abc')).toString(), 'abc');
+assert.equal(all.url.parse('http://a/b?c=d', true).query.c, all.querystring.parse('c=d').c);
+assert.equal(all.path.win32.parse('C:\\a\\b').root, 'C:\\');
+const input = all.stream.Readable.from(['a\r', '\nb']);
+assert.deepEqual(await Array.fromAsync(all.readline.createInterface({ input })), ['a', 'b']);
+assert.throws(() => all.dns.lookup('a'), /not available/);
+
 process.on('unhandledRejection', (reason) => process.on('exit', () => console.log(reason)));
 Promise.reject('all tests passed');
