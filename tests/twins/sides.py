@@ -1,0 +1,83 @@
+"""Installs a program with Assize, and its twin from a registry."""
+
+import json
+import os
+import shutil
+import subprocess
+import sys
+from pathlib import Path
+
+PACKAGES = Path(__file__).resolve().parents[2] / "packages"
+CACHE = Path(os.environ.get("XDG_CACHE_HOME", Path.home() / ".cache"), "assize-tests")
+STORES = {"set": CACHE / "set", "rust": CACHE / "rust/home", "go": CACHE / "go/home"}
+
+
+def run(*command, **options):
+    done = subprocess.run(command, capture_output=True, text=True, **options)
+    if done.returncode:
+        sys.exit(f"`{' '.join(map(str, command))}` failed:\n{done.stderr[-3000:]}")
+    return done.stdout
+
+
+def assize(store, work, *args):
+    (work / "assize").mkdir(exist_ok=True)
+    (work / "assize/config.jsonnet").write_text("{ baselineCompiler: false, share: [], attest: false }")
+    env = os.environ | {"ASSIZE_HOME": store, "ASSIZE_CACHE": store, "XDG_CONFIG_HOME": work}
+    return run("assize", "-q", *args, env=env)
+
+
+def twin(registry, package, command, version):
+    """Returns the native command. Only PyPI and npm always have the version of the set."""
+    if registry == "apt":
+        if not Path("/usr/bin", command).exists():
+            root = ["sudo"] * (os.geteuid() != 0)
+            subprocess.run([*root, "apt-get", "update", "-qq"], check=False)
+            run(*root, "apt-get", "install", "-y", "-qq", "--no-install-recommends", package)
+        return Path("/usr/bin", command)
+    prefix = CACHE / "twins" / f"{registry}-{package}-{version}"
+    if not (prefix / "complete").exists():
+        shutil.rmtree(prefix, ignore_errors=True)
+        if registry == "pypi":
+            run(sys.executable, "-m", "venv", "--without-pip", prefix)
+            run(sys.executable, "-m", "pip", "--python", prefix / "bin/python", "install", f"{package}<={version}")
+        elif registry == "npm":
+            run("npm", "install", "--global", "--ignore-scripts", "--prefix", prefix, f"{package}@{version}")
+        else:
+            run("micromamba", "create", "-y", "-q", "-p", prefix, "-c", "conda-forge", package)
+        (prefix / "complete").touch()
+    return prefix / "bin" / command
+
+
+def both(name, row, work):
+    """Returns the variables with which a shell finds the installed command, and those for its twin."""
+    store, command = STORES[row.get("store", "set")], row.get("command", name)
+    registry, package, *other = row["twin"].split()
+    version = json.loads(assize(store, work, "eval", "-f", PACKAGES, f'"{name}".version')) if registry != "apt" else ""
+    native = twin(registry, package, other[0] if other else command, version)
+    for need in row.get("needs", []):
+        twin("apt", *need.split(), "")
+    # An earlier run may have installed it from another checkout.
+    if (store / "bin" / command).exists():
+        assize(store, work, "remove", command)
+    assize(store, work, "install", "--yes", "-f", PACKAGES, "--as", command, name)
+    assize(store, work, "allow", command, *row.get("allow", "").split())
+    pair = []
+    for side, target in [("installed", store / "bin" / command), ("native", native)]:
+        directory = work / side / name
+        directory.mkdir(parents=True)
+        (directory / command).symlink_to(target)
+        pair.append({"PATH": f"{directory}:{os.environ['PATH']}", "ASSIZE_CACHE": store, "P": command, "TWIN": native})
+    assize(store, work, "generations", "--keep", "1")
+    return pair
+
+
+def source(name, suite, work):
+    """Unpacks a program's whole release."""
+    project, target = work / "project", work / "sources" / name
+    if not project.exists():
+        shutil.copytree(PACKAGES, project / "packages")
+        target.parent.mkdir()
+    expression = suite.get("source", "package { only:: [] }.src")
+    (project / "build.jsonnet").write_text(f"local package = (import 'packages/build.jsonnet').{name}; {expression}")
+    assize(STORES["set"], work, "build", "-f", project, "-o", target)
+    return target
