@@ -31,6 +31,7 @@
   tokei: 'Reads `tokei.toml` only from the current directory. Writes no YAML or CBOR',
   tsc: 'In a subdirectory, sees the configuration but not the sources above. No `--watch`',
   unzip: 'Takes a password only with `-P`',
+  vvp: 'Loads no native VPI modules, so it needs the output of the installed `iverilog`',
   'wasm-opt': 'Does not update DWARF. No `--outlining` or `--extra-fuzz-command`',
   xmllint: 'No network, no compressed files, and no catalogue of the system',
   xsltproc: 'No network, no compressed files, and no catalogue of the system',

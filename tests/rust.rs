@@ -107,7 +107,7 @@ fn workspace_with_macros_and_scripts_is_reproducible() {
     let output = copy_workspace(&sandbox).ok(["run", "app", "--", "--size", "3"]);
     assert_eq!(output, "{\"size\":3}\nno size 3 4 patched\nrc.1\n");
     // Every machine must get this hash.
-    assert_eq!(sandbox.build("app"), "nar:vwrhkqy3xrkfotculhnilzkvuphotupi7omc6gykzr76syxqj6uq");
+    assert_eq!(sandbox.build("app"), "nar:ovpbb6zmcj6qr653vud3f36i56pg5k5ppc2tgyhsin2trb4hooqa");
     sandbox.ok(["build", "--rebuild", "app", "lib.shout"]);
     assert!(
         sandbox

@@ -1,5 +1,6 @@
 """Installs a program with Assize, and its twin from a registry."""
 
+import atexit
 import json
 import os
 import shutil
@@ -48,6 +49,12 @@ def twin(registry, package, command, version):
     return prefix / "bin" / command
 
 
+def uninstall(store):
+    """Other tests copy these stores, and install programs of the same names."""
+    shutil.rmtree(store / "profile", ignore_errors=True)
+    (store / "bin").unlink(missing_ok=True)
+
+
 def both(name, row, work):
     """Returns the variables with which a shell finds the installed command, and those for its twin."""
     store, command = STORES[row.get("store", "set")], row.get("command", name)
@@ -56,9 +63,8 @@ def both(name, row, work):
     native = twin(registry, package, other[0] if other else command, version)
     for need in row.get("needs", []):
         twin("apt", *need.split(), "")
-    # An earlier run may have installed it from another checkout.
-    if (store / "bin" / command).exists():
-        assize(store, work, "remove", command)
+    uninstall(store)
+    atexit.register(uninstall, store)
     assize(store, work, "install", "--yes", "-f", PACKAGES, "--as", command, name)
     assize(store, work, "allow", command, *row.get("allow", "").split())
     pair = []
@@ -67,7 +73,6 @@ def both(name, row, work):
         directory.mkdir(parents=True)
         (directory / command).symlink_to(target)
         pair.append({"PATH": f"{directory}:{os.environ['PATH']}", "ASSIZE_CACHE": store, "P": command, "TWIN": native})
-    assize(store, work, "generations", "--keep", "1")
     return pair
 
 
