@@ -111,7 +111,7 @@ fn explain(name: &Name, refusal: &Refusal) -> String {
     let option = if refusal.writes { "--write" } else { "--read" };
     let advice = match refusal.can_be_granted {
         true => format!(
-            "name it in an argument, or run `assize allow {name} {option} {}`",
+            "name it in an argument by this path, or run `assize allow {name} {option} {}`",
             quote(&path)
         ),
         false => "it belongs to Assize".into(),

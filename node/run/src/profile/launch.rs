@@ -126,9 +126,8 @@ impl Profile {
         let all: Variables = env::vars_os()
             .filter_map(|(name, value)| name.into_string().ok().zip(value.into_string().ok()))
             .collect();
-        let mut chosen = variables::select(&all, &args);
-        chosen
-            .retain(|name, _| program.wrapper.as_ref().is_none_or(|it| !it.env.contains_key(name)));
+        let preset = program.wrapper.as_ref().map(|it| it.env.clone()).unwrap_or_default();
+        let mut chosen = variables::select(&all, &preset, &args);
         chosen
             .extend(view.add_temporary().map(|it| ("TMPDIR".into(), it.to_string_lossy().into())));
         let mut grants = Grants { memory: program.memory, ..Grants::default() };

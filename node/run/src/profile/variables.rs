@@ -41,13 +41,16 @@ const SCRIPTS: [(&str, &str); 5] =
 /// Maximum number of bytes of a script that are searched for variables.
 const SCRIPT_BYTES_MAX: u64 = 1 << 20;
 
-/// `args` begins with the name of the command.
-pub(super) fn select(all: &Variables, args: &[OsString]) -> Variables {
+/// `args` begins with the name of the command. The package's own variables, in `preset`, are
+/// replaced only if an argument names them.
+pub(super) fn select(all: &Variables, preset: &Variables, args: &[OsString]) -> Variables {
     let command = args.first().map(|it| it.to_string_lossy().to_uppercase().replace('-', "_"));
     let is_own = |name: &str| {
         let rest = command.as_ref().and_then(|it| name.strip_prefix(it));
-        rest.is_some_and(|it| it.starts_with('_') || ["", "OPT", "PATH"].contains(&it))
-            && !SECRET.iter().any(|it| name.contains(it))
+        rest.is_some_and(|it| {
+            it.starts_with('_')
+                || ["", "LIB", "OPT", "PATH"].contains(&it.trim_start_matches(char::is_numeric))
+        }) && !SECRET.iter().any(|it| name.contains(it))
     };
     let mut named = BTreeSet::new();
     for arg in args.iter().skip(1).filter_map(|it| it.to_str()) {
@@ -71,6 +74,7 @@ pub(super) fn select(all: &Variables, args: &[OsString]) -> Variables {
     if locale.is_none_or(|it| is_bytes(&all[it])) {
         chosen.insert(locale.unwrap_or("LANG").into(), "C".into());
     }
+    chosen.retain(|name, _| !preset.contains_key(name) || named.contains(name.as_str()));
     chosen
 }
 
@@ -103,7 +107,7 @@ fn mentions(code: &str) -> impl Iterator<Item = &str> {
         let (before, after) = (&code[..at], &code[at + word.len()..]);
         // `.env.A` is a field of jq's input, or the name of a file.
         let is_field = word.len() == 3 && before.ends_with('.') && !before.ends_with("process.");
-        let after = [".get(", ".fetch(", ".", "[", "{", "(", "\"", "'"]
+        let after = [".get(", ".fetch(", ".", "|.", " | .", "[", "{", "(", "\"", "'"]
             .iter()
             .find_map(|it| after.strip_prefix(it))?;
         let name = after.trim_start_matches([' ', '"', '\'']).split(|c| !is_word(c)).next();
@@ -118,7 +122,10 @@ mod tests {
     fn selected(set: &[(&str, &str)], args: &[&str]) -> String {
         let all = set.iter().map(|(name, value)| (name.to_string(), value.to_string())).collect();
         let args: Vec<_> = args.iter().map(Into::into).collect();
-        select(&all, &args).iter().map(|(name, value)| format!("{name}={value} ")).collect()
+        select(&all, &[("X_OWN".into(), String::new())].into(), &args)
+            .iter()
+            .map(|(name, value)| format!("{name}={value} "))
+            .collect()
     }
 
     #[test]
@@ -127,6 +134,7 @@ mod tests {
         for code in [
             "env.A",
             "$ENV.A+1",
+            "env | .A",
             "$ENV{A}",
             "ENVIRON[ \"A\" ]",
             "os.getenv'A'",
@@ -145,6 +153,13 @@ mod tests {
         let set =
             ["GH", "GH_COLOURS", "GH_TOKEN", "GH_URL", "GHOST", "HOME", "TZ"].map(|it| (it, ""));
         assert_eq!(selected(&set, &["gh"]), "GH= GH_COLOURS= LANG=C TZ= ");
+    }
+
+    #[test]
+    fn only_an_argument_replaces_a_variable_of_the_package() {
+        let set = [("X_OWN", "1"), ("X5LIB", "")];
+        assert_eq!(selected(&set, &["x"]), "LANG=C X5LIB= ");
+        assert_eq!(selected(&set, &["x", "env.X_OWN"]), "LANG=C X5LIB= X_OWN=1 ");
     }
 
     #[test]
