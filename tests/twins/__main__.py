@@ -118,7 +118,7 @@ options = parser.parse_args()
 names = [name for name, row in TASKS.items() if row.get("store", "set") == options.store]
 first = int(time.time() // 86400) * 7 % len(names)
 wrong = []
-# `timeout` must leave no processes behind.
+# `timeout` must end the current task too.
 signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
 signal.signal(signal.SIGINT, signal.default_int_handler)
 with tempfile.TemporaryDirectory() as name:

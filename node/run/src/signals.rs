@@ -27,7 +27,7 @@ const OTHERS: [i32; 3] = [SIGALRM, SIGUSR1, SIGUSR2];
 /// The time in which a program must receive an urgent signal.
 const PATIENCE: Duration = Duration::from_secs(1);
 
-/// What a program does with a signal.
+/// The dispositions of a signal.
 const DEFAULT: u8 = 0;
 const IGNORE: u8 = 1;
 const HANDLE: u8 = 2;

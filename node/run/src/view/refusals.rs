@@ -1,4 +1,4 @@
-//! Remembers the files that a program has missed, so that its user can be told.
+//! Remembers the files that a program has missed, for hints to its user.
 
 use std::path::{Path, PathBuf};
 

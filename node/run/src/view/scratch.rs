@@ -105,7 +105,7 @@ impl View {
 
     /// Returns where a new file beside a named one is really kept. Other programs execute files such
     /// as `.envrc`, and those in `~/.ssh` or on the `PATH`. Editing a file in such a place still
-    /// needs a temporary one, whose name cannot be told from a dangerous one.
+    /// needs a temporary one, whose name may look like a dangerous one.
     pub(super) fn disguise(&self, path: &Path) -> Option<PathBuf> {
         let parent = path.parent()?;
         let is_delicate = has_dot(path)

@@ -1,4 +1,4 @@
-//! What a program wants from a path, and what the path leads to.
+//! The purposes and the results of looking up a path.
 
 use std::{
     os::fd::OwnedFd,
