@@ -413,17 +413,18 @@ fn install_manual_has_documented_output() {
     let manual = fs::read_to_string(repository().join("docs/guides/use.md")).expect("the manual");
     // `network.rs` and `components.rs` test the rest, with programs of their own.
     let (manual, _) = manual.split_once("## Run a program").expect("the heading");
-    follow_in_home(manual);
+    follow_in_home(manual, 21);
 }
 
 #[test]
 fn access_manual_has_documented_output() {
     follow_in_home(
         &fs::read_to_string(repository().join("docs/guides/access.md")).expect("the manual"),
+        15,
     );
 }
 
-fn follow_in_home(manual: &str) {
+fn follow_in_home(manual: &str, commands_min: usize) {
     let shell = Sandbox::new("sh");
     copy_dir(store_with_packages(), &shell.project().join(".local/share/assize"));
     let directory = Path::new(env!("CARGO_BIN_EXE_assize")).parent().expect("a directory");
@@ -431,7 +432,7 @@ fn follow_in_home(manual: &str) {
     let guide = fs::read_to_string(repository().join("docs/guides/use.md")).expect("the manual");
     let profile = blocks(&guide, "sh")[0];
     let commands = commands(manual, &[""]);
-    assert!(commands.len() > 10);
+    assert!(commands.len() >= commands_min);
     for command in commands {
         let mut process = shell.command(["-c", &format!("{profile}{}", command.line)]);
         process.env("PATH", &path).env("HOME", shell.project());

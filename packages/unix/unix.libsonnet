@@ -130,7 +130,7 @@ function(assize, packages)
         steps: [files(['copy'] + ['/in/part%d/.' % i for i in numbers] + ['/out/'])],
       }),
 
-    // The library and its flags, for a package that links its programs itself.
+    // The library, for a package that links its programs itself. It needs no flags, but other sets pass `ldflags`.
     system:: system,
     ldflags:: [],
 

@@ -323,6 +323,9 @@ fn user_adds_access_until_it_is_revoked() {
         NOENT,
         "belongs to Assize",
     );
+    let long = |bytes: usize| format!("assize allow x --env {}", "A".repeat(bytes));
+    shell.ok(&format!("{}; assize list", long(4096)));
+    shell.fails(&long(4097), 2, "4096 bytes");
     shell.fails("assize allow y --env A", 4, "not installed");
     shell.fails("assize allow x --env A=1", 2, "the name of a variable");
 }

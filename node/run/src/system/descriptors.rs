@@ -22,7 +22,7 @@ pub(super) enum Role {
     Connection,
     /// The `/` of a program that has a view.
     Root,
-    /// A directory on the way to granted files. It cannot be listed.
+    /// A directory on the way to granted files. Its listing has at most declared settings.
     Passage(PathBuf),
     File {
         path: PathBuf,
