@@ -219,9 +219,8 @@ fn node_notifies_supervisor_and_serves_metrics() {
     let socket = machine.sandbox.project().join("notify");
     let notifications = std::os::unix::net::UnixDatagram::bind(&socket).expect("a socket");
     notifications.set_read_timeout(Some(STEP_TIMEOUT)).expect("a timeout");
-    // Choose a free port. Another program is unlikely to take it before the node starts.
-    let metrics =
-        std::net::TcpListener::bind("127.0.0.1:0").and_then(|l| l.local_addr()).expect("a port");
+
+    let metrics = tests::reserve_address();
     let metrics = metrics.to_string();
     let mut command = machine.sandbox.command([
         "node",

@@ -4,7 +4,7 @@ use std::{
     collections::BTreeSet,
     fs,
     io::{Read as _, Write as _},
-    net::{TcpListener, TcpStream},
+    net::TcpStream,
     os::unix::fs::PermissionsExt as _,
     path::Path,
     process::Command,
@@ -73,7 +73,7 @@ fn machine() -> Machine {
 
 /// Starts a node that serves HTTP. Returns it with its address.
 fn serve(machine: Machine, flags: &[&str]) -> (Machine, String) {
-    let address = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().to_string();
+    let address = tests::reserve_address().to_string();
     let machine = flags.iter().fold(machine, |machine, flag| machine.with_flag(flag));
     (machine.with_flag(&format!("--http={address}")).start(), address)
 }
@@ -347,7 +347,7 @@ const LIMITS: [&str; 4] =
 
 /// Repeats builds of a large store in both browsers, which get the archives from a node.
 fn engines_agree(store: &str, attributes: &[&str]) {
-    let address = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
+    let address = tests::reserve_address();
     let mirror = format!("--mirror=http://{address}");
     let mut machine = Machine::new(ASSIZE).with_flag(&format!("--http={address}"));
     machine.sandbox = large_site(store, &[attributes, &["--archives=none", &mirror]].concat());

@@ -7,7 +7,7 @@ use std::{
     collections::BTreeSet,
     hint::black_box,
     io::{Read as _, Write as _},
-    net::{TcpListener, TcpStream},
+    net::TcpStream,
     process::Command,
     sync::Arc,
     time::{Duration, Instant},
@@ -196,7 +196,7 @@ fn transfer_by_nginx(bytes: &[u8]) -> Option<f64> {
     let dir = tempfile::tempdir().unwrap();
     let path = |name: &str| dir.path().join(name).display().to_string();
     std::fs::write(path("archive"), bytes).unwrap();
-    let port = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
+    let port = tests::reserve_address().port();
     let config = format!(
         "daemon off; master_process off; pid {}; error_log {}; events {{}} http {{ access_log off; sendfile on; server {{ listen 127.0.0.1:{port}; root {}; }} }}",
         path("pid"),

@@ -363,3 +363,12 @@ pub fn check_vectors(read: impl Fn(&Path, &str, Vec<u8>) -> Option<String>) -> u
     }
     checked
 }
+
+/// Returns a loopback address that stays free for a server with `SO_REUSEADDR`. A closed listener
+/// would not do: another test could get its port, or inherit it while starting a process.
+pub fn reserve_address() -> std::net::SocketAddr {
+    let socket = Box::leak(Box::new(tokio::net::TcpSocket::new_v4().expect("a socket")));
+    socket.bind(([127, 0, 0, 1], 0).into()).expect("a free port");
+    socket.set_reuseaddr(true).expect("an option");
+    socket.local_addr().expect("an address")
+}

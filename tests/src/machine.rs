@@ -132,10 +132,11 @@ impl Machine {
     pub fn wait_for_event(&self, event: &str) -> Value {
         let log = self.log.as_ref().expect("the node was started");
         let end = Instant::now() + STEP_TIMEOUT;
+        let mut last = String::new();
         loop {
             let line = log.recv_timeout(end.saturating_duration_since(Instant::now()));
-            let line = line.unwrap_or_else(|e| panic!("no `{event}`: {e}"));
-            let line: Value = serde_json::from_str(&line).unwrap_or_default();
+            last = line.unwrap_or_else(|e| panic!("no `{event}`: {e}, after {last}"));
+            let line: Value = serde_json::from_str(&last).unwrap_or_default();
             if line["data"]["event"] == event {
                 return line["data"].clone();
             }
