@@ -16,6 +16,7 @@ from pathlib import Path
 
 import builds
 import curve
+import groups
 import misreadings
 import statements
 from encoding import Rejected, id_text, parse_id, parse_key
@@ -105,6 +106,9 @@ def result(path):
         if kind == "body":
             statements.body(data, path.with_suffix(".of").read_bytes())
             return ["ok"]
+        if kind == "group":
+            last = path.with_suffix(".of")
+            return ["ok", groups.adopted_id(data, last.read_bytes() if last.exists() else None)]
         if kind == "wasm":
             return execution(path.with_suffix(".action").read_bytes(), path.with_suffix(".calls").read_text())
         lines = READERS[kind](data)

@@ -76,7 +76,7 @@ def blake3(data):
 
 
 @cache
-def derive(context, data, length=32):
-    """Returns `BLAKE3.derive_key` for a context that begins with `assize 2026-11 `."""
-    key = unpack("<8I", output(f"assize 2026-11 {context}".encode(), IV, CONTEXT, 32))
+def derive(context, data, length=32, month="2026-11"):
+    """Returns `BLAKE3.derive_key` for a context that begins with `assize MONTH `."""
+    key = unpack("<8I", output(f"assize {month} {context}".encode(), IV, CONTEXT, 32))
     return output(data, key, MATERIAL, length)

@@ -92,6 +92,12 @@ MISREADINGS = {
     "stale at the exact age": "15.7",
     "items of a gossip message": "17.2",
     "tickets in mixed case": "19",
+    "one byte order mark": "24.1",
+    "line breaks of Unicode": "24.1",
+    "length of the encoder's form": "24.1",
+    "`self` outside the general rule": "24.1",
+    "signatures of any key count": "24.2",
+    "only the new admins sign": "24.2",
 }
 
 active = None

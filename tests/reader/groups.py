@@ -1,0 +1,157 @@
+"""Group documents and their adoption (SPEC §24.1, §24.2)."""
+
+import json
+import re
+from collections.abc import Callable
+from dataclasses import dataclass
+from itertools import takewhile
+from typing import Any
+
+import curve
+from documents import parse
+from encoding import Rejected, array, from_base32, id_text, name, need, parse_id, parse_key, raw, text, uint
+from hashes import derive
+from misreadings import limit, misread
+from policies import YEAR_9999, Policy, Roster, fields, voters
+from statements import ticket
+
+DOCUMENT_BYTES_MAX = 262_144
+URL_BYTES_MAX = 512
+LIST_ITEMS_MAX = 16
+LIFETIME_SECONDS_MAX = 366 * 86_400
+REQUIRED = "format name number expires admins threshold roster policy mirrors peers packages assize".split()
+URL = re.compile(r"https?://(?!/)[A-Za-z0-9\-._~%+:/\[\]]*/")
+
+
+@dataclass
+class Version:
+    id: bytes
+    number: int
+    previous: bytes | None
+    first: bytes | None
+    expires: int
+    admins: set[bytes]
+    threshold: int
+    signers: set[bytes]
+
+    def has_quorum(self, signers: set[bytes]) -> bool:
+        counted = signers if misread("signatures of any key count") else signers & self.admins
+        return len(counted) >= self.threshold
+
+
+def sections(data: bytes) -> tuple[bytes, list[str]]:
+    """Returns the body and the signature lines."""
+    need(len(data) <= DOCUMENT_BYTES_MAX, "too long")
+    try:
+        written = data.decode()
+    except UnicodeDecodeError:
+        raise Rejected("no UTF-8") from None
+    written = written.removeprefix("\ufeff") if misread("one byte order mark") else written.lstrip("\ufeff")
+    untrimmed = written.splitlines() if misread("line breaks of Unicode") else re.split("[\r\n]", written)
+    lines = [trimmed for line in untrimmed if (trimmed := line.rstrip(" \t\f"))]
+    body = list(takewhile(lambda line: not line.startswith("key:"), lines))
+    signatures = lines[len(body) :]
+    encoded = "".join(f"{line}\n" for line in (*body, "", *signatures)).encode()
+    need(len(encoded) <= limit("length of the encoder's form", DOCUMENT_BYTES_MAX), "too long when encoded")
+    return "\n".join(body).encode(), signatures
+
+
+def verified_signers(lines: list[str], document_id: bytes) -> set[bytes]:
+    keys: set[bytes] = set()
+    for line in lines:
+        key_text, _, signature_text = line.partition(" ")
+        key = parse_key(key_text)
+        signature = raw(from_base32(signature_text), 64)
+        need(curve.verify(key, b"assize 2026-12 group\n" + document_id, signature), "an invalid signature")
+        need(key not in keys, "a key that signs twice")
+        keys.add(key)
+    return keys
+
+
+def distinct_items(value: Any, least: int, parse_item: Callable[[str], bytes]) -> set[bytes]:
+    items = {parse_item(text(item)) for item in array(value, least, LIST_ITEMS_MAX)}
+    need(len(items) == len(value), "a duplicate item")
+    return items
+
+
+def mirror(url: str) -> bytes:
+    need(URL.fullmatch(url) and len(url) <= URL_BYTES_MAX, "an invalid URL")
+    return url.encode()
+
+
+def peer(written: str) -> bytes:
+    """Returns the ticket in lower case, because case does not distinguish tickets (SPEC §19)."""
+    ticket(written.encode())
+    return written.encode().lower()
+
+
+def ancestor(value: Any, number: int) -> bytes | None:
+    need((value is None) == (number == 1), "a missing or unexpected ancestor")
+    return None if value is None else parse_id(text(value), "grp")
+
+
+def check_policy(value: Any, roster: Roster) -> None:
+    policy = Policy(value, roster, 0)
+    need(policy.fresh is not None, "no `fresh`")
+    rules = [policy.terms.rule]
+    if not misread("`self` outside the general rule"):
+        rules += [terms.rule for _, terms in policy.overrides]
+        rules += [rule for _, rule, _ in policy.exemptions]
+    need(all("self" not in voters(rule) for rule in rules), "the voter `self`")
+
+
+def check_packages(value: Any) -> None:
+    for package_set in array(value, 1, 2):
+        fields(package_set, ["nar", "size", "from", "attributes"], [])
+        parse_id(text(package_set["nar"]), "nar")
+        uint(package_set["size"])
+        uint(package_set["from"], YEAR_9999)
+        for attribute in array(package_set["attributes"], 0, float("inf")):
+            text(attribute)
+    need(value[0]["from"] <= value[-1]["from"], "package sets out of order")
+
+
+def version(data: bytes) -> Version:
+    body, signatures = sections(data)
+    value = parse(body)
+    need(not re.search("[\ud800-\udfff]", json.dumps(value, ensure_ascii=False)), "an unpaired surrogate")
+    fields(value, REQUIRED, ["previous", "first"])
+    need(uint(value["format"]) == 1, "another format")
+    name(value["name"])
+    name(value["assize"])
+    number = uint(value["number"], 2**32 - 1)
+    need(number >= 1, "version 0")
+    admins = distinct_items(value["admins"], 1, parse_key)
+    threshold = uint(value["threshold"], len(admins))
+    need(2 * threshold > len(admins), "a threshold that is no majority")
+    roster = Roster(value["roster"])
+    need("mine" not in roster.groups(), "a member in the group `mine`")
+    check_policy(value["policy"], roster)
+    distinct_items(value["mirrors"], 1, mirror)
+    distinct_items(value["peers"], 0, peer)
+    check_packages(value["packages"])
+    document_id = derive("group", body, month="2026-12")
+    return Version(
+        id=document_id,
+        number=number,
+        previous=ancestor(value.get("previous"), number),
+        first=ancestor(value.get("first"), number),
+        expires=uint(value["expires"], YEAR_9999),
+        admins=admins,
+        threshold=threshold,
+        signers=verified_signers(signatures, document_id),
+    )
+
+
+def adopted_id(data: bytes, last_data: bytes | None) -> str:
+    """Returns the id of a version that a machine adopts at the time 0, after `last_data` or else from a link."""
+    new = version(data)
+    need(new.has_quorum(new.signers), "too few admins")
+    need(new.expires <= LIFETIME_SECONDS_MAX, "an expiry too far ahead")
+    if last_data is not None:
+        last = version(last_data)
+        need(new.number == last.number + 1, "not the next number")
+        need(new.previous == last.id, "another previous version")
+        need(new.first == (last.first or last.id), "another first version")
+        need(last.has_quorum(new.signers) or misread("only the new admins sign"), "too few previous admins")
+    return str(id_text("grp", new.id))
