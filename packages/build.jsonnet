@@ -28,6 +28,9 @@ local assize = import 'assize.libsonnet';
     commonObjects:: (import 'system/system.libsonnet').c($.cc),
   },
 
+  // The packages that need a compiler which no registry has. A group builds these, too.
+  hiddenPackages:: ['gofmt', 'rg', 'fd', 'hexyl', 'tokei', 'difft', 'resvg-source', 'ruff', 'typst'],
+
   catalogue:: (import 'catalogue.libsonnet')($),
   'hello-rust':: (import 'hello-rust/hello-rust.libsonnet')(assize, $),
 

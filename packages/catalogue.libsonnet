@@ -1,9 +1,9 @@
-// The page docs/catalogue.md. It lists every attribute that has a licence, except tools for builds.
+// The page docs/catalogue.md. It lists every package that has a licence.
 function(packages)
   local names = [
     name
     for name in std.objectFieldsAll(packages)
-    if !std.member(['bison', 'catalogue', 'flex'], name) &&
+    if (std.objectHas(packages, name) || std.member(packages.hiddenPackages, name)) &&
        std.isObject(packages[name]) && std.objectHasAll(packages[name], 'license')
   ];
   local origin(package) = std.get(package, 'prebuilt');

@@ -171,6 +171,7 @@ fn report_contains_verifiable_evidence() {
     let as_dave =
         |line: &str| sandbox.ok(format!("--home kept/dave {line} --file kept/project").split(' '));
     as_dave("build --offline --no-substitute squares");
+    assert!(as_dave("audit diff --offline squares").contains("carol"));
     assert!(as_dave("audit show squares").starts_with("differs only in statements that do not"));
     assert!(as_dave("audit reproduce --offline squares").contains("! carol: not counted"));
 }
@@ -272,22 +273,17 @@ fn bash_completes_packages_and_names() {
 
 #[test]
 fn commands_in_operating_manual_work() {
-    let people = ["m1", "m2", "m3", "alice"];
+    let people = ["m1", "m2", "alice"];
     let machines = people.map(|_| machine());
-    // `assize policy use` does not replace a configuration that was written by hand.
-    machines[3].sandbox.shell("rm $XDG_CONFIG_HOME/assize/config.jsonnet");
+    let config =
+        "{ fetch: { offline: true }, network: { listen: ['/ip4/127.0.0.1/tcp/0'], mdns: false } }";
+    machines.iter().for_each(|it| _ = it.sandbox.configure(config));
     let project = machines[0].sandbox.project();
     for command in manual::commands(&page("guides/operate.md"), &people) {
         let at = people.iter().position(|person| *person == command.person).expect("a person");
         let sandbox = &machines[at].sandbox;
-        if command.line.starts_with("assize node status") {
-            // The node takes a moment to pick up the newly added peers.
-            wait_until(|| sandbox.ok(["node", "status"]).contains("connected  m2"));
-        }
+
         let output = sandbox.shell(&format!("cd '{}'; {}", project.display(), command.line));
         assert!(command.matches(output.code, &output.out), "{command:?}\n{output:?}");
-        if command.line.starts_with("assize policy use") {
-            sandbox.shell("echo '+ { network: { mdns: false } }' >> $ASSIZE_HOME/config.jsonnet");
-        }
     }
 }

@@ -22,10 +22,11 @@ fn demo_prints_expected_results_and_cleans_up() {
     }
     let assert_shows =
         |text: &str| assert!(output.out.contains(text), "no `{text}`\n{}", output.out);
-    assert_shows("✔ primes: accepted: alice, bob, carol agree (2 of 3: alice, bob, carol)");
-    assert_shows(&format!("    1 archive to download, 352 B\n    nar:{nar}  primes  352 B"));
+    assert_shows("joined club, version 1");
+    assert_shows("✔ downloaded numbers");
+    assert_shows(&format!("installed numbers  nar:{nar:.12}"));
     assert_shows("error: `squares` is disputed; nothing was downloaded");
-    assert_shows("not counted: carol, entry 2: equivocated");
+    assert_shows("not counted: carol, entry 3: equivocated");
     assert_shows("not counted: bob, entry 3: copied the result: the execution proof is wrong");
     assert_shows("alice       4  honest");
     assert_eq!(output.err, "");

@@ -164,7 +164,7 @@ fn download_works_again_with_new_provider() {
     bob.kill();
     let output = dave.sandbox.run(["fetch", "large"]);
     assert_eq!(output.code, 20, "{}", output.err);
-    assert!(output.err.contains("no reachable peer has it"), "{}", output.err);
+    assert!(output.err.contains("no reachable peer or mirror has it"), "{}", output.err);
     // Any peer may provide the archive, whether or not its vote was needed.
     carol.sandbox.build("large");
     dave.sandbox.ok(["fetch", "large"]);
@@ -199,7 +199,7 @@ fn damaged_archive_is_not_downloaded() {
     dave.wait_for_verdict("large", 0);
     let output = dave.sandbox.run(["fetch", "large"]);
     assert_eq!(output.code, 20, "{}", output.err);
-    assert!(output.err.contains("no reachable peer has it"), "{}", output.err);
+    assert!(output.err.contains("no reachable peer or mirror has it"), "{}", output.err);
     assert!(output.err.contains("assize build"), "{}", output.err);
     assert!(!archive_path(&dave).exists());
     replace_archive(&bob, &intact);
@@ -211,8 +211,7 @@ fn damaged_archive_is_not_downloaded() {
 /// configured.
 #[test]
 fn provider_is_found_through_common_peer() {
-    let free =
-        std::net::TcpListener::bind("127.0.0.1:0").and_then(|l| l.local_addr()).expect("a port");
+    let free = tests::reserve_address();
     let listen = format!("/ip4/127.0.0.1/tcp/{}", free.port());
     let hub = Machine::new(ASSIZE);
     hub.sandbox

@@ -35,6 +35,19 @@ const LAST: [&str; 8] = [
     "peer remove",
 ];
 
+/// Commands whose examples run in this order, in a store without network access.
+const IN_GROUP: [&str; 9] = [
+    "group draft",
+    "group sign",
+    "join",
+    "group",
+    "group show",
+    "group build",
+    "group workflow",
+    "push",
+    "group leave",
+];
+
 /// Commands that refuse to replace a key or a configuration, and therefore each need an empty home
 /// directory.
 const IN_EMPTY_HOME: [&str; 2] = ["key restore", "policy use"];
@@ -158,6 +171,12 @@ fn examples_in_help_texts_succeed() {
     collect_examples(&shell, "", &mut examples);
     assert!(examples.len() > 60, "only {examples:?}");
     examples.retain(|(command, _)| !WITH_CLANG.contains(&command.as_str()));
+    let member = Shell::new();
+    member.0.configure("{ fetch: { offline: true } }");
+    for command in IN_GROUP {
+        let (_, lines) = examples.extract_if(.., |it| it.0 == command).next().expect("a command");
+        lines.iter().for_each(|line| _ = member.ok(line));
+    }
     let position = |list: &[&str], command: &str| list.iter().position(|name| *name == command);
     // The sort is stable, so all other commands keep the order in which the help lists them.
     examples.sort_by_key(|(command, _)| match position(&FIRST, command) {

@@ -22,6 +22,7 @@ use protocol::{
     wrapper::Wrapper,
 };
 use tests::{check_vectors, error_chain, repository};
+use trust::group::{Document, GroupError};
 
 fn decode(path: &Path, kind: &str, bytes: Vec<u8>) -> Option<String> {
     let result = match kind {
@@ -79,6 +80,7 @@ fn decode(path: &Path, kind: &str, bytes: Vec<u8>) -> Option<String> {
             let read = text.parse::<Ticket>().map_err(|e| error_chain(&e));
             read.map(|ticket| assert_eq!(ticket.to_string(), text.to_lowercase()))
         }
+        "group" => return Some(adopt(path, &bytes).unwrap_or_else(|e| error_chain(&e))),
         "id" => parse::<NarHash>(&bytes),
         "key" => parse::<AttesterKey>(&bytes),
         "location" => parse::<Location>(&bytes),
@@ -94,6 +96,14 @@ fn decode(path: &Path, kind: &str, bytes: Vec<u8>) -> Option<String> {
         Ok(()) => ["ok".into()].into_iter().chain(id(kind, &bytes)).collect::<Vec<_>>().join("\n"),
         Err(error) => error,
     })
+}
+
+/// Adopts a group's document at the time 0, after the version in the `.of` file if there is one.
+fn adopt(path: &Path, bytes: &[u8]) -> Result<String, GroupError> {
+    let previous = fs::read(path.with_extension("of")).ok().map(|it| Document::parse(&it).unwrap());
+    let document = Document::parse(bytes)?;
+    assert_eq!(Document::parse(document.to_string().as_bytes())?, document);
+    document.check_adoption(previous.as_ref(), 0).map(|()| format!("ok\n{}", document.id()))
 }
 
 /// Removes `["praise", 0]` from the start of a list of two items.

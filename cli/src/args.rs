@@ -1,6 +1,6 @@
 //! The options that several commands share.
 
-use std::path::PathBuf;
+use std::{path::PathBuf, time::Duration};
 
 use clap::{Arg, ArgMatches, Args as _, Command, parser::ValueSource};
 use node::{
@@ -135,4 +135,17 @@ pub(crate) fn hints(command: &Command, matches: &ArgMatches) -> Hints {
 /// Returns the placeholder for an argument's value, such as `ATTR`.
 pub(crate) fn value_name(arg: &Arg) -> &str {
     arg.get_value_names().and_then(<[_]>::first).map_or("", |name| name.as_str())
+}
+
+/// Parses a number with the unit `s`, `m`, `h` or `d`.
+pub(crate) fn parse_duration(text: &str) -> Result<Duration, &'static str> {
+    let parse = |(unit, seconds): (char, u64)| {
+        Some(Duration::from_secs(
+            seconds * u64::from(text.strip_suffix(unit)?.parse::<u32>().ok()?),
+        ))
+    };
+    let found = [('s', 1), ('m', 60), ('h', 3600), ('d', 86_400)].into_iter().find_map(parse);
+    found
+        .or((text == "0").then_some(Duration::ZERO))
+        .ok_or("expected a time such as 30s, 90m, 5h or 3d")
 }

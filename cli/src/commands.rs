@@ -26,9 +26,11 @@ mod doctor;
 mod eval;
 mod fetch;
 mod fool;
+mod group;
 mod init;
 mod install;
 mod installed;
+mod join;
 mod key;
 mod log;
 mod manual;
@@ -38,6 +40,7 @@ mod peer;
 mod policy;
 mod port;
 mod publish;
+mod push;
 mod releases;
 mod run;
 mod sets;
@@ -89,6 +92,10 @@ pub(crate) struct Cli {
 #[derive(clap::Subcommand, Debug)]
 enum Command {
     Demo(demo::Demo),
+    Join(join::Join),
+    #[command(subcommand)]
+    Group(group::GroupCommand),
+    Push(push::Push),
     Build(build::Build),
     Fetch(fetch::Fetch),
     Run(run::Run),
@@ -150,9 +157,7 @@ impl Cli {
         let mut command = Self::command();
         let matches = command.try_get_matches_from_mut(std::env::args_os());
         match matches.and_then(|matches| Ok((Self::from_arg_matches(&matches)?, matches))) {
-            Ok((cli, matches)) => {
-                cli.run(&crate::args::hints(&command, &matches), is_offline(&matches))
-            }
+            Ok((cli, matches)) => cli.run(&crate::args::hints(&command, &matches), &matches),
             // Clap reports `--help` as an error, too. Lay out the help only here, so that ordinary
             // commands avoid the cost.
             Err(error) => {
@@ -161,14 +166,15 @@ impl Cli {
         }
     }
 
-    fn run(self, hints: &Hints, offline: bool) -> ExitCode {
+    fn run(self, hints: &Hints, matches: &clap::ArgMatches) -> ExitCode {
         self.color.decide();
 
         let json = self.json;
         let context = crate::context::create(self.home, json, self.quiet);
         let result = context.and_then(|mut context| {
             context.hints = hints.clone();
-            context.machine.offline = offline;
+            context.machine.offline = has_flag(matches, "offline");
+            context.machine.reading.no_substitute = has_flag(matches, "no_substitute");
             check_layout(&self.command, &context)?;
             dispatch(self.command, &context)
         });
@@ -197,12 +203,12 @@ fn check_layout(command: &Command, context: &Context) -> Result<(), CliError> {
     }
 }
 
-/// Returns `true` if `--offline` was passed to the command. The machine applies it, so most
-/// commands only declare the option.
-fn is_offline(matches: &clap::ArgMatches) -> bool {
+/// Returns `true` if a flag was passed to the command. The machine applies some flags, so most
+/// commands only declare them.
+fn has_flag(matches: &clap::ArgMatches, flag: &str) -> bool {
     match matches.subcommand() {
-        Some((_, inner)) => is_offline(inner),
-        None => matches!(matches.try_get_one("offline"), Ok(Some(true))),
+        Some((_, inner)) => has_flag(inner, flag),
+        None => matches!(matches.try_get_one(flag), Ok(Some(true))),
     }
 }
 
@@ -226,6 +232,9 @@ fn report_clap_error(error: &clap::Error) -> ExitCode {
 fn dispatch(command: Command, context: &Context) -> Result<ExitCode, CliError> {
     match command {
         Command::Demo(command) => command.run(context),
+        Command::Join(command) => command.run(context),
+        Command::Group(command) => command.run(context),
+        Command::Push(command) => command.run(context),
         Command::Build(command) => command.run(context),
         Command::Fetch(command) => command.run(context),
         Command::Run(command) => command.run(context),

@@ -1,25 +1,16 @@
 //! Asks for the permissions of programs before they are installed, and reports the changes.
 
-use std::{
-    collections::BTreeSet,
-    io::{self, IsTerminal as _},
-};
+use std::collections::BTreeSet;
 
 use node::{
-    access::Permission,
     machine::{BuildOptions, InstallPlan},
     profile::Switch,
 };
 use protocol::name::Name;
-use report::{
-    Context,
-    exit::{CliError, Code},
-    installed::short,
-    output,
-};
+use report::{Context, exit::CliError, installed::short, output};
 use serde_json::json;
 
-use crate::args::BuildArgs;
+use crate::{args::BuildArgs, confirm::confirm};
 
 /// Options for commands that install programs.
 #[derive(clap::Args, Debug)]
@@ -40,28 +31,21 @@ impl InstallArgs {
         context: &Context,
         plan: &InstallPlan,
     ) -> Result<BuildOptions, CliError> {
-        plan.commands().try_for_each(|(name, new)| self.ask(context, name, &new))?;
+        for (name, new) in plan.commands() {
+            let authors = plan.authors().filter(|(command, _)| *command == name);
+            let authors =
+                authors.map(|(_, it)| format!("rely on the build of its author alone, {}", it.key));
+            self.ask(context, name, authors.chain(new.iter().map(ToString::to_string)).collect())?;
+        }
         Ok(self.building.options())
     }
 
-    fn ask(&self, context: &Context, name: &Name, new: &[&Permission]) -> Result<(), CliError> {
-        let new: Vec<_> = new.iter().map(ToString::to_string).collect();
+    fn ask(&self, context: &Context, name: &Name, new: Vec<String>) -> Result<(), CliError> {
         if new.is_empty() || self.yes {
             new.iter().for_each(|permission| context.tell(&format!("`{name}` may {permission}")));
             return Ok(());
         }
-        let request = format!("`{name}` needs your permission to");
-        if context.json || !io::stdin().is_terminal() || !io::stderr().is_terminal() {
-            let error = CliError::new(Code::Failed, request).hint("add `--yes` to agree");
-            return Err(new.into_iter().fold(error, CliError::detail));
-        }
-        output::print_error(&format!("{request}\n  {}\nDo you agree? [y/N]", new.join("\n  ")));
-        let mut answer = String::new();
-        io::stdin().read_line(&mut answer)?;
-        match answer.trim().to_lowercase().as_str() {
-            "y" | "yes" => Ok(()),
-            _ => Err(CliError::new(Code::Failed, "you did not agree; nothing was changed")),
-        }
+        confirm(context, &format!("`{name}` needs your permission to"), &new)
     }
 }
 

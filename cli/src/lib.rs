@@ -12,6 +12,7 @@
 mod args;
 mod build_output;
 mod commands;
+mod confirm;
 mod context;
 mod evidence_file;
 mod installation;

@@ -1,9 +1,10 @@
 //! The front end of the machine: shows its events on stderr, and asks for the passphrase.
 
 use std::{
+    collections::BTreeSet,
     path::Path,
     pin::Pin,
-    sync::{Arc, Once},
+    sync::{Arc, Mutex, Once},
 };
 
 use node::{
@@ -16,6 +17,7 @@ use node::{
 };
 use report::{
     exit::{CliError, Code},
+    group,
     network::Log,
     output::{self, Style},
     progress::{Display, Meter},
@@ -42,6 +44,13 @@ impl Frontend for Terminal {
             Event::Node(event) => return self.tell_node_event(event),
             Event::HiddenSettings { keys, user, own } => return self.tell_hidden(keys, user, own),
             Event::ReleaseJudged { label, judged } => return self.tell_judged(label, judged),
+            Event::Mirror(fault) => return self.warn(group::fault(fault)),
+            Event::Standing(standing) => {
+                return group::warnings(standing).into_iter().for_each(|it| self.warn(it));
+            }
+            Event::GroupChanged { old, new } => {
+                return group::changes(old, new).iter().for_each(|it| self.tell(it));
+            }
             Event::NotSynced => {
                 "the node has not received all statements yet, so some may be missing".into()
             }
@@ -103,6 +112,14 @@ impl Frontend for Terminal {
 impl Terminal {
     fn tell(&self, text: &str) {
         output::tell(self.quiet, self.json, text);
+    }
+
+    /// Prints each warning once, although a long command asks the mirrors many times.
+    fn warn(&self, text: String) {
+        static TOLD: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
+        if TOLD.lock().is_ok_and(|mut told| told.insert(text.clone())) {
+            self.tell(&format!("{}: {text}", Style::Busy.paint("warning")));
+        }
     }
 
     fn tell_store_event(&self, event: &StoreEvent<'_>) {

@@ -23,6 +23,7 @@ pub mod running;
 pub mod schedule;
 pub mod sets;
 pub mod substitute;
+pub mod supplier;
 pub mod template;
 pub mod watch;
 
@@ -34,7 +35,7 @@ pub use {
     attest::{intoto, judgement, key, sharing},
     eval, fetch,
     local::{builtin, cache, document, ignored, source, tree},
-    net,
+    mirror, net,
     net::{control, driver},
     platform::{confine, shell},
     run,

@@ -14,19 +14,26 @@
 //!
 //! `examples/build.rs` is a complete program.
 
+mod authors;
 mod building;
+mod drafting;
 mod error;
 mod evaluation;
 mod fetching;
 mod frontend;
+mod group_building;
 mod installing;
+mod joining;
 mod judging;
+mod mirrors;
 mod network;
 mod opening;
 mod outputs;
 mod programs;
 mod project;
 mod publishing;
+mod pushing;
+mod reads;
 mod releases;
 mod sets;
 mod settings;
@@ -42,24 +49,31 @@ use std::{
 
 use local::{builtin::Files, cache::Cache};
 use net::driver::Command;
-use tokio::sync::mpsc;
+use protocol::name::Name;
+use tokio::{sync::mpsc, time::Instant};
 
 pub use self::{
+    authors::AuthorLink,
     building::BuildOptions,
+    drafting::{Changes, Member},
     error::{
-        Error, InstallError, PackageError, ProjectError, PublishError, ReleaseError, Result,
-        SetError,
+        Error, InstallError, MemberError, PackageError, ProjectError, PublishError, ReleaseError,
+        Result, SetError,
     },
     evaluation::{label, single_root},
     fetching::{FetchPlan, FetchRequest},
     frontend::{Event, Frontend, Unattended},
+    group_building::GroupBuild,
     installing::{InstallPlan, InstallRequest},
+    joining::JoinPlan,
     judging::{ListedSource, Target, list_sources, ran_without_outputs},
+    mirrors::Standing,
     network::{COMMAND_CAPACITY, LocalNode, Reach},
     outputs::{RequestedOutput, choose_output, requested_outputs},
     programs::{Compiled, Package},
     project::Project,
     publishing::{Draft, PublishOptions},
+    pushing::{Archives, Pushed},
     releases::{Found, Match, is_release_file},
     settings::{generate_config, is_generated_config},
     sharing::Allowed,
@@ -99,6 +113,19 @@ pub struct Machine {
     pub offline: bool,
     /// `false` if an evaluation must fail instead of fetching and unpacking crates.
     pub may_build: bool,
+    /// The options for the outputs that evaluations read.
+    pub reading: BuildOptions,
+    /// Replaces the configured policy and that of the group.
+    pub policy: Option<serde_json::Value>,
+    /// The publisher of the release that is being evaluated.
+    publisher: Option<Name>,
+    /// A further voter and mirror, for one package.
+    author: Option<AuthorLink>,
+    /// `false` if the builds are for a key that is not in the store.
+    signs: bool,
+    /// The time at which operations fail with [`Error::TimeUp`].
+    deadline: Option<Instant>,
+    contact: Arc<Mutex<Option<mirrors::Contact>>>,
     paths: Paths,
     builtin: Builtin,
     frontend: Arc<dyn Frontend>,
@@ -115,6 +142,13 @@ impl Machine {
         Self {
             offline: false,
             may_build: true,
+            reading: BuildOptions::default(),
+            policy: None,
+            publisher: None,
+            author: None,
+            signs: true,
+            deadline: None,
+            contact: Arc::default(),
             paths,
             builtin,
             frontend,
@@ -122,6 +156,12 @@ impl Machine {
             cache: OnceLock::new(),
             local_node: Arc::default(),
         }
+    }
+
+    /// Returns a clone for background work, which shows nothing and cannot be interrupted.
+    #[must_use]
+    pub fn unattended(&self) -> Self {
+        Self { frontend: Arc::new(Unattended), ..self.clone() }
     }
 
     pub fn paths(&self) -> &Paths {
@@ -138,12 +178,14 @@ impl Machine {
         let runtime =
             tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build()?;
         let result = runtime.block_on(async {
+            let time_up = tokio::time::sleep_until(self.deadline.unwrap_or_else(Instant::now));
             tokio::select! {
                 result = work => Ok(result),
                 () = self.frontend.interruption() => Err(Error::Interrupted),
+                () = time_up, if self.deadline.is_some() => Err(Error::TimeUp),
             }
         });
-        if result.is_err() {
+        if let Err(Error::Interrupted) = result {
             self.notify(Event::Interrupted);
         }
         runtime.shutdown_background();
@@ -155,8 +197,7 @@ impl Machine {
         &self,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T> {
-        let ended = self.block_on(async { tokio::task::spawn_blocking(work).await })?;
-        Ok(ended.unwrap_or_else(|panic| std::panic::resume_unwind(panic.into_panic())))
+        self.block_on(crate::supplier::on_thread(work))
     }
 
     fn notify(&self, event: Event<'_>) {

@@ -47,6 +47,7 @@ use crate::{
     running::{ActionLock, Activity},
     schedule::{Counts, Known, Schedule, ScheduleError, Task},
     substitute::{self, SubstituteError, Substituter},
+    supplier::{DOWNLOADS_MAX, on_thread},
 };
 
 /// Receives events while derivations are being realised. The methods are called from several
@@ -212,8 +213,10 @@ impl Known for Knowledge<'_> {
         if let Some(known) = self.retractions.valid_result(self.store, &action.id())? {
             return Ok(Some(known.outputs));
         }
-        let applies = |it: &&Substituter| it.accepts_builds || matches!(action, Action::Fetch(_));
-        let Some(substituter) = self.substituter.filter(applies) else { return Ok(None) };
+
+        let Some(substituter) = self.substituter.filter(|it| it.accepts(action)) else {
+            return Ok(None);
+        };
         let name = node.derivation.name();
         let verdict = substituter.judge(action, name)?;
         // Outputs that are already in the store are used without a download. The check that
@@ -224,7 +227,14 @@ impl Known for Knowledge<'_> {
             }
             Action::Fetch(_) | Action::Build(_) => false,
         };
-        let accepted = verdict.accepted().filter(|outputs| !is_wrong_file(outputs)).cloned();
+        let is_private = |it: &Output| self.has(&it.nar) && !self.store.is_shared_nar(&it.nar);
+        let is_hidden =
+            |outputs: &Outputs| substituter.hides_private && outputs.values().any(is_private);
+        let accepted = verdict
+            .accepted()
+            .filter(|outputs| !is_hidden(outputs))
+            .filter(|outputs| !is_wrong_file(outputs))
+            .cloned();
         if accepted.is_some() && verdict.reasoning.alarm {
             self.observer.on_event(&node.id, Event::Alarm { name, verdict: &verdict });
         }
@@ -294,20 +304,23 @@ impl Realiser {
         schedule.begin(&known)?;
         let mut running = JoinSet::new();
         let mut realised = Realised::default();
+        // A download waits for the network, so it is no job.
+        let mut downloads = 0;
         loop {
-            while running.len() < self.options.jobs
+            while running.len() - downloads < self.options.jobs
+                && downloads < DOWNLOADS_MAX
                 && (realised.failed.is_empty() || self.options.keep_going)
             {
                 let Some(task) = schedule.take() else { break };
                 let derivation = derivations[&task.derivation].clone();
+                downloads += usize::from(task.substitute.is_some());
                 running.spawn(self.execution(task, derivation));
             }
             self.observer.on_progress(&schedule.counts());
             let Some(ended) = running.join_next().await else { break };
-            let (task, result) = match ended {
-                Ok(ended) => ended,
-                Err(panic) => std::panic::resume_unwind(panic.into_panic()),
-            };
+            let (task, result) =
+                ended.unwrap_or_else(|it| std::panic::resume_unwind(it.into_panic()));
+            downloads -= usize::from(task.substitute.is_some());
             match result {
                 Ok(outputs) => {
                     let completed = match task.substitute {
@@ -316,6 +329,11 @@ impl Realiser {
                     };
                     completed.push(task.action.id());
                     schedule.finished(task.node, outputs, &known)?;
+                }
+                Err(RealiseError::Substitute(_))
+                    if known.substituter.is_some_and(Substituter::has_mirrors) =>
+                {
+                    schedule.execute_instead(task.node, &known)?
                 }
                 Err(RealiseError::Substitute(_)) => schedule.download_failed(task.node, &known)?,
                 Err(error) => realised.failed.push(Failed {
@@ -602,16 +620,13 @@ async fn execute(
             let (fetch, observer, id) = (fetch.clone(), observer.clone(), task.derivation);
             let work =
                 move || obtain(&store, &fetch, &realise_options.fetch, &flag, &*observer, &id);
-            match tokio::task::spawn_blocking(work).await {
-                Ok(result) => result,
-                Err(panic) => std::panic::resume_unwind(panic.into_panic()),
-            }
+            on_thread(work).await
         }
         (Action::Fetch(_), Kind::Build(_)) => unreachable!("a build resolves to a build"),
     }
 }
 
-/// Looks for the archive in a `nar:` location, first in the store and then at all peers. This needs
+/// Looks for the archive in a `nar:` location, first in the store and then at suppliers. This needs
 /// no votes, because the file is checked against its hash (SPEC §5.3).
 async fn named_archive(
     store: &Store,
@@ -624,9 +639,19 @@ async fn named_archive(
         _ => None,
     })?;
     if !store.contains(&nar) && !options.fetch.offline && size <= options.fetch.limit {
-        let node = options.substituter.as_ref().and_then(|it| it.node().cloned());
-        let node = node.or_else(|| NodeClient::connect(store.home()).ok());
-        substitute::download(node.as_ref(), &[(nar, size)].into(), progress).await.ok()?;
+        let missing = [(nar, size)].into();
+        let downloaded = match options.substituter.as_ref() {
+            Some(substituter) => substituter.download(&missing, progress).await,
+            None => {
+                substitute::download(
+                    NodeClient::connect(store.home()).ok().as_ref(),
+                    &missing,
+                    progress,
+                )
+                .await
+            }
+        };
+        downloaded.ok()?;
     }
     let archive = store.open_nar(&nar).ok()?;
     let action = FetchAction { sri: fetch.sri.clone(), executable: fetch.executable };

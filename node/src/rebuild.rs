@@ -20,7 +20,7 @@ use std::{
 
 use attest::{
     AttestError, Attested, Attester, Retractions,
-    judgement::{RosterFile, TrustState, TrustStateError},
+    judgement::{TrustState, TrustStateError},
     sharing,
 };
 use exec::{BuildError, Builder, Failure, Limits};
@@ -264,7 +264,7 @@ impl Rebuilder {
 
     /// Reloads the roster and the evidence against keys.
     pub(crate) fn trust_state(&self) -> Result<TrustState, TrustStateError> {
-        let roster = RosterFile::new(self.store().home()).read()?;
+        let roster = attest::group::roster(self.store().home())?;
         TrustState::new(self.store().clone(), roster, None, Some(self.attester()))
     }
 

@@ -6,6 +6,7 @@
 //! project/    files of the project
 //! @a/         files of its package set `a`
 //! @a@b/       files of the set that `a` calls `b`
+//! @/          the library, in the set of a group
 //! ```
 
 mod file;
@@ -40,7 +41,7 @@ use crate::schedule::{Known, Schedule, ScheduleError};
 pub use file::{ReleaseFile, ReleaseFileError};
 
 /// The directory of the project in a source tree.
-const PROJECT: &str = "project";
+pub(crate) const PROJECT: &str = "project";
 
 /// The name of a release: `alice/tally`, or `alice/tally@1.0`.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -150,7 +151,9 @@ pub fn qualify(evaluation: &mut Evaluation, publisher: &Name) -> Result<(), Deri
         renamed.map(|renamed| (*id, renamed))
     };
     let renamed: Result<BTreeMap<_, _>, _> = evaluation.derivations.iter().map(rename).collect();
+    let reads = std::mem::take(&mut evaluation.derivations.reads);
     evaluation.derivations = renamed?.into();
+    evaluation.derivations.reads = reads;
     Ok(())
 }
 

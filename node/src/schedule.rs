@@ -114,6 +114,8 @@ struct DerivationState {
     demanded: bool,
     /// `true` if the outputs should be downloaded.
     substitute: bool,
+    /// `true` if the download has failed.
+    is_unavailable: bool,
     /// Number of dependencies whose outputs are missing from the store. They must be executed or
     /// downloaded first.
     awaiting: usize,
@@ -230,7 +232,10 @@ impl<'d> Schedule<'d> {
             self.demanded += 1;
             let GraphNode { derivation, root, .. } = self.graph.nodes()[index];
             let node = &mut self.nodes[index];
-            node.substitute = self.substitute && node.outputs.is_some() && !(root && self.again);
+            node.substitute = self.substitute
+                && !node.is_unavailable
+                && node.outputs.is_some()
+                && !(root && self.again);
             let mut missing = BTreeSet::new();
             if let (false, Kind::Build(build)) = (node.substitute, derivation.kind()) {
                 for input in build.inputs.values() {
@@ -280,6 +285,16 @@ impl<'d> Schedule<'d> {
     ) -> Result<(), ScheduleError<K::Error>> {
         // Do not try to download other outputs, because the peers are gone or do not have them.
         self.substitute = false;
+        self.execute_instead(index, known)
+    }
+
+    /// Like [`Schedule::download_failed`], but other outputs are still downloaded.
+    pub fn execute_instead<K: Known>(
+        &mut self,
+        index: usize,
+        known: &K,
+    ) -> Result<(), ScheduleError<K::Error>> {
+        self.nodes[index].is_unavailable = true;
         self.nodes[index].demanded = false;
         self.demanded -= 1;
         self.demand(index, known)

@@ -1,59 +1,27 @@
 //! Downloads outputs that enough attesters agree on, instead of building them.
 //!
 //! ```text
-//! action ─▶ TrustState: accepted outputs ─▶ NodeClient: download from peers ─▶ store
+//! action ─▶ TrustState: accepted outputs ─▶ Suppliers: mirrors, then peers ─▶ store
 //! ```
 //!
-//! Only statements determine which outputs are accepted. It does not matter which peer sends the
+//! Only statements determine which outputs are accepted. It does not matter who sends the
 //! archives, because each archive is checked against the accepted hashes.
 
-use std::{
-    collections::BTreeMap,
-    fmt,
-    sync::{Arc, Mutex},
-};
+use std::{collections::BTreeMap, fmt, sync::Arc};
 
 use attest::judgement::TrustState;
-use futures::{StreamExt as _, TryStreamExt as _, stream};
-use net::{
-    control::{ControlError, NodeClient},
-    driver::DownloadState,
-};
+use net::control::NodeClient;
 use protocol::{
     action::{Action, FetchAction},
     id::NarHash,
-    limits::PIECE_BYTES,
     name::Name,
     output::Outputs,
-    sri::Sri,
 };
-use replication::DownloadError;
 use store::{LookupError, Store};
-use tokio::task::spawn_blocking;
 use trust::verdict::Verdict;
 
-/// Maximum number of concurrent downloads in one call to [`download`].
-const CONCURRENT_DOWNLOADS_MAX: usize = 8;
-
-/// An error that can occur while downloading from peers.
-#[derive(Debug, thiserror::Error)]
-pub enum SubstituteError {
-    #[error(transparent)]
-    Node(#[from] ControlError),
-    #[error("no node is running, so there are no peers to ask")]
-    NoNode,
-    #[error("cannot download {nar}: {}", describe(*why))]
-    DownloadFailed { nar: NarHash, why: DownloadError },
-    #[error("other attesters agree on {nar}, which is not the file with the hash {wanted}")]
-    Other {
-        /// The archive that other attesters agree on.
-        nar: NarHash,
-        /// The expected hash of the file, from the derivation.
-        wanted: Sri,
-    },
-    #[error(transparent)]
-    Read(#[from] store::GetError),
-}
+pub use crate::supplier::{SubstituteError, total};
+use crate::supplier::{Suppliers, on_thread};
 
 /// Checks that the outputs of a fetch contain the file whose hash is given in the derivation
 /// (SPEC §16). This check is necessary no matter how many attesters agree. The outputs must be in
@@ -71,22 +39,23 @@ pub fn verify(
     Ok(())
 }
 
-fn describe(why: DownloadError) -> &'static str {
-    match why {
-        DownloadError::NotFound => "no reachable peer has it",
-        DownloadError::Disk => "the disk is full or has failed",
-        DownloadError::Corrupt => {
-            "the received data is not a valid archive, or was corrupted on disk"
-        }
-        DownloadError::TooMany => "the node is already downloading too many archives",
-    }
-}
-
 /// Finds and downloads outputs that enough attesters agree on.
+#[derive(Clone)]
 pub struct Substituter {
     judgement: TrustState,
     node: Option<NodeClient>,
-    pub(crate) accepts_builds: bool,
+    suppliers: Suppliers,
+    accepts: Accepts,
+    /// `true` if a vote must not name a private archive. The voter's build file could read it.
+    pub(crate) hides_private: bool,
+}
+
+/// The actions for which votes replace an execution.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Accepts {
+    All,
+    Fetches,
+    None,
 }
 
 impl fmt::Debug for Substituter {
@@ -99,13 +68,40 @@ impl Substituter {
     /// Creates a substituter that downloads through `node`. Without a node, only outputs that are
     /// already in the store can be used.
     pub fn new(judgement: TrustState, node: Option<NodeClient>) -> Self {
-        Self { judgement, node, accepts_builds: true }
+        Self {
+            judgement,
+            suppliers: node.as_ref().into(),
+            node,
+            accepts: Accepts::All,
+            hides_private: false,
+        }
+    }
+
+    /// Replaces the sources of archives.
+    #[must_use]
+    pub fn with_suppliers(self, suppliers: Suppliers) -> Self {
+        Self { suppliers, ..self }
+    }
+
+    /// Returns a substituter that serves only `nar:` locations, which need no votes.
+    pub(crate) fn without_votes(self) -> Self {
+        Self { accepts: Accepts::None, ..self }
+    }
+
+    pub(crate) fn accepts(&self, action: &Action) -> bool {
+        self.accepts == Accepts::All
+            || self.accepts == Accepts::Fetches && matches!(action, Action::Fetch(_))
+    }
+
+    /// Returns `true` if a supplier may lack one output, and still have the next.
+    pub(crate) fn has_mirrors(&self) -> bool {
+        self.suppliers.0.len() > usize::from(self.node.is_some())
     }
 
     /// Returns a substituter that downloads only files whose hashes are known in advance.
     #[must_use]
     pub fn only_for_fetches(&self) -> Self {
-        Self { judgement: self.judgement.clone(), node: self.node.clone(), accepts_builds: false }
+        Self { accepts: Accepts::Fetches, ..self.clone() }
     }
 
     pub fn node(&self) -> Option<&NodeClient> {
@@ -114,7 +110,7 @@ impl Substituter {
 
     /// Returns `true` if outputs can be downloaded.
     pub fn can_download(&self) -> bool {
-        self.node.is_some()
+        self.accepts != Accepts::None && !self.suppliers.0.is_empty()
     }
 
     /// Returns the verdict on an action under the policy for `package`.
@@ -141,10 +137,7 @@ impl Substituter {
         self.download(&missing, progress).await?;
         let Action::Fetch(fetch) = action.clone() else { return Ok(()) };
         let (store, outputs) = (store.clone(), outputs.clone());
-        match spawn_blocking(move || verify(&store, &fetch, &outputs)).await {
-            Ok(verified) => verified,
-            Err(panic) => std::panic::resume_unwind(panic.into_panic()),
-        }
+        on_thread(move || verify(&store, &fetch, &outputs)).await
     }
 
     /// Downloads archives of the given sizes. See [`download`].
@@ -153,13 +146,8 @@ impl Substituter {
         missing: &BTreeMap<NarHash, u64>,
         progress: impl Fn(u64, u64),
     ) -> Result<(), SubstituteError> {
-        download(self.node.as_ref(), missing, progress).await
+        self.suppliers.download(missing, progress).await
     }
-}
-
-/// Returns the sum of the sizes, or `u64::MAX` if it overflows. Attesters can claim any size.
-pub fn total(sizes: &BTreeMap<NarHash, u64>) -> u64 {
-    sizes.values().fold(0, |sum, size| sum.saturating_add(*size))
 }
 
 /// Downloads archives of the given sizes through `node`. `progress` receives the number of bytes
@@ -173,41 +161,7 @@ pub async fn download(
     missing: &BTreeMap<NarHash, u64>,
     progress: impl Fn(u64, u64),
 ) -> Result<(), SubstituteError> {
-    if missing.is_empty() {
-        return Ok(());
-    }
-    let node = node.ok_or(SubstituteError::NoNode)?;
-    let all = total(missing);
-    let received: Mutex<BTreeMap<NarHash, u64>> = Mutex::default();
-    let report = |nar: NarHash, bytes: u64| {
-        let mut received = received.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
-        received.insert(nar, bytes);
-        progress(total(&received), all);
-    };
-    let fetch = |(nar, size): (&NarHash, &u64)| {
-        let (nar, size, report_received) = (*nar, *size, &report);
-        async move {
-            let step = |state| {
-                if let DownloadState::Running { received: pieces, .. } = state {
-                    report_received(nar, pieces.saturating_mul(PIECE_BYTES).min(size));
-                }
-            };
-            match node.download(nar, size, step).await? {
-                DownloadState::Failed { reason: why } => {
-                    Err(SubstituteError::DownloadFailed { nar, why })
-                }
-                DownloadState::Done | DownloadState::Running { .. } => {
-                    report_received(nar, size);
-                    Ok(())
-                }
-            }
-        }
-    };
-    stream::iter(missing)
-        .map(fetch)
-        .buffer_unordered(CONCURRENT_DOWNLOADS_MAX)
-        .try_collect::<()>()
-        .await
+    Suppliers::from(node).download(missing, progress).await
 }
 
 #[cfg(test)]

@@ -213,6 +213,8 @@ pub struct Watch {
     refused: BTreeSet<ActionId>,
     began: Instant,
     schedule: Arc<Schedule>,
+    /// Returns the number of votes that each action should have now, if that can change.
+    wanted_votes: Box<dyn Fn() -> Option<usize> + Send + Sync>,
 }
 
 /// The times at which executions may begin.
@@ -258,6 +260,25 @@ impl Watch {
             requested: RequestedActions::new(),
             refused: BTreeSet::new(),
             began: Instant::now(),
+            wanted_votes: Box::new(|| None),
+        }
+    }
+
+    /// Lets [`Config::votes`] follow a roster and a policy that change.
+    #[must_use]
+    pub fn with_votes(self, wanted: impl Fn() -> Option<usize> + Send + Sync + 'static) -> Self {
+        Self { wanted_votes: Box::new(wanted), ..self }
+    }
+
+    /// Begins with an empty queue if the wanted number of votes has changed.
+    fn update_votes(&mut self) {
+        if let Some(votes) =
+            task::block_in_place(&self.wanted_votes).filter(|it| *it != self.config.votes)
+        {
+            Arc::make_mut(&mut self.config).votes = votes;
+            self.queue = Queue::new(self.rebuilder.attester(), votes);
+            self.seen.clear();
+            self.requested.clear();
         }
     }
 
@@ -274,6 +295,9 @@ impl Watch {
         let mut waiting = 0;
         loop {
             let scan_start = Instant::now();
+            if running.is_empty() {
+                self.update_votes();
+            }
             self.scan().await?;
             while running.len() < self.config.jobs && self.schedule.may_begin() {
                 let Some(action) = self.queue.next(self.now()) else { break };

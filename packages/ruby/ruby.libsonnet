@@ -113,6 +113,11 @@ function(assize, packages) packages.unix.program {
     ]],
     // WASI's `IFTODT` expects a mode without permissions.
     'dir.c': [['IFTODT(st.st_mode)', 'IFTODT(st.st_mode & S_IFMT)']],
+    // These stubs would hide the functions of the system layer.
+    'wasm/missing.c': [
+      ['\n%s(' % it, '\nunused_%s(' % it]
+      for it in words('chmod chown dup dup2 getegid geteuid getgid getuid umask')
+    ],
     // Commands must fail with a system error. Otherwise, `system` would report success.
     'process.c': [['pid = 1;\t\t\t/* dummy */', 'pid = -1;']],
     'io.c': [['if (!fp) rb_syserr_fail_path(e, prog)', 'if (!fp) rb_syserr_fail(e, cmd)']],
@@ -169,7 +174,7 @@ function(assize, packages) packages.unix.program {
   |||),
   objects::
     units(['*.c'] + builtinEncodings + words(|||
-      coroutine/asyncify/Context.c enc/encdb.c enc/trans/transdb.c missing/flock.c missing/setproctitle.c
+      coroutine/asyncify/Context.c enc/encdb.c enc/trans/transdb.c missing/setproctitle.c
       machine.s setjmp.s wasm/missing.c wasm/runtime.c
     |||), ['-DRUBY_EXPORT'], omitted) +
     units(['prism/**/*.c'], ['-DRUBY_EXPORT', '-Os']) +

@@ -52,6 +52,11 @@ impl SignedHead {
         self.len
     }
 
+    /// Returns the id of the last of these entries, or zeros if there is none.
+    pub fn last(&self) -> StatementId {
+        self.last
+    }
+
     /// Returns the time of signing, in seconds since the Unix epoch.
     pub fn time(&self) -> u64 {
         self.time

@@ -152,6 +152,23 @@ id! {
     StatementId, "att"
 }
 
+id! {
+    /// The hash of one version of a group's document, without its signatures.
+    GroupId, "grp"
+}
+
+impl GroupId {
+    /// Hashes the body of a document (SPEC §24.1).
+    pub fn from_body(body: &str) -> Self {
+        Self(blake3::derive_key("assize 2026-12 group", body.as_bytes()))
+    }
+}
+
+/// Returns an id or a key without its prefix, as in links and file names.
+pub fn bare(id: &impl fmt::Display) -> String {
+    id.to_string().rsplit(':').next().unwrap_or_default().into()
+}
+
 impl NarHash {
     /// Hashes a whole archive.
     pub fn from_archive(archive: &[u8]) -> Self {

@@ -169,6 +169,12 @@ impl serde::Serialize for AttesterKey {
     }
 }
 
+impl<'de> serde::Deserialize<'de> for AttesterKey {
+    fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        String::deserialize(deserializer)?.parse().map_err(serde::de::Error::custom)
+    }
+}
+
 encode::bytes!(AttesterKey, "a key has 32 bytes");
 
 /// An error returned when parsing a secret key.
@@ -231,7 +237,23 @@ impl Signature {
 
     /// Signs `bytes` in the given context.
     pub fn sign(key: &SigningKey, context: Context, bytes: &[u8]) -> Self {
-        Self(ed25519_dalek::Signer::sign(key, &context.message(bytes)).to_bytes())
+        Self::sign_message(key, &context.message(bytes))
+    }
+
+    /// Signs a message that begins with a context of SPEC §10.1. [`Context`] lacks the later ones,
+    /// because another variant would break programs that match it.
+    pub fn sign_message(key: &SigningKey, message: &[u8]) -> Self {
+        Self(ed25519_dalek::Signer::sign(key, message).to_bytes())
+    }
+
+    /// Returns the signature in base32.
+    pub fn to_text(&self) -> String {
+        BASE32.encode(&self.0)
+    }
+
+    /// Parses the result of [`Signature::to_text`].
+    pub fn from_text(text: &str) -> Option<Self> {
+        BASE32.decode(text.as_bytes()).ok()?.try_into().ok().map(Self)
     }
 }
 
@@ -304,10 +326,17 @@ impl Verifier {
         bytes: &[u8],
         signature: &Signature,
     ) -> Result<(), SignatureError> {
+        self.verify_message(&context.message(bytes), signature)
+    }
+
+    /// Verifies the result of [`Signature::sign_message`].
+    pub fn verify_message(
+        &self,
+        message: &[u8],
+        signature: &Signature,
+    ) -> Result<(), SignatureError> {
         let signature = ed25519_dalek::Signature::from_bytes(&signature.0);
-        self.point
-            .verify_strict(&context.message(bytes), &signature)
-            .map_err(|_| SignatureError::Forged(self.key))
+        self.point.verify_strict(message, &signature).map_err(|_| SignatureError::Forged(self.key))
     }
 }
 

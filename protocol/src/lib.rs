@@ -52,6 +52,7 @@ pub mod glob;
 pub mod graph;
 pub mod id;
 pub mod intoto;
+pub mod json;
 pub mod key;
 pub mod limits;
 pub mod location;

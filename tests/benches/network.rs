@@ -172,7 +172,7 @@ async fn transfer() {
 
 /// Sends bytes over plain TCP and writes them to a file that is synced to disk.
 fn transfer_by_tcp(bytes: Arc<Vec<u8>>) {
-    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let address = listener.local_addr().unwrap();
     let sender =
         std::thread::spawn(move || listener.accept().unwrap().0.write_all(&bytes).unwrap());

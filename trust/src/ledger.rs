@@ -400,6 +400,11 @@ impl Voters {
         Self { as_of: Arc::new(as_of), ..self }
     }
 
+    /// Makes a voter stale, whatever the age of its feed (SPEC §24.3).
+    pub fn set_stale(&mut self, voter: &Name) {
+        Arc::make_mut(&mut self.as_of).remove(voter);
+    }
+
     /// Returns a copy that only records which feeds were complete at or after `since`.
     pub(crate) fn without_times(&self, since: u64) -> Self {
         let fresh = self.as_of.iter().filter(|(_, time)| **time >= since);

@@ -9,6 +9,7 @@
 //!
 //! * [`limits`]: all limits, and the reasons for them.
 //! * [`roster`]: the attesters that this machine knows by name.
+//! * [`group`]: a roster, a policy and a package set in one signed document.
 //! * [`key_status`]: the status of each key, which depends on revocations, equivocations,
 //!   retractions and successions.
 //! * [`ledger`]: turns claims about an action into at most one vote per voter.
@@ -31,6 +32,7 @@ pub mod audit;
 pub mod coalition;
 mod compat;
 pub mod date;
+pub mod group;
 pub mod key_status;
 pub mod ledger;
 pub mod limits;

@@ -69,3 +69,12 @@ pub const REBUILD_FAILURES_MAX: u32 = 8;
 
 /// Maximum amount by which a signed timestamp may be ahead of the local clock (SPEC §15.7).
 pub const CLOCK_SKEW_MAX: std::time::Duration = std::time::Duration::from_secs(3600);
+
+/// Maximum length of a group's document, in bytes. Enough for several hundred members.
+pub const GROUP_BYTES_MAX: usize = 256 << 10;
+
+/// Maximum number of a group's admins, of its mirrors and of its peers. A command asks every mirror.
+pub const GROUP_LIST_MAX: usize = 16;
+
+/// Maximum time until a group's document expires. Retired keys can deceive its users until then.
+pub const GROUP_LIFE_MAX: Duration = Duration::from_hours(366 * 24);

@@ -29,6 +29,7 @@ use crate::{
     roster::{self, Roster, did_you_mean},
     voter_index::VoterIndex,
 };
+pub(crate) use compile::MINE;
 pub(crate) use rule::Agreement;
 pub use rule::{AtLeast, Attribute, Rule, Voter, VoterPool};
 
@@ -67,7 +68,14 @@ impl VoterTable {
                 let operator = attester.operator.clone().unwrap_or_else(|| name.clone());
                 VoterInfo { operator, expired: attester.expired(now) }
             }
-            None => VoterInfo { operator: roster::self_name(), expired: false },
+            None => {
+                let own =
+                    roster.own.as_ref().map(|(name, it)| it.operator.as_ref().unwrap_or(name));
+                VoterInfo {
+                    operator: own.cloned().unwrap_or_else(roster::self_name),
+                    expired: false,
+                }
+            }
         };
         let infos = voter_index.names().map(info).collect();
         let own_position =
@@ -420,6 +428,40 @@ impl Policy {
         terms.map(|terms| terms.execution_proof).any(|proof| proof == ProofRule::Known)
     }
 
+    /// Returns the voters that could vote, but whose feeds are older than the policy allows.
+    pub fn stale(&self, voters: &Voters) -> Vec<&Name> {
+        let is_stale = |name: &&Name| {
+            !voters.ineligible().contains_key(*name) && self.is_stale(name, voters.as_of(name))
+        };
+        self.voters.voter_index.names().filter(is_stale).collect()
+    }
+
+    fn is_stale(&self, voter: &Name, as_of: Option<u64>) -> bool {
+        let is_older = |age: Duration| as_of < Some(self.now.saturating_sub(age.as_secs()));
+        self.fresh.is_some_and(is_older) && voter.as_str() != roster::SELF
+    }
+
+    /// Returns `true` if the voters that are eligible and fresh can satisfy the general rule.
+    pub fn has_quorum(&self, voters: &Voters) -> bool {
+        self.terms.rule.met(&self.voters, &|Voter { name, .. }| {
+            let counts =
+                !voters.ineligible().contains_key(name) && !self.is_stale(name, voters.as_of(name));
+            counts.then_some(Agreement::OnAnyPlatform)
+        })
+    }
+
+    /// Returns a number of votes that satisfies every rule, whichever voters cast them.
+    pub fn sufficient_votes(&self) -> usize {
+        let spare = |part: PackagePolicy<'_>| match part.rule() {
+            Rule::AtLeast(rule) if rule.distinct.is_empty() => rule.elements.len() - rule.need,
+            _ => 0,
+        };
+        self.voters
+            .infos
+            .len()
+            .saturating_sub(self.package_policies().map(spare).min().unwrap_or(0))
+    }
+
     /// Returns the notes for the policy's owner.
     pub fn notes(&self) -> &[Note] {
         &self.notes
@@ -487,10 +529,9 @@ impl<'p> PackagePolicy<'p> {
         self.policy.fresh
     }
 
-    /// Returns the freshness cutoff. A voter's feed must be known to have been complete at or after
-    /// this time.
-    pub(crate) fn fresh_since(&self) -> Option<u64> {
-        self.fresh().map(|age| self.policy.now.saturating_sub(age.as_secs()))
+    /// Returns `true` if a feed that was last known to be complete at `as_of` is too old.
+    pub(crate) fn is_stale(&self, voter: &Name, as_of: Option<u64>) -> bool {
+        self.policy.is_stale(voter, as_of)
     }
 
     /// Returns the preset that the rule comes from, if any.

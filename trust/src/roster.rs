@@ -82,7 +82,11 @@ impl Attester {
 
 /// A roster that meets all requirements of SPEC §13.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Roster(BTreeMap<Name, Attester>);
+pub struct Roster {
+    attesters: BTreeMap<Name, Attester>,
+    /// This machine's entry in the group that it has joined. In a policy, the name means `self`.
+    pub(crate) own: Option<(Name, Attester)>,
+}
 
 /// The reason why a roster is invalid, or cannot be changed.
 #[derive(Debug, thiserror::Error)]
@@ -310,7 +314,7 @@ impl Roster {
             version: u64,
             attesters: &'a BTreeMap<Name, Attester>,
         }
-        let file = File { version: VERSION, attesters: &self.0 };
+        let file = File { version: VERSION, attesters: &self.attesters };
         let text = serde_json::to_string_pretty(&file).expect("the keys of all maps are strings");
         text + "\n"
     }
@@ -324,7 +328,7 @@ impl Roster {
         if is_reserved(name.as_str()) {
             return Err(RosterError::Reserved { name });
         }
-        if let Some(first) = self.0.get(&name) {
+        if let Some(first) = self.attesters.get(&name) {
             return Err(RosterError::NameTwice { name, first: first.key, second: attester.key });
         }
         if let Some(first) = self.name_of(&attester.key) {
@@ -352,16 +356,16 @@ impl Roster {
         if let Some(character) = note.chars().find(|c| c.is_control()) {
             return Err(RosterError::NoteControl { name, character });
         }
-        if self.0.len() == limits::ATTESTERS_MAX {
+        if self.attesters.len() == limits::ATTESTERS_MAX {
             return Err(RosterError::TooMany { found: limits::ATTESTERS_MAX + 1 });
         }
-        self.0.insert(name, attester);
+        self.attesters.insert(name, attester);
         Ok(())
     }
 
     /// Removes an attester and returns it.
     pub fn remove(&mut self, name: &Name) -> Result<Attester, RosterError> {
-        self.0.remove(name).ok_or_else(|| self.unknown(name))
+        self.attesters.remove(name).ok_or_else(|| self.unknown(name))
     }
 
     /// Replaces all of an attester's groups.
@@ -372,7 +376,7 @@ impl Roster {
     /// unchanged.
     pub fn regroup(&mut self, name: &Name, groups: BTreeSet<Name>) -> Result<(), RosterError> {
         self.check_groups(name, &groups)?;
-        match self.0.get_mut(name) {
+        match self.attesters.get_mut(name) {
             Some(attester) => {
                 attester.groups = groups;
                 Ok(())
@@ -389,7 +393,7 @@ impl Roster {
             if is_reserved(group.as_str()) {
                 return Err(RosterError::Reserved { name: group.clone() });
             }
-            if group == name || self.0.contains_key(group) {
+            if group == name || self.attesters.contains_key(group) {
                 return Err(RosterError::NameIsGroup { name: group.clone(), member: name.clone() });
             }
         }
@@ -397,7 +401,7 @@ impl Roster {
     }
 
     fn unknown(&self, name: &Name) -> RosterError {
-        let meant = suggest::nearest(name.as_str(), self.0.keys().map(Name::as_str));
+        let meant = suggest::nearest(name.as_str(), self.attesters.keys().map(Name::as_str));
         RosterError::UnknownAttester { name: name.clone(), meant }
     }
 
@@ -411,38 +415,39 @@ impl Roster {
 
     /// Returns the attester with this name.
     pub fn get(&self, name: &Name) -> Option<&Attester> {
-        self.0.get(name)
+        self.attesters.get(name)
     }
 
     /// Returns the name of the attester with this key.
     pub fn name_of(&self, key: &AttesterKey) -> Option<&Name> {
-        self.0.iter().find_map(|(name, attester)| (attester.key == *key).then_some(name))
+        self.attesters.iter().find_map(|(name, attester)| (attester.key == *key).then_some(name))
     }
 
     /// Returns all attesters, sorted by name.
     pub fn iter(&self) -> impl Iterator<Item = (&Name, &Attester)> {
-        self.0.iter()
+        self.attesters.iter()
     }
 
     /// Returns the members of a group, sorted by name. An unknown group has no members.
     pub fn group(&self, group: &Name) -> impl Iterator<Item = &Name> {
-        let members = self.0.iter().filter(move |(_, attester)| attester.groups.contains(group));
+        let members =
+            self.attesters.iter().filter(move |(_, attester)| attester.groups.contains(group));
         members.map(|(name, _)| name)
     }
 
     /// Returns the names of all groups.
     pub fn groups(&self) -> BTreeSet<&Name> {
-        self.0.values().flat_map(|attester| &attester.groups).collect()
+        self.attesters.values().flat_map(|attester| &attester.groups).collect()
     }
 
     /// Returns the number of attesters.
     pub fn len(&self) -> usize {
-        self.0.len()
+        self.attesters.len()
     }
 
     /// Returns `true` if there are no attesters.
     pub fn is_empty(&self) -> bool {
-        self.0.is_empty()
+        self.attesters.is_empty()
     }
 }
 

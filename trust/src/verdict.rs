@@ -268,10 +268,9 @@ impl<'a> Evaluation<'a> {
                 | (ProofRule::Known, ProofStatus::Absent | ProofStatus::Unchecked)
                 | (ProofRule::Verified, _) => position == voters.own_position(),
             };
-            let stale = package_policy.fresh_since().is_some_and(|since| {
-                let as_of = claims.as_of.get(claims.voter_index.name(vote.position));
-                position != voters.own_position() && as_of.is_none_or(|time| *time < since)
-            });
+            let name = claims.voter_index.name(vote.position);
+            let stale = package_policy.fresh().is_some()
+                && package_policy.is_stale(name, claims.as_of.get(name).copied());
             votes[position] = VoteState::For { side: vote.side, vote: n, proven, stale };
         }
         Self { claims, package_policy, votes }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use difference::Difference;
-use node::{control::NodeClient, substitute};
+use node::supplier::Suppliers;
 use protocol::{id::NarHash, name::Name, output::Output};
 use store::Store;
 use trust::audit::{ActionResult, Dispute};
@@ -68,12 +68,12 @@ impl<'d> Pair<'d> {
     }
 }
 
-/// Downloads archives from connected nodes. Downloaded archives do not count as accepted.
+/// Downloads archives. Downloaded archives do not count as accepted.
 pub async fn download(
-    node: Option<&NodeClient>,
+    suppliers: Suppliers,
     missing: &BTreeMap<NarHash, u64>,
 ) -> Result<(), CliError> {
-    substitute::download(node, missing, |_, _| ()).await.map_err(|error| {
+    suppliers.download( missing, |_, _| ()).await.map_err(|error| {
         CliError::from_error(Code::Unreachable, &error).hint(
             "run `assize peer add TICKET` to connect to a node that has the archive; builders do not keep all outputs",
         )

@@ -1,6 +1,7 @@
 //! Turns errors into messages with causes, a hint and an exit code.
 
 mod execution;
+mod group;
 mod machine;
 mod parts;
 
@@ -214,6 +215,12 @@ impl fmt::Display for CliError {
 }
 
 impl Error for CliError {}
+
+/// Describes an error now, so that the caller can take it apart before choosing the code.
+fn described(error: &dyn std::error::Error) -> impl FnOnce(Code) -> CliError + use<> {
+    let error = CliError::from_error(Code::Failed, error);
+    move |code| CliError { code, ..error }
+}
 
 #[cfg(test)]
 mod tests {

@@ -13,6 +13,7 @@ mod context;
 pub mod disputes;
 pub mod exit;
 pub mod file;
+pub mod group;
 pub mod hints;
 pub mod installed;
 pub mod log_file;

@@ -81,7 +81,7 @@ pub fn reachable(reachable: &Reachable) -> String {
 pub fn peer_labels(machine: &Machine) -> impl Fn(&str) -> String + use<> {
     // If a file is invalid, just omit the names. The node reports the error.
     let owners = PeersFile::new(machine.home()).read().unwrap_or_default().owners;
-    let roster = machine.roster().read().unwrap_or_default();
+    let roster = machine.attesters().unwrap_or_default();
     move |id| match owners.get(id).and_then(|key| roster.name_of(&key.parse().ok()?)) {
         Some(name) => format!("{name} ({id})"),
         None => id.to_owned(),
@@ -100,3 +100,6 @@ pub fn shared(machine: &Machine) -> Result<String, CliError> {
     let count = output::count(count, "shared build");
     Ok(format!("{count}{later}, and downloads from other nodes; all else is private"))
 }
+
+pub const NOT_SENT: &str =
+    "not yet sent to others; run `assize push DESTINATION` or `assize node start`";

@@ -287,6 +287,11 @@ pub fn time(seconds: u64) -> String {
     format!("{day}T{:02}:{:02}:{:02}Z", seconds / 3600 % 24, seconds / 60 % 60, seconds % 60)
 }
 
+/// Joins items with commas.
+pub fn list(items: impl IntoIterator<Item = impl ToString>) -> String {
+    Vec::from_iter(items.into_iter().map(|it| it.to_string())).join(", ")
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

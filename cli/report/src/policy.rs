@@ -7,12 +7,17 @@ use protocol::{id::ActionId, name::Name};
 use serde::Serialize;
 use serde_json::{Value, json};
 use store::Store;
-use trust::policy::{PackagePolicy, Preset, RuleSource};
+use trust::{
+    coalition::Exposure,
+    date::Day,
+    policy::{PackagePolicy, Preset, RuleSource},
+    roster::Attester,
+};
 
 use crate::{
     exit::{CliError, Code},
     file,
-    output::{Line, count},
+    output::{Line, Style, count, list, plain},
     verdict::mark,
 };
 
@@ -111,4 +116,41 @@ pub fn changes(
         }
     }
     Ok(changes)
+}
+
+/// Describes the fewest operators that could deceive this machine.
+pub fn exposure(exposure: &Exposure) -> String {
+    let Exposure::Coalition { operators, voters, smallest } = exposure else {
+        return "no attester, because only local builds are accepted".into();
+    };
+    let least = if *smallest { "" } else { "at most " };
+    let keys =
+        if operators == voters { String::new() } else { format!(" (keys: {})", list(voters)) };
+    format!(
+        "{least}{} would have to lie, for example {}{keys}",
+        count(operators.len(), "operator"),
+        list(operators)
+    )
+}
+
+/// Describes an entry of a roster in one line.
+pub fn attester(name: &Name, attester: &Attester) -> String {
+    let mut line = format!("{name}  {}", attester.key);
+    for group in &attester.groups {
+        line += &format!("  @{group}");
+    }
+    if let Some(operator) = &attester.operator {
+        line += &format!("  run by {operator}");
+    }
+    if let Some(until) = attester.until {
+        let until = Day::from_time(until.saturating_sub(1));
+        line += &match attester.expired(node::attest::now()) {
+            true => format!("  {}", Style::Busy.paint(&format!("expired after {until}"))),
+            false => format!("  until {until}"),
+        };
+    }
+    if let Some(note) = &attester.note {
+        line += &format!("  # {}", plain(note));
+    }
+    line
 }

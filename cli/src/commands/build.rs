@@ -3,6 +3,7 @@
 use std::{path::Path, process::ExitCode, sync::Arc};
 
 use node::{
+    control::NodeClient,
     eval::{Evaluation, Mode},
     machine::{BuildOptions, RequestedOutput, label, requested_outputs},
     realise::Realised,
@@ -11,6 +12,7 @@ use node::{
 use report::{
     Context,
     exit::{CliError, Code, execution_error},
+    network::NOT_SENT,
     output::{self, Style},
 };
 use store::Store;
@@ -92,7 +94,7 @@ impl Build {
     ) -> Result<Vec<RequestedOutput>, CliError> {
         let repeat = self.check.or(self.rebuild.then_some(1));
         let options = BuildOptions { repeat, ..self.building.options() };
-        let Realised { roots, failed, private, .. } =
+        let Realised { roots, failed, private, executed, .. } =
             context.machine.build_some(store, root, evaluation, &options)?;
         let mut outputs = requested_outputs(evaluation, &roots);
         if let Some(failed) = failed.first() {
@@ -107,6 +109,11 @@ impl Build {
                 Style::Good.paint("✔"),
                 output::count(n, "build")
             ));
+        }
+        if (options.share || !executed.is_empty() && context.machine.config()?.shares(root))
+            && NodeClient::connect(context.machine.home()).is_err()
+        {
+            context.tell(NOT_SENT);
         }
         if private > 0 {
             context.tell(&format!(

@@ -1,10 +1,11 @@
-//! `assize demo`: uses real nodes on this machine to show why verified builds matter.
+//! `assize demo`: runs a real group on this machine to show why verified builds matter.
 //!
-//! Simulates four machines that communicate over the loopback interface. Each has its own store and
-//! key, and a node in a separate process. The demonstration shows the output of real commands. Only
+//! Simulates four machines, each with its own store and key. They communicate through mirrors on
+//! the loopback interface. The demonstration shows the output of real commands. Only
 //! the false statements are signed by calling library functions, because no command can sign a lie.
 
 mod machine;
+mod server;
 
 use std::{
     fs,
@@ -61,13 +62,9 @@ local cc = assize.c { clang:: compiler.clang, sysroot:: compiler.sysroot, tools:
     ("unpack.wasm", include_bytes!("../../../packages/stage0/seeds/unpack.wasm")),
 ];
 
-/// Dave's policy: two of the three builders must agree, and nobody may dissent.
-const POLICY: &str =
-    "{ policy: { rule: { atLeast: 2, of: ['alice', 'bob', 'carol'] }, dissent: 'hold' } }\n";
-
-/// Show what happens when builders agree, lie and copy
+/// Join a group, and see what happens when builders agree, lie and copy
 ///
-/// Starts four nodes on this machine, builds real packages, and removes everything at the end. Does
+/// Runs a group on this machine, builds real packages, and removes everything at the end. Does
 /// not need a network connection.
 #[derive(clap::Args, Debug)]
 #[command(after_help = examples!("assize demo"))]
@@ -115,8 +112,7 @@ impl Demo {
         });
         if interrupted {
             output::print_error("interrupted");
-            // The nodes need not shut down first. They exit when this process does, and their data
-            // is no longer needed.
+
             let _ = dir.close();
             std::process::exit(130);
         }
@@ -141,6 +137,7 @@ struct Story {
     dave: Machine,
     begun: Instant,
     first: &'static str,
+    link: String,
 }
 
 impl Story {
@@ -154,39 +151,45 @@ impl Story {
             fs::create_dir_all(path.parent().unwrap_or(&project))?;
             fs::write(path, content)?;
         }
-        let builder = |name| Machine::new(name, dir, "{}\n");
-        let (alice, bob, carol) = (builder("alice")?, builder("bob")?, builder("carol")?);
-        let dave = Machine::new("dave", dir, POLICY)?;
-        let first = if with_clang { "hello" } else { "primes" };
-        let mut story = Self { alice, bob, carol, dave, begun, first };
-        story.connect()?;
+        let url = server::start(dir.join("mirrors"))?;
+        let [alice, bob, carol, dave] =
+            ["alice", "bob", "carol", "dave"].map(|name| Machine::new(name, dir));
+        let first = if with_clang { "hello" } else { "numbers" };
+        let mut story = Self {
+            alice: alice?,
+            bob: bob?,
+            carol: carol?,
+            dave: dave?,
+            begun,
+            first,
+            link: String::new(),
+        };
+        story.link = story.found(dir, &url)?;
         Ok(story)
     }
 
-    fn connect(&mut self) -> Result<(), CliError> {
-        print_line("Four machines, each with its own store, key and node:")?;
+    fn members(&self) -> [&Machine; 3] {
+        [&self.alice, &self.bob, &self.carol]
+    }
+
+    /// Starts the group, and returns its link.
+    fn found(&self, dir: &Path, url: &str) -> Result<String, CliError> {
+        print_line("A group has three members. Each has a key, and a directory on a web server:")?;
         print_line("")?;
-        for machine in [&mut self.alice, &mut self.bob, &mut self.carol] {
-            // Create the key before the node starts, because a node announces its own feed only if
-            // the key already exists.
+        let mut draft = "group draft club --packages .".to_owned();
+        for machine in self.members() {
+            let name = machine.name;
             let key = machine.key()?;
-            machine.start()?;
-            print_line(&format!("  {:<6} {key}  builds and signs", machine.name))?;
+            print_line(&format!("  {name:<6} {key}"))?;
+            draft += &format!(" --member {name}={key} --mirror {url}{name}");
         }
-        for machine in [&self.alice, &self.bob, &self.carol] {
-            self.dave.ok(&["trust", "add", machine.name, &machine.key()?.to_string()])?;
-            self.dave.ok(&["peer", "add", &machine.address])?;
-        }
-        // Bob needs Alice's and Carol's statements. Add both to his roster, because his store does
-        // not keep statements from unknown keys.
-        for machine in [&self.alice, &self.carol] {
-            self.bob.ok(&["trust", "add", machine.name, &machine.key()?.to_string()])?;
-        }
-        self.dave.start()?;
-        print_line(&format!(
-            "  {:<6} accepts what two of these three agree on, unless the third disagrees",
-            self.dave.name
-        ))
+        fs::write(dir.join("club.group"), self.alice.ok(&Vec::from_iter(draft.split(' ')))?)?;
+        self.alice.ok(&["group", "sign", "../club.group", "--yes"])?;
+        self.alice.ok(&["join", "../club.group", "--yes"])?;
+        let link = self.alice.push()?;
+        self.bob.ok(&["join", &link, "--yes"])?;
+        self.carol.ok(&["join", &link, "--yes"])?;
+        Ok(link)
     }
 
     fn run_chapters(&self) -> Result<(), CliError> {
@@ -200,44 +203,47 @@ impl Story {
     fn agree(&self) -> Result<(), CliError> {
         let first = self.first;
         chapter(1, "Three machines build the same package, and get the same bytes.")?;
-        for machine in [&self.alice, &self.bob, &self.carol] {
+        for machine in self.members() {
             let Built { nar, took, .. } = machine.build(first)?;
+            machine.push()?;
             print_line(&format!(
                 "  {:<6} {nar}  {first}  {}",
                 machine.name,
                 Style::Dim.paint(&duration(took))
             ))?;
         }
-        chapter(2, "Dave builds nothing. He downloads what two of the three agree on.")?;
-        self.dave.run_until(&["why", first], "carol: agrees")?;
+        chapter(
+            2,
+            "Dave joins with one link. He installs what they agree on, and builds nothing.",
+        )?;
+        self.show_command(&self.dave, &["join", &self.link, "--yes"], |line| {
+            line.starts_with(['W', ' ', 'j'])
+        })?;
+        self.show_command(&self.dave, &["install", first], |line| line.starts_with(['✔', 'i']))?;
         self.show_command(&self.dave, &["why", first], |line| {
             line.contains("accepted") || line.contains("agrees")
-        })?;
-        self.show_command(&self.dave, &["fetch", first], |_| true)
+        })
     }
 
-    /// Carol signs a hash that she made up.
+    /// Carol signs the output of another package.
     fn lie(&self) -> Result<Built, CliError> {
-        chapter(
-            3,
-            "Alice and Bob build `squares`. Carol lies: she signs a hash that she made up.",
-        )?;
+        chapter(3, "Alice and Bob build `squares`. Carol lies: she signs a list of primes.")?;
         let squares = self.alice.build("squares")?;
         self.bob.build("squares")?;
-        let lie = attestation(squares.action, NarHash::from_archive(b"a lie"));
+        let lie =
+            attestation(squares.action, self.carol.build("primes")?.nar, &self.carol.store()?)?;
         self.carol.store()?.append_signed(
             &self.carol.secret()?,
             attest::now(),
             [Body::Built(lie)],
         )?;
-        self.dave.run_until(&["why", "squares"], "    carol  ")?;
-        self.dave.run_until(&["why", "squares"], "    alice  ")?;
-        self.dave.run_until(&["why", "squares"], "    bob  ")?;
+        self.members().iter().try_for_each(|it| it.push().map(drop))?;
         self.show_command(&self.dave, &["fetch", "squares"], |_| false)?;
         print_line(
             "  Dave does not download disputed outputs. Builds are deterministic, so he can find out who is right by building the package himself.",
         )?;
         self.dave.build("squares")?;
+        self.dave.ok(&["audit", "diff", "squares"])?;
         self.show_command(&self.dave, &["why", "squares"], |line| {
             ["alice  ", "bob  ", "carol  ", "self  "]
                 .iter()
@@ -258,7 +264,7 @@ impl Story {
         for signed in store.statements(&key, 0).take(usize::try_from(lie).unwrap_or(usize::MAX)) {
             before = before.follow(&signed?).map_err(|e| CliError::from_error(Code::Failed, &e))?;
         }
-        let body = Body::Built(attestation(squares.action, squares.nar));
+        let body = Body::Built(attestation(squares.action, squares.nar, &self.bob.store()?)?);
         let other = Statement {
             attester: key,
             seq: before.len(),
@@ -267,11 +273,12 @@ impl Story {
             body,
         };
         let other = other.sign(&secret).map_err(|e| CliError::from_error(Code::Failed, &e))?;
+        self.bob.ok(&["group", "show"])?;
         self.bob.store()?.ingest([Evidence::Statement(other)])?;
-        self.dave.run_until(&["why", "squares"], "not counted: carol")?;
+        self.bob.push()?;
         self.show_command(&self.dave, &["why", "squares"], |line| line.contains("not counted"))?;
         print_line(
-            "  Both statements are signed, and both claim to be the same entry in her feed. Every node keeps this proof and passes it on.",
+            "  Both statements are signed, and both claim to be the same entry in her feed. Every member keeps this proof and passes it on.",
         )
     }
 
@@ -283,7 +290,7 @@ impl Story {
         )?;
         let cubes = self.alice.build("cubes")?;
         self.bob_copies(&cubes)?;
-        self.dave.run_until(&["why", "cubes"], "bob: agrees")?;
+
         print_line(
             "  Two agree. But each signature comes with an execution proof, which cannot be copied. Everyone who",
         )?;
@@ -295,26 +302,11 @@ impl Story {
     }
 
     fn bob_copies(&self, cubes: &Built) -> Result<(), CliError> {
-        let alice = self.alice.key()?;
-        // Bob receives Alice's statements through Dave.
-        let store = self.bob.store()?;
-        let begun = Instant::now();
-        let copied = loop {
-            let claims = store.claims(&cubes.action)?;
-            let of_alice = claims.iter().find(|said| said.statement().attester == alice);
-            match of_alice.map(|said| said.statement().body.clone()) {
-                Some(Body::Built(copied)) => break copied,
-                _ if begun.elapsed().as_secs() > 60 => {
-                    return Err(CliError::new(
-                        Code::Failed,
-                        "bob did not receive alice's statement in time",
-                    ));
-                }
-                _ => std::thread::sleep(std::time::Duration::from_millis(50)),
-            }
-        };
-        store.append_signed(&self.bob.secret()?, attest::now(), [Body::Built(copied)])?;
-        Ok(())
+        self.alice.push()?;
+        let copied =
+            self.alice.store()?.claims(&cubes.action)?.pop().map(|it| it.statement().body.clone());
+        self.bob.store()?.append_signed(&self.bob.secret()?, attest::now(), copied)?;
+        self.bob.push().map(drop)
     }
 
     fn end(&self) -> Result<(), CliError> {
@@ -337,7 +329,7 @@ impl Story {
         }
         print_line("")?;
         print_line(&format!(
-            "Finished in {}. All files have been removed. To start your own node, run `assize node start`.",
+            "Finished in {}. To join a real group, run `assize join LINK`.",
             duration(self.begun.elapsed())
         ))
     }
@@ -377,7 +369,12 @@ fn chapter(n: usize, title: &str) -> Result<(), CliError> {
 }
 
 /// Creates an attestation without an execution proof.
-fn attestation(action: ActionId, nar: NarHash) -> Attestation {
-    let outputs = Outputs::from([(Name::out(), Output { nar, size: 352 })]);
-    Attestation { action, outputs, execution_proof: None, platform: attest::platform() }
+fn attestation(
+    action: ActionId,
+    nar: NarHash,
+    store: &store::Store,
+) -> Result<Attestation, CliError> {
+    let outputs =
+        Outputs::from([(Name::out(), Output { nar, size: store.open_nar(&nar)?.size() })]);
+    Ok(Attestation { action, outputs, execution_proof: None, platform: attest::platform() })
 }

@@ -66,11 +66,7 @@ impl Fetch {
         if attributes.is_empty() && actions.is_empty() {
             attributes.push(String::new());
         }
-        let (_, evaluation) = context.machine.evaluate_all(
-            &self.project.get(),
-            &attributes,
-            node::eval::Mode::Build,
-        )?;
+
         let store = context.machine.store()?;
         let actions = actions
             .iter()
@@ -78,11 +74,21 @@ impl Fetch {
             .collect::<Result<Vec<_>, _>>()?;
         let policy = self.policy.as_deref().map(read_policy).transpose()?;
         let wait = Duration::from_secs(self.wait.unwrap_or(0).into());
-        let request = FetchRequest { evaluation, actions, policy, wait };
-        let plan = context.machine.plan_fetch(&store, &request, |plan| {
-            explain(context, plan);
-            context.tell("waiting for more votes, and asking rebuilders to build what is missing");
-        })?;
+        let request = FetchRequest { evaluation: Default::default(), actions, policy, wait };
+        let plan = context.machine.plan_fetch_of(
+            &store,
+            &self.project.get(),
+            &attributes,
+            request,
+            |plan| {
+                explain(context, plan);
+                context
+                    .tell("waiting for more votes, and asking rebuilders to build what is missing");
+                context.tell(
+                    "note: by default, a rebuilder ignores machines that are not in its roster",
+                );
+            },
+        )?;
         self.print_plan(context, &plan)?;
         let outputs = plan.accepted()?;
         let bytes = substitute::total(&plan.download);

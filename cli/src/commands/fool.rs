@@ -15,6 +15,7 @@ use protocol::name::Name;
 use report::{
     Context,
     exit::{CliError, Code},
+    group::Admins,
     output,
     policy::packages,
 };
@@ -54,6 +55,7 @@ pub(crate) struct WhoCanFoolMe {
 impl WhoCanFoolMe {
     pub(crate) fn run(self, context: &Context) -> Result<ExitCode, CliError> {
         let store = context.machine.store()?;
+        let admins = context.machine.latest_group()?.as_ref().map(Admins::new);
         let judgement = context.machine.judgement(&store, None)?;
         if let Some(attester) = &self.attester {
             return print_impact(context, &store, &judgement, attester);
@@ -67,6 +69,7 @@ impl WhoCanFoolMe {
                 },
                 exposure: who_can_fool(&view, ineligible),
                 executed_files: Vec::new(),
+                admins: admins.clone(),
             };
             let answers = judgement.policy().package_policies().map(exposure);
             return print(context, &answers.collect::<Vec<_>>());
@@ -89,7 +92,12 @@ impl WhoCanFoolMe {
             let files = executed_files(&evaluation.derivations).into_iter().map(|fetch| {
                 ExecutedFile { locations: fetch.locations.clone(), hash: fetch.sri.to_string() }
             });
-            answers.push(Answer { of, exposure, executed_files: files.collect() });
+            answers.push(Answer {
+                of,
+                exposure,
+                admins: admins.clone(),
+                executed_files: files.collect(),
+            });
         }
         print(context, &answers)
     }
@@ -101,6 +109,8 @@ impl WhoCanFoolMe {
 struct Answer {
     of: String,
     exposure: Exposure,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    admins: Option<Admins>,
     /// The fetched files that provide the programs used in the build.
     executed_files: Vec<ExecutedFile>,
 }
@@ -116,29 +126,9 @@ fn print(context: &Context, answers: &[Answer]) -> Result<ExitCode, CliError> {
         output::json("exposure", &answers)?;
         return Ok(ExitCode::SUCCESS);
     }
-    for Answer { of, exposure, executed_files } in answers {
-        output::say(&match exposure {
-            Exposure::Nobody => {
-                format!("{of}: no attester, because only local builds are accepted")
-            }
-            Exposure::Coalition { operators, voters, smallest } => {
-                let names = |names: &BTreeSet<Name>| {
-                    let names: Vec<_> = names.iter().map(Name::as_str).collect();
-                    names.join(", ")
-                };
-                let least = if *smallest { "" } else { "at most " };
-                let keys = if operators == voters {
-                    String::new()
-                } else {
-                    format!(" (keys: {})", names(voters))
-                };
-                format!(
-                    "{of}: {least}{} would have to lie, for example {}{keys}",
-                    output::count(operators.len(), "operator"),
-                    names(operators)
-                )
-            }
-        })?;
+    for Answer { of, exposure, admins, executed_files } in answers {
+        output::say(&format!("{of}: {}", report::policy::exposure(exposure)))?;
+        admins.iter().try_for_each(|it| output::say(&format!("{of}: {it}")))?;
         for ExecutedFile { locations, hash } in executed_files {
             let location = output::plain(&locations[0]);
             output::say(&format!(

@@ -24,7 +24,8 @@ use crate::{
 #[derive(clap::Args, Debug)]
 #[command(after_help = examples!("assize install numbers.numbers", "assize install -f . lua"))]
 pub(crate) struct Install {
-    /// Packages, releases such as `alice/tally`, or release files; `assize search` lists packages
+    /// Packages, releases such as `alice/tally`, their links, or release files;
+    /// `assize search` lists packages
     #[arg(value_name = "ATTR", required = true)]
     attributes: Vec<String>,
 
@@ -86,7 +87,8 @@ fn check_path(context: &Context, bin: &Path, names: &[Name]) {
 /// Replace installed programs with the current versions of their packages
 ///
 /// Evaluates each project again, and looks for new releases. New versions of the built-in packages
-/// come with new versions of Assize. If any program cannot be upgraded, nothing changes.
+/// come with new versions of Assize, or of your group.
+/// If any program cannot be upgraded, nothing changes.
 #[derive(clap::Args, Debug)]
 #[command(after_help = examples!("assize upgrade", "assize upgrade lua"))]
 pub(crate) struct Upgrade {

@@ -182,10 +182,11 @@ fn encrypt(context: &Context, is_encrypted: bool) -> Result<(), CliError> {
 
 /// Returns the files that a restored node needs to find its peers and reach the same verdicts. Each
 /// entry pairs a name in the backup with a local path.
-fn settings(context: &Context) -> [(&'static str, PathBuf); 4] {
+fn settings(context: &Context) -> [(&'static str, PathBuf); 5] {
     let config = Some(context.machine.config_file().to_owned()).filter(|path| path.exists());
     [
         ("trust.json", context.machine.roster().path().into()),
+        ("group.json", context.machine.group_file().path().into()),
         ("peers.json", PeersFile::new(context.machine.home()).path().into()),
         ("config.jsonnet", config.unwrap_or_else(|| context.machine.home().join("config.jsonnet"))),
         ("node.secret", context.machine.keys().node_path()),
@@ -204,7 +205,7 @@ fn guard_key(store: &Store) -> Result<(), CliError> {
     node::compat::guard_key(store).map_err(|e| CliError::from_error(Code::Failed, &e))
 }
 
-fn read_key(path: &Path) -> Result<KeyFile, CliError> {
+pub(super) fn read_key(path: &Path) -> Result<KeyFile, CliError> {
     let bytes = file::read(path, key::FILE_BYTES_MAX)?;
     KeyFile::parse(&String::from_utf8_lossy(&bytes)).map_err(|e| {
         CliError::new(Code::Key, format!("`{}` does not contain a valid key: {e}", path.display()))

@@ -39,7 +39,7 @@ const GROUPS: [(&str, &[&str]); 7] = [
     ("Inspection", &["eval", "show", "log", "status"]),
     ("Release", &["publish", "search", "release", "verify", "site"]),
     ("Trust", &["why", "who-can-fool-me", "trust", "policy", "attest", "audit", "watch", "key"]),
-    ("Network", &["node", "peer", "dashboard"]),
+    ("Network", &["join", "group", "push", "node", "peer", "dashboard"]),
     ("Other", &["demo", "store", "nar", "doctor", "completions", "man"]),
 ];
 

@@ -1,5 +1,7 @@
 //! `assize node`: runs a node, shows its status and stops it.
 
+mod chores;
+
 use std::{
     fs::File,
     io::Write as _,
@@ -14,7 +16,7 @@ use std::{
 use node::{
     control::{Control, ControlError, NodeClient},
     driver::{Command, Driver, NodeEvent, NodeStatus},
-    machine::{COMMAND_CAPACITY, Reach},
+    machine::COMMAND_CAPACITY,
     net::{Config, Multiaddr},
     watch::{Event, Watch},
 };
@@ -44,9 +46,6 @@ const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Startup timeout for a node, which may have to rebuild its index.
 const START_TIMEOUT: Duration = Duration::from_secs(300);
-
-/// Interval at which a node checks whether it should sign the head of its feed.
-const HEAD_CHECK_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Run a node, show its status, or stop it
 ///
@@ -152,7 +151,11 @@ impl Run {
             true => {
                 let node = Some(NodeClient::InProcess(commands.clone()));
                 let rebuilder = context.machine.rebuilder(&store, node, configured.watch.limits)?;
-                Some(Watch::new(rebuilder, configured.watch))
+                let machine = context.machine.unattended();
+                Some(
+                    Watch::new(rebuilder, configured.watch)
+                        .with_votes(move || machine.wanted_votes().ok()),
+                )
             }
             false => None,
         };
@@ -180,7 +183,7 @@ impl Run {
             let control = Control::bind(store.home(), self.metrics).await?;
             stop_on_signal(commands.clone())?;
             tokio::spawn(notify_watchdog(commands.clone()));
-            tokio::spawn(sign_heads(context.clone(), store.clone(), log.clone()));
+            chores::spawn(&context.machine, &store, &log);
             let watches = watch.is_some();
             let monitor = Monitor::start(context.machine.clone(), store.clone());
             if let Some(watch) = watch {
@@ -359,33 +362,6 @@ fn stop_on_signal(commands: mpsc::Sender<Command>) -> std::io::Result<()> {
         let _ = commands.send(Command::Stop).await;
     });
     Ok(())
-}
-
-/// Keeps this machine's votes fresh for as long as the node runs (SPEC §10.8).
-async fn sign_heads(context: Context, store: Arc<store::Store>, log: Arc<Mutex<Log>>) {
-    let sign = move || {
-        if let Some(key) = context.machine.keys().load()?
-            && node::attest::is_head_due(&store, &key.attester())?
-        {
-            context
-                .machine
-                .attester(context.machine.unlock_silently(key)?, Reach::Peers)
-                .refresh_head(&store)?;
-        }
-        Ok::<_, CliError>(())
-    };
-    let mut last_error = None;
-    while let Ok(result) = tokio::task::spawn_blocking(sign.clone()).await {
-        let error = result.err().map(|error| error.summary().0);
-        if let Some(reason) = error.as_ref().filter(|_| error != last_error) {
-            let message = format!("others get no news from this machine: {reason}");
-            log.lock()
-                .unwrap_or_else(PoisonError::into_inner)
-                .write_event(&NodeEvent::Warning { message });
-        }
-        last_error = error;
-        tokio::time::sleep(HEAD_CHECK_INTERVAL).await;
-    }
 }
 
 /// Rebuilds packages for as long as the node runs. If rebuilding fails, the error is logged and the

@@ -95,21 +95,12 @@ impl PeerCommand {
 
 /// Adds all addresses in a ticket to the list.
 fn add_ticket(context: &Context, file: &PeersFile, ticket: &Ticket) -> Result<(), CliError> {
-    let node = peers::id_of(&ticket.node)
-        .ok_or_else(|| CliError::new(Code::Failed, "the ticket contains no valid node key"))?;
-    let mut added = 0;
-    for address in ticket.addresses.iter().filter_map(|text| text.parse::<Multiaddr>().ok()) {
-        let Ok(address) = address.with_p2p(node) else { continue };
-        file.change(|peers| peers.add(&address))?;
-        added += 1;
-    }
-    if added == 0 {
+    let Some(node) = file.change(|peers| peers.add_ticket(ticket))? else {
         return Err(CliError::new(Code::Failed, "the ticket contains no usable address")
             .hint("run `assize node status` on the other machine, and add one of its addresses"));
-    }
+    };
     context.tell(&format!("your node will connect to {node} whenever it runs"));
     if let Some(key) = ticket.attester {
-        file.change(|peers| Ok(peers.owners.insert(node.to_string(), key.to_string())))?;
         context
             .tell(&format!("to trust the builds of its owner, run `assize trust add NAME {key}`"));
     }

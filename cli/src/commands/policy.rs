@@ -87,6 +87,7 @@ fn show(context: &Context) -> Result<(), CliError> {
     }
     let origin = match &configured {
         Some(_) => format!("policy from `{}`", context.machine.config_file().display()),
+        None if context.machine.group()?.is_some() => "policy of the group".into(),
         None => "default policy".into(),
     };
     output::say(&Style::Dim.paint(&origin))?;
@@ -103,11 +104,12 @@ fn use_policy(context: &Context, text: &str) -> Result<(), CliError> {
     let policy = match (Preset::from_name(text), parse_threshold(text)) {
         (Some(preset), _) => format!("'{}'", preset.name()),
         (None, Some(policy)) => {
-            Policy::compile(&policy, &context.machine.roster().read()?, node::attest::now())
-                .map_err(|e| {
+            Policy::compile(&policy, &context.machine.attesters()?, node::attest::now()).map_err(
+                |e| {
                     CliError::from_error(Code::Policy, &e)
                         .hint("run `assize trust list` to see the names; this machine is `self`")
-                })?;
+                },
+            )?;
             policy.to_string()
         }
         (None, None) => {

@@ -69,7 +69,7 @@ impl Publish {
             false => output::say(&format!("{line} as entry {}", signed.statement().seq))?,
         }
         if NodeClient::connect(context.machine.home()).is_err() {
-            context.tell("run `assize node start`, so that others can get the release");
+            context.tell(report::network::NOT_SENT);
         }
         Ok(ExitCode::SUCCESS)
     }

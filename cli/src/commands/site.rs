@@ -36,15 +36,12 @@ use trust::{
     roster::{Attester, Roster},
 };
 use web::site::{
-    self, FEEDS, GRAPH, INDEX, PAGE,
+    GRAPH, INDEX, PAGE,
     manual::{self, Manual},
     writer::Writer,
 };
 
-use crate::{
-    args::{Ignored, ProjectArgs},
-    evidence_file::export_feeds,
-};
+use crate::args::{Ignored, ProjectArgs};
 
 /// Maximum number of a package's files that visitors can edit.
 const EDITABLE_FILES_MAX: usize = 32;
@@ -79,7 +76,7 @@ pub(crate) struct Site {
     name: Name,
 
     /// Policy that the page proposes: a preset, a rule such as `2 of alice,bob,carol`, or a file
-    /// [default: `majority`, or `one` if there is a single attester]
+    /// [default: that of your group, or `majority`, or `one` if there is a single attester]
     #[arg(long, value_name = "POLICY")]
     policy: Option<String>,
 
@@ -168,7 +165,11 @@ impl Site {
         let results = evaluation.roots.iter().flat_map(|root| nars(&outputs[&root.derivation]));
         let archives: BTreeSet<_> = match self.archives {
             Archives::All => {
-                results.chain(actions.iter().flat_map(Action::inputs).copied()).collect()
+                let reads = evaluation.derivations.reads.outputs.iter();
+                results
+                    .chain(reads.flat_map(|it| nars(&outputs[&it.derivation])))
+                    .chain(actions.iter().flat_map(Action::inputs).copied())
+                    .collect()
             }
             Archives::Outputs => results.collect(),
             Archives::None => BTreeSet::new(),
@@ -177,12 +178,7 @@ impl Site {
         if !self.no_traces {
             writer.write_traces(context, &store, &actions)?;
         }
-        let judgement = context.machine.judgement(&store, None)?;
-        for (key, _) in judgement.voters().keys() {
-            let mut feed = Vec::new();
-            export_feeds(&store, &[*key], 0, &mut feed)?;
-            writer.write(&site::path(FEEDS, key), &feed)?;
-        }
+        context.machine.push_feeds(&store, &self.directory)?;
         let roots = Vec::from_iter(evaluation.roots.iter().map(|root| root.derivation));
         let graph = write_graph(in_order_of_use(&evaluation.derivations, &roots));
         writer.write_compressed(GRAPH, &graph)?;
@@ -294,7 +290,11 @@ impl Site {
 
     /// Returns the roster and the policy that the page proposes.
     fn proposal(&self, context: &Context) -> Result<(Roster, Value), CliError> {
-        let known = context.machine.roster().read()?;
+        if let Some(group) = context.machine.group()?.filter(|_| self.policy.is_none()) {
+            let roster = group.extend(&Roster::default(), &[]).map_err(|it| CliError::from(&it))?;
+            return Ok((roster, group.terms().policy.clone()));
+        }
+        let known = context.machine.attesters()?;
         let others =
             known.iter().map(|(name, it)| (name.clone(), Attester { note: None, ..it.clone() }));
         let own = match context.machine.config()?.attests() {

@@ -3,20 +3,20 @@
 use std::{collections::BTreeSet, path::PathBuf, process::ExitCode, sync::Arc};
 
 use node::{
-    attest::now,
     judgement::{TrustStateError, package_name},
+    net::peers::PeersFile,
 };
 use protocol::{id::ActionId, key::AttesterKey, name::Name, ticket::Ticket};
 use report::{
     Context,
     exit::{CliError, Code},
-    file,
-    output::{self, Style},
+    file, output,
 };
 use serde_json::json;
 use store::Store;
 use trust::{
     date::Day,
+    limits::NOTE_BYTES_MAX,
     roster::{Attester, Roster, RosterError, SELF},
     verdict::Outcome,
 };
@@ -73,6 +73,8 @@ pub(crate) enum TrustCommand {
         groups: Vec<Name>,
     },
     /// Print the roster, for others to import
+    ///
+    /// The notes include the tickets that you have added, so that the attesters find each other.
     #[command(after_help = examples!("assize trust export --as office > roster.json"))]
     Export {
         /// Include this machine, under this name
@@ -89,7 +91,7 @@ pub(crate) enum TrustCommand {
     },
 }
 
-fn key_or_ticket(text: &str) -> Result<AttesterKey, String> {
+pub(super) fn key_or_ticket(text: &str) -> Result<AttesterKey, String> {
     if !text.to_ascii_lowercase().starts_with("peer:") {
         return text.parse().map_err(|e: protocol::key::KeyError| e.to_string());
     }
@@ -104,33 +106,6 @@ fn key_or_ticket(text: &str) -> Result<AttesterKey, String> {
 
 fn day(text: &str) -> Result<Day, String> {
     Day::parse(text).ok_or_else(|| "expected a date such as 2027-01-31".into())
-}
-
-/// The reason why the roster was not changed.
-enum ChangeError {
-    Judgement(TrustStateError),
-    Roster(RosterError),
-}
-
-impl From<TrustStateError> for ChangeError {
-    fn from(error: TrustStateError) -> Self {
-        Self::Judgement(error)
-    }
-}
-
-impl From<RosterError> for ChangeError {
-    fn from(error: RosterError) -> Self {
-        Self::Roster(error)
-    }
-}
-
-impl From<ChangeError> for CliError {
-    fn from(error: ChangeError) -> Self {
-        match error {
-            ChangeError::Judgement(error) => error.into(),
-            ChangeError::Roster(error) => error.into(),
-        }
-    }
 }
 
 impl TrustCommand {
@@ -148,12 +123,13 @@ impl TrustCommand {
                 let until = until.map(Day::end);
                 let attester = Attester { key, groups, operator, until, note };
                 let own = context.machine.keys().attester()?;
-                context.machine.roster().change(|roster| {
+                let before = general_rule(context);
+                change(context, |roster| {
                     roster.add(name.clone(), attester)?;
-                    own.map_or(Ok(()), |own| roster.check_own(&own)).map_err(ChangeError::from)
+                    own.map_or(Ok(()), |own| roster.check_own(&own))
                 })?;
                 print(context, |n| *n == name)?;
-                print_policy_notes(context)?;
+                print_policy_notes(context, before)?;
                 if context.machine.roster().read()?.len() == 1 {
                     context.recommend_backup();
                 }
@@ -163,7 +139,7 @@ impl TrustCommand {
             Self::Group { name, groups } => {
                 let groups: BTreeSet<Name> = groups.into_iter().collect();
                 context.machine.roster().change(|roster| {
-                    roster.regroup(&name, groups.clone()).map_err(ChangeError::from)
+                    roster.regroup(&name, groups.clone()).map_err(CliError::from)
                 })?;
                 print(context, |n| *n == name)?;
             }
@@ -175,7 +151,7 @@ impl TrustCommand {
 }
 
 fn print(context: &Context, wanted: impl Fn(&Name) -> bool) -> Result<(), CliError> {
-    let roster = context.machine.roster().read()?;
+    let roster = context.machine.attesters()?;
     let chosen: Vec<_> = roster.iter().filter(|(name, _)| wanted(name)).collect();
     if context.json {
         let data: Vec<_> =
@@ -183,41 +159,47 @@ fn print(context: &Context, wanted: impl Fn(&Name) -> bool) -> Result<(), CliErr
         return Ok(output::json("trust", &data)?);
     }
     for (name, attester) in chosen {
-        let mut line = format!("{name}  {}", attester.key);
-        for group in &attester.groups {
-            line += &format!("  @{group}");
-        }
-        if let Some(operator) = &attester.operator {
-            line += &format!("  run by {operator}");
-        }
-        if let Some(until) = attester.until {
-            let until = Day::from_time(until.saturating_sub(1));
-            line += &match attester.expired(now()) {
-                true => format!("  {}", Style::Busy.paint(&format!("expired after {until}"))),
-                false => format!("  until {until}"),
-            };
-        }
-        if let Some(note) = &attester.note {
-            line += &format!("  # {}", output::plain(note));
-        }
-        output::say(&line)?;
+        output::say(&report::policy::attester(name, attester))?;
     }
     Ok(())
 }
 
 /// Prints the notes about the policy, which may have changed with the roster.
-fn print_policy_notes(context: &Context) -> Result<(), CliError> {
-    let policy = context.machine.config()?.policy;
-    let roster = context.machine.roster().read()?;
-    let policy = match &policy {
-        Some(policy) => trust::policy::Policy::compile(policy, &roster, now()),
-        None => Ok(trust::policy::Policy::default_for(&roster, now())),
-    };
-    match policy {
+fn print_policy_notes(context: &Context, before: Option<String>) -> Result<(), CliError> {
+    match context.machine.compiled_policy() {
         Ok(policy) => policy.notes().iter().for_each(|note| context.tell(&format!("note: {note}"))),
-        Err(error) => context.tell(&format!("note: {error}")),
+        Err(node::machine::Error::Trust(TrustStateError::Policy(error))) => {
+            context.tell(&format!("note: {error}"))
+        }
+        Err(error) => return Err(error.into()),
+    }
+    if let Some((old, new)) =
+        before.zip(general_rule(context)).filter(|(old, new)| old != new && old != SELF)
+    {
+        context.tell(&format!("note: the policy now needs {new}, instead of {old}"));
     }
     Ok(())
+}
+
+fn general_rule(context: &Context) -> Option<String> {
+    Some(context.machine.compiled_policy().ok()?.package_policies().next()?.rule().to_string())
+}
+
+/// Changes the roster, unless the result conflicts with the group.
+fn change<T>(
+    context: &Context,
+    change: impl FnOnce(&mut Roster) -> Result<T, RosterError>,
+) -> Result<T, CliError> {
+    let group = context.machine.group()?;
+    context.machine.roster().change(|roster| {
+        let result = change(roster)?;
+        if let Some(group) = group {
+            group
+                .extend(roster, &context.machine.keys().attesters()?)
+                .map_err(|it| CliError::from(&it))?;
+        }
+        Ok(result)
+    })
 }
 
 /// Returns the actions whose outputs are accepted.
@@ -240,9 +222,16 @@ fn accepted(context: &Context, store: &Arc<Store>) -> Result<BTreeSet<ActionId>,
 
 fn remove(context: &Context, name: &Name) -> Result<(), CliError> {
     let store = context.machine.store()?;
+    if context.machine.group()?.is_some_and(|it| it.members().get(name).is_some()) {
+        context
+            .tell(&format!("note: the group's member `{name}` stays, until its admins remove it"));
+    }
     let before = accepted(context, &store)?;
-    context.machine.roster().change(|roster| roster.remove(name).map_err(ChangeError::from))?;
+    context.machine.roster().change(|roster| roster.remove(name).map_err(CliError::from))?;
     let after = accepted(context, &store)?;
+    if let Err(error) = context.machine.compiled_policy() {
+        context.tell(&format!("warning: {}", CliError::from(error).summary().0));
+    }
     let doubtful: Vec<_> = before.difference(&after).collect();
     if context.json {
         let doubtful: Vec<_> = doubtful.iter().map(ToString::to_string).collect();
@@ -275,7 +264,32 @@ fn export(context: &Context, own_name: Option<Name>) -> Result<(), CliError> {
         Some(name) => roster.add(name, Attester::new(context.machine.find_attester(SELF)?))?,
         None => context.tell("note: to include this machine, add `--as NAME`"),
     }
-    Ok(output::raw(roster.to_json().as_bytes())?)
+    // Tickets travel in the notes, because earlier versions refuse a roster with another field.
+    let peers = PeersFile::new(context.machine.home()).read()?;
+    let mut exported = Roster::default();
+    for (name, attester) in roster.iter() {
+        let words = attester
+            .note
+            .iter()
+            .cloned()
+            .chain(peers.ticket_of(attester.key).map(|it| it.to_string()));
+        let note = words
+            .reduce(|note, ticket| format!("{note} {ticket}"))
+            .filter(|it| it.len() <= NOTE_BYTES_MAX);
+        exported.add(
+            name.clone(),
+            Attester { note: note.or(attester.note.clone()), ..attester.clone() },
+        )?;
+    }
+    Ok(output::raw(exported.to_json().as_bytes())?)
+}
+
+/// Removes a ticket from the end of a note.
+fn take_ticket(note: &mut Option<String>) -> Option<Ticket> {
+    let mut parts = note.as_ref()?.rsplitn(2, ' ');
+    let ticket = parts.next()?.parse().ok()?;
+    *note = parts.next().map(Into::into);
+    Some(ticket)
 }
 
 fn import(context: &Context, path: &std::path::Path) -> Result<(), CliError> {
@@ -289,22 +303,43 @@ fn import(context: &Context, path: &std::path::Path) -> Result<(), CliError> {
         .exists()
         .then(|| context.machine.find_attester(SELF))
         .transpose()?;
-    let count = context.machine.roster().change(|roster| {
+    let before = general_rule(context);
+    let mut tickets = Vec::new();
+    let count = change(context, |roster| {
         let mut added = 0;
         for (name, attester) in others.iter() {
-            // An identical entry is not a conflict.
+            let mut attester = attester.clone();
+            let ticket = take_ticket(&mut attester.note);
             if own == Some(attester.key) {
                 context.tell(&format!("skipped `{name}`: here, this machine is called `self`"));
-            } else if roster.get(name) != Some(attester) {
-                roster.add(name.clone(), attester.clone())?;
+                continue;
+            }
+            tickets.extend(ticket);
+            // An identical entry is not a conflict.
+            if roster.get(name) != Some(&attester) {
+                roster.add(name.clone(), attester)?;
                 added += 1;
             }
         }
-        Ok::<_, ChangeError>(added)
+        for (name, _) in roster.iter().filter(|(name, _)| others.get(name).is_none()) {
+            context.tell(&format!(
+                "kept `{name}`, which the file lacks; see `assize trust remove {name}`"
+            ));
+        }
+        Ok(added)
     })?;
+    // With `peersOnly`, a peer can read what the public cannot.
+    if !tickets.is_empty() && !context.machine.config()?.network.peers_only {
+        PeersFile::new(context.machine.home())
+            .change(|peers| tickets.iter().try_for_each(|it| peers.add_ticket(it).map(drop)))?;
+        context.tell(&format!(
+            "your node will connect to {} in the file",
+            output::count(tickets.len(), "node")
+        ));
+    }
     if context.json {
         return Ok(output::json("import", &json!({ "added": count }))?);
     }
     context.tell(&format!("added {}", output::count(count, "attester")));
-    print_policy_notes(context)
+    print_policy_notes(context, before)
 }

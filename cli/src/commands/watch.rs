@@ -38,7 +38,7 @@ pub(crate) struct Watch {
     #[arg(long, value_name = "SENDERS", alias = report::compat::WISHES)]
     accept_requests: Option<Senders>,
 
-    /// Do not rebuild actions that already have this many votes
+    /// Do not rebuild actions that already have this many votes [default: enough for the policy]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..))]
     votes: Option<u16>,
 
@@ -97,8 +97,9 @@ impl Watch {
         let store = context.machine.store()?;
         let (node, _local) = context.machine.node(&store, Reach::LocalNetwork)?;
         let (once, named) = (self.once, !self.attesters.is_empty());
+        let machine = Some(context.machine.clone()).filter(|_| self.votes.is_none());
         let config = self.override_config(context.machine.config()?.watch);
-        let roster = context.machine.roster().read()?;
+        let roster = context.machine.attesters()?;
         let known = |name: &&Name| roster.get(name).is_some() || roster.groups().contains(name);
         for name in config.attesters.iter().filter(|name| !known(name)) {
             let what = format!("unknown attester or group `{name}`");
@@ -124,7 +125,9 @@ impl Watch {
             };
             context.tell(&format!("rebuilding the packages of {whose}; press Ctrl-C to stop"));
         }
-        context.machine.block_on(watch::Watch::new(rebuilder, config).run(observe, once))??;
+        let watch = watch::Watch::new(rebuilder, config)
+            .with_votes(move || machine.as_ref()?.wanted_votes().ok());
+        context.machine.block_on(watch.run(observe, once))??;
         Ok(ExitCode::SUCCESS)
     }
 

@@ -28,8 +28,8 @@ use crate::args::ProjectArgs;
 
 /// Explain why outputs are accepted, disputed or pending
 ///
-/// Uses only the statements in the local store. Exits with 0 if the outputs are accepted, with 10
-/// if votes are missing, and with 11 if builders disagree.
+/// Uses the statements in the local store and on the group's mirrors. Exits with 0 if the outputs
+/// are accepted, with 10 if votes are missing, and with 11 if builders disagree.
 ///
 /// For an action (`act:…`), also judges everything that it was built from, and lists the sources.
 /// If a node is running, unknown actions are requested from its peers.
@@ -42,6 +42,9 @@ pub(crate) struct Why {
     /// Also show the status of all dependencies
     #[arg(long)]
     all: bool,
+    /// Run without network access
+    #[arg(long)]
+    offline: bool,
 }
 
 /// The package or action whose verdict is explained.
@@ -71,7 +74,11 @@ impl Subject {
         all: bool,
     ) -> Result<ExitCode, CliError> {
         let store = context.machine.store()?;
-        let judgement = context.machine.judgement(&store, policy)?;
+        let mut context = context.clone();
+        context.machine.policy = policy;
+        let context = &context;
+        context.machine.ask_mirrors(&store)?;
+        let judgement = context.machine.judgement(&store, None)?;
         if self.target.starts_with("act:") {
             let action = context.machine.find_action(&store, &self.project.get(), &self.target)?;
             return explain_action(context, &store, &judgement, action, all);
@@ -89,8 +96,7 @@ impl Subject {
             false => judgement.resolve_action(&evaluation.derivations, only.derivation)?,
         };
         let Some(action) = action else {
-            let roots = [only.derivation].into();
-            return print_all(context, &judgement.resolve(&evaluation.derivations, &roots)?);
+            return print_all(context, &context.machine.resolve(&judgement, &evaluation)?);
         };
         let package = only.name.clone();
         let verdict = judgement.judge(&action, &package)?;
@@ -116,6 +122,11 @@ fn print_next_step(
         context.tell(&format!(
             "the action was executed here, but has no outputs; run `assize log {action}` to see its log"
         ));
+    } else if matches!(verdict.outcome, Outcome::Pending | Outcome::Untrusted)
+        && context.machine.group()?.is_some()
+    {
+        context
+            .tell(&output::hint("run `assize group show` to see when each member has last voted"));
     } else if let Some(next) = next_step(verdict) {
         let next = context.hints.complete(&next);
         output::print_error(&format!("{}: {next}", Style::Hint.paint("hint")));

@@ -361,7 +361,8 @@ async fn download(State(shown): SharedState, Path(action): Path<String>) -> Resp
         };
         let dispute = survey.judgement.dispute(&action)?;
         let missing = Pair::select(&dispute, None, None)?.missing(&shown.store);
-        comparison::download(Some(&shown.node), &missing).await?;
+        comparison::download(shown.machine.suppliers(&shown.store, Some(&shown.node))?, &missing)
+            .await?;
         Ok(action)
     };
     match downloaded.await {
@@ -374,8 +375,8 @@ async fn download(State(shown): SharedState, Path(action): Path<String>) -> Resp
 }
 
 async fn list_attesters(State(shown): SharedState) -> Response {
-    let make = |_: &DashboardState, survey: &Survey| {
-        let body = attesters::list(survey);
+    let make = |shown: &DashboardState, survey: &Survey| {
+        let body = attesters::list(survey, shown.machine.standing(&shown.store)?.as_ref());
         Ok(Page { title: "Attesters".into(), section: "/attesters", live: false, body })
     };
     shown.page(make).await

@@ -28,7 +28,7 @@ pub const PAGE: &[(&str, &[u8])] = embed!(
 /// Returns the path of the file for an id or a key. It omits the prefix, because some file systems
 /// do not allow colons.
 pub fn path(directory: &str, id: &impl Display) -> String {
-    format!("{directory}/{}", id.to_string().rsplit(':').next().unwrap_or_default())
+    format!("{directory}/{}", protocol::id::bare(id))
 }
 
 #[cfg(test)]

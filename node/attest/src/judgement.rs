@@ -21,6 +21,7 @@ use protocol::{
 use store::{LookupError, Realisation, Store};
 use trust::{
     audit::{self, Dispute},
+    group::Chain,
     key_status::KeyStatuses,
     ledger::{ActionClaim, CheckedProofs, Claims, Execution, Voters},
     policy::{Policy, PolicyError},
@@ -30,7 +31,7 @@ use trust::{
     verdict::{Verdict, judge},
 };
 
-use crate::Retractions;
+use crate::{Retractions, summary::Summary};
 
 /// Maximum number of bytes that are read from `trust.json`. [`Roster::parse`] has a lower limit, so
 /// it rejects any file that was truncated here.
@@ -171,6 +172,17 @@ impl TrustState {
             voters = voters.with_checked_proofs(checked);
         }
         Ok(Self { store, roster, voters, key_statuses, policy, own, retractions, detached })
+    }
+
+    /// Makes the voters stale that have acknowledged a version that `chain` lacks (SPEC §24.3).
+    pub fn in_group(mut self, chain: &Chain, cache: &Cache) -> Result<Self, LookupError> {
+        for (key, name) in self.voters.clone().keys() {
+            let summary = Summary::read(&self.store, cache, key, Some(chain.current()))?;
+            if summary.acknowledged.is_some_and(|version| chain.lacks(&version)) {
+                self.voters.set_stale(name);
+            }
+        }
+        Ok(self)
     }
 
     fn knowledge(&self) -> Knowledge<'_> {

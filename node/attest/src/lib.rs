@@ -5,10 +5,12 @@
 //! only the signature is missing, and [`unsigned_builds`] finds the result.
 #![forbid(unsafe_code)]
 
+pub mod group;
 pub mod intoto;
 pub mod judgement;
 pub mod key;
 pub mod sharing;
+pub mod summary;
 
 use std::{sync::Arc, time::Duration};
 
@@ -78,15 +80,21 @@ impl Attester {
     /// Signs the head of the feed, unless the feed already has a recent timestamp.
     pub fn refresh_head(&self, store: &Arc<Store>) -> Result<(), AttestError> {
         if is_head_due(store, &self.public())? {
-            self.check(store)?;
-            let signed = SignedHead::sign(&self.key, &store.head(&self.public())?, now());
-            let signed = signed.map_err(|e| AppendSignedError::from(SignError::from(e)))?;
-            store.ingest([Evidence::Head(signed)]).map_err(AppendSignedError::from)?;
-            if is_head_due(store, &self.public())? {
-                return Err(AttestError::LaterHead);
-            }
+            self.sign_head(store)?;
         }
         Ok(())
+    }
+
+    /// Signs the head of the feed.
+    pub fn sign_head(&self, store: &Arc<Store>) -> Result<(), AttestError> {
+        self.check(store)?;
+        let signed = SignedHead::sign(&self.key, &store.head(&self.public())?, now());
+        let signed = signed.map_err(|e| AppendSignedError::from(SignError::from(e)))?;
+        store.ingest([Evidence::Head(signed)]).map_err(AppendSignedError::from)?;
+        match is_head_due(store, &self.public())? {
+            true => Err(AttestError::LaterHead),
+            false => Ok(()),
+        }
     }
 }
 

@@ -20,11 +20,14 @@ type Map = BTreeMap<DerivationId, Derivation>;
 pub struct Derivations {
     encoded: Vec<u8>,
     decoded: OnceLock<Map>,
+    pub reads: super::Reads,
 }
 
 impl Derivations {
     /// Adds the derivations of another evaluation.
     pub fn merge(&mut self, mut other: Self) {
+        let mut reads = std::mem::take(&mut self.reads);
+        reads.outputs.append(&mut other.reads.outputs);
         if self.decoded.get().is_none() && other.decoded.get().is_none() {
             self.encoded.append(&mut other.encoded);
         } else {
@@ -32,6 +35,7 @@ impl Derivations {
             all.append(&mut other.into_map());
             *self = all.into();
         }
+        self.reads = reads;
     }
 
     fn into_map(self) -> Map {
@@ -49,7 +53,7 @@ impl Deref for Derivations {
 
 impl From<Map> for Derivations {
     fn from(map: Map) -> Self {
-        Self { encoded: Vec::new(), decoded: map.into() }
+        Self { decoded: map.into(), ..Self::default() }
     }
 }
 
@@ -84,7 +88,12 @@ pub fn evaluate_cached(
     };
     let identity = format!("{:?}", (file.ino(), file.len(), file.ctime(), file.ctime_nsec()));
     let cached = cache.get(&key).and_then(|entry| read(&entry, &identity));
-    if let Some(cached) = cached.filter(|it| it.uses.iter().all(|used| used.is_current(request))) {
+    let is_current = |it: &Evaluation| {
+        let answers = request.outlines.as_deref().unwrap_or(Path::new(""));
+        it.derivations.reads.outputs.iter().all(|read| read.is_current(answers))
+            && it.uses.iter().all(|used| used.is_current(request))
+    };
+    if let Some(cached) = cached.filter(is_current) {
         return Ok(cached);
     }
     let mut has_traced = false;
@@ -103,13 +112,18 @@ pub fn evaluate_cached(
 
 fn read(mut entry: &[u8], identity: &str) -> Option<Evaluation> {
     next_part(&mut entry).filter(|part| *part == identity.as_bytes())?;
-    let mut evaluation: Evaluation = serde_json::from_slice(next_part(&mut entry)?).ok()?;
+    let (mut evaluation, reads): (Evaluation, _) =
+        serde_json::from_slice(next_part(&mut entry)?).ok()?;
+    evaluation.derivations.reads = reads;
     evaluation.derivations.encoded = entry.to_vec();
     Some(evaluation)
 }
 
 fn write(evaluation: &Evaluation, identity: String) -> Option<Vec<u8>> {
-    let head = [identity.into_bytes(), serde_json::to_vec(evaluation).ok()?];
+    let head = [
+        identity.into_bytes(),
+        serde_json::to_vec(&(evaluation, &evaluation.derivations.reads)).ok()?,
+    ];
     let mut entry = Vec::new();
     for part in head.into_iter().chain(evaluation.derivations.values().map(Derivation::to_bytes)) {
         entry.extend(u32::try_from(part.len()).ok()?.to_le_bytes());

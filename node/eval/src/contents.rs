@@ -2,10 +2,14 @@
 //!
 //! The evaluator cannot build. If it lacks the answer to a question about an output, its result
 //! lists that output. The caller builds the output, saves the answer, and evaluates again.
+//!
+//! All stores of a user share the answers. One that rests on votes begins with the hash of its
+//! archive, and the result of the evaluation lists that hash. The caller must check that its own
+//! store and policy give the same one.
 
 use std::{
     fs,
-    io::{self, Write as _},
+    io::{self, Read as _, Write as _},
     path::{Path, PathBuf},
     rc::Rc,
 };
@@ -13,11 +17,11 @@ use std::{
 use cargo_plan::Outline;
 use jrsonnet_evaluator::{Error, ObjValueBuilder, Result, Val, val::ArrValue};
 use protocol::{
-    id::DerivationId,
+    id::{DerivationId, NarHash},
     name::Name,
     nar::{Index, Node, NodeId},
 };
-use serde::{Serialize, de::DeserializeOwned};
+use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
 use super::{
     Question, Root,
@@ -30,6 +34,39 @@ use super::{
 
 /// Maximum length of a file that is read, and total length of the paths in a tree, in bytes.
 const BYTES_MAX: usize = 32 << 20;
+
+/// Length of the text of a NAR hash, in bytes.
+const HASH_BYTES: usize = 56;
+
+/// An output that an evaluation has read.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct OutputUse {
+    pub derivation: DerivationId,
+    pub output: Name,
+    question: Question,
+    /// The archive, if the answer rests on votes.
+    pub voted: Option<NarHash>,
+}
+
+impl OutputUse {
+    /// Removes the answer, so that the next evaluation asks again.
+    pub fn forget(&self, directory: &Path) -> io::Result<()> {
+        local::cache::remove(&self.question.path(directory, &self.derivation, &self.output))
+    }
+
+    /// Returns `true` unless the answer rests on votes, and has been removed or replaced.
+    pub(super) fn is_current(&self, directory: &Path) -> bool {
+        let path = self.question.path(directory, &self.derivation, &self.output);
+        let mut start = [0; HASH_BYTES];
+        self.voted.is_none()
+            || fs::File::open(path).and_then(|mut file| file.read_exact(&mut start)).is_ok()
+                && voted_archive(&start) == self.voted
+    }
+}
+
+fn voted_archive(answer: &[u8]) -> Option<NarHash> {
+    str::from_utf8(answer.get(..HASH_BYTES)?).ok()?.parse().ok()
+}
 
 impl Question {
     /// Returns the answer as JSON.
@@ -84,9 +121,20 @@ fn text<'a>(index: &Index, archive: &'a [u8], path: &str) -> std::result::Result
 
 /// Saves the answer for a root of an incomplete evaluation in [`super::Request::outlines`].
 pub fn save_answer(directory: &Path, root: &Root, archive: &store::Archive) -> io::Result<()> {
+    save_voted_answer(directory, root, archive, None)
+}
+
+/// Like [`save_answer`]. `voted` is the hash of the archive, unless local builds alone led to it.
+pub fn save_voted_answer(
+    directory: &Path,
+    root: &Root,
+    archive: &store::Archive,
+    voted: Option<NarHash>,
+) -> io::Result<()> {
     let (Some(question), Some(output)) = (&root.question, &root.output) else { return Ok(()) };
     fs::create_dir_all(directory)?;
     let mut file = tempfile::NamedTempFile::new_in(directory)?;
+    voted.map_or(Ok(()), |nar| write!(file, "{nar}"))?;
     file.write_all(&question.answer(archive.index(), archive.bytes()))?;
     file.persist(question.path(directory, &root.derivation, output))?;
     Ok(())
@@ -121,10 +169,16 @@ pub(super) fn ask<T: DeserializeOwned>(
         let (node, output) = token.output().map_err(|e| fail(&e))?.expect("it is not a source");
         let derivation = handle::resolve(session, node)?;
         let Some(directory) = &session.request.outlines else { return Ok(None) };
-        let answer = fs::read(question.path(directory, &derivation, &output)).ok().and_then(parse);
-        if answer.is_none() {
-            session.unbuilt.borrow_mut().insert((derivation, output, question));
-        }
+        let mut saved =
+            fs::read(question.path(directory, &derivation, &output)).unwrap_or_default();
+        let voted = voted_archive(&saved);
+        let answer = parse(saved.split_off(voted.map_or(0, |_| HASH_BYTES)));
+        match answer {
+            None => session.unbuilt.borrow_mut().insert((derivation, output, question)),
+            Some(_) => {
+                session.reads.borrow_mut().insert(OutputUse { derivation, output, question, voted })
+            }
+        };
         answer
     };
     answer.transpose().map_err(|why| fail(&format!("{why} in {}", token.described())))

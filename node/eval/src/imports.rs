@@ -25,6 +25,15 @@ pub(super) const LIBRARY: &str = "assize.libsonnet";
 
 const LIBRARY_TEXT: &str = include_str!("assize.libsonnet");
 
+/// The key of a set that replaces the library. No lock file can name it.
+const LIBRARY_SET: &str = "@";
+
+/// Adds this version's library to a source tree, so that later versions get the same derivations.
+pub fn pin_library(tree: &Path) -> std::io::Result<()> {
+    std::fs::create_dir_all(tree.join(LIBRARY_SET))?;
+    std::fs::write(tree.join(LIBRARY_SET).join(LIBRARY), LIBRARY_TEXT)
+}
+
 /// Maximum combined size of all imported files, in bytes.
 const TOTAL_BYTES_MAX: u64 = 64 << 20;
 
@@ -138,6 +147,14 @@ impl Imports {
 impl ImportResolver for Imports {
     fn resolve_from(&self, from: &SourcePath, path: &str) -> Result<SourcePath> {
         if path == LIBRARY {
+            if self.session.request.sets.contains_key(LIBRARY_SET) {
+                self.resolve_and_scan(
+                    &Path::new(LIBRARY_SET).join(LIBRARY),
+                    LIBRARY,
+                    Some(Kind::Code),
+                    None,
+                )?;
+            }
             return Ok(SourcePath::new(SourceVirtual(LIBRARY.into())));
         }
         let from = project_file(from).unwrap_or(Path::new(""));
@@ -152,7 +169,10 @@ impl ImportResolver for Imports {
     }
 
     fn load_file_contents(&self, resolved: &SourcePath) -> Result<Vec<u8>> {
-        let Some(path) = project_file(resolved) else {
+        let pinned = Path::new(LIBRARY_SET).join(LIBRARY);
+        let pinned =
+            self.session.request.sets.contains_key(LIBRARY_SET).then_some(pinned.as_path());
+        let Some(path) = project_file(resolved).or(pinned) else {
             return Ok(LIBRARY_TEXT.into());
         };
         self.load(path).map_err(|why| -> Error {

@@ -52,9 +52,10 @@ mod wire;
 mod worker;
 
 pub use cached::{Derivations, evaluate_cached};
-pub use contents::save_answer;
+pub use contents::{OutputUse, save_answer, save_voted_answer};
 pub use error::{EvalError, Fault, SourceLocation};
 pub use files::FileUse;
+pub use imports::pin_library;
 pub use local::source::PackFailed;
 pub use nesting::braces_around;
 pub use parent::evaluate;
@@ -129,7 +130,7 @@ impl Default for EvalLimits {
 pub struct Evaluation {
     /// In [`Mode::Build`], the selected derivations, sorted by path.
     pub roots: Vec<Root>,
-    /// The selected derivations and everything that they depend on.
+    /// The selected derivations, those that were read, and everything that they depend on.
     #[serde(skip)]
     pub derivations: Derivations,
     /// The sources that these derivations need.
@@ -142,6 +143,14 @@ pub struct Evaluation {
     pub uses: Vec<FileUse>,
     /// `true` if `roots` is not the result, but lists outputs that the evaluation needs to read.
     pub is_incomplete: bool,
+}
+
+/// The outputs on which the result of an evaluation depends.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub struct Reads {
+    pub outputs: Vec<OutputUse>,
+    /// An error that stands only if the answers from votes are right. The evaluation is incomplete.
+    pub failure: Option<Box<EvalError>>,
 }
 
 /// A selected derivation.

@@ -12,7 +12,16 @@ pub fn answer(bytes: &[u8]) -> Result<Vec<u8>, super::EvalError> {
     let answer = wire::Answer::new(&mut again, u64::MAX);
     derivations.values().for_each(|derivation| answer.derivation(&derivation.to_bytes()));
     let wanted = derivations.keys().copied().collect();
-    let outcome = wire::Outcome { roots, wanted, sources, json, attributes, uses, is_incomplete };
+    let outcome = wire::Outcome {
+        reads: derivations.reads.clone(),
+        roots,
+        wanted,
+        sources,
+        json,
+        attributes,
+        uses,
+        is_incomplete,
+    };
     answer.end(Ok(outcome)).map_err(|e| Fault::Worker { why: e.to_string() })?;
     drop(answer);
     Ok(again)

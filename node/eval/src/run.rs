@@ -4,7 +4,7 @@
 use std::{rc::Rc, sync::Arc};
 
 use super::{
-    About, Attribute, Mode, Pack, Request, Root,
+    About, Attribute, Mode, Pack, Reads, Request, Root,
     attribute::Path,
     error::{EvalError, Fault, SourceLocation, nearest},
     handle::{self, Token},
@@ -43,6 +43,9 @@ pub(super) fn run(
     let _limit = limit_stack_depth(CALL_DEPTH_MAX);
     let mut run = Run { session: session.clone(), at: Path::default() };
     let result = run.request(request);
+    let outputs = Vec::from_iter(session.reads.take());
+    let reads = Reads { outputs, failure: None };
+    let sources = session.sources();
     let unbuilt = session.unbuilt.take();
     if !unbuilt.is_empty() {
         let root = |(derivation, output, question)| Root {
@@ -58,19 +61,22 @@ pub(super) fn run(
             question: Some(question),
         };
         let roots = unbuilt.into_iter().map(root).collect();
-        return Ok(Outcome {
-            roots,
-            sources: session.sources(),
-            is_incomplete: true,
-            ..Outcome::default()
-        });
+        return Ok(Outcome { roots, sources, reads, is_incomplete: true, ..Outcome::default() });
     }
-    result.map_err(|error| {
+    let result = result.map_err(|error| {
         let attribute = run.at.to_string();
         let mut error = session.explain(&error, Some(attribute.as_str()).filter(|a| !a.is_empty()));
         error.at.get_or_insert_with(|| locate_attribute(request, &run.at));
         error.cleaned()
-    })
+    });
+    match result {
+        Ok(outcome) => Ok(Outcome { reads, sources, ..outcome }),
+        Err(error) if reads.outputs.iter().all(|it| it.voted.is_none()) => Err(error),
+        Err(error) => {
+            let reads = Reads { failure: Some(error.into()), ..reads };
+            Ok(Outcome { reads, sources, is_incomplete: true, ..Outcome::default() })
+        }
+    }
 }
 
 struct Run {
@@ -167,7 +173,7 @@ impl Run {
                 question: None,
             });
         }
-        Ok(Outcome { roots, sources: self.session.sources(), ..Outcome::default() })
+        Ok(Outcome { roots, ..Outcome::default() })
     }
 
     /// Collects the derivations in a value, along with their paths. Unless the value is itself a
@@ -230,12 +236,7 @@ impl Run {
             }
             Ok(fields)
         })?;
-        Ok(Outcome {
-            json: Some(text),
-            wanted,
-            sources: self.session.sources(),
-            ..Outcome::default()
-        })
+        Ok(Outcome { json: Some(text), wanted, ..Outcome::default() })
     }
 
     /// Lists the visible fields of an object with their kinds. If a field cannot be evaluated, its

@@ -54,6 +54,7 @@ pub(super) struct Session {
     pub(super) request: Request,
     /// The questions about outputs that have no saved answers.
     pub(super) unbuilt: RefCell<BTreeSet<(DerivationId, Name, super::Question)>>,
+    pub(super) reads: RefCell<BTreeSet<super::OutputUse>>,
     uses: RefCell<BTreeSet<FileUse>>,
     pub(super) watch: Arc<Activity>,
     pack: Pack,
@@ -75,6 +76,7 @@ impl Session {
         Self {
             request,
             unbuilt: RefCell::default(),
+            reads: RefCell::default(),
             uses: RefCell::default(),
             watch,
             pack,

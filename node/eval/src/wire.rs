@@ -52,6 +52,8 @@ pub(super) struct Outcome {
     pub(super) uses: Vec<FileUse>,
     #[serde(default)]
     pub(super) is_incomplete: bool,
+    #[serde(default)]
+    pub(super) reads: super::Reads,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -179,7 +181,8 @@ fn read_all(from: &mut impl Read) -> Result<Result<Evaluation, EvalError>, Strin
         End::Failed(error) => Ok(Err(error)),
         End::Made(Outcome {
             mut roots,
-            wanted,
+            mut wanted,
+            reads,
             mut sources,
             json,
             attributes,
@@ -187,13 +190,15 @@ fn read_all(from: &mut impl Read) -> Result<Result<Evaluation, EvalError>, Strin
             is_incomplete,
         }) => {
             sources.iter().try_for_each(check_source)?;
+            wanted.extend(reads.outputs.iter().map(|it| it.derivation));
             let needed = needed(&roots, wanted, &derivations)?;
             derivations.retain(|id, _| needed.derivations.contains(id));
             sources.retain(|source| needed.archives.contains(&source.hash));
             for root in &mut roots {
                 root.name = derivations[&root.derivation].name().clone();
             }
-            let derivations = derivations.into();
+            let mut derivations = super::Derivations::from(derivations);
+            derivations.reads = reads;
             Ok(Ok(Evaluation {
                 roots,
                 derivations,

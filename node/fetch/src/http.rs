@@ -11,8 +11,12 @@
 //! Files are stored as received. Decoding a content encoding would change the file, so no encoding
 //! is requested and none is decoded.
 
+mod web;
+
 use std::{
+    collections::HashMap,
     sync::{
+        Arc, Mutex,
         atomic::AtomicBool,
         mpsc::{self, Receiver, RecvTimeoutError, SyncSender},
     },
@@ -22,7 +26,7 @@ use std::{
 use access::address::private_network;
 use ureq::{
     Agent, Body, ProxyProtocol,
-    http::{HeaderMap, Request, Response, StatusCode, Uri, header},
+    http::{HeaderMap, Method, Request, Response, StatusCode, Uri, header},
     tls::{PemItem, RootCerts, TlsConfig, parse_pem},
     unversioned::{
         resolver::{DefaultResolver, ResolvedSocketAddrs, Resolver},
@@ -31,6 +35,7 @@ use ureq::{
 };
 use url::{Host, Url};
 
+pub use self::web::{Reply, Web};
 use super::{
     Config, Progress, STALL_BYTES_MIN,
     error::{FetchError, quote},
@@ -76,6 +81,8 @@ pub(super) struct Client {
     private_hosts: Vec<String>,
     connect_timeout: Duration,
     stall_timeout: Duration,
+    /// The open connections, if the settings are final.
+    agents: Option<Arc<Mutex<HashMap<url::Origin, Agent>>>>,
 }
 
 /// Context of a fetch: its settings, its progress callback and its cancellation flag.
@@ -154,6 +161,7 @@ impl Client {
             roots: RootCerts::PlatformVerifier,
             unverified_hosts: Vec::new(),
             login: None,
+            agents: None,
             private_hosts: config.private_hosts.clone(),
             connect_timeout: config.connect_timeout,
             stall_timeout: config.stall_timeout,
@@ -182,12 +190,12 @@ impl Client {
         Ok(())
     }
 
-    fn get(&self, get: Get) -> Transfer {
+    fn send(&self, call: Call) -> Transfer {
         let (sender, receiver) = mpsc::sync_channel(QUEUED_CHUNKS_MAX);
-        let (client, url) = (self.clone(), redacted(&get.url));
+        let (client, url) = (self.clone(), redacted(&call.url));
         std::thread::spawn(move || {
             let end =
-                client.exchange(&get, &sender).map_or_else(Message::Failed, |()| Message::End);
+                client.exchange(&call, &sender).map_or_else(Message::Failed, |()| Message::End);
             // If the fetch was cancelled, the receiver has been dropped and sending fails.
             let _ = sender.send(end);
         });
@@ -197,20 +205,20 @@ impl Client {
 
     /// Sends a request, follows its redirects, and forwards the final response to the fetching
     /// thread.
-    fn exchange(&self, get: &Get, sender: &SyncSender<Message>) -> Result<(), FetchError> {
-        let mut url = get.url.clone();
+    fn exchange(&self, call: &Call, sender: &SyncSender<Message>) -> Result<(), FetchError> {
+        let mut url = call.url.clone();
         for _ in 0..=REDIRECTS_MAX {
-            let response = self.request(get, &url)?;
+            let response = self.request(call, &url)?;
             match redirect(&url, &response)? {
-                Some(next) => url = next,
-                None => return self.forward_response(&url, response, sender),
+                Some(next) if call.method == Method::GET => url = next,
+                _ => return self.forward_response(&url, response, sender),
             }
         }
-        Err(FetchError::TooManyRedirects { url: redacted(&get.url), limit: REDIRECTS_MAX })
+        Err(FetchError::TooManyRedirects { url: redacted(&call.url), limit: REDIRECTS_MAX })
     }
 
     /// Sends one request, without following redirects.
-    fn request(&self, get: &Get, url: &Url) -> Result<Response<Body>, FetchError> {
+    fn request(&self, call: &Call, url: &Url) -> Result<Response<Body>, FetchError> {
         let failed = |source| self.failed(url, source);
         let may_be_private = is_listed(&self.private_hosts, url);
         if !may_be_private && names_private_address(url) {
@@ -225,38 +233,14 @@ impl Client {
             Some(proxy) if tunnel(&proxy) => (Some(proxy), None),
             other => (None, other),
         };
-        let timeout = Some(self.stall_timeout);
-        let tls = TlsConfig::builder()
-            .root_certs(self.roots.clone())
-            .disable_verification(is_listed(&self.unverified_hosts, url));
-        let config = Agent::config_builder()
-            .http_status_as_error(false)
-            .max_redirects(0)
-            .proxy(through)
-            .tls_config(tls.build())
-            .timeout_resolve(Some(self.connect_timeout))
-            .timeout_connect(Some(self.connect_timeout))
-            .timeout_send_request(timeout)
-            .timeout_recv_response(timeout)
-            .timeout_per_read(timeout)
-            .timeout_per_write(timeout)
-            .user_agent(concat!("assize/", env!("CARGO_PKG_VERSION")))
-            .build();
-        let agent = match &forwarder {
-            Some(_) => {
-                let forward = Forward { origin: format!("http://{}", authority(url)) };
-                Agent::with_parts(
-                    config,
-                    DefaultConnector::new().chain(forward),
-                    DefaultResolver::default(),
-                )
-            }
-            // A proxy resolves host names itself and decides where to connect.
-            None if may_be_private || config.proxy().is_some() => config.new_agent(),
-            None => Agent::with_parts(config, DefaultConnector::new(), PublicResolver::default()),
+        let create = || self.agent(url, through, forwarder.as_ref());
+        let agent = match self.agents.as_ref().and_then(|agents| agents.lock().ok()) {
+            Some(mut agents) => agents.entry(url.origin()).or_insert_with(create).clone(),
+            None => create(),
         };
         let mut request = Request::get(target(url, forwarder.as_ref()).map_err(failed)?)
-            .header(header::ACCEPT, get.accept)
+            .method(&call.method)
+            .header(header::ACCEPT, call.accept)
             .header(header::ACCEPT_ENCODING, "identity");
         if let Some(proxy) = &forwarder {
             request = request.header(header::HOST, authority(url));
@@ -272,13 +256,55 @@ impl Client {
         } else if let Some((_, login)) = self.login.as_ref().filter(|(to, _)| *to == url.origin()) {
             request = request.header(header::AUTHORIZATION, login);
         }
-        if let Some((at, validator)) = &get.resume_from {
-            request = request
-                .header(header::RANGE, format!("bytes={at}-"))
-                .header(header::IF_RANGE, validator);
+        for (name, value) in &call.headers {
+            request = request.header(*name, value);
         }
-        let request = request.body(()).map_err(|e| failed(e.into()))?;
-        agent.run(request).map_err(failed)
+        let response = match &call.body {
+            Some(body) => request.body(&body[..]).map(|it| agent.run(it)),
+            None => request.body(()).map(|it| agent.run(it)),
+        };
+        response.map_err(|e| failed(e.into()))?.map_err(failed)
+    }
+
+    fn agent(
+        &self,
+        url: &Url,
+        through: Option<ureq::Proxy>,
+        forwarder: Option<&ureq::Proxy>,
+    ) -> Agent {
+        let timeout = Some(self.stall_timeout);
+        let tls = TlsConfig::builder()
+            .root_certs(self.roots.clone())
+            .disable_verification(is_listed(&self.unverified_hosts, url));
+        let config = Agent::config_builder()
+            .http_status_as_error(false)
+            .max_redirects(0)
+            .max_idle_connections_per_host(web::CONNECTIONS_MAX)
+            .proxy(through)
+            .tls_config(tls.build())
+            .timeout_resolve(Some(self.connect_timeout))
+            .timeout_connect(Some(self.connect_timeout))
+            .timeout_send_request(timeout)
+            .timeout_recv_response(timeout)
+            .timeout_per_read(timeout)
+            .timeout_per_write(timeout)
+            .user_agent(concat!("assize/", env!("CARGO_PKG_VERSION")))
+            .build();
+        match forwarder {
+            Some(_) => {
+                let forward = Forward { origin: format!("http://{}", authority(url)) };
+                Agent::with_parts(
+                    config,
+                    DefaultConnector::new().chain(forward),
+                    DefaultResolver::default(),
+                )
+            }
+            // A proxy resolves host names itself and decides where to connect.
+            None if is_listed(&self.private_hosts, url) || config.proxy().is_some() => {
+                config.new_agent()
+            }
+            None => Agent::with_parts(config, DefaultConnector::new(), PublicResolver::default()),
+        }
     }
 
     /// Sends the response head and body to the fetching thread.
@@ -359,12 +385,25 @@ fn private_host(url: &Url) -> FetchError {
 }
 
 /// Parameters of a request.
-struct Get {
+#[derive(Clone)]
+struct Call {
+    method: Method,
     url: Url,
     accept: &'static str,
-    /// Offset at which to resume a download, and the validator that shows whether the file has
-    /// changed since.
-    resume_from: Option<(u64, String)>,
+    headers: Vec<(&'static str, String)>,
+    body: Option<Arc<[u8]>>,
+}
+
+impl Call {
+    fn get(url: &Url) -> Self {
+        Self {
+            method: Method::GET,
+            url: url.clone(),
+            accept: "*/*",
+            headers: Vec::new(),
+            body: None,
+        }
+    }
 }
 
 /// A message from the reader thread. The head comes first, then the chunks, and finally `End` or
@@ -493,8 +532,10 @@ fn attempt(
 ) -> Result<bool, FetchError> {
     let mut from = partial.resumable(url.as_str());
     let (mut transfer, head) = loop {
-        let mut transfer =
-            client.get(Get { url: url.clone(), accept: "*/*", resume_from: from.clone() });
+        let resume =
+            |(at, validator)| vec![("range", format!("bytes={at}-")), ("if-range", validator)];
+        let headers = from.clone().map(resume).unwrap_or_default();
+        let mut transfer = client.send(Call { headers, ..Call::get(url) });
         let head = transfer.head(job.cancel)?;
         match (head.status, &from) {
             (StatusCode::PARTIAL_CONTENT, Some((at, _))) if head.range_start() == Some(*at) => {
@@ -569,7 +610,7 @@ fn read_document(
     limit: u64,
     cancel: &AtomicBool,
 ) -> Result<(Vec<u8>, String, Url), FetchError> {
-    let mut transfer = client.get(Get { url: url.clone(), accept, resume_from: None });
+    let mut transfer = client.send(Call { accept, ..Call::get(url) });
     let head = transfer.head(cancel)?;
     if head.status != StatusCode::OK {
         return Err(head.status_error());

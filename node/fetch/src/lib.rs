@@ -53,6 +53,7 @@ mod settings;
 pub use self::{
     config::{Config, MirrorError, Mirrors, Prefix, Template},
     error::FetchError,
+    http::{Reply, Web},
 };
 
 /// Minimum number of bytes that a server must send within each [`Config::stall_timeout`].

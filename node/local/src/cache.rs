@@ -3,7 +3,7 @@
 //! ```text
 //! modules/        machine code (`exec/src/modules.rs`)
 //! evaluations/    results of evaluations, and the actions of their roots
-//! outlines/       the parts of outputs that evaluations read (`eval/src/contents.rs`)
+//! answers/        the parts of outputs that evaluations read (`eval/src/contents.rs`)
 //! trees/          the files of package sets and releases (`tree.rs`)
 //! ```
 //!
@@ -53,6 +53,12 @@ impl Cache {
         path.starts_with(self.trees())
     }
 
+    /// Returns the directory of answers that may rest on votes. Its user must check them.
+    pub fn answers(&self) -> PathBuf {
+        self.0.join("answers")
+    }
+
+    /// Returns the directory of answers that rest on no votes.
     pub fn outlines(&self) -> PathBuf {
         self.0.join("outlines")
     }
@@ -112,7 +118,7 @@ impl Cache {
     }
 
     fn entries(&self) -> impl Iterator<Item = PathBuf> {
-        [self.modules(), self.evaluations(), self.outlines(), self.trees()]
+        [self.modules(), self.evaluations(), self.answers(), self.outlines(), self.trees()]
             .into_iter()
             .flat_map(children)
     }

@@ -37,6 +37,7 @@ use std::{
 };
 
 use attest::{
+    group::GroupFile,
     judgement::{RosterFile, TrustStateError},
     key::{KeyFileError, Keys},
 };
@@ -285,6 +286,7 @@ pub struct Driver {
     metrics: Metrics,
     roster: Watched<RosterFile>,
     peers: Watched<PeersFile>,
+    group: Watched<GroupFile>,
     keys: Watched<Keys>,
     own: Option<AttesterKey>,
     on_event: Box<dyn FnMut(NodeEvent) + Send>,
@@ -352,11 +354,11 @@ impl Driver {
         let keys = Keys::new(&home);
         let (sender, events) = mpsc::channel(EVENTS_MAX);
         let (roster, peers) = (RosterFile::new(&home), PeersFile::new(&home));
-        let mut follow = kept::follow(&store, &roster, own)?;
+        let mut follow = kept::follow(&store, own)?;
         for attester in unknown.among(&follow) {
             // If this fails, peers will resend the feed.
             let _ = unknown.move_to_store(&store, &attester);
-            follow = kept::follow(&store, &roster, own)?;
+            follow = kept::follow(&store, own)?;
         }
         let (mut heads, mut broken) = (Vec::new(), BTreeSet::new());
         store.take_changed_feeds();
@@ -399,6 +401,7 @@ impl Driver {
             metrics: Metrics::new(),
             roster: Watched::new(roster, roster_path),
             peers: Watched::new(peers, peers_path),
+            group: Watched::new(GroupFile::new(&home), GroupFile::new(&home).path().into()),
             keys: Watched { path: keys.path(), file: keys, changed: None },
             own,
             on_event: Box::new(on_event),
@@ -949,10 +952,11 @@ impl Driver {
         }
         // Evidence may arrive while its attester is being added to the roster.
         let is_misplaced = !self.unknown.among(self.replicator.followed()).is_empty();
-        if self.roster.has_changed() || is_misplaced {
+        let is_new_version = self.group.has_changed();
+        if self.roster.has_changed() || is_new_version || is_misplaced {
             self.follow();
         }
-        if self.peers.has_changed()
+        if (self.peers.has_changed() || is_new_version)
             && let Err(error) = self.read_peers()
         {
             self.warn(&error);
@@ -1023,7 +1027,7 @@ impl Driver {
 
     /// Updates the set of attesters whose feeds are followed.
     fn follow(&mut self) {
-        match kept::follow(&self.store, &self.roster.file, self.own) {
+        match kept::follow(&self.store, self.own) {
             Ok(attesters) if !self.unknown.among(&attesters).is_empty() => {
                 self.move_feeds(attesters);
             }
@@ -1054,7 +1058,18 @@ impl Driver {
 
     fn read_peers(&mut self) -> Result<(), PeersError> {
         let id = self.id();
-        let removed = self.dials.set(&self.peers.file.read()?, &id);
+        let mut peers = self.peers.file.read()?;
+        // With `peersOnly`, a peer can read what the public cannot, so only the owner may add one.
+        if !self.swarm.behaviour().allowed.is_enabled()
+            && let Ok(Some(group)) = self.group.file.read()
+        {
+            for ticket in group.chain.current().terms().peers.iter().flat_map(|it| it.parse()) {
+                if let Err(error) = peers.add_ticket(&ticket) {
+                    self.warn(&error);
+                }
+            }
+        }
+        let removed = self.dials.set(&peers, &id);
         if let Some(allowed) = self.swarm.behaviour_mut().allowed.as_mut() {
             removed.iter().for_each(|peer| _ = allowed.disallow_peer(*peer));
             self.dials.all().for_each(|peer| _ = allowed.allow_peer(*peer));

@@ -12,6 +12,7 @@ use std::{
 
 use libp2p::{Multiaddr, PeerId, multiaddr::Protocol};
 use local::document;
+use protocol::{key::AttesterKey, limits::TICKET_ADDRESSES_MAX, ticket::Ticket};
 use replication::NodeId;
 use serde::{Deserialize, Serialize};
 
@@ -142,6 +143,27 @@ pub fn is_loopback(address: &Multiaddr) -> bool {
 }
 
 impl Peers {
+    /// Adds the node of a ticket. Returns `None` if the ticket has no usable address.
+    pub fn add_ticket(&mut self, ticket: &Ticket) -> Result<Option<PeerId>, PeersError> {
+        let Some(node) = id_of(&ticket.node) else { return Ok(None) };
+        let address = |text: &String| text.parse::<Multiaddr>().ok()?.with_p2p(node).ok();
+        let mut added = None;
+        for address in ticket.addresses.iter().filter_map(address) {
+            self.add(&address)?;
+            self.owners.extend(ticket.attester.map(|key| (node.to_string(), key.to_string())));
+            added = Some(node);
+        }
+        Ok(added)
+    }
+
+    /// Returns the ticket of a node whose owner claims this key.
+    pub fn ticket_of(&self, owner: AttesterKey) -> Option<Ticket> {
+        let (id, _) = self.owners.iter().find(|(_, key)| **key == owner.to_string())?;
+        let (id, addresses) = self.peers.get_key_value(&id.parse().ok()?)?;
+        let addresses = addresses.iter().take(TICKET_ADDRESSES_MAX).map(ToString::to_string);
+        Some(Ticket { node: key_of(id)?, attester: Some(owner), addresses: addresses.collect() })
+    }
+
     /// Adds an address that ends with a peer id. Returns `false` if the address is already known.
     pub fn add(&mut self, address: &Multiaddr) -> Result<bool, PeersError> {
         let (peer, rest) = split(address)?;

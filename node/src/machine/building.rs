@@ -57,10 +57,15 @@ impl Machine {
         options: &BuildOptions,
     ) -> Result<Realised> {
         self.add_sources(store, evaluation)?;
-        let (substituter, _node) = self.substituter(options, store, evaluation)?;
+        let (substituter, _node) = self.substituter(options, store, root, evaluation)?;
+        if substituter.is_some() {
+            self.check_reads(store, evaluation)?;
+        }
         let share = options.share || self.config()?.shares(root);
         if share {
             self.check_sources(options.allowed, store, evaluation)?;
+            // A mirror may know entries of this key that the store has lost.
+            self.ask_mirrors(store)?;
         }
         let realising =
             self.realise_options(&BuildOptions { share, ..options.clone() }, substituter)?;
@@ -74,6 +79,27 @@ impl Machine {
             }
             let next = once()?;
             realised = Realised { private: next.private.max(realised.private), ..next };
+        }
+        if share {
+            let reads = BTreeSet::from_iter(
+                evaluation.derivations.reads.outputs.iter().map(|it| it.derivation),
+            );
+            let mut read = Realised::default();
+            if !reads.is_empty() && realised.failed.is_empty() {
+                read = self.realise(
+                    store,
+                    RealiseOptions { again: false, ..realising },
+                    &names,
+                    evaluation,
+                    &reads,
+                )?;
+                realised.failed = read.failed;
+            }
+            self.offer(
+                store,
+                evaluation,
+                realised.roots.values().chain(read.roots.values()).map(|(_, outputs)| outputs),
+            )?;
         }
         Ok(realised)
     }
@@ -93,7 +119,8 @@ impl Machine {
         // The first build is private, so that a failure shares nothing.
         for share in [false, true] {
             let options = BuildOptions { share, ..BuildOptions::default() };
-            let (substituter, _node) = self.substituter(&options, store, evaluation)?;
+            let (substituter, _node) =
+                self.substituter(&options, store, Path::new(""), evaluation)?;
             let options = self.realise_options(&options, substituter)?;
             let attester = options.attester.clone().filter(|_| share);
             realised = complete(self.realise(store, options, &names, evaluation, &all)?)?;
@@ -102,18 +129,22 @@ impl Machine {
         Ok(realised.roots.into_iter().map(|(id, (_, outputs))| (id, outputs)).collect())
     }
 
+    /// Also returns `true` if the result may rest on votes, and the temporary node.
     pub(super) fn build_for_evaluation(
         &self,
         store: &Arc<Store>,
+        root: &Path,
         needed: &Evaluation,
-    ) -> Result<Realised> {
+    ) -> Result<(Realised, bool, Option<LocalNode>)> {
         self.add_sources(store, needed)?;
-        let options = BuildOptions::default();
-        let (substituter, _node) = self.substituter(&options, store, needed)?;
-        // Evaluations are cached for all stores and policies, so they must not depend on votes.
-        let options =
-            self.realise_options(&options, substituter.map(|it| it.only_for_fetches()))?;
-        complete(self.realise(store, options, &["sources".into()], needed, &roots(needed))?)
+        if self.reading.share {
+            self.check_sources(self.reading.allowed, store, needed)?;
+        }
+        let (substituter, node) = self.substituter(&self.reading, store, root, needed)?;
+        let has_votes = substituter.is_some() && !self.reading.no_substitute;
+        let options = self.realise_options(&self.reading, substituter)?;
+        let realised = self.realise(store, options, &["sources".into()], needed, &roots(needed))?;
+        Ok((complete(realised)?, has_votes, node))
     }
 
     /// Returns the actions and the outputs of the roots, as far as this machine's builds determine
@@ -151,7 +182,7 @@ impl Machine {
         let mut fetch = config.fetch.clone();
         fetch.offline |= self.offline;
         let share = options.share;
-        let key = match config.attests() {
+        let key = match config.attests() && self.signs {
             true if share => Some(self.unlocked_key()?),
             // A private build is signed only if others have built it too. That possibility alone
             // does not justify prompting for a passphrase.
@@ -177,20 +208,29 @@ impl Machine {
         &self,
         options: &BuildOptions,
         store: &Arc<Store>,
+        root: &Path,
         evaluation: &Evaluation,
     ) -> Result<(Option<Substituter>, Option<LocalNode>)> {
-        let nobody_else = self.roster().read()?.iter().next().is_none();
+        let is_alone =
+            self.group()?.is_none() && (options.no_substitute || self.attesters()?.is_empty());
         let is_here = |(_, outputs): &State| {
             outputs.as_ref().is_some_and(|all| all.values().all(|it| store.contains(&it.nar)))
         };
-        if options.no_substitute
-            || nobody_else
-            || self.known(store, evaluation)?.values().all(is_here)
-        {
+        if is_alone || self.known(store, evaluation)?.values().all(is_here) {
             return Ok((None, None));
         }
         let (node, local) = self.node(store, Reach::Peers)?;
-        Ok((Some(Substituter::new(self.judgement(store, None)?, node)), local))
+        let suppliers = self.suppliers(store, node.as_ref())?;
+        let mut substituter =
+            Substituter::new(self.judgement(store, None)?, node).with_suppliers(suppliers);
+        substituter.hides_private = self.author.is_some();
+        if options.no_substitute {
+            return Ok((Some(substituter.without_votes()), local));
+        }
+        if self.policy.is_none() && self.group_tree(root)?.is_some() {
+            self.check_quorum(store)?;
+        }
+        Ok((Some(substituter), local))
     }
 }
 
@@ -203,7 +243,7 @@ impl Drop for EndOnDrop {
     }
 }
 
-fn roots(evaluation: &Evaluation) -> BTreeSet<DerivationId> {
+pub(super) fn roots(evaluation: &Evaluation) -> BTreeSet<DerivationId> {
     evaluation.roots.iter().map(|root| root.derivation).collect()
 }
 

@@ -25,6 +25,7 @@ use crate::{
     schedule::ScheduleError,
     sets::{Origin, Pin},
     substitute::SubstituteError,
+    supplier::UpdateError,
 };
 
 pub type Result<T, E = Error> = std::result::Result<T, E>;
@@ -44,6 +45,18 @@ pub enum Error {
     Install(#[from] InstallError),
     #[error(transparent)]
     Publish(#[from] PublishError),
+    #[error(transparent)]
+    Member(#[from] MemberError),
+    #[error(transparent)]
+    Group(#[from] trust::group::GroupError),
+    #[error(transparent)]
+    Link(#[from] mirror::LinkError),
+    #[error(transparent)]
+    Mirror(#[from] Box<mirror::Fault>),
+    #[error(transparent)]
+    Push(#[from] mirror::PushError),
+    #[error("the time is up")]
+    TimeUp,
     #[error("interrupted")]
     Interrupted,
     #[error("cannot read `{path}`")]
@@ -122,6 +135,15 @@ impl Error {
     }
 }
 
+impl From<UpdateError> for Error {
+    fn from(error: UpdateError) -> Self {
+        match error {
+            UpdateError::Node(error) => error.into(),
+            UpdateError::Store(error) => error.into(),
+        }
+    }
+}
+
 impl From<ScheduleError<LookupError>> for Error {
     fn from(error: ScheduleError<LookupError>) -> Self {
         Self::Schedule(error.into())
@@ -146,7 +168,9 @@ pub enum ProjectError {
     #[error("the evaluation still needs more sources after {0} rounds")]
     TooManyRounds(usize),
     #[error("some sources have not been fetched yet")]
-    NotFetched,
+    NotFetched(Box<eval::Evaluation>),
+    #[error("new statements have changed an output that the evaluation read")]
+    ReadChanged,
     #[error(transparent)]
     SourceChanged(SourceError),
     #[error("the project has {0} packages; choose one")]
@@ -271,4 +295,39 @@ pub enum PublishError {
     NotSelfContained(#[source] Option<Box<Error>>),
     #[error("{name} {version} is already published")]
     Taken { name: Name, version: Name },
+}
+
+/// The reason why this machine cannot act in a group.
+#[derive(Debug, thiserror::Error)]
+pub enum MemberError {
+    #[error("this store has not joined a group")]
+    NoGroup,
+    #[error(
+        "this store has joined `{name}`, and its version {number} does not lead to this document"
+    )]
+    OtherGroup { name: Name, number: u64 },
+    #[error("a new group needs a name")]
+    NoName,
+    #[error("a group needs at least one member")]
+    NoMembers,
+    #[error("this machine is not a member of `{0}`")]
+    NotMember(Name),
+    #[error("this machine's key, {0}, is not among the admins")]
+    NotAdmin(AttesterKey),
+    #[error("the group has no {kind} `{name}`")]
+    Unknown { kind: &'static str, name: String },
+    #[error("too few members of `{0}` have recent news, so nothing is accepted")]
+    NoQuorum(Name),
+    #[error("cannot get the group's package set")]
+    Set(#[source] Box<Error>),
+    #[error("this store shares only with its peers, but anyone may read a mirror")]
+    PeersOnly,
+    #[error("network access is disabled")]
+    Offline,
+    #[error("{0} belongs to an admin or to this store")]
+    KeyInUse(AttesterKey),
+    #[error("the key file `{0}` would become public")]
+    KeyInMirror(PathBuf),
+    #[error("cannot create the key file `{0}`")]
+    KeyFile(PathBuf, #[source] io::Error),
 }

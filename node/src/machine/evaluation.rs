@@ -1,16 +1,12 @@
-//! Evaluates projects. An evaluation that reads an output alternates with builds.
+//! Evaluates projects.
 
 use std::{collections::BTreeSet, path::PathBuf};
 
-use eval::{Evaluation, Mode, Request, Root};
+use eval::{Evaluation, Mode, Root};
 use local::source;
 use store::Store;
 
-use super::{Event, Machine, Project, ProjectError, Result};
-
-/// Maximum number of times that one request is evaluated. Each round reaches one more level of a
-/// Cargo workspace's dependencies.
-const EVALUATION_ROUNDS_MAX: usize = 256;
+use super::{Machine, Project, ProjectError, Result};
 
 impl Machine {
     /// Evaluates an attribute of the project, or a release such as `alice/tally`. Also returns the
@@ -53,42 +49,6 @@ impl Machine {
             all.uses.extend(evaluation.uses);
         }
         Ok((roots.pop_first().unwrap_or_default(), all))
-    }
-
-    /// Evaluates a request. The sources in the result have absolute paths.
-    pub fn evaluate_request(&self, request: &Request) -> Result<Evaluation> {
-        let trace = |line: &str| self.notify(Event::Trace(line));
-        let request = Request { outlines: Some(self.cache().outlines()), ..request.clone() };
-        for _ in 0..EVALUATION_ROUNDS_MAX {
-            let mut evaluation =
-                eval::evaluate_cached(&self.paths.executable, self.cache(), &request, trace)?;
-            for source in &mut evaluation.sources {
-                source.path = request.host_path(&source.path);
-            }
-            if !evaluation.is_incomplete {
-                return Ok(evaluation);
-            }
-            self.save_outlines(&evaluation)?;
-        }
-
-        Err(ProjectError::TooManyRounds(EVALUATION_ROUNDS_MAX).into())
-    }
-
-    /// Builds the outputs that an incomplete evaluation needs to read.
-    fn save_outlines(&self, needed: &Evaluation) -> Result<()> {
-        if !self.may_build {
-            return Err(ProjectError::NotFetched.into());
-        }
-        let store = self.store()?;
-        let realised = self.build_for_evaluation(&store, needed)?;
-        for root in &needed.roots {
-            let outputs = realised.roots.get(&root.derivation).map(|(_, outputs)| outputs);
-            if let Some(output) = outputs.and_then(|it| it.get(root.output.as_ref()?)) {
-                let archive = store.open_nar(&output.nar)?;
-                eval::save_answer(&self.cache().outlines(), root, &archive)?;
-            }
-        }
-        Ok(())
     }
 
     /// Adds the sources of an evaluation to the store.

@@ -7,12 +7,12 @@ use std::{
 };
 
 use attest::judgement::TrustState;
-use eval::Evaluation;
+use eval::{Evaluation, Mode};
 use net::control::NodeClient;
 use protocol::{
     action::{Action, FetchAction},
     derivation::{Derivation, Kind},
-    id::{ActionId, NarHash},
+    id::{ActionId, DerivationId, NarHash},
     output::Outputs,
 };
 use replication::limits::REBUILD_REQUEST_INTERVAL;
@@ -24,8 +24,8 @@ use trust::{
 };
 
 use super::{
-    ListedSource, LocalNode, Machine, PackageError, Reach, RequestedOutput, Result, list_sources,
-    outputs::outputs_of_action, requested_outputs,
+    Error, ListedSource, LocalNode, Machine, PackageError, Project, ProjectError, Reach,
+    RequestedOutput, Result, list_sources, outputs::outputs_of_action, reads, requested_outputs,
 };
 use crate::{
     provenance::{JudgedProvenance, ProvenanceJudge},
@@ -64,6 +64,7 @@ pub struct FetchPlan {
     pub lines: Vec<(String, Option<Verdict>)>,
     /// Actions whose outputs are not accepted yet.
     pending: BTreeSet<ActionId>,
+    roots: BTreeMap<DerivationId, (ActionId, Outputs)>,
     /// The targets that are fetches, with their accepted outputs.
     fetches: Vec<(FetchAction, Outputs)>,
     /// The sources of the requested actions.
@@ -74,6 +75,42 @@ pub struct FetchPlan {
 }
 
 impl Machine {
+    /// Like [`Machine::plan_fetch`], but evaluates `attributes` first, and builds nothing for that
+    /// either. If the evaluation reads an output that is not accepted, returns the plan for that.
+    pub fn plan_fetch_of(
+        &self,
+        store: &Arc<Store>,
+        project: &Project,
+        attributes: &[String],
+        mut request: FetchRequest,
+        on_wait: impl Fn(&FetchPlan),
+    ) -> Result<FetchPlan> {
+        let machine = Self { may_build: false, policy: request.policy.clone(), ..self.clone() };
+        let end = Instant::now() + request.wait;
+        let mut connection = None;
+        for _ in 0..reads::ROUNDS_MAX {
+            request.wait = end.saturating_duration_since(Instant::now());
+            request.evaluation = match machine.evaluate_all(project, attributes, Mode::Build) {
+                Err(Error::Project(ProjectError::NotFetched(needed))) => *needed,
+                evaluated => evaluated?.1,
+            };
+            let mut plan = machine.plan_fetch(store, &request, &on_wait)?;
+            plan.connection.1 = plan.connection.1.or(connection.take());
+            let evaluation = &request.evaluation;
+            if plan.outputs.is_none() {
+                return Ok(plan);
+            }
+            if !evaluation.is_incomplete {
+                return machine.check_reads(store, evaluation).map(|()| plan);
+            }
+            machine.fetch(store, &plan, |_| {})?;
+            let outputs = plan.roots.iter().map(|(id, (_, outputs))| (*id, outputs)).collect();
+            machine.save_answers(store, evaluation, &outputs, true)?;
+            connection = plan.connection.1;
+        }
+        Err(ProjectError::TooManyRounds(reads::ROUNDS_MAX).into())
+    }
+
     /// Returns the plan as soon as all outputs are accepted, or when the time is up. `on_wait` is
     /// called before the first pause.
     pub fn plan_fetch(
@@ -89,6 +126,7 @@ impl Machine {
         let mut requester = RebuildRequester::new(node.as_ref());
         let mut judge = ProvenanceJudge::new(store.clone(), node.clone());
         loop {
+            self.ask_mirrors(store)?;
             let judgement = self.judgement(store, policy.clone())?;
             let checked_at = Instant::now();
             let mut plan = FetchPlan::make(store, &judgement, evaluation)?;
@@ -112,11 +150,18 @@ impl Machine {
 
     /// Downloads the missing archives of an accepted plan. `progress` receives the number of bytes
     /// so far.
-    pub fn fetch(&self, store: &Store, plan: &FetchPlan, progress: impl Fn(u64)) -> Result<()> {
+    pub fn fetch(
+        &self,
+        store: &Arc<Store>,
+        plan: &FetchPlan,
+        progress: impl Fn(u64),
+    ) -> Result<()> {
         plan.accepted()?;
         let node = plan.connection.0.as_ref();
-        self.block_on(substitute::download(node, &plan.download, |done, _| progress(done)))?
-            .map_err(PackageError::Download)?;
+        self.block_on(
+            self.suppliers(store, node)?.download(&plan.download, |done, _| progress(done)),
+        )?
+        .map_err(PackageError::Download)?;
         for (fetch, outputs) in &plan.fetches {
             substitute::verify(store, fetch, outputs).map_err(PackageError::WrongFile)?;
         }
@@ -166,7 +211,7 @@ impl FetchPlan {
         let outputs = requested_outputs(evaluation, &known);
         let download = missing(store, &outputs);
         let outputs = accepted.then_some(outputs);
-        Ok(Self { outputs, download, lines, pending, fetches, ..Self::default() })
+        Ok(Self { outputs, download, lines, pending, fetches, roots: known, ..Self::default() })
     }
 
     /// Adds an action that was requested by its id.

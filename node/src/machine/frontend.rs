@@ -9,7 +9,7 @@ use protocol::{
     name::Name,
 };
 use store::StoreEvent;
-use trust::verdict::Verdict;
+use trust::{group::Document, verdict::Verdict};
 
 use crate::{
     compat::MigrationError,
@@ -75,6 +75,14 @@ pub enum Event<'e> {
     Node(&'e NodeEvent),
     /// Peers have statements that did not arrive in time.
     NotSynced,
+    Mirror(&'e mirror::Fault),
+    /// The state of the group, after the mirrors were asked. Sent again during long operations.
+    Standing(&'e super::Standing),
+    /// The store has adopted a later version of its group.
+    GroupChanged {
+        old: &'e Document,
+        new: &'e Document,
+    },
     /// A store in which all builds were public is being migrated.
     Migrating,
     NotMigrated(&'e MigrationError),

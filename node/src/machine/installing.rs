@@ -9,13 +9,14 @@ use std::{
 
 use access::Permission;
 use eval::{BUILD_FILE, Evaluation, Mode, Root};
+use mirror::Address;
 use platform::shell::find_command;
 use protocol::name::Name;
 use run::profile::{Installed, ProfileError, Programs, Selection, Switch};
 use store::Store;
 
 use super::{
-    BuildOptions, Error, Event, Found, InstallError, Machine, Package, Project, Result,
+    AuthorLink, BuildOptions, Error, Event, Found, InstallError, Machine, Package, Project, Result,
     is_release_file, single_root,
 };
 
@@ -25,7 +26,7 @@ const DESCRIPTION_CHARS_MAX: usize = 200;
 /// The programs to install.
 #[derive(Debug, Clone, Default)]
 pub struct InstallRequest {
-    /// Packages, releases or release files.
+    /// Packages, releases, release files or addresses of releases.
     pub attributes: Vec<String>,
     /// See [`Project::file`]. The default is the built-in packages, never the current directory.
     pub file: Option<PathBuf>,
@@ -44,15 +45,19 @@ pub struct InstallPlan {
 }
 
 impl InstallPlan {
+    /// Returns the commands for which the user would begin to accept the build of a single author.
+    pub fn authors(&self) -> impl Iterator<Item = (&Name, &AuthorLink)> {
+        let new = self.candidates.iter().filter(|(name, _)| !self.installed.contains_key(*name));
+        new.filter_map(|(name, it)| Some((name, it.trusting.as_ref()?.author.as_ref()?)))
+    }
+
     /// Returns each command with the permissions that the user has not granted to it yet.
     pub fn commands(&self) -> impl Iterator<Item = (&Name, Vec<&Permission>)> {
         self.candidates.iter().map(|(name, candidate)| {
             let old = self.installed.get(name);
-            // The built-in packages come with Assize, and name only their own settings.
-            let is_builtin = candidate.from.file.is_none() && candidate.release.is_none();
-            let is_implied = |it: &Permission| {
-                it.is_current_directory() || is_builtin && it.settings().is_some()
-            };
+
+            let is_implied =
+                |it: &Permission| it.is_current_directory() || candidate.implied.contains(it);
             let is_new = |it: &&Permission| {
                 !is_implied(it) && old.is_none_or(|old| !old.access.contains(it))
             };
@@ -69,6 +74,10 @@ struct Candidate {
     /// An evaluation with exactly one root.
     evaluation: Evaluation,
     release: Option<Found>,
+    /// The machine that accepts the author's build, if the user has named an address.
+    trusting: Option<Machine>,
+    /// The permissions that need no approval.
+    implied: Vec<Permission>,
 }
 
 /// Packages, keyed by command name.
@@ -80,7 +89,7 @@ impl Machine {
         let mut candidates = Candidates::new();
         for attribute in &request.attributes {
             let candidate = self.requested_candidate(request, attribute)?;
-            let name = request.command_name(&candidate, &installed)?;
+            let name = request.command_name(&candidate, &installed, self.group()?.is_some())?;
             candidate.add_to(&mut candidates, name)?;
         }
         Ok(InstallPlan { installed, candidates })
@@ -173,6 +182,14 @@ impl Machine {
     }
 
     fn candidate(&self, from: Selection) -> Result<Candidate> {
+        if from.file.is_none() && Address::is_meant(&from.attribute) {
+            let author: AuthorLink = from.attribute.parse()?;
+            let machine = self.trusting(&author)?;
+            let from = Selection { attribute: author.to_string(), ..from };
+            let candidate =
+                machine.release_candidate(from, machine.find_release(&author.reference())?)?;
+            return Ok(Candidate { trusting: Some(machine), ..candidate });
+        }
         if let (None, Ok(reference)) = (&from.file, from.attribute.parse()) {
             return self.release_candidate(from, self.find_release(&reference)?);
         }
@@ -184,12 +201,39 @@ impl Machine {
             let packages = evaluation.roots.iter().map(|root| root.attribute.clone()).collect();
             InstallError::Several { packages, source: error.into() }
         })?;
-        Ok(Candidate { from, directory, evaluation, release: None })
+        let implied = if builtin { self.implied(&evaluation.roots[0])? } else { Vec::new() };
+        Ok(Candidate { from, directory, evaluation, release: None, trusting: None, implied })
+    }
+
+    /// Returns the settings files that the built-in package with this name reads. Those packages come
+    /// with Assize, but a group's set could name any file.
+    fn implied(&self, root: &Root) -> Result<Vec<Permission>> {
+        let mut settings =
+            Vec::from_iter(root.access.iter().filter(|it| it.settings().is_some()).cloned());
+        if !settings.is_empty() && self.group()?.is_some() {
+            let project = Project::at(self.builtin.files.in_cache(self.cache())?);
+            let listed = self.evaluate(
+                &project,
+                Some(&format!("{}.access.config", root.attribute)),
+                Mode::Json,
+            );
+            let json = listed.ok().and_then(|(_, it)| it.json).unwrap_or_default();
+            let known: Vec<&str> = serde_json::from_str(&json).unwrap_or_default();
+            settings.retain(|it| it.settings().is_some_and(|name| known.contains(&name)));
+        }
+        Ok(settings)
     }
 
     fn release_candidate(&self, from: Selection, found: Found) -> Result<Candidate> {
         let evaluation = self.evaluate_release(&found, Mode::Build)?;
-        Ok(Candidate { from, directory: PathBuf::new(), evaluation, release: Some(found) })
+        Ok(Candidate {
+            from,
+            directory: PathBuf::new(),
+            evaluation,
+            release: Some(found),
+            trusting: None,
+            implied: Vec::new(),
+        })
     }
 
     /// Gets the output: from a release file or from peers if it is accepted, and otherwise by
@@ -236,7 +280,8 @@ impl Machine {
         let mut programs = Programs::new();
         for (name, candidate) in candidates {
             let Root { access, description, .. } = candidate.root().clone();
-            let package = self.obtain(&candidate, &store, options)?;
+            let package =
+                candidate.trusting.as_ref().unwrap_or(self).obtain(&candidate, &store, options)?;
             let Candidate { from, release, .. } = candidate;
             let compiled = self.compile(&package, &store, from.program.as_deref(), limits)?;
             let program = Installed {
@@ -260,14 +305,25 @@ impl Machine {
 impl InstallRequest {
     /// Returns the command name. A project cannot shadow another command, such as `sudo`,
     /// unless the user has typed that name.
-    fn command_name(&self, candidate: &Candidate, installed: &Programs) -> Result<Name> {
+    fn command_name(
+        &self,
+        candidate: &Candidate,
+        installed: &Programs,
+        has_group: bool,
+    ) -> Result<Name> {
         let from = &candidate.from;
         let name = self.name.clone().unwrap_or_else(|| candidate.name());
         let is_expected = self.name.is_some()
-            || from.file.is_none()
+            || from.file.is_none() && (!has_group || candidate.release.is_some())
             || candidate.release.is_none()
                 && from.attribute.rsplit('.').next() == Some(name.as_str());
         let is_same_package = |old: &Installed| match &candidate.release {
+            _ if let Some(new) = candidate.trusting.as_ref().and_then(|it| it.author.as_ref()) => {
+                old.from
+                    .attribute
+                    .parse()
+                    .is_ok_and(|old: AuthorLink| (old.key, &old.name) == (new.key, &new.name))
+            }
             Some(found) => old.from.attribute.split('@').next() == Some(&found.name()),
             None => (&old.from.file, &old.from.attribute) == (&from.file, &from.attribute),
         };

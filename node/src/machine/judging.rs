@@ -5,13 +5,17 @@ use std::{
     sync::Arc,
 };
 
-use attest::judgement::TrustState;
+use attest::judgement::{TrustState, TrustStateError};
 use eval::{About, Mode};
 use net::control::NodeClient;
 use protocol::{action::Action, evidence::Evidence, id::ActionId, key::AttesterKey, name::Name};
 use serde::Serialize;
 use store::{LookupError, PrefixMatch, Store};
-use trust::{provenance::Source, roster::SELF};
+use trust::{
+    policy::Policy,
+    provenance::Source,
+    roster::{Roster, SELF},
+};
 
 use super::{Error, Machine, PackageError, Project, Result, label, single_root};
 use crate::provenance::{JudgedProvenance, ProvenanceJudge};
@@ -63,11 +67,44 @@ impl Machine {
     ) -> Result<TrustState> {
         let policy = match policy {
             Some(policy) => Some(policy),
-            None => self.config()?.policy,
+            None => self.chosen_policy()?,
         };
         let own = self.keys().attester()?;
-        let roster = self.roster().read()?;
-        Ok(TrustState::with_evidence(store.clone(), roster, policy.as_ref(), own, evidence)?)
+        let roster = self.attesters()?;
+        let trust =
+            TrustState::with_evidence(store.clone(), roster, policy.as_ref(), own, evidence)?;
+        Ok(match self.group_file().read()? {
+            Some(group) => trust.in_group(&group.chain, self.cache())?,
+            None => trust,
+        })
+    }
+
+    /// Returns the user's roster with the members of the group.
+    pub fn attesters(&self) -> Result<Roster> {
+        let mut roster = attest::group::roster(self.home())?;
+        if let Some(author) = &self.author
+            && self.keys().attester()? != Some(author.key)
+        {
+            author.add_to(&mut roster)?;
+        }
+        Ok(roster)
+    }
+
+    /// Returns the user's policy, or else that of the group.
+    pub fn chosen_policy(&self) -> Result<Option<serde_json::Value>> {
+        let of_group = self.group()?.map(|it| it.terms().policy.clone());
+        Ok(self.policy.clone().or(self.config()?.policy).or(of_group))
+    }
+
+    /// Returns the policy that applies, without opening the store.
+    pub fn compiled_policy(&self) -> Result<Policy> {
+        let roster = self.attesters()?;
+        Ok(match self.chosen_policy()? {
+            Some(policy) => {
+                Policy::compile(&policy, &roster, attest::now()).map_err(TrustStateError::Policy)?
+            }
+            None => Policy::default_for(&roster, attest::now()),
+        })
     }
 
     /// Returns the key of an attester. `text` is a key, `self`, or a name in the roster.
@@ -78,7 +115,7 @@ impl Machine {
         if text == SELF {
             return Ok(self.key()?.attester());
         }
-        let roster = self.roster().read()?;
+        let roster = self.attesters()?;
         let named =
             text.parse().ok().and_then(|name| roster.get(&name).map(|attester| attester.key));
         named.ok_or_else(|| Error::UnknownAttester(text.into()))

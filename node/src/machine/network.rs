@@ -14,16 +14,13 @@ use store::Store;
 use tokio::{runtime::Runtime, sync::mpsc, task::JoinHandle};
 
 use super::{Event, Machine, Result};
+use crate::supplier::Supplier as _;
 
 /// Capacity of a node's command channel.
 pub const COMMAND_CAPACITY: usize = 64;
 
 /// Maximum time for a temporary node to shut down.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);
-
-/// Maximum time to wait for statements from peers. After that, a command continues with the
-/// statements in the store.
-const SYNC_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The nodes to ask for statements and archives, unless the machine is offline.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -88,15 +85,18 @@ impl Machine {
 
     /// Returns a client for the running node, or starts a temporary node if `reach` allows it. A
     /// temporary node runs until it is dropped. Waits some seconds for statements from
-    /// peers.
+    /// mirrors and peers.
     pub fn node(
         &self,
         store: &Arc<Store>,
         reach: Reach,
     ) -> Result<(Option<NodeClient>, Option<LocalNode>)> {
         let (node, local) = self.connect(store, reach)?;
-        if let Some(node) = node.clone()
-            && !self.block_on(async move { node.wait_for_sync(SYNC_TIMEOUT).await })??
+        if reach != Reach::Offline {
+            self.ask_mirrors(store)?;
+        }
+        if let Some(node) = &node
+            && !self.block_on(node.statements())??
         {
             self.notify(Event::NotSynced);
         }
@@ -109,7 +109,14 @@ impl Machine {
         store: &Arc<Store>,
         reach: Reach,
     ) -> Result<(Option<NodeClient>, Option<LocalNode>)> {
-        let reach = if self.offline { Reach::Offline } else { reach };
+        let reach = match reach {
+            _ if self.offline => Reach::Offline,
+            // The mirrors make a search unnecessary.
+            Reach::LocalNetwork if self.group()?.is_some_and(|it| it.terms().peers.is_empty()) => {
+                Reach::Peers
+            }
+            reach => reach,
+        };
         Ok(match (reach, self.local_client().or_else(|| NodeClient::connect(self.home()).ok())) {
             (Reach::Offline, _) => (None, None),
             (_, Some(node)) => (Some(node), None),

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use attest::{judgement::RosterFile, key::Keys};
+use attest::{group::GroupFile, judgement::RosterFile, key::Keys};
 use exec::Builder;
 use local::cache::Cache;
 use run::profile::Profile;
@@ -77,6 +77,11 @@ impl Machine {
         Keys::new(self.home())
     }
 
+    pub fn group_file(&self) -> GroupFile {
+        GroupFile::new(self.home())
+    }
+
+    /// Returns the user's own roster. [`Machine::attesters`] adds the members of the group.
     pub fn roster(&self) -> RosterFile {
         RosterFile::new(self.home())
     }

@@ -1,12 +1,12 @@
 //! Finds the project to evaluate: a named one, the one in the current directory, or the built-in
-//! packages.
+//! packages. The set of a group replaces the built-in one.
 
 use std::path::{Path, PathBuf};
 
 use eval::{BUILD_FILE, Mode, Request};
 
 use super::{Error, Event, Machine, ProjectError, Result};
-use crate::sets;
+use crate::{release, sets};
 
 /// The project to evaluate. The default is the current directory if it has a build file, and
 /// otherwise the built-in packages.
@@ -41,6 +41,9 @@ impl Machine {
             return Ok(".".into());
         }
         self.create_home()?;
+        if let Some(group) = self.latest_group()? {
+            return self.set_directory(group.packages(attest::now()));
+        }
         self.builtin.files.in_cache(self.cache()).map_err(|e| ProjectError::Builtin(e).into())
     }
 
@@ -84,6 +87,9 @@ impl Machine {
         // An empty attribute and `.` both mean the top-level value of the file.
         let attribute = attribute.filter(|a| !matches!(*a, "" | ".")).map(str::to_owned);
         let (root, file) = self.locate(project, attribute.is_none() && mode == Mode::Build)?;
+        if let Some(tree) = self.group_tree(&root)? {
+            return Ok(Request { attribute, ..release::request(&tree, "", mode)? });
+        }
         let pins = pins.map_or_else(|| sets::read(&root), Ok)?;
         let sets = sets::directories(&root, pins, |name, pin| self.pinned_set(name, pin))?;
         Ok(Request { root, sets, outlines: None, file, attribute, mode })

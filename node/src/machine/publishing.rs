@@ -77,10 +77,14 @@ impl Machine {
         if request.file != Path::new(BUILD_FILE) {
             return Err(PublishError::NotBuildFile(request.file).into());
         }
-        let original = self.evaluate_request(&request)?;
+        // A release rests on this machine's builds alone.
+        let mut local = self.clone();
+        local.reading.no_substitute = true;
+        let original = local.evaluate_request(&request)?;
         let root = single_root(&original, attribute)?;
         let source = release::collect(self.cache(), &request, &original.uses)?;
-        let copy = self.evaluate_request(&release::request(&source, &root.attribute, Mode::Build)?);
+        let copy =
+            local.evaluate_request(&release::request(&source, &root.attribute, Mode::Build)?);
         match copy {
             Ok(copy) if copy.roots == original.roots => Ok(Draft {
                 name: root.name.clone(),
@@ -169,6 +173,6 @@ impl Machine {
     }
 }
 
-fn add_tree(store: &Store, tree: &Tree) -> Result<()> {
+pub(super) fn add_tree(store: &Store, tree: &Tree) -> Result<()> {
     source::add(store, &tree.path, &[], tree.archive.nar).map_err(Error::Source)
 }

@@ -10,7 +10,7 @@ use eval::{Evaluation, Mode};
 use local::tree::{self, Tree};
 use protocol::{
     evidence::Evidence,
-    id::NarHash,
+    id::{GroupId, NarHash},
     key::AttesterKey,
     name::Name,
     output::Output,
@@ -25,10 +25,7 @@ use trust::{
 };
 
 use super::{Error, Machine, Project, Reach, ReleaseError, Result, choose_output, single_root};
-use crate::{
-    release::{self, Judged, Reference, ReleaseFile},
-    substitute,
-};
+use crate::release::{self, Judged, Reference, ReleaseFile};
 
 /// Returns `true` if an argument names a release file.
 pub fn is_release_file(text: &str) -> bool {
@@ -72,6 +69,9 @@ impl Machine {
         for publisher in trust.voters().keys().map(|(_, name)| name).collect::<BTreeSet<_>>() {
             for published in self.releases(&trust, publisher, None)?.newest() {
                 let release = published.release.clone();
+                if release.description.parse::<GroupId>().is_ok() {
+                    continue;
+                }
                 found.push(Match {
                     name: format!("{publisher}/{}", release.name),
                     version: Some(release.version),
@@ -191,12 +191,11 @@ impl Machine {
     /// Evaluates the released package. In [`Mode::Build`], the result has exactly one root.
     pub fn evaluate_release(&self, found: &Found, mode: Mode) -> Result<Evaluation> {
         let request = release::request(&found.source, &found.package()?.attribute, mode)?;
-        let mut evaluation = self.evaluate_request(&request)?;
+        let machine = Self { publisher: Some(found.publisher.clone()), ..self.clone() };
+        let mut evaluation = machine.evaluate_request(&request)?;
         if mode == Mode::Build {
             single_root(&evaluation, &found.label())?;
             evaluation.roots[0].attribute = found.label();
-            release::qualify(&mut evaluation, &found.publisher)
-                .map_err(ReleaseError::Derivation)?;
         }
         Ok(evaluation)
     }
@@ -240,15 +239,17 @@ impl Machine {
     }
 
     /// Opens an archive that a release names, after downloading it if necessary.
-    fn published_archive(
+    pub(super) fn published_archive(
         &self,
         store: &Arc<Store>,
         Output { nar, size }: Output,
     ) -> Result<store::Archive> {
         if !store.contains(&nar) {
             let (node, _local) = self.node(store, Reach::Peers)?;
-            self.block_on(substitute::download(node.as_ref(), &[(nar, size)].into(), |_, _| {}))?
-                .map_err(ReleaseError::Download)?;
+            self.block_on(
+                self.suppliers(store, node.as_ref())?.download(&[(nar, size)].into(), |_, _| {}),
+            )?
+            .map_err(ReleaseError::Download)?;
         }
         store.check_nar(&nar)?;
         Ok(store.open_nar(&nar)?)

@@ -101,7 +101,7 @@ impl Machine {
         Ok(Pin::new(origin, Some(found.release().version.to_string()), vec![], &found.source))
     }
 
-    fn builtin_set(&self) -> Result<Tree> {
+    pub(super) fn builtin_set(&self) -> Result<Tree> {
         self.create_home()?;
         Ok(Tree::create(self.cache(), |to| self.builtin.files.write(to))?)
     }

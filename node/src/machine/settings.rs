@@ -50,10 +50,19 @@ impl Machine {
 
     /// Reads the configuration. Reports the user's settings that a store's file hides.
     pub fn config(&self) -> Result<Config> {
-        let failed = |path: &Path, error: ConfigError| Error::Config {
-            path: path.into(),
-            source: error.into(),
-        };
+        let (path, settings) = self.settings()?;
+        Config::from_settings(settings).map_err(|e| failed(path, e))
+    }
+
+    /// Returns the number of votes at which a rebuilder stops: the setting, or enough for the policy.
+    pub fn wanted_votes(&self) -> Result<usize> {
+        let votes = self.config()?.watch.votes;
+        let is_set = self.settings()?.1.get("watch").is_some_and(|it| it.get("votes").is_some());
+        Ok(if is_set { votes } else { votes.max(self.compiled_policy()?.sufficient_votes()) })
+    }
+
+    /// Returns the settings, with the file that is to blame for invalid ones.
+    fn settings(&self) -> Result<(&Path, Settings)> {
         let read = |path| {
             Config::settings(&self.paths.executable, self.cache(), path)
                 .map_err(|e| failed(path, e))
@@ -78,7 +87,7 @@ impl Machine {
             }
             None => {}
         }
-        Config::from_settings(settings).map_err(|e| failed(path, e))
+        Ok((path, settings))
     }
 
     fn notify_hidden(&self, user: &Path, keys: &[String]) {
@@ -96,4 +105,8 @@ fn unset(prefix: &str, user: &Settings, own: &Settings) -> Vec<String> {
         _ => Vec::new(),
     };
     user.iter().flat_map(paths).collect()
+}
+
+fn failed(path: &Path, error: ConfigError) -> Error {
+    Error::Config { path: path.into(), source: error.into() }
 }

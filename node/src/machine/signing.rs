@@ -104,6 +104,7 @@ impl Machine {
             self.keys().change_doubt(|_| None)?;
         }
         let store = self.store()?;
+        self.ask_mirrors(&store)?;
         key.check(&store)?;
         let mut unsigned = attest::unsigned_builds(&store, &key.public())?;
         // Sign the oldest build first.

@@ -2,11 +2,13 @@
 //!
 //! * `scenarios.rs`: every scenario gives the expected result.
 //! * `variants.rs`: the scenarios detect deliberate bugs.
+//! * `groups.rs`: a hostile mirror cannot hide anything for longer than `fresh`.
 //! * `replays.rs`: the same seed always gives the same world.
 //! * `figures.rs`: the figures can be reproduced.
 //! * `manual.rs`: the examples in `docs/contributing/simulations.md` are correct.
 
 mod figures;
+mod groups;
 mod manual;
 mod replays;
 mod scenarios;

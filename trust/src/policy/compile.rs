@@ -31,7 +31,7 @@ const EXEMPTION_FIELDS: [&str; 4] = ["package", "rule", "until", "why"];
 const RULE_FIELDS: [&str; 3] = ["atLeast", "of", "distinct"];
 
 /// The group trusted by [`Preset::Solo`]. It contains the owner's other machines.
-const MINE: &str = "mine";
+pub(crate) const MINE: &str = "mine";
 
 type Object = Map<String, Value>;
 
@@ -477,6 +477,8 @@ impl<'a> Compiler<'a> {
         if name == EVERYONE {
             return fail(at, PolicyFault::EveryoneWithoutThreshold);
         }
+        let is_own = self.roster.own.as_ref().is_some_and(|(own, _)| own.as_str() == name);
+        let name = if is_own { SELF } else { name };
         if let Some(voter) = Name::new(name).ok().and_then(|name| self.voters.voter(&name)) {
             self.count_rules(1, at)?;
             return Ok(Rule::Voter(voter));
@@ -635,7 +637,10 @@ impl<'a> Compiler<'a> {
     /// Returns a group with its members, or `None` if there is no such group.
     fn group(&self, name: &str) -> Option<(Name, Vec<Rule>)> {
         let group = Name::new(name).ok()?;
-        let members: Vec<_> = self.roster.group(&group).map(|name| self.voter(name)).collect();
+        let mut members: Vec<_> = self.roster.group(&group).map(|name| self.voter(name)).collect();
+        if self.roster.own.as_ref().is_some_and(|(_, own)| own.groups.contains(&group)) {
+            members.push(self.voter(&roster::self_name()));
+        }
         (!members.is_empty()).then_some((group, members))
     }
 

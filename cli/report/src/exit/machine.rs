@@ -11,7 +11,7 @@ use node::{
 };
 use protocol::{key::AttesterKey, name::Name};
 
-use super::{execution_error, parts::open_error};
+use super::{described, execution_error, parts::open_error};
 use crate::{
     exit::{CliError, Code},
     installed::describe,
@@ -24,12 +24,6 @@ const FILES_MAX: usize = 20;
 /// Maximum number of alternatives that a hint lists.
 const CHOICES_MAX: usize = 8;
 
-/// Describes an error now, so that the caller can take it apart before choosing the code.
-fn described(error: &dyn std::error::Error) -> impl FnOnce(Code) -> CliError + use<> {
-    let error = CliError::from_error(Code::Failed, error);
-    move |code| CliError { code, ..error }
-}
-
 fn choices(all: &[String]) -> String {
     all[..all.len().min(CHOICES_MAX)].join(", ")
 }
@@ -38,7 +32,9 @@ impl From<Error> for CliError {
     fn from(error: Error) -> Self {
         let with = described(&error);
         match error {
-            Error::Interrupted | Error::Serve(_) | Error::Source(_) => with(Code::Failed),
+            Error::Interrupted | Error::TimeUp | Error::Serve(_) | Error::Source(_) => {
+                with(Code::Failed)
+            }
             Error::Unreadable { path, source } => Self::unreadable(&path, &source),
             Error::Open { home, source } => open_error(&home, &source),
             Error::Config { path, source } => Self::from_error(Code::Evaluation, &source)
@@ -60,6 +56,13 @@ impl From<Error> for CliError {
             Error::Set(error) => error.into(),
             Error::Install(error) => error.into(),
             Error::Publish(error) => error.into(),
+            Error::Member(error) => error.into(),
+            Error::Group(error) => (&error).into(),
+            Error::Push(error) => error.into(),
+            Error::Link(_) => {
+                with(Code::Usage).hint("copy the whole link, and put it in single quotes")
+            }
+            Error::Mirror(fault) => super::group::mirror_error(&fault),
             Error::Io(error) => error.into(),
             Error::Lookup(error) => error.into(),
             Error::Record(error) => error.into(),
@@ -105,7 +108,8 @@ impl From<ProjectError> for CliError {
             ProjectError::TooManyRounds(_) => {
                 with(Code::Evaluation).hint("run the command again to continue")
             }
-            ProjectError::NotFetched => with(Code::Evaluation),
+            ProjectError::ReadChanged => with(Code::Pending).hint("run the command again"),
+            ProjectError::NotFetched(_) => with(Code::Evaluation),
             ProjectError::SourceChanged(_) => with(Code::Failed)
                 .hint("run the command again when no other program is changing the file"),
             ProjectError::SeveralInProject(_) | ProjectError::Several { .. } => {

@@ -103,6 +103,17 @@ impl From<node::key::KeyFileError> for CliError {
 
 impl From<node::judgement::TrustStateError> for CliError {
     fn from(error: node::judgement::TrustStateError) -> Self {
+        if matches!(&error, node::judgement::TrustStateError::Io { what: "read", path, .. } if path.ends_with("group.json"))
+        {
+            return Self::from_error(Code::Failed, &error)
+                .hint("run `assize group leave`, and join again");
+        }
+        if let node::judgement::TrustStateError::Io { what: "use", source, .. } = &error
+            && let Some(clash) =
+                source.get_ref().and_then(|it| it.downcast_ref::<trust::group::GroupError>())
+        {
+            return clash.into();
+        }
         use node::judgement::TrustStateError;
         match &error {
             TrustStateError::Io { .. } => Self::from_error(Code::Failed, &error),

@@ -37,7 +37,7 @@ impl List {
 
 fn list_feeds(context: &Context) -> Result<(), CliError> {
     let store = context.machine.store()?;
-    let roster = context.machine.roster().read()?;
+    let roster = context.machine.attesters()?;
     let own = context.machine.keys().attester()?;
     let attesters = store.attesters()?;
     let statuses = attest::key_statuses(&store, attesters.iter().copied())?;

@@ -66,7 +66,10 @@ impl Diff {
             let (node, _local) = context.machine.node(&store, Reach::LocalNetwork)?;
             let bytes = output::bytes(substitute::total(&missing));
             context.tell(&format!("downloading {bytes} to compare"));
-            context.machine.block_on(download(node.as_ref(), &missing))??;
+            context.machine.block_on(download(
+                context.machine.suppliers(&store, node.as_ref())?,
+                &missing,
+            ))??;
         }
         let difference = pair.compare(&store)?;
         let [left, right] = [pair.left.1, pair.right.1].map(|result| {

@@ -1,11 +1,9 @@
-//! A simulated machine for `assize demo`, with its own store and node. Its commands run as real
+//! A simulated machine for `assize demo`, with its own store. Its commands run as real
 //! processes.
 
 use std::{
-    io::{BufRead as _, BufReader},
     path::{Path, PathBuf},
-    process::{Child, Command, Output, Stdio},
-    sync::mpsc,
+    process::{Command, Output, Stdio},
     time::{Duration, Instant},
 };
 
@@ -18,52 +16,19 @@ use report::exit::{CliError, Code};
 use serde_json::Value;
 use store::Store;
 
-/// Timeout for each step.
-const STEP_TIMEOUT: Duration = Duration::from_secs(60);
-
-/// A simulated machine. Dropping it stops its node.
 pub(super) struct Machine {
     pub(super) name: &'static str,
     home: PathBuf,
     project: PathBuf,
-    node: Option<Child>,
-    pub(super) address: String,
 }
 
 impl Machine {
     /// Creates a machine with a store in `dir`.
-    pub(super) fn new(name: &'static str, dir: &Path, config: &str) -> Result<Self, CliError> {
+    pub(super) fn new(name: &'static str, dir: &Path) -> Result<Self, CliError> {
         let home = dir.join(name);
         std::fs::create_dir_all(&home)?;
-        std::fs::write(home.join("config.jsonnet"), config)?;
-        Ok(Self { name, home, project: dir.join("project"), node: None, address: String::new() })
-    }
-
-    /// Starts the node, which exits when this process does.
-    pub(super) fn start(&mut self) -> Result<(), CliError> {
-        let mut command =
-            self.command(&["--json", "node", "run", "--dies-with-parent", "--no-mdns"]);
-        command.args(["--listen", "/ip4/127.0.0.1/tcp/0"]).stdout(Stdio::null());
-        let mut node = command.spawn()?;
-        let lines = node.stderr.take().map(|log| BufReader::new(log).lines());
-        self.node = Some(node);
-        let (to, listening) = mpsc::sync_channel(1);
-        std::thread::spawn(move || {
-            // Keep reading the log, so that the node does not block on a full pipe. Only the first
-            // address is used.
-            let lines = lines.into_iter().flatten().map_while(Result::ok);
-            lines
-                .filter_map(|line| listening_address(&line))
-                .for_each(|address| _ = to.try_send(address));
-        });
-        let silent = |_| {
-            CliError::new(
-                Code::Unreachable,
-                format!("the node of {} did not start in time", self.name),
-            )
-        };
-        self.address = listening.recv_timeout(STEP_TIMEOUT).map_err(silent)?;
-        Ok(())
+        std::fs::write(home.join("config.jsonnet"), "{}\n")?;
+        Ok(Self { name, home, project: dir.join("project") })
     }
 
     fn command(&self, args: &[&str]) -> Command {
@@ -75,6 +40,9 @@ impl Machine {
             .stdout(Stdio::piped())
             .stderr(Stdio::piped())
             .env("ASSIZE_CACHE", self.home.with_file_name("cache"))
+            .env("XDG_CONFIG_HOME", &self.home)
+            .env("no_proxy", "127.0.0.1")
+            .env("NO_PROXY", "127.0.0.1")
             .env("NO_COLOR", "1");
         command
     }
@@ -101,6 +69,13 @@ impl Machine {
         Err(error)
     }
 
+    /// Updates this machine's mirror, and returns the link to the group.
+    pub(super) fn push(&self) -> Result<String, CliError> {
+        let printed = self.ok(&["--json", "push", &format!("../mirrors/{}", self.name)])?;
+        let response: Value = serde_json::from_str(&printed).unwrap_or_default();
+        Ok(response["data"]["link"].as_str().unwrap_or_default().into())
+    }
+
     /// Builds a package and measures how long it takes.
     pub(super) fn build(&self, package: &str) -> Result<Built, CliError> {
         let begun = Instant::now();
@@ -118,27 +93,6 @@ impl Machine {
         Ok(Built { action, nar: text("nar").parse().map_err(failed)?, took: begun.elapsed() })
     }
 
-    /// Repeats a command until its output contains `what`. Returns that output.
-    pub(super) fn run_until(&self, args: &[&str], what: &str) -> Result<String, CliError> {
-        let end = Instant::now() + STEP_TIMEOUT;
-        loop {
-            let output = self.run(args)?;
-            let text = String::from_utf8_lossy(&output.stdout).into_owned();
-            if text.contains(what) {
-                return Ok(text);
-            }
-            if Instant::now() > end {
-                let what = format!(
-                    "{}$ assize {}: the output does not contain `{what}`",
-                    self.name,
-                    args.join(" ")
-                );
-                return Err(CliError::new(Code::Failed, what).detail(text));
-            }
-            std::thread::sleep(Duration::from_millis(100));
-        }
-    }
-
     pub(super) fn secret(&self) -> Result<KeyFile, CliError> {
         Ok(Keys::new(&self.home).load_or_create()?.0)
     }
@@ -147,7 +101,6 @@ impl Machine {
         Ok(self.secret()?.attester())
     }
 
-    /// Opens the store through the running node.
     pub(super) fn store(&self) -> Result<Store, CliError> {
         Store::open(&self.home, |_| true).map_err(|e| CliError::from_error(Code::Failed, &e))
     }
@@ -158,21 +111,4 @@ pub(super) struct Built {
     pub(super) action: ActionId,
     pub(super) nar: NarHash,
     pub(super) took: Duration,
-}
-
-impl Drop for Machine {
-    fn drop(&mut self) {
-        if let Some(mut node) = self.node.take() {
-            // The store is deleted as well, so the node need not shut down cleanly.
-            let _ = node.kill();
-            let _ = node.wait();
-        }
-    }
-}
-
-/// Extracts the node's listening address from a log line, if present.
-fn listening_address(line: &str) -> Option<String> {
-    let line: Value = serde_json::from_str(line).ok()?;
-    let address = line["data"]["address"].as_str().filter(|_| line["data"]["event"] == "listening");
-    address.map(str::to_owned)
 }

@@ -145,7 +145,13 @@ impl<'w> Writer<'w> {
         let old = fs::read_to_string(self.directory.join(MARKER))?;
         let is_inside =
             |path: &&str| Path::new(path).components().all(|it| matches!(it, Component::Normal(_)));
-        for path in old.lines().filter(is_inside).filter(|path| !self.written.contains(*path)) {
+        // A feed must never become shorter.
+        for path in old
+            .lines()
+            .filter(is_inside)
+            .filter(|path| !path.starts_with(super::FEEDS))
+            .filter(|path| !self.written.contains(*path))
+        {
             // The owner may have removed the file already.
             let _ = fs::remove_file(self.directory.join(path));
         }

@@ -36,27 +36,32 @@ impl Signer for KeyFile {
     }
 
     fn try_sign(&self, context: Context, bytes: &[u8]) -> Result<Signature, SignerError> {
+        self.sign_message(&context.message(bytes))
+    }
+}
+
+impl KeyFile {
+    /// Like [`Signature::sign_message`].
+    pub fn sign_message(&self, message: &[u8]) -> Result<Signature, SignerError> {
         match self {
-            Self::Plain(key) => key.try_sign(context, bytes),
-            Self::Encrypted { attester, .. } | Self::Public(attester) => {
-                sign(attester, context, bytes)
-                    .map_err(|e| SignerError(format!("cannot sign with ssh-agent: {e}").into()))
-            }
+            Self::Plain(key) => Ok(Signature::sign_message(key, message)),
+            Self::Encrypted { attester, .. } | Self::Public(attester) => sign(attester, message)
+                .map_err(|e| SignerError(format!("cannot sign with ssh-agent: {e}").into())),
         }
     }
 }
 
-fn sign(attester: &AttesterKey, context: Context, bytes: &[u8]) -> io::Result<Signature> {
+fn sign(attester: &AttesterKey, bytes: &[u8]) -> io::Result<Signature> {
     let key = ssh_public_key(attester).to_bytes().map_err(io::Error::other)?;
     let flags = vec![0; 4];
-    let message = [vec![SIGN_REQUEST], with_len(&key)?, with_len(&context.message(bytes))?, flags];
+    let message = [vec![SIGN_REQUEST], with_len(&key)?, with_len(bytes)?, flags];
     let response = request(&message.concat())?;
     // The response ends with the signature. Verifying the signature makes other checks unnecessary.
     let (Some(&SIGN_RESPONSE), Some(signature)) = (response.first(), response.last_chunk()) else {
         return Err(io::Error::other(format!("the agent refuses, or does not have {attester}")));
     };
     let signature = Signature::from_bytes(*signature);
-    let verified = Verifier::new(*attester).and_then(|key| key.verify(context, bytes, &signature));
+    let verified = Verifier::new(*attester).and_then(|key| key.verify_message(bytes, &signature));
     verified.map(|()| signature).map_err(io::Error::other)
 }
 

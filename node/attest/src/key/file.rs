@@ -43,7 +43,7 @@ impl KeyFile {
     }
 
     pub fn parse(text: &str) -> Result<Self, FormatError> {
-        let text = text.trim_end();
+        let text = text.trim_start_matches('\u{feff}').trim();
         if text.starts_with("-----") {
             let secret = Box::new(PrivateKey::from_openssh(text)?);
             let attester = attester(secret.public_key())?;
@@ -58,7 +58,7 @@ impl KeyFile {
         }
     }
 
-    pub(super) fn to_text(&self) -> String {
+    pub fn to_text(&self) -> String {
         let text = match self {
             Self::Plain(key) => Ok(secret_text(key)),
             Self::Encrypted { secret, .. } => {

@@ -11,7 +11,7 @@ use std::{
     thread,
 };
 
-use attest::judgement::{RosterFile, TrustState, TrustStateError};
+use attest::judgement::{TrustState, TrustStateError};
 use protocol::{
     evidence::{Evidence, UnverifiedEvidence},
     feed::FeedError,
@@ -33,10 +33,10 @@ const PUBLISHED_STATEMENTS_MAX: usize = 1024;
 /// successors, and `own`.
 pub(super) fn follow(
     store: &Arc<Store>,
-    roster: &RosterFile,
+
     own: Option<AttesterKey>,
 ) -> Result<BTreeSet<AttesterKey>, TrustStateError> {
-    let trust = TrustState::new(store.clone(), roster.read()?, None, own)?;
+    let trust = TrustState::new(store.clone(), attest::group::roster(store.home())?, None, own)?;
     let roster = trust.roster().iter().map(|(_, attester)| attester.key);
     Ok(roster.chain(trust.voters().keys().map(|(key, _)| *key)).chain(own).collect())
 }

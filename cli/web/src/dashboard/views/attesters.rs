@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use maud::{Markup, html};
+use node::machine::Standing;
 use protocol::name::Name;
 use report::{
     exit::{CliError, Code},
@@ -52,7 +53,7 @@ fn heads(first: &'static str) -> Vec<&'static str> {
 }
 
 /// Renders the list of attesters.
-pub(in crate::dashboard) fn list(survey: &Survey) -> Markup {
+pub(in crate::dashboard) fn list(survey: &Survey, group: Option<&Standing>) -> Markup {
     let row = |(name, months): (&Name, &BTreeMap<String, Tally>)| {
         html! {
             td { a href={ "/attesters/" (name.as_str()) } { (Plain(name.as_str())) } }
@@ -61,8 +62,13 @@ pub(in crate::dashboard) fn list(survey: &Survey) -> Markup {
     };
     let rows: Vec<_> = survey.records.iter().map(row).collect();
     html! {
+        @if let Some(standing) = group {
+            h2 { "Group" }
+            (page::lines(&report::group::describe(standing, survey.judgement.policy())))
+            h2 { "Records" }
+        }
         @if rows.is_empty() {
-            p { "The roster is empty, so only builds of this machine count. To trust someone else, run " code { "assize trust add NAME TICKET" } "." }
+            p { "The roster is empty, so only builds of this machine count. To trust someone else, run " code { "assize join LINK" } " or " code { "assize trust add NAME TICKET" } "." }
         } @else {
             (page::table("Attesters", &heads("Name"), &rows))
         }

@@ -1,0 +1,101 @@
+//! The exit codes and hints for the errors of groups and mirrors.
+
+use node::{
+    machine::MemberError,
+    mirror::{Fault, Problem, PushError},
+};
+use trust::group::GroupError;
+
+use super::{CliError, Code, described};
+
+const BUILD_ANYWAY: &str = "to build the group's last known packages here, add `--no-substitute`";
+
+pub(super) fn mirror_error(fault: &Fault) -> CliError {
+    let code = match fault.problem {
+        Problem::Invalid(..) => Code::HashMismatch,
+        _ => Code::Unreachable,
+    };
+    CliError::from_error(code, fault).hint("check the link, or ask for a link to another mirror")
+}
+
+impl From<&GroupError> for CliError {
+    fn from(error: &GroupError) -> Self {
+        let with = described(error);
+        match error {
+            GroupError::Line | GroupError::Signature(_) => with(Code::Key)
+                .hint("get a new copy; after an edit, remove the lines that begin with `key:`"),
+            GroupError::Threshold { .. } => {
+                with(Code::Key).hint("ask more admins to run `assize group sign FILE`")
+            }
+            GroupError::Fork(_) => with(Code::Disputed)
+                .hint("ask the admins for a new link, and run `assize group leave` first"),
+            GroupError::Expired(_) => with(Code::Pending).hint("ask the admins for a new version"),
+            GroupError::Clash { .. } | GroupError::Pool(_) => with(Code::Policy).hint(
+                "change your entry with `assize trust remove NAME` or `assize trust group NAME`",
+            ),
+            GroupError::Field { field: "mirrors", .. } => {
+                with(Code::Policy).hint("name the mirrors of a draft with `--mirror URL`")
+            }
+            GroupError::Policy(_) | GroupError::Field { field: "policy", .. } => with(Code::Policy)
+                .hint("set the rule of a draft as in `--policy '2 of alice,bob,carol'`"),
+            _ => with(Code::Policy),
+        }
+    }
+}
+
+impl From<MemberError> for CliError {
+    fn from(error: MemberError) -> Self {
+        let with = described(&error);
+        match error {
+            MemberError::NoGroup => with(Code::NotFound).hint("run `assize join LINK`"),
+            MemberError::OtherGroup { .. } => with(Code::Failed)
+                .hint("run `assize group leave` first, or use another store with `--home DIR`"),
+            MemberError::NoName => with(Code::Usage).hint("run `assize group draft NAME`"),
+            MemberError::NoMembers => {
+                with(Code::Usage).hint("add `--as NAME` or `--member NAME=KEY`")
+            }
+            MemberError::NotMember(_) => {
+                with(Code::Usage).hint("to build for a key file, add `--as NAME`")
+            }
+            MemberError::NotAdmin(_) => with(Code::Key)
+                .hint("if the document removes you as an admin, join the group first"),
+            MemberError::Unknown { .. } => with(Code::NotFound).hint("run `assize group show`"),
+            MemberError::NoQuorum(_) => with(Code::Pending)
+                .hint(format!("check your clock, and run `assize group show`; {BUILD_ANYWAY}")),
+            MemberError::Set(_) => {
+                with(Code::Unreachable).hint("the admin who drafted the set must run `assize push`")
+            }
+            MemberError::PeersOnly => with(Code::Usage)
+                .hint("to publish everything that is shared, add `--archives outputs`"),
+            MemberError::Offline => {
+                with(Code::Unreachable).hint("unset `fetch.offline` in the configuration")
+            }
+            MemberError::KeyInUse(_) => {
+                with(Code::Key).hint("create a key for this builder with `--new`")
+            }
+            MemberError::KeyInMirror(_) | MemberError::KeyFile(..) => {
+                with(Code::Usage).hint("choose a new file outside the mirror")
+            }
+        }
+    }
+}
+
+impl From<PushError> for CliError {
+    fn from(error: PushError) -> Self {
+        let with = described(&error);
+        match error {
+            PushError::Attest(error) => error.into(),
+            PushError::Lookup(error) => error.into(),
+            PushError::Get(error) => error.into(),
+            PushError::Destination | PushError::Variable(_) => with(Code::Usage).hint("see `assize push --help`"),
+            PushError::Damaged(..) => with(Code::Failed).hint("restore the file; you can also remove it, unless a `.home` file is beside it"),
+            PushError::Contended(_) => with(Code::Failed).hint("run the command again"),
+            PushError::OtherGroup(_) => with(Code::Failed).hint("give each group a mirror of its own"),
+            PushError::Unconditional => with(Code::Key).hint("use a directory, or a service that respects `If-Match`"),
+            PushError::NotHome(_) => with(Code::Key).hint("push to the place that `--new` has prepared, or create another key"),
+            PushError::RolledBack(_) => with(Code::Key).hint("update your checkout; if the entries are lost, replace the builder's key"),
+            PushError::Behind(_) => with(Code::Key).hint("stop using other copies of the key, and import the feed with `assize attest import FILE`"),
+            _ => with(Code::Failed),
+        }
+    }
+}

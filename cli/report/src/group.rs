@@ -1,0 +1,196 @@
+//! Describes a group: its document, its changes, and the state of its members and mirrors.
+
+use std::fmt;
+
+use node::{
+    machine::Standing,
+    mirror::{Fault, Link, Problem},
+};
+use protocol::{key::AttesterKey, name::Name, plain::escape_line};
+use serde::Serialize;
+use serde_json::{Value, json};
+use trust::{
+    coalition::who_can_fool,
+    date::Day,
+    group::Document,
+    policy::{PackagePolicy, Policy},
+};
+
+use crate::{
+    exit::{CliError, Code},
+    output::{self, Line, Style, count, list},
+    policy,
+};
+
+/// Time before its expiry from which commands warn about a document, in seconds.
+const EXPIRY_WARNING: u64 = 14 * 86_400;
+
+/// The keys that decide who votes, and what each package name means.
+#[derive(Clone, Serialize)]
+pub struct Admins {
+    threshold: usize,
+    keys: Vec<AttesterKey>,
+}
+
+impl Admins {
+    pub fn new(document: &Document) -> Self {
+        Self { threshold: document.terms().threshold, keys: document.terms().admins.clone() }
+    }
+}
+
+impl fmt::Display for Admins {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let admins = count(self.keys.len(), "admin");
+        write!(f, "{} of {admins}, who can replace the members and the packages", self.threshold)
+    }
+}
+
+/// Returns one line for each fact in a document.
+pub fn facts(document: &Document) -> Vec<String> {
+    let terms = document.terms();
+    let mut lines = vec![
+        format!(
+            "group     {}, version {}, until {}",
+            terms.name,
+            terms.number,
+            Day::from_time(terms.expires)
+        ),
+        format!("changes   need {} of {}", terms.threshold, count(terms.admins.len(), "admin")),
+    ];
+    lines.extend(terms.admins.iter().map(|key| format!("admin     {key}")));
+    lines.extend(
+        document
+            .members()
+            .iter()
+            .map(|(name, it)| format!("member    {}", policy::attester(name, it))),
+    );
+    lines.push(format!("policy    {}", escape_line(&terms.policy.to_string())));
+    lines.extend(terms.mirrors.iter().map(|url| format!("mirror    {url}")));
+    lines.extend(terms.peers.iter().map(|ticket| format!("peer      {ticket}")));
+    lines.extend(terms.packages.iter().map(|set| {
+        format!(
+            "packages  {} of {}, from {}",
+            set.attributes.len(),
+            set.nar,
+            output::time(set.from)
+        )
+    }));
+    lines.push(format!("assize    {}", terms.assize));
+    lines
+}
+
+/// Returns the facts that only one version has, each with `-` or `+`.
+pub fn changes(old: &Document, new: &Document) -> Vec<String> {
+    let [old, new] = [old, new].map(facts);
+    let removed = old.iter().filter(|it| !new.contains(it)).map(|it| format!("- {it}"));
+    removed.chain(new.iter().filter(|it| !old.contains(it)).map(|it| format!("+ {it}"))).collect()
+}
+
+/// Lists the parties that could deceive a user of the group.
+pub fn exposure(document: &Document, policy: &Policy) -> Vec<String> {
+    let line = |part: PackagePolicy<'_>| {
+        format!(
+            "  {}: {}",
+            policy::packages(&part),
+            policy::exposure(&who_can_fool(&part, &[].into()))
+        )
+    };
+    let first = ["Who could deceive you:".into(), format!("  {}", Admins::new(document))];
+    first
+        .into_iter()
+        .chain(policy.package_policies().map(line))
+        .map(|it| escape_line(&it))
+        .collect()
+}
+
+pub fn fault(fault: &Fault) -> String {
+    let (mut text, _) = CliError::from_error(Code::Failed, fault).summary();
+    if let Problem::Silent(error) = &fault.problem
+        && matches!(**error, node::fetch::FetchError::PrivateHost { .. })
+    {
+        text += "; to allow that, add the host to the setting `fetch.privateHosts`";
+    }
+    escape_line(&text)
+}
+
+/// Returns the state of each member, with the time of its last news.
+fn members(Standing { document, trust, .. }: &Standing) -> Vec<(&Name, &'static str, Option<u64>)> {
+    let voters = trust.voters();
+    let stale = trust.policy().stale(voters);
+    let state = |name| match () {
+        () if trust.roster().get(name).is_none() => "self",
+        () if voters.ineligible().contains_key(name) => "ineligible",
+        () if stale.contains(&name) => "stale",
+        () => "fresh",
+    };
+    document.members().iter().map(|(name, _)| (name, state(name), voters.as_of(name))).collect()
+}
+
+/// Returns the warnings that every command shows.
+pub fn warnings(standing: &Standing) -> Vec<String> {
+    let terms = standing.document.terms();
+    let now = node::attest::now();
+    if let Err(expired) = standing.document.check_expiry(now) {
+        return vec![expired.to_string()];
+    }
+    let mut lines = Vec::new();
+    for (state, text) in [
+        ("stale", "stale members, whose votes do not count"),
+        ("ineligible", "members that can no longer vote"),
+    ] {
+        let names = list(members(standing).iter().filter(|it| it.1 == state).map(|it| it.0));
+        lines.extend((!names.is_empty()).then(|| format!("{text}: {names}")));
+    }
+    if now + EXPIRY_WARNING > terms.expires {
+        lines.push(format!("the group's document expires on {}", Day::from_time(terms.expires)));
+    }
+    if terms.assize.as_str() != env!("CARGO_PKG_VERSION") {
+        lines.push(format!("the group builds with another version of Assize, {}", terms.assize));
+    }
+    lines
+}
+
+/// Returns each mirror with its fault, if the mirrors were asked.
+fn mirrors(Standing { document, faults, .. }: &Standing) -> Vec<(&String, Option<String>)> {
+    let Some(faults) = faults else { return Vec::new() };
+    let find =
+        |url: &String| faults.iter().find(|it| url.parse().ok().as_ref() == Some(&it.mirror));
+    document.terms().mirrors.iter().map(|url| (url, find(url).map(|it| fault(it)))).collect()
+}
+
+/// Describes the document, and the state of each member and mirror. `policy` is the user's.
+pub fn describe(standing: &Standing, policy: &Policy) -> Vec<Line> {
+    let document = &standing.document;
+    let link = Link::new(document, None).map(|link| format!("link      {link}"));
+    let mut lines = Vec::from_iter(
+        facts(document).into_iter().chain(link).chain(exposure(document, policy)).map(Line::new),
+    );
+    let mark = |is_good| {
+        if is_good { Line::styled(Style::Good, "✔ ") } else { Line::styled(Style::Error, "✘ ") }
+    };
+    for (name, state, as_of) in members(standing) {
+        let news = as_of.map(|time| format!(", as of {}", output::time(time))).unwrap_or_default();
+        lines.push(mark(matches!(state, "fresh" | "self")).and(format!("{name}: {state}{news}")));
+    }
+    for (url, fault) in mirrors(standing) {
+        lines.push(
+            mark(fault.is_none()).and(fault.unwrap_or_else(|| format!("the mirror {url} answers"))),
+        );
+    }
+    lines
+}
+
+pub fn to_json(standing: &Standing) -> Value {
+    let members = members(standing)
+        .into_iter()
+        .map(|(name, state, as_of)| json!({ "name": name, "state": state, "asOf": as_of }));
+    let mirrors =
+        mirrors(standing).into_iter().map(|(url, fault)| json!({ "url": url, "fault": fault }));
+    json!({
+        "id": standing.document.id(),
+        "link": Link::new(&standing.document, None).ok().map(|it| it.to_string()),
+        "document": standing.document.terms(),
+        "members": Value::from_iter(members),
+        "mirrors": Value::from_iter(mirrors),
+    })
+}

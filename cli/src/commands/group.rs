@@ -1,0 +1,160 @@
+//! `assize group`: shows, changes and leaves a group, and builds its packages.
+
+mod draft;
+mod workflow;
+
+use std::{
+    path::{Path, PathBuf},
+    process::ExitCode,
+    time::Duration,
+};
+
+use node::{
+    machine::{GroupBuild, MemberError},
+    shell::quote,
+};
+use protocol::{name::Name, plain::escape_line};
+use report::{
+    Context,
+    exit::CliError,
+    file, group,
+    output::{self, Line},
+};
+use serde_json::json;
+
+use super::join::{read_document, review};
+use crate::args::parse_duration;
+
+/// Show or leave your group, build for it, or start one
+///
+/// A group is one signed document with members, a policy, mirrors and a package set. Users adopt it
+/// with `assize join`.
+#[derive(clap::Subcommand, Debug)]
+#[command(after_help = examples!("assize group show"))]
+pub(crate) enum GroupCommand {
+    /// Show the document, who could deceive you, and the state of each member and mirror
+    #[command(after_help = examples!("assize group show", "assize group show --json"))]
+    Show {
+        /// Run without network access
+        #[arg(long)]
+        offline: bool,
+    },
+    /// Leave the group; installed programs stay
+    #[command(after_help = examples!("assize group leave"))]
+    Leave,
+    Draft(Box<draft::Draft>),
+    /// Review a draft, and add your signature as an admin
+    #[command(after_help = examples!("assize group sign club.group --yes"))]
+    Sign {
+        /// Document from `assize group draft`, which is changed in place
+        file: PathBuf,
+        /// Sign without being asked
+        #[arg(short, long)]
+        yes: bool,
+    },
+    /// Build the group's packages that a member has not voted for
+    ///
+    /// Never uses the result of another member, and continues after a failure. Afterwards, run
+    /// `assize push`.
+    #[command(after_help = examples!("assize group build", "assize group build --as alice --for 5h"))]
+    Build {
+        /// Packages to build [default: those that the document lists]
+        #[arg(value_name = "ATTR")]
+        attributes: Vec<String>,
+        /// Member whose key file will sign the builds [default: this machine]
+        #[arg(long = "as", value_name = "NAME")]
+        member: Option<Name>,
+        /// Stop after this time, such as 90m or 5h; the next run continues
+        #[arg(long = "for", value_name = "TIME", value_parser = parse_duration)]
+        time: Option<Duration>,
+        /// Number of parallel builds [default: number of processors]
+        #[arg(short, long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..))]
+        jobs: Option<u16>,
+    },
+    Workflow(workflow::Workflow),
+}
+
+impl GroupCommand {
+    pub(crate) fn run(self, context: &Context) -> Result<ExitCode, CliError> {
+        match self {
+            Self::Show { .. } => show(context)?,
+            Self::Leave => {
+                context.machine.leave()?;
+                context.tell("left the group; installed programs stay");
+            }
+            Self::Draft(draft) => draft.run(context)?,
+            Self::Sign { file, yes } => sign(context, &file, yes)?,
+            Self::Build { attributes, member, time, jobs } => {
+                let built = context.machine.build_group(
+                    member.as_ref(),
+                    &attributes,
+                    time,
+                    jobs.map(usize::from),
+                )?;
+                return report_build(context, built);
+            }
+            Self::Workflow(workflow) => workflow.run(context)?,
+        }
+        Ok(ExitCode::SUCCESS)
+    }
+}
+
+fn show(context: &Context) -> Result<(), CliError> {
+    let store = context.machine.store()?;
+    context.machine.ask_mirrors(&store)?;
+    let standing = context.machine.standing(&store)?.ok_or(MemberError::NoGroup)?;
+    Ok(match context.json {
+        true => output::json("group", &group::to_json(&standing)),
+        false => group::describe(&standing, &context.machine.compiled_policy()?)
+            .iter()
+            .try_for_each(Line::print_data),
+    }?)
+}
+
+fn sign(context: &Context, path: &Path, yes: bool) -> Result<(), CliError> {
+    let mut document = read_document(path)?;
+    let previous = context.machine.predecessor(&document)?;
+    let lines = previous
+        .as_ref()
+        .map_or_else(|| group::facts(&document), |old| group::changes(old, &document));
+    review(context, yes, "signing this needs your consent", &lines)?;
+    context.machine.sign_group(&mut document)?;
+    match file::is_standard(path) {
+        true => output::raw(document.to_string().as_bytes())?,
+        false => node::document::write_source(&path.canonicalize()?, &document.to_string())?,
+    }
+    context.tell(&match document.check_adoption(previous.as_ref(), node::attest::now()) {
+        Ok(()) => format!(
+            "signed; run `assize join {}`, and then `assize push`",
+            quote(&path.to_string_lossy())
+        ),
+        Err(missing) => format!("signed; {missing}"),
+    });
+    Ok(())
+}
+
+fn report_build(
+    context: &Context,
+    GroupBuild { done, failed, left }: GroupBuild,
+) -> Result<ExitCode, CliError> {
+    let names = Vec::from_iter(failed.iter().map(|(name, _)| name));
+    match context.json {
+        true => {
+            output::json("groupBuild", &json!({ "done": done, "failed": names, "left": left }))?
+        }
+        false => output::say(&format!(
+            "{} done, {} failed, {} left",
+            done.len(),
+            names.len(),
+            left.len()
+        ))?,
+    }
+    context.tell("run `assize push DESTINATION` to publish the votes");
+    let mut code = ExitCode::SUCCESS;
+    for (name, error) in failed {
+        code = CliError::from(error)
+            .detail(format!("in `{}`", escape_line(&name)))
+            .report(context.json);
+    }
+    Ok(code)
+}

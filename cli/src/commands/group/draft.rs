@@ -1,0 +1,107 @@
+//! `assize group draft`: prints the first or the next version of a group.
+
+use std::{path::PathBuf, time::Duration};
+
+use node::{
+    machine::{Changes, Member, Project},
+    mirror::Address,
+};
+use protocol::{key::AttesterKey, name::Name};
+use report::{Context, exit::CliError, output, policy::read_policy};
+
+use crate::{
+    args::{Ignored, parse_duration},
+    commands::trust::key_or_ticket,
+};
+
+/// Print an unsigned document: the next version of your group, or a new group
+///
+/// A new group has you as its admin, your roster as its members, and the built-in packages. A
+/// majority of the members must agree. From the second member on, that number stays.
+///
+/// The draft is JSON, which you can edit. It expires in a year. Its package set becomes public.
+#[derive(clap::Args, Debug)]
+#[command(after_help = examples!("assize group draft club --as alice --packages . --mirror https://example.org > club.group"))]
+pub(crate) struct Draft {
+    /// Name of the group [default: unchanged]
+    name: Option<Name>,
+
+    /// Add this machine as a member
+    #[arg(long = "as", value_name = "NAME")]
+    own_name: Option<Name>,
+
+    /// Add members by key, by ticket, or from your roster
+    #[arg(long, value_name = "NAME[=KEY|TICKET]", num_args = 1.., value_parser = member)]
+    member: Vec<Member>,
+
+    /// Person or service that holds the keys of these members
+    #[arg(long, value_name = "NAME", requires = "member")]
+    operator: Option<Name>,
+
+    /// Add admins; more than half of them must sign each version
+    #[arg(long, value_name = "KEY", num_args = 1..)]
+    admin: Vec<AttesterKey>,
+
+    /// Add mirrors
+    #[arg(long, value_name = "URL", num_args = 1..)]
+    mirror: Vec<Address>,
+
+    /// Remove members, admins or mirrors
+    #[arg(long, value_name = "NAME|KEY|URL", num_args = 1..)]
+    remove: Vec<String>,
+
+    /// Rule such as `2 of alice,bob,carol`, or JSON file with the fields of the policy to replace
+    #[arg(long, value_name = "POLICY")]
+    policy: Option<String>,
+
+    /// Pin a package set: `builtin`, or a project without the names that begin with a dot
+    #[arg(long, value_name = "DIR")]
+    packages: Option<PathBuf>,
+
+    /// Let the members build only these packages
+    #[arg(long, value_name = "ATTR", num_args = 1..)]
+    only: Vec<String>,
+
+    /// Time until users take a changed set, in which the members build it
+    #[arg(long, value_name = "TIME", default_value = "3d", value_parser = parse_duration)]
+    delay: Duration,
+
+    #[command(flatten)]
+    ignored: Ignored,
+}
+
+fn member(text: &str) -> Result<Member, String> {
+    let (name, key) =
+        text.split_once('=').map_or((text, None), |(name, key)| (name, Some(key.trim())));
+    Ok(Member {
+        name: Name::new(name).map_err(|error| error.to_string())?,
+        key: key.map(key_or_ticket).transpose()?,
+        node: key.and_then(|it| it.parse().ok()),
+    })
+}
+
+impl Draft {
+    pub(super) fn run(self, context: &Context) -> Result<(), CliError> {
+        let Self { name, own_name, operator, remove, only, delay, .. } = self;
+        let project = |path: PathBuf| {
+            if path.as_os_str() == "builtin" { Project::builtin() } else { Project::at(path) }
+        };
+        let document = context.machine.draft_group(&Changes {
+            name,
+            own_name,
+            operator,
+            remove,
+            only,
+            delay,
+            members: self.member,
+            admins: self.admin,
+            mirrors: self.mirror,
+            policy: self.policy.as_deref().map(read_policy).transpose()?,
+            packages: self.packages.map(project),
+            allowed: self.ignored.allowed(false),
+        })?;
+        output::raw(document.to_string().as_bytes())?;
+        context.tell("save the draft, and let the admins run `assize group sign FILE`");
+        Ok(())
+    }
+}

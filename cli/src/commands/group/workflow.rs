@@ -1,0 +1,78 @@
+//! `assize group workflow`: prints a CI job that builds for a group.
+
+use clap::ValueEnum as _;
+use node::{
+    machine::{Error, MemberError},
+    mirror::Link,
+};
+use protocol::name::Name;
+use report::{Context, exit::CliError, output};
+use serde_json::json;
+
+use crate::commands::push::Archives;
+
+/// The step that makes the compilers, unless a mirror has them.
+const COMPILERS: &str = r#"
+      - name: Get the compilers
+        working-directory: source
+        continue-on-error: true
+        run: |
+          assize build --builtin --no-substitute go.toolchain || packages/go/rebuild ~/go-wasm
+          assize build --builtin --no-substitute rust.rustc rust.std ||
+            { rustup default 1.95.0 && packages/rust/rebuild ~/rustc-wasm; }"#;
+
+/// Print a workflow that makes a GitHub repository a builder
+///
+/// The repository needs the branch `mirror` and the secret ASSIZE_KEY, both from `assize push
+/// --key-file FILE --new`.
+#[derive(clap::Args, Debug)]
+#[command(after_help = examples!("assize group workflow --as alice > builder.yml"))]
+pub(crate) struct Workflow {
+    /// Member of your group [default: read the repository's variables ASSIZE_LINK and ASSIZE_MEMBER]
+    #[arg(long = "as", value_name = "NAME")]
+    member: Option<Name>,
+
+    /// Shell command that installs Assize; the default suits a fork of Assize
+    #[arg(long, value_name = "COMMAND", default_value = "cargo install --locked --path cli")]
+    install: String,
+
+    /// Archives to push; at least one member must push the outputs
+    #[arg(long, value_enum, value_name = "KIND", default_value_t = Archives::Outputs)]
+    archives: Archives,
+
+    /// Make the compilers for Rust and Go if no mirror has them; needs a fork of Assize
+    #[arg(long)]
+    compilers: bool,
+}
+
+impl Workflow {
+    pub(super) fn run(self, context: &Context) -> Result<(), CliError> {
+        let (link, member, condition) = match self.member {
+            Some(name) => {
+                let group = context.machine.latest_group()?.ok_or(MemberError::NoGroup)?;
+                group.members().get(&name).ok_or_else(|| MemberError::Unknown {
+                    kind: "member",
+                    name: name.to_string(),
+                })?;
+                let address =
+                    context.machine.group_file().read()?.and_then(|it| it.address?.parse().ok());
+                (Link::new(&group, address).map_err(Error::Link)?.to_string(), name.to_string(), "")
+            }
+            None => (
+                "${{ vars.ASSIZE_LINK }}".into(),
+                "${{ vars.ASSIZE_MEMBER }}".into(),
+                "\n    if: vars.ASSIZE_LINK != ''",
+            ),
+        };
+        let archives = self.archives.to_possible_value().unwrap_or_default();
+        // A JSON string is valid YAML.
+        let text = include_str!("workflow.yml")
+            .replace("@condition@", condition)
+            .replace("@compilers@", if self.compilers { COMPILERS } else { "" })
+            .replace("@archives@", archives.get_name())
+            .replace("@member@", &json!(member).to_string())
+            .replace("@install@", &json!(self.install).to_string())
+            .replace("@link@", &json!(link).to_string());
+        Ok(output::raw(text.as_bytes())?)
+    }
+}

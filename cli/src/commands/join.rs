@@ -1,0 +1,82 @@
+//! `assize join`: adopts the members, the policy and the packages of a group.
+
+use std::{path::Path, process::ExitCode};
+
+use node::{
+    machine::Error,
+    mirror::{Address, Link},
+};
+use report::{Context, exit::CliError, file, group, output};
+use trust::{group::Document, limits::GROUP_BYTES_MAX};
+
+use crate::confirm::confirm;
+
+/// Join a group, and download what its members agree on
+///
+/// Shows who could deceive you, and asks once. The group's packages then replace the built-in ones,
+/// and its policy applies unless you have set one. Later versions need no approval, only the
+/// signatures of the group's admins. No node is started.
+#[derive(clap::Args, Debug)]
+#[command(after_help = examples!("assize join club.group --yes"))]
+pub(crate) struct Join {
+    /// Link such as 'https://club.example.org/#7-HASH', or a signed document
+    #[arg(value_name = "LINK|FILE")]
+    group: String,
+
+    /// Agree without being asked
+    #[arg(short, long)]
+    yes: bool,
+}
+
+impl Join {
+    pub(crate) fn run(self, context: &Context) -> Result<ExitCode, CliError> {
+        let machine = &context.machine;
+        let plan = if Address::is_meant(&self.group) {
+            let link: Link = self.group.parse().map_err(Error::Link)?;
+            machine.plan_join(machine.open_link(link.clone())?, Some(link.address))?
+        } else {
+            machine.plan_join(read_document(self.group.as_ref())?, None)?
+        };
+        let terms = plan.document().terms().clone();
+        if plan.is_new() {
+            let mut lines = group::facts(plan.document());
+            lines.extend(
+                plan.has_own_policy.then(|| "Your own policy replaces that of the group.".into()),
+            );
+            lines.extend(group::exposure(plan.document(), &plan.policy));
+            review(
+                context,
+                self.yes,
+                &format!("joining `{}` needs your consent", terms.name),
+                &lines,
+            )?;
+        }
+        machine.join(plan)?;
+        match context.json {
+            true => output::json(
+                "group",
+                &machine.standing(&machine.store()?)?.as_ref().map(group::to_json),
+            )?,
+            false => output::say(&format!("joined {}, version {}", terms.name, terms.number))?,
+        }
+        Ok(ExitCode::SUCCESS)
+    }
+}
+
+pub(super) fn review(
+    context: &Context,
+    yes: bool,
+    request: &str,
+    lines: &[String],
+) -> Result<(), CliError> {
+    if !yes {
+        return confirm(context, request, lines);
+    }
+    lines.iter().for_each(|line| context.tell(line));
+    Ok(())
+}
+
+pub(super) fn read_document(path: &Path) -> Result<Document, CliError> {
+    let parsed = Document::parse(&file::read(path, GROUP_BYTES_MAX as u64)?);
+    parsed.map_err(|it| CliError::from(&it).detail(format!("in `{}`", path.display())))
+}

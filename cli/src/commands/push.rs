@@ -1,0 +1,102 @@
+//! `assize push`: writes a mirror.
+
+use std::{path::PathBuf, process::ExitCode};
+
+use node::{
+    machine::{self, Error, Pushed},
+    mirror::{Address, Link},
+    shell::quote,
+};
+use report::{Context, exit::CliError, output};
+use serde_json::json;
+
+use super::key::read_key;
+
+/// Write your votes and shared archives to a mirror
+///
+/// Any web server can serve the files. The mirror also gets your group's documents, and the votes of
+/// the other members. Nothing is deleted. Prints the commands for your users.
+///
+/// A bucket needs AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY. AWS_ENDPOINT_URL, AWS_REGION and
+/// AWS_SESSION_TOKEN are optional.
+#[derive(clap::Args, Debug)]
+#[command(after_help = examples!("assize push mirror", "assize push branch --key-file ci.key --new"))]
+pub(crate) struct Push {
+    /// Directory, or s3://BUCKET/PREFIX
+    #[arg(value_name = "DESTINATION")]
+    place: PathBuf,
+
+    /// Address at which others read this mirror, for the printed links [default: the group's first
+    /// mirror]
+    #[arg(long, value_name = "URL")]
+    url: Option<Address>,
+
+    /// Archives to write [default: outputs]
+    #[arg(long, value_enum, value_name = "KIND")]
+    archives: Option<Archives>,
+
+    /// Sign the shared builds with this key, whose feed is kept at the destination; `-` is stdin
+    #[arg(long, value_name = "FILE")]
+    key_file: Option<PathBuf>,
+
+    /// Only create the key file and its empty feed, and print the public key
+    #[arg(long, requires = "key_file")]
+    new: bool,
+}
+
+#[derive(clap::ValueEnum, Clone, Copy, Debug)]
+pub(super) enum Archives {
+    /// Everything that users need, and the compilers that no registry has
+    Outputs,
+    /// Also the results of all shared steps
+    All,
+    /// No archives
+    None,
+}
+
+impl Push {
+    pub(crate) fn run(self, context: &Context) -> Result<ExitCode, CliError> {
+        if let Some(file) = self.key_file.as_ref().filter(|_| self.new) {
+            let key = context.machine.create_builder(&self.place, file)?;
+            match context.json {
+                true => output::json("builder", &json!({ "key": key }))?,
+                false => output::say(&key.to_string())?,
+            }
+            return Ok(ExitCode::SUCCESS);
+        }
+        let kind = self.archives.map(|it| match it {
+            Archives::Outputs => machine::Archives::Outputs,
+            Archives::All => machine::Archives::All,
+            Archives::None => machine::Archives::None,
+        });
+        let builder = self.key_file.as_deref().map(read_key).transpose()?;
+        let Pushed { archives, signed, group, releases } =
+            context.machine.push(&self.place, kind, builder)?;
+        let link =
+            group.map(|it| Link::new(&it, self.url.clone())).transpose().map_err(Error::Link)?;
+        let link = link.map(|it| it.to_string());
+        let url = self.url.as_ref().map_or("URL/".into(), ToString::to_string);
+        let releases =
+            Vec::from_iter(releases.iter().map(|(key, name)| format!("{url}#{key}/{name}")));
+        let bytes = archives.iter().sum();
+        if context.json {
+            let data = json!({ "archives": archives.len(), "bytes": bytes, "signed": signed, "link": link, "releases": releases });
+            output::json("push", &data)?;
+            return Ok(ExitCode::SUCCESS);
+        }
+        if self.key_file.is_some() {
+            context.tell(&format!("signed {}", output::count(signed, "statement")));
+        }
+        context.tell(&format!(
+            "wrote the votes and {} ({})",
+            output::count(archives.len(), "new archive"),
+            output::bytes(bytes)
+        ));
+        link.iter().try_for_each(|it| output::say(&format!("assize join {}", quote(it))))?;
+        releases.iter().try_for_each(|it| output::say(&format!("assize install {}", quote(it))))?;
+        if !releases.is_empty() && self.url.is_none() {
+            context.tell("replace `URL` with the address of the mirror, or add `--url URL`");
+        }
+        Ok(ExitCode::SUCCESS)
+    }
+}

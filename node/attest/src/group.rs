@@ -1,0 +1,126 @@
+//! The group that a store has joined, in `group.json`.
+
+use std::{
+    io,
+    path::{Path, PathBuf},
+    sync::{Mutex, PoisonError},
+};
+
+use local::document;
+use protocol::format::Format;
+use serde::{Deserialize, Serialize};
+use trust::{
+    group::{Chain, Document},
+    roster::Roster,
+};
+
+use crate::{
+    judgement::{RosterFile, TrustStateError},
+    key::Keys,
+};
+
+const FORMAT: Format = Format { name: "membership", version: 1 };
+
+/// Maximum size of `group.json`, in bytes.
+const FILE_BYTES_MAX: u64 = 64 << 20;
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Membership {
+    pub chain: Chain,
+    /// The mirror in the link that the user has typed.
+    pub address: Option<String>,
+}
+
+impl Membership {
+    /// Forgets the link's mirror if the admins have removed it.
+    pub fn forget_removed_address(&mut self) {
+        let lists = |version: &Document, url: &String| version.terms().mirrors.contains(url);
+        self.address.take_if(|url| {
+            !lists(self.chain.current(), url)
+                && self.chain.versions().iter().any(|it| lists(it, url))
+        });
+    }
+}
+
+#[derive(Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Stored {
+    version: u64,
+    address: Option<String>,
+    documents: Vec<String>,
+}
+
+#[derive(Debug, Clone)]
+pub struct GroupFile {
+    path: PathBuf,
+}
+
+impl GroupFile {
+    pub fn new(home: &Path) -> Self {
+        Self { path: home.join("group.json") }
+    }
+
+    pub fn path(&self) -> &Path {
+        &self.path
+    }
+
+    pub fn read(&self) -> Result<Option<Membership>, TrustStateError> {
+        // A command reads the file many times, and parsing verifies every signature.
+        static LAST: Mutex<Option<(String, Membership)>> = Mutex::new(None);
+        let failed = |error| self.failed("read", error);
+        let Some(text) = document::read(&self.path, FILE_BYTES_MAX).map_err(failed)? else {
+            return Ok(None);
+        };
+        let mut last = LAST.lock().unwrap_or_else(PoisonError::into_inner);
+        if last.as_ref().is_none_or(|(known, _)| *known != text) {
+            let membership = parse(&text).map_err(failed)?;
+            *last = Some((text, membership));
+        }
+        Ok(last.as_ref().map(|(_, membership)| membership.clone()))
+    }
+
+    /// Updates the file atomically. Only one process at a time can do so.
+    pub fn change<E: From<TrustStateError>>(
+        &self,
+        change: impl FnOnce(Option<Membership>) -> Result<Membership, E>,
+    ) -> Result<(), E> {
+        let failed = |what, error| E::from(self.failed(what, error));
+        document::change(&self.path, "group.lock", failed, || {
+            let Membership { chain, address } = change(self.read()?)?;
+            let documents = chain.versions().iter().map(ToString::to_string).collect();
+            let text = serde_json::json!(Stored { version: FORMAT.version, address, documents })
+                .to_string();
+            match text.len() as u64 {
+                ..=FILE_BYTES_MAX => Ok(((), text)),
+                _ => Err(failed("write", io::ErrorKind::FileTooLarge.into())),
+            }
+        })
+    }
+
+    fn failed(&self, what: &'static str, source: io::Error) -> TrustStateError {
+        TrustStateError::Io { what, path: self.path.clone(), source }
+    }
+}
+
+fn parse(text: &str) -> io::Result<Membership> {
+    FORMAT.check_json(text)?;
+    let Stored { address, documents, .. } = serde_json::from_str(text)?;
+    let (first, later) =
+        documents.split_first().ok_or_else(|| io::Error::other("`documents` is empty"))?;
+    let parse = |text: &String| Document::parse(text.as_bytes());
+    // The time was checked at the adoption. A clock that goes back must not damage the file.
+    let chain = parse(first).and_then(|first| {
+        let mut chain = Chain::new(first, u64::MAX)?;
+        later.iter().try_for_each(|next| chain.adopt(parse(next)?, u64::MAX)).map(|()| chain)
+    });
+    Ok(Membership { chain: chain.map_err(io::Error::other)?, address })
+}
+
+/// Returns the user's roster with the members of the group, for the store in `home`.
+pub fn roster(home: &Path) -> Result<Roster, TrustStateError> {
+    let user = RosterFile::new(home).read()?;
+    let file = GroupFile::new(home);
+    let Some(Membership { chain, .. }) = file.read()? else { return Ok(user) };
+    let own = Keys::new(home).attesters().map_err(|e| file.failed("use", io::Error::other(e)))?;
+    chain.current().extend(&user, &own).map_err(|e| file.failed("use", io::Error::other(e)))
+}

@@ -1,0 +1,85 @@
+//! A mirror in a directory. A lock makes its writes conditional.
+
+use std::{
+    fs::{self, DirBuilder, File},
+    io::{self, Write as _},
+    os::unix::fs::DirBuilderExt as _,
+    path::{Path, PathBuf},
+};
+
+use protocol::limits::EVIDENCE_BYTES_MAX;
+use store::Store;
+use tempfile::TempDir;
+
+use super::Storage;
+
+/// The private directory for new files, if the store is on another file system.
+const STAGING: &str = ".assize-tmp";
+
+pub(super) struct Directory {
+    root: PathBuf,
+    /// A killed writer leaves a signed feed that the next one contradicts. No server or commit may
+    /// pick up that file, so it is written in the store.
+    scratch: TempDir,
+}
+
+impl Directory {
+    pub(super) fn new(root: &Path, store: &Store) -> io::Result<Self> {
+        fs::create_dir_all(root)?;
+        let directory = Self { root: root.into(), scratch: store.temp_dir()? };
+        directory.lock().map(|_| directory)
+    }
+
+    fn lock(&self) -> io::Result<File> {
+        let lock = File::open(&self.root)?;
+        lock.lock()?;
+        local::cache::remove(&self.root.join(STAGING)).map(|()| lock)
+    }
+}
+
+impl Storage for Directory {
+    fn exists(&self, path: &str) -> io::Result<bool> {
+        fs::exists(self.root.join(path))
+    }
+
+    fn read(&self, path: &str) -> io::Result<Option<(Vec<u8>, String)>> {
+        let content = match File::open(self.root.join(path)) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
+            file => crate::read_limited(file?, EVIDENCE_BYTES_MAX)?,
+        };
+        let tag = blake3::hash(&content).to_string();
+        Ok(Some((content, tag)))
+    }
+
+    fn replace(&self, path: &str, old: Option<&str>, content: &[u8]) -> io::Result<bool> {
+        let root = self.lock()?;
+        if self.read(path)?.map(|(_, tag)| tag).as_deref() != old {
+            return Ok(false);
+        }
+        let target = self.root.join(path);
+        let parent = target.parent().unwrap_or(&self.root);
+        fs::create_dir_all(parent)?;
+        let write_through = |directory: &Path| {
+            let mut file = tempfile::Builder::new()
+                .rand_bytes(24)
+                .make_in(directory, |it| File::create_new(it))?;
+            file.write_all(content)?;
+            file.as_file().sync_all()?;
+            file.persist(&target).map(drop).map_err(|it| it.error)
+        };
+        match write_through(self.scratch.path()) {
+            Err(error) if error.kind() == io::ErrorKind::CrossesDevices => {
+                let staging = self.root.join(STAGING);
+                DirBuilder::new().mode(0o700).create(&staging)?;
+                write_through(&staging).and(fs::remove_dir(&staging))?;
+            }
+            result => result?,
+        }
+        File::open(parent)?.sync_all()?;
+        root.sync_all().map(|()| true)
+    }
+
+    fn is_conditional(&self) -> io::Result<bool> {
+        Ok(true)
+    }
+}

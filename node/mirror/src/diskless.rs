@@ -1,0 +1,93 @@
+//! Builders without a disk (SPEC §25.3). One destination, the key's *home*, holds the feed.
+//!
+//! A key loses all its votes if it signs two entries with one number. Signatures therefore exist
+//! only in memory until a conditional write has succeeded. They never enter the store, from which a
+//! node could relay them.
+
+use std::collections::BTreeSet;
+
+use attest::AttestError;
+use protocol::{
+    evidence::Evidence,
+    feed::SignedHead,
+    key::{AttesterKey, Signer},
+    statement::{Body, SignError, Statement},
+};
+use store::Store;
+use trust::{group::Document, key_status::KeyStatuses, ledger::ActionClaim};
+
+use crate::{
+    Destination, HEADS, PushError,
+    feed_file::FeedFile,
+    feed_path,
+    push::{announced, parse_copy},
+};
+
+/// Returns the path of the file that distinguishes the home from mirrors with a copy of the feed.
+fn marker(key: &AttesterKey) -> String {
+    feed_path(key) + ".home"
+}
+
+pub(crate) fn is_home(to: &Destination, key: &AttesterKey) -> Result<bool, PushError> {
+    to.exists(&marker(key))
+}
+
+/// Makes a destination the home of a key that has never signed.
+pub fn create(to: &Destination, key: AttesterKey) -> Result<(), PushError> {
+    to.check_conditional()?;
+    to.create(&feed_path(&key), &FeedFile::empty(key).to_bytes())?;
+    to.create(&marker(&key), b"assize home 1\n")?;
+    crate::push::heads(to, &[])
+}
+
+/// Signs the shared builds that the feed lacks, the version of the group, and a head. Returns the
+/// number of new statements, and the items for [`crate::push::feeds`].
+pub fn sign(
+    to: &Destination,
+    store: &Store,
+    signer: &dyn Signer,
+    group: Option<&Document>,
+) -> Result<(usize, Vec<Evidence>), PushError> {
+    let key = signer.attester();
+    if !is_home(to, &key)? {
+        return Err(PushError::NotHome(key));
+    }
+    to.check_conditional()?;
+    let mut known = FeedFile::from_store(store, key)?;
+    known.proofs.extend(
+        announced(to.read(HEADS)?.as_deref())
+            .filter(|it| it.attester() == key && !matches!(it, Evidence::Statement(_))),
+    );
+    let mut builds = store.realisations()?.collect::<Result<Vec<_>, _>>()?;
+    builds.retain(|built| store.is_shared_action(&built.action));
+    to.change(&feed_path(&key), |old| {
+        let mut file = parse_copy(&known, old.ok_or(PushError::NotHome(key))?)?;
+        if !file.covers(&known) || !file.covers(&file) {
+            return Err(PushError::RolledBack(key));
+        }
+        file.merge(&known);
+        let statuses = KeyStatuses::from_iter(&file.ends());
+        if let Some(why) = statuses.get(&key).and_then(|it| it.invalidation(u64::MAX)) {
+            return Err(AttestError::Void { attester: key, why }.into());
+        }
+
+        let claims = file.statements.iter().filter_map(ActionClaim::from_statement);
+        let mut claimed = BTreeSet::from_iter(claims.map(|claim| claim.action));
+        let is_new = |body: &Body| file.statements.iter().all(|it| it.statement().body != *body);
+        let mut bodies = Vec::from_iter(group.map(Document::acknowledge).filter(is_new));
+        let unsigned = builds.iter().filter(|built| claimed.insert(built.action));
+        bodies.extend(unsigned.map(|built| Body::Built(attest::attestation(built, &key))));
+        let count = bodies.len();
+        let time = attest::now();
+        for body in bodies {
+            let head = file.head();
+            file.statements.push(
+                Statement { attester: key, seq: head.len(), prev: head.last(), time, body }
+                    .sign(signer)?,
+            );
+        }
+        let head = SignedHead::sign(signer, &file.head(), time).map_err(SignError::from)?;
+        file.proofs.push(Evidence::Head(head));
+        Ok((file.to_bytes(), (count, file.ends())))
+    })
+}

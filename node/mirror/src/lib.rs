@@ -1,0 +1,75 @@
+//! Mirrors (SPEC §25): static files with votes, archives and the documents of a group.
+//!
+//! ```text
+//! store ─ push.rs, diskless.rs ─▶ directory or bucket ─ any web server ─ client.rs ─▶ store
+//! ```
+//!
+//! A mirror needs no trust: each file is checked against a signature or a hash. All functions block.
+#![forbid(unsafe_code)]
+
+mod client;
+mod destination;
+pub mod diskless;
+mod feed_file;
+mod link;
+pub mod push;
+
+use std::{
+    io::{self, Read},
+    sync::Mutex,
+    thread,
+};
+
+use protocol::{
+    id::{NarHash, bare},
+    key::AttesterKey,
+};
+
+pub use self::{
+    client::{Fault, Mirrors, Problem},
+    destination::{Destination, PushError},
+    link::{Address, Link, LinkError},
+};
+
+const HEADS: &str = "heads";
+
+/// Maximum size of the file `heads`, in bytes.
+const HEADS_BYTES_MAX: u64 = 16 << 20;
+
+fn feed_path(key: &AttesterKey) -> String {
+    format!("feeds/{}", bare(key))
+}
+
+fn archive_path(nar: &NarHash) -> String {
+    format!("archives/{}", bare(nar))
+}
+
+fn document_path(number: u64) -> String {
+    format!("group/{number}")
+}
+
+fn read_limited(from: impl Read, limit: u64) -> io::Result<Vec<u8>> {
+    let mut bytes = Vec::new();
+    match from.take(limit + 1).read_to_end(&mut bytes)? as u64 > limit {
+        true => Err(io::Error::other(format!("the file is longer than {limit} bytes"))),
+        false => Ok(bytes),
+    }
+}
+
+/// Applies `work` to all items on at most `threads` threads. Faster items come first in the result.
+fn in_parallel<I: Sync, T: Send>(
+    items: &[I],
+    threads: usize,
+    work: impl Fn(&I) -> T + Sync,
+) -> Vec<T> {
+    let left = Mutex::new(items.iter());
+    let (done, results) = std::sync::mpsc::channel();
+    thread::scope(|scope| {
+        for _ in 0..threads.min(items.len()) {
+            let next = || left.lock().ok()?.next();
+            let work = |item| done.send(work(item)).is_ok();
+            scope.spawn(move || std::iter::from_fn(next).all(work));
+        }
+    });
+    results.try_iter().collect()
+}

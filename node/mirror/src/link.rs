@@ -1,0 +1,98 @@
+//! The addresses of mirrors, and links to what they have.
+
+use std::{fmt, str::FromStr};
+
+use protocol::id::{GroupId, bare};
+use trust::group::{Acknowledgement, Document};
+use url::Url;
+
+/// Maximum length of a link, in bytes.
+const LINK_BYTES_MAX: usize = 2048;
+
+/// The URL of a mirror's directory.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Address(pub(crate) Url);
+
+/// A mirror, and one version of a group (SPEC §24.2).
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Link {
+    pub address: Address,
+    pub version: Acknowledgement,
+}
+
+#[derive(Debug, thiserror::Error)]
+pub enum LinkError {
+    #[error("expected an http or https address without a login or a query")]
+    Address,
+    #[error("the link must end with `#`, a number, `-` and 52 characters")]
+    Version,
+    #[error("the address must end with `#`, the author's key, `/` and a name")]
+    Release,
+}
+
+impl Address {
+    /// Returns `true` if an argument is meant as an address, and not as a name or a file.
+    pub fn is_meant(text: &str) -> bool {
+        text.contains("://")
+    }
+
+    /// Parses a link as a mail may wrap it. Also returns the text after the `#`.
+    pub fn with_fragment(text: &str) -> Result<(Self, String), LinkError> {
+        let text = Some(text).filter(|it| it.len() <= LINK_BYTES_MAX).ok_or(LinkError::Address)?;
+        let text = String::from_iter(text.split_whitespace());
+        let text = text.trim_matches(['\u{feff}', '<', '>', '\'', '"', '.']);
+        let (address, fragment) = text.split_once('#').unwrap_or((text, ""));
+        Ok((address.parse()?, fragment.into()))
+    }
+
+    pub(crate) fn join(&self, path: &str) -> Url {
+        self.0.join(path).expect("the paths of a mirror are relative URLs")
+    }
+}
+
+impl FromStr for Address {
+    type Err = LinkError;
+
+    fn from_str(text: &str) -> Result<Self, LinkError> {
+        let url = Url::parse(&format!("{}/", text.trim().trim_end_matches('/'))).ok();
+        let is_plain = |url: &Url| {
+            matches!(url.scheme(), "http" | "https")
+                && !url.authority().contains('@')
+                && !text.contains(['?', '#'])
+        };
+        url.filter(is_plain).map(Self).ok_or(LinkError::Address)
+    }
+}
+
+impl fmt::Display for Address {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.fmt(f)
+    }
+}
+
+impl Link {
+    /// Returns the link to a version at `address`, or else at the group's first mirror.
+    pub fn new(document: &Document, address: Option<Address>) -> Result<Self, LinkError> {
+        let address = address.map_or_else(|| document.terms().mirrors[0].parse(), Ok)?;
+        Ok(Self { address, version: document.acknowledgement() })
+    }
+}
+
+impl FromStr for Link {
+    type Err = LinkError;
+
+    fn from_str(text: &str) -> Result<Self, LinkError> {
+        let (address, fragment) = Address::with_fragment(text)?;
+        let version = fragment.split_once('-').and_then(|(number, hash)| {
+            let id = format!("{}:{hash}", GroupId::KIND).parse().ok()?;
+            Some(Acknowledgement { number: number.parse().ok()?, id })
+        });
+        Ok(Self { address, version: version.ok_or(LinkError::Version)? })
+    }
+}
+
+impl fmt::Display for Link {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}#{}-{}", self.address, self.version.number, bare(&self.version.id))
+    }
+}

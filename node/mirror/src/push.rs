@@ -1,0 +1,116 @@
+//! Writes a mirror (SPEC §25.1). Call the functions in their order, so that a reader finds
+//! everything that it learns about. Nothing is deleted or shortened.
+
+use std::collections::BTreeMap;
+
+use protocol::{
+    evidence::{self, Evidence},
+    id::NarHash,
+    key::AttesterKey,
+};
+use store::Store;
+use trust::group::{Chain, Document};
+
+use crate::{
+    Destination, HEADS, PushError, archive_path, document_path,
+    feed_file::{FeedFile, encode, essential},
+    feed_path, in_parallel,
+};
+
+/// An archive is compressed once, and downloaded often.
+const ZSTD_LEVEL: i32 = 9;
+
+/// Maximum number of archives that are in memory at once.
+const THREADS_MAX: usize = 4;
+
+/// Writes the archives that are shared, in the store, and new. Returns their compressed sizes.
+pub fn archives(to: &Destination, store: &Store, nars: &[NarHash]) -> Result<Vec<u64>, PushError> {
+    let write = |nar: &NarHash| {
+        let path = archive_path(nar) + ".zst";
+        if !store.is_shared_nar(nar) || !store.contains(nar) || to.exists(&path)? {
+            return Ok(None);
+        }
+        store.check_nar(nar)?;
+        let content = zstd::bulk::compress(store.open_nar(nar)?.bytes(), ZSTD_LEVEL);
+        let content = content.map_err(|error| PushError::Io(path.clone(), error))?;
+        to.create(&path, &content).map(|()| Some(content.len() as u64))
+    };
+    in_parallel(nars, THREADS_MAX, write).into_iter().filter_map(Result::transpose).collect()
+}
+
+pub fn documents(to: &Destination, chain: &Chain) -> Result<(), PushError> {
+    chain.versions().iter().try_for_each(|document| {
+        let path = document_path(document.terms().number);
+        to.change(&path, |old| match old.map(Document::parse) {
+            Some(Ok(old)) if old.id() != document.id() => Err(PushError::OtherGroup(path.clone())),
+            Some(Err(error)) => Err(PushError::Damaged(path.clone(), error.into())),
+            // A copy from a link may lack the signatures of the previous admins.
+            Some(Ok(old)) => Ok((old.with_signatures_of(document).to_string().into_bytes(), ())),
+            None => Ok((document.to_string().into_bytes(), ())),
+        })
+    })
+}
+
+pub(crate) fn parse_copy(known: &FeedFile, file: &[u8]) -> Result<FeedFile, PushError> {
+    known.parse_copy(file).map_err(|error| PushError::Damaged(feed_path(&known.key), error))
+}
+
+/// Fails if the destination has more of this machine's feed than the store.
+pub fn check_own(to: &Destination, store: &Store, key: AttesterKey) -> Result<(), PushError> {
+    let Some(file) = to.read(&feed_path(&key))? else { return Ok(()) };
+    let known = FeedFile::from_store(store, key)?;
+    known.covers(&parse_copy(&known, &file)?).then_some(()).ok_or(PushError::Behind(key))
+}
+
+/// Adds the store's copies of feeds, and announces them together with `ends`. A damaged file does
+/// not hold up the news of the other keys. Each copy has at most `bytes_max` bytes of statements.
+pub fn feeds(
+    to: &Destination,
+    store: &Store,
+    keys: impl IntoIterator<Item = AttesterKey>,
+    mut ends: Vec<Evidence>,
+    bytes_max: usize,
+) -> Result<(), PushError> {
+    let results = Vec::from_iter(
+        keys.into_iter().map(|key| feed(to, store, key, bytes_max).map(|it| ends.extend(it))),
+    );
+    heads(to, &ends).and(results.into_iter().collect())
+}
+
+fn feed(
+    to: &Destination,
+    store: &Store,
+    key: AttesterKey,
+    bytes_max: usize,
+) -> Result<Vec<Evidence>, PushError> {
+    let known = FeedFile::from_store(store, key)?.start(bytes_max);
+    to.change(&feed_path(&key), |old| {
+        let mut file = old.map_or(Ok(FeedFile::empty(key)), |old| parse_copy(&known, old))?;
+        // A builder would take a copy that has been restored from this store for its whole feed.
+        if (old.is_none() || !file.covers(&known)) && crate::diskless::is_home(to, &key)? {
+            return Err(PushError::RolledBack(key));
+        }
+        file.merge(&known);
+        Ok((file.to_bytes(), file.ends()))
+    })
+}
+
+/// Announces the ends of feeds that have been written.
+pub(crate) fn heads(to: &Destination, ends: &[Evidence]) -> Result<(), PushError> {
+    to.change(HEADS, |old| {
+        let mut keys = BTreeMap::<_, Vec<_>>::new();
+        for item in announced(old).chain(ends.iter().cloned()) {
+            keys.entry(item.attester()).or_default().push(item);
+        }
+        Ok((encode(keys.into_values().flat_map(essential)), ()))
+    })
+}
+
+/// Returns the valid items of the file `heads`. The feeds have them too, so damage loses nothing.
+pub(crate) fn announced(file: Option<&[u8]>) -> impl Iterator<Item = Evidence> {
+    evidence::read(file.unwrap_or_default())
+        .into_iter()
+        .flatten()
+        .flatten()
+        .flat_map(attest::verifier())
+}

@@ -1,0 +1,277 @@
+//! Drafts and signs the versions of a group.
+
+use std::{fs, path::Path, time::Duration};
+
+use eval::Mode;
+use local::tree::{self, Tree};
+use mirror::Address;
+use protocol::{glob::Glob, key::AttesterKey, name::Name, ticket::Ticket};
+use serde_json::{Value, json};
+use store::LookupError;
+use trust::{
+    group::{Document, GroupError, PackageSet, Terms},
+    roster::{Attester, Roster},
+};
+
+use super::{Allowed, Error, Machine, MemberError, Project, Result, publishing::add_tree};
+use crate::release::{self, PROJECT};
+
+/// Time after which a new version expires.
+const LIFE: Duration = Duration::from_hours(365 * 24);
+
+/// The attribute in which a set lists the packages that `assize eval --list` omits.
+const HIDDEN_PACKAGES: &str = "hiddenPackages";
+
+/// A new member. Without a key, it is copied from the user's roster.
+#[derive(Debug, Clone)]
+pub struct Member {
+    pub name: Name,
+    pub key: Option<AttesterKey>,
+    pub node: Option<Ticket>,
+}
+
+/// The differences between a draft and the current version.
+#[derive(Debug, Clone, Default)]
+pub struct Changes {
+    pub name: Option<Name>,
+    /// The name under which this machine becomes a member.
+    pub own_name: Option<Name>,
+    pub members: Vec<Member>,
+    /// The operator of `members`.
+    pub operator: Option<Name>,
+    pub admins: Vec<AttesterKey>,
+    pub mirrors: Vec<Address>,
+    /// The names of members, the keys of admins and the addresses of mirrors.
+    pub remove: Vec<String>,
+    /// The fields of the policy to replace.
+    pub policy: Option<Value>,
+    pub packages: Option<Project>,
+    /// The packages to build, if not all.
+    pub only: Vec<String>,
+    /// The time until users take a new set.
+    pub delay: Duration,
+    pub allowed: Allowed,
+}
+
+impl Machine {
+    /// Returns the next version of the store's group, or else version 1 of a new group. Shares a
+    /// new package set.
+    pub fn draft_group(&self, changes: &Changes) -> Result<Document> {
+        let current = self.latest_group()?;
+
+        let (mut terms, mut members) = match &current {
+            Some(current) => (current.next_terms(), current.members().clone()),
+            None => (self.first_terms(changes)?, Roster::default()),
+        };
+        let names = |members: &Roster| json!(Vec::from_iter(members.iter().map(|(name, _)| name)));
+        let names_everybody = terms.policy["rule"]["of"] == names(&members);
+        let admins = terms.admins.len();
+        changes.remove.iter().try_for_each(|it| remove(&mut terms, &mut members, it))?;
+        self.add_members(&mut members, changes, current.is_none())?;
+        add(
+            &mut terms.peers,
+            changes.members.iter().flat_map(|it| &it.node).map(ToString::to_string),
+        );
+        if members.is_empty() {
+            return Err(MemberError::NoMembers.into());
+        }
+        add(&mut terms.admins, changes.admins.iter().copied());
+        add(&mut terms.mirrors, changes.mirrors.iter().map(ToString::to_string));
+        if terms.admins.len() != admins {
+            terms.threshold = terms.admins.len() / 2 + 1;
+        }
+        // A founder who began alone must not end up with a rule of one vote.
+        if names_everybody && current.as_ref().is_none_or(|it| it.members().len() == 1) {
+            terms.policy["rule"]["atLeast"] = json!(members.len() / 2 + 1);
+        }
+        if names_everybody {
+            terms.policy["rule"]["of"] = names(&members);
+        }
+        match &changes.policy {
+            Some(Value::Object(fields)) => {
+                fields.iter().for_each(|(key, it)| terms.policy[key] = it.clone())
+            }
+            Some(other) => terms.policy = other.clone(),
+            None => {}
+        }
+        terms.roster = serde_json::from_str(&members.to_json()).map_err(GroupError::Json)?;
+        terms.name = changes.name.clone().unwrap_or(terms.name);
+        terms.expires = attest::now() + LIFE.as_secs();
+        self.change_packages(&mut terms, current.as_ref(), changes)?;
+        let document = Document::new(&terms)?;
+        if changes.packages.is_some() || current.is_none() {
+            let store = self.store()?;
+            let nar = document.packages(u64::MAX).nar;
+            store.pin("group/draft", &[nar].into())?;
+            store.share(None, [&nar]).map_err(LookupError::from)?;
+        }
+        Ok(document)
+    }
+
+    /// Returns the version that a draft would replace, if the store has it. Fails unless this machine
+    /// is an admin of either one, or if another draft has already replaced that version.
+    pub fn predecessor(&self, draft: &Document) -> Result<Option<Document>> {
+        let own = self.key()?.attester();
+        let current =
+            self.latest_group()?.filter(|it| it.first() == draft.first() && it.id() != draft.id());
+        if let Some(current) = current.as_ref().filter(|it| !draft.follows(it)) {
+            return Err(GroupError::NotNext(current.terms().number).into());
+        }
+        let is_admin = current.iter().chain([draft]).any(|it| it.terms().admins.contains(&own));
+        match is_admin {
+            true => Ok(current),
+            false => Err(MemberError::NotAdmin(own).into()),
+        }
+    }
+
+    pub fn sign_group(&self, draft: &mut Document) -> Result<()> {
+        self.predecessor(draft)?;
+        let key = self.unlocked_key()?;
+        Ok(draft.add_signature(key.attester(), key.sign_message(&draft.message())?)?)
+    }
+
+    fn add_members(&self, members: &mut Roster, changes: &Changes, is_new: bool) -> Result<()> {
+        let user = self.roster().read()?;
+        // The user's notes are private.
+        let mut add = |name: &Name, it| {
+            members.add(name.clone(), Attester { note: None, ..it }).map_err(GroupError::Roster)
+        };
+        for (name, attester) in user.iter() {
+            if is_new && changes.members.iter().all(|it| it.name != *name) {
+                add(name, attester.clone())?;
+            }
+        }
+        if let Some(name) = &changes.own_name {
+            add(name, Attester::new(self.key()?.attester()))?;
+        }
+        for Member { name, key, .. } in &changes.members {
+            let member = key
+                .map(Attester::new)
+                .or(user.get(name).cloned())
+                .ok_or_else(|| Error::UnknownAttester(name.to_string()))?;
+            add(
+                name,
+                Attester { operator: changes.operator.clone().or(member.operator), ..member },
+            )?;
+        }
+        Ok(())
+    }
+
+    fn first_terms(&self, changes: &Changes) -> Result<Terms> {
+        Ok(Terms {
+            format: 1,
+            name: changes.name.clone().ok_or(MemberError::NoName)?,
+            number: 1,
+            previous: None,
+            first: None,
+            expires: 0,
+            admins: vec![self.key()?.attester()],
+            threshold: 1,
+            roster: Value::Null,
+            policy: json!({ "rule": { "of": [] }, "dissent": "hold", "fresh": "3 days" }),
+            mirrors: Vec::new(),
+            peers: Vec::new(),
+            packages: Vec::new(),
+            assize: own_version(),
+        })
+    }
+
+    fn change_packages(
+        &self,
+        terms: &mut Terms,
+        current: Option<&Document>,
+        changes: &Changes,
+    ) -> Result<()> {
+        let now = attest::now();
+        let used = current.map(|it| it.packages(now).clone());
+        terms.packages.retain(|set| Some(set) == used.as_ref() || set.from > now);
+        let tree = match (&changes.packages, terms.packages.last()) {
+            (None, Some(_)) if changes.only.is_empty() => return Ok(()),
+            (None, Some(newest)) => self.tree_from_peers(newest.archive())?,
+            (project, _) => {
+                terms.assize = own_version();
+                self.pin_packages(project.as_ref().unwrap_or(&Project::builtin()), changes.allowed)?
+            }
+        };
+        let known = terms.packages.iter().find(|set| set.archive() == tree.archive);
+        let first_use =
+            if used.is_some() { now.saturating_add(changes.delay.as_secs()) } else { now };
+        let from = known.map_or(first_use, |set| set.from);
+        let attributes = self.attributes(&tree, &changes.only)?;
+        let new = PackageSet { nar: tree.archive.nar, size: tree.archive.size, from, attributes };
+        terms.packages = used.filter(|_| from > now).into_iter().chain([new]).collect();
+        Ok(())
+    }
+
+    /// Adds a source tree to the store, with a project, its sets and this version's library.
+    fn pin_packages(&self, project: &Project, allowed: Allowed) -> Result<Tree> {
+        let store = self.store()?;
+        let cache = self.cache();
+        let mut parts = Vec::new();
+        if project.builtin {
+            parts.push((PROJECT.into(), self.builtin_set()?.path));
+        } else {
+            let request = self.request(project, None, None, Mode::List)?;
+            let copy = Tree::copy(cache, &request.root, &Vec::from_iter(Glob::new("**/.*")))?;
+            add_tree(&store, &copy)?;
+            allowed.check(&store, &request.root, &copy.archive.nar)?;
+            parts.extend(request.sets.into_iter().chain([(PROJECT.into(), copy.path)]));
+        }
+        let tree = Tree::create(cache, |top: &Path| {
+            fs::create_dir(top)?;
+            parts
+                .iter()
+                .try_for_each(|(name, from)| tree::copy(cache, from, &[], &top.join(name)))?;
+            eval::pin_library(top)
+        })?;
+        add_tree(&store, &tree).map(|()| tree)
+    }
+
+    /// Returns `only` if the set has these attributes, or all packages if `only` is empty.
+    fn attributes(&self, tree: &Tree, only: &[String]) -> Result<Vec<String>> {
+        let evaluate = |attribute: &str, mode| {
+            self.evaluate_request(&release::request(tree, attribute, mode)?)
+        };
+        if !only.is_empty() {
+            return only.iter().map(|it| evaluate(it, Mode::List).map(|_| it.clone())).collect();
+        }
+        let hidden: Vec<String> = match evaluate(HIDDEN_PACKAGES, Mode::Json) {
+            Err(error) if error.is_missing() => Vec::new(),
+            listed => serde_json::from_str(&listed?.json.unwrap_or_default()).map_err(|_| {
+                GroupError::Field { field: HIDDEN_PACKAGES, rule: "be a list of attributes" }
+            })?,
+        };
+        let mut visible = evaluate("", Mode::List)?.attributes;
+        visible
+            .retain(|it| matches!(it.kind.as_str(), "derivation" | "output" | "object" | "error"));
+        Ok(visible.into_iter().map(|it| it.path).chain(hidden).collect())
+    }
+}
+
+fn own_version() -> Name {
+    Name::new(env!("CARGO_PKG_VERSION")).expect("a version is a valid name")
+}
+
+fn add<T: PartialEq>(list: &mut Vec<T>, items: impl Iterator<Item = T>) {
+    items.for_each(|item| list.extend(Some(item).filter(|it| !list.contains(it))));
+}
+
+fn remove(terms: &mut Terms, members: &mut Roster, name: &str) -> Result<()> {
+    let address = name.parse().map(|it: Address| it.to_string()).unwrap_or_default();
+    let removed = terms.admins.extract_if(.., |it| it.to_string() == name).count()
+        + terms.mirrors.extract_if(.., |it| *it == address).count();
+    match name.parse().ok().and_then(|name| members.remove(&name).ok()) {
+        Some(member) => terms
+            .peers
+            .retain(|it| it.parse().is_ok_and(|it: Ticket| it.attester != Some(member.key))),
+        None if removed > 0 => {}
+        None => {
+            return Err(MemberError::Unknown {
+                kind: "member, admin or mirror",
+                name: name.into(),
+            }
+            .into());
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,103 @@
+//! Builds a group's packages for one member. Only that member's own votes replace an execution, so
+//! a job can continue in an empty store, and never copies another member's result.
+
+use std::{path::PathBuf, sync::Arc, time::Duration};
+
+use eval::Mode;
+use protocol::name::Name;
+use serde_json::json;
+use store::Store;
+use tokio::time::Instant;
+use trust::resolve::{NodeState, OutputSource};
+
+use super::{BuildOptions, Error, Machine, MemberError, Project, Result};
+
+/// The attributes of the group's sets, by their result.
+#[derive(Default)]
+pub struct GroupBuild {
+    pub done: Vec<String>,
+    pub failed: Vec<(String, Error)>,
+    /// The attributes for which there was no time.
+    pub left: Vec<String>,
+}
+
+impl Machine {
+    /// Builds what `member`, or else this machine, has not voted for. `only` replaces the attributes
+    /// in the document.
+    pub fn build_group(
+        &self,
+        member: Option<&Name>,
+        only: &[String],
+        time: Option<Duration>,
+        jobs: Option<usize>,
+    ) -> Result<GroupBuild> {
+        let deadline = time.and_then(|time| Instant::now().checked_add(time));
+        let store = self.store()?;
+        let group = self.latest_group()?.ok_or(MemberError::NoGroup)?;
+        group.check_expiry(attest::now())?;
+        let own = group.member(&self.keys().attesters()?);
+        let member =
+            member.or(own).ok_or_else(|| MemberError::NotMember(group.terms().name.clone()))?;
+        if group.members().get(member).is_none() {
+            return Err(MemberError::Unknown { kind: "member", name: member.to_string() }.into());
+        }
+        let mut work = Vec::new();
+        for set in
+            group.terms().packages.iter().skip_while(|set| *set != group.packages(attest::now()))
+        {
+            let root = self.set_directory(set)?;
+            let attributes = if only.is_empty() { &set.attributes } else { only };
+            work.extend(attributes.iter().map(|it| (root.clone(), it.clone())));
+        }
+        // A package that never finishes in time must not block the same others every day.
+        if time.is_some() && only.is_empty() && !work.is_empty() {
+            let first = (attest::now() / 86_400 * 7919) as usize % work.len();
+            work.rotate_left(first);
+        }
+        let builder = Self {
+            policy: Some(json!({ "rule": member, "dissent": "ignore" })),
+            reading: BuildOptions { share: true, jobs, ..BuildOptions::default() },
+            signs: Some(member) == own,
+            deadline,
+            ..self.clone()
+        };
+        let collector = Self { may_build: false, deadline: None, ..builder.clone() };
+        let mut result = GroupBuild::default();
+        for (root, attribute) in work {
+            let built = match deadline.is_some_and(|end| end <= Instant::now()) {
+                true => Err(Error::TimeUp),
+                false => builder.build_attribute(&store, root.clone(), &attribute),
+            };
+            if built.is_err() {
+                // Another package may have needed this one. The next job will take it as finished,
+                // so its archives must be pushed now. Without a complete evaluation, there are none.
+                let _ = collector.build_attribute(&store, root, &attribute);
+            }
+            match built {
+                Ok(()) => result.done.push(attribute),
+                Err(Error::TimeUp) => result.left.push(attribute),
+                Err(Error::Interrupted) => return Err(Error::Interrupted),
+                Err(error) => result.failed.push((attribute, error)),
+            }
+        }
+        Ok(result)
+    }
+
+    fn build_attribute(&self, store: &Arc<Store>, root: PathBuf, attribute: &str) -> Result<()> {
+        let (root, mut evaluation) =
+            self.evaluate(&Project::at(root), Some(attribute), Mode::Build)?;
+        let resolution = self.resolve(&self.judgement(store, None)?, &evaluation)?;
+        let mut present = Vec::new();
+        for node in resolution.nodes.iter().filter(|node| node.root) {
+            present.extend(node.state.outputs());
+            if let NodeState::Accepted { by: OutputSource::Quorum, .. } = node.state {
+                evaluation.roots.retain(|root| root.derivation != node.derivation);
+            }
+        }
+        self.offer(store, &evaluation, present)?;
+        if self.may_build && !evaluation.roots.is_empty() {
+            self.build(store, &root, &evaluation, &self.reading)?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,166 @@
+//! Asks the mirrors for new versions of the group and for new votes, and reports who is silent.
+
+use std::{
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    time::{Duration, Instant},
+};
+
+use attest::{group::Membership, judgement::TrustState};
+use mirror::{Address, Fault, Mirrors};
+use net::control::NodeClient;
+use store::Store;
+use trust::group::{Chain, Document};
+
+use super::{Error, Event, Machine, MemberError, Result};
+use crate::supplier::{Mirrored, Supplier as _, Suppliers, on_thread};
+
+/// Minimum interval between two rounds of requests for news.
+const CONTACT_INTERVAL: Duration = Duration::from_secs(30);
+
+type Faults = Arc<Mutex<Vec<Arc<Fault>>>>;
+
+/// The last round of requests.
+#[derive(Clone)]
+pub(super) struct Contact {
+    at: Instant,
+    /// `None` if the machine is offline.
+    mirrors: Option<Arc<Mirrors>>,
+    faults: Faults,
+}
+
+/// The state of the group.
+pub struct Standing {
+    pub document: Document,
+    /// The members under the group's policy, whatever policy the user has.
+    pub trust: TrustState,
+    /// The first fault of each mirror in the last round, or `None` if they were not asked.
+    pub faults: Option<Vec<Arc<Fault>>>,
+}
+
+fn lock<T>(value: &Mutex<T>) -> MutexGuard<'_, T> {
+    value.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+impl Machine {
+    /// Returns the last known version of the group that the store has joined.
+    pub fn group(&self) -> Result<Option<Document>> {
+        Ok(self.group_file().read()?.map(|it| it.chain.current().clone()))
+    }
+
+    /// Returns the state of the group, without using the network.
+    pub fn standing(&self, store: &Arc<Store>) -> Result<Option<Standing>> {
+        let Some(document) = self.group()? else { return Ok(None) };
+        let trust = self.judgement(store, Some(document.terms().policy.clone()))?;
+        let contact = lock(&self.contact).clone().filter(|it| it.mirrors.is_some());
+        Ok(Some(Standing { document, trust, faults: contact.map(|it| lock(&it.faults).clone()) }))
+    }
+
+    /// Fails if the group can accept nothing. Its set may then be outdated, with known faults.
+    pub(super) fn check_quorum(&self, store: &Arc<Store>) -> Result<()> {
+        let Some(Standing { document, trust, .. }) = self.standing(store)? else { return Ok(()) };
+        document.check_expiry(attest::now())?;
+        match trust.policy().has_quorum(trust.voters()) {
+            true => Ok(()),
+            false => Err(MemberError::NoQuorum(document.terms().name.clone()).into()),
+        }
+    }
+
+    /// Returns the mirrors, followed by the peers of `node`.
+    pub fn suppliers(&self, store: &Arc<Store>, node: Option<&NodeClient>) -> Result<Suppliers> {
+        let mut suppliers = Suppliers::from(node);
+        if let Some(mirrors) = lock(&self.contact).clone().and_then(|it| it.mirrors) {
+            suppliers.0.insert(0, Arc::new(self.mirrored(store, mirrors)?));
+        }
+        Ok(suppliers)
+    }
+
+    /// Gets the news from all mirrors, unless this machine has just done so.
+    pub fn ask_mirrors(&self, store: &Arc<Store>) -> Result<()> {
+        if lock(&self.contact).as_ref().is_some_and(|it| it.at.elapsed() < CONTACT_INTERVAL) {
+            return Ok(());
+        }
+        let contact = loop {
+            let group = self.group_file().read()?;
+            let typed = match (&self.author, &group) {
+                (Some(author), _) => Some(author.address.clone()),
+                (None, Some(group)) => group.address.as_ref().and_then(|it| it.parse().ok()),
+                (None, None) => return Ok(()),
+            };
+            let chain = group.map(|it| it.chain).filter(|_| self.author.is_none());
+            let contact = self.contact(typed, chain.as_ref())?;
+            let Some(mirrors) = contact.mirrors.clone() else { break contact };
+            let supplier = self.mirrored(store, mirrors.clone())?;
+            let versions = on_thread(move || chain.map_or(Ok(None), |it| advance(&mirrors, it)));
+            let (versions, votes) =
+                self.block_on(futures::future::join(versions, supplier.statements()))?;
+            votes?;
+            // A new version may have other members and mirrors.
+            let Some(chain) = versions? else { break contact };
+            self.adopt(&chain)?;
+        };
+        *lock(&self.contact) = Some(Contact { at: Instant::now(), ..contact });
+        self.standing(store)?.inspect(|it| self.notify(Event::Standing(it)));
+        Ok(())
+    }
+
+    /// Makes the next operation ask the mirrors again.
+    pub(super) fn forget_mirrors(&self) {
+        *lock(&self.contact) = None;
+    }
+
+    /// Returns the mirrors of a group that the store need not have joined.
+    pub(super) fn mirrors_of(
+        &self,
+        typed: Option<Address>,
+        chain: Option<&Chain>,
+    ) -> Result<Option<Arc<Mirrors>>> {
+        Ok(self.contact(typed, chain)?.mirrors)
+    }
+
+    fn contact(&self, typed: Option<Address>, chain: Option<&Chain>) -> Result<Contact> {
+        let config = self.config()?.fetch;
+        let faults = Faults::default();
+        let seen = faults.clone();
+        let frontend = self.frontend.clone();
+        let report = Arc::new(move |fault: Fault| {
+            let mut seen = lock(&seen);
+            if seen.iter().all(|it| it.mirror != fault.mirror) {
+                frontend.notify(Event::Mirror(&fault));
+                seen.push(fault.into());
+            }
+        });
+        let listed = chain.map_or(&[][..], |it| &it.current().terms().mirrors);
+        let is_online = !self.offline && !config.offline;
+        let mirrors = is_online.then(|| Mirrors::new(&config, typed, listed, report).into());
+        Ok(Contact { at: Instant::now(), mirrors, faults })
+    }
+
+    fn mirrored(&self, store: &Arc<Store>, mirrors: Arc<Mirrors>) -> Result<Mirrored> {
+        let group = self.group()?.map(Arc::new);
+        let members = group.iter().flat_map(|it| it.members().iter()).map(|(_, it)| it.key);
+        let keys = self.author.as_ref().map_or_else(|| members.collect(), |it| vec![it.key]);
+        Ok(Mirrored { mirrors, store: store.clone(), cache: self.cache().clone(), group, keys })
+    }
+
+    /// Stores new versions. Another command may have been faster, or have left the group.
+    fn adopt(&self, chain: &Chain) -> Result<()> {
+        self.group_file().change(|stored| {
+            let mut stored: Membership = stored.ok_or(MemberError::NoGroup)?;
+            let old = stored.chain.current().clone();
+            chain
+                .versions()
+                .iter()
+                .try_for_each(|it| stored.chain.adopt(it.clone(), attest::now()))?;
+            stored.forget_removed_address();
+            self.notify(Event::GroupChanged { old: &old, new: stored.chain.current() });
+            Ok::<_, Error>(stored)
+        })
+    }
+}
+
+/// Returns the chain with all later versions that the mirrors have, if there are any.
+pub(super) fn advance(mirrors: &Mirrors, mut chain: Chain) -> Result<Option<Chain>> {
+    let known = chain.versions().len();
+    while mirrors.advance(&mut chain)? {}
+    Ok((chain.versions().len() > known).then_some(chain))
+}

@@ -1,0 +1,238 @@
+//! Writes this machine's mirror: archives, the group's documents, feeds and heads.
+
+use std::{
+    collections::BTreeSet,
+    fs::{self, File},
+    io::Write as _,
+    os::unix::fs::OpenOptionsExt as _,
+    path::Path,
+    sync::Arc,
+};
+
+use attest::{key::KeyFile, summary::Summary};
+use eval::Evaluation;
+use mirror::{Destination, PushError, diskless, push};
+use protocol::{
+    derivation::Kind,
+    id::{NarHash, bare},
+    key::AttesterKey,
+    location::Location,
+    name::Name,
+    output::Outputs,
+};
+use store::Store;
+use trust::{group::Document, roster::SELF};
+
+use super::{Machine, MemberError, Reach, Result};
+
+/// The directory in the store with an empty file for each archive that users need.
+const OFFERED: &str = "offered";
+
+/// Maximum size of another member's feed at a builder's home. A forge refuses a whole commit for one
+/// large file.
+const COPIED_BYTES_MAX: usize = 64 << 20;
+
+/// The archives that [`Machine::push`] writes. It never writes private ones.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Archives {
+    None,
+    /// Package sets, releases, shared packages, the outputs that their evaluations read, and the
+    /// files with `nar:` locations.
+    Outputs,
+    /// Also the results of all steps.
+    All,
+}
+
+pub struct Pushed {
+    /// The compressed size of each new archive.
+    pub archives: Vec<u64>,
+    /// The number of statements that were signed with a key file.
+    pub signed: usize,
+    pub group: Option<Document>,
+    /// The released packages of this machine, each with the key that has signed it.
+    pub releases: Vec<(AttesterKey, Name)>,
+}
+
+impl Machine {
+    /// Creates the key of a builder without a disk, and makes `place` its home.
+    pub fn create_builder(&self, place: &Path, key_file: &Path) -> Result<AttesterKey> {
+        let store = self.store()?;
+        let to = self.destination(&store, place)?;
+        let failed = |error| MemberError::KeyFile(key_file.into(), error);
+        let directory =
+            std::path::absolute(key_file)?.with_file_name(".").canonicalize().map_err(failed)?;
+        if place.canonicalize().is_ok_and(|place| directory.starts_with(place)) {
+            return Err(MemberError::KeyInMirror(key_file.into()).into());
+        }
+        let key = KeyFile::generate()?;
+        let mut file = File::options()
+            .write(true)
+            .create_new(true)
+            .mode(0o600)
+            .open(key_file)
+            .map_err(failed)?;
+        file.write_all(key.to_text().as_bytes()).and_then(|()| file.sync_all()).map_err(failed)?;
+        diskless::create(&to, key.attester()).inspect_err(|_| _ = fs::remove_file(key_file))?;
+        Ok(key.attester())
+    }
+
+    /// Updates a mirror. `builder` is a key from [`Machine::create_builder`]. It signs the shared
+    /// builds instead of this machine's key.
+    pub fn push(
+        &self,
+        place: &Path,
+        archives: Option<Archives>,
+        builder: Option<KeyFile>,
+    ) -> Result<Pushed> {
+        let default = (!self.config()?.network.peers_only).then_some(Archives::Outputs);
+        let archives = archives.or(default).ok_or(MemberError::PeersOnly)?;
+        let store = self.store()?;
+        let to = self.destination(&store, place)?;
+        let group = self.latest_group()?;
+        let own = self.keys().attesters()?;
+        let builder = builder.map(|key| self.unlock(key)).transpose()?;
+        let mut keys = BTreeSet::from_iter(
+            group.iter().flat_map(|it| it.members().iter()).map(|(_, it)| it.key),
+        );
+        match builder.as_ref().map(KeyFile::attester) {
+            Some(key)
+                if group
+                    .iter()
+                    .flat_map(|it| &it.terms().admins)
+                    .chain(&own)
+                    .any(|it| *it == key) =>
+            {
+                return Err(MemberError::KeyInUse(key).into());
+            }
+            Some(key) => _ = keys.remove(&key),
+            None => keys.extend(self.sign_own(&store, &to)?),
+        }
+        let trust = self.judgement(&store, Some("local-only".into()))?;
+        let voters = BTreeSet::from_iter(keys.iter().filter_map(|key| trust.voters().name_of(key)));
+        keys.extend(
+            trust.voters().keys().filter(|(_, name)| voters.contains(name)).map(|(key, _)| key),
+        );
+        let releases = self.releases(&trust, &Name::new(SELF).expect("the name is valid"), None)?;
+        let releases =
+            releases.newest().filter(|it| builder.is_none() && it.release.package.is_some());
+        let releases =
+            releases.map(|it| (it.signed.statement().attester, it.release.name.clone())).collect();
+        let nars = self.archives(&store, archives, group.as_ref())?;
+        let bytes_max = if builder.is_some() { COPIED_BYTES_MAX } else { usize::MAX };
+        let membership = self.group_file().read()?;
+        let write = move || -> Result<Pushed, PushError> {
+            let archives = push::archives(&to, &store, &Vec::from_iter(nars))?;
+            membership.iter().try_for_each(|it| push::documents(&to, &it.chain))?;
+            let signed = builder.map(|key| diskless::sign(&to, &store, &key, group.as_ref()));
+            let (signed, ends) = signed.transpose()?.unwrap_or_default();
+            push::feeds(&to, &store, keys, ends, bytes_max).map(|()| Pushed {
+                archives,
+                signed,
+                group,
+                releases,
+            })
+        };
+        Ok(self.block_on_thread(write)??)
+    }
+
+    /// Returns the group's version if this machine is a member, and has not acknowledged it yet.
+    pub fn unacknowledged(&self, store: &Store) -> Result<Option<Document>> {
+        let Some((group, key)) = self.group()?.zip(self.keys().attester()?) else {
+            return Ok(None);
+        };
+        let last = Summary::read(store, self.cache(), &key, Some(&group))?.acknowledged;
+        let is_member = group.member(&self.keys().attesters()?).is_some();
+        Ok((is_member && last.is_none_or(|it| it.number < group.terms().number)).then_some(group))
+    }
+
+    /// Records that users of a package need these outputs, and that its builders need its `nar:`
+    /// files. Private and missing archives are left out.
+    pub(super) fn offer<'o>(
+        &self,
+        store: &Store,
+        evaluation: &Evaluation,
+        outputs: impl IntoIterator<Item = &'o Outputs>,
+    ) -> Result<()> {
+        let mut nars =
+            Vec::from_iter(outputs.into_iter().flat_map(Outputs::values).map(|it| it.nar));
+        for derivation in evaluation.derivations.values() {
+            let Kind::Fetch(fetch) = derivation.kind() else { continue };
+            nars.extend(fetch.locations.iter().filter_map(|it| match it.parse() {
+                Ok(Location::Archive(archive)) => Some(archive.nar),
+                _ => None,
+            }));
+        }
+        let directory = self.home().join(OFFERED);
+        fs::create_dir_all(&directory)?;
+        for nar in nars.iter().filter(|nar| store.is_shared_nar(nar)) {
+            File::options().append(true).create(true).open(directory.join(bare(nar)))?;
+        }
+        Ok(())
+    }
+
+    /// Adds the feeds of all voters to the site in `directory`.
+    pub fn push_feeds(&self, store: &Arc<Store>, directory: &Path) -> Result<()> {
+        let to = self.destination(store, directory)?;
+        let trust = self.judgement(store, None)?;
+        Ok(push::feeds(
+            &to,
+            store,
+            trust.voters().keys().map(|(key, _)| *key),
+            Vec::new(),
+            usize::MAX,
+        )?)
+    }
+
+    fn destination(&self, store: &Store, place: &Path) -> Result<Destination> {
+        Ok(Destination::open(place, store, &self.config()?.fetch)?)
+    }
+
+    /// Completes this machine's feed with a new head. Returns its keys that have a feed.
+    fn sign_own(&self, store: &Arc<Store>, to: &Destination) -> Result<Vec<AttesterKey>> {
+        let own = self.keys().attesters()?;
+        let Some(key) = self.keys().attester()? else { return Ok(own) };
+        let is_member = self.group()?.is_some_and(|it| it.member(&own).is_some());
+        if !is_member && own.len() == 1 && store.head(&key)?.is_empty() {
+            return Ok(Vec::new());
+        }
+        // The owner of a void key must still be able to publish its revocation.
+        if attest::invalidation_of_next(store, &key)?.is_none() {
+            push::check_own(to, store, key)?;
+            let attester = self.attester(self.unlocked_key()?, Reach::Peers);
+            if let Some(group) = self.unacknowledged(store)? {
+                attester.append(store, group.acknowledge())?;
+            }
+            attester.sign_head(store)?;
+        }
+        Ok(own)
+    }
+
+    fn archives(
+        &self,
+        store: &Arc<Store>,
+        kind: Archives,
+        group: Option<&Document>,
+    ) -> Result<BTreeSet<NarHash>> {
+        let mut nars = BTreeSet::new();
+        if kind == Archives::None {
+            return Ok(nars);
+        }
+        for set in group.iter().flat_map(|it| &it.terms().packages) {
+            self.published_archive(store, set.archive())
+                .map_err(|it| MemberError::Set(it.into()))?;
+            nars.insert(set.nar);
+        }
+        let marks = fs::read_dir(self.home().join(OFFERED)).into_iter().flatten().flatten();
+        nars.extend(
+            marks.flat_map(|it| format!("nar:{}", it.file_name().display()).parse::<NarHash>()),
+        );
+        let releases = store.pins()?.into_iter().filter(|(name, _)| name.starts_with("release/"));
+        nars.extend(releases.flat_map(|(_, nars)| nars));
+        if kind == Archives::All {
+            for built in store.realisations()? {
+                nars.extend(built?.outputs.values().map(|it| it.nar));
+            }
+        }
+        Ok(nars)
+    }
+}

@@ -1,0 +1,213 @@
+//! The sources of other people's statements and archives: mirrors, and the peers of a node. Both
+//! check everything against a signature or a hash before it enters the store.
+
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, Mutex, PoisonError},
+    time::Duration,
+};
+
+use futures::{StreamExt as _, TryStreamExt as _, future::BoxFuture, stream};
+use local::cache::Cache;
+use mirror::Mirrors;
+use net::{
+    control::{ControlError, NodeClient},
+    driver::DownloadState,
+};
+use protocol::{id::NarHash, key::AttesterKey, limits::PIECE_BYTES, output::Output, sri::Sri};
+use replication::DownloadError;
+use store::{IngestError, Store};
+use trust::group::Document;
+
+/// Maximum number of concurrent downloads.
+pub(crate) const DOWNLOADS_MAX: usize = 8;
+
+/// Maximum time to wait for statements from peers.
+const SYNC_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// A failure on this machine.
+#[derive(Debug, thiserror::Error)]
+pub enum UpdateError {
+    #[error(transparent)]
+    Node(#[from] ControlError),
+    #[error(transparent)]
+    Store(#[from] IngestError),
+}
+
+/// The result of a download. The outer error means that this machine's node has failed.
+pub type Downloaded = Result<Result<(), DownloadError>, ControlError>;
+
+/// Receives the number of bytes so far.
+pub type Progress<'p> = &'p (dyn Fn(u64) + Sync);
+
+pub trait Supplier: Send + Sync {
+    /// Adds the voters' new statements to the store. Returns `false` if some are still on the way.
+    fn statements(&self) -> BoxFuture<'_, Result<bool, UpdateError>>;
+
+    /// Adds an archive to the store.
+    fn archive<'s>(&'s self, archive: Output, progress: Progress<'s>) -> BoxFuture<'s, Downloaded>;
+}
+
+impl Supplier for NodeClient {
+    fn statements(&self) -> BoxFuture<'_, Result<bool, UpdateError>> {
+        Box::pin(async { Ok(self.wait_for_sync(SYNC_TIMEOUT).await?) })
+    }
+
+    fn archive<'s>(
+        &'s self,
+        Output { nar, size }: Output,
+        progress: Progress<'s>,
+    ) -> BoxFuture<'s, Downloaded> {
+        let step = move |state| {
+            if let DownloadState::Running { received: pieces, .. } = state {
+                progress(pieces.saturating_mul(PIECE_BYTES));
+            }
+        };
+        Box::pin(async move {
+            Ok(match self.download(nar, size, step).await? {
+                DownloadState::Failed { reason } => Err(reason),
+                DownloadState::Done | DownloadState::Running { .. } => Ok(()),
+            })
+        })
+    }
+}
+
+/// Mirrors, and the feeds that they are asked for.
+#[derive(Clone)]
+pub(crate) struct Mirrored {
+    pub(crate) mirrors: Arc<Mirrors>,
+    pub(crate) store: Arc<Store>,
+    pub(crate) cache: Cache,
+    pub(crate) group: Option<Arc<Document>>,
+    pub(crate) keys: Vec<AttesterKey>,
+}
+
+impl Supplier for Mirrored {
+    fn statements(&self) -> BoxFuture<'_, Result<bool, UpdateError>> {
+        let Self { mirrors, store, cache, group, keys } = self.clone();
+        Box::pin(on_thread(move || {
+            Ok(mirrors.update(&store, &cache, group.as_deref(), keys).map(|()| true)?)
+        }))
+    }
+
+    fn archive<'s>(&'s self, archive: Output, progress: Progress<'s>) -> BoxFuture<'s, Downloaded> {
+        let Self { mirrors, store, .. } = self.clone();
+        let (sender, mut bytes) = tokio::sync::watch::channel(0);
+        let work =
+            on_thread(move || mirrors.archive(&store, archive, &|done| _ = sender.send(done)));
+        Box::pin(async move {
+            let forward = async {
+                while bytes.changed().await.is_ok() {
+                    progress(*bytes.borrow_and_update());
+                }
+            };
+            Ok(match tokio::join!(work, forward).0 {
+                Ok(true) => Ok(()),
+                Ok(false) => Err(DownloadError::NotFound),
+                Err(_) => Err(DownloadError::Disk),
+            })
+        })
+    }
+}
+
+pub(crate) async fn on_thread<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
+    let ended = tokio::task::spawn_blocking(work).await;
+    ended.unwrap_or_else(|panic| std::panic::resume_unwind(panic.into_panic()))
+}
+
+/// Suppliers in the order in which they are asked.
+#[derive(Clone, Default)]
+pub struct Suppliers(pub Vec<Arc<dyn Supplier>>);
+
+impl From<Option<&NodeClient>> for Suppliers {
+    fn from(node: Option<&NodeClient>) -> Self {
+        Self(Vec::from_iter(node.map(|node| Arc::new(node.clone()) as _)))
+    }
+}
+
+impl Suppliers {
+    /// Downloads archives of the given sizes. `progress` receives the number of bytes so far and
+    /// the total size. After an error, completed downloads stay in the store.
+    pub async fn download(
+        &self,
+        missing: &BTreeMap<NarHash, u64>,
+        progress: impl Fn(u64, u64),
+    ) -> Result<(), SubstituteError> {
+        // The channel lets `progress` stay on this task.
+        let (sender, mut changes) = tokio::sync::watch::channel(0);
+        let received = Mutex::new(BTreeMap::new());
+        let work = async move {
+            let report = &|nar, bytes| {
+                let mut received = received.lock().unwrap_or_else(PoisonError::into_inner);
+                received.insert(nar, bytes);
+                sender.send_replace(total(&received));
+            };
+            let one = |(nar, size): (NarHash, u64)| async move {
+                self.archive(Output { nar, size }, &|bytes| report(nar, bytes.min(size))).await
+            };
+            stream::iter(missing.clone())
+                .map(one)
+                .buffer_unordered(DOWNLOADS_MAX)
+                .try_collect()
+                .await
+        };
+        let forward = async {
+            while changes.changed().await.is_ok() {
+                progress(*changes.borrow_and_update(), total(missing));
+            }
+        };
+        tokio::join!(work, forward).0
+    }
+
+    async fn archive(
+        &self,
+        archive: Output,
+        progress: Progress<'_>,
+    ) -> Result<(), SubstituteError> {
+        let mut error = SubstituteError::NoNode;
+        for supplier in &self.0 {
+            let Err(why) = supplier.archive(archive, progress).await? else {
+                progress(archive.size);
+                return Ok(());
+            };
+            error = SubstituteError::DownloadFailed { nar: archive.nar, why };
+        }
+        Err(error)
+    }
+}
+
+/// An error that can occur while downloading.
+#[derive(Debug, thiserror::Error)]
+pub enum SubstituteError {
+    #[error(transparent)]
+    Node(#[from] ControlError),
+    #[error("no node is running, so there are no peers to ask")]
+    NoNode,
+    #[error("cannot download {nar}: {}", describe(*why))]
+    DownloadFailed { nar: NarHash, why: DownloadError },
+    #[error("other attesters agree on {nar}, which is not the file with the hash {wanted}")]
+    Other {
+        /// The archive that other attesters agree on.
+        nar: NarHash,
+        /// The expected hash of the file, from the derivation.
+        wanted: Sri,
+    },
+    #[error(transparent)]
+    Read(#[from] store::GetError),
+}
+
+fn describe(why: DownloadError) -> &'static str {
+    match why {
+        DownloadError::NotFound => "no reachable peer or mirror has it",
+        DownloadError::Disk => "the disk is full or has failed",
+        DownloadError::Corrupt => {
+            "the received data is not a valid archive, or was corrupted on disk"
+        }
+        DownloadError::TooMany => "the node is already downloading too many archives",
+    }
+}
+
+/// Returns the sum of the sizes, or `u64::MAX` if it overflows. Attesters can claim any size.
+pub fn total(sizes: &BTreeMap<NarHash, u64>) -> u64 {
+    sizes.values().fold(0, |sum, size| sum.saturating_add(*size))
+}

@@ -1,0 +1,30 @@
+//! Tests of groups and mirrors, with real web servers and buckets on the loopback interface.
+
+mod authors;
+mod builders;
+mod club;
+mod documents;
+mod evaluation;
+mod nodes;
+mod servers;
+mod threats;
+
+/// Makes two tests of each function: one with nginx, and one with MinIO.
+#[macro_export]
+macro_rules! on_each_host {
+    ($($test:ident),*) => {$(
+        mod $test {
+            use $crate::{club::Club, servers::Host};
+
+            #[test]
+            fn nginx() {
+                super::$test(&Club::new(Host::nginx("")));
+            }
+
+            #[test]
+            fn minio() {
+                super::$test(&Club::new(Host::minio()));
+            }
+        }
+    )*};
+}

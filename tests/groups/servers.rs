@@ -1,0 +1,106 @@
+//! The servers that hold mirrors.
+
+use std::{
+    fs,
+    net::{SocketAddr, TcpStream},
+    process::{Child, Command, Stdio},
+    thread,
+    time::{Duration, Instant},
+};
+
+use tempfile::TempDir;
+use tests::{machine::STEP_TIMEOUT, reserve_address, run_required};
+
+const CREDENTIALS: &str = "export AWS_ACCESS_KEY_ID=tester AWS_SECRET_ACCESS_KEY=password";
+
+pub(crate) struct Host {
+    process: Child,
+    pub(crate) directory: TempDir,
+    pub(crate) address: SocketAddr,
+    /// Shell code. `$DEST/NAME` is written by `assize push`, and read at `$URL/NAME`. The commands
+    /// `put PATH FILE` and `delete PATH` change the files behind the owner's back.
+    pub(crate) prelude: String,
+}
+
+impl Host {
+    fn start(script: &str, prelude: &str) -> Self {
+        let directory = tempfile::tempdir().unwrap();
+        fs::create_dir_all(directory.path().join("files/club")).unwrap();
+        let address = reserve_address();
+        let variables = format!(
+            "AT={address} ROOT='{}'; URL=http://$AT/club; {CREDENTIALS}\n",
+            directory.path().display()
+        );
+        let mut shell = Command::new("bash");
+        shell.arg("-c").arg(format!("{variables} cd \"$ROOT\"; exec &>server.log; {script}"));
+        let process = shell.env("HOME", directory.path()).stdin(Stdio::null()).spawn().unwrap();
+        let mut host = Self { process, directory, address, prelude: variables + prelude };
+        let end = Instant::now() + STEP_TIMEOUT;
+        while TcpStream::connect(address).is_err() {
+            let is_running = host.process.try_wait().unwrap().is_none() && Instant::now() < end;
+            assert!(is_running, "{}; `.ci/test` installs the servers", host.log("server.log"));
+            thread::sleep(Duration::from_millis(20));
+        }
+        host
+    }
+
+    pub(crate) fn nginx(directives: &str) -> Self {
+        let temporary = ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"]
+            .map(|it| format!("{it}_temp_path .;"))
+            .concat();
+        let script = format!(
+            r#"echo 'daemon off; master_process off; pid pid; events {{}} http {{ {temporary}
+              log_format short "$request_method $request_uri $status $body_bytes_sent$http_cookie$http_authorization";
+              server {{ listen '$AT'; root files; access_log access.log short; {directives} }} }}' >nginx.conf
+            exec nginx -p "$ROOT" -c nginx.conf -e stderr"#
+        );
+        Self::start(
+            &script,
+            r#"DEST=$ROOT/files/club; put() { install -D "$2" "$DEST/$1"; }; delete() { rm "$DEST/$1"; }"#,
+        )
+    }
+
+    fn bucket(script: &str) -> Self {
+        Self::start(
+            script,
+            r#"DEST=s3://club; export AWS_ENDPOINT_URL=http://$AT
+            s3() {
+              curl -fsS --retry 20 --retry-delay 1 --aws-sigv4 aws:amz:us-east-1:s3 -u tester:password \
+                -H 'x-amz-content-sha256: UNSIGNED-PAYLOAD' "$@"
+            }
+            put() { s3 -T "$2" "$URL/$1"; }; delete() { s3 -X DELETE "$URL/$1"; }"#,
+        )
+    }
+
+    pub(crate) fn minio() -> Self {
+        let host = Self::bucket(
+            "export MINIO_ROOT_USER=tester MINIO_ROOT_PASSWORD=password MINIO_UPDATE=off MINIO_BROWSER=off
+             exec minio server --address $AT objects",
+        );
+        let policy = serde_json::json!({ "Version": "2012-10-17", "Statement": [
+            { "Effect": "Allow", "Principal": "*", "Action": "s3:GetObject", "Resource": "arn:aws:s3:::club/*" },
+        ]});
+        let mut shell = Command::new("bash");
+        shell
+            .arg("-ec")
+            .arg(format!("{}; s3 -X PUT $URL; s3 -X PUT -d '{policy}' $URL?policy=", host.prelude));
+        run_required(shell, "curl");
+        host
+    }
+
+    /// A bucket that ignores the conditions of writes.
+    pub(crate) fn rclone() -> Self {
+        Self::bucket("exec rclone serve s3 --addr $AT --auth-key tester,password files")
+    }
+
+    pub(crate) fn log(&self, name: &str) -> String {
+        fs::read_to_string(self.directory.path().join(name)).unwrap_or_default()
+    }
+}
+
+impl Drop for Host {
+    fn drop(&mut self) {
+        let _ = self.process.kill();
+        let _ = self.process.wait();
+    }
+}

@@ -1,0 +1,94 @@
+//! The versions that a machine has adopted, and the members' acknowledgements (SPEC §24.2, §24.3).
+
+use protocol::{
+    id::{GroupId, bare},
+    name::Name,
+    release::Release,
+    statement::Body,
+};
+use serde::{Deserialize, Serialize};
+
+use super::{Document, GroupError};
+
+/// Consecutive versions of a group. A chain only grows.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Chain(Vec<Document>);
+
+/// A member's statement that it has adopted a version. Later versions are greater.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Acknowledgement {
+    /// The number of the version.
+    pub number: u64,
+    /// The hash of the version.
+    pub id: GroupId,
+}
+
+impl Chain {
+    /// Begins with the version that a user has chosen.
+    pub fn new(pinned: Document, now: u64) -> Result<Self, GroupError> {
+        pinned.check_adoption(None, now).map(|()| Self(vec![pinned]))
+    }
+
+    /// Returns all versions, oldest first.
+    pub fn versions(&self) -> &[Document] {
+        &self.0
+    }
+
+    /// Returns the last version.
+    pub fn current(&self) -> &Document {
+        self.0.last().expect("a chain begins with one version")
+    }
+
+    /// Adds the next version, and ignores a known one. Pass the offers of all mirrors, because a
+    /// second valid version with one number fails with [`GroupError::Fork`].
+    pub fn adopt(&mut self, offer: Document, now: u64) -> Result<(), GroupError> {
+        if self.0.iter().any(|known| known.id() == offer.id()) {
+            return Ok(());
+        }
+        let previous = self.0.iter().rfind(|it| offer.follows(it)).unwrap_or(self.current());
+        offer.check_adoption(Some(previous), now)?;
+        if previous.id() != self.current().id() {
+            return Err(GroupError::Fork(offer.terms().number));
+        }
+        self.0.push(offer.without_strangers(previous));
+        Ok(())
+    }
+
+    /// Returns `true` if a version is neither in this chain nor before it. A member that has
+    /// acknowledged such a version is stale, so a mirror gains nothing by hiding the version.
+    pub fn lacks(&self, version: &Acknowledgement) -> bool {
+        version.number >= self.0[0].terms().number
+            && self.0.iter().all(|known| known.acknowledgement() != *version)
+    }
+}
+
+impl Document {
+    /// Returns the number and the hash of this version.
+    pub fn acknowledgement(&self) -> Acknowledgement {
+        Acknowledgement { number: self.terms().number, id: self.id() }
+    }
+
+    /// Returns the name of the releases that acknowledge this group's versions.
+    pub fn release_name(&self) -> Name {
+        Name::new(format!("group-{:.16}", bare(&self.first()))).expect("base32 is valid in a name")
+    }
+
+    /// Returns the statement that acknowledges this version.
+    pub fn acknowledge(&self) -> Body {
+        Body::Release(Box::new(Release {
+            name: self.release_name(),
+            version: Name::new(self.terms().number.to_string()).expect("a number is a valid name"),
+            description: self.id().to_string(),
+            source: self.packages(u64::MAX).archive(),
+            package: None,
+        }))
+    }
+
+    /// Returns the version of this group that a statement acknowledges, if any.
+    pub fn acknowledged_by(&self, body: &Body) -> Option<Acknowledgement> {
+        let Body::Release(release) = body else { return None };
+        let number = release.version.as_str().parse().ok()?;
+        let id = release.description.parse().ok()?;
+        (release.name == self.release_name()).then_some(Acknowledgement { number, id })
+    }
+}

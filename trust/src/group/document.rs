@@ -1,0 +1,189 @@
+//! One version of a group as a file: JSON, followed by signatures (SPEC §24.1).
+
+use std::{collections::BTreeMap, fmt};
+
+use protocol::{
+    format::Format,
+    id::GroupId,
+    key::{AttesterKey, Signature, Verifier},
+    name::Name,
+};
+use serde_json::Value;
+
+use super::{GroupError, PackageSet, Terms};
+use crate::{
+    limits::{GROUP_BYTES_MAX, GROUP_LIFE_MAX},
+    roster::Roster,
+};
+
+const FORMAT: Format = Format { name: "group", version: 1 };
+
+/// A well-formed version with valid signatures, which may be too few.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Document {
+    body: String,
+    id: GroupId,
+    terms: Terms,
+    members: Roster,
+    signatures: BTreeMap<AttesterKey, Signature>,
+}
+
+impl Document {
+    /// Creates a version without signatures.
+    pub fn new(terms: &Terms) -> Result<Self, GroupError> {
+        Self::parse(&serde_json::to_vec_pretty(terms)?)
+    }
+
+    /// Parses a file. Editors and mail programs may have changed its line ends.
+    pub fn parse(file: &[u8]) -> Result<Self, GroupError> {
+        if file.len() > GROUP_BYTES_MAX {
+            return Err(GroupError::TooLong);
+        }
+        let text = str::from_utf8(file).map_err(|_| GroupError::Encoding)?;
+        let lines =
+            text.trim_start_matches('\u{feff}').split(['\n', '\r']).map(str::trim_ascii_end);
+        let lines = Vec::from_iter(lines.filter(|line| !line.is_empty()));
+        let end = lines.iter().position(|line| line.starts_with("key:")).unwrap_or(lines.len());
+        let body = lines[..end].join("\n");
+        let value: Value = protocol::json::from_str(&body)?;
+        FORMAT.check(value["format"].as_u64().unwrap_or(0))?;
+        let terms: Terms = serde_json::from_str(&body)?;
+        // serde also takes a list for a struct.
+        let members =
+            value["roster"]["attesters"].as_object().into_iter().flat_map(|it| it.values());
+        if !value["packages"]
+            .as_array()
+            .into_iter()
+            .flatten()
+            .chain(members)
+            .chain([&value["roster"]])
+            .all(Value::is_object)
+        {
+            return Err(GroupError::Json(serde::de::Error::custom("expected an object")));
+        }
+        let id = GroupId::from_body(&body);
+        let mut document = Self { body, id, members: terms.check()?, terms, signatures: [].into() };
+        for line in &lines[end..] {
+            let (key, signature) = line.split_once(' ').ok_or(GroupError::Line)?;
+            let key = key.parse().ok().filter(|key| !document.signatures.contains_key(key));
+            let (key, signature) =
+                key.zip(Signature::from_text(signature)).ok_or(GroupError::Line)?;
+            document.add_signature(key, signature)?;
+        }
+        // The empty line could take a stored copy beyond the limit.
+        match document.to_string().len() {
+            ..=GROUP_BYTES_MAX => Ok(document),
+            _ => Err(GroupError::TooLong),
+        }
+    }
+
+    /// Returns the bytes that an admin signs.
+    pub fn message(&self) -> Vec<u8> {
+        [b"assize 2026-12 group\n", &self.id.as_bytes()[..]].concat()
+    }
+
+    /// Verifies a signature over [`Document::message`], and adds it.
+    pub fn add_signature(
+        &mut self,
+        key: AttesterKey,
+        signature: Signature,
+    ) -> Result<(), GroupError> {
+        let verified =
+            Verifier::new(key).and_then(|it| it.verify_message(&self.message(), &signature));
+        verified.map_err(|_| GroupError::Signature(key))?;
+        self.signatures.insert(key, signature);
+        Ok(())
+    }
+
+    /// Adds the signatures of another copy of this version.
+    #[must_use]
+    pub fn with_signatures_of(mut self, copy: &Self) -> Self {
+        self.signatures.extend(copy.signatures.iter().filter(|_| copy.id == self.id));
+        self
+    }
+
+    /// Drops the signatures that count for nothing, because anyone can add those.
+    pub(super) fn without_strangers(mut self, previous: &Self) -> Self {
+        self.signatures.retain(|key, _| {
+            [&self.terms, &previous.terms].iter().any(|it| it.admins.contains(key))
+        });
+        self
+    }
+
+    /// Returns the hash of this version.
+    pub fn id(&self) -> GroupId {
+        self.id
+    }
+
+    /// Returns the hash of version 1.
+    pub fn first(&self) -> GroupId {
+        self.terms.first.unwrap_or(self.id)
+    }
+
+    /// Returns the fields.
+    pub fn terms(&self) -> &Terms {
+        &self.terms
+    }
+
+    /// Returns the members.
+    pub fn members(&self) -> &Roster {
+        &self.members
+    }
+
+    /// Returns the name of the member that has one of these keys.
+    pub fn member(&self, keys: &[AttesterKey]) -> Option<&Name> {
+        keys.iter().find_map(|key| self.members.name_of(key))
+    }
+
+    /// Returns the set that users take at `now`.
+    pub fn packages(&self, now: u64) -> &PackageSet {
+        let sets = &self.terms.packages;
+        sets.iter().rfind(|set| set.from <= now).unwrap_or(&sets[0])
+    }
+
+    /// Returns the terms of a next version that changes nothing else.
+    pub fn next_terms(&self) -> Terms {
+        let number = self.terms.number + 1;
+        Terms { number, previous: Some(self.id), first: Some(self.first()), ..self.terms.clone() }
+    }
+
+    /// Returns `true` if this version claims to come directly after `previous`.
+    pub fn follows(&self, previous: &Self) -> bool {
+        let place = |terms: &Terms| (terms.number, terms.previous, terms.first);
+        place(&self.terms) == place(&previous.next_terms())
+    }
+
+    /// Fails unless a machine that has `previous`, or else a link to this version, may adopt it.
+    pub fn check_adoption(&self, previous: Option<&Self>, now: u64) -> Result<(), GroupError> {
+        if let Some(previous) = previous.filter(|previous| !self.follows(previous)) {
+            return Err(GroupError::NotNext(previous.terms.number));
+        }
+        if self.terms.expires.saturating_sub(now) > GROUP_LIFE_MAX.as_secs() {
+            return Err(GroupError::Field { field: "expires", rule: "be at most a year ahead" });
+        }
+        for Self { terms, .. } in previous.into_iter().chain([self]) {
+            let have = terms.admins.iter().filter(|key| self.signatures.contains_key(key)).count();
+            if have < terms.threshold {
+                return Err(GroupError::Threshold {
+                    number: terms.number,
+                    have,
+                    need: terms.threshold,
+                });
+            }
+        }
+        Ok(())
+    }
+
+    /// Fails if the version has expired at `now`.
+    pub fn check_expiry(&self, now: u64) -> Result<(), GroupError> {
+        (now < self.terms.expires).then_some(()).ok_or(GroupError::Expired(self.terms.expires))
+    }
+}
+
+impl fmt::Display for Document {
+    /// Formats the file.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}\n\n", self.body)?;
+        self.signatures.iter().try_for_each(|(key, it)| writeln!(f, "{key} {}", it.to_text()))
+    }
+}
