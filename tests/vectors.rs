@@ -81,6 +81,14 @@ fn decode(path: &Path, kind: &str, bytes: Vec<u8>) -> Option<String> {
             read.map(|ticket| assert_eq!(ticket.to_string(), text.to_lowercase()))
         }
         "group" => return Some(adopt(path, &bytes).unwrap_or_else(|e| error_chain(&e))),
+        "feed" => {
+            let statement = |item| match item {
+                Ok(UnverifiedEvidence::Statement(it)) => it.verify().unwrap(),
+                other => panic!("{other:?}"),
+            };
+            let feed = Vec::from_iter(protocol::evidence::read(&bytes).unwrap().map(statement));
+            return Some(format!("ok\n{}", blake3::hash(&node::mirror::index::write(&feed))));
+        }
         "id" => parse::<NarHash>(&bytes),
         "key" => parse::<AttesterKey>(&bytes),
         "location" => parse::<Location>(&bytes),

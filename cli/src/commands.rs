@@ -176,6 +176,9 @@ impl Cli {
             context.machine.offline = has_flag(matches, "offline");
             context.machine.reading.no_substitute = has_flag(matches, "no_substitute");
             check_layout(&self.command, &context)?;
+            if let Command::Audit(_) | Command::Node(_) | Command::Watch(_) = self.command {
+                context.machine = context.machine.with_whole_feeds();
+            }
             dispatch(self.command, &context)
         });
         match result {

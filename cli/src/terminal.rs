@@ -51,6 +51,12 @@ impl Frontend for Terminal {
             Event::GroupChanged { old, new } => {
                 return group::changes(old, new).iter().for_each(|it| self.tell(it));
             }
+            Event::VotesUnavailable { key, name } => {
+                let voter = name.map_or(key.to_string(), ToString::to_string);
+                return self.warn(format!(
+                    "cannot get some votes of {voter}, so their actions are not accepted"
+                ));
+            }
             Event::NotSynced => {
                 "the node has not received all statements yet, so some may be missing".into()
             }

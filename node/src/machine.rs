@@ -123,6 +123,7 @@ pub struct Machine {
     author: Option<AuthorLink>,
     /// `false` if the builds are for a key that is not in the store.
     signs: bool,
+    needs_whole_feeds: bool,
     /// The time at which operations fail with [`Error::TimeUp`].
     deadline: Option<Instant>,
     contact: Arc<Mutex<Option<mirrors::Contact>>>,
@@ -147,6 +148,7 @@ impl Machine {
             publisher: None,
             author: None,
             signs: true,
+            needs_whole_feeds: false,
             deadline: None,
             contact: Arc::default(),
             paths,

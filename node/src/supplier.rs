@@ -9,15 +9,14 @@ use std::{
 
 use futures::{StreamExt as _, TryStreamExt as _, future::BoxFuture, stream};
 use local::cache::Cache;
-use mirror::Mirrors;
+use mirror::{Mirrors, Wanted};
 use net::{
     control::{ControlError, NodeClient},
     driver::DownloadState,
 };
-use protocol::{id::NarHash, key::AttesterKey, limits::PIECE_BYTES, output::Output, sri::Sri};
+use protocol::{id::NarHash, limits::PIECE_BYTES, output::Output, sri::Sri};
 use replication::DownloadError;
 use store::{IngestError, Store};
-use trust::group::Document;
 
 /// Maximum number of concurrent downloads.
 pub(crate) const DOWNLOADS_MAX: usize = 8;
@@ -78,16 +77,13 @@ pub(crate) struct Mirrored {
     pub(crate) mirrors: Arc<Mirrors>,
     pub(crate) store: Arc<Store>,
     pub(crate) cache: Cache,
-    pub(crate) group: Option<Arc<Document>>,
-    pub(crate) keys: Vec<AttesterKey>,
+    pub(crate) wanted: Wanted,
 }
 
 impl Supplier for Mirrored {
     fn statements(&self) -> BoxFuture<'_, Result<bool, UpdateError>> {
-        let Self { mirrors, store, cache, group, keys } = self.clone();
-        Box::pin(on_thread(move || {
-            Ok(mirrors.update(&store, &cache, group.as_deref(), keys).map(|()| true)?)
-        }))
+        let Self { mirrors, store, cache, wanted } = self.clone();
+        Box::pin(on_thread(move || Ok(mirrors.update(&store, &cache, wanted).map(|()| true)?)))
     }
 
     fn archive<'s>(&'s self, archive: Output, progress: Progress<'s>) -> BoxFuture<'s, Downloaded> {

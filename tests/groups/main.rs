@@ -5,6 +5,7 @@ mod builders;
 mod club;
 mod documents;
 mod evaluation;
+mod long_feeds;
 mod nodes;
 mod servers;
 mod threats;

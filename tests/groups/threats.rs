@@ -210,25 +210,6 @@ fn hanging_private_and_oversized_mirrors_are_named() {
 }
 
 #[test]
-fn long_feed_arrives_and_a_slow_mirror_is_passed_over() {
-    let club = Club::new(Host::nginx("location ~ /alice/feeds { limit_rate 8k; }"));
-    club.found();
-    let carol = club.machine("carol");
-    let key = node::key::Keys::new(carol.sandbox.home()).load().unwrap().unwrap();
-    let mut seeds = 0..;
-    let mut grow = |count| {
-        let bodies = seeds.by_ref().take(count).map(tests::inside::attestation);
-        carol.store().append_signed(&key, node::attest::now(), bodies).unwrap();
-    };
-    grow(12_000);
-    club.ok("push carol; carol -q push $DEST/alice; join dave; dave why a")
-        .has("carol: agrees")
-        .lacks("warning");
-    grow(1);
-    club.ok("push carol; dave why a").has("carol: agrees").lacks("warning");
-}
-
-#[test]
 fn copied_key_stops_signing_and_an_old_fork_stops_nothing() {
     let club = Club::new(Host::nginx(""));
     club.found().ok("carol key backup backup; erin key restore backup; erin attest publish --force; erin group build b; erin -q push $DEST/carol

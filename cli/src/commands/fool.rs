@@ -58,6 +58,7 @@ impl WhoCanFoolMe {
         let admins = context.machine.latest_group()?.as_ref().map(Admins::new);
         let judgement = context.machine.judgement(&store, None)?;
         if let Some(attester) = &self.attester {
+            context.machine.with_whole_feeds().ask_mirrors(&store)?;
             return print_impact(context, &store, &judgement, attester);
         }
         let ineligible = judgement.voters().ineligible();

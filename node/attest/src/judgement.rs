@@ -13,6 +13,7 @@ use protocol::{
     action::Action,
     derivation::Derivation,
     evidence::Evidence,
+    feed::Head,
     id::{ActionId, DerivationId, NarHash},
     key::AttesterKey,
     name::Name,
@@ -123,6 +124,16 @@ pub struct TrustState {
     retractions: Retractions,
     /// Claims from a release file that are not in the store.
     detached: Detached,
+    excerpts: Option<Arc<dyn Excerpts>>,
+}
+
+/// Feeds that are not in the store, and whose claims are downloaded on demand (SPEC §25.5).
+pub trait Excerpts: Send + Sync {
+    /// Returns the head of each feed, and its statements that are no claims.
+    fn feeds(&self) -> Vec<(Head, &[Signed])>;
+
+    /// Returns all claims about an action, or `None` if some are unavailable.
+    fn claims(&self, action: &ActionId) -> Option<Vec<Signed>>;
 }
 
 type Detached = BTreeMap<ActionId, Vec<ActionClaim>>;
@@ -147,6 +158,18 @@ impl TrustState {
         own: Option<AttesterKey>,
         evidence: &[Evidence],
     ) -> Result<Self, TrustStateError> {
+        Self::with_excerpts(store, roster, policy, own, evidence, None)
+    }
+
+    /// Like [`TrustState::with_evidence`], for a light client.
+    pub fn with_excerpts(
+        store: Arc<Store>,
+        roster: Roster,
+        policy: Option<&serde_json::Value>,
+        own: Option<AttesterKey>,
+        evidence: &[Evidence],
+        excerpts: Option<Arc<dyn Excerpts>>,
+    ) -> Result<Self, TrustStateError> {
         if let Some(own) = &own {
             roster.check_own(own).map_err(TrustStateError::Own)?;
         }
@@ -157,9 +180,13 @@ impl TrustState {
         };
         let attesters = store.attesters()?;
         // Read the heads first, so that the statuses include every retraction up to these heads.
-        let heads: Vec<_> =
+        let mut heads: Vec<_> =
             attesters.iter().map(|key| store.head(key)).collect::<Result<_, _>>()?;
         let mut key_statuses = crate::key_statuses(&store, attesters)?;
+        for (head, others) in excerpts.iter().flat_map(|it| it.feeds()) {
+            heads.push(head);
+            others.iter().for_each(|it| key_statuses.apply(&Evidence::Statement(it.clone())));
+        }
         let detached = apply_detached(&store, evidence, &mut key_statuses)?;
         // The age of a feed says nothing about statements that are not in it.
         let undated: BTreeSet<_> =
@@ -168,25 +195,46 @@ impl TrustState {
         let mut voters = Voters::new(&roster, own, &key_statuses, now).with_heads(heads, now);
         let retractions = Retractions::load(&store, own.as_ref())?;
         if policy.needs_checked_proofs() {
-            let checked = checked(&mut Knowledge(&store, &retractions, &detached), &voters)?;
+            let checked = checked(
+                &mut Knowledge(&store, &retractions, &detached, excerpts.as_deref()),
+                &voters,
+            )?;
             voters = voters.with_checked_proofs(checked);
         }
-        Ok(Self { store, roster, voters, key_statuses, policy, own, retractions, detached })
+        Ok(Self {
+            store,
+            roster,
+            voters,
+            key_statuses,
+            policy,
+            own,
+            retractions,
+            detached,
+            excerpts,
+        })
     }
 
     /// Makes the voters stale that have acknowledged a version that `chain` lacks (SPEC §24.3).
     pub fn in_group(mut self, chain: &Chain, cache: &Cache) -> Result<Self, LookupError> {
         for (key, name) in self.voters.clone().keys() {
             let summary = Summary::read(&self.store, cache, key, Some(chain.current()))?;
-            if summary.acknowledged.is_some_and(|version| chain.lacks(&version)) {
+            let light = self
+                .excerpted(key)
+                .filter_map(|it| chain.current().acknowledged_by(&it.statement().body));
+            if light.max().max(summary.acknowledged).is_some_and(|version| chain.lacks(&version)) {
                 self.voters.set_stale(name);
             }
         }
         Ok(self)
     }
 
+    fn excerpted(&self, key: &AttesterKey) -> impl Iterator<Item = &Signed> {
+        let feeds = self.excerpts.iter().flat_map(|it| it.feeds());
+        feeds.filter(move |(head, _)| head.attester() == *key).flat_map(|(_, others)| others)
+    }
+
     fn knowledge(&self) -> Knowledge<'_> {
-        Knowledge(&self.store, &self.retractions, &self.detached)
+        Knowledge(&self.store, &self.retractions, &self.detached, self.excerpts.as_deref())
     }
 
     /// Returns the releases of the publisher with these keys, which must be in their order of use.
@@ -198,7 +246,8 @@ impl TrustState {
     ) -> Result<Releases, LookupError> {
         let mut releases = Releases::default();
         for key in keys {
-            for signed in self.store.statements(key, 0) {
+            for signed in self.store.statements(key, 0).chain(self.excerpted(key).cloned().map(Ok))
+            {
                 releases.add(signed?, &self.key_statuses);
             }
             if let Some(signed) = detached.filter(|signed| signed.statement().attester == *key)
@@ -380,17 +429,22 @@ pub fn displayed_name(store: &Store, action: &ActionId) -> Result<Name, LookupEr
 }
 
 /// Gives [`trust::resolve`] access to the store.
-struct Knowledge<'s>(&'s Store, &'s Retractions, &'s Detached);
+struct Knowledge<'s>(&'s Store, &'s Retractions, &'s Detached, Option<&'s dyn Excerpts>);
 
 impl OutputLookup for Knowledge<'_> {
     type Error = LookupError;
 
     fn claims(&mut self, action: &ActionId) -> Result<Vec<ActionClaim>, LookupError> {
+        // An unavailable claim may be a dissent, so no other claim may count without it.
+        let Some(light) = self.3.map_or(Some(Vec::new()), |it| it.claims(action)) else {
+            return Ok(Vec::new());
+        };
         let detached = self.2.get(action).into_iter().flatten().cloned();
         Ok(self
             .0
             .claims(action)?
             .iter()
+            .chain(&light)
             .filter_map(ActionClaim::from_statement)
             .chain(detached)
             .collect())

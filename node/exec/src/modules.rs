@@ -44,7 +44,7 @@ use super::{
 };
 
 /// Minimum size of a module for the baseline compiler. Smaller ones are optimized in a few seconds.
-const BASELINE_BYTES_MIN: usize = 4 << 20;
+const BASELINE_BYTES_MIN: usize = 2 << 20;
 
 /// Number of bytes of machine code to write at a time. Linux can then cache the code in huge pages.
 const RECEIVE_BYTES: u64 = 2 << 20;

@@ -1,12 +1,14 @@
 //! Downloads documents and archives from mirrors. A mirror that fails is reported, and the next one
 //! is asked.
 
+mod excerpts;
 mod feeds;
 
 use std::{
     collections::VecDeque,
     error::Error,
     io::{self, Read},
+    ops::Range,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
     time::{Duration, Instant},
 };
@@ -19,6 +21,7 @@ use trust::{
     limits::GROUP_BYTES_MAX,
 };
 
+pub use self::{excerpts::LightFeeds, feeds::Wanted};
 use crate::{Address, Link, archive_path, document_path, in_parallel, read_limited};
 
 /// Maximum time that a silent mirror delays a request.
@@ -99,8 +102,14 @@ impl Mirrors {
         (self.report)(Fault { mirror: mirror.clone(), problem });
     }
 
-    fn open(&self, mirror: &Address, path: &str, from: u64, pace: Pace) -> Result<Reply, Problem> {
-        let mut reply = self.web.get(&mirror.join(path), from).map_err(|error| match error {
+    fn open(
+        &self,
+        mirror: &Address,
+        path: &str,
+        part: Range<u64>,
+        pace: Pace,
+    ) -> Result<Reply, Problem> {
+        let mut reply = self.web.get(&mirror.join(path), part).map_err(|error| match error {
             // A public bucket answers 403 for a missing file.
             FetchError::Status { status: 403 | 404 | 410 | 416, .. } => {
                 Problem::Missing(path.into())
@@ -147,7 +156,7 @@ impl Mirrors {
     }
 
     fn read(&self, mirror: &Address, path: &str, limit: u64) -> Result<Vec<u8>, Problem> {
-        let mut reply = self.open(mirror, path, 0, Pace::Brisk)?;
+        let mut reply = self.open(mirror, path, 0..u64::MAX, Pace::Brisk)?;
         // Every command waits for these files, so their length earns no time.
         reply.bytes_per_second_min = u64::MAX;
         read_limited(reply, limit).map_err(Problem::invalid(path))
@@ -216,12 +225,13 @@ impl Mirrors {
                     archive.size,
                 )
             };
-            let attempt = |mirror: &_, pace| match self.open(mirror, &path, 0, pace).map(add) {
-                Ok(Err(AddArchiveError::Disk(error))) => Err(error),
-                Ok(added) => Ok(added.map(|_| true).map_err(Problem::invalid(&path))),
-                Err(Problem::Missing(_)) => Ok(Ok(false)),
-                Err(problem) => Ok(Err(problem)),
-            };
+            let attempt =
+                |mirror: &_, pace| match self.open(mirror, &path, 0..u64::MAX, pace).map(add) {
+                    Ok(Err(AddArchiveError::Disk(error))) => Err(error),
+                    Ok(added) => Ok(added.map(|_| true).map_err(Problem::invalid(&path))),
+                    Err(Problem::Missing(_)) => Ok(Ok(false)),
+                    Err(problem) => Ok(Err(problem)),
+                };
             if self.each(attempt)? {
                 return store.share(None, [&archive.nar]).map(|()| true);
             }

@@ -20,7 +20,7 @@ use crate::{
     Destination, HEADS, PushError,
     feed_file::FeedFile,
     feed_path,
-    push::{announced, parse_copy},
+    push::{announced, finish, parse_copy},
 };
 
 /// Returns the path of the file that distinguishes the home from mirrors with a copy of the feed.
@@ -60,7 +60,7 @@ pub fn sign(
     );
     let mut builds = store.realisations()?.collect::<Result<Vec<_>, _>>()?;
     builds.retain(|built| store.is_shared_action(&built.action));
-    to.change(&feed_path(&key), |old| {
+    let (count, file) = to.change(&feed_path(&key), |old| {
         let mut file = parse_copy(&known, old.ok_or(PushError::NotHome(key))?)?;
         if !file.covers(&known) || !file.covers(&file) {
             return Err(PushError::RolledBack(key));
@@ -79,7 +79,9 @@ pub fn sign(
         bodies.extend(unsigned.map(|built| Body::Built(attest::attestation(built, &key))));
         let count = bodies.len();
         let time = attest::now();
-        for body in bodies {
+        let mut bodies = bodies.into_iter();
+        while let Some(body) = bodies.next().or_else(|| crate::index::checkpoint(&file.statements))
+        {
             let head = file.head();
             file.statements.push(
                 Statement { attester: key, seq: head.len(), prev: head.last(), time, body }
@@ -88,6 +90,7 @@ pub fn sign(
         }
         let head = SignedHead::sign(signer, &file.head(), time).map_err(SignError::from)?;
         file.proofs.push(Evidence::Head(head));
-        Ok((file.to_bytes(), (count, file.ends())))
-    })
+        Ok((file.to_bytes(), (count, file)))
+    })?;
+    Ok((count, finish(to, &file)?))
 }

@@ -10,7 +10,9 @@
 mod client;
 mod destination;
 pub mod diskless;
+mod excerpt;
 mod feed_file;
+pub mod index;
 mod link;
 pub mod push;
 
@@ -26,7 +28,7 @@ use protocol::{
 };
 
 pub use self::{
-    client::{Fault, Mirrors, Problem},
+    client::{Fault, LightFeeds, Mirrors, Problem, Wanted},
     destination::{Destination, PushError},
     link::{Address, Link, LinkError},
 };
@@ -38,6 +40,10 @@ const HEADS_BYTES_MAX: u64 = 16 << 20;
 
 fn feed_path(key: &AttesterKey) -> String {
     format!("feeds/{}", bare(key))
+}
+
+fn index_path(key: &AttesterKey) -> String {
+    format!("indexes/{}", bare(key))
 }
 
 fn archive_path(nar: &NarHash) -> String {

@@ -14,7 +14,7 @@ use trust::group::{Chain, Document};
 use crate::{
     Destination, HEADS, PushError, archive_path, document_path,
     feed_file::{FeedFile, encode, essential},
-    feed_path, in_parallel,
+    feed_path, in_parallel, index, index_path,
 };
 
 /// An archive is compressed once, and downloaded often.
@@ -84,15 +84,24 @@ fn feed(
     bytes_max: usize,
 ) -> Result<Vec<Evidence>, PushError> {
     let known = FeedFile::from_store(store, key)?.start(bytes_max);
-    to.change(&feed_path(&key), |old| {
+    let file = to.change(&feed_path(&key), |old| {
         let mut file = old.map_or(Ok(FeedFile::empty(key)), |old| parse_copy(&known, old))?;
         // A builder would take a copy that has been restored from this store for its whole feed.
         if (old.is_none() || !file.covers(&known)) && crate::diskless::is_home(to, &key)? {
             return Err(PushError::RolledBack(key));
         }
         file.merge(&known);
-        Ok((file.to_bytes(), file.ends()))
-    })
+        Ok((file.to_bytes(), file))
+    })?;
+    finish(to, &file)
+}
+
+/// Writes the index of a feed that has been written, and returns the items for `heads`.
+pub(crate) fn finish(to: &Destination, file: &FeedFile) -> Result<Vec<Evidence>, PushError> {
+    if let Some(index) = index::latest(&file.statements) {
+        to.change(&index_path(&file.key), |_| Ok((index.clone(), ())))?;
+    }
+    Ok(file.ends())
 }
 
 /// Announces the ends of feeds that have been written.

@@ -76,6 +76,11 @@ pub enum Event<'e> {
     /// Peers have statements that did not arrive in time.
     NotSynced,
     Mirror(&'e mirror::Fault),
+    /// A part of a long feed is needed, but cannot be downloaded. Its actions are not accepted.
+    VotesUnavailable {
+        key: &'e protocol::key::AttesterKey,
+        name: Option<&'e Name>,
+    },
     /// The state of the group, after the mirrors were asked. Sent again during long operations.
     Standing(&'e super::Standing),
     /// The store has adopted a later version of its group.

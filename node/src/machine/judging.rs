@@ -71,8 +71,15 @@ impl Machine {
         };
         let own = self.keys().attester()?;
         let roster = self.attesters()?;
-        let trust =
-            TrustState::with_evidence(store.clone(), roster, policy.as_ref(), own, evidence)?;
+        let light = self.light_feeds(store)?.map(|it| it as _);
+        let trust = TrustState::with_excerpts(
+            store.clone(),
+            roster,
+            policy.as_ref(),
+            own,
+            evidence,
+            light,
+        )?;
         Ok(match self.group_file().read()? {
             Some(group) => trust.in_group(&group.chain, self.cache())?,
             None => trust,
@@ -155,6 +162,7 @@ impl Machine {
                 about: only.about.clone(),
             });
         }
+        self.ask_mirrors(store)?;
         let judgement = self.judgement(store, None)?;
         let voted = judgement.resolve_action(&evaluation.derivations, only.derivation)?;
         Ok(Target {

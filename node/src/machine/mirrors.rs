@@ -6,7 +6,7 @@ use std::{
 };
 
 use attest::{group::Membership, judgement::TrustState};
-use mirror::{Address, Fault, Mirrors};
+use mirror::{Address, Fault, LightFeeds, Mirrors, Wanted};
 use net::control::NodeClient;
 use store::Store;
 use trust::group::{Chain, Document};
@@ -26,6 +26,7 @@ pub(super) struct Contact {
     /// `None` if the machine is offline.
     mirrors: Option<Arc<Mirrors>>,
     faults: Faults,
+    light: Option<Arc<LightFeeds>>,
 }
 
 /// The state of the group.
@@ -86,7 +87,7 @@ impl Machine {
                 (None, Some(group)) => group.address.as_ref().and_then(|it| it.parse().ok()),
                 (None, None) => return Ok(()),
             };
-            let chain = group.map(|it| it.chain).filter(|_| self.author.is_none());
+            let chain = group.map(|it| it.chain);
             let contact = self.contact(typed, chain.as_ref())?;
             let Some(mirrors) = contact.mirrors.clone() else { break contact };
             let supplier = self.mirrored(store, mirrors.clone())?;
@@ -98,9 +99,39 @@ impl Machine {
             let Some(chain) = versions? else { break contact };
             self.adopt(&chain)?;
         };
-        *lock(&self.contact) = Some(Contact { at: Instant::now(), ..contact });
+        let light = Some(self.load_light_feeds(store, contact.mirrors.clone())?);
+        *lock(&self.contact) = Some(Contact { at: Instant::now(), light, ..contact });
         self.standing(store)?.inspect(|it| self.notify(Event::Standing(it)));
         Ok(())
+    }
+
+    /// Returns a clone that downloads even long feeds completely, to audit or to relay them.
+    #[must_use]
+    pub fn with_whole_feeds(&self) -> Self {
+        Self { needs_whole_feeds: true, contact: Arc::default(), ..self.clone() }
+    }
+
+    /// Returns the long feeds of which this machine has only excerpts.
+    pub(super) fn light_feeds(&self, store: &Store) -> Result<Option<Arc<LightFeeds>>> {
+        match lock(&self.contact).clone() {
+            Some(contact) => Ok(contact.light),
+            None => self.group()?.map(|_| self.load_light_feeds(store, None)).transpose(),
+        }
+    }
+
+    fn load_light_feeds(
+        &self,
+        store: &Store,
+        mirrors: Option<Arc<Mirrors>>,
+    ) -> Result<Arc<LightFeeds>> {
+        let frontend = self.frontend.clone();
+        let roster = self.attesters()?;
+        let voters = roster.iter().map(|(_, it)| it.key).collect();
+        let report = move |key: &_| {
+            frontend.notify(Event::VotesUnavailable { key, name: roster.name_of(key) })
+        };
+
+        Ok(LightFeeds::load(store, self.cache(), voters, mirrors, Box::new(report))?.into())
     }
 
     /// Makes the next operation ask the mirrors again.
@@ -132,14 +163,21 @@ impl Machine {
         let listed = chain.map_or(&[][..], |it| &it.current().terms().mirrors);
         let is_online = !self.offline && !config.offline;
         let mirrors = is_online.then(|| Mirrors::new(&config, typed, listed, report).into());
-        Ok(Contact { at: Instant::now(), mirrors, faults })
+        Ok(Contact { at: Instant::now(), mirrors, faults, light: None })
     }
 
     fn mirrored(&self, store: &Arc<Store>, mirrors: Arc<Mirrors>) -> Result<Mirrored> {
         let group = self.group()?.map(Arc::new);
         let members = group.iter().flat_map(|it| it.members().iter()).map(|(_, it)| it.key);
         let keys = self.author.as_ref().map_or_else(|| members.collect(), |it| vec![it.key]);
-        Ok(Mirrored { mirrors, store: store.clone(), cache: self.cache().clone(), group, keys })
+        let own = self.keys().attesters()?;
+        let is_light = !self.needs_whole_feeds && group.iter().all(|it| it.member(&own).is_none());
+        Ok(Mirrored {
+            mirrors,
+            store: store.clone(),
+            cache: self.cache().clone(),
+            wanted: Wanted { keys, group, is_light },
+        })
     }
 
     /// Stores new versions. Another command may have been faster, or have left the group.

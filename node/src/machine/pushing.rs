@@ -84,6 +84,9 @@ impl Machine {
         archives: Option<Archives>,
         builder: Option<KeyFile>,
     ) -> Result<Pushed> {
+        if !self.needs_whole_feeds {
+            return self.with_whole_feeds().push(place, archives, builder);
+        }
         let default = (!self.config()?.network.peers_only).then_some(Archives::Outputs);
         let archives = archives.or(default).ok_or(MemberError::PeersOnly)?;
         let store = self.store()?;
@@ -173,6 +176,7 @@ impl Machine {
     /// Adds the feeds of all voters to the site in `directory`.
     pub fn push_feeds(&self, store: &Arc<Store>, directory: &Path) -> Result<()> {
         let to = self.destination(store, directory)?;
+        self.with_whole_feeds().ask_mirrors(store)?;
         let trust = self.judgement(store, None)?;
         Ok(push::feeds(
             &to,
@@ -202,6 +206,12 @@ impl Machine {
             if let Some(group) = self.unacknowledged(store)? {
                 attester.append(store, group.acknowledge())?;
             }
+            let signing = store.lock_signing().map_err(store::LookupError::from)?;
+            let feed = store.statements(&key, 0).collect::<Result<Vec<_>, _>>()?;
+            if let Some(checkpoint) = mirror::index::checkpoint(&feed) {
+                attester.append(store, checkpoint)?;
+            }
+            drop(signing);
             attester.sign_head(store)?;
         }
         Ok(own)

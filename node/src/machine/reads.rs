@@ -114,6 +114,7 @@ impl Machine {
         if roots.is_empty() {
             return Ok(Vec::new());
         }
+        self.ask_mirrors(store)?;
         let trust =
             self.judgement(store, self.reading.no_substitute.then(|| "local-only".into()))?;
         let resolution = trust.resolve(&evaluation.derivations, &roots)?;

@@ -69,7 +69,9 @@ impl Machine {
         for publisher in trust.voters().keys().map(|(_, name)| name).collect::<BTreeSet<_>>() {
             for published in self.releases(&trust, publisher, None)?.newest() {
                 let release = published.release.clone();
-                if release.description.parse::<GroupId>().is_ok() {
+                if release.description.parse::<GroupId>().is_ok()
+                    || release.name.as_str() == mirror::index::CHECKPOINT
+                {
                     continue;
                 }
                 found.push(Match {
@@ -167,6 +169,7 @@ impl Machine {
         store: &Arc<Store>,
         found: &Found,
     ) -> Result<(Judged, impl FnOnce(&mut dyn io::Write) -> io::Result<()>)> {
+        self.with_whole_feeds().ask_mirrors(store)?;
         let judged =
             self.judge_release(found, store, &self.evaluate_release(found, Mode::Build)?, None)?;
         // The publisher could have named a private archive of this machine as the output.

@@ -2,6 +2,7 @@
 
 use std::{
     io::{self, Cursor, Read},
+    ops::Range,
     sync::{Arc, atomic::AtomicBool},
     time::{Duration, Instant},
 };
@@ -43,9 +44,13 @@ impl Web {
         Self(client)
     }
 
-    /// Asks for a file from the offset `from` on. A server may send all of it.
-    pub fn get(&self, url: &Url, from: u64) -> Result<Reply, FetchError> {
-        let headers = Vec::from_iter((from > 0).then(|| ("range", format!("bytes={from}-"))));
+    /// Asks for a part of a file. `u64::MAX` stands for its end. A server may send all of it.
+    pub fn get(&self, url: &Url, part: Range<u64>) -> Result<Reply, FetchError> {
+        let headers = match (part.start, part.end) {
+            (0, u64::MAX) => Vec::new(),
+            (from, u64::MAX) => vec![("range", format!("bytes={from}-"))],
+            (from, end) => vec![("range", format!("bytes={from}-{}", end.saturating_sub(1)))],
+        };
         self.send(&Call { headers, ..Call::get(url) })
     }
 

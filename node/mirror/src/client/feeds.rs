@@ -1,6 +1,10 @@
 //! Brings feeds up to date from all mirrors (SPEC §25.2).
 
-use std::{collections::BTreeSet, io::Read};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    io::Read,
+    sync::Arc,
+};
 
 use attest::{
     key::{Doubt, Keys},
@@ -9,6 +13,7 @@ use attest::{
 use local::cache::Cache;
 use protocol::{
     evidence::{self, Evidence, EvidenceError, KeyProofs, MAGIC, UnverifiedEvidence},
+    id::StatementId,
     key::AttesterKey,
     limits::{EVIDENCE_BYTES_MAX, STATEMENT_BYTES_MAX},
 };
@@ -16,7 +21,12 @@ use store::{IngestError, Kept, Store};
 use trust::{group::Document, limits::SUCCESSIONS_MAX};
 
 use super::{Mirrors, Pace, Problem};
-use crate::{Address, HEADS, HEADS_BYTES_MAX, feed_file::tip, feed_path, in_parallel};
+use crate::{
+    Address, HEADS, HEADS_BYTES_MAX,
+    excerpt::{Excerpt, successor},
+    feed_file::tip,
+    feed_path, in_parallel,
+};
 
 /// Maximum number of feeds that are downloaded at once.
 const THREADS_MAX: usize = 8;
@@ -30,14 +40,25 @@ type Offer = (Address, Option<Vec<UnverifiedEvidence>>);
 /// The outer error is that of this machine, and the inner one that of the mirror.
 type Attempt<T = ()> = Result<Result<T, Problem>, IngestError>;
 
+/// Minimum number of missing entries for which a light client takes an excerpt instead.
+const LIGHT_ENTRIES_MIN: u64 = 8192;
+
+/// The feeds to ask for. Those of successors are included.
+#[derive(Clone)]
+pub struct Wanted {
+    pub keys: Vec<AttesterKey>,
+    pub group: Option<Arc<Document>>,
+    /// `true` if long feeds need not be in the store.
+    pub is_light: bool,
+}
+
 impl Mirrors {
-    /// Adds everything that any mirror has about these keys and their successors to the store.
+    /// Adds everything that any mirror has about the wanted feeds to the store.
     pub fn update(
         &self,
         store: &Store,
         cache: &Cache,
-        group: Option<&Document>,
-        mut keys: Vec<AttesterKey>,
+        Wanted { mut keys, group, is_light }: Wanted,
     ) -> Result<(), IngestError> {
         let mirrors = self.answering().clone();
         let offers = in_parallel(&mirrors, usize::MAX, |it| (it.clone(), self.heads(it)));
@@ -46,16 +67,25 @@ impl Mirrors {
         let mut useful = BTreeSet::new();
         for _ in 0..=SUCCESSIONS_MAX {
             keys.retain(|key| seen.insert(*key));
-            let update = |&key: &AttesterKey| {
-                Feed { mirrors: self, store, cache, group, key }.update(&offers)
+            let update = |&key: &AttesterKey| -> Result<_, IngestError> {
+                let feed = Feed { mirrors: self, store, cache, group: group.as_deref(), key };
+                if is_light && let Some(excerpt) = feed.skim(&offers)? {
+                    return Ok((Vec::new(), successor(store, &key, Some(&excerpt))?));
+                }
+                let suppliers = feed.update(&offers)?;
+                // If the excerpt was of a fork, its last entry proves that.
+                feed.keep(Vec::from_iter(
+                    Excerpt::load(cache, store.home(), &key)
+                        .and_then(|mut it| it.tail.pop())
+                        .map(Evidence::Statement),
+                ))?;
+                Ok((suppliers, successor(store, &key, None)?))
             };
-            for suppliers in in_parallel(&keys, THREADS_MAX, update) {
-                useful.extend(suppliers?);
+            for result in in_parallel(&keys, THREADS_MAX, update) {
+                let (suppliers, next) = result?;
+                useful.extend(suppliers);
+                keys.extend(next);
             }
-            keys = attest::key_statuses(store, keys)?
-                .iter()
-                .filter_map(|(_, it)| it.successor())
-                .collect();
         }
         for (mirror, heads) in &offers {
             if heads.is_none() && !useful.contains(mirror) && self.answering().contains(mirror) {
@@ -87,6 +117,54 @@ struct Feed<'f> {
 }
 
 impl Feed<'_> {
+    /// Brings the excerpt up to date. Returns `None` if the whole feed is needed: it is short, no mirror
+    /// has an index, or there is a contradiction or an anchor to check.
+    fn skim(&self, offers: &[Offer]) -> Result<Option<Excerpt>, IngestError> {
+        let Self { mirrors, store, cache, key, .. } = self;
+        let mut tips = BTreeMap::new();
+        for (mirror, heads) in offers {
+            match self.announced(heads.as_deref().unwrap_or_default())? {
+                Ok(end) => tips.extend(end.map(|it| (mirror, it))),
+                Err(problem) => mirrors.blame(mirror, problem),
+            }
+        }
+        let proofs = KeyProofs::from_iter(&store.key_evidence(key)?);
+        let len = proofs.head.map_or(0, |it| it.entries());
+        if proofs.anchor.is_some() || len < store.head(key)?.len() + LIGHT_ENTRIES_MIN {
+            return Ok(None);
+        }
+        let mut best = Excerpt::load(cache, store.home(), key);
+        let covers =
+            |best: &Option<Excerpt>, end: &_| best.as_ref().is_some_and(|it| it.covers(*end));
+        mirrors.each(|mirror, pace| -> Attempt<bool> {
+            let Some(end) = tips.get(mirror).filter(|end| !covers(&best, end)) else {
+                return Ok(Ok(false));
+            };
+            let known = best.as_ref().filter(|it| end.0 < it.index.entries() + LIGHT_ENTRIES_MIN);
+            let extends = |new: &Excerpt| {
+                best.iter().map(Excerpt::head).all(|old| new.covers((old.len(), old.last())))
+            };
+            match mirrors.excerpt(mirror, pace, key, known) {
+                Ok(new) if extends(&new) && new.save(cache, store.home()) => best = Some(new),
+                Ok(_) | Err(Problem::Missing(_)) => {}
+                Err(problem) => return Ok(Err(problem)),
+            }
+            Ok(Ok(false))
+        })?;
+        Ok(tips.values().all(|end| covers(&best, end)).then_some(best).flatten())
+    }
+
+    /// Stores the items about this key in a file `heads`, and returns the end of the feed that they prove.
+    fn announced(&self, heads: &[UnverifiedEvidence]) -> Attempt<Option<(u64, StatementId)>> {
+        let own = heads.iter().filter(|item| item.attester() == self.key).cloned();
+        let items: Vec<_> = match own.map(attest::verifier()).collect() {
+            Ok(items) => items,
+            Err(error) => return Ok(Err(Problem::invalid(HEADS)(error))),
+        };
+        let end = items.iter().filter_map(tip).max();
+        self.keep(items).map(|_| Ok(end))
+    }
+
     /// Returns the mirrors that have not failed.
     fn update(&self, offers: &[Offer]) -> Result<Vec<Address>, IngestError> {
         let mut useful = Vec::new();
@@ -109,13 +187,10 @@ impl Feed<'_> {
     /// Gets the entries that `heads` announces, or the proof that they contradict the store.
     fn catch_up(&self, mirror: &Address, pace: Pace, heads: &[UnverifiedEvidence]) -> Attempt {
         let Self { store, key, .. } = self;
-        let own = heads.iter().filter(|item| item.attester() == *key).cloned();
-        let items: Vec<_> = match own.map(attest::verifier()).collect() {
-            Ok(items) => items,
-            Err(error) => return Ok(Err(Problem::invalid(HEADS)(error))),
+        let (len, last) = match self.announced(heads)? {
+            Ok(end) => end.unzip(),
+            Err(problem) => return Ok(Err(problem)),
         };
-        let (len, last) = items.iter().filter_map(tip).max().unzip();
-        self.keep(items)?;
         let is_done = || -> Result<bool, IngestError> {
             let Some(seq) = len.and_then(|len| len.checked_sub(1)) else { return Ok(true) };
             let stored = store.statements(key, seq).next().transpose()?;
@@ -148,11 +223,15 @@ impl Feed<'_> {
         let offset = Summary::read(self.store, self.cache, &self.key, self.group)?.offset;
         let mut room = EVIDENCE_BYTES_MAX.saturating_sub(offset);
         // Only new entries raise the limit, so a mirror cannot keep this machine busy with others.
-        let mut reply =
-            match self.mirrors.open(mirror, &path, if is_range { offset } else { 0 }, pace) {
-                Ok(reply) => reply.take(offset + 3 * BATCH_BYTES as u64),
-                Err(problem) => return Ok(Err(problem)),
-            };
+        let mut reply = match self.mirrors.open(
+            mirror,
+            &path,
+            if is_range { offset } else { 0 }..u64::MAX,
+            pace,
+        ) {
+            Ok(reply) => reply.take(offset + 3 * BATCH_BYTES as u64),
+            Err(problem) => return Ok(Err(problem)),
+        };
         let mut buffer = if reply.get_ref().is_partial() { MAGIC.to_vec() } else { Vec::new() };
         loop {
             let read = reply.by_ref().take(BATCH_BYTES as u64).read_to_end(&mut buffer);

@@ -82,7 +82,7 @@ impl Storage for Bucket {
             .bucket
             .get_object(Some(&self.credentials), &self.object(path))
             .sign(SIGNATURE_LIFE);
-        let Some(reply) = unless(&[404], self.web.get(&url, 0))? else { return Ok(None) };
+        let Some(reply) = unless(&[404], self.web.get(&url, 0..u64::MAX))? else { return Ok(None) };
         let tag = reply.tag().ok_or_else(|| io::Error::other("the response has no `ETag`"))?.into();
         Ok(Some((crate::read_limited(reply, EVIDENCE_BYTES_MAX)?, tag)))
     }

@@ -1,0 +1,128 @@
+//! The index of a long feed (SPEC §25.5). It shows which blocks of the feed can have claims about
+//! an action. A *checkpoint* in the feed signs its hash, so a mirror can leave nothing out.
+
+use std::ops::Range;
+
+use protocol::{
+    evidence::{self, Evidence, MAGIC},
+    id::{ActionId, NarHash},
+    limits::EVIDENCE_BYTES_MAX,
+    name::Name,
+    output::Output,
+    release::Release,
+    statement::{Body, Signed},
+};
+
+use crate::feed_file::encode;
+
+const LABEL: &[u8] = b"assize index 1\n";
+
+/// The name of the releases that are checkpoints.
+pub const CHECKPOINT: &str = "assize-feed-index";
+
+const BLOCK_ENTRIES: usize = 256;
+const TAG_BYTES: usize = 4;
+
+/// Minimum number of entries between two checkpoints.
+const CHECKPOINT_INTERVAL: usize = 2048;
+
+/// Maximum size of an index, in bytes. The longest feed needs about half of it.
+pub(crate) const BYTES_MAX: u64 = 32 << 20;
+
+/// Returns the action of a claim.
+pub(crate) fn action(signed: &Signed) -> Option<&ActionId> {
+    match &signed.statement().body {
+        Body::Built(it) => Some(&it.action),
+        Body::Failed(it) => Some(&it.action),
+        _ => None,
+    }
+}
+
+/// Returns the hash that a checkpoint signs.
+pub(crate) fn signed_hash(signed: &Signed) -> Option<NarHash> {
+    let Body::Release(release) = &signed.statement().body else { return None };
+    (release.name.as_str() == CHECKPOINT).then_some(release.source.nar)
+}
+
+/// Returns the index of the first entries of a feed.
+pub fn write(entries: &[Signed]) -> Vec<u8> {
+    let file = |it: &mut dyn Iterator<Item = &Signed>| encode(it.cloned().map(Evidence::Statement));
+    let mut index = [LABEL, &(entries.len() as u32).to_le_bytes()].concat();
+    for block in entries.chunks(BLOCK_ENTRIES) {
+        let bytes = &file(&mut block.iter())[MAGIC.len()..];
+        index.extend((bytes.len() as u32).to_le_bytes());
+        index.extend(blake3::hash(bytes).as_bytes());
+    }
+    index.extend(
+        entries.iter().flat_map(|it| &action(it).map_or(&[0; 32], ActionId::as_bytes)[..TAG_BYTES]),
+    );
+    index.extend(file(
+        &mut entries.iter().filter(|it| action(it).is_none() && signed_hash(it).is_none()),
+    ));
+    index
+}
+
+/// Returns the checkpoint that should be the next entry of a feed, if one is due.
+pub fn checkpoint(feed: &[Signed]) -> Option<Body> {
+    let since = feed.iter().rev().take_while(|it| signed_hash(it).is_none()).count();
+    let index = (since >= CHECKPOINT_INTERVAL).then(|| write(feed))?;
+    Some(Body::Release(Box::new(Release {
+        name: Name::new(CHECKPOINT).ok()?,
+        version: Name::new(feed.len().to_string()).ok()?,
+        description: String::new(),
+        source: Output { nar: NarHash::from_archive(&index), size: index.len() as u64 },
+        package: None,
+    })))
+}
+
+/// Returns the index for the last checkpoint of a feed, unless that checkpoint is wrong.
+pub(crate) fn latest(feed: &[Signed]) -> Option<Vec<u8>> {
+    let seq = feed.iter().rposition(|it| signed_hash(it).is_some())?;
+    Some(write(&feed[..seq]))
+        .filter(|it| Some(NarHash::from_archive(it)) == signed_hash(&feed[seq]))
+}
+
+/// A part of a feed's file.
+#[derive(Clone)]
+pub(crate) struct Block {
+    pub(crate) bytes: Range<u64>,
+    pub(crate) hash: [u8; 32],
+}
+
+/// A well-formed index, which may be forged.
+pub(crate) struct Index {
+    blocks: Vec<Block>,
+    tags: Vec<[u8; TAG_BYTES]>,
+    /// The statements that are neither claims nor checkpoints.
+    pub(crate) others: Vec<evidence::UnverifiedEvidence>,
+    /// The offset of the checkpoint in the feed's file.
+    pub(crate) end: u64,
+}
+
+impl Index {
+    pub(crate) fn parse(file: &[u8]) -> Option<Self> {
+        let (entries, mut rest) = file.strip_prefix(LABEL)?.split_first_chunk()?;
+        let entries = u32::from_le_bytes(*entries) as usize;
+        let mut end = MAGIC.len() as u64;
+        let mut blocks = Vec::new();
+        for _ in 0..entries.div_ceil(BLOCK_ENTRIES) {
+            let start = end;
+            end += u64::from(u32::from_le_bytes(rest.split_off(..4)?.try_into().ok()?));
+            blocks.push(Block { bytes: start..end, hash: rest.split_off(..32)?.try_into().ok()? });
+        }
+        let tags = rest.split_off(..entries.checked_mul(TAG_BYTES)?)?.as_chunks().0.to_vec();
+        let others = evidence::read(rest).and_then(Iterator::collect).ok()?;
+        (end <= EVIDENCE_BYTES_MAX).then_some(Self { blocks, tags, others, end })
+    }
+
+    pub(crate) fn entries(&self) -> u64 {
+        self.tags.len() as u64
+    }
+
+    /// Returns the blocks that can have claims about an action.
+    pub(crate) fn blocks(&self, action: &ActionId) -> impl Iterator<Item = &Block> {
+        let tag = *action.as_bytes().first_chunk().expect("an id is longer than a tag");
+        let all = self.blocks.iter().zip(self.tags.chunks(BLOCK_ENTRIES));
+        all.filter(move |(_, tags)| tags.contains(&tag)).map(|(block, _)| block)
+    }
+}

@@ -1,0 +1,57 @@
+//! Feeds that are too long to download for one package.
+
+use std::ops::Range;
+
+use crate::{club::Club, servers::Host};
+
+crate::on_each_host!(light_client_misses_no_dissent);
+
+fn grow(club: &Club, actions: Range<u64>) {
+    let carol = club.machine("carol");
+    let key = node::key::Keys::new(carol.sandbox.home()).load().unwrap().unwrap();
+    carol
+        .store()
+        .append_signed(&key, node::attest::now(), actions.map(tests::inside::attestation))
+        .unwrap();
+}
+
+fn light_client_misses_no_dissent(club: &Club) {
+    club.found().ok("for who in alice bob; do delete $who/heads; delete $who/$(feed carol); done
+        change --remove $URL/{alice,bob}; alice --json push $DEST/carol | jq -r .data.link >link");
+    grow(club, 0..9000);
+    club.lie("carol");
+    club.ok("push carol; join dave; dave why app; dave attest list carol | wc -l | grep -x 0")
+        .has("carol: agrees")
+        .lacks("warning");
+    club.ok("dave why --offline app").has("carol: agrees");
+    club.exits(10, "dave fetch --offline b").has("cannot get some votes of carol");
+    club.exits(10, "get carol/$(feed carol) >real; LC_ALL=C sed s/wasmtime/wasmtimo/g real >forged; put carol/$(feed carol) forged; dave fetch b")
+        .has("a block has another hash");
+    club.exits(11, "put carol/$(feed carol) real; dave fetch b");
+
+    club.ok("path=carol/indexes/$(basename $(feed carol)); get $path >index; printf x | dd of=index bs=1 seek=9000 conv=notrunc; put $path index");
+    club.exits(11, "erin join $(cat link) -y; erin fetch b").has("sent an invalid `indexes/");
+
+    // The retraction is first in the tail, and then in the next index.
+    club.ok("carol attest retract 9005; push carol; dave fetch b");
+    grow(club, 9000..17_500);
+    club.ok(
+        "push carol; dave fetch b; carol key rotate; carol group build b; push carol; dave why b",
+    )
+    .has("carol: agrees")
+    .lacks("warning");
+    club.ok("dave attest list carol | wc -l | grep -x 0; dave audit list; [ $(dave attest list carol | wc -l) -gt 17500 ]");
+    club.ok("change; alice -q push $DEST/carol; push carol; delete carol/group/3; dave group show")
+        .has("carol: stale");
+}
+
+#[test]
+fn whole_feed_arrives_without_ranges_and_despite_a_slow_mirror() {
+    let club = Club::new(Host::nginx("max_ranges 0; location ~ /alice/feeds { limit_rate 8k; }"));
+    grow(club.found(), 0..12_000);
+    club.ok("push carol; carol -q push $DEST/alice; join dave; dave why a")
+        .has("carol: agrees")
+        .lacks("warning");
+    grow(&club, 12_000..12_001);
+    club.ok("push carol; dave why a").has("carol: agrees").lacks("warning");
+}
