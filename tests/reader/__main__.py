@@ -74,6 +74,7 @@ READERS = {
     "location": builds.location,
     "wrapper": builds.wrapper,
     "graph": builds.graph,
+    "feed": lambda data: ["ok", blake3(groups.index(data)).hex()],
     "roster": roster,
     "policy": lambda data: policy_case(json.loads(data)),
     "verdict": lambda data: verdict(json.loads(data)),

@@ -1,24 +1,26 @@
-"""Group documents and their adoption (SPEC §24.1, §24.2)."""
+"""Group documents and their adoption, and the indexes of feeds (SPEC §24.1, §24.2, §25.5)."""
 
 import json
 import re
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from itertools import takewhile
 from typing import Any
 
 import curve
 from documents import parse
-from encoding import Rejected, array, from_base32, id_text, name, need, parse_id, parse_key, raw, text, uint
-from hashes import derive
+from encoding import Rejected, array, from_base32, id_text, name, need, parse_id, parse_key, raw, read, text, uint
+from hashes import blake3, derive
 from misreadings import limit, misread
 from policies import YEAR_9999, Policy, Roster, fields, voters
-from statements import ticket
+from statements import EVIDENCE_LINE, Statement, ticket
 
 DOCUMENT_BYTES_MAX = 262_144
 URL_BYTES_MAX = 512
 LIST_ITEMS_MAX = 16
 LIFETIME_SECONDS_MAX = 366 * 86_400
+INDEX_BYTES_MAX = 32 << 20
+BLOCK_ENTRIES_MAX = 256
 REQUIRED = "format name number expires admins threshold roster policy mirrors peers packages assize".split()
 URL = re.compile(r"https?://(?!/)[A-Za-z0-9\-._~%+:/\[\]]*/")
 
@@ -155,3 +157,34 @@ def adopted_id(data: bytes, last_data: bytes | None) -> str:
         need(new.first == (last.first or last.id), "another first version")
         need(last.has_quorum(new.signers) or misread("only the new admins sign"), "too few previous admins")
     return str(id_text("grp", new.id))
+
+
+def entries(feed: bytes) -> Iterator[tuple[bytes, list[Any]]]:
+    """Yields the encoded item and the body of each statement in a valid evidence file."""
+    start = len(EVIDENCE_LINE)
+    while start < len(feed):
+        item, end = read(feed, start)
+        if item[0] == "statement":
+            yield feed[start:end], Statement(item[1]).body
+        start = end
+
+
+def index(feed: bytes) -> bytes:
+    """Returns the index of all entries in a valid evidence file, without verifying their signatures."""
+    items: list[bytes] = []
+    prefixes: list[bytes] = []
+    others: list[bytes] = []
+    for item, body in entries(feed):
+        is_claim = body[0] in ("built", "failed")
+        is_checkpoint = body[:2] == ["release", "assize-feed-index"]
+        items.append(item)
+        prefixes.append(body[1][:4] if is_claim else bytes(4))
+        if not is_claim and not is_checkpoint:
+            others.append(item)
+    parts = [b"assize index 1\n", len(items).to_bytes(4, "little")]
+    for first in range(0, len(items), BLOCK_ENTRIES_MAX):
+        block = b"".join(items[first : first + BLOCK_ENTRIES_MAX])
+        parts += [len(block).to_bytes(4, "little"), blake3(block)]
+    encoded = b"".join([*parts, *prefixes, EVIDENCE_LINE, *others])
+    need(len(encoded) <= INDEX_BYTES_MAX, "too long")
+    return encoded
