@@ -179,6 +179,9 @@ impl Cli {
             if let Command::Audit(_) | Command::Node(_) | Command::Watch(_) = self.command {
                 context.machine = context.machine.with_whole_feeds();
             }
+            if matches!(self.command, Command::Audit(_)) && context.machine.group()?.is_some() {
+                context.machine.require_whole_feeds(&context.machine.store()?)?;
+            }
             dispatch(self.command, &context)
         });
         match result {

@@ -55,3 +55,39 @@ fn whole_feed_arrives_without_ranges_and_despite_a_slow_mirror() {
     grow(&club, 12_000..12_001);
     club.ok("push carol; dave why a").has("carol: agrees").lacks("warning");
 }
+
+/// Dave has an excerpt of Carol's feed.
+fn light_club() -> Club {
+    let club = Club::new(Host::nginx(""));
+    grow(club.found(), 0..9000);
+    club.ok("push carol; join dave; dave attest list carol | wc -l | grep -x 0");
+    club
+}
+
+#[test]
+fn many_claims_about_one_action_need_the_whole_feed() {
+    let club = light_club();
+    (0..33).for_each(|_| grow(&club, 0..256));
+    club.ok("push carol; dave fetch a; [ $(dave attest list carol | wc -l) -gt 17000 ]");
+}
+
+#[test]
+fn export_is_complete_or_fails() {
+    let club = light_club();
+    club.exits(20, "get carol/$(feed carol) >real; delete carol/$(feed carol); dave attest export carol -o all").has("only a part");
+    club.ok("put carol/$(feed carol) real; dave attest export carol -o all; [ $(wc -c <all) -ge $(wc -c <real) ]");
+}
+
+#[test]
+fn fork_before_a_later_checkpoint_is_proved() {
+    let club = light_club();
+    let home = club.machine("carol").sandbox.home().to_owned();
+    club.ok(&format!("cp -a {home:?} before"));
+    club.lie("carol");
+    club.exits(11, "push carol; dave fetch b");
+    club.ok(&format!(
+        "rm -rf {home:?}; mv before {home:?}; delete carol/heads; delete carol/$(feed carol)"
+    ));
+    grow(&club, 9000..17_500);
+    club.ok("push carol; dave group show").has("carol: ineligible");
+}

@@ -18,7 +18,7 @@ pub(crate) struct Host {
     pub(crate) directory: TempDir,
     pub(crate) address: SocketAddr,
     /// Shell code. `$DEST/NAME` is written by `assize push`, and read at `$URL/NAME`. The commands
-    /// `put PATH FILE` and `delete PATH` change the files behind the owner's back.
+    /// `put PATH FILE` and `delete PATH` change the files without the owner's knowledge.
     pub(crate) prelude: String,
 }
 

@@ -95,7 +95,7 @@ pub fn exposure(document: &Document, policy: &Policy) -> Vec<String> {
             policy::exposure(&who_can_fool(&part, &[].into()))
         )
     };
-    let first = ["Who could deceive you:".into(), format!("  {}", Admins::new(document))];
+    let first = ["These could deceive you:".into(), format!("  {}", Admins::new(document))];
     first
         .into_iter()
         .chain(policy.package_policies().map(line))

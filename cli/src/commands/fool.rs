@@ -58,7 +58,8 @@ impl WhoCanFoolMe {
         let admins = context.machine.latest_group()?.as_ref().map(Admins::new);
         let judgement = context.machine.judgement(&store, None)?;
         if let Some(attester) = &self.attester {
-            context.machine.with_whole_feeds().ask_mirrors(&store)?;
+            context.machine.ask_mirrors(&store)?;
+            context.machine.require_whole_feeds(&store)?;
             return print_impact(context, &store, &judgement, attester);
         }
         let ineligible = judgement.voters().ineligible();

@@ -137,7 +137,8 @@ fn use_policy(context: &Context, text: &str) -> Result<(), CliError> {
 
 fn diff(context: &Context, policy: &Value) -> Result<(), CliError> {
     let store = context.machine.store()?;
-    context.machine.with_whole_feeds().ask_mirrors(&store)?;
+    context.machine.ask_mirrors(&store)?;
+    context.machine.require_whole_feeds(&store)?;
     let now = context.machine.judgement(&store, None)?;
     let then = context.machine.judgement(&store, Some(policy.clone()))?;
     let changes = changes(&store, store.attested_actions()?, &now, &then)?;

@@ -187,7 +187,7 @@ impl TrustState {
             heads.push(head);
             others.iter().for_each(|it| key_statuses.apply(&Evidence::Statement(it.clone())));
         }
-        let detached = apply_detached(&store, evidence, &mut key_statuses)?;
+        let detached = apply_detached(&store, excerpts.as_deref(), evidence, &mut key_statuses)?;
         // The age of a feed says nothing about statements that are not in it.
         let undated: BTreeSet<_> =
             detached.values().flatten().map(|claim| claim.attester).collect();
@@ -251,7 +251,7 @@ impl TrustState {
                 releases.add(signed?, &self.key_statuses);
             }
             if let Some(signed) = detached.filter(|signed| signed.statement().attester == *key)
-                && is_after_feed(&self.store, signed)?
+                && is_after_feed(&self.store, self.excerpts.as_deref(), signed)?
             {
                 releases.add(signed.clone(), &self.key_statuses);
             }
@@ -380,6 +380,7 @@ impl TrustState {
 /// any feed here, so they can neither retract nor contradict statements in the store.
 fn apply_detached(
     store: &Store,
+    excerpts: Option<&dyn Excerpts>,
     evidence: &[Evidence],
     statuses: &mut KeyStatuses,
 ) -> Result<Detached, LookupError> {
@@ -392,14 +393,19 @@ fn apply_detached(
             continue;
         };
         let Statement { attester, seq, body, .. } = signed.statement();
-        if !is_after_feed(store, signed)? {
+        if !is_after_feed(store, excerpts, signed)? {
             continue;
         }
         if matches!(body, Body::Succeed { .. }) {
             statuses.apply(item);
         } else if let Some(claim) = ActionClaim::from_statement(signed)
             && in_file.get(attester).is_none_or(|status| status.retraction(*seq).is_none())
-            && store.claims(&claim.action)?.iter().all(|it| it.statement().attester != *attester)
+            && let Some(light) = excerpts.map_or(Some(Vec::new()), |it| it.claims(&claim.action))
+            && store
+                .claims(&claim.action)?
+                .iter()
+                .chain(&light)
+                .all(|it| it.statement().attester != *attester)
         {
             detached.entry(claim.action).or_default().push(claim);
         }
@@ -409,8 +415,14 @@ fn apply_detached(
 
 /// Returns `true` if a statement comes after the local copy of its feed. For all earlier entries,
 /// the local copy decides, because a thief could have signed other versions of them.
-fn is_after_feed(store: &Store, signed: &Signed) -> Result<bool, LookupError> {
-    let head = store.head(&signed.statement().attester)?;
+fn is_after_feed(
+    store: &Store,
+    excerpts: Option<&dyn Excerpts>,
+    signed: &Signed,
+) -> Result<bool, LookupError> {
+    let key = signed.statement().attester;
+    let mut light = excerpts.iter().flat_map(|it| it.feeds()).map(|(head, _)| head);
+    let head = light.find(|it| it.attester() == key).map_or_else(|| store.head(&key), Ok)?;
     Ok(!head.has_ended() && signed.statement().seq >= head.len())
 }
 

@@ -28,6 +28,7 @@ use protocol::{
 };
 use serde::{Deserialize, Serialize};
 
+mod answers;
 mod attribute;
 mod cached;
 mod cargo;
@@ -51,8 +52,8 @@ mod stderr;
 mod wire;
 mod worker;
 
+pub use answers::{OutputUse, save_answer, save_voted_answer};
 pub use cached::{Derivations, evaluate_cached};
-pub use contents::{OutputUse, save_answer, save_voted_answer};
 pub use error::{EvalError, Fault, SourceLocation};
 pub use files::FileUse;
 pub use imports::pin_library;

@@ -197,17 +197,17 @@ fn read_all(from: &mut impl Read) -> Result<Result<Evaluation, EvalError>, Strin
             for root in &mut roots {
                 root.name = derivations[&root.derivation].name().clone();
             }
-            let mut derivations = super::Derivations::from(derivations);
-            derivations.reads = reads;
-            Ok(Ok(Evaluation {
+            let mut evaluation = Evaluation {
                 roots,
-                derivations,
+                derivations: derivations.into(),
                 sources,
                 json,
                 attributes,
                 uses,
                 is_incomplete,
-            }))
+            };
+            evaluation.derivations.reads = reads;
+            Ok(Ok(evaluation))
         }
     }
 }

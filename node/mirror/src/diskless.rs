@@ -19,24 +19,15 @@ use trust::{group::Document, key_status::KeyStatuses, ledger::ActionClaim};
 use crate::{
     Destination, HEADS, PushError,
     feed_file::FeedFile,
-    feed_path,
+    feed_path, home_path,
     push::{announced, finish, parse_copy},
 };
-
-/// Returns the path of the file that distinguishes the home from mirrors with a copy of the feed.
-fn marker(key: &AttesterKey) -> String {
-    feed_path(key) + ".home"
-}
-
-pub(crate) fn is_home(to: &Destination, key: &AttesterKey) -> Result<bool, PushError> {
-    to.exists(&marker(key))
-}
 
 /// Makes a destination the home of a key that has never signed.
 pub fn create(to: &Destination, key: AttesterKey) -> Result<(), PushError> {
     to.check_conditional()?;
     to.create(&feed_path(&key), &FeedFile::empty(key).to_bytes())?;
-    to.create(&marker(&key), b"assize home 1\n")?;
+    to.create(&home_path(&key), b"assize home 1\n")?;
     crate::push::heads(to, &[])
 }
 
@@ -49,7 +40,7 @@ pub fn sign(
     group: Option<&Document>,
 ) -> Result<(usize, Vec<Evidence>), PushError> {
     let key = signer.attester();
-    if !is_home(to, &key)? {
+    if !to.exists(&home_path(&key))? {
         return Err(PushError::NotHome(key));
     }
     to.check_conditional()?;

@@ -1,20 +1,25 @@
 //! The part of a long feed that a light client keeps: its index, and the entries from the checkpoint
-//! on. It is in the cache and not in the store, so no node relays it.
+//! on. It is not in the journal, so no node relays it.
 
-use std::path::Path;
+use std::{fs, io, path::PathBuf};
 
-use local::cache::Cache;
 use protocol::{
-    evidence::{self, Evidence, MAGIC, UnverifiedEvidence},
+    evidence::{self, Evidence, KeyProofs, MAGIC, UnverifiedEvidence},
     feed::Head,
-    id::{NarHash, StatementId},
+    id::NarHash,
     key::AttesterKey,
     statement::{Signed, Unverified},
 };
 
 use store::{LookupError, Store};
 
-use crate::index::{self, Index};
+use crate::{
+    bare,
+    index::{self, Index},
+};
+
+/// Maximum number of entries from the checkpoint on. With fewer missing entries, no excerpt is made.
+pub(crate) const TAIL_ENTRIES_MAX: u64 = 8192;
 
 pub(crate) struct Excerpt {
     pub(crate) index_file: Vec<u8>,
@@ -51,8 +56,14 @@ pub(crate) fn successor(
     Ok(statuses.get(key).and_then(|it| it.successor()))
 }
 
-fn cache_key(home: &Path, key: &AttesterKey) -> Vec<u8> {
-    format!("excerpt {home:?} {key}").into()
+/// Returns `false` if a thief may have signed the index, which could then invent early entries.
+pub(crate) fn is_sound(proofs: &KeyProofs) -> bool {
+    proofs.revoked_since.is_none() && !proofs.has_equivocated
+}
+
+/// Not in the cache, because an excerpt keeps mirrors from going back to an older one.
+fn path(store: &Store, key: &AttesterKey) -> PathBuf {
+    store.home().join("excerpts").join(bare(key))
 }
 
 impl Excerpt {
@@ -85,21 +96,11 @@ impl Excerpt {
         Some(Self { index_file, index, tail, others })
     }
 
-    pub(crate) fn load(cache: &Cache, home: &Path, key: &AttesterKey) -> Option<Self> {
-        let entry = cache.get(&cache_key(home, key))?;
+    pub(crate) fn load(store: &Store, key: &AttesterKey) -> Option<Self> {
+        let entry = fs::read(path(store, key)).ok()?;
         let (len, rest) = entry.split_first_chunk()?;
         let (index, range) = rest.split_at_checked(u32::from_le_bytes(*len) as usize)?;
         Self::verify(key, index.into(), range)
-    }
-
-    /// Returns `false` if the cache has not kept the excerpt.
-    pub(crate) fn save(&self, cache: &Cache, home: &Path) -> bool {
-        let key = cache_key(home, &self.head().attester());
-        let entry =
-            [&(self.index_file.len() as u32).to_le_bytes()[..], &self.index_file, &self.range()]
-                .concat();
-        cache.put(&key, &entry);
-        cache.get(&key) == Some(entry)
     }
 
     /// Returns the tail as it is in the feed's file.
@@ -111,9 +112,32 @@ impl Excerpt {
         Head::after(self.tail.last().expect("the tail has the checkpoint"))
     }
 
-    /// Returns `false` if a feed with this end is longer, or has another entry in the tail.
-    pub(crate) fn covers(&self, (len, last): (u64, StatementId)) -> bool {
-        let at = len.checked_sub(self.index.entries() + 1);
-        at.is_none_or(|at| self.tail.get(at as usize).is_some_and(|it| it.id() == last))
+    pub(crate) fn save(&self, store: &Store) -> io::Result<()> {
+        let path = path(store, &self.head().attester());
+        path.parent().map(fs::create_dir_all).transpose()?;
+        let len = (self.index_file.len() as u32).to_le_bytes();
+        local::document::write(&path, &[&len[..], &self.index_file, &self.range()].concat())
+    }
+
+    /// Removes the excerpt if the store has all its entries. It is ignored then, so this may fail.
+    pub(crate) fn retire(&self, store: &Store) {
+        let key = self.head().attester();
+        if store.head(&key).is_ok_and(|it| it.len() >= self.head().len()) {
+            let _ = fs::remove_file(path(store, &key));
+        }
+    }
+
+    /// Returns `false` if using this excerpt would slow every command.
+    pub(crate) fn is_light(&self) -> bool {
+        self.others.len() <= 1024
+            && self.tail.len() as u64 <= TAIL_ENTRIES_MAX
+            && self.index.is_light()
+    }
+
+    /// Returns `false` if the index hides a statement that an earlier excerpt has shown.
+    pub(crate) fn keeps(&self, old: &Self) -> bool {
+        let mut others = self.others.iter().map(Signed::id);
+        let mut shown = old.others.iter().filter(|it| index::signed_hash(it).is_none());
+        self.index.extends(&old.index, &old.tail) && shown.all(|it| others.any(|id| id == it.id()))
     }
 }

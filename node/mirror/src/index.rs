@@ -38,6 +38,10 @@ pub(crate) fn action(signed: &Signed) -> Option<&ActionId> {
     }
 }
 
+fn tag(action: Option<&ActionId>) -> [u8; TAG_BYTES] {
+    action.and_then(|it| it.as_bytes().first_chunk().copied()).unwrap_or_default()
+}
+
 /// Returns the hash that a checkpoint signs.
 pub(crate) fn signed_hash(signed: &Signed) -> Option<NarHash> {
     let Body::Release(release) = &signed.statement().body else { return None };
@@ -53,9 +57,7 @@ pub fn write(entries: &[Signed]) -> Vec<u8> {
         index.extend((bytes.len() as u32).to_le_bytes());
         index.extend(blake3::hash(bytes).as_bytes());
     }
-    index.extend(
-        entries.iter().flat_map(|it| &action(it).map_or(&[0; 32], ActionId::as_bytes)[..TAG_BYTES]),
-    );
+    index.extend(entries.iter().flat_map(|it| tag(action(it))));
     index.extend(file(
         &mut entries.iter().filter(|it| action(it).is_none() && signed_hash(it).is_none()),
     ));
@@ -83,7 +85,7 @@ pub(crate) fn latest(feed: &[Signed]) -> Option<Vec<u8>> {
 }
 
 /// A part of a feed's file.
-#[derive(Clone)]
+#[derive(Clone, PartialEq)]
 pub(crate) struct Block {
     pub(crate) bytes: Range<u64>,
     pub(crate) hash: [u8; 32],
@@ -119,9 +121,35 @@ impl Index {
         self.tags.len() as u64
     }
 
+    /// Returns `false` if one action needs more than 8 blocks, or a block exceeds 1 MiB.
+    pub(crate) fn is_light(&self) -> bool {
+        let all = self
+            .tags
+            .iter()
+            .enumerate()
+            .map(|(seq, tag)| (u32::from_le_bytes(*tag), seq / BLOCK_ENTRIES));
+        let mut places = Vec::from_iter(all.filter(|(tag, _)| *tag != 0));
+        places.sort_unstable();
+        places.dedup();
+        places.chunk_by(|a, b| a.0 == b.0).all(|it| it.len() <= 8)
+            && self.blocks.iter().all(|it| it.bytes.end - it.bytes.start <= 1 << 20)
+    }
+
+    /// Returns `true` if this index agrees with an earlier one, and with the entries after that.
+    pub(crate) fn extends(&self, old: &Self, later: &[Signed]) -> bool {
+        let tags = old.tags.iter().copied().chain(later.iter().map(|it| tag(action(it))));
+        self.blocks.starts_with(&old.blocks[..old.tags.len() / BLOCK_ENTRIES])
+            && tags.zip(&self.tags).all(|(old, new)| old == *new)
+    }
+
+    /// Returns the block of an entry, and its place there.
+    pub(crate) fn locate(&self, seq: u64) -> Option<(&Block, usize)> {
+        Some((self.blocks.get(seq as usize / BLOCK_ENTRIES)?, seq as usize % BLOCK_ENTRIES))
+    }
+
     /// Returns the blocks that can have claims about an action.
     pub(crate) fn blocks(&self, action: &ActionId) -> impl Iterator<Item = &Block> {
-        let tag = *action.as_bytes().first_chunk().expect("an id is longer than a tag");
+        let tag = tag(Some(action));
         let all = self.blocks.iter().zip(self.tags.chunks(BLOCK_ENTRIES));
         all.filter(move |(_, tags)| tags.contains(&tag)).map(|(block, _)| block)
     }

@@ -38,6 +38,11 @@ const HEADS: &str = "heads";
 /// Maximum size of the file `heads`, in bytes.
 const HEADS_BYTES_MAX: u64 = 16 << 20;
 
+/// Returns the path of the file that distinguishes the home from mirrors with a copy of the feed.
+fn home_path(key: &AttesterKey) -> String {
+    feed_path(key) + ".home"
+}
+
 fn feed_path(key: &AttesterKey) -> String {
     format!("feeds/{}", bare(key))
 }

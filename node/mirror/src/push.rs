@@ -87,7 +87,7 @@ fn feed(
     let file = to.change(&feed_path(&key), |old| {
         let mut file = old.map_or(Ok(FeedFile::empty(key)), |old| parse_copy(&known, old))?;
         // A builder would take a copy that has been restored from this store for its whole feed.
-        if (old.is_none() || !file.covers(&known)) && crate::diskless::is_home(to, &key)? {
+        if (old.is_none() || !file.covers(&known)) && to.exists(&crate::home_path(&key))? {
             return Err(PushError::RolledBack(key));
         }
         file.merge(&known);

@@ -318,6 +318,8 @@ pub enum MemberError {
     Unknown { kind: &'static str, name: String },
     #[error("too few members of `{0}` have recent news, so nothing is accepted")]
     NoQuorum(Name),
+    #[error("this machine has only a part of the feed of {0}, and cannot get the rest")]
+    PartialFeed(protocol::key::AttesterKey),
     #[error("cannot get the group's package set")]
     Set(#[source] Box<Error>),
     #[error("this store shares only with its peers, but anyone may read a mirror")]

@@ -127,6 +127,9 @@ impl Machine {
         let mut judge = ProvenanceJudge::new(store.clone(), node.clone());
         loop {
             self.ask_mirrors(store)?;
+            if !actions.is_empty() {
+                self.require_whole_feeds(store)?;
+            }
             let judgement = self.judgement(store, policy.clone())?;
             let checked_at = Instant::now();
             let mut plan = FetchPlan::make(store, &judgement, evaluation)?;

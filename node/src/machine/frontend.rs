@@ -82,7 +82,7 @@ pub enum Event<'e> {
         name: Option<&'e Name>,
     },
     /// The state of the group, after the mirrors were asked. Sent again during long operations.
-    Standing(&'e super::Standing),
+    Standing(&'e Standing),
     /// The store has adopted a later version of its group.
     GroupChanged {
         old: &'e Document,
@@ -126,4 +126,13 @@ pub enum Event<'e> {
         action: &'e ActionId,
         verdict: &'e Verdict,
     },
+}
+
+/// The state of the group.
+pub struct Standing {
+    pub document: Document,
+    /// The members under the group's policy, whatever policy the user has.
+    pub trust: attest::judgement::TrustState,
+    /// The first fault of each mirror in the last round, or `None` if they were not asked.
+    pub faults: Option<Vec<Arc<mirror::Fault>>>,
 }

@@ -192,6 +192,7 @@ impl Machine {
         trust: &TrustState,
         action: ActionId,
     ) -> Result<JudgedProvenance> {
+        self.require_whole_feeds(store)?;
         Ok(self.block_on(ProvenanceJudge::new(store.clone(), node).judge(trust, action))??)
     }
 }

@@ -5,13 +5,13 @@ use std::{
     time::{Duration, Instant},
 };
 
-use attest::{group::Membership, judgement::TrustState};
+use attest::{group::Membership, judgement::Excerpts as _};
 use mirror::{Address, Fault, LightFeeds, Mirrors, Wanted};
 use net::control::NodeClient;
 use store::Store;
 use trust::group::{Chain, Document};
 
-use super::{Error, Event, Machine, MemberError, Result};
+use super::{Error, Event, Machine, MemberError, Result, Standing};
 use crate::supplier::{Mirrored, Supplier as _, Suppliers, on_thread};
 
 /// Minimum interval between two rounds of requests for news.
@@ -27,15 +27,6 @@ pub(super) struct Contact {
     mirrors: Option<Arc<Mirrors>>,
     faults: Faults,
     light: Option<Arc<LightFeeds>>,
-}
-
-/// The state of the group.
-pub struct Standing {
-    pub document: Document,
-    /// The members under the group's policy, whatever policy the user has.
-    pub trust: TrustState,
-    /// The first fault of each mirror in the last round, or `None` if they were not asked.
-    pub faults: Option<Vec<Arc<Fault>>>,
 }
 
 fn lock<T>(value: &Mutex<T>) -> MutexGuard<'_, T> {
@@ -111,7 +102,21 @@ impl Machine {
         Self { needs_whole_feeds: true, contact: Arc::default(), ..self.clone() }
     }
 
-    /// Returns the long feeds of which this machine has only excerpts.
+    /// Replaces all excerpts with whole feeds, for an operation that searches the store's statements.
+    pub fn require_whole_feeds(&self, store: &Arc<Store>) -> Result<()> {
+        let partial = || -> Result<_> {
+            Ok(self.light_feeds(store)?.and_then(|it| Some(it.feeds().first()?.0.attester())))
+        };
+        if partial()?.is_none() {
+            return Ok(());
+        }
+        let whole = self.with_whole_feeds();
+        whole.ask_mirrors(store)?;
+        lock(&self.contact).clone_from(&lock(&whole.contact));
+        partial()?.map_or(Ok(()), |key| Err(MemberError::PartialFeed(key).into()))
+    }
+
+    /// Returns the excerpts that go beyond the feeds in the store.
     pub(super) fn light_feeds(&self, store: &Store) -> Result<Option<Arc<LightFeeds>>> {
         match lock(&self.contact).clone() {
             Some(contact) => Ok(contact.light),

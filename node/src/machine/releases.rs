@@ -169,7 +169,8 @@ impl Machine {
         store: &Arc<Store>,
         found: &Found,
     ) -> Result<(Judged, impl FnOnce(&mut dyn io::Write) -> io::Result<()>)> {
-        self.with_whole_feeds().ask_mirrors(store)?;
+        self.ask_mirrors(store)?;
+        self.require_whole_feeds(store)?;
         let judged =
             self.judge_release(found, store, &self.evaluate_release(found, Mode::Build)?, None)?;
         // The publisher could have named a private archive of this machine as the output.

@@ -62,6 +62,9 @@ impl From<MemberError> for CliError {
             MemberError::Unknown { .. } => with(Code::NotFound).hint("run `assize group show`"),
             MemberError::NoQuorum(_) => with(Code::Pending)
                 .hint(format!("check your clock, and run `assize group show`; {BUILD_ANYWAY}")),
+            MemberError::PartialFeed(_) => {
+                with(Code::Unreachable).hint("run `assize group show` to check the mirrors")
+            }
             MemberError::Set(_) => {
                 with(Code::Unreachable).hint("the admin who drafted the set must run `assize push`")
             }

@@ -131,7 +131,7 @@ impl State {
             }
             Event::Substituting { done, total } => {
                 self.running.get_mut(id)?.doing =
-                    format!("{} of {} from peers", bytes(done), bytes(total));
+                    format!("{} of {} downloaded", bytes(done), bytes(total));
                 None
             }
             Event::NotSubstituted(error) => {

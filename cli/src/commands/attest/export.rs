@@ -56,6 +56,9 @@ impl Export {
             .map(|text| context.machine.find_attester(text))
             .collect::<Result<Vec<_>, _>>()?;
         let store = context.machine.store()?;
+        if !self.attesters.is_empty() {
+            context.machine.require_whole_feeds(&store)?;
+        }
         let count = file::write(&self.output, |file| export_feeds(&store, &keys, self.from, file))?;
         self.report(context, count)
     }
@@ -63,6 +66,7 @@ impl Export {
     fn write_package(&self, context: &Context, target: &str) -> Result<(), CliError> {
         let store = context.machine.store()?;
         let action = context.machine.find_action(&store, &self.project.get(), target)?;
+        context.machine.require_whole_feeds(&store)?;
         let items = node::evidence::collect(&store, [action], [])?;
         if items.is_empty() {
             let what = format!("there are no statements about {action}");

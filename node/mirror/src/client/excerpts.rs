@@ -9,20 +9,26 @@ use std::{
 
 use attest::judgement::Excerpts;
 use local::cache::Cache;
-use protocol::{feed::Head, id::ActionId, key::AttesterKey, statement::Signed};
+use protocol::{
+    evidence::KeyProofs,
+    feed::Head,
+    id::{ActionId, StatementId},
+    key::AttesterKey,
+    statement::Signed,
+};
 use store::{LookupError, Store};
 use trust::limits::SUCCESSIONS_MAX;
 
 use super::{Mirrors, Pace, Problem};
 use crate::{
     Address,
-    excerpt::{Excerpt, statements, successor},
+    excerpt::{Excerpt, is_sound, statements, successor},
     feed_path, in_parallel,
     index::{self, Block, Index},
     index_path, read_limited,
 };
 
-/// Maximum size of an excerpt's tail, and of one member's blocks for one action, in bytes.
+/// Maximum size of an excerpt's tail, in bytes.
 const RANGE_BYTES_MAX: u64 = 8 << 20;
 
 /// Maximum number of blocks that are downloaded at once.
@@ -71,6 +77,24 @@ impl Mirrors {
         Excerpt::verify(key, index, &range).ok_or_else(wrong)
     }
 
+    /// Returns `true` if an excerpt has the end of another copy of its feed, and may continue it.
+    pub(super) fn covers(
+        &self,
+        cache: &Cache,
+        excerpt: &Excerpt,
+        (len, last): (u64, StatementId),
+    ) -> bool {
+        let Some(seq) = len.checked_sub(1) else { return true };
+        if let Some(at) = seq.checked_sub(excerpt.index.entries()) {
+            return excerpt.tail.get(at as usize).is_some_and(|it| it.id() == last);
+        }
+        excerpt.index.locate(seq).is_some_and(|(block, at)| {
+            let entries =
+                load(Some(self), cache, &excerpt.head().attester(), block).unwrap_or_default();
+            entries.get(at).is_some_and(|it| it.id() == last && !Head::after(it).has_ended())
+        })
+    }
+
     fn block(&self, key: &AttesterKey, block: &Block) -> Option<Vec<u8>> {
         let mut found = None;
         let Ok(_) = self.each::<Infallible>(|mirror, pace| {
@@ -93,6 +117,12 @@ impl Mirrors {
 
 /// The statements of a block, or `None` if no mirror has supplied it.
 type Loaded = Option<Arc<[Signed]>>;
+
+fn load(mirrors: Option<&Mirrors>, cache: &Cache, key: &AttesterKey, block: &Block) -> Loaded {
+    let name = [b"block ", &block.hash[..]].concat();
+    let download = || mirrors?.block(key, block).inspect(|it| cache.put(&name, it));
+    cache.get(&name).or_else(download).map(|bytes| statements(key, &bytes).into())
+}
 
 /// Receives a key whose claims about an action are unavailable.
 type OnMissing = Box<dyn Fn(&AttesterKey) + Send + Sync>;
@@ -119,8 +149,9 @@ impl LightFeeds {
         for mut key in voters {
             for _ in 0..=SUCCESSIONS_MAX {
                 let len = store.head(&key)?.len();
+                let is_sound = is_sound(&KeyProofs::from_iter(&store.key_evidence(&key)?));
                 let excerpt =
-                    Excerpt::load(cache, store.home(), &key).filter(|it| it.head().len() > len);
+                    Excerpt::load(store, &key).filter(|it| is_sound && it.head().len() > len);
                 let next = successor(store, &key, excerpt.as_ref())?;
                 excerpts.extend(excerpt.map(|it| (key, it)));
                 let Some(next) = next else { break };
@@ -128,13 +159,6 @@ impl LightFeeds {
             }
         }
         Ok(Self { excerpts, mirrors, cache: cache.clone(), blocks: Mutex::default(), on_missing })
-    }
-
-    fn block(&self, key: &AttesterKey, block: &Block) -> Loaded {
-        let name = [b"block ", &block.hash[..]].concat();
-        let download =
-            || self.mirrors.as_ref()?.block(key, block).inspect(|it| self.cache.put(&name, it));
-        self.cache.get(&name).or_else(download).map(|bytes| statements(key, &bytes).into())
     }
 }
 
@@ -149,19 +173,11 @@ impl Excerpts for LightFeeds {
         let wanted = Vec::from_iter(
             self.excerpts.iter().map(|(key, it)| (*key, Vec::from_iter(it.index.blocks(action)))),
         );
-        let is_small = |blocks: &[&Block]| {
-            blocks.len() <= THREADS_MAX
-                && blocks.iter().map(|it| it.bytes.end - it.bytes.start).sum::<u64>()
-                    <= RANGE_BYTES_MAX
-        };
-        let all = wanted
-            .iter()
-            .filter(|it| is_small(&it.1))
-            .flat_map(|(key, blocks)| blocks.iter().map(move |it| (*key, *it)));
+        let all = wanted.iter().flat_map(|(key, blocks)| blocks.iter().map(move |it| (*key, *it)));
         let new =
             Vec::from_iter(all.filter(|(key, block)| !loaded.contains_key(&(*key, block.hash))));
         loaded.extend(in_parallel(&new, THREADS_MAX, |(key, block)| {
-            ((*key, block.hash), self.block(key, block))
+            ((*key, block.hash), load(self.mirrors.as_deref(), &self.cache, key, block))
         }));
         for (key, blocks) in wanted {
             let found = Vec::from_iter(

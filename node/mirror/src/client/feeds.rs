@@ -23,7 +23,7 @@ use trust::{group::Document, limits::SUCCESSIONS_MAX};
 use super::{Mirrors, Pace, Problem};
 use crate::{
     Address, HEADS, HEADS_BYTES_MAX,
-    excerpt::{Excerpt, successor},
+    excerpt::{Excerpt, TAIL_ENTRIES_MAX, is_sound, successor},
     feed_file::tip,
     feed_path, in_parallel,
 };
@@ -39,9 +39,6 @@ type Offer = (Address, Option<Vec<UnverifiedEvidence>>);
 
 /// The outer error is that of this machine, and the inner one that of the mirror.
 type Attempt<T = ()> = Result<Result<T, Problem>, IngestError>;
-
-/// Minimum number of missing entries for which a light client takes an excerpt instead.
-const LIGHT_ENTRIES_MIN: u64 = 8192;
 
 /// The feeds to ask for. Those of successors are included.
 #[derive(Clone)]
@@ -73,12 +70,13 @@ impl Mirrors {
                     return Ok((Vec::new(), successor(store, &key, Some(&excerpt))?));
                 }
                 let suppliers = feed.update(&offers)?;
-                // If the excerpt was of a fork, its last entry proves that.
-                feed.keep(Vec::from_iter(
-                    Excerpt::load(cache, store.home(), &key)
-                        .and_then(|mut it| it.tail.pop())
-                        .map(Evidence::Statement),
-                ))?;
+                if let Some(excerpt) = Excerpt::load(store, &key) {
+                    // If the excerpt was of a fork, its last entry proves that.
+                    feed.keep(Vec::from_iter(
+                        excerpt.tail.last().cloned().map(Evidence::Statement),
+                    ))?;
+                    excerpt.retire(store);
+                }
                 Ok((suppliers, successor(store, &key, None)?))
             };
             for result in in_parallel(&keys, THREADS_MAX, update) {
@@ -118,7 +116,7 @@ struct Feed<'f> {
 
 impl Feed<'_> {
     /// Brings the excerpt up to date. Returns `None` if the whole feed is needed: it is short, no mirror
-    /// has an index, or there is a contradiction or an anchor to check.
+    /// has an index, or there is a contradiction or a revocation to check.
     fn skim(&self, offers: &[Offer]) -> Result<Option<Excerpt>, IngestError> {
         let Self { mirrors, store, cache, key, .. } = self;
         let mut tips = BTreeMap::new();
@@ -130,22 +128,30 @@ impl Feed<'_> {
         }
         let proofs = KeyProofs::from_iter(&store.key_evidence(key)?);
         let len = proofs.head.map_or(0, |it| it.entries());
-        if proofs.anchor.is_some() || len < store.head(key)?.len() + LIGHT_ENTRIES_MIN {
+        let stored = store.head(key)?;
+        if !is_sound(&proofs) || len < stored.len() + TAIL_ENTRIES_MAX {
             return Ok(None);
         }
-        let mut best = Excerpt::load(cache, store.home(), key);
-        let covers =
-            |best: &Option<Excerpt>, end: &_| best.as_ref().is_some_and(|it| it.covers(*end));
+        let mut best = Excerpt::load(store, key);
+        let covers = |best: &Option<Excerpt>, end: &_| {
+            best.as_ref().is_some_and(|it| mirrors.covers(cache, it, *end))
+        };
         mirrors.each(|mirror, pace| -> Attempt<bool> {
             let Some(end) = tips.get(mirror).filter(|end| !covers(&best, end)) else {
                 return Ok(Ok(false));
             };
-            let known = best.as_ref().filter(|it| end.0 < it.index.entries() + LIGHT_ENTRIES_MIN);
+            let known = best.as_ref().filter(|it| end.0 < it.index.entries() + TAIL_ENTRIES_MAX);
             let extends = |new: &Excerpt| {
-                best.iter().map(Excerpt::head).all(|old| new.covers((old.len(), old.last())))
+                let known =
+                    best.iter().map(Excerpt::head).chain([stored]).map(|it| (it.len(), it.last()));
+                let shorter = tips.values().copied().filter(|it| it.0 <= new.head().len());
+                best.iter().all(|old| new.keeps(old))
+                    && known.chain(shorter).all(|end| mirrors.covers(cache, new, end))
             };
             match mirrors.excerpt(mirror, pace, key, known) {
-                Ok(new) if extends(&new) && new.save(cache, store.home()) => best = Some(new),
+                Ok(new) if new.is_light() && extends(&new) && new.save(store).is_ok() => {
+                    best = Some(new)
+                }
                 Ok(_) | Err(Problem::Missing(_)) => {}
                 Err(problem) => return Ok(Err(problem)),
             }
