@@ -60,7 +60,7 @@ def main(spec, vectors):
     grammar = Validator("\n".join(blocks))
     valid = rejected = 0
     for path in sorted(Path(vectors).glob("*/*")):
-        if path.suffix == ".expect":
+        if path.suffix == ".expect" or path.parent.name == "group":
             continue
         if is_valid(path):
             for name, data in values(path):

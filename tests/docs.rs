@@ -180,7 +180,10 @@ fn commands_and_options_exist() {
     // Skip the changelog, because it mentions commands that no longer exist.
     for path in documents(&files()).into_iter().filter(|path| !path.ends_with("CHANGELOG.md")) {
         let code: BTreeSet<_> = read(path).code.into_iter().collect();
-        let found = code.iter().filter_map(|line| Some((line, command_error(line)?)));
+        let found = code
+            .iter()
+            .flat_map(|line| line.split([';', '&']))
+            .filter_map(|line| Some((line, command_error(line.trim())?)));
         errors.extend(found.map(|(line, error)| format!("{}: {error}: {line}", path.display())));
     }
     assert!(errors.is_empty(), "{errors:#?}");
