@@ -1,11 +1,14 @@
 //! The configuration of a node, `config.jsonnet`. All keys are optional, and unknown keys are
 //! errors.
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use eval::{EvalError, Mode, Request};
 use exec::Limits;
 use local::cache::Cache;
+use net::PeerId;
+use protocol::name::Name;
 use serde::Deserialize;
 
 #[derive(Debug, Clone, Default, PartialEq, Deserialize)]
@@ -56,6 +59,50 @@ pub enum ConfigError {
     RelativeShare(PathBuf),
 }
 
+/// The settings for builds on other machines. They are no fields of [`Config`], because programs
+/// construct that type.
+pub(crate) struct Remote {
+    pub(crate) executor: Option<cluster::Settings>,
+    pub(crate) builders: BTreeMap<Name, PeerId>,
+    pub(crate) build_for: Vec<PeerId>,
+}
+
+pub(crate) fn invalid(key: &str, why: impl std::fmt::Display) -> ConfigError {
+    ConfigError::Content(serde::de::Error::custom(format!("`{key}`: {why}")))
+}
+
+impl Remote {
+    pub(crate) fn take(settings: &mut Settings) -> Result<Self, ConfigError> {
+        fn take<T: serde::de::DeserializeOwned + Default>(
+            settings: &mut Settings,
+            key: &str,
+        ) -> Result<T, ConfigError> {
+            settings
+                .remove(key)
+                .map_or(Ok(T::default()), serde_json::from_value)
+                .map_err(|e| invalid(key, e))
+        }
+        let node = |key, id: String| {
+            id.trim().parse().map_err(|_| {
+                invalid(key, format!("`{id}` is not a node id, as `assize node status` prints it"))
+            })
+        };
+        let builders: BTreeMap<Name, String> = take(settings, "builders")?;
+        let build_for: Vec<String> = take(settings, "buildFor")?;
+        Ok(Self {
+            executor: take(settings, "executor")?,
+            builders: builders
+                .into_iter()
+                .map(|(name, id)| Ok((name, node("builders", id)?)))
+                .collect::<Result<_, _>>()?,
+            build_for: build_for
+                .into_iter()
+                .map(|id| node("buildFor", id))
+                .collect::<Result<_, _>>()?,
+        })
+    }
+}
+
 impl Config {
     /// Reads the configuration at `path`, or returns the default if there is no such file.
     /// `executable` is the path of this program, which evaluates the file in a separate process.
@@ -95,7 +142,8 @@ impl Config {
     }
 
     /// Checks settings, and adds the defaults.
-    pub fn from_settings(settings: Settings) -> Result<Self, ConfigError> {
+    pub fn from_settings(mut settings: Settings) -> Result<Self, ConfigError> {
+        Remote::take(&mut settings)?;
         let mut value = settings.into();
         crate::compat::rename_settings(&mut value).map_err(ConfigError::Content)?;
         let config = serde_json::from_value::<Self>(value).map_err(ConfigError::Content)?;

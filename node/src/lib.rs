@@ -11,6 +11,7 @@
 #![forbid(unsafe_code)]
 #![deny(clippy::print_stdout, clippy::print_stderr, clippy::exit)]
 
+mod builders;
 pub mod compat;
 pub mod config;
 pub mod evidence;

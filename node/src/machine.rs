@@ -22,6 +22,7 @@ mod evaluation;
 mod fetching;
 mod frontend;
 mod group_building;
+mod helpers;
 mod installing;
 mod joining;
 mod judging;
@@ -64,6 +65,7 @@ pub use self::{
     fetching::{FetchPlan, FetchRequest},
     frontend::{Event, Frontend, Standing, Unattended},
     group_building::GroupBuild,
+    helpers::ClusterResult,
     installing::{InstallPlan, InstallRequest},
     joining::JoinPlan,
     judging::{ListedSource, Target, list_sources, ran_without_outputs},

@@ -9,6 +9,7 @@
 //! were running.
 
 mod memo;
+mod placement;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -29,7 +30,7 @@ use fetch::FetchError;
 use net::control::NodeClient;
 use protocol::{
     action::{Action, FetchAction},
-    derivation::{Derivation, Fetch, Kind},
+    derivation::{Derivation, Fetch},
     execution_proof::TranscriptHash,
     graph::GraphNode,
     id::{ActionId, DerivationId, NarHash},
@@ -40,7 +41,7 @@ use protocol::{
     output::{Output, Outputs},
 };
 use store::{Fact, LookupError, Realisation, Store};
-use tokio::task::JoinSet;
+use tokio::{sync::Semaphore, task::JoinSet};
 use trust::verdict::Verdict;
 
 use crate::{
@@ -49,6 +50,9 @@ use crate::{
     substitute::{self, SubstituteError, Substituter},
     supplier::{DOWNLOADS_MAX, on_thread},
 };
+
+pub(crate) use placement::{Helpers, OwnCluster};
+use placement::{Placed, Placement};
 
 /// Receives events while derivations are being realised. The methods are called from several
 /// threads.
@@ -59,6 +63,10 @@ pub trait Observer: Send + Sync {
     fn on_progress(&self, counts: &Counts<'_>);
     /// Handles the end of a build of a [`crate::Machine`], whether or not it has succeeded.
     fn on_end(&self) {}
+    /// Handles the new place of a build that other machines may execute. The text may be foreign.
+    fn on_place(&self, _derivation: &DerivationId, _place: &str) {}
+    /// Handles a fault of another machine, after which the build continues. The text may be foreign.
+    fn on_warning(&self, _derivation: &DerivationId, _message: &str) {}
 }
 
 /// An event during the execution of a derivation.
@@ -200,6 +208,7 @@ struct Knowledge<'s> {
     retractions: Retractions,
     substituter: Option<&'s Substituter>,
     observer: &'s dyn Observer,
+    helpers: &'s Helpers,
 }
 
 impl Known for Knowledge<'_> {
@@ -215,7 +224,7 @@ impl Known for Knowledge<'_> {
         }
 
         let Some(substituter) = self.substituter.filter(|it| it.accepts(action)) else {
-            return Ok(None);
+            return self.helpers.result(action, node.derivation.name());
         };
         let name = node.derivation.name();
         let verdict = substituter.judge(action, name)?;
@@ -238,7 +247,7 @@ impl Known for Knowledge<'_> {
         if accepted.is_some() && verdict.reasoning.alarm {
             self.observer.on_event(&node.id, Event::Alarm { name, verdict: &verdict });
         }
-        Ok(accepted)
+        accepted.map_or_else(|| self.helpers.result(action, name), |it| Ok(Some(it)))
     }
 
     fn has(&self, nar: &NarHash) -> bool {
@@ -251,12 +260,19 @@ pub struct Realiser {
     builder: Arc<Builder>,
     options: Arc<RealiseOptions>,
     observer: Arc<dyn Observer>,
+    helpers: Arc<Helpers>,
+    slots: Arc<Semaphore>,
 }
 
 impl Realiser {
     pub fn new(builder: Builder, options: RealiseOptions, observer: Arc<dyn Observer>) -> Self {
         let builder = Arc::new(builder.with_baseline(options.baseline));
-        Self { builder, options: Arc::new(options), observer }
+        let slots = Semaphore::new(options.jobs.min(Semaphore::MAX_PERMITS)).into();
+        Self { builder, options: Arc::new(options), observer, helpers: Arc::default(), slots }
+    }
+
+    pub(crate) fn with_helpers(self, helpers: Arc<Helpers>) -> Self {
+        Self { helpers, ..self }
     }
 
     /// Returns the known actions and outputs of the roots. Nothing is executed.
@@ -307,7 +323,7 @@ impl Realiser {
         // A download waits for the network, so it is no job.
         let mut downloads = 0;
         loop {
-            while running.len() - downloads < self.options.jobs
+            while running.len() - downloads < self.helpers.jobs().unwrap_or(self.options.jobs)
                 && downloads < DOWNLOADS_MAX
                 && (realised.failed.is_empty() || self.options.keep_going)
             {
@@ -417,7 +433,13 @@ impl Realiser {
         let own = self.options.attester.as_ref().map(Attester::public);
         let retractions = Retractions::load(store, own.as_ref())?;
         let substituter = self.options.substituter.as_deref();
-        Ok(Knowledge { store, retractions, substituter, observer: &*self.observer })
+        Ok(Knowledge {
+            store,
+            retractions,
+            substituter,
+            observer: &*self.observer,
+            helpers: &self.helpers,
+        })
     }
 
     /// Returns `true` if missing outputs can be downloaded from peers.
@@ -434,6 +456,7 @@ impl Realiser {
     ) -> impl Future<Output = (Task, Result<Outputs, RealiseError>)> + Send + 'static {
         let (builder, options, observer) =
             (self.builder.clone(), self.options.clone(), self.observer.clone());
+        let (helpers, slots) = (self.helpers.clone(), self.slots.clone());
         async move {
             let id = task.derivation;
             let fetches = task.substitute.is_some() || matches!(task.action, Action::Fetch(_));
@@ -447,6 +470,16 @@ impl Realiser {
             if fetches {
                 lock.show(Activity::Fetching);
             }
+            let placement = Placement {
+                builder: &builder,
+                helpers: &helpers,
+                slots: &slots,
+                options: &options,
+                observer: &observer,
+                task: &task,
+                derivation: &derivation,
+                lock: &lock,
+            };
             let executed = if let (Some(outputs), Some(substitutes)) =
                 (&task.substitute, &options.substituter)
             {
@@ -460,12 +493,18 @@ impl Realiser {
                     }
                     // Downloading the file from a peer is equivalent to fetching it from its
                     // origin, so this counts as an execution.
-                    (Ok(()), Action::Fetch(_)) => fetched(builder.store(), outputs.clone()),
+                    (Ok(()), Action::Fetch(_)) => {
+                        fetched(builder.store(), outputs.clone()).map(Placed::Here)
+                    }
                 }
             } else {
-                execute(&builder, &options, &task, &derivation, &observer, &lock).await
+                placement.execute().await
             };
-            let result = executed.and_then(|executed| {
+            let mut result = executed.and_then(|placed| {
+                let executed = match placed {
+                    Placed::Here(executed) => executed,
+                    Placed::Elsewhere(outputs) => return Ok(outputs),
+                };
                 let recorded = record(
                     builder.store(),
                     options.attester.as_ref().map(Attester::public).as_ref(),
@@ -485,6 +524,10 @@ impl Realiser {
                 }
                 Ok(executed.outputs)
             });
+            // Other users need votes on fetches too. Builders get the file from this machine.
+            if fetches && result.is_ok() {
+                result = placement.at_builders().await.and(result);
+            }
             observer.on_event(
                 &id,
                 match &result {
@@ -579,51 +622,26 @@ pub(crate) fn fetched(store: &Store, outputs: Outputs) -> Result<Executed, Reali
     Ok(Executed { transcript: TranscriptHash::from_fetched_archive(archive.bytes()), outputs })
 }
 
-async fn execute(
+async fn fetch_file(
     builder: &Builder,
     realise_options: &Arc<RealiseOptions>,
     task: &Task,
-    derivation: &Derivation,
+    fetch: &Fetch,
     observer: &Arc<dyn Observer>,
-    lock: &ActionLock,
 ) -> Result<Executed, RealiseError> {
-    match (&task.action, derivation.kind()) {
-        (Action::Build(action), Kind::Build(build)) => {
-            let options = exec::Options {
-                limits: realise_options.limits.for_derivation(&build.limits),
-                keep_failed: realise_options
-                    .keep_failed
-                    .as_ref()
-                    .map(|to| to.join(build.name.as_str())),
-            };
-            let progress = |progress: exec::Progress<'_>| {
-                observer.on_event(&task.derivation, Event::Building(progress))
-            };
-            let built = builder.build(action, &options, &lock.showing(progress)).await?;
-            observer.on_event(&task.derivation, Event::Used(built.usage));
-            Ok(Executed { outputs: built.outputs, transcript: built.transcript })
-        }
-        (_, Kind::Fetch(fetch)) => {
-            let progress = |done, total| {
-                observer.on_event(&task.derivation, Event::Substituting { done, total })
-            };
-            if let Some(outputs) =
-                named_archive(builder.store(), realise_options, fetch, progress).await
-            {
-                return fetched(builder.store(), outputs);
-            }
-            // If this future is dropped, the guard is dropped, too. The thread then stops before it
-            // reads the next part of the file.
-            let cancel = Cancel(Arc::new(AtomicBool::new(false)));
-            let (flag, store, realise_options) =
-                (cancel.0.clone(), builder.store().clone(), realise_options.clone());
-            let (fetch, observer, id) = (fetch.clone(), observer.clone(), task.derivation);
-            let work =
-                move || obtain(&store, &fetch, &realise_options.fetch, &flag, &*observer, &id);
-            on_thread(work).await
-        }
-        (Action::Fetch(_), Kind::Build(_)) => unreachable!("a build resolves to a build"),
+    let progress =
+        |done, total| observer.on_event(&task.derivation, Event::Substituting { done, total });
+    if let Some(outputs) = named_archive(builder.store(), realise_options, fetch, progress).await {
+        return fetched(builder.store(), outputs);
     }
+    // If this future is dropped, the guard is dropped, too. The thread then stops before it
+    // reads the next part of the file.
+    let cancel = Cancel(Arc::new(AtomicBool::new(false)));
+    let (flag, store, realise_options) =
+        (cancel.0.clone(), builder.store().clone(), realise_options.clone());
+    let (fetch, observer, id) = (fetch.clone(), observer.clone(), task.derivation);
+    let work = move || obtain(&store, &fetch, &realise_options.fetch, &flag, &*observer, &id);
+    on_thread(work).await
 }
 
 /// Looks for the archive in a `nar:` location, first in the store and then at suppliers. This needs

@@ -147,10 +147,7 @@ impl RebuildError {
             | Self::NoTrace { .. }
             | Self::Unstable => true,
             Self::Build(error) => match error {
-                BuildError::Failed { failure, .. } => !matches!(
-                    failure,
-                    Failure::Abort { abort: exec::Abort::Host(_), .. } | Failure::Setup(_)
-                ),
+                BuildError::Failed { failure, .. } => !exec::is_host_fault(failure),
                 BuildError::TimedOut { .. } | BuildError::Module { .. } => true,
                 BuildError::Crashed { .. }
                 | BuildError::Input { .. }

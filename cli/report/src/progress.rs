@@ -135,6 +135,16 @@ impl Display {
         self.screen.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    fn show(&self, screen: &mut Screen, message: Option<Message>) {
+        match (self.mode, message) {
+            (Mode::Tree, Some(Message::Notable(line))) => screen.messages.push_back(line),
+            (Mode::Lines, Some(Message::Notable(line) | Message::Started(line))) => {
+                print_error(&line.painted())
+            }
+            _ => {}
+        }
+    }
+
     fn tick(&self) {
         loop {
             let over = self.finished.load(Ordering::Relaxed);
@@ -221,10 +231,13 @@ impl Display {
                 return;
             }
         };
-        let mut data = data;
-        data["derivation"] = derivation.to_string().into();
-        print_error(&crate::output::envelope("progress", &data).to_string());
+        emit_json(derivation, data);
     }
+}
+
+fn emit_json(derivation: &DerivationId, mut data: serde_json::Value) {
+    data["derivation"] = derivation.to_string().into();
+    print_error(&crate::output::envelope("progress", &data).to_string());
 }
 
 impl Observer for Display {
@@ -234,13 +247,25 @@ impl Observer for Display {
         }
         let mut screen = self.lock();
         let message = screen.state.handle_event(derivation, event, Instant::now());
-        match (self.mode, message) {
-            (Mode::Tree, Some(Message::Notable(line))) => screen.messages.push_back(line),
-            (Mode::Lines, Some(Message::Notable(line) | Message::Started(line))) => {
-                print_error(&line.painted())
-            }
-            _ => {}
+        self.show(&mut screen, message);
+    }
+
+    fn on_place(&self, derivation: &DerivationId, place: &str) {
+        if self.mode == Mode::Json {
+            return emit_json(derivation, serde_json::json!({ "event": "placed", "place": place }));
         }
+        self.lock().state.place(derivation, place);
+    }
+
+    fn on_warning(&self, derivation: &DerivationId, message: &str) {
+        if self.mode == Mode::Json {
+            return emit_json(
+                derivation,
+                serde_json::json!({ "event": "warning", "message": message }),
+            );
+        }
+        let line = Line::default().styled(Style::Busy, "! ").plain(crate::output::plain(message));
+        self.show(&mut self.lock(), Some(Message::Notable(line)));
     }
 
     fn on_progress(&self, counts: &Counts<'_>) {

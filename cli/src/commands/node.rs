@@ -147,6 +147,16 @@ impl Run {
         let own = context.machine.keys().attester()?;
         let (store, service) = context.machine.serve_store()?;
         let (commands, received) = mpsc::channel(COMMAND_CAPACITY);
+        let file = self.log.as_deref().map(LogFile::open).transpose()?;
+        let log = Arc::new(Mutex::new(Log { json: context.json, quiet: context.quiet, file }));
+        let builder = context.machine.builder_for_peers(
+            &store,
+            NodeClient::InProcess(commands.clone()),
+            {
+                let log = log.clone();
+                move |note| log.lock().unwrap_or_else(PoisonError::into_inner).write_event(&note)
+            },
+        )?;
         let watch = match self.watch {
             true => {
                 let node = Some(NodeClient::InProcess(commands.clone()));
@@ -159,8 +169,6 @@ impl Run {
             }
             false => None,
         };
-        let file = self.log.as_deref().map(LogFile::open).transpose()?;
-        let log = Arc::new(Mutex::new(Log { json: context.json, quiet: context.quiet, file }));
         // `Machine::block_on` cannot be used here, because Ctrl-C must shut the node down cleanly,
         // as SIGTERM does.
         let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
@@ -170,7 +178,7 @@ impl Run {
                 let note = move |note| {
                     log.lock().unwrap_or_else(PoisonError::into_inner).write_event(&note)
                 };
-                Driver::new(store.clone(), &config, &peers, own, note)?
+                Driver::new(store.clone(), &config, &peers, own, note)?.with_builder(builder)
             };
             let dashboard = match self.no_dashboard {
                 true => None,
@@ -180,7 +188,8 @@ impl Run {
                 let server = Server::bind(address, self.site.as_deref(), store.clone()).await?;
                 tokio::spawn(server.serve());
             }
-            let control = Control::bind(store.home(), self.metrics).await?;
+            let control =
+                Control::bind(store.home(), self.metrics).await?.with_requester(driver.requester());
             stop_on_signal(commands.clone())?;
             tokio::spawn(notify_watchdog(commands.clone()));
             chores::spawn(&context.machine, &store, &log);

@@ -91,19 +91,20 @@ impl Subject {
             let note = format!("prebuilt: {origin}. Votes do not prove that it matches its source");
             output::say(&output::plain(&note))?;
         }
+        let remote = context.machine.cluster_results(&store, &evaluation)?;
         let action = match all {
             true => None,
             false => judgement.resolve_action(&evaluation.derivations, only.derivation)?,
         };
         let Some(action) = action else {
-            return print_all(context, &context.machine.resolve(&judgement, &evaluation)?);
+            return print_all(context, &context.machine.resolve(&judgement, &evaluation)?, &remote);
         };
         let package = only.name.clone();
         let verdict = judgement.judge(&action, &package)?;
         let action = action.id();
         if context.json {
             let data = json!({ "action": action.to_string(), "package": package, "prebuilt": prebuilt, "verdict": verdict });
-            output::json("why", &data)?;
+            print_json(context, &store, &action, data)?;
         } else {
             explain(&action, &package, &verdict).iter().try_for_each(Line::print_data)?;
             print_next_step(context, &store, &action, &verdict)?;
@@ -112,13 +113,31 @@ impl Subject {
     }
 }
 
+fn print_json(
+    context: &Context,
+    store: &Arc<Store>,
+    action: &ActionId,
+    mut data: Value,
+) -> Result<(), CliError> {
+    if let Some(url) = context.machine.executor_of(store, action)? {
+        data["executor"] = url.into();
+    }
+    Ok(output::json("why", &data)?)
+}
+
+fn by_cluster(url: &str) -> String {
+    output::plain(&format!("executed by your cluster {url}; not a vote"))
+}
+
 fn print_next_step(
     context: &Context,
-    store: &Store,
+    store: &Arc<Store>,
     action: &ActionId,
     verdict: &Verdict,
 ) -> Result<(), CliError> {
-    if verdict.accepted().is_none() && ran_without_outputs(store, action)? {
+    if let Some(url) = context.machine.executor_of(store, action)? {
+        output::say(&by_cluster(&url))?;
+    } else if verdict.accepted().is_none() && ran_without_outputs(store, action)? {
         context.tell(&format!(
             "the action was executed here, but has no outputs; run `assize log {action}` to see its log"
         ));
@@ -151,9 +170,11 @@ fn explain_action(
     if context.json {
         let open: BTreeMap<_, _> =
             judged.open_verdicts().iter().map(|(id, verdict)| (id.to_string(), *verdict)).collect();
-        output::json(
-            "why",
-            &json!({
+        print_json(
+            context,
+            store,
+            &root,
+            json!({
                 "action": root.to_string(),
                 "package": package,
                 "verdict": verdict,
@@ -186,10 +207,19 @@ fn explain_action(
 }
 
 /// Prints the status of each derivation, and a summary of the remaining work.
-fn print_all(context: &Context, resolution: &Resolution) -> Result<ExitCode, CliError> {
+fn print_all(
+    context: &Context,
+    resolution: &Resolution,
+    remote: &[node::machine::ClusterResult],
+) -> Result<ExitCode, CliError> {
     if context.json {
-        output::json("resolution", resolution)?;
+        let mut data = json!(resolution);
+        if !remote.is_empty() {
+            data["cluster"] = json!(remote);
+        }
+        output::json("resolution", &data)?;
     }
+    let remote = BTreeMap::from_iter(remote.iter().map(|it| (it.derivation, &it.executor)));
     let names: BTreeMap<_, _> =
         resolution.nodes.iter().map(|node| (node.derivation, &node.name)).collect();
     let (mut execute, mut code) = (0, ExitCode::SUCCESS);
@@ -203,7 +233,7 @@ fn print_all(context: &Context, resolution: &Resolution) -> Result<ExitCode, Cli
                 format!("{}  {}: {verdict}", Style::Good.paint("accepted"), node.name)
             }
             NodeState::Execute { verdict, .. } => {
-                execute += 1;
+                execute += usize::from(!remote.contains_key(&node.derivation));
                 code = exit_code(&verdict.outcome);
                 format!("{}  {}: {verdict}", Style::Busy.paint(&format!("to {todo}")), node.name)
             }
@@ -218,6 +248,9 @@ fn print_all(context: &Context, resolution: &Resolution) -> Result<ExitCode, Cli
                 )
             }
         };
+        let line = remote.get(&node.derivation).map_or(line, |url| {
+            format!("{}  {}: {}", Style::Busy.paint("built"), node.name, by_cluster(url))
+        });
         if !context.json {
             output::say(&line)?;
         }

@@ -14,6 +14,7 @@ pub fn load(path: &Path) -> wasmtime::Result<Module> {
     // SAFETY: the file contains the output of our own compiler for this module. `modules.rs`
     // verifies this before returning a path, using a secret that no worker process can read. Worker
     // processes cannot write to the directory either, and data from peers is never stored there.
+    // On a cluster, the file comes from the same storage as the running executable.
     // Wasmtime itself checks the version, the target and the configuration.
     unsafe { Module::deserialize_file(engine, path) }
 }
@@ -27,4 +28,15 @@ pub fn load_component(path: &Path) -> wasmtime::Result<Option<Component>> {
     let engine = Tier::of(path).engine().map_err(wasmtime::Error::msg)?;
     // SAFETY: the same as in `load`.
     unsafe { Component::deserialize_file(engine, path) }.map(Some)
+}
+
+/// Returns an engine whose code runs on all workers of a cluster, whose processors may differ.
+#[allow(unsafe_code)]
+pub(crate) fn portable_engine(mut config: wasmtime::Config) -> wasmtime::Result<Engine> {
+    config.target(&format!("{}-unknown-linux-gnu", std::env::consts::ARCH))?;
+    if cfg!(target_arch = "x86_64") {
+        // SAFETY: this flag only selects instructions. Loading fails on a processor that lacks them.
+        unsafe { config.cranelift_flag_enable("x86-64-v2") };
+    }
+    Engine::new(&config)
 }

@@ -50,6 +50,10 @@ impl Tier {
 const BASELINE_SUFFIX: &str = "-baseline.cwasm";
 
 fn new_engine(tier: Tier) -> Result<Engine, String> {
+    Engine::new(&config(tier)).map_err(|e| format!("{e:#}"))
+}
+
+pub(crate) fn config(tier: Tier) -> Config {
     let mut config = Config::new();
     config
         .cranelift_nan_canonicalization(true)
@@ -87,7 +91,7 @@ fn new_engine(tier: Tier) -> Result<Engine, String> {
         // Only debuggers and profilers need these tables.
         config.native_unwind_info(false).debug_symbols(false);
     }
-    Engine::new(&config).map_err(|e| format!("{e:#}"))
+    config
 }
 
 /// Returns a hash of everything that compiled code depends on apart from the module itself:
@@ -112,7 +116,7 @@ pub fn fingerprint(engine: &Engine) -> String {
     format!("{:016x}", hasher.finish())
 }
 
-fn refusal(error: &wasmtime::Error) -> Refused {
+pub(crate) fn refusal(error: &wasmtime::Error) -> Refused {
     let text = format!("{error:#}");
     // There is no error code, so only the message identifies the missing feature.
     if text.contains("relaxed SIMD support is not enabled") {

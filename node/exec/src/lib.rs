@@ -16,6 +16,7 @@
 mod aot;
 mod engine;
 mod estimate;
+mod executor;
 mod files;
 mod frames;
 mod instance;
@@ -25,46 +26,46 @@ mod modules;
 mod optimizer;
 #[doc(hidden)]
 pub mod probe;
+mod programs;
+pub mod remote;
+mod supervisor;
 mod worker;
 
 use std::{
-    collections::{BTreeMap, VecDeque},
+    collections::BTreeMap,
     fmt, fs,
     io::{self, Read as _},
     path::{Path, PathBuf},
-    process::{ExitStatus, Stdio},
+    process::ExitStatus,
     sync::{Arc, Mutex, PoisonError},
     time::{Duration, Instant},
 };
 
 use local::cache::Cache;
-use platform::process;
+
 use protocol::{
     action::{Action, BuildAction},
     execution_proof::TranscriptHash,
-    id::{ActionId, NarHash},
-    name::{GuestPath, Name},
-    nar::{Node, NodeId},
+    id::NarHash,
+    name::Name,
     output::Output,
     trace::Trace,
-    wrapper::Wrapper,
 };
-use sandbox::{execution::wrapped_path, module::spawns, recorder::Tracing};
+use sandbox::recorder::Tracing;
 use store::Store;
-use tokio::{
-    io::{AsyncRead, AsyncWriteExt},
-    process::Command,
-};
 
-use job::{Answer, Done, Frame, Job};
+use job::{Answer, Done, Job};
 use limits::TimeLeft;
+use supervisor::{WorkerExit, run_worker};
 
 pub use engine::{Tier, fingerprint};
+pub use executor::{Execution, Executor, Outcome, Watcher};
 pub use frames::FrameError;
 pub use job::Usage;
 pub use limits::Limits;
 pub use modules::{ModuleError, Modules};
 pub use optimizer::optimize;
+pub use programs::{Program, programs};
 pub use sandbox::{
     errno::Abort,
     failure::Failure,
@@ -72,6 +73,7 @@ pub use sandbox::{
     recorder::{Call, Region},
     wasi::function_name,
 };
+pub use supervisor::Log;
 pub use worker::{compile, main as worker_main};
 
 pub use aot::{load as load_compiled, load_component};
@@ -82,15 +84,6 @@ pub use worker::{backtrace_frames as frames_of, trap_message};
 pub const fn stack_bytes() -> usize {
     engine::THREAD_STACK_BYTES
 }
-
-/// Maximum number of log lines included in a build error.
-const TAIL_LINES_MAX: usize = 25;
-
-/// Maximum number of log bytes included in a build error.
-const TAIL_BYTES_MAX: usize = 16 << 10;
-
-/// Maximum number of modules that are compiled because a step might load them.
-const FURTHER_MODULES_MAX: usize = 256;
 
 /// Maximum number of remembered hashes of modules.
 const HASHES_MAX: usize = 1024;
@@ -194,6 +187,11 @@ pub enum BuildError {
         #[source]
         source: io::Error,
     },
+}
+
+/// Returns `true` if neither the action nor its limits have caused a failure.
+pub fn is_host_fault(failure: &Failure) -> bool {
+    matches!(failure, Failure::Abort { abort: Abort::Host(_), .. } | Failure::Setup(_))
 }
 
 struct While<'m>(Option<&'m str>);
@@ -335,10 +333,10 @@ impl Builder {
             keep_failed: options.keep_failed.is_some(),
             tracing,
         };
-        let mut log = Log::new(&self.store, &id)?;
+        let mut log = Log::new(self.store.create_log(&id).map_err(io("create the log"))?);
         let steps = build.recipe.steps.len();
         let seconds = options.limits.seconds;
-        let work = self.run_worker(&job, steps, &mut log, progress);
+        let work = run_worker(&self.executable, &job, steps, &mut log, progress);
         let answer = tokio::time::timeout(time_left.to_execute(), work).await;
         let tail = log.tail();
         let result = match answer {
@@ -369,44 +367,9 @@ impl Builder {
     ) -> Result<BTreeMap<String, PathBuf>, BuildError> {
         let mut compiled = BTreeMap::new();
         let mut code_left = limits.code();
-        // The modules that steps may load come last, and have no step.
-        let steps = build.recipe.steps.iter().enumerate();
-        let mut queue: VecDeque<_> =
-            steps.map(|(n, step)| (Some(n + 1), step.run.clone())).collect();
-        let mut has_further = false;
-        while let Some((step, run)) = queue.pop_front() {
-            let module = run.as_str();
-            let Some((input, path)) = run.in_input() else { continue };
-            if compiled.contains_key(module) {
-                continue;
-            }
-            let Some((name, hash)) = build.inputs.iter().find(|(n, _)| n.as_str() == input) else {
-                continue;
-            };
-            let archive = self.store.open_nar(hash);
-            let archive =
-                archive.map_err(|source| BuildError::Input { input: name.clone(), source })?;
-            // Paths that contain symlinks are left to the worker, which sees the whole file system.
-            let found = archive.index().lookup(path.as_bytes(), archive.bytes());
-            let Some(wasm) = found.and_then(|id| archive.index().content(id, archive.bytes()))
-            else {
-                continue;
-            };
-            // The worker reports invalid wrappers. Only the file at a step's `run` can be one.
-            if let Some(wrapper) = Wrapper::parse(wasm).transpose() {
-                if let Ok(wrapper) = wrapper
-                    && step.is_some_and(|n| build.recipe.steps[n - 1].run == run)
-                    && let Ok(module) = GuestPath::new(wrapped_path(&run, &wrapper.module))
-                    && module != run
-                {
-                    queue.push_front((step, module));
-                }
-                continue;
-            }
-            let spawns = spawns(wasm);
-            if spawns && !std::mem::replace(&mut has_further, true) {
-                queue.extend(self.further_modules(build)?.into_iter().map(|path| (None, path)));
-            }
+        for program in programs(&self.store, build)? {
+            let Program { step, spawns, .. } = program;
+            let (module, wasm) = (program.run.as_str(), program.wasm());
             // A program and its plugins must come from the same compiler.
             let lowest = if spawns || step.is_none() { Tier::Optimized } else { Tier::Baseline };
             // A Cargo workspace has dozens of small further modules.
@@ -422,7 +385,7 @@ impl Builder {
                 if wasmparser::Parser::is_component(wasm) {
                     return Err(ModuleError::Refused(Refused::Component));
                 }
-                let hash = self.module_hash(hash, path, wasm);
+                let hash = self.module_hash(&program.nar, &program.path, wasm);
                 self.modules.best(wasm, hash, lowest, memory, code_left, compiling).await
             };
             let code = tokio::time::timeout(time_left.to_compile(wasm.len()), code).await;
@@ -455,69 +418,6 @@ impl Builder {
         *hashes.entry((*nar, path.into())).or_insert_with(|| Modules::hash(wasm))
     }
 
-    /// Returns the files `/in/*/*.wasm`, which are compiled in advance so that their code is
-    /// cached.
-    fn further_modules(&self, build: &BuildAction) -> Result<Vec<GuestPath>, BuildError> {
-        let mut paths = Vec::new();
-        for (input, hash) in &build.inputs {
-            let archive = self.store.open_nar(hash);
-            let archive =
-                archive.map_err(|source| BuildError::Input { input: input.clone(), source })?;
-            let index = archive.index();
-            let Node::Directory(top) = index.node_of(NodeId::ROOT) else { continue };
-            let names = index
-                .children(top)
-                .iter()
-                .flat_map(|id| str::from_utf8(index.name(*id, archive.bytes())));
-            let names = names
-                .filter(|name| name.ends_with(".wasm"))
-                .take(FURTHER_MODULES_MAX - paths.len());
-            paths.extend(names.flat_map(|name| GuestPath::new(format!("/in/{input}/{name}"))));
-        }
-        Ok(paths)
-    }
-
-    /// Runs a worker process and returns its answer.
-    async fn run_worker(
-        &self,
-        job: &Job,
-        steps: usize,
-        log: &mut Log,
-        progress: &(dyn Fn(Progress<'_>) + Send + Sync),
-    ) -> Result<Answer, WorkerExit> {
-        let mut command = Command::from(process::worker(&self.executable, "build"));
-        command
-            .stdin(Stdio::piped())
-            .stdout(Stdio::piped())
-            .stderr(Stdio::null())
-            .kill_on_drop(true);
-        let mut child = process::spawn(command).map_err(io("start a worker process"))?;
-        let (Some(mut input), Some(output)) = (child.stdin.take(), child.stdout.take()) else {
-            return Err(BuildError::Communication(FrameError::Closed).into());
-        };
-        let text = serde_json::to_vec(job).map_err(|e| BuildError::Communication(e.into()))?;
-        // Ignore write errors. They mean that the worker has died, and that is reported below.
-        let _ = input.write_all(&text).await;
-        drop(input);
-        let mut output = tokio::io::BufReader::new(output);
-        match listen(&mut output, steps, log, progress).await {
-            Ok(mut answer) => {
-                if let Answer::Built(done) = &mut answer {
-                    done.usage.cpu =
-                        child.id().and_then(platform::usage::cpu_time).unwrap_or_default();
-                }
-                // Left running, a worker that executes untrusted code could modify its files while
-                // they are being stored. An error means that the worker has already exited.
-                let _ = child.kill().await;
-                Ok(answer)
-            }
-            Err(BuildError::Communication(FrameError::Closed)) => Err(WorkerExit::Crashed(
-                child.wait().await.map_err(io("wait for a worker process"))?,
-            )),
-            Err(error) => Err(error.into()),
-        }
-    }
-
     /// Adds the archives that the worker has created to the store. The store hashes and validates
     /// them, because the worker has run untrusted code.
     async fn store_outputs(
@@ -540,44 +440,6 @@ impl Builder {
             outputs.insert(name.clone(), Output { nar: admitted.hash, size: admitted.size });
         }
         Ok(outputs)
-    }
-}
-
-/// The reason why a worker process exited without responding.
-enum WorkerExit {
-    Crashed(ExitStatus),
-    Error(BuildError),
-}
-
-impl From<BuildError> for WorkerExit {
-    fn from(error: BuildError) -> Self {
-        Self::Error(error)
-    }
-}
-
-async fn listen(
-    from: &mut (impl AsyncRead + Unpin),
-    steps: usize,
-    log: &mut Log,
-    progress: &(dyn Fn(Progress<'_>) + Send + Sync),
-) -> Result<Answer, BuildError> {
-    loop {
-        match frames::next(from).await.map_err(BuildError::Communication)? {
-            Some((Frame::Log, bytes)) => {
-                log.append(&bytes)?;
-                progress(Progress::Log(&bytes));
-            }
-            Some((Frame::Step, bytes)) => {
-                let step = serde_json::from_slice(&bytes)
-                    .map_err(|e| BuildError::Communication(e.into()))?;
-                progress(Progress::Step { step, total: steps });
-            }
-            Some((Frame::Answer, bytes)) => {
-                return serde_json::from_slice(&bytes)
-                    .map_err(|e| BuildError::Communication(e.into()));
-            }
-            None => return Err(BuildError::Communication(FrameError::Closed)),
-        }
     }
 }
 
@@ -604,35 +466,4 @@ fn keep(scratch: &Path, to: &Path) -> Result<PathBuf, BuildError> {
         Ok(to.to_owned())
     })();
     result.map_err(failed)
-}
-
-/// The log of a build. The whole log is written to a file in the store, and its last bytes are also
-/// kept in memory.
-struct Log {
-    file: fs::File,
-    tail: Vec<u8>,
-}
-
-impl Log {
-    fn new(store: &Store, id: &ActionId) -> Result<Self, BuildError> {
-        let file = store.create_log(id).map_err(io("create the log"))?;
-        Ok(Self { file, tail: Vec::new() })
-    }
-
-    fn append(&mut self, bytes: &[u8]) -> Result<(), BuildError> {
-        io::Write::write_all(&mut self.file, bytes).map_err(io("write the log"))?;
-        self.tail.extend_from_slice(bytes);
-        if self.tail.len() > 2 * TAIL_BYTES_MAX {
-            self.tail.drain(..self.tail.len() - TAIL_BYTES_MAX);
-        }
-        Ok(())
-    }
-
-    /// Returns the last lines of the log.
-    fn tail(&self) -> String {
-        let text =
-            String::from_utf8_lossy(&self.tail[self.tail.len().saturating_sub(TAIL_BYTES_MAX)..]);
-        let lines: Vec<_> = text.lines().collect();
-        lines[lines.len().saturating_sub(TAIL_LINES_MAX)..].join("\n")
-    }
 }

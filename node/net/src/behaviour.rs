@@ -159,7 +159,7 @@ impl Behaviour {
             identify: identify::Behaviour::new(identify),
             ping: ping::Behaviour::default(),
             mdns: mdns.into(),
-            streams: streams::Behaviour::new(vec![BLOB, QUERY]),
+            streams: streams::Behaviour::new(vec![BLOB, QUERY, crate::EXECUTE]),
         })
     }
 

@@ -13,6 +13,7 @@
 //! | `POST` | `/v1/log` | `{ action }`: asks peers; returns `log` or `absent` (SPEC §17.1) |
 //! | `POST` | `/v1/rebuild-request` | publishes a rebuild request (SPEC §20) |
 //! | `GET` | `/v1/rebuild-requests` | requested actions by attester |
+//! | `POST` | `/v1/execute` | `[node, action]`: asks a builder; returns its answer, or `null` (SPEC §20.4) |
 //! | `GET` | `/v1/dashboard` | URL of the dashboard with its access token, or `null` |
 //! | `POST` | `/v1/stop` | stops the node |
 //! | `GET` | `/metrics`, `/health`, `/ready` | for monitoring |
@@ -62,7 +63,10 @@ use replication::LookupKey;
 
 use crate::{
     compat,
-    driver::{Command, DownloadState, NodeStatus},
+    driver::{
+        Command, DownloadState, NodeStatus,
+        execute::{Answer, Requester},
+    },
 };
 
 /// Maximum size of a response in bytes, and of each line if the response is sent line by line.
@@ -84,6 +88,7 @@ const LOG: &str = "/v1/log";
 const REBUILD_REQUEST: &str = "/v1/rebuild-request";
 const REBUILD_REQUESTS: &str = "/v1/rebuild-requests";
 const DASHBOARD: &str = "/v1/dashboard";
+const EXECUTE: &str = "/v1/execute";
 const STOP: &str = "/v1/stop";
 
 /// An error that can occur while creating or using the control socket.
@@ -144,6 +149,7 @@ pub struct Control {
     /// Serves only the monitoring endpoints.
     metrics: Option<TcpListener>,
     name: SocketName,
+    requester: Option<Requester>,
 }
 
 impl Control {
@@ -162,7 +168,13 @@ impl Control {
             }
             None => None,
         };
-        Ok(Self { listener, metrics, name })
+        Ok(Self { listener, metrics, name, requester: None })
+    }
+
+    /// Lets commands ask builders through this node.
+    #[must_use]
+    pub fn with_requester(self, requester: Requester) -> Self {
+        Self { requester: Some(requester), ..self }
     }
 
     /// Responds to requests until the receiver of `commands` is dropped. `dashboard` is the URL of
@@ -173,7 +185,7 @@ impl Control {
         dashboard: Option<String>,
         monitor: Arc<impl Monitor>,
     ) -> io::Result<()> {
-        let Self { listener, metrics, name } = self;
+        let Self { listener, metrics, name, requester } = self;
         let for_health = monitor.clone();
         let monitoring = Router::new()
             .route("/metrics", get(move |commands| metrics_text(commands, monitor)))
@@ -199,6 +211,7 @@ impl Control {
             .route(compat::WISH_ROUTE, post(publish_rebuild_request))
             .route(compat::WISHES_ROUTE, get(rebuild_requests))
             .route(DASHBOARD, get(async || Json(dashboard)))
+            .route(EXECUTE, post(|request| execute(requester, request)))
             .route(STOP, post(stop))
             .with_state(commands.clone())
             .merge(monitoring.clone());
@@ -282,6 +295,25 @@ fn by_attester(requests: &[RebuildRequest]) -> RequestedActions {
     let texts =
         |request: &RebuildRequest| request.actions().iter().map(ToString::to_string).collect();
     requests.iter().map(|request| (request.attester().to_string(), texts(request))).collect()
+}
+
+async fn execute(
+    requester: Option<Requester>,
+    Json((peer, action)): Json<(String, ActionId)>,
+) -> Result<Json<Option<Answer>>, StatusCode> {
+    let peer = peer.parse().map_err(|_| StatusCode::BAD_REQUEST)?;
+    Ok(Json(requester.ok_or(StatusCode::NOT_FOUND)?.ask(peer, action).await))
+}
+
+/// Asks a builder through the running node in `home`. Returns `None` if it cannot be reached.
+pub async fn ask_builder(
+    home: &Path,
+    peer: crate::PeerId,
+    action: ActionId,
+) -> Result<Option<Answer>, ControlError> {
+    let request = serde_json::to_vec(&(peer.to_string(), action)).map_err(failed)?;
+    serde_json::from_slice(&send_and_read(home, Method::POST, EXECUTE, Some(request), None).await?)
+        .map_err(failed)
 }
 
 async fn stop(State(commands): Commands) -> StatusCode {

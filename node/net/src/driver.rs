@@ -22,6 +22,7 @@
 
 mod blobs;
 mod dials;
+pub mod execute;
 mod kept;
 mod metrics;
 mod own_feed;
@@ -255,6 +256,9 @@ pub enum NodeEvent {
     Warning { message: String },
 }
 
+/// Maximum number of open requests for executions from one peer.
+const EXECUTIONS_MAX: usize = 64;
+
 /// A node that is ready to run.
 pub struct Driver {
     swarm: Swarm<Behaviour>,
@@ -290,6 +294,7 @@ pub struct Driver {
     keys: Watched<Keys>,
     own: Option<AttesterKey>,
     on_event: Box<dyn FnMut(NodeEvent) + Send>,
+    builder: Option<execute::Handler>,
 }
 
 struct ConnectedPeer {
@@ -298,6 +303,7 @@ struct ConnectedPeer {
     /// Slots for requests from this peer, and for uploads to it.
     request_slots: Arc<Semaphore>,
     upload_slots: Arc<Semaphore>,
+    execution_slots: Arc<Semaphore>,
 }
 
 /// A file and its last known modification time.
@@ -334,6 +340,7 @@ enum Event {
     Piece { task: u64, nar: NarHash, piece: PieceResult },
     ArchiveAdded { nar: NarHash, result: Result<(), AddArchiveError> },
     Sent { bytes: u64 },
+    Execute { peer: PeerId, reply: oneshot::Sender<oneshot::Receiver<Stream>> },
     Reported { peer: PeerId, own: AttesterKey, report: Report },
     Warning(String),
 }
@@ -405,6 +412,7 @@ impl Driver {
             keys: Watched { path: keys.path(), file: keys, changed: None },
             own,
             on_event: Box::new(on_event),
+            builder: None,
         };
         driver.read_peers()?;
         driver.provide_own(0)?;
@@ -550,6 +558,7 @@ impl Driver {
                 let link = ConnectedPeer {
                     address: address.clone(),
                     report: None,
+                    execution_slots: Arc::new(Semaphore::new(EXECUTIONS_MAX)),
                     request_slots: Arc::new(Semaphore::new(REQUESTS_PER_PEER_MAX)),
                     upload_slots: Arc::new(Semaphore::new(UPLOADS_PER_PEER_MAX)),
                 };
@@ -583,6 +592,8 @@ impl Driver {
             SwarmEvent::Behaviour(BehaviourEvent::Streams(Incoming { peer, protocol, stream })) => {
                 if protocol == crate::QUERY {
                     self.handle_request(peer, stream);
+                } else if protocol == crate::EXECUTE {
+                    self.handle_execution(peer, stream);
                 } else {
                     self.handle_piece_request(peer, stream);
                 }
@@ -747,6 +758,9 @@ impl Driver {
             }
             Event::Reported { peer, own, report } => self.on_report(&peer, own, report),
             Event::Warning(message) => self.warn(&message),
+            Event::Execute { peer, reply } => {
+                let _ = reply.send(self.swarm.behaviour_mut().streams.open(peer, crate::EXECUTE));
+            }
             Event::Sent { bytes } => {
                 self.upload.sent(bytes);
                 self.metrics.sent(bytes);

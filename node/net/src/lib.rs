@@ -64,6 +64,8 @@ pub(crate) const QUERY: StreamProtocol = StreamProtocol::new(message::QUERY_PROT
 /// Stream protocol for pieces of archives.
 pub(crate) const BLOB: StreamProtocol = StreamProtocol::new(message::BLOB_PROTOCOL);
 
+pub(crate) const EXECUTE: StreamProtocol = StreamProtocol::new("/assize/execute/1");
+
 /// Maximum number of inbound streams per connection that are still being negotiated.
 const NEGOTIATING_STREAMS_MAX: usize = 16;
 

@@ -12,7 +12,7 @@ use store::Store;
 
 use super::{Allowed, Error, LocalNode, Machine, Reach, Result, Unattended, label};
 use crate::{
-    realise::{Observer, RealiseOptions, Realised, Realiser, State},
+    realise::{Helpers, Observer, RealiseOptions, Realised, Realiser, State},
     substitute::Substituter,
 };
 
@@ -70,8 +70,13 @@ impl Machine {
         let realising =
             self.realise_options(&BuildOptions { share, ..options.clone() }, substituter)?;
         let names = Vec::from_iter(evaluation.roots.iter().map(label));
-        let once =
-            || self.realise(store, realising.clone(), &names, evaluation, &roots(evaluation));
+        let helpers = match options.no_substitute || options.repeat.is_some() {
+            true => Arc::default(),
+            false => self.helpers(store, share)?,
+        };
+        let once = || {
+            self.realise(store, &helpers, realising.clone(), &names, evaluation, &roots(evaluation))
+        };
         let mut realised = once()?;
         for _ in 1..options.repeat.unwrap_or(1) {
             if !realised.failed.is_empty() {
@@ -88,6 +93,7 @@ impl Machine {
             if !reads.is_empty() && realised.failed.is_empty() {
                 read = self.realise(
                     store,
+                    &helpers,
                     RealiseOptions { again: false, ..realising },
                     &names,
                     evaluation,
@@ -123,7 +129,14 @@ impl Machine {
                 self.substituter(&options, store, Path::new(""), evaluation)?;
             let options = self.realise_options(&options, substituter)?;
             let attester = options.attester.clone().filter(|_| share);
-            realised = complete(self.realise(store, options, &names, evaluation, &all)?)?;
+            realised = complete(self.realise(
+                store,
+                &Arc::default(),
+                options,
+                &names,
+                evaluation,
+                &all,
+            )?)?;
             attester.map_or(Ok(()), |attester| attester.refresh_head(store))?;
         }
         Ok(realised.roots.into_iter().map(|(id, (_, outputs))| (id, outputs)).collect())
@@ -143,34 +156,57 @@ impl Machine {
         let (substituter, node) = self.substituter(&self.reading, store, root, needed)?;
         let has_votes = substituter.is_some() && !self.reading.no_substitute;
         let options = self.realise_options(&self.reading, substituter)?;
-        let realised = self.realise(store, options, &["sources".into()], needed, &roots(needed))?;
+        let realised = self.realise(
+            store,
+            &Arc::default(),
+            options,
+            &["sources".into()],
+            needed,
+            &roots(needed),
+        )?;
         Ok((complete(realised)?, has_votes, node))
     }
 
-    /// Returns the actions and the outputs of the roots, as far as this machine's builds determine
-    /// them. Adds the sources to the store, but executes nothing.
+    /// Returns the actions and the outputs of the roots, as far as the builds of this machine and
+    /// its cluster determine them. Adds the sources to the store, but executes nothing.
     pub fn known(
         &self,
         store: &Arc<Store>,
         evaluation: &Evaluation,
     ) -> Result<BTreeMap<DerivationId, State>> {
+        self.known_with(store, evaluation, self.helpers(store, false)?)
+    }
+
+    fn known_with(
+        &self,
+        store: &Arc<Store>,
+        evaluation: &Evaluation,
+        helpers: Arc<Helpers>,
+    ) -> Result<BTreeMap<DerivationId, State>> {
         self.add_sources(store, evaluation)?;
         let options = self.realise_options(&BuildOptions::default(), None)?;
-        let realiser = Realiser::new(self.builder(store), options, Arc::new(Unattended));
+        let realiser =
+            Realiser::new(self.builder(store), options, Arc::new(Unattended)).with_helpers(helpers);
         Ok(realiser.known(&evaluation.derivations, &roots(evaluation))?)
     }
 
     fn realise(
         &self,
         store: &Arc<Store>,
+        helpers: &Arc<Helpers>,
         options: RealiseOptions,
         names: &[String],
         evaluation: &Evaluation,
         roots: &BTreeSet<DerivationId>,
     ) -> Result<Realised> {
         let observer = EndOnDrop(self.frontend.building(names));
-        let realiser = Realiser::new(self.builder(store), options, observer.0.clone());
-        Ok(self.block_on(realiser.realise(&evaluation.derivations, roots))??)
+        let realiser = Realiser::new(self.builder(store), options, observer.0.clone())
+            .with_helpers(helpers.clone());
+        let result = self.block_on(realiser.realise(&evaluation.derivations, roots));
+        if let Helpers::Cluster(own) = &**helpers {
+            Self { deadline: None, ..self.unattended() }.block_on(own.cluster.cancel())?;
+        }
+        Ok(result??)
     }
 
     fn realise_options(
@@ -216,7 +252,7 @@ impl Machine {
         let is_here = |(_, outputs): &State| {
             outputs.as_ref().is_some_and(|all| all.values().all(|it| store.contains(&it.nar)))
         };
-        if is_alone || self.known(store, evaluation)?.values().all(is_here) {
+        if is_alone || self.known_with(store, evaluation, Arc::default())?.values().all(is_here) {
             return Ok((None, None));
         }
         let (node, local) = self.node(store, Reach::Peers)?;

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use trust::policy::Preset;
 
 use super::{Error, Event, Machine, Result};
-use crate::config::{Config, ConfigError, Settings};
+use crate::config::{Config, ConfigError, Remote, Settings};
 
 /// The text before and after the policy in a configuration that `assize policy use` has written.
 const START: &str = "// While this file sets only the policy, the user's other settings apply: see docs/config.md.\n{\n  policy: ";
@@ -50,8 +50,18 @@ impl Machine {
 
     /// Reads the configuration. Reports the user's settings that a store's file hides.
     pub fn config(&self) -> Result<Config> {
-        let (path, settings) = self.settings()?;
-        Config::from_settings(settings).map_err(|e| failed(path, e))
+        Ok(self.whole_config()?.0)
+    }
+
+    pub(super) fn whole_config(&self) -> Result<(Config, Remote)> {
+        let (path, mut settings) = self.settings()?;
+        let remote = Remote::take(&mut settings).map_err(|e| failed(path, e))?;
+        Ok((Config::from_settings(settings).map_err(|e| failed(path, e))?, remote))
+    }
+
+    pub(super) fn invalid_setting(&self, key: &str, why: impl std::fmt::Display) -> Error {
+        self.settings()
+            .map_or_else(|error| error, |(path, _)| failed(path, crate::config::invalid(key, why)))
     }
 
     /// Returns the number of votes at which a rebuilder stops: the setting, or enough for the policy.

@@ -12,6 +12,7 @@ pub fn worker() -> Option<ExitCode> {
     let words: Vec<_> = args.iter().map(|arg| arg.to_str().unwrap_or_default()).collect();
     Some(match words[..] {
         ["worker", "evaluate"] => eval::worker(source::hash),
+        ["worker", "remote"] => exec::remote::main(),
         ["worker", "build"] => exec::worker_main(),
         ["worker", "compile", memory] => exec::compile(memory.parse().ok()?, Tier::Optimized),
         ["worker", "compile", memory, "--baseline"] => {

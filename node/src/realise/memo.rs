@@ -34,11 +34,12 @@ impl Realiser {
         key
     }
 
-    /// Records the actions of `roots`, if all of them were built without the help of votes.
+    /// Records the actions of `roots`, if all of them were built here.
     pub(super) fn remember(&self, roots: &BTreeSet<DerivationId>, built: &Roots, is_shared: bool) {
         let actions = built.values().map(|(action, _)| *action).collect();
         if built.len() == roots.len()
             && self.options.substituter.is_none()
+            && matches!(*self.helpers, super::Helpers::None)
             && let Ok(memo) = serde_json::to_vec(&Memo { actions, is_shared })
         {
             self.builder.modules().cache().put(&self.memo_key(roots), &memo);

@@ -60,6 +60,8 @@ pub(super) struct Running {
     /// The unfinished last line of the log.
     line: Vec<u8>,
     reminded: Instant,
+    /// Empty, or the place of the build with a space after it.
+    place: String,
     /// The time at which the first step started. Until then, the build was preparing the compiler
     /// or waiting.
     first_step: Option<Instant>,
@@ -116,6 +118,7 @@ impl State {
                     tail: VecDeque::new(),
                     line: Vec::new(),
                     reminded: now,
+                    place: String::new(),
                     first_step: None,
                 };
                 self.running.insert(*id, running);
@@ -171,9 +174,17 @@ impl State {
         }
     }
 
+    pub(super) fn place(&mut self, id: &DerivationId, place: &str) {
+        if let Some(running) = self.running.get_mut(id) {
+            running.doing = plain(place);
+            running.place = format!("{} ", running.doing);
+        }
+    }
+
     fn finish(&mut self, id: &DerivationId, past: &str, time: Duration) -> Option<Message> {
-        let Running { name, .. } = self.running.remove(id)?;
-        let line = Line::default().styled(Style::Good, "✔").plain(format!(" {past} {name} "));
+        let Running { name, place, .. } = self.running.remove(id)?;
+        let line =
+            Line::default().styled(Style::Good, "✔").plain(format!(" {past} {name} {place}"));
         Some(Message::Notable(line.styled(Style::Dim, duration(time))))
     }
 

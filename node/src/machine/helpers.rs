@@ -1,0 +1,174 @@
+//! Sets up the machines that build for this one, and builds for others.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
+
+use attest::Attested;
+use cluster::Cluster;
+use eval::Evaluation;
+use net::{
+    control::NodeClient,
+    driver::{
+        NodeEvent,
+        execute::{Answer, Handler},
+    },
+};
+use protocol::{
+    graph::Graph,
+    id::{ActionId, DerivationId},
+    name::Name,
+    output::Outputs,
+};
+use serde::Serialize;
+use store::Store;
+use tokio::sync::{Semaphore, SetOnce};
+
+use super::{Machine, Result};
+use crate::{
+    builders::Builders,
+    realise::{Helpers, OwnCluster},
+    rebuild::Rebuilt,
+};
+
+/// A result that builds use, although no vote and no local execution supports it.
+#[derive(Debug, Serialize)]
+pub struct ClusterResult {
+    pub derivation: DerivationId,
+    pub name: Name,
+    pub action: ActionId,
+    /// The URL of the cluster.
+    pub executor: String,
+}
+
+impl Machine {
+    /// A shared build needs votes, which a cluster cannot give. Builders must not see a private one.
+    pub(super) fn helpers(&self, store: &Arc<Store>, is_shared: bool) -> Result<Arc<Helpers>> {
+        let (config, remote) = self.whole_config()?;
+        let is_offline = self.offline || config.fetch.offline;
+        if let Some(settings) = remote.executor.filter(|_| !is_shared) {
+            let cluster = Cluster::new(store.clone(), settings, &self.paths.executable)
+                .map_err(|why| self.invalid_setting("executor", why))?;
+            let own = OwnCluster {
+                cluster,
+                trust: self.judgement(store, None)?,
+                stopped: SetOnce::new_with(is_offline.then_some(())),
+            };
+            return Ok(Helpers::Cluster(own.into()).into());
+        }
+        if !is_shared || is_offline || remote.builders.is_empty() {
+            return Ok(Arc::default());
+        }
+        let trust = self.judgement(store, None)?;
+        if let Some(name) =
+            remote.builders.keys().find(|name| trust.roster().iter().all(|(it, _)| it != *name))
+        {
+            return Err(self.invalid_setting("builders", format!("`{name}` is not in the roster")));
+        }
+        NodeClient::connect(self.home())?;
+        let (machine, store) = (self.unattended(), store.clone());
+        let builders = Builders::new(self.home().into(), remote.builders, trust, move || {
+            machine.judgement(&store, None).ok()
+        });
+        Ok(Helpers::Builders(builders.into()).into())
+    }
+
+    /// Returns the URL of the cluster if it has executed an action.
+    pub fn executor_of(&self, store: &Arc<Store>, action: &ActionId) -> Result<Option<String>> {
+        let Helpers::Cluster(own) = &*self.helpers(store, false)? else { return Ok(None) };
+        Ok(own.cluster.results.get(action).map(|_| own.cluster.settings().url.clone()))
+    }
+
+    /// Returns the results of the cluster that a build of this evaluation would use, inputs first.
+    pub fn cluster_results(
+        &self,
+        store: &Arc<Store>,
+        evaluation: &Evaluation,
+    ) -> Result<Vec<ClusterResult>> {
+        let helpers = self.helpers(store, false)?;
+        let mut results = Vec::new();
+        let Helpers::Cluster(own) = &*helpers else { return Ok(results) };
+        let roots = BTreeSet::from_iter(evaluation.roots.iter().map(|it| it.derivation));
+        let graph = Graph::new(&evaluation.derivations, &roots)
+            .map_err(crate::schedule::ScheduleError::<store::LookupError>::from)?;
+        let nodes = graph.nodes();
+        let mut unknown = Vec::from_iter(nodes.iter().map(|it| it.dependencies.len()));
+        let mut ready = Vec::from_iter(nodes.iter().filter(|it| it.dependencies.is_empty()));
+        let mut known = BTreeMap::<DerivationId, Outputs>::new();
+        while let Some(node) = ready.pop() {
+            let Ok(action) =
+                node.derivation.resolve(|id, name| Some(known.get(id)?.get(name)?.nar))
+            else {
+                continue;
+            };
+            let name = node.derivation.name();
+            let mut outputs =
+                own.trust.outputs(&action.id(), Some(&action), name)?.0.map(|(outputs, _)| outputs);
+            if outputs.is_none() {
+                outputs = helpers.result(&action, name)?;
+                results.extend(outputs.is_some().then(|| ClusterResult {
+                    derivation: node.id,
+                    name: name.clone(),
+                    action: action.id(),
+                    executor: own.cluster.settings().url.clone(),
+                }));
+            }
+            known.extend(outputs.map(|it| (node.id, it)));
+            for &next in &node.dependents {
+                unknown[next] -= 1;
+                ready.extend((unknown[next] == 0).then(|| &nodes[next]));
+            }
+        }
+        Ok(results)
+    }
+
+    /// Returns the handler with which a node builds for the peers in `buildFor`, if there are any.
+    pub fn builder_for_peers(
+        &self,
+        store: &Arc<Store>,
+        node: NodeClient,
+        log: impl Fn(NodeEvent) + Send + Sync + 'static,
+    ) -> Result<Option<Handler>> {
+        let (config, remote) = self.whole_config()?;
+        if remote.build_for.is_empty() {
+            return Ok(None);
+        }
+        let rebuilder = self.rebuilder(store, Some(node.clone()), config.watch.limits)?;
+        let shared = Arc::new((
+            rebuilder,
+            Semaphore::new(config.watch.jobs.min(Semaphore::MAX_PERMITS)),
+            node,
+            log,
+        ));
+        Ok(Some(Arc::new(move |peer, action| {
+            let (is_listed, shared) = (remote.build_for.contains(&peer), shared.clone());
+            Box::pin(async move {
+                let (rebuilder, slots, node, log) = &*shared;
+                if !is_listed {
+                    return Answer::Refused;
+                }
+                let Ok(_slot) = slots.try_acquire() else { return Answer::Busy };
+                let why =
+                    match async { rebuilder.rebuild(rebuilder.find(action).await?, &|_| ()).await }
+                        .await
+                    {
+                        Ok(Rebuilt::Built { attested: Attested::Private, .. }) => {
+                            "the build is private here".into()
+                        }
+                        Ok(Rebuilt::Built { .. }) => {
+                            // This makes the node announce the vote at once.
+                            let _ = node.status().await;
+                            return Answer::Done;
+                        }
+                        Ok(Rebuilt::Failed { failure, .. }) => failure.to_string(),
+                        Err(error) => error.to_string(),
+                    };
+                log(NodeEvent::Warning {
+                    message: format!("cannot build {action} for {peer}: {why}"),
+                });
+                Answer::Failed
+            })
+        })))
+    }
+}

@@ -1,0 +1,81 @@
+//! What every executor must do, and how a cluster is reached.
+
+use crate::site::Site;
+
+fn contract(site: &Site) {
+    site.ok("remote alice both; right alice both; lacks built
+        head -c 9000000 /dev/urandom >data; remote alice large");
+    site.ok("says 100 alice build fails; has /in/absent; lacks 'building here'; says 0 alice log fails; has /in/absent
+        says 100 alice build invalid; has '`/in/tool` cannot be used'");
+    site.ok("echo '+ { limits: { seconds: 2 } }' >>alice/config.jsonnet; says 101 alice build endless; has 'timed out after 2 s'");
+}
+
+#[test]
+fn local() {
+    let site = Site::new();
+    site.ok("echo {} >alice/config.jsonnet");
+    contract(&site);
+}
+
+#[test]
+fn buildgrid() {
+    let site = Site::buildgrid();
+    site.ok("remote alice a; has 'built a on the cluster (worker'; use bob; remote bob a; has \"in the cluster's cache\"");
+    contract(&site);
+}
+
+#[test]
+fn justbuild() {
+    let site = Site::justbuild();
+    site.ok("remote alice a; has 'built a on the cluster'");
+    contract(&site);
+}
+
+#[test]
+fn inputs_travel_once_and_modules_are_compiled_once() {
+    let site = Site::justbuild();
+    site.proxy("", "");
+    site.ok(r#"PORT=$PROXY; use alice; use bob; remote alice many; remote bob both
+        [ $(awk '/Write/ && $2 > 1000000' access.log | wc -l) = 1 ]
+        gated; use carol "$GATED"; use dave "$GATED"; remote carol many; remote dave both
+        [ $(wc -l <$RUN/compiled) = 1 ]; [ $(wc -l <$RUN/built) = 16 ]"#);
+}
+
+#[test]
+fn certificates_and_tokens() {
+    let site = Site::justbuild();
+    site.ok("new() { openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=$1 -keyout $1.key -out $1.pem ${@:2}; }
+        new ca; for it in server client; do new $it -CA ca.pem -CAkey ca.key -addext subjectAltName=IP:127.0.0.1 -addext basicConstraints=CA:false; done");
+    site.proxy("ssl", "ssl_certificate server.pem; ssl_certificate_key server.key; ssl_client_certificate ca.pem;
+        ssl_verify_client optional; if ($ssl_client_verify != SUCCESS) { return 403; } if ($http_x_token != secret) { return 401; }");
+    site.ok(r#"url="url: 'grpcs://127.0.0.1:$PROXY'," ca="ca: '$PWD/ca.pem'," token="headersFile: '$PWD/headers',"
+        client="certificate: '$PWD/client.pem', key: '$PWD/client.key',"
+        printf '\357\273\277# The token\r\n\r\nX-Token: secret \r\n' >headers
+        use alice "$url $ca $client $token"; remote alice a
+        use bob "$url $ca $client"; right bob a; has 401; has 'built a here'
+        use carol "$url $ca $token"; right carol a; has 403
+        use dave "$url $client $token"; right dave a; has 'invalid peer certificate'
+        echo secret >headers; says 3 alice build b; has 'line 1 of'; lacks secret"#);
+}
+
+#[test]
+fn unsafe_settings_are_refused() {
+    let site = Site::new();
+    for (setting, message) in [
+        ("mine: false", "mine: true"),
+        ("url: 'grpc://cluster.invalid'", "only for loopback"),
+        ("url: 'https://cluster.invalid'", "grpcs://HOST"),
+        ("sample: 5", "between 0 and 1"),
+        ("jobs: 0", "nonzero"),
+        ("ca: 'ca.pem'", "absolute"),
+        ("workers: 1", "unknown field"),
+    ] {
+        site.ok(&format!("use alice \"{setting}\"; says 3 alice build a; has '{message}'"));
+    }
+}
+
+#[test]
+#[ignore = "compiles clang on the cluster"]
+fn set_compiles_lua_on_the_cluster() {
+    Site::buildgrid().ok(r#"says 0 alice build --builtin lua; lacks ' here'; has "$(sed -n 's/^lua //p' "$REPOSITORY"/tests/set.txt)""#);
+}

@@ -1,0 +1,66 @@
+//! Nodes that build for each other.
+
+use tests::{Sandbox, machine::Machine};
+
+use crate::site::{ASSIZE, Site};
+
+const SETTINGS: &str = r#"
+settings() { echo "{ network: { listen: ['/ip4/127.0.0.1/tcp/0'], mdns: false }, $2 }" >$1/config.jsonnet; }
+id() { $1 node status --json | jq .data.node; }
+"#;
+
+/// Alice needs two votes. The builders in `willing` have her in `buildFor`.
+fn circle(willing: &str) -> Site {
+    let site = Site::new();
+    site.ok(&format!(r#"{SETTINGS} settings alice; alice node start
+        for who in bob carol dave erin; do
+          settings $who; [[ "{willing}" != *$who* ]] || settings $who "buildFor: [$(id alice)]"
+          $who trust add alice $(alice key show); assize --home $who node run &>$who.log & echo $! >$who.pid
+          await "$who peer invite >ticket && $who node status | grep -q /ip4"; ticket=$($who peer invite)
+          alice peer add $ticket; alice trust add $who $ticket; builders+="$who: $(id $who),"
+        done
+        settings alice "builders: {{ $builders }}, policy: {{ rule: {{ atLeast: 2, of: ['bob', 'carol', 'dave', 'erin'] }}, dissent: 'alarm' }}""#));
+    site
+}
+
+#[test]
+fn one_build_yields_a_quorum_and_no_more() {
+    circle("bob carol dave erin").ok(r#"right alice a; lacks ' by '; remote alice many --share; has 'built many by'
+        says 0 alice why many; [ $(grep -c agrees said) = 2 ]; [ -z "$(alice attest list)" ]
+        for who in bob carol dave erin; do $who attest list | grep . >>votes; done; [ $(wc -l <votes) = 26 ]
+        says 100 alice build fails --share; has /in/absent"#);
+}
+
+#[test]
+fn result_is_right_although_one_builder_dies_and_one_lies() {
+    let site = circle("bob carol dave erin");
+    let store = |name| {
+        let mut machine = Machine::new(ASSIZE);
+        machine.sandbox = Sandbox::new(ASSIZE).with_home(&site.sandbox.project().join(name));
+        machine.store()
+    };
+    // Bob signs what his store has on record when he is asked.
+    let [a, b] = ["a", "b"].map(|it| {
+        site.ok(&format!("plain -q build {it} --json | jq -j .data[0].action")).parse().unwrap()
+    });
+    site.ok("bob build b --share");
+    let bob = store("bob");
+    let lie = store::Realisation { action: a, ..bob.realisation(&b).unwrap().unwrap() };
+    bob.record_all(&[store::Fact::Built(lie)]).unwrap();
+    bob.share(Some(&a), []).unwrap();
+    site.ok(&format!(
+        "kill -STOP $(cat carol.pid); remote alice a --share & build=$!
+        await 'bob attest list --json | grep -q {a}'; kill -KILL $(cat carol.pid); wait $build
+        has 'built a by dave, erin'; has 'the builder carol does not answer'
+        says 0 alice why a; has 'bob: differs'; remote alice both --share"
+    ));
+}
+
+#[test]
+fn builder_works_only_for_listed_nodes() {
+    let site = circle("bob");
+    site.ok(&format!(r#"{SETTINGS} bob node stop; settings bob "buildFor: [$(id carol)]"; bob node start; bob peer add $(alice peer invite)
+        await 'alice node status --json | jq -e ".data.peers | length == 4"'
+        right alice both --share; [ $(grep -c 'does not have this node in `buildFor`' said) = 4 ]; has 'built both here'
+        [ -z "$(bob attest list)" ]"#));
+}
