@@ -57,6 +57,15 @@ impl Frontend for Terminal {
                     "cannot get some votes of {voter}, so their actions are not accepted"
                 ));
             }
+            Event::BuildersNeedNode => {
+                return self
+                    .warn("your builders are not asked; run `assize node start` first".into());
+            }
+            Event::ClusterRefuted(name) => {
+                return self.warn(format!(
+                    "the cluster got other outputs for `{name}`; all its results are now discarded"
+                ));
+            }
             Event::NotSynced => {
                 "the node has not received all statements yet, so some may be missing".into()
             }

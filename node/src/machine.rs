@@ -178,6 +178,15 @@ impl Machine {
 
     /// Runs a future until it completes or the user interrupts it.
     pub fn block_on<T>(&self, work: impl Future<Output = T>) -> Result<T> {
+        self.block_on_then(work, async {})
+    }
+
+    /// Runs `cleanup` before the front end learns of an interruption, because it may exit then.
+    fn block_on_then<T>(
+        &self,
+        work: impl Future<Output = T>,
+        cleanup: impl Future<Output = ()>,
+    ) -> Result<T> {
         let runtime =
             tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build()?;
         let result = runtime.block_on(async {
@@ -188,6 +197,7 @@ impl Machine {
                 () = time_up, if self.deadline.is_some() => Err(Error::TimeUp),
             }
         });
+        runtime.block_on(cleanup);
         if let Err(Error::Interrupted) = result {
             self.notify(Event::Interrupted);
         }

@@ -1,4 +1,4 @@
-//! What every executor must do, and how a cluster is reached.
+//! The contract of all executors, and the connection to a cluster.
 
 use crate::site::Site;
 

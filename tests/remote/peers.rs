@@ -26,9 +26,10 @@ fn circle(willing: &str) -> Site {
 #[test]
 fn one_build_yields_a_quorum_and_no_more() {
     circle("bob carol dave erin").ok(r#"right alice a; lacks ' by '; remote alice many --share; has 'built many by'
-        says 0 alice why many; [ $(grep -c agrees said) = 2 ]; [ -z "$(alice attest list)" ]
-        for who in bob carol dave erin; do $who attest list | grep . >>votes; done; [ $(wc -l <votes) = 26 ]
-        says 100 alice build fails --share; has /in/absent"#);
+        says 0 alice why many; [ $(grep -c agrees said) = 2 ]; [ -z "$(alice attest list self)" ]
+        for who in bob carol dave erin; do $who attest list self | grep . >>votes; done; [ $(wc -l <votes) = 26 ]
+        says 100 alice build fails --share; has /in/absent
+        alice node stop; right alice b --share; has 'builders are not asked'"#);
 }
 
 #[test]
@@ -46,11 +47,15 @@ fn result_is_right_although_one_builder_dies_and_one_lies() {
     site.ok("bob build b --share");
     let bob = store("bob");
     let lie = store::Realisation { action: a, ..bob.realisation(&b).unwrap().unwrap() };
-    bob.record_all(&[store::Fact::Built(lie)]).unwrap();
+    bob.record_all(&[
+        store::Fact::Action(store("plain").action(&a).unwrap().unwrap()),
+        store::Fact::Built(lie),
+    ])
+    .unwrap();
     bob.share(Some(&a), []).unwrap();
     site.ok(&format!(
         "kill -STOP $(cat carol.pid); remote alice a --share & build=$!
-        await 'bob attest list --json | grep -q {a}'; kill -KILL $(cat carol.pid); wait $build
+        await 'bob attest list self --json | grep -q {a}'; kill -KILL $(cat carol.pid); wait $build
         has 'built a by dave, erin'; has 'the builder carol does not answer'
         says 0 alice why a; has 'bob: differs'; remote alice both --share"
     ));
@@ -62,5 +67,14 @@ fn builder_works_only_for_listed_nodes() {
     site.ok(&format!(r#"{SETTINGS} bob node stop; settings bob "buildFor: [$(id carol)]"; bob node start; bob peer add $(alice peer invite)
         await 'alice node status --json | jq -e ".data.peers | length == 4"'
         right alice both --share; [ $(grep -c 'does not have this node in `buildFor`' said) = 4 ]; has 'built both here'
-        [ -z "$(bob attest list)" ]"#));
+        [ -z "$(bob attest list self)" ]"#));
+}
+
+#[test]
+fn fetch_gets_a_quorum_too() {
+    circle("bob carol dave erin").ok(r#"echo text >file; hash=$(openssl dgst -sha256 -binary file | base64)
+        echo "{ file: (import 'assize.libsonnet').fetch({ name: 'file', hash: 'sha256-$hash', url: 'http://127.0.0.1:$PROXY/file' }) }" >build.jsonnet
+        echo "+ { fetch: { privateHosts: ['127.0.0.1'] } }" >>alice/config.jsonnet
+        python3 -m http.server -b 127.0.0.1 $PROXY &>/dev/null & echo $! >proxy.pid; await "curl -s 127.0.0.1:$PROXY/file"
+        alice build file --share; says 0 alice why file; has accepted"#);
 }

@@ -14,17 +14,20 @@ fn deceived(users: &str) -> Site {
 
 #[test]
 fn result_is_neither_signed_nor_a_vote() {
-    let site = deceived("alice bob carol dave");
-    // A stranger's statement would make a private build eligible for signing.
-    site.ok("alice attest import votes; says 0 alice build a both; has $(cat wrong); alice attest publish; [ -z \"$(alice attest list)\" ]");
+    let site = deceived("alice bob carol dave erin");
+    // Another key's statement would make a private build eligible for signing.
+    site.ok("alice attest import votes; says 0 alice build a both; has $(cat wrong); alice attest publish; [ -z \"$(alice attest list self)\" ]");
     site.ok(r#"use alice "$GATED" "policy: 'solo'"; says 10 alice why a; has 'executed by your cluster'; lacks agrees
         says 10 alice why --all both; [ $(grep -c 'not a vote' said) = 3 ]
         says 10 alice why --json $(cat action); has '"executor"'; says 10 alice fetch --offline a"#);
-    site.ok("right alice a --share; lacks cluster; says 0 alice attest list --json; has $(cat action); lacks $(cat wrong)");
-    site.ok("bob build b --share; bob attest rebuild --offline $(cat action) --unverified-inputs
-        says 0 bob attest list --json; has $(cat action); lacks $(cat wrong)");
-    site.ok("right carol a --check 2");
-    site.ok("dave publish a --version 1; says 0 dave attest list --json; has $(cat action); lacks $(cat wrong)");
+    site.ok("right alice a --share; has discarded; says 0 alice attest list self --json; has $(cat action); lacks $(cat wrong)");
+    site.ok("plain node start --no-mdns --listen /ip4/127.0.0.1/tcp/0; ticket=$(plain peer invite)
+        for who in bob erin; do use $who \"$GATED\" 'network: { mdns: false }'; $who build b --share; $who peer add $ticket; $who trust add plain $ticket; done
+        erin node start --watch --listen /ip4/127.0.0.1/tcp/0; await 'erin attest list self --json >said; has $(cat action)'; lacks $(cat wrong)
+        bob attest rebuild $(cat action)
+        says 0 bob attest list self --json; has $(cat action); lacks $(cat wrong)");
+    site.ok("right carol a --check 2; has discarded");
+    site.ok("dave publish a --version 1; says 0 dave attest list self --json; has $(cat action); lacks $(cat wrong)");
     site.ok("grep -rlF '{\"Done\"' $RUN/cas | xargs cat >said; has usage; lacks transcript");
 }
 

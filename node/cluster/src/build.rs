@@ -182,10 +182,11 @@ impl Cluster {
         let known = lock(&self.codes).entry((*nar, path.clone())).or_default().clone();
         watcher.place("on the cluster, waiting for machine code");
         let mut known = known.lock().await;
-        if let Some(code) = &*known
-            && (!is_lost || self.blobs.missing(vec![code.digest.clone()]).await?.is_empty())
-        {
-            return Ok(Ok(code.clone()));
+        match &*known {
+            Some(Ok(code))
+                if is_lost && !self.blobs.missing(vec![code.digest.clone()]).await?.is_empty() => {}
+            Some(code) => return Ok(code.clone()),
+            None => {}
         }
         // A derivation's lower limits would make this another action.
         let usual = Limits::default();
@@ -200,15 +201,14 @@ impl Cluster {
             salt: salt(is_lost)?,
             seconds: limits.seconds.max(usual.seconds),
         };
-        Ok(match self.perform(request, watcher).await? {
+        let code = match self.perform(request, watcher).await? {
             (Report::Refused(why), _) => Err(why),
-            (_, result) => Ok(known
-                .insert(Blob {
-                    digest: output(&result, remote::CODE)?.clone(),
-                    content: Content::Remote,
-                })
-                .clone()),
-        })
+            (_, result) => Ok(Blob {
+                digest: output(&result, remote::CODE)?.clone(),
+                content: Content::Remote,
+            }),
+        };
+        Ok(known.insert(code).clone())
     }
 
     /// Adds an output to the store, so that it can be uploaded again after an eviction.

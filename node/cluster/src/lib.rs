@@ -31,8 +31,8 @@ use server::Server;
 pub use results::Results;
 pub use settings::Settings;
 
-/// Blobs that one task determines, while all others wait for it.
-type Shared<K> = Mutex<HashMap<K, Arc<tokio::sync::Mutex<Option<Blob>>>>>;
+/// Values that one task determines, while all others wait for it.
+type Shared<K, V> = Mutex<HashMap<K, Arc<tokio::sync::Mutex<Option<V>>>>>;
 
 /// An [`exec::Executor`]. All its builds must run in one runtime.
 pub struct Cluster {
@@ -42,8 +42,8 @@ pub struct Cluster {
     runner: PathBuf,
     blobs: Blobs,
     operations: Operations,
-    files: Shared<PathBuf>,
-    codes: Shared<(NarHash, String)>,
+    files: Shared<PathBuf, Blob>,
+    codes: Shared<(NarHash, String), Result<Blob, exec::Refused>>,
 }
 
 impl Cluster {
@@ -76,7 +76,7 @@ impl Cluster {
         f64::from(getrandom::u32().unwrap_or(0)) < self.settings().sample * 2_f64.powi(32)
     }
 
-    /// Cancels the actions of all dropped builds. This works in another runtime, too.
+    /// Cancels the actions of all dropped builds.
     pub async fn cancel(&self) {
         self.operations.cancel().await;
     }

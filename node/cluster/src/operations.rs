@@ -175,7 +175,7 @@ impl Operations {
     }
 
     pub(crate) async fn cancel(&self) {
-        let client = OperationsClient::new(self.server.connect());
+        let client = OperationsClient::new(self.server.connection());
         let names = std::mem::take(&mut *lock(&self.unfinished));
         let calls = names.into_iter().map(|name| async {
             client.clone().cancel_operation(CancelOperationRequest { name }).await

@@ -4,6 +4,7 @@
 use std::{
     fs, io,
     path::{Path, PathBuf},
+    sync::atomic::{AtomicBool, Ordering},
 };
 
 use local::document;
@@ -29,14 +30,16 @@ pub struct Results {
     directory: PathBuf,
     /// An input of every action. A new one voids all results, also in the server's cache.
     pub(crate) salt: String,
+    is_discarded: AtomicBool,
 }
 
 impl Results {
-    pub(crate) fn open(home: &Path, settings: &Settings) -> io::Result<Self> {
+    pub fn open(home: &Path, settings: &Settings) -> io::Result<Self> {
         let name =
             Blob::bytes(format!("{} {}", settings.url, settings.instance).into()).digest.hash;
         let directory = home.join("clusters/1").join(name);
         Ok(Self {
+            is_discarded: false.into(),
             salt: document::read(&directory.join("salt"), BYTES_MAX)?.unwrap_or_default(),
             directory,
         })
@@ -52,7 +55,8 @@ impl Results {
             serde_json::from_str(&document::read(&self.path(action), BYTES_MAX).ok()??).ok()?;
         let outputs =
             record.outputs.into_iter().map(|(name, nar, size)| (name, Output { nar, size }));
-        (record.salt == self.salt).then(|| outputs.collect())
+        (record.salt == self.salt && !self.is_discarded.load(Ordering::Relaxed))
+            .then(|| outputs.collect())
     }
 
     pub fn add(&self, action: &ActionId, outputs: &Outputs) -> io::Result<()> {
@@ -64,8 +68,9 @@ impl Results {
         )
     }
 
-    /// Voids all results for later commands, including those that running builds still add.
+    /// Voids all results , including those that running builds still add.
     pub fn discard(&self) -> io::Result<()> {
+        self.is_discarded.store(true, Ordering::Relaxed);
         fs::create_dir_all(&self.directory)?;
         document::write(&self.directory.join("salt"), random()?.as_bytes())
     }

@@ -95,13 +95,13 @@ impl Server {
         Ok(Self { settings, endpoint, headers, connection: OnceLock::new() })
     }
 
-    /// Returns a new connection, which belongs to the current runtime, and reconnects by itself.
-    pub(crate) fn connect(&self) -> Connection {
-        InterceptedService::new(self.endpoint.connect_lazy(), self.headers.clone())
-    }
-
+    /// Returns the connection, which belongs to the first caller's runtime, and reconnects by itself.
     pub(crate) fn connection(&self) -> Connection {
-        self.connection.get_or_init(|| self.connect()).clone()
+        self.connection
+            .get_or_init(|| {
+                InterceptedService::new(self.endpoint.connect_lazy(), self.headers.clone())
+            })
+            .clone()
     }
 
     pub(crate) fn instance(&self) -> String {

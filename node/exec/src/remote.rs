@@ -79,6 +79,7 @@ pub fn main() -> ExitCode {
     }
 }
 
+/// All outputs are created first, because some servers return none if one is missing.
 fn run() -> Result<Report, Box<dyn Error>> {
     fs::create_dir_all(OUT)?;
     match serde_json::from_slice(&fs::read(TASK)?)? {
@@ -91,6 +92,7 @@ fn run() -> Result<Report, Box<dyn Error>> {
 }
 
 fn compile(nar: &NarHash, path: &str, memory: u64) -> Result<Report, Box<dyn Error>> {
+    fs::File::create(CODE)?;
     let archive = store::Archive::open(Path::new(&input_path(nar)))?;
     process::limit_self(memory);
     confine::confine::<&Path>([], Some(Path::new(OUT)))?;
@@ -113,6 +115,7 @@ async fn build(
     let Action::Build(build) = Action::from_bytes(&action)? else {
         return Err("the action is a fetch".into());
     };
+    build.recipe.outputs.iter().try_for_each(|name| fs::write(output_path(name), []))?;
     let inputs =
         build.inputs.iter().map(|(name, nar)| (name.to_string(), input_path(nar).into())).collect();
     let job = Job {

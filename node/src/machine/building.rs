@@ -202,11 +202,11 @@ impl Machine {
         let observer = EndOnDrop(self.frontend.building(names));
         let realiser = Realiser::new(self.builder(store), options, observer.0.clone())
             .with_helpers(helpers.clone());
-        let result = self.block_on(realiser.realise(&evaluation.derivations, roots));
-        if let Helpers::Cluster(own) = &**helpers {
-            Self { deadline: None, ..self.unattended() }.block_on(own.cluster.cancel())?;
-        }
-        Ok(result??)
+        let realised = self
+            .block_on_then(realiser.realise(&evaluation.derivations, roots), helpers.cancel())??;
+        drop(observer);
+        self.check_cluster(store, &realised.executed)?;
+        Ok(realised)
     }
 
     fn realise_options(

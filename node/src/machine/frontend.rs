@@ -75,6 +75,10 @@ pub enum Event<'e> {
     Node(&'e NodeEvent),
     /// Peers have statements that did not arrive in time.
     NotSynced,
+    /// Builders are configured, but cannot be asked without a running node.
+    BuildersNeedNode,
+    /// A local build of this derivation has contradicted the cluster, whose results are discarded.
+    ClusterRefuted(&'e Name),
     Mirror(&'e mirror::Fault),
     /// A part of a long feed is needed, but cannot be downloaded. Its actions are not accepted.
     VotesUnavailable {

@@ -25,11 +25,12 @@ use serde::Serialize;
 use store::Store;
 use tokio::sync::{Semaphore, SetOnce};
 
-use super::{Machine, Result};
+use super::{Event, Machine, Result};
 use crate::{
     builders::Builders,
     realise::{Helpers, OwnCluster},
     rebuild::Rebuilt,
+    running,
 };
 
 /// A result that builds use, although no vote and no local execution supports it.
@@ -57,7 +58,7 @@ impl Machine {
             };
             return Ok(Helpers::Cluster(own.into()).into());
         }
-        if !is_shared || is_offline || remote.builders.is_empty() {
+        if !is_shared || is_offline || self.author.is_some() || remote.builders.is_empty() {
             return Ok(Arc::default());
         }
         let trust = self.judgement(store, None)?;
@@ -66,12 +67,33 @@ impl Machine {
         {
             return Err(self.invalid_setting("builders", format!("`{name}` is not in the roster")));
         }
-        NodeClient::connect(self.home())?;
+        if NodeClient::connect(self.home()).is_err() {
+            self.notify(Event::BuildersNeedNode);
+            return Ok(Arc::default());
+        }
         let (machine, store) = (self.unattended(), store.clone());
         let builders = Builders::new(self.home().into(), remote.builders, trust, move || {
             machine.judgement(&store, None).ok()
         });
         Ok(Helpers::Builders(builders.into()).into())
+    }
+
+    /// Discards the cluster's results if one of these local executions contradicts them.
+    pub(super) fn check_cluster(&self, store: &Store, executed: &[ActionId]) -> Result<()> {
+        if executed.is_empty() {
+            return Ok(());
+        }
+        let Some(settings) = self.whole_config()?.1.executor else { return Ok(()) };
+        let results = cluster::Results::open(self.home(), &settings)?;
+        for action in executed {
+            if let Some(local) = store.realisation(action)?
+                && results.get(action).is_some_and(|it| it != local.outputs)
+            {
+                results.discard()?;
+                self.notify(Event::ClusterRefuted(&local.name));
+            }
+        }
+        Ok(())
     }
 
     /// Returns the URL of the cluster if it has executed an action.
@@ -149,21 +171,28 @@ impl Machine {
                     return Answer::Refused;
                 }
                 let Ok(_slot) = slots.try_acquire() else { return Answer::Busy };
-                let why =
-                    match async { rebuilder.rebuild(rebuilder.find(action).await?, &|_| ()).await }
-                        .await
-                    {
-                        Ok(Rebuilt::Built { attested: Attested::Private, .. }) => {
-                            "the build is private here".into()
-                        }
-                        Ok(Rebuilt::Built { .. }) => {
-                            // This makes the node announce the vote at once.
-                            let _ = node.status().await;
-                            return Answer::Done;
-                        }
-                        Ok(Rebuilt::Failed { failure, .. }) => failure.to_string(),
-                        Err(error) => error.to_string(),
-                    };
+                let rebuild = async {
+                    let _inputs = running::inhibit_gc(rebuilder.store()).await?;
+                    rebuilder.rebuild(rebuilder.find(action).await?, &|_| ()).await
+                };
+                // A command that has locked the action may be waiting for this very peer.
+                if let Ok(Some(other)) = running::find(rebuilder.store().home(), &action)
+                    && other.pid != std::process::id()
+                {
+                    return Answer::Failed;
+                }
+                let why = match rebuild.await {
+                    Ok(Rebuilt::Built { attested: Attested::Private, .. }) => {
+                        "the build is private here".into()
+                    }
+                    Ok(Rebuilt::Built { .. }) => {
+                        // This makes the node announce the vote at once.
+                        let _ = node.status().await;
+                        return Answer::Done;
+                    }
+                    Ok(Rebuilt::Failed { failure, .. }) => failure.to_string(),
+                    Err(error) => error.to_string(),
+                };
                 log(NodeEvent::Warning {
                     message: format!("cannot build {action} for {peer}: {why}"),
                 });

@@ -82,6 +82,12 @@ impl Helpers {
         }
     }
 
+    pub(crate) async fn cancel(&self) {
+        if let Self::Cluster(own) = self {
+            own.cluster.cancel().await;
+        }
+    }
+
     /// Returns an earlier result of the cluster, if it may replace a local build.
     pub(crate) fn result(
         &self,
@@ -184,13 +190,6 @@ impl Placement<'_> {
         self.run(self.builder).await
     }
 
-    fn record_action(&self) -> Result<(), RealiseError> {
-        self.builder
-            .store()
-            .record_all(&[Fact::Action(self.task.action.clone())])
-            .map_err(RealiseError::Record)
-    }
-
     async fn on_cluster(&self, own: &OwnCluster) -> Result<Outcome, RealiseError> {
         let (action, package) = (&self.task.action, self.derivation.name());
         let result = tokio::select! {
@@ -202,6 +201,7 @@ impl Placement<'_> {
             Err(BuildError::Io { source, .. }) => {
                 if own.stopped.set(()).is_ok() {
                     self.warn(&format!("building here, because the cluster has failed: {source}"));
+                    own.cluster.cancel().await;
                 }
                 return Ok(self.here().await?);
             }
@@ -214,7 +214,6 @@ impl Placement<'_> {
         if !own.cluster.draws_sample()
             && own.is_unopposed(action, package, &remote.outputs).map_err(RealiseError::Lookup)?
         {
-            self.record_action()?;
             own.cluster.results.add(&action.id(), &remote.outputs).map_err(unrecorded)?;
             return Ok(remote);
         }
@@ -243,9 +242,11 @@ impl Placement<'_> {
         };
         let (store, action, package) =
             (self.builder.store(), &self.task.action, self.derivation.name());
-        self.record_action()?;
-        sharing::share(store, action, &Outputs::new())
-            .map_err(|e| RealiseError::Lookup(e.into()))?;
+        let share = |outputs: &Outputs| {
+            sharing::share(store, action, outputs).map_err(|e| RealiseError::Lookup(e.into()))
+        };
+        store.record_all(&[Fact::Action(action.clone())]).map_err(RealiseError::Record)?;
+        share(&Outputs::new())?;
         let patience =
             Duration::from_secs(self.options.limits.seconds.saturating_add(TRANSFER_SECONDS));
         let verdict = builders
@@ -261,6 +262,8 @@ impl Placement<'_> {
             self.warn(&error.to_string());
             return Ok(None);
         }
+        // The store may have had the outputs as private archives.
+        share(outputs)?;
         self.place(&builders::place(verdict.reasoning.sides[0].votes.iter().map(|it| &it.voter)));
         Ok(Some(outputs.clone()))
     }
