@@ -74,8 +74,23 @@ fn unsafe_settings_are_refused() {
     }
 }
 
+/// Needs the store of `.ci/rust`.
 #[test]
-#[ignore = "compiles clang on the cluster"]
-fn set_compiles_lua_on_the_cluster() {
-    Site::buildgrid().ok(r#"says 0 alice build --builtin lua; lacks ' here'; has "$(sed -n 's/^lua //p' "$REPOSITORY"/tests/set.txt)""#);
+#[ignore = "compiles clang and rustc on the cluster"]
+fn rust_and_c_are_compiled_on_the_cluster() {
+    let site = Site::buildgrid();
+    tests::copy_dir(&tests::cache().join("rust/home"), &site.sandbox.project().join("alice"));
+    site.sandbox
+        .write("one/Cargo.toml", "[package]\nname = 'one'\nedition = '2024'")
+        .write("one/src/main.rs", r#"fn main() { println!("Rust {}", 6 * 7) }"#)
+        .write("two/a.c", "int six(void) { return 6; }")
+        .write("two/b.cpp", "#include <iostream>\nextern \"C\" int six(); int main() { std::cout << \"C++ \" << six() * 7; }")
+        .write("build.jsonnet", "local assize = import 'assize.libsonnet', packages = import '@packages', cc = packages.cc; {
+          one: packages.rust.workspace({ src: assize.source('one') }).one,
+          two: cc.program({ name: 'two', objects: cc.units({ name: 'two', src: assize.source('two'), files: ['*'] }) }),
+        }");
+    site.ok("(cd one; cargo generate-lockfile); alice add packages builtin; use alice
+        says 0 alice build one two; lacks ' here'; has 'built one on the cluster'; has 'built two on the cluster'; grep ^nar: said >hashes
+        says 0 alice run one; has 'Rust 42'; says 0 alice run two; has 'C++ 42'
+        alice build one two --no-substitute | cmp hashes");
 }

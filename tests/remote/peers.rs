@@ -35,26 +35,27 @@ fn one_build_yields_a_quorum_and_no_more() {
 #[test]
 fn result_is_right_although_one_builder_dies_and_one_lies() {
     let site = circle("bob carol dave erin");
-    let store = |name| {
+    let [bob, plain] = ["bob", "plain"].map(|name| {
         let mut machine = Machine::new(ASSIZE);
         machine.sandbox = Sandbox::new(ASSIZE).with_home(&site.sandbox.project().join(name));
-        machine.store()
-    };
+        machine
+    });
     // Bob signs what his store has on record when he is asked.
     let [a, b] = ["a", "b"].map(|it| {
         site.ok(&format!("plain -q build {it} --json | jq -j .data[0].action")).parse().unwrap()
     });
     site.ok("bob build b --share");
-    let bob = store("bob");
+    let bob = bob.store();
     let lie = store::Realisation { action: a, ..bob.realisation(&b).unwrap().unwrap() };
     bob.record_all(&[
-        store::Fact::Action(store("plain").action(&a).unwrap().unwrap()),
+        store::Fact::Action(plain.store().action(&a).unwrap().unwrap()),
         store::Fact::Built(lie),
     ])
     .unwrap();
     bob.share(Some(&a), []).unwrap();
     site.ok(&format!(
-        "kill -STOP $(cat carol.pid); remote alice a --share & build=$!
+        "trap 'kill -CONT $(cat carol.pid) || true' EXIT
+        kill -STOP $(cat carol.pid); remote alice a --share & build=$!
         await 'bob attest list self --json | grep -q {a}'; kill -KILL $(cat carol.pid); wait $build
         has 'built a by dave, erin'; has 'the builder carol does not answer'
         says 0 alice why a; has 'bob: differs'; remote alice both --share"

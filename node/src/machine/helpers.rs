@@ -3,6 +3,7 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
+    time::{Duration, Instant},
 };
 
 use attest::Attested;
@@ -29,9 +30,12 @@ use super::{Event, Machine, Result};
 use crate::{
     builders::Builders,
     realise::{Helpers, OwnCluster},
-    rebuild::Rebuilt,
+    rebuild::{RebuildError, Rebuilder, Rebuilt},
     running,
 };
+
+/// Maximum time for a requester's statement to arrive, which names the file of a fetch.
+const STATEMENT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A result that builds use, although no vote and no local execution supports it.
 #[derive(Debug, Serialize)]
@@ -171,17 +175,13 @@ impl Machine {
                     return Answer::Refused;
                 }
                 let Ok(_slot) = slots.try_acquire() else { return Answer::Busy };
-                let rebuild = async {
-                    let _inputs = running::inhibit_gc(rebuilder.store()).await?;
-                    rebuilder.rebuild(rebuilder.find(action).await?, &|_| ()).await
-                };
                 // A command that has locked the action may be waiting for this very peer.
                 if let Ok(Some(other)) = running::find(rebuilder.store().home(), &action)
                     && other.pid != std::process::id()
                 {
                     return Answer::Failed;
                 }
-                let why = match rebuild.await {
+                let why = match rebuild(rebuilder, action).await {
                     Ok(Rebuilt::Built { attested: Attested::Private, .. }) => {
                         "the build is private here".into()
                     }
@@ -199,5 +199,18 @@ impl Machine {
                 Answer::Failed
             })
         })))
+    }
+}
+
+async fn rebuild(rebuilder: &Rebuilder, action: ActionId) -> Result<Rebuilt, RebuildError> {
+    let _inputs = running::inhibit_gc(rebuilder.store()).await?;
+    let (subject, begun) = (rebuilder.find(action).await?, Instant::now());
+    loop {
+        match rebuilder.rebuild(subject.clone(), &|_| ()).await {
+            Err(RebuildError::NoFile { .. }) if begun.elapsed() < STATEMENT_TIMEOUT => {
+                tokio::time::sleep(Duration::from_millis(100)).await
+            }
+            result => return result,
+        }
     }
 }
