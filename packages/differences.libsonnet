@@ -23,7 +23,7 @@
   quickjs: 'No `os.exec` or workers. Applications get [a part of Node.js](packaging/lock-files.md#know-the-limits-of-javascript)',
   'resvg-source': 'Has only the DejaVu fonts, unless you add `--use-fonts-dir`. Its commands are `resvg` and `usvg`, as in the prebuilt package `resvg`',
   rg: '`--follow`, `--pre`, `--search-zip` and `--threads` above 1 fail. No PCRE2. Prints names as UTF-8. Reads no global Git settings',
-  ruby: 'No threads, so no `Timeout` or `Ractor`. Commands, pipes, `IO#dup` and `flock` fail; give `Logger` an open file instead of a path. No `socket`, `openssl`, `io/console`, `fiddle`, `nkf`, `pty`, `syslog` or `continuation`, and no libraries that need them, such as `net/http` and `irb`. The bundled gems `debug`, `net-*`, `rbs` and `typeprof` are left out. Deep recursion raises `SystemStackError`, unless it stays within C code, as in `Marshal`; that traps, or in a fiber overwrites memory',
+  ruby: 'No threads, so no `Timeout` or `Ractor`. Commands and pipes fail. No `socket`, `openssl`, `io/console`, `fiddle`, `nkf`, `pty`, `syslog` or `continuation`, and no libraries that need them, such as `net/http` and `irb`. The bundled gems `debug`, `net-*`, `rbs` and `typeprof` are left out. Deep recursion raises `SystemStackError`, unless it stays within C code, as in `Marshal`; that traps, or in a fiber overwrites memory',
   ruff: '`ruff server`, `ruff analyze` and `--watch` fail. Reads no configuration from the home directory. The rules `EXE001` and `EXE002` find nothing',
   sed: 'The command `e` fails',
   sqlite: 'No `.shell`, extensions or line editing. Ctrl-C ends the shell if a query uses no file for a second',

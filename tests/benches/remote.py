@@ -46,7 +46,7 @@ def build(*words: str) -> tuple[float, float, int, list[dict[str, Any]]]:
         command = [str(ASSIZE), "--json", "--home", "client", "build", "-f", "project", *words]
         _, status, usage = os.wait4(subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=log).pid, 0)
         log.seek(0)
-        events = [json.loads(line)["data"] for line in log]
+        events = [it["data"] for it in map(json.loads, log) if it["kind"] in ("progress", "error")]
     warnings = [it for it in events if it.get("event") == "warning" or it.get("place") == "here"]
     if status or warnings:
         sys.exit(f"the build has not run elsewhere: {warnings[:3] or events[-1:]}")
@@ -150,6 +150,8 @@ def main() -> None:
         os.chdir(stack.enter_context(tempfile.TemporaryDirectory(dir="/var/tmp")))
         Path().chmod(0o755)
         Path("project").mkdir()
+        Path("project/build.jsonnet").write_text("{}")
+        run("env", "-C", "project", ASSIZE, "-q", "--home", "../client", "add", "packages", "builtin")
         stack.callback(run, CLUSTER, "stop", "run")
         if sys.argv[2] == "client":
             client()
