@@ -20,6 +20,7 @@ use protocol::{
 use store::{LookupError, Store};
 use trust::verdict::Verdict;
 
+#[doc(inline)]
 pub use crate::supplier::{SubstituteError, total};
 use crate::supplier::{Suppliers, on_thread};
 
