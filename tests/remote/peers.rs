@@ -58,7 +58,7 @@ fn result_is_right_although_one_builder_dies_and_one_lies() {
         kill -STOP $(cat carol.pid); remote alice a --share & build=$!
         await 'bob attest list self --json | grep -q {a}'; kill -KILL $(cat carol.pid); wait $build
         has 'built a by dave, erin'; has 'the builder carol does not answer'
-        says 0 alice why a; has 'bob: differs'; remote alice both --share"
+        says 0 alice why a; has 'bob: got different outputs'; remote alice both --share"
     ));
 }
 
