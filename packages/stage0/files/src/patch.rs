@@ -5,8 +5,8 @@
 //! ```
 //!
 //! A hunk can be applied anywhere in the file, but positions near the one in its header are tried
-//! first. Its context must match exactly. All patches are applied in memory before the first file
-//! is written, so a patch that fails leaves the directory unchanged.
+//! first. Its context must match exactly, except for the kind of line ends. All patches are applied
+//! in memory before the first file is written, so a patch that fails changes nothing.
 //!
 //! Binary patches, file modes, reversed patches and `.rej` files are deliberately not supported.
 
@@ -126,7 +126,11 @@ pub fn patch(dir: &Path, patches: &[&str], strip: usize) -> Result<(), PatchErro
     }
     let mut changed = Changed::new(dir);
     for patch in patches.iter().map(Path::new) {
-        let bytes = fs::read(patch).map_err(TreeError::at(patch))?;
+        let mut bytes = stage0::text::decode(fs::read(patch).map_err(TreeError::at(patch))?);
+        // A pasted patch can lack its last line end. A diff has its own line to say that a file does.
+        if !bytes.ends_with(b"\n") {
+            bytes.push(b'\n');
+        }
         let diffs = diff::read(&bytes, strip)
             .map_err(|source| PatchError::Diff { patch: patch.to_owned(), source })?;
         for diff in &diffs {

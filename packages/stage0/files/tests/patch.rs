@@ -51,6 +51,26 @@ fn files_are_created_deleted_renamed_and_copied() {
 }
 
 #[test]
+fn saved_patch_applies_and_file_keeps_its_line_ends() {
+    let clean = "--- a/n\n+++ b/n\n@@ -1,2 +1,2 @@\n one\n-two\n\\ No newline\n+zwö\n\\ No newline\n\
+                 --- /dev/null\n+++ \"b/\\303\\244\"\n@@ -0,0 +1 @@\n+new\n";
+    let crlf = clean.replace('\n', "\r\n");
+    let marked = format!("\u{feff}{crlf}");
+    let wide = |unit: fn(u16) -> [u8; 2]| marked.encode_utf16().flat_map(unit).collect::<Vec<_>>();
+    let narrow = [clean, clean.trim_end(), &crlf, &marked].map(Vec::from);
+    for saved in narrow.into_iter().chain([wide(u16::to_le_bytes), wide(u16::to_be_bytes)]) {
+        for end in ["\n", "\r\n"] {
+            let dir = tree(&[("n", &format!("one{end}two"))]);
+            let file = dir.path().join("patch");
+            fs::write(&file, &saved).unwrap();
+            patch(dir.path(), &[file.to_str().unwrap()], STRIP).unwrap();
+            has(&dir, "n", &format!("one{end}zwö"));
+            has(&dir, "ä", "new\n");
+        }
+    }
+}
+
+#[test]
 fn epoch_time_means_missing_file() {
     let dir = tree(&[("old", "x\n")]);
     applies(
@@ -184,8 +204,8 @@ fn invalid_diff_is_refused() {
     refuses(&dir, "Binary files a/n and b/n differ\n", "p:1: binary patches can't be applied");
     refuses(
         &dir,
-        "--- \"a/\\303\\244\"\n+++ \"b/\\303\\244\"\n@@ -1 +1 @@\n-a\n+b\n",
-        "p:2: quoted names can't be read",
+        "--- \"a/\\q\\244\"\n+++ \"b/\\q\\244\"\n@@ -1 +1 @@\n-a\n+b\n",
+        "p:2: this quoted name can't be read",
     );
 }
 

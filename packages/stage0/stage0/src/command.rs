@@ -82,6 +82,11 @@ pub fn run(name: &str, run: impl FnOnce(&[String]) -> Result<(), Failure>) -> Ex
     exit(name, result.and_then(|arguments| run(&arguments)))
 }
 
+/// Prints a line that Assize shows to the user even if the build succeeds.
+pub fn notice(message: &str) {
+    eprintln!("assize: notice: {}", one_line(message));
+}
+
 /// Escapes control characters, so that a malicious name can't forge log lines.
 fn one_line(text: &str) -> String {
     let mut line = String::with_capacity(text.len());

@@ -3,6 +3,7 @@
 //! ```text
 //! glob.rs      patterns that select files
 //! path.rs      relative paths that never lead upwards
+//! text.rs      byte order marks and UTF-16
 //! tree.rs      listing directories in byte order; creating directories, files and symlinks
 //! command.rs   arguments, error messages and exit codes
 //! ```
@@ -15,4 +16,5 @@
 pub mod command;
 pub mod glob;
 pub mod path;
+pub mod text;
 pub mod tree;

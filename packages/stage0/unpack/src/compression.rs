@@ -6,11 +6,13 @@ use std::error::Error;
 use std::io::{self, BufRead, ErrorKind, Read};
 use std::path::Path;
 
-use bzip2::bufread::MultiBzDecoder;
-use flate2::bufread::MultiGzDecoder;
-use lzma_rust2::XzReader;
+use bzip2::bufread::BzDecoder;
+use flate2::bufread::GzDecoder;
+use lzma_rust2::{LzipReader, XzReader};
 use ruzstd::decoding::errors::{FrameDecoderError, ReadFrameHeaderError};
 use ruzstd::decoding::{BlockDecodingStrategy, FrameDecoder};
+
+use crate::problem::Problem;
 
 /// Maximum size of a decompression window, in KiB. Large enough for `zstd --long` and `xz -9`.
 /// Without this limit, an archive of a few bytes could require 4 GiB of memory.
@@ -23,6 +25,7 @@ pub(crate) enum Compression {
     Xz,
     Bzip2,
     Zstd,
+    Lzip,
 }
 
 impl Compression {
@@ -32,6 +35,7 @@ impl Compression {
         match start {
             [0x1f, 0x8b, 8, ..] => Some(Self::Gzip),
             [0xfd, b'7', b'z', b'X', b'Z', 0, ..] => Some(Self::Xz),
+            [b'L', b'Z', b'I', b'P', 1, ..] => Some(Self::Lzip),
             // Next comes a magic number: the digits of pi for a block, or those of sqrt(pi) for the
             // end of the stream.
             [b'B', b'Z', b'h', b'1'..=b'9', 0x31, 0x41, ..]
@@ -45,10 +49,15 @@ impl Compression {
     /// Returns a reader for the decompressed content of `file`.
     pub(crate) fn reader<'a>(self, file: impl BufRead + 'a) -> Box<dyn Read + 'a> {
         match self {
-            Self::Gzip => Box::new(MultiGzDecoder::new(file)),
-            Self::Xz => Box::new(XzReader::new_mem_limit(file, true, WINDOW_KIB)),
-            Self::Bzip2 => Box::new(MultiBzDecoder::new(file)),
+            Self::Gzip => Streams::boxed(file, 0x1f, GzDecoder::new, GzDecoder::into_inner),
+            Self::Xz => {
+                let open = |file| XzReader::new_mem_limit(file, false, WINDOW_KIB);
+                Streams::boxed(file, 0xfd, open, XzReader::into_inner)
+            }
+            Self::Bzip2 => Streams::boxed(file, b'B', BzDecoder::new, BzDecoder::into_inner),
             Self::Zstd => Box::new(ZstdReader::new(file)),
+            // The format itself limits the window to 512 MiB.
+            Self::Lzip => Box::new(LzipReader::new(file)),
         }
     }
 
@@ -60,11 +69,54 @@ impl Compression {
             Self::Xz => ".xz",
             Self::Bzip2 => ".bz2",
             Self::Zstd => ".zst",
+            Self::Lzip => ".lz",
         };
         let name = archive.file_name().unwrap_or_default().to_string_lossy();
         match name.strip_suffix(suffix) {
             Some(stem) if !stem.is_empty() => stem.to_owned(),
             _ => name.into_owned(),
+        }
+    }
+}
+
+/// Reads concatenated streams, and skips the zeros with which tar pads them.
+struct Streams<R, D> {
+    decoder: Option<D>,
+    first_byte: u8,
+    open: fn(R) -> D,
+    close: fn(D) -> R,
+}
+
+impl<'a, R: BufRead + 'a, D: Read + 'a> Streams<R, D> {
+    fn boxed(file: R, first_byte: u8, open: fn(R) -> D, close: fn(D) -> R) -> Box<dyn Read + 'a> {
+        Box::new(Self { decoder: Some(open(file)), first_byte, open, close })
+    }
+}
+
+impl<R: BufRead, D: Read> Read for Streams<R, D> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        while let Some(decoder) = &mut self.decoder {
+            let count = decoder.read(buffer)?;
+            if count > 0 || buffer.is_empty() {
+                return Ok(count);
+            }
+            let mut file = (self.close)(self.decoder.take().expect("it was just read"));
+            if has_stream(&mut file, |byte| byte == self.first_byte)? {
+                self.decoder = Some((self.open)(file));
+            }
+        }
+        Ok(0)
+    }
+}
+
+/// Skips zeros, and returns whether a stream follows. Other data is [`Problem::TrailingData`].
+fn has_stream(file: &mut impl BufRead, begins_stream: impl Fn(u8) -> bool) -> io::Result<bool> {
+    loop {
+        match file.fill_buf()?.first() {
+            None => return Ok(false),
+            Some(0) => file.consume(1),
+            Some(byte) if begins_stream(*byte) => return Ok(true),
+            Some(_) => return Err(io::Error::other(Problem::TrailingData)),
         }
     }
 }
@@ -88,7 +140,7 @@ impl<R: BufRead> ZstdReader<R> {
 
     /// Starts the next frame, or returns `false` if there is none.
     fn start_frame(&mut self) -> io::Result<bool> {
-        while !self.source.fill_buf()?.is_empty() {
+        while has_stream(&mut self.source, |byte| matches!(byte, 0x28 | 0x50..=0x5f))? {
             match self.decoder.reset(&mut self.source) {
                 Ok(()) => {
                     self.is_in_frame = true;

@@ -1,25 +1,31 @@
 //! The destination directory, and the rules for what an archive can write there.
 //!
-//! All parent directories of a written file are real directories, and existing files are never
-//! overwritten. A symlink's target can begin with `..` components, but no more than it takes to
-//! reach the destination root. Counting them is reliable, because the symlink itself is in a real
-//! directory. The rest of the target contains no `..`, so it only leads down, through directories
-//! and through other symlinks that follow the same rule. Therefore, no symlink from an archive can
-//! lead out of the destination, not even indirectly.
+//! All parent directories of a written file are real directories, and files that existed before are
+//! never overwritten. Symlinks are created last. In a symlink's target, `..` may only leave a real
+//! directory below the root. The rest of the target leads down, through directories and through
+//! other symlinks that follow the same rule. Therefore, no symlink from an archive can lead out of
+//! the destination, not even indirectly.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
-use std::io::{ErrorKind, Read, Write};
+use std::io::{self, ErrorKind, Read, Write};
 use std::path::{Path, PathBuf};
 
 use stage0::glob::Selection;
 use stage0::path::Relative;
 use stage0::tree::{self, BUFFER_BYTES, Kind, TreeError};
 
-use crate::problem::Problem;
+use crate::names;
+use crate::notices::Notices;
+use crate::problem::{EntryProblem, Problem};
 
 /// Maximum length of a symlink target, in bytes. NAR and Linux have the same limit.
 pub const TARGET_BYTES: usize = 4095;
+
+/// The start of a file in which macOS keeps the attributes of another file.
+const APPLE_DOUBLE: [u8; 4] = [0, 5, 0x16, 7];
+
+const METADATA: &str = "left out metadata of macOS";
 
 /// The selection of entries from an archive, and their new names.
 #[derive(Debug, Default)]
@@ -40,16 +46,23 @@ pub struct Destination<'a> {
     choice: &'a Choice,
     /// All unpacked entries, and their parent directories.
     unpacked: BTreeMap<Relative, Unpacked>,
+    /// The name in the archive of each chosen entry that is not a directory.
+    origins: BTreeMap<Relative, (Relative, bool)>,
+    /// The directories that `strip` has removed from those names.
+    stripped: BTreeSet<Relative>,
+    /// `true` if an entry replaces an earlier one of the same name, as after `tar --update`.
+    pub(crate) has_versions: bool,
+    pub(crate) notices: Notices,
     has_entries: bool,
     has_chosen: bool,
     buffer: Vec<u8>,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 enum Unpacked {
     File,
     Directory,
-    Symlink,
+    Symlink(String),
 }
 
 impl<'a> Destination<'a> {
@@ -60,6 +73,10 @@ impl<'a> Destination<'a> {
             root: root.to_owned(),
             choice,
             unpacked: BTreeMap::new(),
+            origins: BTreeMap::new(),
+            stripped: BTreeSet::new(),
+            has_versions: false,
+            notices: Notices::default(),
             has_entries: false,
             has_chosen: false,
             buffer: vec![0; BUFFER_BYTES],
@@ -73,19 +90,49 @@ impl<'a> Destination<'a> {
         name: &[u8],
         is_directory: bool,
     ) -> Result<Option<Relative>, Problem> {
-        let path = Relative::parse(name)?;
+        let path = parse(name)?;
         if path.is_root() {
             // Archives of the current directory usually begin with the entry `./`.
             return if is_directory { Ok(None) } else { Err(Problem::Nameless) };
         }
         self.has_entries = true;
-        let place = self.place(&path);
-        self.has_chosen |= place.is_some();
-        match place {
-            Some(place) if place.is_root() && is_directory => Ok(None),
-            Some(place) if place.is_root() => Err(Problem::Nameless),
-            place => Ok(place),
+        if path.components().next() == Some("__MACOSX") && (is_directory || is_apple_name(&path)) {
+            if !is_directory {
+                self.notices.add(METADATA, path);
+            }
+            return Ok(None);
         }
+        let Some(place) = self.place(&path) else {
+            if !is_directory
+                && path.depth() <= self.choice.strip
+                && self.choice.only.has(path.as_str())
+            {
+                let kind = "left out, because `strip` removes the whole name";
+                self.notices.add(if is_apple_name(&path) { METADATA } else { kind }, path);
+            }
+            return Ok(None);
+        };
+        self.has_chosen = true;
+        if place.is_root() {
+            return if is_directory { Ok(None) } else { Err(Problem::Nameless) };
+        }
+        let is_escaped = str::from_utf8(name).is_err();
+        if is_escaped {
+            self.notices.add("renamed, because the name is not UTF-8", &place);
+        }
+        if name.starts_with(b"/") {
+            self.notices.add("removed the leading `/`", &path);
+        }
+        if !is_directory {
+            self.stripped.extend(path.ancestors().take(self.choice.strip).last());
+            let origin = (path, is_escaped);
+            if let Some(other) =
+                self.origins.insert(place.clone(), origin.clone()).filter(|it| *it != origin)
+            {
+                return Err(Problem::Collision(other.0.to_string()));
+            }
+        }
+        Ok(Some(place))
     }
 
     /// Creates a directory. An archive can contain the same directory more than once.
@@ -94,12 +141,24 @@ impl<'a> Destination<'a> {
         match self.unpacked.get(path) {
             None => self.make_directory(path),
             Some(Unpacked::Directory) => Ok(()),
-            Some(Unpacked::File | Unpacked::Symlink) => Err(Problem::Duplicate),
+            Some(Unpacked::File | Unpacked::Symlink(_)) => Err(Problem::Duplicate),
         }
     }
 
     /// Writes all of `content` to a new file, and returns the number of bytes written.
     pub(crate) fn file(&mut self, path: &Relative, content: &mut dyn Read) -> Result<u64, Problem> {
+        let mut start = Vec::new();
+        if is_apple_name(path) {
+            content
+                .take(APPLE_DOUBLE.len() as u64)
+                .read_to_end(&mut start)
+                .map_err(Problem::Read)?;
+        }
+        let mut content = start.as_slice().chain(content);
+        if start == APPLE_DOUBLE {
+            self.notices.add(METADATA, path);
+            return io::copy(&mut content, &mut io::sink()).map_err(Problem::Read);
+        }
         self.make_room(path)?;
         let place = path.on(&self.root);
         let mut file = File::create_new(&place).map_err(|error| taken(&place, error))?;
@@ -118,37 +177,75 @@ impl<'a> Destination<'a> {
         }
     }
 
-    /// Creates a symlink to `target`.
+    /// Records a symlink to `target`, which [`Self::finish`] creates.
     pub(crate) fn symlink(&mut self, path: &Relative, target: &[u8]) -> Result<(), Problem> {
-        let target = safe_target(path, target)?;
+        let target = names::escape(target);
+        if target.is_empty() || target.len() > TARGET_BYTES || target.contains('\0') {
+            return Err(Problem::LinkTarget);
+        }
         self.make_room(path)?;
-        let place = path.on(&self.root);
-        tree::symlink(Path::new(target), &place).map_err(|error| taken(&place, error.source))?;
-        self.unpacked.insert(path.clone(), Unpacked::Symlink);
+        self.unpacked.insert(path.clone(), Unpacked::Symlink(target));
         Ok(())
     }
 
     /// Emulates a hard link by copying the file that is named `target` in the archive. Under WASI,
     /// a copy can't be distinguished from a hard link.
     pub(crate) fn hard_link(&mut self, path: &Relative, target: &[u8]) -> Result<(), Problem> {
-        let name = Relative::parse(target)?;
-        let original = self
-            .place(&name)
-            .filter(|original| self.unpacked.get(original) == Some(&Unpacked::File))
-            .ok_or_else(|| Problem::LinkMissing(name.to_string()))?;
+        let name = parse(target)?;
+        let found = self.place(&name).and_then(|it| Some((self.unpacked.get(&it)?.clone(), it)));
+        let original = match found {
+            // tar writes this for a file that its arguments name twice.
+            Some((Unpacked::File | Unpacked::Symlink(_), original)) if original == *path => {
+                return Ok(());
+            }
+            Some((Unpacked::File, original)) => original,
+            Some((Unpacked::Symlink(target), _)) => return self.symlink(path, target.as_bytes()),
+            _ => return Err(Problem::LinkMissing(name.to_string())),
+        };
         let original = original.on(&self.root);
         let mut content = File::open(&original).map_err(TreeError::at(&original))?;
         self.file(path, &mut content)?;
         Ok(())
     }
 
-    /// Returns an error if the archive has entries but none of them was selected. Must be called
-    /// after the last entry.
-    pub(crate) fn finish(&self) -> Result<(), Problem> {
+    /// Creates the symlinks, and returns the notices. Fails if the archive has entries but none of
+    /// them was selected.
+    pub(crate) fn finish(mut self) -> Result<Vec<String>, EntryProblem> {
         if self.has_entries && !self.has_chosen {
-            return Err(Problem::NothingChosen);
+            return Err(Problem::NothingChosen.into());
         }
-        Ok(())
+        for (path, entry) in &self.unpacked {
+            let Unpacked::Symlink(target) = entry else { continue };
+            if self.stays_inside(path, target) {
+                let place = path.on(&self.root);
+                tree::symlink(Path::new(target), &place)
+                    .map_err(|error| taken(&place, error.source).of(path.as_str().as_bytes()))?;
+            } else {
+                self.notices
+                    .add("left out symlinks that may lead outside", format!("{path} -> {target}"));
+            }
+        }
+        if self.stripped.len() > 1 {
+            self.stripped.iter().for_each(|it| self.notices.add("`strip` merged directories", it));
+        }
+        Ok(self.notices.into_lines())
+    }
+
+    fn stays_inside(&self, link: &Relative, target: &str) -> bool {
+        let mut at: Vec<&str> = link.components().collect();
+        at.pop();
+        for component in target.split('/').filter(|it| !matches!(*it, "" | ".")) {
+            if component != ".." {
+                at.push(component);
+                continue;
+            }
+            let left = Relative::parse(at.join("/").as_bytes());
+            if !left.is_ok_and(|it| self.unpacked.get(&it) == Some(&Unpacked::Directory)) {
+                return false;
+            }
+            at.pop();
+        }
+        !target.starts_with('/')
     }
 
     fn place(&self, path: &Relative) -> Option<Relative> {
@@ -163,12 +260,19 @@ impl<'a> Destination<'a> {
         Some(renamed.unwrap_or(path))
     }
 
-    /// Checks that `path` does not exist yet, and creates its parent directories.
+    /// Creates the parent directories of `path`, and removes an earlier version of it.
     fn make_room(&mut self, path: &Relative) -> Result<(), Problem> {
         self.make_ancestors(path)?;
-        if self.unpacked.contains_key(path) {
-            return Err(Problem::Duplicate);
+        match self.unpacked.get(path) {
+            None => return Ok(()),
+            Some(Unpacked::File) if self.has_versions => {
+                let place = path.on(&self.root);
+                fs::remove_file(&place).map_err(TreeError::at(&place))?;
+            }
+            Some(Unpacked::Symlink(_)) if self.has_versions => {}
+            Some(_) => return Err(Problem::Duplicate),
         }
+        self.notices.add("in the archive twice, so the later entry counts", path);
         Ok(())
     }
 
@@ -179,7 +283,7 @@ impl<'a> Destination<'a> {
                 None => self.make_directory(&ancestor)?,
                 Some(Unpacked::Directory) => {}
                 Some(Unpacked::File) => return Err(Problem::ThroughFile),
-                Some(Unpacked::Symlink) => return Err(Problem::ThroughLink),
+                Some(Unpacked::Symlink(_)) => return Err(Problem::ThroughLink),
             }
         }
         Ok(())
@@ -202,62 +306,17 @@ impl<'a> Destination<'a> {
     }
 }
 
-/// Returns `target` as text, or an error if a symlink to it at `path` could lead out of the
-/// destination.
-fn safe_target<'t>(path: &Relative, target: &'t [u8]) -> Result<&'t str, Problem> {
-    let text = str::from_utf8(target).map_err(|_| Problem::LinkTarget)?;
-    if text.is_empty() || text.len() > TARGET_BYTES || text.contains('\0') {
-        return Err(Problem::LinkTarget);
-    }
-    let escapes = || Problem::LinkEscapes(text.to_owned());
-    if text.starts_with('/') {
-        return Err(escapes());
-    }
-    let mut room = path.depth() - 1; // The number of `..` components that are still allowed.
-    for component in text.split('/') {
-        match component {
-            "" | "." => {}
-            ".." => room = room.checked_sub(1).ok_or_else(escapes)?,
-            _ => room = 0, // This component may be a symlink.
-        }
-    }
-    Ok(text)
+fn parse(name: &[u8]) -> Result<Relative, Problem> {
+    Ok(Relative::parse(names::escape(name).trim_start_matches('/').as_bytes())?)
+}
+
+fn is_apple_name(path: &Relative) -> bool {
+    path.components().last().is_some_and(|name| name.starts_with("._"))
 }
 
 fn taken(place: &Path, error: std::io::Error) -> Problem {
     match error.kind() {
         ErrorKind::AlreadyExists => Problem::Exists,
         _ => Problem::Write(TreeError::at(place)(error)),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn symlink_targets_stay_in_destination() {
-        check("l", "a", true);
-        check("l", "a/b", true);
-        check("l", ".", true);
-        check("a/l", "..", true);
-        check("a/l", "../b", true);
-        check("a/b/l", ".././../c", true);
-        check("l", "..", false);
-        check("a/l", "../..", false);
-        check("a/l", "../../a", false);
-        check("a/b/l", "c/..", false); // `c` may be a symlink to `../..`.
-        check("a/b/l", "../c/..", false);
-        check("l", "/a", false);
-        check("l", "", false);
-        check("l", "a\0b", false);
-        check("l", &"x".repeat(TARGET_BYTES), true);
-        check("l", &"x".repeat(TARGET_BYTES + 1), false);
-    }
-
-    #[track_caller]
-    fn check(path: &str, target: &str, is_safe: bool) {
-        let path = Relative::parse(path.as_bytes()).unwrap();
-        assert_eq!(safe_target(&path, target.as_bytes()).is_ok(), is_safe);
     }
 }

@@ -9,7 +9,7 @@
 //! the entries are held in memory.
 //!
 //! The module [`destination`] enforces the same rules for all formats: nothing is written outside
-//! the destination, through a symlink, or twice. A corrupted or truncated archive causes an error,
+//! the destination, or through a symlink. A corrupted or truncated archive causes an error,
 //! even if all selected files have been unpacked. Files that were written before the error are not
 //! removed.
 //!
@@ -21,7 +21,10 @@
 mod ar;
 mod compression;
 pub mod destination;
+mod names;
+mod notices;
 mod problem;
+mod sparse;
 mod tar;
 mod zip;
 
@@ -29,7 +32,7 @@ use std::fs::File;
 use std::io::{BufReader, ErrorKind, Read, Seek};
 use std::path::Path;
 
-use stage0::command::Failure;
+use stage0::command::{Failure, notice};
 use stage0::glob::Selection;
 use stage0::path::Relative;
 use stage0::tree::BUFFER_BYTES;
@@ -56,16 +59,17 @@ struct Order<'a> {
 pub fn run(arguments: &[String]) -> Result<(), Failure> {
     let arguments: Vec<&str> = arguments.iter().map(String::as_str).collect();
     let order = Order::parse(&arguments).ok_or(Failure::Usage(USAGE))?;
-    Ok(unpack(order.archive, order.dest, &order.choice)?)
+    unpack(order.archive, order.dest, &order.choice)?.iter().for_each(|line| notice(line));
+    Ok(())
 }
 
 /// Unpacks the entries of `archive` that are selected by `choice` into the directory `dest`, which
-/// is created if it is missing.
+/// is created if it is missing. Returns a line for each way in which the result differs from them.
 ///
 /// # Errors
 ///
 /// Returns an [`UnpackError`] that identifies the archive, the entry and the violated rule.
-pub fn unpack(archive: &Path, dest: &Path, choice: &Choice) -> Result<(), UnpackError> {
+pub fn unpack(archive: &Path, dest: &Path, choice: &Choice) -> Result<Vec<String>, UnpackError> {
     entries(archive, dest, choice).map_err(|EntryProblem { entry, problem }| UnpackError {
         archive: archive.to_owned(),
         entry,
@@ -74,7 +78,7 @@ pub fn unpack(archive: &Path, dest: &Path, choice: &Choice) -> Result<(), Unpack
 }
 
 /// Detects the format of `archive`, and passes all entries to the destination.
-fn entries(archive: &Path, dest: &Path, choice: &Choice) -> Result<(), EntryProblem> {
+fn entries(archive: &Path, dest: &Path, choice: &Choice) -> Result<Vec<String>, EntryProblem> {
     let mut file = open(archive)?;
     let mut destination = Destination::new(dest, choice)?;
     let start = start(&mut file)?;
@@ -94,10 +98,12 @@ fn entries(archive: &Path, dest: &Path, choice: &Choice) -> Result<(), EntryProb
         }
     } else if tar::is_tar(&start) {
         tar::unpack(&mut file, &mut destination)?;
+    } else if zip::has_directory(&mut file) {
+        zip::unpack(&mut file, &mut destination)?;
     } else {
         return Err(Problem::UnknownFormat.into());
     }
-    Ok(destination.finish()?)
+    destination.finish()
 }
 
 fn open(archive: &Path) -> Result<BufReader<File>, Problem> {

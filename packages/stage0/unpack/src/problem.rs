@@ -61,10 +61,8 @@ pub enum Problem {
     Duplicate,
     /// The path already existed before the archive was unpacked.
     Exists,
-    /// The entry is a device, a pipe or a socket.
-    Device,
-    /// The target of a symlink leads out of the destination, or may do so indirectly.
-    LinkEscapes(String),
+    /// Another entry, which has this name in the archive, would get the same path.
+    Collision(String),
     /// The target of a symlink is empty, too long, or not a valid path.
     LinkTarget,
     /// The target of a hard link is not a file that has already been unpacked.
@@ -132,11 +130,8 @@ impl fmt::Display for Problem {
             Self::ThroughFile => f.write_str("path leads through a file"),
             Self::Duplicate => f.write_str("is in the archive twice"),
             Self::Exists => f.write_str("exists already"),
-            Self::Device => f.write_str("is a device, a pipe or a socket"),
-            Self::LinkEscapes(target) => {
-                write!(f, "symlink may lead out of the destination, to `{target}`")
-            }
-            Self::LinkTarget => f.write_str("target of symlink is empty, too long or not UTF-8"),
+            Self::Collision(other) => write!(f, "would get the same path as `{other}`"),
+            Self::LinkTarget => f.write_str("target of symlink is empty, too long or contains NUL"),
             Self::LinkMissing(target) => {
                 write!(f, "hard link to `{target}`, which is no file unpacked before")
             }
@@ -146,3 +141,5 @@ impl fmt::Display for Problem {
 }
 
 impl Error for UnpackError {}
+
+impl Error for Problem {}

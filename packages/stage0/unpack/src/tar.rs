@@ -2,14 +2,14 @@
 //! extended headers.
 //!
 //! Parsing is strict wherever other tools disagree with each other, because attacks exploit such
-//! differences. Headers must have valid checksums. An end marker is required, and only zeros can
-//! follow it.
+//! differences. Headers must have valid checksums. No entry can follow the end marker.
 
 use std::io::{ErrorKind, Read};
 
 use crate::compression::skip;
 use crate::destination::Destination;
 use crate::problem::{EntryProblem, Problem};
+use crate::sparse::{self, Expanded};
 
 /// Size of a block, in bytes. Headers and contents are padded to full blocks.
 pub(crate) const BLOCK_BYTES: usize = 512;
@@ -35,21 +35,34 @@ pub(crate) fn unpack(
     destination: &mut Destination<'_>,
 ) -> Result<(), EntryProblem> {
     let mut extended = Extended::default();
+    destination.has_versions = true;
     loop {
-        let block = block(archive)?;
-        if is_zero(&block) {
+        let start = crate::start(archive)?;
+        if is_zero(&start) {
             if extended != Extended::default() {
                 return Err(Problem::Malformed("extended header without an entry").into());
             }
-            return Ok(end(archive)?);
+            if start.is_empty() {
+                destination.notices.add("the archive may be incomplete", "it has no end marker");
+            }
+            if has_trailer(archive)? {
+                destination.notices.add("ignored", Problem::TrailingData);
+            }
+            return Ok(());
         }
+        let block = start.try_into().map_err(|_| Problem::Truncated)?;
         let header = Header(&block);
-        let name = extended.path.clone().unwrap_or_else(|| header.name());
+        let name = extended
+            .sparse_path
+            .as_ref()
+            .or(extended.path.as_ref())
+            .cloned()
+            .unwrap_or_else(|| header.name());
         let unpacked = if header.is_extended() {
             header.checked().and_then(|()| extended.read(&header, archive))
         } else {
             let extended = std::mem::take(&mut extended);
-            header.checked().and_then(|()| entry(&header, &name, &extended, archive, destination))
+            header.checked().and_then(|()| entry(&header, &name, extended, archive, destination))
         };
         unpacked.map_err(|problem| problem.of(&name))?;
     }
@@ -61,6 +74,10 @@ struct Extended {
     path: Option<Vec<u8>>,
     link: Option<Vec<u8>>,
     size: Option<u64>,
+    sparse_path: Option<Vec<u8>>,
+    sparse_size: Option<u64>,
+    /// Empty if the map is at the start of the content.
+    sparse_map: Vec<u64>,
 }
 
 impl Extended {
@@ -79,7 +96,7 @@ impl Extended {
         match header.kind() {
             b'L' => self.path = Some(text(&content).to_vec()),
             b'K' => self.link = Some(text(&content).to_vec()),
-            b'x' => self.read_pax(&content)?,
+            b'x' | b'X' => self.read_pax(&content)?,
             _ => {
                 // This header applies to the whole archive. It usually contains only a commit id,
                 // which is ignored.
@@ -93,10 +110,50 @@ impl Extended {
         Ok(())
     }
 
+    fn add_to_map(&mut self, number: Option<u64>) -> Result<(), Problem> {
+        let number = number.filter(|_| self.sparse_map.len() < sparse::NUMBERS_MAX);
+        self.sparse_map.push(number.ok_or(sparse::MALFORMED)?);
+        Ok(())
+    }
+
+    /// Reads a map in GNU's format, which begins in the header and can continue in further blocks.
+    fn read_gnu_map(&mut self, header: &Header<'_>, archive: &mut dyn Read) -> Result<(), Problem> {
+        self.sparse_size = Some(number(&header.0[483..495]).ok_or(sparse::MALFORMED)?);
+        let mut fields = header.0[386..483].to_vec();
+        loop {
+            for field in fields.chunks_exact(12).take_while(|field| !is_zero(field)) {
+                self.add_to_map(number(field))?;
+            }
+            if fields.ends_with(&[0]) {
+                return Ok(());
+            }
+            fields = block(archive)?[..505].to_vec();
+        }
+    }
+
+    /// Reads a map from whole blocks of lines: the number of parts, and two numbers for each.
+    fn read_content_map(&mut self, content: &mut dyn Read) -> Result<(), Problem> {
+        let mut line = Vec::new();
+        while line.len() < BLOCK_BYTES {
+            for byte in block(content)? {
+                if byte != b'\n' {
+                    line.push(byte);
+                    continue;
+                }
+                self.add_to_map(decimal(&std::mem::take(&mut line)))?;
+                if self.sparse_map[0].saturating_mul(2) < self.sparse_map.len() as u64 {
+                    self.sparse_map.remove(0);
+                    return Ok(());
+                }
+            }
+        }
+        Err(sparse::MALFORMED)
+    }
+
     /// Reads records of the form `LENGTH KEY=VALUE\n`. `LENGTH` is the length of the whole record.
     fn read_pax(&mut self, mut content: &[u8]) -> Result<(), Problem> {
         const MALFORMED: Problem = Problem::Malformed("extended header of pax");
-        while !content.is_empty() {
+        while !is_zero(content) {
             let blank = content.iter().position(|byte| *byte == b' ');
             let (length, _) = content.split_at(blank.ok_or(MALFORMED)?);
             let length = decimal(length).ok_or(MALFORMED)?;
@@ -118,8 +175,14 @@ impl Extended {
                 b"path" => self.path = Some(value.to_vec()),
                 b"linkpath" => self.link = Some(value.to_vec()),
                 b"size" => self.size = Some(decimal(value).ok_or(MALFORMED)?),
-                _ if key.starts_with(b"GNU.sparse.") => {
-                    return Err(Problem::Unsupported("a sparse file"));
+                b"GNU.sparse.name" => self.sparse_path = Some(value.to_vec()),
+                b"GNU.sparse.size" | b"GNU.sparse.realsize" => {
+                    self.sparse_size = Some(decimal(value).ok_or(MALFORMED)?);
+                }
+                b"GNU.sparse.map" | b"GNU.sparse.offset" | b"GNU.sparse.numbytes" => {
+                    value
+                        .split(|byte| *byte == b',')
+                        .try_for_each(|it| self.add_to_map(decimal(it)))?;
                 }
                 _ => {}
             }
@@ -132,7 +195,7 @@ impl Extended {
 fn entry(
     header: &Header<'_>,
     name: &[u8],
-    extended: &Extended,
+    mut extended: Extended,
     archive: &mut dyn Read,
     destination: &mut Destination<'_>,
 ) -> Result<(), Problem> {
@@ -144,8 +207,8 @@ fn entry(
     match header.kind() {
         // Before ustar, a directory was a file with a `/` at the end of its name.
         0 | b'0' if name.ends_with(b"/") && size == 0 => directory(name, destination),
-        0 | b'0' | b'7' => file(name, size, archive, destination),
-        b'1' | b'2' | b'5' if size != 0 => Err(Problem::Unsupported("content without a file")),
+        0 | b'0' | b'7' => file(name, size, extended, archive, destination),
+        b'1' | b'2' if size != 0 => Err(Problem::Unsupported("content without a file")),
         b'1' => match destination.choose(name, false)? {
             Some(path) => destination.hard_link(&path, &link),
             None => Ok(()),
@@ -155,14 +218,21 @@ fn entry(
             None => Ok(()),
         },
         b'5' => directory(name, destination),
-        b'3' | b'4' | b'6' => match destination.choose(name, false)? {
-            Some(_) => Err(Problem::Device),
-            None => Ok(()),
-        },
-        b'S' => Err(Problem::Unsupported("a sparse file")),
-        b'V' => {
-            skip(archive, size).map_err(Problem::Read)?; // The name of the volume.
-            skip_padding(archive, size)
+        b'3' | b'4' | b'6' => {
+            if let Some(path) = destination.choose(name, false)? {
+                destination.notices.add("left out devices and pipes", path);
+            }
+            Ok(())
+        }
+        b'S' => {
+            extended.read_gnu_map(header, archive)?;
+            file(name, size, extended, archive, destination)
+        }
+        // The name of a volume, or a directory of an incremental backup with its listing.
+        kind @ (b'V' | b'D') => {
+            skip(archive, size).map_err(Problem::Read)?;
+            skip_padding(archive, size)?;
+            if kind == b'D' { directory(name, destination) } else { Ok(()) }
         }
         _ => Err(Problem::Unsupported("an entry of this type")),
     }
@@ -178,13 +248,22 @@ fn directory(name: &[u8], destination: &mut Destination<'_>) -> Result<(), Probl
 fn file(
     name: &[u8],
     size: u64,
+    mut extended: Extended,
     archive: &mut dyn Read,
     destination: &mut Destination<'_>,
 ) -> Result<(), Problem> {
     match destination.choose(name, false)? {
         Some(path) => {
-            let written = destination.file(&path, &mut (&mut *archive).take(size))?;
-            if written < size {
+            let mut stored = (&mut *archive).take(size);
+            let whole = extended.sparse_size.unwrap_or(size);
+            if extended.sparse_size.is_none() {
+                extended.sparse_map = vec![0, size];
+            } else if extended.sparse_map.is_empty() && size > 0 {
+                extended.read_content_map(&mut stored)?;
+            }
+            if destination.file(&path, &mut Expanded::new(stored, &extended.sparse_map, whole)?)?
+                < whole
+            {
                 return Err(Problem::Truncated);
             }
         }
@@ -210,7 +289,11 @@ impl Header<'_> {
         let sum: u64 = self.0.iter().copied().map(u64::from).sum();
         let own: u64 = self.0[148..156].iter().copied().map(u64::from).sum();
         let blanks = 8 * u64::from(b' ');
-        number(&self.0[148..156]) == Some(sum - own + blanks)
+        let unsigned = sum - own + blanks;
+        // Some old programs have added signed bytes.
+        let negative = self.0.iter().filter(|byte| !byte.is_ascii()).count() as u64;
+        number(&self.0[148..156])
+            .is_some_and(|it| it == unsigned || it + 256 * negative == unsigned)
     }
 
     fn has_ustar_magic(&self) -> bool {
@@ -224,7 +307,7 @@ impl Header<'_> {
     /// Returns `true` if this header contains additional fields for the next entry or for all
     /// entries.
     fn is_extended(&self) -> bool {
-        matches!(self.kind(), b'L' | b'K' | b'x' | b'g')
+        matches!(self.kind(), b'L' | b'K' | b'x' | b'X' | b'g')
     }
 
     fn name(&self) -> Vec<u8> {
@@ -244,7 +327,6 @@ impl Header<'_> {
     }
 }
 
-/// Reads the next block. There must be one, because an archive ends with a block of zeros.
 fn block(archive: &mut dyn Read) -> Result<Block, Problem> {
     let mut block = [0; BLOCK_BYTES];
     match archive.read_exact(&mut block) {
@@ -254,18 +336,21 @@ fn block(archive: &mut dyn Read) -> Result<Block, Problem> {
     }
 }
 
-/// Reads the rest of the archive after the first block of zeros. Only zero padding, a holdover from
-/// tape drives, is allowed there. Reading to the end also verifies the checksum of the compressed
-/// data.
-fn end(archive: &mut dyn Read) -> Result<(), Problem> {
-    let mut buffer = vec![0; 16 * BLOCK_BYTES];
+/// Returns `true` if anything but zeros follows the end marker, such as a signature. An entry there
+/// is an error, because tools disagree on it. Reading to the end also verifies the checksum of the
+/// compressed data.
+fn has_trailer(archive: &mut dyn Read) -> Result<bool, Problem> {
+    let mut has_data = false;
     loop {
-        match archive.read(&mut buffer) {
-            Ok(0) => return Ok(()),
-            Ok(count) if is_zero(&buffer[..count]) => {}
-            Ok(_) => return Err(Problem::TrailingData),
-            Err(error) if error.kind() == ErrorKind::Interrupted => {}
-            Err(error) => return Err(Problem::Read(error)),
+        match crate::start(archive) {
+            Ok(block) if block.is_empty() => return Ok(has_data),
+            Ok(block) if is_zero(&block) => {}
+            Ok(block) if is_tar(&block) => return Err(Problem::TrailingData),
+            Ok(_) => has_data = true,
+            Err(Problem::Read(error)) if error.get_ref().is_some_and(|it| it.is::<Problem>()) => {
+                return Ok(true);
+            }
+            Err(problem) => return Err(problem),
         }
     }
 }

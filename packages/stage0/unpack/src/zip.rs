@@ -1,17 +1,20 @@
-//! Zip archives with stored and deflated files, including Zip64 archives with 64-bit sizes.
+//! Zip archives, including Zip64 archives with 64-bit sizes.
 //!
 //! A zip file describes each entry twice: in the central directory at the end of the archive, and
 //! in a local header before the file. Tools that read only one of them can see different contents
 //! in the same archive. Therefore, both must have the same name and compression method, and entries
 //! must not overlap.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::{BufRead, Read, Seek, SeekFrom};
 
-use flate2::CrcReader;
+use deflate64::Deflate64Decoder;
 use flate2::bufread::DeflateDecoder;
+use flate2::{Crc, CrcReader};
 
+use crate::compression::Compression;
 use crate::destination::{Destination, TARGET_BYTES};
+use crate::names;
 use crate::problem::{EntryProblem, Problem};
 
 const LOCAL: [u8; 4] = *b"PK\x03\x04";
@@ -26,12 +29,20 @@ const END_BYTES: usize = 22;
 const END_64_BYTES: usize = 56;
 const LOCATOR_64_BYTES: usize = 20;
 
+/// Maximum length of the end record with its comment and any padding.
+const TAIL_BYTES: u64 = 2 << 20;
+
 const MALFORMED: Problem = Problem::Malformed("directory of a zip file");
 
 /// Returns `true` if a file that begins with `start` is a zip file. An empty archive has only an
 /// end record.
 pub(crate) fn is_zip(start: &[u8]) -> bool {
     start.starts_with(&LOCAL) || start.starts_with(&END)
+}
+
+/// Returns `true` if a zip archive follows other data, such as a program that unpacks it.
+pub(crate) fn has_directory<R: BufRead + Seek>(archive: &mut R) -> bool {
+    Directory::find(archive).is_ok()
 }
 
 /// Unpacks all entries, in the order of the central directory.
@@ -41,15 +52,27 @@ pub(crate) fn unpack<R: BufRead + Seek>(
 ) -> Result<(), EntryProblem> {
     let directory = Directory::find(archive)?;
     let mut used = Used::default();
+    let mut seen = BTreeSet::new();
+    if directory.has_trailer {
+        destination.notices.add("ignored", Problem::TrailingData);
+    }
     let mut at = directory.start;
     for _ in 0..directory.count {
         if at >= directory.end {
             return Err(MALFORMED.into());
         }
-        let entry = Entry::read(archive, &mut at)?;
+        let mut entry = Entry::read(archive, &mut at)?;
+        entry.offset = entry.offset.checked_add(directory.prefix).ok_or(MALFORMED)?;
         entry
-            .unpack(archive, directory.start, &mut used, destination)
+            .seek_content(archive, directory.start, &mut used)
             .map_err(|problem| problem.of(&entry.name))?;
+        if seen.insert((entry.name.clone(), entry.kind, entry.size, entry.crc)) {
+            entry.unpack(archive, destination).map_err(|problem| problem.of(&entry.name))?;
+        } else if !entry.path.ends_with(b"/") {
+            destination
+                .notices
+                .add("in the archive twice, with the same checksum", names::escape(&entry.path));
+        }
     }
     if at != directory.end {
         return Err(MALFORMED.into());
@@ -62,26 +85,27 @@ struct Directory {
     start: u64,
     end: u64,
     count: u64,
+    /// The number of bytes before the archive that its offsets do not include.
+    prefix: u64,
+    has_trailer: bool,
 }
 
 impl Directory {
     fn find<R: BufRead + Seek>(archive: &mut R) -> Result<Self, Problem> {
         let length = archive.seek(SeekFrom::End(0)).map_err(Problem::Read)?;
-        let longest = (END_BYTES + usize::from(u16::MAX)) as u64;
-        let tail_start = length.saturating_sub(longest);
+        let tail_start = length.saturating_sub(TAIL_BYTES);
         let mut tail = Vec::new();
         seek(archive, tail_start)?;
         archive.read_to_end(&mut tail).map_err(Problem::Read)?;
 
-        // The end record can be followed by a comment of any length. The record is valid if its
-        // comment ends exactly at the end of the file.
-        let (at, end) = tail
+        // A comment and padding can follow the end record.
+        let (at, end, trailer) = tail
             .windows(END_BYTES)
             .enumerate()
             .rev()
-            .find(|(at, end)| {
-                let comment = usize::from(u16_at(end, 20));
-                end.starts_with(&END) && at + END_BYTES + comment == tail.len()
+            .filter(|(_, end)| end.starts_with(&END))
+            .find_map(|(at, end)| {
+                Some((at, end, tail.get(at + END_BYTES + usize::from(u16_at(end, 20))..)?))
             })
             .ok_or(Problem::Truncated)?;
         let mut limit = tail_start + at as u64;
@@ -90,10 +114,7 @@ impl Directory {
         let mut start = u64::from(u32_at(end, 16));
         let mut is_one_disk = u16_at(end, 8) == u16_at(end, 10) && u16_at(end, 4) == u16_at(end, 6);
 
-        let is_64 = count == u64::from(u16::MAX)
-            || size == u64::from(u32::MAX)
-            || start == u64::from(u32::MAX);
-        if is_64 && let Some(locator_at) = limit.checked_sub(LOCATOR_64_BYTES as u64) {
+        if let Some(locator_at) = limit.checked_sub(LOCATOR_64_BYTES as u64) {
             let locator: [u8; LOCATOR_64_BYTES] = bytes_at(archive, locator_at)?;
             if locator.starts_with(&LOCATOR_64) {
                 limit = u64_at(&locator, 8);
@@ -113,17 +134,22 @@ impl Directory {
         if !is_one_disk {
             return Err(Problem::Unsupported("a zip file in several parts"));
         }
-        let end = start.checked_add(size).ok_or(MALFORMED)?;
-        if end != limit {
+        let prefix =
+            start.checked_add(size).and_then(|end| limit.checked_sub(end)).ok_or(MALFORMED)?;
+        // This would be an inner archive, or the last of two. The other entries would get lost.
+        if prefix > 0 && bytes_at(archive, 0)? == LOCAL {
             return Err(MALFORMED);
         }
-        Ok(Self { start, end, count })
+        let has_trailer = trailer.iter().any(|byte| *byte != 0);
+        Ok(Self { start: start + prefix, end: limit, count, prefix, has_trailer })
     }
 }
 
 /// An entry of the central directory.
 struct Entry {
     name: Vec<u8>,
+    /// The name with `/` as the separator, and in UTF-8 if its encoding is known.
+    path: Vec<u8>,
     method: u16,
     flags: u16,
     crc: u32,
@@ -148,6 +174,7 @@ impl Entry {
         *at += (CENTRAL_BYTES + name.len() + extra.len()) as u64 + u64::from(comment);
         let is_unix = matches!(header[5], 3 | 19); // Unix or macOS.
         let mut entry = Self {
+            path: name.clone(),
             name,
             flags: u16_at(&header, 8),
             method: u16_at(&header, 10),
@@ -157,16 +184,31 @@ impl Entry {
             offset: u64::from(u32_at(&header, 42)),
             kind: if is_unix { u32_at(&header, 38) >> 16 & 0o170_000 } else { 0 },
         };
-        entry.read_64(&extra)?;
+        entry.read_extra(&extra)?;
+        if !is_unix {
+            entry.path = names::from_windows(&entry.path).into();
+            let has_directory_attribute = header[38] & 0x10 != 0;
+            if has_directory_attribute && entry.size == 0 {
+                entry.path.push(b'/');
+            }
+        }
         Ok(entry)
     }
 
-    /// Reads the Zip64 field, which holds the values that do not fit into 32 bits.
-    fn read_64(&mut self, mut extra: &[u8]) -> Result<(), Problem> {
+    /// Reads the name in UTF-8, and the values that do not fit into 32 bits.
+    fn read_extra(&mut self, mut extra: &[u8]) -> Result<(), Problem> {
         while let Some((head, rest)) = extra.split_at_checked(4) {
             let length = usize::from(u16_at(head, 2));
-            let (mut field, rest) = rest.split_at_checked(length).ok_or(MALFORMED)?;
+            // Some programs align the entries with arbitrary bytes.
+            let Some((mut field, rest)) = rest.split_at_checked(length) else { break };
             extra = rest;
+            if let (0x7075, [1, _, _, _, _, _, ..]) = (u16_at(head, 0), field) {
+                let mut crc = Crc::new();
+                crc.update(&self.name);
+                if crc.sum() == u32_at(field, 1) {
+                    self.path = field[5..].to_vec();
+                }
+            }
             if u16_at(head, 0) != 1 {
                 continue;
             }
@@ -181,21 +223,17 @@ impl Entry {
         Ok(())
     }
 
-    /// Unpacks the entry if it is selected. Its content must end before `limit`.
+    /// Unpacks the entry if it is selected. `archive` is at its content.
     fn unpack<R: BufRead + Seek>(
         &self,
         archive: &mut R,
-        limit: u64,
-        used: &mut Used,
         destination: &mut Destination<'_>,
     ) -> Result<(), Problem> {
         const DIRECTORY: u32 = 0o040_000;
-        const FILE: u32 = 0o100_000;
         const SYMLINK: u32 = 0o120_000;
 
-        self.seek_content(archive, limit, used)?;
-        let is_directory = self.name.ends_with(b"/") || self.kind == DIRECTORY;
-        let Some(path) = destination.choose(&self.name, is_directory)? else {
+        let is_directory = self.path.ends_with(b"/") || self.kind == DIRECTORY;
+        let Some(path) = destination.choose(&self.path, is_directory)? else {
             return Ok(());
         };
         if is_directory {
@@ -205,7 +243,6 @@ impl Entry {
             return destination.directory(&path);
         }
         match self.kind {
-            0 | FILE => self.content(archive, |content| destination.file(&path, content)),
             SYMLINK => {
                 let mut target = Vec::new();
                 self.content(archive, |content| {
@@ -215,7 +252,8 @@ impl Entry {
                 })?;
                 destination.symlink(&path, &target)
             }
-            _ => Err(Problem::Device),
+            // zip stores what it has read from a pipe with the mode of that pipe.
+            _ => self.content(archive, |content| destination.file(&path, content)),
         }
     }
 
@@ -233,8 +271,10 @@ impl Entry {
         }
         let header: [u8; LOCAL_BYTES] = bytes_at(archive, self.offset)?;
         let name = bytes(archive, u16_at(&header, 26))?;
-        let agrees =
-            header.starts_with(&LOCAL) && name == self.name && u16_at(&header, 8) == self.method;
+        let slash = |byte: &u8| if *byte == b'\\' { b'/' } else { *byte };
+        let agrees = header.starts_with(&LOCAL)
+            && name.iter().map(slash).eq(self.name.iter().map(slash))
+            && u16_at(&header, 8) == self.method;
         if !agrees {
             return Err(Problem::Malformed("two headers that disagree"));
         }
@@ -256,22 +296,21 @@ impl Entry {
         let mut packed = archive.take(self.packed);
         // Read up to one byte more than expected, to detect a file that is too long.
         let limit = self.size.saturating_add(1);
-        let (size, crc) = match self.method {
-            0 => {
-                let mut content = CrcReader::new(packed.take(limit));
-                (take(&mut content)?, content.crc().sum())
-            }
-            8 => {
-                let mut content = CrcReader::new(DeflateDecoder::new(&mut packed).take(limit));
-                let size = take(&mut content)?;
-                if size == self.size && content.get_ref().get_ref().total_in() != self.packed {
-                    return Err(Problem::Size);
-                }
-                (size, content.crc().sum())
-            }
+        let decoder: Box<dyn Read> = match self.method {
+            _ if self.packed == 0 => Box::new(std::io::empty()),
+            0 => Box::new(&mut packed),
+            8 => Box::new(DeflateDecoder::new(&mut packed)),
+            9 => Box::new(Deflate64Decoder::with_buffer(&mut packed)),
+            12 => Compression::Bzip2.reader(&mut packed),
+            93 => Compression::Zstd.reader(&mut packed),
+            95 => Compression::Xz.reader(&mut packed),
             _ => return Err(Problem::Unsupported("this method of compression")),
         };
-        if size != self.size {
+        let mut content = CrcReader::new(decoder.take(limit));
+        let size = take(&mut content)?;
+        let crc = content.crc().sum();
+        drop(content);
+        if size != self.size || packed.limit() > 0 {
             return Err(Problem::Size);
         }
         if crc != self.crc {

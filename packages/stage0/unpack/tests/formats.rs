@@ -193,7 +193,7 @@ fn choice_selects_and_renames_entries() {
         let out = Bench::new("s", &fixture("sample.tar.gz")).unpack(&choice(words));
         assert_eq!(out, Err(message.to_owned()));
     };
-    refuses("strip=2", "pkg/bin/link: symlink may lead out of the destination, to `../hello.txt`");
+    chooses("strip=2 only=link", "[left out symlinks that may lead outside: link -> ../hello.txt]");
     refuses("only=pkg/hard pkg/hard=>.", "pkg/hard: has no name");
     refuses("only=nothing", "nothing in this archive was chosen");
     refuses("strip=9", "nothing in this archive was chosen");

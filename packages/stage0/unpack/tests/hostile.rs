@@ -10,7 +10,7 @@ use std::path::Path;
 use proptest::prelude::*;
 use support::{
     Bench, Stored, ar, choice, directory, entry, file, hard_link, member, pax, refuses, seal,
-    stored, symlink, tar, zip,
+    stored, symlink, tar, unpacks, zip,
 };
 use unpack::destination::Choice;
 
@@ -32,13 +32,10 @@ const FIXTURES: [&str; 13] = [
 
 #[test]
 fn names_that_lead_out_are_refused() {
-    check_name("/etc/passwd", "path is absolute");
-    check_name("//x", "path is absolute");
     check_name("../x", "path contains `..`");
     check_name("a/../x", "path contains `..`");
     check_name("a/..", "path contains `..`");
     check_name(&"x".repeat(256), "name is longer than 255 bytes");
-    refuses(&tar(&[entry(b"\xff", b'0', b"", b"")]), "\u{fffd}: path is not UTF-8");
     refuses(&tar(&[pax(b'x', &["path=a\0b"]), file("x", "")]), "a\0b: path contains a NUL byte");
     refuses(&zip(&[stored("a\0b", "")]), "a\0b: path contains a NUL byte");
     refuses(&tar(&[file("", "1")]), ": has no name");
@@ -65,16 +62,15 @@ fn check_name(name: &str, problem: &str) {
 }
 
 #[test]
-fn symlinks_that_lead_out_are_refused() {
+fn symlinks_that_lead_out_are_left_out() {
     check_link("l", "/etc");
     check_link("l", "..");
     check_link("d/l", "../..");
     check_link("d/l", "../../d");
     check_link("d/l", "x/../../..");
     check_link("d/l", "x/..");
-    let target = "target of symlink is empty, too long or not UTF-8";
+    let target = "target of symlink is empty, too long or contains NUL";
     refuses(&tar(&[symlink("l", "")]), &format!("l: {target}"));
-    refuses(&tar(&[entry(b"l", b'2', b"\xff", b"")]), &format!("l: {target}"));
     let long = "x/".repeat(2048);
     refuses(
         &tar(&[pax(b'x', &[&format!("linkpath={long}")]), symlink("l", "")]),
@@ -87,19 +83,23 @@ fn symlinks_that_lead_out_are_refused() {
 
 #[track_caller]
 fn check_link(name: &str, target: &str) {
-    let message = format!("{name}: symlink may lead out of the destination, to `{target}`");
-    refuses(&tar(&[symlink(name, target)]), &message);
-    let mut file = stored(name, target);
-    file.mode = 0o120_777;
-    refuses(&zip(&[file]), &message);
+    let parent = if name.contains('/') { "d/ " } else { "" };
+    let expected = format!("{parent}[left out symlinks that may lead outside: {name} -> {target}]");
+    unpacks(&tar(&[symlink(name, target)]), &expected);
+    unpacks(&zip(&[Stored { mode: 0o120_777, ..stored(name, target) }]), &expected);
+    let inner = format!("{name}/f");
+    refuses(
+        &tar(&[symlink(name, target), file(&inner, "")]),
+        &format!("{inner}: path leads through a symlink"),
+    );
 }
 
 /// `a/b/up -> ../..` leads to the root, which is allowed. `a/b/up/..` would lead out of it.
 #[test]
-fn symlinks_that_lead_out_indirectly_are_refused() {
-    refuses(
-        &tar(&[symlink("a/b/up", "../.."), symlink("a/b/x", "up/.."), file("a/b/x/f", "")]),
-        "a/b/x: symlink may lead out of the destination, to `up/..`",
+fn symlinks_that_lead_out_indirectly_are_left_out() {
+    unpacks(
+        &tar(&[symlink("a/b/up", "../.."), symlink("a/b/x", "up/..")]),
+        "a/ a/b/ a/b/up->../.. [left out symlinks that may lead outside: a/b/x -> up/..]",
     );
 }
 
@@ -133,21 +133,18 @@ fn entries_through_symlinks_are_refused() {
 #[test]
 fn duplicate_entries_are_refused() {
     let twice = "a: is in the archive twice";
-    refuses(&tar(&[file("a", "1"), file("a", "1")]), twice);
-    refuses(&tar(&[file("a", "1"), file("./a", "2")]), "./a: is in the archive twice");
-    refuses(&tar(&[file("a", ""), symlink("a", "b")]), twice);
-    refuses(&tar(&[symlink("a", "b"), file("a", "")]), twice);
     refuses(&tar(&[symlink("a", "b"), directory("a")]), twice);
     refuses(&tar(&[directory("a"), symlink("a", "b")]), twice);
     refuses(&tar(&[directory("a"), file("a", "")]), twice);
     refuses(&tar(&[file("a", ""), directory("a")]), twice);
-    refuses(&tar(&[file("b", ""), file("a", ""), hard_link("a", "b")]), twice);
-    refuses(&tar(&[file("a", ""), hard_link("a", "a")]), twice);
     refuses(&tar(&[file("a", ""), file("a/b", "")]), "a/b: path leads through a file");
-    refuses(&zip(&[stored("a", "1"), stored("a", "1")]), twice);
+    refuses(&zip(&[stored("a", "1"), stored("a", "2")]), twice);
     refuses(&ar(&[member("a", "1"), member("a", "1")]), twice);
     let bench = Bench::new("archive", &tar(&[file("x/a", ""), file("y/a", "")]));
-    assert_eq!(bench.unpack(&choice("strip=1")), Err("y/a: is in the archive twice".to_owned()));
+    assert_eq!(
+        bench.unpack(&choice("strip=1")),
+        Err("y/a: would get the same path as `x/a`".to_owned())
+    );
 
     // Existing files remain unchanged.
     for there in ["a", "a/b"] {
@@ -169,9 +166,8 @@ fn hard_links_to_missing_files_are_refused() {
     refuses(&tar(&[hard_link("l", "a"), file("a", "")]), &missing("a"));
     refuses(&tar(&[hard_link("l", "l")]), &missing("l"));
     refuses(&tar(&[directory("d"), hard_link("l", "d")]), &missing("d"));
-    refuses(&tar(&[symlink("s", "a"), hard_link("l", "s")]), &missing("s"));
     refuses(&tar(&[file("d/a", ""), symlink("s", "d"), hard_link("l", "s/a")]), &missing("s/a"));
-    refuses(&tar(&[hard_link("l", "/etc/passwd")]), "l: path is absolute");
+    refuses(&tar(&[hard_link("l", "/etc/passwd")]), &missing("etc/passwd"));
     refuses(&tar(&[hard_link("l", "../x")]), "l: path contains `..`");
     let bench = Bench::new("archive", &tar(&[file("a", ""), hard_link("l", "a")]));
     assert_eq!(bench.unpack(&choice("only=l")), Err(missing("a")));
@@ -180,22 +176,6 @@ fn hard_links_to_missing_files_are_refused() {
     fs::create_dir_all(bench.root().join("out")).unwrap();
     fs::write(bench.root().join("out/before"), "").unwrap();
     assert_eq!(bench.unpack(&Choice::default()), Err(missing("before")));
-}
-
-#[test]
-fn devices_are_refused() {
-    for kind in [b'3', b'4', b'6'] {
-        let archive = tar(&[entry(b"dev/x", kind, b"", b""), file("a", "1")]);
-        refuses(&archive, "dev/x: is a device, a pipe or a socket");
-        // The archive can be unpacked if the device is excluded.
-        let out = Bench::new("archive", &archive).unpack(&choice("only=!dev/**"));
-        assert_eq!(out.unwrap(), ["a=1"]);
-    }
-    for mode in [0o020_644, 0o060_644, 0o010_644, 0o140_644] {
-        let mut device = stored("x", "");
-        device.mode = mode;
-        refuses(&zip(&[device]), "x: is a device, a pipe or a socket");
-    }
 }
 
 #[test]
@@ -217,11 +197,15 @@ fn invalid_tar_headers_are_refused() {
     refuses(&sealed(124, b"\xff\xff\xff\xff"), "a: damaged: size in a header");
     refuses(&sealed(124, b"\x80\0\0\x01"), "a: damaged: size in a header");
     refuses(&sealed(124, b"77777777777\0"), "a: ends early");
-    refuses(&sealed(156, b"S"), "a: a sparse file: not supported");
     refuses(&sealed(156, b"Z"), "a: an entry of this type: not supported");
-    refuses(&sealed(156, b"5"), "a: content without a file: not supported");
+    refuses(&sealed(156, b"2"), "a: content without a file: not supported");
     let pax_of = |records: &[&str]| tar(&[pax(b'x', records), file("a", "1")]);
-    refuses(&pax_of(&["GNU.sparse.map=1"]), "pax: a sparse file: not supported");
+    for map in ["1", "9,1", "0,2", "5,1,2,0", "18446744073709551615,1"] {
+        refuses(
+            &pax_of(&["GNU.sparse.size=9", &format!("GNU.sparse.map={map}")]),
+            "a: damaged: map of a sparse file",
+        );
+    }
     refuses(&pax_of(&["path="]), "pax: damaged: extended header of pax");
     refuses(&pax_of(&["size=x"]), "pax: damaged: extended header of pax");
     refuses(&pax_of(&["size=99999999999999999999"]), "pax: damaged: extended header of pax");
@@ -252,12 +236,8 @@ fn invalid_tar_headers_are_refused() {
 
 #[test]
 fn truncated_tar_is_refused() {
-    refuses(&file("a", "1"), "ends early");
     refuses(&file("a", "1")[..1000], "a: ends early");
     refuses(&file("a", "1")[..512], "a: ends early");
-    let mut archive = tar(&[file("a", "1")]);
-    archive.push(1);
-    refuses(&archive, "more data after the end of the archive");
     // A second archive follows the first.
     let archive = tar(&[file("a", "1")]);
     refuses(&archive.repeat(2), "more data after the end of the archive");
@@ -274,7 +254,7 @@ fn contradictory_zip_is_refused() {
     refuses(&change(|file| file.size = Some(6)), "a: size does not match");
     refuses(&change(|file| file.size = Some(8)), "a: size does not match");
     refuses(&change(|file| file.flags = 1), "a: encryption: not supported");
-    refuses(&change(|file| file.method = 12), "a: this method of compression: not supported");
+    refuses(&change(|file| file.method = 98), "a: this method of compression: not supported");
     refuses(
         &change(|file| file.local_name = Some("b".to_owned())),
         "a: damaged: two headers that disagree",
@@ -285,7 +265,6 @@ fn contradictory_zip_is_refused() {
     second.content = b"content".to_vec();
     refuses(&zip(&[stored("a", "content"), second]), "a: damaged: two entries that overlap");
     let good = zip(&[stored("a", "content")]);
-    refuses(&[&good[..], b"x"].concat(), "ends early");
     refuses(&[b"PK\x03\x04", &good[..]].concat(), "damaged: directory of a zip file");
     let mut fewer = zip(&[stored("a", "1"), stored("b", "2")]);
     let end = fewer.len() - 22;
@@ -324,11 +303,15 @@ fn unknown_format_is_refused() {
 }
 
 #[test]
-fn trailing_data_is_refused() {
+fn padding_is_ignored_and_other_trailing_data_is_reported() {
     for name in FIXTURES.into_iter().filter(|name| *name != "gnu.ar") {
-        let content = [&fixture(name)[..], b"more"].concat();
-        let out = Bench::new(name, &content).unpack(&Choice::default());
-        assert!(out.is_err(), "{name}: {out:?}");
+        let with = |end: &[u8]| {
+            Bench::new(name, &[&fixture(name), end].concat()).unpack(&Choice::default())
+        };
+        assert_eq!(with(&[0; 100_001]), Ok(with(b"").unwrap()), "{name}");
+        let out = with(b"more");
+        assert_eq!(out.is_err(), name.starts_with("hello"), "{name}: {out:?}");
+        assert!(format!("{out:?}").contains("more data after the end"), "{name}: {out:?}");
     }
 }
 

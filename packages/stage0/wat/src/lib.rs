@@ -120,7 +120,7 @@ pub fn assemble(text: &str) -> Result<Vec<u8>, TextError> {
 }
 
 fn assemble_file(from: &Path, to: &Path) -> Result<(), AssemblyError> {
-    let text = fs::read(from).map_err(TreeError::at(from))?;
+    let text = stage0::text::decode(fs::read(from).map_err(TreeError::at(from))?);
     let text = String::from_utf8(text).map_err(|_| AssemblyError::NotUtf8(from.to_owned()))?;
     let binary =
         assemble(&text).map_err(|error| AssemblyError::Text { file: from.to_owned(), error })?;

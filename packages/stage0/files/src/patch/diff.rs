@@ -46,6 +46,8 @@ pub(super) struct Hunk<'a> {
     pub(super) old_start: usize,
     pub(super) old: Vec<&'a [u8]>,
     pub(super) new: Vec<&'a [u8]>,
+    /// `true` if the headers end with CRLF too, so that line ends say nothing about the file.
+    pub(super) is_converted: bool,
 }
 
 impl Hunk<'_> {
@@ -80,7 +82,7 @@ pub enum DiffFault {
     Truncated,
     /// The patch changes a binary file.
     Binary,
-    /// A name is in quotes, because it contains unusual characters.
+    /// A name in quotes is malformed.
     QuotedName,
     /// A name has too few components to strip.
     ShortName,
@@ -98,7 +100,7 @@ impl fmt::Display for DiffError {
             DiffFault::HunkLine => f.write_str("malformed line in a hunk"),
             DiffFault::Truncated => f.write_str("patch ends within a hunk"),
             DiffFault::Binary => f.write_str("binary patches can't be applied"),
-            DiffFault::QuotedName => f.write_str("quoted names can't be read"),
+            DiffFault::QuotedName => f.write_str("this quoted name can't be read"),
             DiffFault::ShortName => f.write_str("name has too few components to strip"),
             DiffFault::Name(fault) => fault.fmt(f),
         }
@@ -179,7 +181,7 @@ impl<'a> Reader<'a> {
             Change::Modify(name(new, self.strip, line + 1)?)
         };
         self.next += 2;
-        let hunks = self.hunks()?;
+        let hunks = self.hunks(self.lines[self.next - 1].ends_with(b"\r\n"))?;
         Ok(FileDiff { line, change, hunks })
     }
 
@@ -243,10 +245,10 @@ impl<'a> Reader<'a> {
         Ok(header)
     }
 
-    fn hunks(&mut self) -> Result<Vec<Hunk<'a>>, DiffError> {
+    fn hunks(&mut self, is_converted: bool) -> Result<Vec<Hunk<'a>>, DiffError> {
         let mut hunks = Vec::new();
         while self.peek().is_some_and(|line| line.starts_with(b"@@ -")) {
-            hunks.push(self.hunk()?);
+            hunks.push(self.hunk(is_converted)?);
         }
         if hunks.is_empty() {
             return Err(self.fault(DiffFault::HunkHeader));
@@ -254,11 +256,12 @@ impl<'a> Reader<'a> {
         Ok(hunks)
     }
 
-    fn hunk(&mut self) -> Result<Hunk<'a>, DiffError> {
+    fn hunk(&mut self, is_converted: bool) -> Result<Hunk<'a>, DiffError> {
         let header = self.lines[self.next];
         let (old_start, mut old_left, mut new_left) =
             ranges(header).ok_or_else(|| self.fault(DiffFault::HunkHeader))?;
-        let mut hunk = Hunk { line: self.next + 1, old_start, old: Vec::new(), new: Vec::new() };
+        let mut hunk =
+            Hunk { line: self.next + 1, old_start, old: Vec::new(), new: Vec::new(), is_converted };
         self.next += 1;
         // The sides to which the last line belongs: old and new. A following line with `\` refers
         // to these sides.
@@ -267,10 +270,10 @@ impl<'a> Reader<'a> {
             let line = self.peek();
             if let Some(b'\\') = line.and_then(|line| line.first()) {
                 if sides.0 {
-                    drop_newline(&mut hunk.old);
+                    drop_newline(&mut hunk.old, is_converted);
                 }
                 if sides.1 {
-                    drop_newline(&mut hunk.new);
+                    drop_newline(&mut hunk.new, is_converted);
                 }
                 sides = (false, false);
                 self.next += 1;
@@ -309,10 +312,8 @@ impl<'a> Reader<'a> {
 /// Parses the name `text` on line `line`, and removes its first `strip` components.
 fn name(text: &[u8], strip: usize, line: usize) -> Result<Relative, DiffError> {
     let fault = |fault| DiffError { line, fault };
-    if text.starts_with(b"\"") {
-        return Err(fault(DiffFault::QuotedName));
-    }
-    let mut rest = text;
+    let text = unquote(text).ok_or(fault(DiffFault::QuotedName))?;
+    let mut rest = &text[..];
     for _ in 0..strip {
         let slash = rest.iter().position(|byte| *byte == b'/');
         rest = &rest[slash.ok_or(fault(DiffFault::ShortName))?..];
@@ -327,10 +328,31 @@ fn name(text: &[u8], strip: usize, line: usize) -> Result<Relative, DiffError> {
     Ok(name)
 }
 
+/// Decodes a name that Git has written as a C string, which it does unless the name is plain ASCII.
+fn unquote(text: &[u8]) -> Option<Vec<u8>> {
+    let Some(quoted) = text.strip_prefix(b"\"") else { return Some(text.to_vec()) };
+    let mut rest = quoted.strip_suffix(b"\"")?;
+    let mut name = Vec::new();
+    loop {
+        let (byte, length) = match *rest {
+            [] => return Some(name),
+            [b'\\', a @ b'0'..=b'3', b @ b'0'..=b'7', c @ b'0'..=b'7', ..] => {
+                ((a & 7) << 6 | (b & 7) << 3 | c & 7, 4)
+            }
+            [b'\\', byte @ (b'\\' | b'"'), ..] => (byte, 2),
+            [b'\\', b't', ..] => (b'\t', 2),
+            [b'\\', ..] => return None,
+            [byte, ..] => (byte, 1),
+        };
+        name.push(byte);
+        rest = &rest[length..];
+    }
+}
+
 /// Removes the newline from the last line, as required by `\ No newline at end of file`.
-fn drop_newline(lines: &mut [&[u8]]) {
+fn drop_newline(lines: &mut [&[u8]], is_converted: bool) {
     if let Some(last) = lines.last_mut() {
-        *last = last.strip_suffix(b"\n").unwrap_or(last);
+        *last = if is_converted { trim(last) } else { last.strip_suffix(b"\n").unwrap_or(last) };
     }
 }
 
@@ -372,7 +394,7 @@ fn same_name(names: &[u8]) -> Option<&[u8]> {
     let middle = names.len() / 2;
     let (old, new) = names.split_at(middle);
     let new = new.strip_prefix(b" ")?;
-    (old.strip_prefix(b"a/")? == new.strip_prefix(b"b/")?).then_some(new)
+    (unquote(old)?.strip_prefix(b"a/")? == unquote(new)?.strip_prefix(b"b/")?).then_some(new)
 }
 
 fn is_extended(line: &[u8]) -> bool {
@@ -388,7 +410,7 @@ fn is_binary(line: &[u8]) -> bool {
 }
 
 /// Removes the line ending.
-fn trim(line: &[u8]) -> &[u8] {
+pub(super) fn trim(line: &[u8]) -> &[u8] {
     let line = line.strip_suffix(b"\n").unwrap_or(line);
     line.strip_suffix(b"\r").unwrap_or(line)
 }

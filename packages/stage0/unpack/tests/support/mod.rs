@@ -29,8 +29,8 @@ impl Bench {
         self.dir.path()
     }
 
-    /// Unpacks the archive. Returns the output of [`list`], or the error message without the path
-    /// of the archive.
+    /// Unpacks the archive. Returns the output of [`list`] and the notices in brackets, or the
+    /// error message without the path of the archive.
     pub(crate) fn unpack(&self, choice: &Choice) -> Result<Vec<String>, String> {
         let archive = self.root().join(&self.name);
         let out = self.root().join("out");
@@ -42,7 +42,10 @@ impl Bench {
             .collect();
         assert_eq!(outside, Vec::<String>::new(), "written outside");
         match result {
-            Ok(()) => Ok(list(&out)),
+            Ok(notices) => Ok(list(&out)
+                .into_iter()
+                .chain(notices.iter().map(|it| format!("[{it}]")))
+                .collect()),
             Err(error) => {
                 let message = error.to_string();
                 let start = format!("{}: ", archive.display());
