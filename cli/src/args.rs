@@ -101,7 +101,7 @@ impl BuildArgs {
 
 /// Parses the address of a node.
 pub(crate) fn parse_address(text: &str) -> Result<Multiaddr, CliError> {
-    text.parse().map_err(|error| {
+    protocol::text::pasted(text).parse().map_err(|error| {
         CliError::new(Code::Usage, format!("`{text}` is not a valid address: {error}"))
             .hint("use an address such as /ip4/192.0.2.1/tcp/4720/p2p/12D3KooW…")
     })

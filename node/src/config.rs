@@ -83,7 +83,7 @@ impl Remote {
                 .map_err(|e| invalid(key, e))
         }
         let node = |key, id: String| {
-            id.trim().parse().map_err(|_| {
+            protocol::text::pasted(&id).parse().map_err(|_| {
                 invalid(key, format!("`{id}` is not a node id, as `assize node status` prints it"))
             })
         };

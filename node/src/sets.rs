@@ -164,7 +164,7 @@ pub fn read(root: &Path) -> Result<Pins, LockError> {
         }
         let Some(text) = document::read(&path, LOCK_BYTES_MAX)? else { return Ok(Pins::new()) };
         Format { name: "lock", version: FORMAT.into() }.check_json(&text)?;
-        match serde_json::from_str(&text)? {
+        match protocol::json::from_str(&text)? {
             Lock { version: FORMAT, sets } => Ok(sets),
             Lock { version, .. } => Err(io::Error::other(format!("unknown version {version}"))),
         }

@@ -67,6 +67,7 @@ pub mod release;
 pub mod site;
 pub mod sri;
 pub mod statement;
+pub mod text;
 pub mod ticket;
 pub mod time;
 pub mod trace;

@@ -1,8 +1,9 @@
 //! Reads and writes files for commands. The path `-` means stdin or stdout.
 
 use std::{
-    fs::File,
+    fs::{File, Permissions},
     io::{self, Read, Write},
+    os::unix::fs::PermissionsExt as _,
     path::Path,
 };
 
@@ -20,9 +21,24 @@ pub fn is_standard(path: &Path) -> bool {
     path == Path::new("-")
 }
 
-/// Writes a file atomically. If an error occurs, the old content is kept.
+/// Writes a file for others, atomically. If an error occurs, the old content is kept. A new file
+/// gets the mode that the umask allows.
 pub fn write<T>(
     path: &Path,
+    content: impl FnOnce(&mut dyn Write) -> Result<T, CliError>,
+) -> Result<T, CliError> {
+    let old = path.metadata().ok().filter(|it| it.is_file());
+    write_with_mode(path, old.map_or(0o666, |it| it.permissions().mode() & 0o777), content)
+}
+
+/// Like [`write`], but only the user can read the file.
+pub fn write_private(path: &Path, content: &[u8]) -> Result<(), CliError> {
+    write_with_mode(path, 0o600, |file| Ok(file.write_all(content)?))
+}
+
+fn write_with_mode<T>(
+    path: &Path,
+    mode: u32,
     content: impl FnOnce(&mut dyn Write) -> Result<T, CliError>,
 ) -> Result<T, CliError> {
     if is_standard(path) {
@@ -33,7 +49,10 @@ pub fn write<T>(
             .hint("choose a file in an existing directory, on a disk with free space")
     };
     let directory = path.parent().filter(|p| !p.as_os_str().is_empty()).unwrap_or(Path::new("."));
-    let file = tempfile::NamedTempFile::new_in(directory).map_err(cannot)?;
+    let file = tempfile::Builder::new()
+        .permissions(Permissions::from_mode(mode))
+        .tempfile_in(directory)
+        .map_err(cannot)?;
     let mut writer = io::BufWriter::with_capacity(1 << 20, file);
     let result = content(&mut writer)?;
     let file = writer.into_inner().map_err(|e| cannot(e.into_error()))?;
@@ -60,4 +79,11 @@ pub fn read(path: &Path, limit: u64) -> Result<Vec<u8>, CliError> {
         )),
         false => Ok(bytes),
     }
+}
+
+/// Like [`read`], for text in any encoding that editors use.
+pub fn read_text(path: &Path, limit: u64) -> Result<String, CliError> {
+    protocol::text::decode(&read(path, limit)?)
+        .map(Into::into)
+        .map_err(|e| CliError::unreadable(path, &e.into()))
 }

@@ -41,10 +41,15 @@ pub fn read_policy(text: &str) -> Result<Value, CliError> {
     }
     let bytes = file::read(Path::new(text), POLICY_BYTES_MAX)
         .map_err(|e| e.hint(format!("choose a file, or one of the presets {}", preset_names())))?;
-    serde_json::from_slice(&bytes).map_err(|e| {
-        CliError::from_error(Code::Policy, &e)
-            .hint("write the value of the configuration's `policy` field to the file, as JSON")
-    })
+    let invalid = |cause: &dyn std::fmt::Display| {
+        CliError::new(Code::Policy, format!("`{text}` is not a valid policy: {cause}"))
+    };
+    protocol::json::from_str(&protocol::text::decode(&bytes).map_err(|e| invalid(&e))?).map_err(
+        |e| {
+            invalid(&e)
+                .hint("write the value of the configuration's `policy` field to the file, as JSON")
+        },
+    )
 }
 
 /// Returns the names of all presets, for messages.

@@ -77,6 +77,6 @@ pub(super) fn review(
 }
 
 pub(super) fn read_document(path: &Path) -> Result<Document, CliError> {
-    let parsed = Document::parse(&file::read(path, GROUP_BYTES_MAX as u64)?);
+    let parsed = Document::parse(file::read_text(path, GROUP_BYTES_MAX as u64)?.as_bytes());
     parsed.map_err(|it| CliError::from(&it).detail(format!("in `{}`", path.display())))
 }

@@ -207,7 +207,7 @@ fn guard_key(store: &Store) -> Result<(), CliError> {
 
 pub(super) fn read_key(path: &Path) -> Result<KeyFile, CliError> {
     let bytes = file::read(path, key::FILE_BYTES_MAX)?;
-    KeyFile::parse(&String::from_utf8_lossy(&bytes)).map_err(|e| {
+    KeyFile::parse(&protocol::text::decode_lossy(&bytes)).map_err(|e| {
         CliError::new(Code::Key, format!("`{}` does not contain a valid key: {e}", path.display()))
     })
 }
@@ -228,8 +228,8 @@ fn backup(context: &Context, dir: &Path) -> Result<(), CliError> {
         let mut content = file::read(&path, SETTINGS_BYTES_MAX)?;
         if let Some(user) = context.machine.covered_config().filter(|_| is_generated_config(&path))
         {
-            content = [&b"(\n"[..], &file::read(user, SETTINGS_BYTES_MAX)?, b"\n) +\n", &content]
-                .concat();
+            let [user, own] = [user, &path].map(|it| file::read_text(it, SETTINGS_BYTES_MAX));
+            content = format!("(\n{}\n) +\n{}", user?, own?).into();
         }
         write_private(&dir.join(name), &content)?;
     }
@@ -361,7 +361,7 @@ fn revoke(context: &Context, since: u64, output: Option<&Path>, now: bool) -> Re
             export_feeds(&*context.machine.store()?, &[attester], 0, &mut feed)?;
             bytes.extend(&feed[evidence::MAGIC.len()..]);
         }
-        file::write(path, |file| Ok(file.write_all(&bytes)?))?;
+        file::write_private(path, &bytes)?;
         context.tell(&format!(
             "wrote `{}`; keep it safe, because {attester} no longer counts for anyone who imports it",
             path.display()

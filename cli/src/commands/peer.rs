@@ -42,7 +42,7 @@ pub(crate) enum PeerCommand {
     #[command(after_help = examples!("assize peer add /ip4/192.0.2.1/tcp/4720/p2p/12D3KooWK99VoVxNE7XzyBwXEzW7xhK7Gpv85r9F3V3fyKSUKPH5"))]
     Add {
         /// Ticket from `assize peer invite`, or address that ends with /p2p/ID
-        #[arg(value_name = "TICKET|ADDRESS")]
+        #[arg(value_name = "TICKET|ADDRESS", value_parser = pasted)]
         address: String,
     },
     /// List the nodes to connect to
@@ -52,6 +52,7 @@ pub(crate) enum PeerCommand {
     #[command(after_help = examples!("assize peer remove 12D3KooWK99VoVxNE7XzyBwXEzW7xhK7Gpv85r9F3V3fyKSUKPH5"))]
     Remove {
         /// Id of the node, from `assize peer list`
+        #[arg(value_parser = pasted)]
         id: String,
     },
 }
@@ -168,4 +169,8 @@ fn parse_ticket(text: &str) -> Result<Ticket, CliError> {
         CliError::from_error(Code::Usage, &e)
             .hint("copy the whole line that `assize peer invite` printed")
     })
+}
+
+fn pasted(text: &str) -> Result<String, std::convert::Infallible> {
+    Ok(protocol::text::pasted(text))
 }

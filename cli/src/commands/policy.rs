@@ -130,7 +130,7 @@ fn use_policy(context: &Context, text: &str) -> Result<(), CliError> {
     }
     let path = context.machine.home().join("config.jsonnet");
     context.machine.create_home()?;
-    file::write(&path, |file| Ok(file.write_all(generate_config(&policy).as_bytes())?))?;
+    file::write_private(&path, generate_config(&policy).as_bytes())?;
     context.tell(&format!("wrote `{}`", path.display()));
     Ok(())
 }

@@ -92,6 +92,7 @@ pub(crate) enum TrustCommand {
 }
 
 pub(super) fn key_or_ticket(text: &str) -> Result<AttesterKey, String> {
+    let text = protocol::text::pasted(text);
     if !text.to_ascii_lowercase().starts_with("peer:") {
         return text.parse().map_err(|e: protocol::key::KeyError| e.to_string());
     }
@@ -293,9 +294,8 @@ fn take_ticket(note: &mut Option<String>) -> Option<Ticket> {
 }
 
 fn import(context: &Context, path: &std::path::Path) -> Result<(), CliError> {
-    let bytes = file::read(path, ROSTER_BYTES_MAX)?;
-    let text = String::from_utf8(bytes).map_err(|e| CliError::from_error(Code::Failed, &e))?;
-    let others = Roster::parse(&text)?;
+    let others = Roster::parse(&file::read_text(path, ROSTER_BYTES_MAX)?)
+        .map_err(|it| CliError::from(it).detail(format!("in `{}`", path.display())))?;
     let own = context
         .machine
         .keys()

@@ -290,8 +290,9 @@ fn read(path: &Path) -> Result<Option<KeyFile>, KeyFileError> {
     if mode & 0o077 != 0 {
         return Err(KeyFileError::Exposed { path: path.into(), mode });
     }
-    let mut text = String::new();
-    file.take(FILE_BYTES_MAX).read_to_string(&mut text).map_err(io("read", path))?;
+    let mut bytes = Vec::new();
+    file.take(FILE_BYTES_MAX).read_to_end(&mut bytes).map_err(io("read", path))?;
+    let text = protocol::text::decode_lossy(&bytes);
     FORMAT.check_label(text.as_bytes()).map_err(|e| io("read", path)(e.into()))?;
     match KeyFile::parse(&text) {
         Ok(key) => Ok(Some(key)),

@@ -36,7 +36,10 @@ impl Outline {
                 let path = Rc::<str>::from(path);
                 pending.extend(index.children(children).iter().map(|id| (path.clone(), *id)));
             } else if is_read || path.ends_with(".rs") {
-                files.insert(path, String::from_utf8_lossy(text.unwrap_or_default()).into_owned());
+                files.insert(
+                    path,
+                    protocol::text::decode_lossy(text.unwrap_or_default()).into_owned(),
+                );
             }
         }
         Ok(Self(files))

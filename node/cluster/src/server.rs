@@ -54,7 +54,7 @@ impl Headers {
 
 fn read(path: &Path) -> Result<String, String> {
     match local::document::read(path, FILE_BYTES_MAX) {
-        Ok(Some(text)) => Ok(text.trim_start_matches('\u{feff}').into()),
+        Ok(Some(text)) => Ok(text),
         Ok(None) => Err(format!("`{}` does not exist", path.display())),
         Err(error) => Err(format!("cannot read `{}`: {error}", path.display())),
     }

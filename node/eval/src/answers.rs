@@ -100,7 +100,11 @@ fn files(index: &Index, archive: &[u8]) -> Result<Vec<String>, String> {
     Ok(files)
 }
 
-fn text<'a>(index: &Index, archive: &'a [u8], path: &str) -> Result<&'a str, String> {
+fn text<'a>(
+    index: &Index,
+    archive: &'a [u8],
+    path: &str,
+) -> Result<std::borrow::Cow<'a, str>, String> {
     let is_file = |id: &NodeId| matches!(index.node_of(*id), Node::File { .. });
     let file = index.lookup(path.as_bytes(), archive).filter(is_file);
     match file.and_then(|id| index.content(id, archive)) {
@@ -108,7 +112,9 @@ fn text<'a>(index: &Index, archive: &'a [u8], path: &str) -> Result<&'a str, Str
         Some(bytes) if bytes.len() > BYTES_MAX => {
             Err(format!("`{path}` exceeds {BYTES_MAX} bytes"))
         }
-        Some(bytes) => str::from_utf8(bytes).map_err(|_| format!("`{path}` is not UTF-8")),
+        Some(bytes) => {
+            protocol::text::decode_data(bytes).map_err(|_| format!("`{path}` is not UTF-8"))
+        }
     }
 }
 

@@ -110,6 +110,19 @@ pub(super) fn read(session: &Rc<Session>, call: &Call<'_>) -> Result<Val> {
 pub(super) fn parse_toml(session: &Rc<Session>, call: &Call<'_>) -> Result<Val> {
     let text = arguments(session, "parseToml", call, 0, &["text"])?.text("text")?;
     let fail = |why: String| failed(session, "parseToml", why);
-    let json = cargo_plan::parse_toml(&text).map_err(fail)?.to_string();
+    let json = cargo_plan::parse_toml(&protocol::text::decode_lossy(text.as_bytes()))
+        .map_err(|why| match session.file_with(&text) {
+            Some(file) => session.fail_in_data(
+                &file,
+                Fault::Runtime {
+                    message: format!("invalid TOML in {why}"),
+                    hint: Some(
+                        "repair the file, or let the program that wrote it write it again".into(),
+                    ),
+                },
+            ),
+            None => fail(why),
+        })?
+        .to_string();
     serde_json::from_slice(json.as_bytes()).map_err(|e| fail(e.to_string()))
 }

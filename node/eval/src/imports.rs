@@ -13,6 +13,7 @@ use jrsonnet_evaluator::{
     parser::{SourceFile, SourcePath, SourceVirtual},
 };
 use jrsonnet_gcmodule::Trace;
+use protocol::text;
 
 use super::{
     error::{Fault, SourceLocation},
@@ -52,6 +53,8 @@ pub(super) struct Imports {
     counted: RefCell<BTreeSet<PathBuf>>,
     #[trace(skip)]
     total: Cell<u64>,
+    #[trace(skip)]
+    kinds: RefCell<BTreeMap<PathBuf, Kind>>,
 }
 
 impl Imports {
@@ -62,6 +65,7 @@ impl Imports {
             scanned: RefCell::default(),
             counted: RefCell::default(),
             total: Cell::new(0),
+            kinds: RefCell::default(),
         }
     }
 
@@ -90,7 +94,12 @@ impl Imports {
                 "the imported files have more than {TOTAL_BYTES_MAX} bytes in total"
             ));
         }
-        Ok(bytes)
+        let text = match self.kinds.borrow().get(path) {
+            Some(Kind::Code) => text::decode(&bytes).map(|it| text::unix_lines(&it)),
+            Some(Kind::Text) => text::decode_data(&bytes).map(Into::into),
+            Some(Kind::Data) | None => return Ok(bytes),
+        };
+        text.map(String::into_bytes).map_err(|e| e.to_string())
     }
 
     /// Resolves an import and scans the file. `kind` is `None` if the kind of import could not be
@@ -105,7 +114,10 @@ impl Imports {
         let resolved = self.session.resolve(from, path).map_err(|why| {
             self.session.fail_at(at.clone(), Fault::Import { path: path.to_owned(), why })
         })?;
-        if kind != Some(Kind::Data) && !self.scanned.borrow().contains_key(&resolved) {
+        let is_data = matches!(kind, Some(Kind::Text | Kind::Data));
+        // The evaluator reads each file once, so the first import decides how it is decoded.
+        self.kinds.borrow_mut().entry(resolved.clone()).or_insert(kind.unwrap_or(Kind::Text));
+        if !is_data && !self.scanned.borrow().contains_key(&resolved) {
             self.scan(&resolved, path, at, kind.is_some())?;
         }
         Ok(SourcePath::new(SourceFile::new(resolved)))

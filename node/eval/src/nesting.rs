@@ -26,7 +26,9 @@ pub(super) const TREE_DEPTH_MAX: usize = 10_000;
 pub(super) enum Kind {
     /// `import`: the file is parsed and evaluated.
     Code,
-    /// `importstr` or `importbin`: the file is only read.
+    /// `importstr`.
+    Text,
+    /// `importbin`.
     Data,
 }
 
@@ -229,7 +231,8 @@ impl Scan {
     fn word(&mut self, byte: usize, word: &[u8], first: bool) -> Result<(), ScanError> {
         match word {
             b"import" => self.import = Some((byte, Kind::Code)),
-            b"importstr" | b"importbin" => self.import = Some((byte, Kind::Data)),
+            b"importstr" => self.import = Some((byte, Kind::Text)),
+            b"importbin" => self.import = Some((byte, Kind::Data)),
             b"local" | b"assert" => {
                 self.node(byte)?;
                 let bracket = self.innermost();
@@ -525,7 +528,7 @@ mod tests {
         let found: Vec<_> = found.iter().map(|i| (i.path.as_str(), i.kind, i.byte)).collect();
         assert_eq!(
             found,
-            [("a.libsonnet", Kind::Code, 10), ("b", Kind::Data, 32), ("c", Kind::Code, 50)]
+            [("a.libsonnet", Kind::Code, 10), ("b", Kind::Text, 32), ("c", Kind::Code, 50)]
         );
     }
 }

@@ -286,9 +286,8 @@ fn locate_attribute(request: &Request, path: &Path) -> SourceLocation {
     let whole = SourceLocation::whole_file(name.clone());
     // The evaluator has already tried to read this file. If the file is unreadable, there is no
     // text to search.
-    let Ok(text) = std::fs::read_to_string(request.root.join(&request.file)) else {
-        return whole;
-    };
+    let Ok(bytes) = request.read(&request.file) else { return whole };
+    let text = protocol::text::unix_lines(&protocol::text::decode_lossy(&bytes));
     if path.0.is_empty() || nesting::scan(&text).is_err() {
         return whole;
     }

@@ -175,6 +175,23 @@ impl Session {
         ErrorKind::RuntimeError(format!("{MARK}{}", failures.len() - 1).into()).into()
     }
 
+    /// Returns the imported file that has this text.
+    pub(super) fn file_with(&self, text: &str) -> Option<PathBuf> {
+        let has_text =
+            |bytes: Vec<u8>| protocol::text::decode_data(&bytes).is_ok_and(|it| it == text);
+        self.uses.borrow().iter().find_map(|used| match used {
+            FileUse::Import { path, .. } if self.request.read(path).is_ok_and(has_text) => {
+                Some(path.clone())
+            }
+            _ => None,
+        })
+    }
+
+    /// Creates an error about a file of data. It has no trace, because the code is not to blame.
+    pub(super) fn fail_in_data(&self, file: &Path, fault: Fault) -> Error {
+        self.fail_at(Some(SourceLocation::whole_file(file.to_string_lossy().into())), fault)
+    }
+
     /// Converts a Jsonnet error to an error that can be shown to the build file's author.
     pub(super) fn explain(&self, error: &Error, attribute: Option<&str>) -> EvalError {
         let mut trace: Vec<String> = Vec::new();
@@ -190,6 +207,9 @@ impl Session {
             }
         }
         let (known, fault) = self.fault(error.error(), attribute);
+        if known.as_ref().is_some_and(|at| at.line == 0) {
+            trace.clear();
+        }
         EvalError { at: known.or(innermost), fault: Box::new(fault), trace }
     }
 

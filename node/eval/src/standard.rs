@@ -33,6 +33,19 @@ pub(super) fn corrected(std: &ObjValue) -> Result<ObjValue> {
         &["target", "patch"],
         Box::new(|call| merge_patch(&call.value(0)?, call.value(1)?)),
     );
+    for name in ["parseJson", "parseYaml"] {
+        let parse = function(std, name)?;
+        put(
+            name,
+            &["str"],
+            Box::new(move |call| {
+                parse.evaluate_simple(
+                    &(Val::string(text(call, 0)?.trim_start_matches('\u{feff}')),),
+                    false,
+                )
+            }),
+        );
+    }
     for name in ["foldl", "foldr"] {
         let fold = function(std, name)?;
         put(

@@ -178,7 +178,8 @@ impl Client {
     pub(super) fn trust_only(&mut self, path: &std::path::Path) -> Result<(), FetchError> {
         let refused = || FetchError::Certificates { path: path.into() };
         let pem = std::fs::read(path).map_err(|_| refused())?;
-        let certificates = parse_pem(&pem).filter_map(|item| match item {
+        let pem = protocol::text::decode_lossy(&pem);
+        let certificates = parse_pem(pem.as_bytes()).filter_map(|item| match item {
             Ok(PemItem::Certificate(certificate)) => Some(certificate),
             _ => None,
         });

@@ -28,15 +28,7 @@ fn read(path: &Path) -> Result<String, FetchError> {
         }
         read => _ = read.map_err(disk_error(path))?,
     }
-    let utf16 = |rest: &[u8], unit: fn([u8; 2]) -> u16| {
-        String::from_utf16_lossy(&Vec::from_iter(rest.as_chunks().0.iter().copied().map(unit)))
-    };
-    let text = match &bytes[..] {
-        [0xff, 0xfe, rest @ ..] => utf16(rest, u16::from_le_bytes),
-        [0xfe, 0xff, rest @ ..] => utf16(rest, u16::from_be_bytes),
-        [0xef, 0xbb, 0xbf, rest @ ..] | rest => String::from_utf8_lossy(rest).into(),
-    };
-    Ok(text.replace("\r\n", "\n").replace('\r', "\n"))
+    Ok(protocol::text::decode_lossy(&bytes).replace("\r\n", "\n").replace('\r', "\n"))
 }
 
 /// Returns the non-empty variables that begin with `prefix` in either case, without the prefix.

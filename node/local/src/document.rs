@@ -8,14 +8,20 @@ use std::{
     path::Path,
 };
 
-/// Reads at most `limit` bytes of a file, and ignores the rest. Returns `None` if there is no such
-/// file.
+/// Reads a text file of at most `limit` bytes. Returns `None` if there is no such file.
 pub fn read(path: &Path, limit: u64) -> io::Result<Option<String>> {
-    let mut text = String::new();
+    let mut bytes = Vec::new();
     match File::open(path) {
-        Err(e) if e.kind() == io::ErrorKind::NotFound => Ok(None),
-        file => file?.take(limit).read_to_string(&mut text).map(|_| Some(text)),
+        Err(e) if e.kind() == io::ErrorKind::NotFound => return Ok(None),
+        file => file?.take(limit.saturating_add(1)).read_to_end(&mut bytes)?,
+    };
+    if bytes.len() as u64 > limit {
+        return Err(io::Error::new(
+            io::ErrorKind::FileTooLarge,
+            format!("the file is larger than the limit of {limit} bytes"),
+        ));
     }
+    Ok(Some(protocol::text::decode(&bytes)?.into()))
 }
 
 /// Replaces a file with the text that `change` returns, atomically and durably. A lock file named

@@ -39,9 +39,8 @@ impl Address {
     /// Parses a link as a mail may wrap it. Also returns the text after the `#`.
     pub fn with_fragment(text: &str) -> Result<(Self, String), LinkError> {
         let text = Some(text).filter(|it| it.len() <= LINK_BYTES_MAX).ok_or(LinkError::Address)?;
-        let text = String::from_iter(text.split_whitespace());
-        let text = text.trim_matches(['\u{feff}', '<', '>', '\'', '"', '.']);
-        let (address, fragment) = text.split_once('#').unwrap_or((text, ""));
+        let text = protocol::text::pasted(text);
+        let (address, fragment) = text.split_once('#').unwrap_or((&text, ""));
         Ok((address.parse()?, fragment.into()))
     }
 

@@ -213,7 +213,7 @@ impl PeersFile {
         let Some(text) = text else { return Ok(Peers::default()) };
         let format = protocol::format::Format { name: "peers", version: 1 };
         format.check_json(&text).map_err(|e| self.failed("read", e.into()))?;
-        serde_json::from_str(&text)
+        protocol::json::from_str(&text)
             .map_err(|source| PeersError::Content { path: self.path.clone(), source })
     }
 

@@ -116,8 +116,9 @@ impl Machine {
 
     /// Returns the key of an attester. `text` is a key, `self`, or a name in the roster.
     pub fn find_attester(&self, text: &str) -> Result<AttesterKey> {
-        if text.starts_with("key:") {
-            return Ok(text.parse()?);
+        let key = protocol::text::pasted(text);
+        if key.starts_with("key:") {
+            return Ok(key.parse()?);
         }
         if text == SELF {
             return Ok(self.key()?.attester());

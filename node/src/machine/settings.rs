@@ -23,6 +23,7 @@ pub fn generate_config(policy: &str) -> String {
 /// Returns `true` if `assize policy use` could have written this file.
 pub fn is_generated_config(path: &Path) -> bool {
     let text = local::document::read(path, 1 << 20).ok().flatten().unwrap_or_default();
+    let text = protocol::text::unix_lines(&text);
     let policy = [START]
         .iter()
         .chain(&crate::compat::POLICY_STARTS)

@@ -32,7 +32,10 @@ pub fn find(request: &Request, evaluation: &Evaluation) -> Vec<OwnFetch> {
         FileUse::Import { path, .. }
             if request.split(path).0.is_empty() && request.contains(path) =>
         {
-            Some((path.clone(), String::from_utf8(request.read(path).ok()?).ok()?))
+            Some((
+                path.clone(),
+                protocol::text::decode(&request.read(path).ok()?).ok()?.into_owned(),
+            ))
         }
         _ => None,
     };
@@ -134,7 +137,7 @@ impl OwnFetch {
                 literals.flat_map(|literal| quoted(&literal)).collect::<Vec<_>>()
             });
         for path in self.files.iter().map(|file| root.join(file)) {
-            let mut text = std::fs::read_to_string(&path)?;
+            let mut text = protocol::text::decode(&std::fs::read(&path)?)?.into_owned();
             if let Some(fetch) = old.iter().find_map(|literal| text.find(literal))
                 && let Some((old, new)) = version(&self.location).zip(version(location))
             {

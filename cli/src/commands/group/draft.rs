@@ -39,7 +39,7 @@ pub(crate) struct Draft {
     operator: Option<Name>,
 
     /// Add admins; more than half of them must sign each version
-    #[arg(long, value_name = "KEY", num_args = 1..)]
+    #[arg(long, value_name = "KEY", num_args = 1.., value_parser = key_or_ticket)]
     admin: Vec<AttesterKey>,
 
     /// Add mirrors

@@ -45,16 +45,19 @@ impl KeyFile {
     pub fn parse(text: &str) -> Result<Self, FormatError> {
         let text = text.trim_start_matches('\u{feff}').trim();
         if text.starts_with("-----") {
-            let secret = Box::new(PrivateKey::from_openssh(text)?);
+            let secret = Box::new(PrivateKey::from_openssh(rewrap(text))?);
             let attester = attester(secret.public_key())?;
             match secret.is_encrypted() {
                 true => Ok(Self::Encrypted { attester, secret }),
                 false => signing_key(&secret).map(Self::from).ok_or(FormatError::Algorithm),
             }
-        } else if text.contains(' ') {
+        } else if text
+            .split_once(' ')
+            .is_some_and(|(first, _)| first.contains('-') && !first.contains(':'))
+        {
             Ok(Self::Public(attester(&PublicKey::from_openssh(text)?)?))
         } else {
-            Ok(parse_secret(text)?.into())
+            Ok(parse_secret(&protocol::text::pasted(text))?.into())
         }
     }
 
@@ -139,4 +142,14 @@ pub(super) fn openssh_text(key: &SigningKey) -> String {
         .to_openssh(LineEnding::LF)
         .expect("every Ed25519 key can be encoded")
         .to_string()
+}
+
+/// Restores the lines of an OpenSSH key, which a mail or a form field may have changed.
+fn rewrap(text: &str) -> String {
+    let ["", begin, body, end, ""] = Vec::from_iter(text.split("-----"))[..] else {
+        return text.into();
+    };
+    let body = protocol::text::pasted(body);
+    let lines = Vec::from_iter(body.as_bytes().chunks(70).map(String::from_utf8_lossy));
+    format!("-----{begin}-----\n{}\n-----{end}-----\n", lines.join("\n"))
 }

@@ -67,7 +67,7 @@ impl Profile {
             let Some(text) = document::read(&path, MANIFEST_BYTES_MAX)? else {
                 return Ok(All::new());
             };
-            let stored: Value = serde_json::from_str(&text)?;
+            let stored: Value = protocol::json::from_str(&text)?;
             FORMAT.check(u64::deserialize(&stored["version"])?)?;
             Ok(All::deserialize(&stored["programs"])?)
         };
