@@ -84,6 +84,8 @@ impl Frontend for Terminal {
             Event::ShadowsBuiltin(name) => format!(
                 "using `{name}` from `./{BUILD_FILE}`; for the built-in `{name}`, add `--builtin`"
             ),
+            Event::Omitted(paths) => report::network::omitted(paths),
+            Event::Unpacked(notice) => format!("note: {}", output::plain(notice)),
             Event::DownloadingSet(name) => format!("downloading the package set `{name}`"),
             Event::KeptNewerSet { name, origin } => format!(
                 "kept `{name}`, because only an older version is known here; \

@@ -7,6 +7,7 @@
 //! @a/         files of its package set `a`
 //! @a@b/       files of the set that `a` calls `b`
 //! @/          the library, in the set of a group
+//! @@/         the files in `project` that a source omits, if there are any
 //! ```
 
 mod file;
@@ -106,7 +107,7 @@ pub fn collect(cache: &Cache, request: &Request, uses: &[FileUse]) -> io::Result
             tree::copy(cache, &request.host_path(path), &exclude, &copy)?;
             merge(&copy, &target)?;
         }
-        Ok(())
+        eval::pin_omissions(top, &top.join(PROJECT), uses)
     })
 }
 

@@ -6,6 +6,7 @@
 //! if entries are moved during packing.
 
 use std::{
+    collections::HashSet,
     ffi::OsString,
     fs::{self, File},
     io::{self, BufWriter, Read, Write},
@@ -143,6 +144,10 @@ impl<W: Write> Pack<'_, W> {
     /// 64 levels because the writer refuses deeper trees.
     fn tree(&mut self, root: Dir) -> Result<(), PackError> {
         let mut path = Vec::new();
+        // A checkout can have thousands of ignored files, each with its own pattern.
+        let (globs, names): (Vec<_>, Vec<_>) =
+            self.exclude.iter().partition(|it| it.as_str().contains(['*', '?']));
+        let names: HashSet<_> = names.iter().map(|it| it.as_str().as_bytes()).collect();
         let mut open = vec![self.enter(root, &path)?];
         while let Some(level) = open.last_mut() {
             path.truncate(level.path_len);
@@ -155,7 +160,7 @@ impl<W: Write> Pack<'_, W> {
                 path.push(b'/');
             }
             path.extend_from_slice(name.as_bytes());
-            if self.exclude.iter().any(|glob| glob.matches(&path)) {
+            if names.contains(&path[..]) || globs.iter().any(|glob| glob.matches(&path)) {
                 self.stats.excluded += 1;
                 continue;
             }

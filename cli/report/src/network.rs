@@ -103,3 +103,10 @@ pub fn shared(machine: &Machine) -> Result<String, CliError> {
 
 pub const NOT_SENT: &str =
     "not yet sent to others; run `assize push DESTINATION` or `assize node start`";
+
+pub fn omitted(paths: &[protocol::glob::Glob]) -> String {
+    let shown =
+        Vec::from_iter(paths.iter().take(10).map(|it| protocol::plain::escape_line(it.as_str())));
+    let more = if paths.len() > shown.len() { " and more" } else { "" };
+    format!("left out what Git ignores: {}{more}; `--share-ignored` includes it", shown.join(", "))
+}

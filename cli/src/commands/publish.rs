@@ -53,7 +53,11 @@ impl Publish {
     pub(crate) fn run(self, context: &Context) -> Result<ExitCode, CliError> {
         let store = context.machine.store()?;
         let draft = match &self.set {
-            Some(name) => context.machine.draft_set(&self.project.get(), name)?,
+            Some(name) => context.machine.draft_set(
+                &self.project.get(),
+                name,
+                self.ignored.allowed(self.hidden),
+            )?,
             None => context.machine.draft_package(&self.project.get(), &self.attribute)?,
         };
         if self.dry_run {

@@ -10,7 +10,9 @@ use std::{
 use local::cache::Cache;
 use protocol::{derivation::Derivation, id::DerivationId};
 
-use super::{EvalError, EvalLimits, Evaluation, Request, evaluate};
+use super::{
+    EvalError, EvalLimits, Evaluation, Request, omitted::Omissions, parent::evaluate_with,
+};
 
 type Map = BTreeMap<DerivationId, Derivation>;
 
@@ -74,8 +76,8 @@ fn next_part<'b>(parts: &mut &'b [u8]) -> Option<&'b [u8]> {
     parts.split_off(..len as usize)
 }
 
-/// Like [`evaluate`] with the default limits, but uses and fills the cache. Errors are not cached,
-/// and neither are evaluations that call `std.trace`.
+/// Like [`super::evaluate`] with the default limits, but uses and fills the cache. Errors are not
+/// cached, and neither are evaluations that call `std.trace`.
 pub fn evaluate_cached(
     exe: &Path,
     cache: &Cache,
@@ -83,21 +85,22 @@ pub fn evaluate_cached(
     mut on_trace: impl FnMut(&str),
 ) -> Result<Evaluation, EvalError> {
     let limits = EvalLimits::default();
+    let omissions = Omissions::new(request, cache.has_tree_with(&request.root));
     let (Ok(key), Ok(file)) = (serde_json::to_vec(request), exe.metadata()) else {
-        return evaluate(exe, request, &limits, on_trace);
+        return evaluate_with(exe, request, &limits, &omissions, on_trace);
     };
     let identity = format!("{:?}", (file.ino(), file.len(), file.ctime(), file.ctime_nsec()));
     let cached = cache.get(&key).and_then(|entry| read(&entry, &identity));
     let is_current = |it: &Evaluation| {
         let answers = request.outlines.as_deref().unwrap_or(Path::new(""));
         it.derivations.reads.outputs.iter().all(|read| read.is_current(answers))
-            && it.uses.iter().all(|used| used.is_current(request))
+            && it.uses.iter().all(|used| omissions.is_current(used) && used.is_current(request))
     };
     if let Some(cached) = cached.filter(is_current) {
         return Ok(cached);
     }
     let mut has_traced = false;
-    let evaluation = evaluate(exe, request, &limits, |line| {
+    let evaluation = evaluate_with(exe, request, &limits, &omissions, |line| {
         has_traced = true;
         on_trace(line);
     })?;

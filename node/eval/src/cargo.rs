@@ -40,7 +40,13 @@ pub(super) fn plan(session: &Rc<Session>, call: &Call<'_>) -> Result<Val> {
     if let Some(Token::Source(source)) = handle::token(&src)? {
         let exclude =
             source.exclude.iter().cloned().chain(NOT_SOURCES.into_iter().flat_map(Glob::new));
-        src = handle::source(session, call.at, source.path.clone(), exclude.collect());
+        src = handle::source(
+            session,
+            call.at,
+            source.path.clone(),
+            exclude.collect(),
+            source.includes_ignored,
+        );
     }
     let options = json::write(session, &call.value(1)?, None, &mut |token| {
         Err(session.fail(Fault::Text { handle: token.described() }))

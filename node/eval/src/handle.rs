@@ -149,8 +149,20 @@ pub(super) struct Source {
     /// The canonical path, relative to the root.
     pub(super) path: PathBuf,
     pub(super) exclude: Vec<Glob>,
+    pub(super) includes_ignored: bool,
     at: Option<Span>,
     hash: Cell<Option<NarHash>>,
+}
+
+impl Source {
+    /// Returns the patterns of everything that is left out.
+    pub(super) fn patterns(&self, session: &Session) -> std::result::Result<Vec<Glob>, Fault> {
+        if self.includes_ignored {
+            Ok(self.exclude.clone())
+        } else {
+            session.with_omitted(&self.path, &self.exclude)
+        }
+    }
 }
 
 thread_local! {
@@ -396,8 +408,10 @@ pub(super) fn source(
     at: Option<&Span>,
     path: PathBuf,
     exclude: Vec<Glob>,
+    includes_ignored: bool,
 ) -> Val {
-    let source = Rc::new(Source { path, exclude, at: at.cloned(), hash: Cell::new(None) });
+    let source =
+        Rc::new(Source { path, exclude, includes_ignored, at: at.cloned(), hash: Cell::new(None) });
     let mut handle = handle(session, Token::Source(source.clone()));
     handle.field("path").hide().value(source.path.to_string_lossy().into_owned());
     let session = session.clone();
@@ -429,7 +443,10 @@ pub(super) fn pack(session: &Session, source: &Source) -> Result<NarHash> {
     if let Some(hash) = source.hash.get() {
         return Ok(hash);
     }
-    let packed = session.pack(&source.path, &source.exclude).map_err(|fault| session.fail(fault));
+    let packed = source
+        .patterns(session)
+        .and_then(|it| session.pack(&source.path, &it))
+        .map_err(|fault| session.fail(fault));
     let hash = match &source.at {
         Some(at) => packed.with_description_src(at, || "source".to_owned()),
         None => packed,

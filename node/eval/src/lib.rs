@@ -41,6 +41,7 @@ mod json;
 mod library;
 mod native;
 mod nesting;
+mod omitted;
 mod parent;
 #[doc(hidden)]
 pub mod probe;
@@ -59,6 +60,7 @@ pub use files::FileUse;
 pub use imports::pin_library;
 pub use local::source::PackFailed;
 pub use nesting::braces_around;
+pub use omitted::{omission_hint, pin_omissions};
 pub use parent::evaluate;
 pub use worker::worker;
 

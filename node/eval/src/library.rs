@@ -104,7 +104,7 @@ fn natives(session: &Rc<Session>) -> Val {
     put("fetch", &["args"], |session, call| {
         handle::fetch(session, call.at, object_arg(session, "fetch", &call.value(0)?)?)
     });
-    put("source", &["path", "?exclude"], source);
+    put("source", &["path", "?exclude", "?includeIgnored"], source);
     put("check", &["what", "args", "known", "required"], check);
     put("cargo", &["src", "options", "fetch"], super::cargo::plan);
     put("glob", &["src", "patterns", "?exclude"], contents::glob);
@@ -146,12 +146,15 @@ fn reveal_location(at: &Val) -> Option<Span> {
     Opaque::<Option<Span>>::reveal(at).flatten()
 }
 
-/// Implements `source(path, exclude=[])`. The path is relative to the file that contains the call.
+/// Implements `source(path, exclude=[], includeIgnored=false)`. The path is relative to the file
+/// that contains the call.
 fn source(session: &Rc<Session>, call: &Call<'_>) -> Result<Val> {
     let mut args = ObjValueBuilder::new();
     args.field("path").value(call.value(0)?);
     args.field("exclude").value(call.arg(1).map_or(Ok(Val::Null), |exclude| exclude.evaluate())?);
-    let args = Fields::new(session, "source", args.build(), &["path", "exclude"])?;
+    args.field("includeIgnored").value(call.value(2)?);
+    let args =
+        Fields::new(session, "source", args.build(), &["path", "exclude", "includeIgnored"])?;
     let path = args.text("path")?;
     let exclude: Vec<Glob> = args.globs("exclude")?;
     let refused = |why: String| session.fail(Fault::Source { path: path.clone(), why });
@@ -161,7 +164,7 @@ fn source(session: &Rc<Session>, call: &Call<'_>) -> Result<Val> {
         ));
     };
     let resolved = session.resolve(file, &path).map_err(refused)?;
-    Ok(handle::source(session, call.at, resolved, exclude))
+    Ok(handle::source(session, call.at, resolved, exclude, args.flag("includeIgnored")?))
 }
 
 /// Implements `check(what, args, known, required)`. Returns true, or fails if a field is unknown or

@@ -16,7 +16,8 @@ use platform::process;
 use super::{
     EvalError, EvalLimits, Evaluation, Fault, Request,
     error::clean,
-    stderr::{DOING, TRACE},
+    omitted::Omissions,
+    stderr::{DOING, QUESTION, TRACE},
     wire,
     worker::{JOB_BYTES_MAX, Job},
 };
@@ -63,11 +64,23 @@ pub fn evaluate(
     exe: &Path,
     request: &Request,
     limits: &EvalLimits,
+    on_trace: impl FnMut(&str),
+) -> Result<Evaluation, EvalError> {
+    evaluate_with(exe, request, limits, &Omissions::new(request, false), on_trace)
+}
+
+pub(super) fn evaluate_with(
+    exe: &Path,
+    request: &Request,
+    limits: &EvalLimits,
+    omissions: &Omissions<'_>,
     mut on_trace: impl FnMut(&str),
 ) -> Result<Evaluation, EvalError> {
     let end = Instant::now() + limits.time;
-    let mut child = start(exe, request, limits)?;
-    let mut output = listen(&mut child, limits, end, &mut on_trace);
+    let (mut child, input) = start(exe, request, limits)?;
+    // An honest worker has only one open question.
+    let answer = |question: &str| _ = input.try_send(omissions.answer(question));
+    let mut output = listen(&mut child, limits, end, &mut on_trace, &answer);
     // A worker that has closed both pipes exits on its own. Any other worker is no longer needed,
     // so it is killed.
     if !output.complete() {
@@ -85,8 +98,12 @@ fn worker_error(error: &std::io::Error) -> EvalError {
     Fault::Worker { why: error.to_string() }.into()
 }
 
-/// Starts the worker and sends it the job.
-fn start(exe: &Path, request: &Request, limits: &EvalLimits) -> Result<Child, EvalError> {
+/// Starts the worker and sends it the job. Also returns the channel for further lines.
+fn start(
+    exe: &Path,
+    request: &Request,
+    limits: &EvalLimits,
+) -> Result<(Child, mpsc::SyncSender<Vec<u8>>), EvalError> {
     let job = Job {
         request: request.clone(),
         memory: limits.memory,
@@ -94,7 +111,7 @@ fn start(exe: &Path, request: &Request, limits: &EvalLimits) -> Result<Child, Ev
         answer_bytes: limits.answer,
     };
     let job = serde_json::to_vec(&job).map_err(|e| Fault::Worker { why: e.to_string() })?;
-    if job.len() as u64 > JOB_BYTES_MAX {
+    if job.len() as u64 >= JOB_BYTES_MAX {
         return Err(Fault::Worker { why: "the request is too long".into() }.into());
     }
     let mut child = process::worker(exe, "evaluate")
@@ -104,15 +121,19 @@ fn start(exe: &Path, request: &Request, limits: &EvalLimits) -> Result<Child, Ev
         .stderr(Stdio::piped())
         .spawn()
         .map_err(|e| worker_error(&e))?;
+    let (input, lines) = mpsc::sync_channel(1);
     if let Some(mut stdin) = child.stdin.take() {
         // A worker that does not read its stdin must not block the caller, so a separate thread
         // writes the job. A write error means that the worker has died. The error is ignored
         // because the exit status is more informative.
         thread::spawn(move || {
-            let _ = stdin.write_all(&job);
+            let _ = [job]
+                .into_iter()
+                .chain(lines)
+                .try_for_each(|line| stdin.write_all(&[&line[..], b"\n"].concat()));
         });
     }
-    Ok(child)
+    Ok((child, input))
 }
 
 enum Event {
@@ -140,6 +161,7 @@ fn listen(
     limits: &EvalLimits,
     end: Instant,
     on_trace: &mut dyn FnMut(&str),
+    answer: &dyn Fn(&str),
 ) -> WorkerOutput {
     let (send, events) = mpsc::sync_channel(QUEUED_EVENTS_MAX);
     if let Some(stdout) = child.stdout.take() {
@@ -165,7 +187,10 @@ fn listen(
     let mut traces = 0;
     while !output.complete() {
         match events.recv_timeout(end.saturating_duration_since(Instant::now())) {
-            Ok(Event::Line(line)) => output.line(&line, &mut traces, on_trace),
+            Ok(Event::Line(line)) => match line.strip_prefix(QUESTION) {
+                Some(question) if Instant::now() < end => answer(question),
+                _ => output.line(&line, &mut traces, on_trace),
+            },
             Ok(Event::Answer(answer)) => output.answer = Some(answer),
             Ok(Event::Closed) => output.closed += 1,
             Err(mpsc::RecvTimeoutError::Timeout) => {

@@ -3,7 +3,7 @@
 
 use std::{
     cell::RefCell,
-    collections::{BTreeMap, BTreeSet},
+    collections::{BTreeMap, BTreeSet, btree_map::Entry},
     path::{Path, PathBuf},
     rc::Rc,
     sync::{Arc, Mutex, PoisonError},
@@ -49,6 +49,9 @@ pub(super) struct Base {
     pub(super) object: ObjValue,
 }
 
+/// A value for each path with its `exclude`.
+type BySource<T> = RefCell<BTreeMap<(PathBuf, Vec<Glob>), T>>;
+
 /// The state of one evaluation.
 pub(super) struct Session {
     pub(super) request: Request,
@@ -61,7 +64,8 @@ pub(super) struct Session {
     /// Called with the canonical encoding of each new derivation.
     on_derivation: RefCell<OnDerivation>,
     known: RefCell<BTreeSet<DerivationId>>,
-    sources: RefCell<BTreeMap<(PathBuf, Vec<Glob>), NarHash>>,
+    sources: BySource<NarHash>,
+    omitted: BySource<Vec<Glob>>,
     bases: RefCell<BTreeMap<BTreeSet<Name>, Base>>,
     failures: RefCell<Vec<(Option<SourceLocation>, Fault)>>,
 }
@@ -83,6 +87,7 @@ impl Session {
             on_derivation: RefCell::new(made),
             known: RefCell::default(),
             sources: RefCell::default(),
+            omitted: RefCell::default(),
             bases: RefCell::default(),
             failures: RefCell::default(),
         }
@@ -107,6 +112,28 @@ impl Session {
     ) -> Base {
         let base = |outputs: &BTreeSet<Name>| make(self, outputs);
         self.bases.borrow_mut().entry(outputs).or_insert_with_key(base).clone()
+    }
+
+    /// Returns `exclude` with the paths in a source that the project does not track. A package set has
+    /// none.
+    pub(super) fn with_omitted(&self, path: &Path, exclude: &[Glob]) -> Result<Vec<Glob>, Fault> {
+        if !self.watch.report
+            || !self.request.split(path).0.is_empty()
+            || !self.request.host_path(path).is_dir()
+        {
+            return Ok(exclude.into());
+        }
+        Ok(match self.omitted.borrow_mut().entry((path.into(), exclude.into())) {
+            Entry::Occupied(known) => known.get().clone(),
+            Entry::Vacant(new) => new
+                .insert(
+                    super::omitted::ask_parent(path, exclude).map_err(|why| Fault::Source {
+                        path: path.to_string_lossy().into(),
+                        why,
+                    })?,
+                )
+                .clone(),
+        })
     }
 
     /// Returns the NAR hash of a source. Each source is hashed only once. `path` is relative to the
@@ -206,7 +233,15 @@ impl Session {
                 break;
             }
         }
-        let (known, fault) = self.fault(error.error(), attribute);
+        let (known, mut fault) = self.fault(error.error(), attribute);
+        if let Fault::Runtime { message, hint } = &mut fault
+            && let Some(omitted) = super::omission_hint(self.sources().iter(), message)
+        {
+            *hint = Some(
+                hint.take()
+                    .map_or(omitted.clone(), |first| format!("{omitted}; otherwise, {first}")),
+            );
+        }
         if known.as_ref().is_some_and(|at| at.line == 0) {
             trace.clear();
         }

@@ -10,6 +10,9 @@ pub(super) const DOING: char = '\u{1d}';
 /// Prefix that marks a stderr line as `std.trace` output.
 pub(super) const TRACE: char = '\u{1e}';
 
+/// Prefix that marks a stderr line as a question, which the parent answers on stdin.
+pub(super) const QUESTION: char = '\u{1f}';
+
 /// Maximum output length per `std.trace` call, in bytes.
 const TRACE_BYTES_MAX: usize = 16 << 10;
 
@@ -29,6 +32,11 @@ pub(super) fn trace(text: &str) {
     for line in format!("{}{dots}", &text[..end]).lines() {
         write_line(TRACE, line);
     }
+}
+
+pub(super) fn ask(json: &str) {
+    // If the parent is gone, reading the answer fails.
+    let _ = std::io::stderr().lock().write_all(format!("{QUESTION}{json}\n").as_bytes());
 }
 
 fn write_line(kind: char, text: &str) {

@@ -2,7 +2,7 @@
 //! answer, and exits.
 //!
 //! ```text
-//! stdin: a job as JSON      stdout: an answer (`wire.rs`)      stderr: lines, see `report`
+//! stdin: a job, then replies (`omitted.rs`)   stdout: an answer (`wire.rs`)   stderr: `stderr.rs`
 //! ```
 //!
 //! The evaluation runs on a separate thread with a large stack. The main thread watches the parser,
@@ -11,7 +11,7 @@
 
 use std::{
     fs::File,
-    io::Read,
+    io::{BufRead as _, Read as _},
     os::fd::AsFd,
     panic::{AssertUnwindSafe, catch_unwind},
     process::ExitCode,
@@ -78,7 +78,7 @@ pub fn worker(pack: Pack) -> ExitCode {
 fn read_job() -> Result<Job, String> {
     let mut text = Vec::new();
     let stdin = std::io::stdin().lock();
-    stdin.take(JOB_BYTES_MAX).read_to_end(&mut text).map_err(|e| e.to_string())?;
+    stdin.take(JOB_BYTES_MAX).read_until(b'\n', &mut text).map_err(|e| e.to_string())?;
     let job: Job = serde_json::from_slice(&text).map_err(|e| e.to_string())?;
     // The hard limit is higher than the soft limit, so a worker that runs out of CPU time is
     // killed by SIGXCPU. This signal tells the parent that the time is up.

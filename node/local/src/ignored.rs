@@ -1,57 +1,195 @@
-//! Finds the files in a source that Git ignores. Such files often hold secrets.
+//! Finds the files in a directory that a project does not track. They differ between checkouts of
+//! one commit, and often hold secrets.
+
+mod git;
 
 use std::{
-    collections::BTreeSet,
-    ffi::OsStr,
-    os::unix::ffi::OsStrExt as _,
+    fs, io,
     path::{Path, PathBuf},
-    process::Command,
 };
 
-use ignore::WalkBuilder;
+use ignore::gitignore::{Gitignore, GitignoreBuilder};
+use protocol::{glob::Glob, text};
 use store::Archive;
 
-/// Returns the paths in the archive of `directory` that Git ignores, and any `.git`. The content of
-/// such a directory is not listed. `directory` itself never counts, because a build file names it.
-pub fn in_archive(directory: &Path, archive: &Archive) -> Vec<PathBuf> {
-    let entries = archive.index().walk(archive.bytes()).into_iter();
-    let paths = entries.map(|(path, _)| PathBuf::from(OsStr::from_bytes(&path)));
-    let mut ignored: BTreeSet<_> =
-        paths.map(|path| directory.join(path.strip_prefix("/").unwrap_or(&path))).collect();
-    ignored.remove(directory);
-    if ignored.is_empty() {
-        return Vec::new();
-    }
-    let archived = ignored.clone();
-    let walk = WalkBuilder::new(directory)
-        .hidden(false)
-        .ignore(false)
-        // Rules end at the top of a repository, but also apply to a copy without `.git`.
-        .require_git(directory.ancestors().any(|at| at.join(".git").exists()))
-        .filter_entry(move |entry| entry.file_name() != ".git" && archived.contains(entry.path()))
-        .build();
-    for visible in walk.flatten() {
-        ignored.remove(visible.path());
-    }
-    if !ignored.is_empty() {
-        for file in tracked(directory) {
-            file.ancestors().for_each(|path| _ = ignored.remove(path));
-        }
-    }
-    let is_top = |path: &&PathBuf| path.parent().is_none_or(|parent| !ignored.contains(parent));
-    ignored.iter().filter(is_top).cloned().collect()
+use self::git::Listing;
+
+/// Maximum size of a `.gitignore`, in bytes.
+const RULES_BYTES_MAX: u64 = 1 << 20;
+
+/// Maximum depth of directories that are read. No archive can be as deep.
+const DEPTH_MAX: usize = 128;
+
+/// A project's directory, with what Git knows about it.
+pub struct Checkout {
+    /// The highest directory whose `.gitignore` is read.
+    top: PathBuf,
+    listing: Option<Listing>,
 }
 
-/// Returns the files that Git tracks, to which no rule applies. Without Git, there are none.
-fn tracked(directory: &Path) -> Vec<PathBuf> {
-    // A foreign repository could name any command as its monitor.
-    let args = ["-c", "core.fsmonitor=", "ls-files", "-z"];
-    let list = Command::new("git")
-        .arg("-C")
-        .arg(directory)
-        .args(args)
-        .output()
-        .map(|it| it.stdout)
-        .unwrap_or_default();
-    list.split(|byte| *byte == 0).map(|name| directory.join(OsStr::from_bytes(name))).collect()
+impl Checkout {
+    pub fn new(root: &Path) -> Self {
+        let repository = repository(root);
+        match repository.and_then(|_| Listing::of(root)) {
+            None => Self { top: repository.unwrap_or(root).into(), listing: None },
+            // A repository that ignores the whole project is not the project's own.
+            listing => Self { top: root.into(), listing: listing.filter(|it| !it.is_empty()) },
+        }
+    }
+
+    /// Returns the patterns that leave `.git` and the ignored files out of `directory`. A build file
+    /// has named it, so if all of it is ignored, only `.git` is left out.
+    pub fn omitted(&self, directory: &Path, exclude: &[Glob]) -> io::Result<Vec<Glob>> {
+        let mut walk = self.walk(directory, exclude)?;
+        if walk.is_ignored || walk.kept.is_empty() {
+            walk.is_ignored = true;
+            walk.run()?;
+        }
+        walk.omitted.iter().map(|path| pattern(path, &walk.kept)).collect()
+    }
+
+    fn walk<'w>(&'w self, directory: &'w Path, exclude: &'w [Glob]) -> io::Result<Walk<'w>> {
+        let mut walk = Walk {
+            directory,
+            exclude,
+            listing: self.listing.as_ref(),
+            rules: Vec::new(),
+            is_ignored: false,
+            kept: Vec::new(),
+            omitted: Vec::new(),
+        };
+        let way = Vec::from_iter(directory.ancestors().take_while(|it| it.starts_with(&self.top)));
+        let mut is_ignored = false;
+        for pair in way.windows(2).rev() {
+            walk.rules.push(rules(pair[1])?);
+            is_ignored |= walk.omits(pair[0], true);
+        }
+        walk.run()?;
+        Ok(Walk { is_ignored, ..walk })
+    }
+}
+
+struct Walk<'w> {
+    directory: &'w Path,
+    exclude: &'w [Glob],
+    listing: Option<&'w Listing>,
+    /// The rules of each directory down to the current one.
+    rules: Vec<Gitignore>,
+    /// `true` if `directory` is ignored as a whole, so that no rule applies inside it.
+    is_ignored: bool,
+    kept: Vec<PathBuf>,
+    omitted: Vec<PathBuf>,
+}
+
+impl Walk<'_> {
+    fn run(&mut self) -> io::Result<()> {
+        self.kept.clear();
+        self.omitted.clear();
+        self.visit(Path::new(""))
+    }
+
+    fn omits(&self, path: &Path, is_directory: bool) -> bool {
+        match self.listing {
+            _ if self.is_ignored => false,
+            Some(listing) if listing.tracks(path) => false,
+            Some(listing) if !listing.has_untracked(path) => true,
+            // Git overlooks rules in UTF-16, which PowerShell writes.
+            _ => {
+                let mut matches = self.rules.iter().rev().map(|it| it.matched(path, is_directory));
+                matches.find(|it| !it.is_none()).is_some_and(|it| it.is_ignore())
+            }
+        }
+    }
+
+    fn visit(&mut self, inside: &Path) -> io::Result<()> {
+        let directory = self.directory.join(inside);
+        let entries = fs::read_dir(&directory).and_then(Iterator::collect::<io::Result<Vec<_>>>);
+        // Packing reports a directory that cannot be read.
+        let mut entries = entries.unwrap_or_default();
+        entries.sort_by_cached_key(fs::DirEntry::file_name);
+        self.rules.push(rules(&directory)?);
+        for entry in entries {
+            let path = inside.join(entry.file_name());
+            let is_directory = entry.file_type()?.is_dir();
+            let is_omitted = entry.file_name() == ".git" || self.omits(&entry.path(), is_directory);
+            let is_excluded =
+                self.exclude.iter().any(|it| it.matches(path.as_os_str().as_encoded_bytes()));
+            let kept = self.kept.len();
+            let omitted = self.omitted.len();
+            if is_directory && !is_omitted && !is_excluded && self.rules.len() < DEPTH_MAX {
+                self.visit(&path)?;
+            }
+            // A fresh checkout lacks a directory that has only ignored files.
+            if is_omitted || self.kept.len() == kept && self.omitted.len() > omitted {
+                self.omitted.truncate(omitted);
+                self.omitted.push(path);
+            } else {
+                self.kept.push(path);
+            }
+        }
+        self.rules.pop();
+        Ok(())
+    }
+}
+
+fn repository(directory: &Path) -> Option<&Path> {
+    directory.ancestors().find(|it| it.join(".git").exists())
+}
+
+fn failed(path: &Path, cause: impl std::fmt::Display) -> io::Error {
+    io::Error::other(format!("`{}`: {cause}", path.display()))
+}
+
+/// Reads the `.gitignore` of a directory. As in Git, a symlink or an invalid pattern has no effect.
+fn rules(directory: &Path) -> io::Result<Gitignore> {
+    let path = directory.join(".gitignore");
+    let Some(file) = path.symlink_metadata().ok().filter(|it| it.is_file()) else {
+        return Ok(Gitignore::empty());
+    };
+    if file.len() > RULES_BYTES_MAX {
+        return Err(failed(&path, format!("larger than the limit of {RULES_BYTES_MAX} bytes")));
+    }
+    let bytes = fs::read(&path).map_err(|e| failed(&path, e))?;
+    let mut builder = GitignoreBuilder::new(directory);
+    for line in text::unix_lines(&text::decode_lossy(&bytes)).lines() {
+        // Braces are ordinary characters to Git.
+        let _ = builder.add_line(None, &line.replace('{', "\\{").replace('}', "\\}"));
+    }
+    builder.build().map_err(|e| failed(&path, e))
+}
+
+/// Returns a pattern for `path` that matches nothing in `kept`. Patterns have no escapes.
+fn pattern(path: &Path, kept: &[PathBuf]) -> io::Result<Glob> {
+    let chunks = path.as_os_str().as_encoded_bytes().utf8_chunks();
+    let text = String::from_iter(
+        chunks.map(|it| it.valid().replace('*', "?") + &"?".repeat(it.invalid().len())),
+    );
+    let is_exact = |glob: &Glob| {
+        !text.contains('?')
+            || !kept.iter().any(|it| glob.matches(it.as_os_str().as_encoded_bytes()))
+    };
+    Glob::new(&text).ok().filter(is_exact).ok_or_else(|| {
+        failed(path, "this name is ignored, but too unusual to leave out; rename or remove it")
+    })
+}
+
+/// Returns the paths in the archive of `directory` that Git ignores, and any `.git`. The content of
+/// such a directory is not listed. `directory` itself never counts, unless it cannot be read.
+pub fn in_archive(directory: &Path, archive: &Archive) -> Vec<PathBuf> {
+    let mut checkout = Checkout::new(directory);
+    if checkout.listing.is_none() {
+        checkout.top = repository(directory).unwrap_or(Path::new("/")).into();
+    }
+    let Ok(walk) = checkout.walk(directory, &[]) else { return vec![directory.into()] };
+    let entries = archive.index().walk(archive.bytes());
+    let files =
+        entries.iter().filter(|(_, id)| archive.index().content(*id, archive.bytes()).is_some());
+    let files = files
+        .map(|(path, _)| String::from_utf8_lossy(path).trim_start_matches('/').into())
+        .collect();
+    let archived = walk
+        .omitted
+        .iter()
+        .filter(|it| git::has_below(&files, it.to_string_lossy().as_ref().as_ref()));
+    archived.map(|it| directory.join(it)).collect()
 }

@@ -10,7 +10,9 @@ use eval::Evaluation;
 use protocol::{id::DerivationId, output::Outputs};
 use store::Store;
 
-use super::{Allowed, Error, LocalNode, Machine, Reach, Result, Unattended, label};
+use super::{
+    Allowed, Error, LocalNode, Machine, Reach, Result, Unattended, label, sharing::mention_omitted,
+};
 use crate::{
     realise::{Helpers, Observer, RealiseOptions, Realised, Realiser, State},
     substitute::Substituter,
@@ -202,9 +204,10 @@ impl Machine {
         let observer = EndOnDrop(self.frontend.building(names));
         let realiser = Realiser::new(self.builder(store), options, observer.0.clone())
             .with_helpers(helpers.clone());
-        let realised = self
+        let mut realised = self
             .block_on_then(realiser.realise(&evaluation.derivations, roots), helpers.cancel())??;
         drop(observer);
+        realised.failed.iter_mut().for_each(|failed| mention_omitted(failed, evaluation));
         self.check_cluster(store, &realised.executed)?;
         Ok(realised)
     }

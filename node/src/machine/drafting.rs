@@ -5,7 +5,7 @@ use std::{fs, path::Path, time::Duration};
 use eval::Mode;
 use local::tree::{self, Tree};
 use mirror::Address;
-use protocol::{glob::Glob, key::AttesterKey, name::Name, ticket::Ticket};
+use protocol::{key::AttesterKey, name::Name, ticket::Ticket};
 use serde_json::{Value, json};
 use store::LookupError;
 use trust::{
@@ -212,7 +212,7 @@ impl Machine {
             parts.push((PROJECT.into(), self.builtin_set()?.path));
         } else {
             let request = self.request(project, None, None, Mode::List)?;
-            let copy = Tree::copy(cache, &request.root, &Vec::from_iter(Glob::new("**/.*")))?;
+            let copy = self.copy_project(&request.root, allowed)?;
             add_tree(&store, &copy)?;
             allowed.check(&store, &request.root, &copy.archive.nar)?;
             parts.extend(request.sets.into_iter().chain([(PROJECT.into(), copy.path)]));

@@ -109,6 +109,10 @@ pub enum Event<'e> {
     /// The project's attribute is used instead of the built-in package with this name.
     ShadowsBuiltin(&'e str),
     DownloadingSet(&'e Name),
+    /// A package set lacks these paths, which Git ignores.
+    Omitted(&'e [protocol::glob::Glob]),
+    /// A notice of the build that has unpacked a package set.
+    Unpacked(&'e str),
     /// A set was not updated, because its origin has only an older version.
     KeptNewerSet {
         name: &'e Name,

@@ -9,7 +9,6 @@ use std::{
 use eval::{BUILD_FILE, Evaluation, Mode};
 use local::{source, tree::Tree};
 use protocol::{
-    glob::Glob,
     limits::RELEASE_TEXT_BYTES_MAX,
     name::Name,
     nar::Node,
@@ -64,10 +63,9 @@ impl Draft {
 
 impl Machine {
     /// Drafts the whole project as a package set, except for names that begin with a dot.
-    pub fn draft_set(&self, project: &Project, name: &Name) -> Result<Draft> {
-        let hidden = Glob::new("**/.*").expect("the pattern is valid");
+    pub fn draft_set(&self, project: &Project, name: &Name, allowed: Allowed) -> Result<Draft> {
         let root = self.own_root(project)?;
-        let source = Tree::copy(self.cache(), &root, &[hidden])?;
+        let source = self.copy_project(&root, allowed)?;
         Ok(Draft { name: name.clone(), source, content: Content::Set(root) })
     }
 

@@ -3,10 +3,18 @@
 use std::path::Path;
 
 use eval::Evaluation;
-use protocol::id::NarHash;
+use exec::BuildError;
+use local::{ignored::Checkout, tree::Tree};
+use protocol::{
+    derivation::{Input, Kind},
+    glob::Glob,
+    graph::Graph,
+    id::NarHash,
+};
 use store::Store;
 
-use super::{Machine, PublishError, Result};
+use super::{Event, Machine, PublishError, Result};
+use crate::realise::{Failed, RealiseError};
 
 /// The kinds of files that may become public, apart from ordinary ones.
 #[derive(Debug, Clone, Copy, Default)]
@@ -38,6 +46,20 @@ impl Allowed {
 }
 
 impl Machine {
+    /// Copies a project as a package set, without the names that begin with a dot.
+    pub(super) fn copy_project(&self, root: &Path, allowed: Allowed) -> Result<Tree> {
+        let mut exclude = Vec::from_iter(Glob::new("**/.*"));
+        if !allowed.ignored {
+            let mut omitted = Checkout::new(root).omitted(root, &exclude)?;
+            omitted.retain(|it| !exclude[0].matches(it.as_str().as_bytes()));
+            if !omitted.is_empty() {
+                self.notify(Event::Omitted(&omitted));
+            }
+            exclude.extend(omitted);
+        }
+        Ok(Tree::copy(self.cache(), root, &exclude)?)
+    }
+
     /// Checks the sources of an evaluation, which must be in the store.
     pub(super) fn check_sources(
         &self,
@@ -48,5 +70,23 @@ impl Machine {
         // Package sets and releases are public already.
         let mut own = evaluation.sources.iter().filter(|it| !self.cache().has_tree_with(&it.path));
         own.try_for_each(|source| allowed.check(store, &source.path, &source.hash))
+    }
+}
+
+/// Adds a line to the log of a failure that an omitted file may have caused.
+pub(super) fn mention_omitted(failed: &mut Failed, evaluation: &Evaluation) {
+    let RealiseError::Build(BuildError::Failed { tail, .. }) = &mut failed.error else { return };
+    let Ok(graph) = Graph::new(&evaluation.derivations, &[failed.derivation].into()) else {
+        return;
+    };
+    let uses = |nar| {
+        graph.nodes().iter().any(|node| {
+        matches!(node.derivation.kind(), Kind::Build(build) if build.inputs.values().any(|it| *it == Input::Nar(nar)))
+    })
+    };
+    if let Some(hint) =
+        eval::omission_hint(evaluation.sources.iter().filter(|it| uses(it.hash)), tail)
+    {
+        *tail = format!("{}\nassize: {hint}", tail.trim_end());
     }
 }

@@ -283,7 +283,7 @@ impl From<PublishError> for CliError {
                     .then(|| format!("and {} more", paths.len() - FILES_MAX));
                 let listed = paths.iter().take(FILES_MAX).map(|path| path.display().to_string());
                 listed.chain(more).fold(with(Code::Failed), Self::detail).hint(
-                    "exclude them, as in `assize.source('.', ['.git', 'target'])`, \
+                    "exclude them, as in `assize.source('.', ['*.key'])`, \
                      or add `--share-ignored`",
                 )
             }

@@ -1,0 +1,157 @@
+//! Leaves the files that a project does not track out of its sources.
+//!
+//! A worker can neither run Git nor read above the project, so it asks its parent. The answer is
+//! appended to the source's `exclude`, after [`MARK`].
+
+use std::{
+    cell::OnceCell,
+    collections::BTreeSet,
+    fs, io,
+    path::{Path, PathBuf},
+};
+
+use local::{document, ignored::Checkout};
+use protocol::glob::Glob;
+
+use super::{FileUse, Request, SourceUse, stderr};
+
+/// A pattern that matches no path.
+const MARK: &str = ".";
+
+/// The directory and the name of the file with which a source tree replaces Git (SPEC §10.9).
+const LIST_SET: &str = "@@";
+const LIST_FILE: &str = "omitted-1.json";
+
+/// Maximum size of that file, in bytes.
+const LIST_BYTES_MAX: u64 = 1 << 20;
+
+/// Maximum number of paths in a hint.
+const PATHS_SHOWN_MAX: usize = 4;
+
+type Answer = Result<Vec<String>, String>;
+
+/// Returns `exclude` with the omitted paths of a source. Only a worker process can call this.
+pub(super) fn ask_parent(path: &Path, exclude: &[Glob]) -> Result<Vec<Glob>, String> {
+    let own = Vec::from_iter(exclude.iter().map(Glob::as_str));
+    stderr::ask(&serde_json::to_string(&(path, &own)).map_err(|e| e.to_string())?);
+    let mut line = String::new();
+    io::stdin().read_line(&mut line).map_err(|e| e.to_string())?;
+    let answer: Answer = serde_json::from_str(&line).map_err(|e| e.to_string())?;
+    Ok(exclude.iter().cloned().chain(answer?.into_iter().flat_map(Glob::new)).collect())
+}
+
+/// The parent's side.
+pub(super) struct Omissions<'r> {
+    request: &'r Request,
+    /// `true` if the project is an unpacked archive, whose files were chosen by its author.
+    is_packed: bool,
+    checkout: OnceCell<Checkout>,
+}
+
+impl<'r> Omissions<'r> {
+    pub(super) fn new(request: &'r Request, is_packed: bool) -> Self {
+        Self { request, is_packed, checkout: OnceCell::new() }
+    }
+
+    pub(super) fn answer(&self, question: &str) -> Vec<u8> {
+        let asked: Result<(PathBuf, Vec<Glob>), _> = serde_json::from_str(question);
+        let asked = asked.map_err(|_| "`exclude` is too long".to_owned());
+        let answer: Answer =
+            asked.and_then(|(path, own)| self.patterns(&path, &own).map_err(|e| e.to_string()));
+        serde_json::to_vec(&answer).expect("an answer has only strings")
+    }
+
+    /// Returns `true` if a source would omit the same paths again.
+    pub(super) fn is_current(&self, used: &FileUse) -> bool {
+        let FileUse::Source(source) = used else { return true };
+        let (own, added) = source.parts();
+        let own = Vec::from_iter(own.iter().flat_map(Glob::new));
+        added.is_empty() || self.patterns(&source.path, &own).is_ok_and(|now| now == added)
+    }
+
+    fn patterns(&self, path: &Path, own: &[Glob]) -> io::Result<Vec<String>> {
+        if !self.request.contains(path) {
+            return Err(io::Error::other("it is outside the project"));
+        }
+        if self.is_packed {
+            return self.listed(path);
+        }
+        let checkout = self.checkout.get_or_init(|| Checkout::new(&self.request.root));
+        let omitted = checkout.omitted(&self.request.host_path(path), own)?;
+        Ok([MARK].into_iter().chain(omitted.iter().map(Glob::as_str)).map(Into::into).collect())
+    }
+
+    fn listed(&self, source: &Path) -> io::Result<Vec<String>> {
+        let Some(directory) = self.request.sets.get(LIST_SET) else { return Ok(Vec::new()) };
+        let file = directory.join(LIST_FILE);
+        let is_file = file.symlink_metadata().is_ok_and(|it| it.is_file());
+        let text = if is_file { document::read(&file, LIST_BYTES_MAX)? } else { None };
+        let text = text.ok_or_else(|| {
+            io::Error::other(format!("`{LIST_SET}` {}", protocol::format::Newer::WORDS))
+        })?;
+        let all: Vec<(PathBuf, String)> = serde_json::from_str(&text)?;
+        Ok(all.into_iter().filter(|(of, _)| of == source).map(|(_, pattern)| pattern).collect())
+    }
+}
+
+/// Lists the files of a source tree that one source omits, but that the build file also names.
+pub fn pin_omissions(tree: &Path, project: &Path, uses: &[FileUse]) -> io::Result<()> {
+    let mut all = BTreeSet::new();
+    for used in uses {
+        let FileUse::Source(source) = used else { continue };
+        let is_present =
+            |it: &&String| project.join(&source.path).join(it).symlink_metadata().is_ok();
+        all.extend(source.omitted().iter().filter(is_present).map(|it| (&source.path, it)));
+    }
+    if all.is_empty() {
+        return Ok(());
+    }
+    fs::create_dir(tree.join(LIST_SET))?;
+    fs::write(tree.join(LIST_SET).join(LIST_FILE), serde_json::to_vec(&all)?)
+}
+
+impl SourceUse {
+    fn parts(&self) -> (&[String], &[String]) {
+        self.exclude
+            .split_at(self.exclude.iter().rposition(|it| it == MARK).unwrap_or(self.exclude.len()))
+    }
+
+    /// Returns the paths that are left out because the project does not track them.
+    pub fn omitted(&self) -> &[String] {
+        self.parts().1.get(1..).unwrap_or_default()
+    }
+}
+
+/// Returns a hint about the omitted paths that a failure mentions. If the failure only says that
+/// something is missing, any of them may be the cause.
+pub fn omission_hint<'s>(
+    sources: impl Iterator<Item = &'s SourceUse>,
+    failure: &str,
+) -> Option<String> {
+    let words = BTreeSet::from_iter(
+        failure.split(|c: char| c.is_whitespace() || "/`'\"<>():,".contains(c)),
+    );
+    let all = BTreeSet::from_iter(sources.flat_map(SourceUse::omitted).map(String::as_str));
+    let (mut paths, others): (Vec<&str>, Vec<_>) =
+        all.iter().partition(|path| path.rsplit('/').next().is_some_and(|it| words.contains(it)));
+    let failure = failure.to_lowercase();
+    let signs = [
+        "no such",
+        "not found",
+        "no file",
+        "not exist",
+        "nothing",
+        "missing",
+        "cannot open",
+        "undefined",
+    ];
+    if paths.is_empty() && signs.iter().any(|it| failure.contains(it)) {
+        paths.extend(others.into_iter().filter(|it| !it.ends_with(".git")));
+    }
+    let more = if paths.len() > PATHS_SHOWN_MAX { " and more" } else { "" };
+    paths.truncate(PATHS_SHOWN_MAX);
+    (!paths.is_empty()).then(|| format!(
+        "the source omits `{}`{more}, which Git ignores; change `.gitignore`, or pass `includeIgnored=true` to `assize.source`",
+        paths.join("`, `")
+    ))
+}
