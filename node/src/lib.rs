@@ -16,6 +16,7 @@ pub mod compat;
 pub mod config;
 pub mod evidence;
 pub mod machine;
+mod notices;
 pub mod provenance;
 pub mod realise;
 pub mod rebuild;

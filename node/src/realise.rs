@@ -498,7 +498,7 @@ impl Realiser {
                     }
                 }
             } else {
-                placement.execute().await
+                placement.execute().await.inspect(|_| placement.show_notices())
             };
             let mut result = executed.and_then(|placed| {
                 let executed = match placed {

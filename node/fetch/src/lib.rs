@@ -403,6 +403,6 @@ fn record_attempt(
 }
 
 /// Returns a URL for display, with any secrets removed.
-fn redacted(url: &str) -> String {
+pub fn redacted(url: &str) -> String {
     http::parse(url).map_or_else(|error| error.to_string(), |url| http::redacted(&url))
 }

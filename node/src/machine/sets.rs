@@ -4,7 +4,7 @@ use std::path::Path;
 
 use fetch::{FetchError, newest};
 use local::tree::{self, Tree};
-use protocol::{location::Location, name::Name, output::Output};
+use protocol::{id::NarHash, location::Location, name::Name, output::Output};
 
 use super::{Error, Event, Machine, Result, SetError};
 use crate::{
@@ -41,7 +41,7 @@ impl Machine {
                 },
             );
         }
-        let tree = self.download_set(name, pin.locations.clone())?;
+        let tree = self.download_set(name, &pin.locations, Some(pin.nar))?;
         if tree.archive.nar != pin.nar {
             return Err(SetError::Changed {
                 name: name.clone(),
@@ -86,7 +86,7 @@ impl Machine {
                 (Some(commit.clone()), archive::forge_locations(&repository, &commit))
             }
         };
-        let tree = self.download_set(name, locations.clone())?;
+        let tree = self.download_set(name, &locations, None)?;
         Ok(Pin::new(origin.clone(), version, locations, &tree))
     }
 
@@ -106,15 +106,62 @@ impl Machine {
         Ok(Tree::create(self.cache(), |to| self.builtin.files.write(to))?)
     }
 
-    fn download_set(&self, name: &Name, locations: Vec<String>) -> Result<Tree> {
+    /// Tries each location, because a server may answer a wrong address with a page to sign in. If none
+    /// has the `pinned` files, other files are preferred to an error.
+    fn download_set(
+        &self,
+        name: &Name,
+        locations: &[String],
+        pinned: Option<NarHash>,
+    ) -> Result<Tree> {
         self.notify(Event::DownloadingSet(name));
-        let (builder, label) = (self.builder(&self.store()?), name.clone());
+        let mut attempts = Vec::new();
+        let mut closest = None;
+        for location in locations {
+            match self.set_at(name, location, pinned) {
+                Ok(tree) if pinned.is_none_or(|it| it == tree.archive.nar) => return Ok(tree),
+                Ok(other) => closest = Some(Ok(other)),
+                Err(error @ Error::Set(_)) => _ = closest.get_or_insert(Err(error)),
+                Err(Error::Fetch(error))
+                    if locations.len() > 1 && !matches!(*error, FetchError::Offline { .. }) =>
+                {
+                    attempts.push((fetch::redacted(location), *error))
+                }
+                Err(error) => return Err(error),
+            }
+        }
+        closest.unwrap_or_else(|| {
+            Err(Error::Fetch(FetchError::AllFailed { name: name.to_string(), attempts }.into()))
+        })
+    }
+
+    fn set_at(&self, name: &Name, location: &str, pinned: Option<NarHash>) -> Result<Tree> {
+        let builder = self.builder(&self.store()?);
+        let label = name.clone();
+        let locations = vec![location.into()];
         let (file, _scratch) = self.fetching(move |config, scratch| {
             newest::download(locations, &label, config, scratch)
         })?;
-        let tool = self.builtin.files.in_cache(self.cache())?.join(UNPACK);
-        self.block_on(archive::unpack(&builder, &tool, &file))?
-            .map_err(|source| SetError::Unpack { name: name.clone(), source }.into())
+        let unpack = |packages: &Path, litter| {
+            self.block_on(archive::unpack_with(&builder, &packages.join(UNPACK), &file, litter))
+        };
+        let unpacked =
+            unpack(&self.builtin.files.in_cache(self.cache())?, &archive::FOLDER_SETTINGS[..])?;
+        if pinned.is_some() && pinned != unpacked.as_ref().ok().map(|(tree, _)| tree.archive.nar) {
+            // The pin may be from a release that unpacked this archive differently.
+            for (_, packages) in self.builtin.released {
+                let packages = local::builtin::unpack_released(self.cache(), packages)?;
+                if let Ok((tree, _)) = unpack(&packages.path, &[])?
+                    && pinned == Some(tree.archive.nar)
+                {
+                    return Ok(tree);
+                }
+            }
+        }
+        let (tree, notices) =
+            unpacked.map_err(|source| SetError::Unpack { name: name.clone(), source })?;
+        notices.iter().for_each(|it| self.notify(Event::Unpacked(it)));
+        Ok(tree)
     }
 
     /// Calls a function with the settings for fetches and an empty directory. Also returns that

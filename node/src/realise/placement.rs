@@ -145,6 +145,12 @@ fn unrecorded(source: io::Error) -> RealiseError {
 }
 
 impl Placement<'_> {
+    pub(super) fn show_notices(&self) {
+        for notice in crate::notices::of_action(self.builder.store(), &self.task.action.id()) {
+            self.warn(&format!("{}: {notice}", self.derivation.name()));
+        }
+    }
+
     pub(super) async fn execute(&self) -> Result<Placed, RealiseError> {
         if let Kind::Fetch(fetch) = self.derivation.kind() {
             let _slot = self.slots.acquire().await;

@@ -8,7 +8,7 @@ use local::{
     tree::{self, Tree},
 };
 use protocol::{
-    action::BuildAction,
+    action::{Action, BuildAction},
     derivation::{Recipe, Step},
     name::{GuestPath, Name},
 };
@@ -24,6 +24,19 @@ pub fn forge_locations(repository: &str, commit: &str) -> Vec<String> {
 /// Unpacks `archive` with the stage-0 tool in the file `unpack`. If the archive contains only
 /// one directory, that directory becomes the tree.
 pub async fn unpack(builder: &Builder, unpack: &Path, archive: &Path) -> io::Result<Tree> {
+    Ok(unpack_with(builder, unpack, archive, &FOLDER_SETTINGS).await?.0)
+}
+
+/// The files that the Finder and the Explorer leave in directories.
+pub(crate) const FOLDER_SETTINGS: [&str; 3] = [".DS_Store", "Thumbs.db", "desktop.ini"];
+
+/// Like [`unpack`], and returns the notices. The names in `litter` may stand beside the directory.
+pub(crate) async fn unpack_with(
+    builder: &Builder,
+    unpack: &Path,
+    archive: &Path,
+    litter: &[&str],
+) -> io::Result<(Tree, Vec<String>)> {
     let input = |name, path| -> io::Result<_> {
         let nar = tree::measure(path)?.nar;
         source::add(builder.store(), path, &[], nar).map_err(io::Error::other)?;
@@ -55,12 +68,22 @@ pub async fn unpack(builder: &Builder, unpack: &Path, archive: &Path) -> io::Res
     })?;
     let output =
         builder.store().open_nar(&built.outputs[&Name::out()].nar).map_err(io::Error::other)?;
-    Tree::create(builder.modules().cache(), |to| {
+    let mut notices = crate::notices::of_action(builder.store(), &Action::Build(action).id());
+    let tree = Tree::create(builder.modules().cache(), |to| {
         let all = to.with_file_name("all");
         tree::unpack(&output, &all)?;
-        match &fs::read_dir(&all)?.take(2).collect::<io::Result<Vec<_>>>()?[..] {
-            [only] if tree::is_directory(&only.path()) => fs::rename(only.path(), to),
+        let entries = fs::read_dir(&all)?.collect::<io::Result<Vec<_>>>()?;
+        let (beside, entries): (Vec<_>, Vec<_>) =
+            entries.iter().partition(|entry| litter.iter().any(|it| entry.file_name() == *it));
+        match &entries[..] {
+            [only] if tree::is_directory(&only.path()) => {
+                notices.extend(
+                    beside.iter().map(|it| format!("left out {}", it.file_name().display())),
+                );
+                fs::rename(only.path(), to)
+            }
             _ => fs::rename(all, to),
         }
-    })
+    })?;
+    Ok((tree, notices))
 }
