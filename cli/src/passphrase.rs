@@ -38,7 +38,7 @@ pub(crate) fn passphrase(is_new: bool) -> Result<Vec<u8>, CliError> {
                 .hint(format!("set `{PASSPHRASE_FILE}` to the path of a file with the passphrase"))
         })
     };
-    let mut line = match std::env::var_os(PASSPHRASE_FILE) {
+    let line = match std::env::var_os(PASSPHRASE_FILE) {
         Some(path) => file::read(Path::new(&path), PASSPHRASE_BYTES_MAX as u64)?,
         None if is_new => {
             let first = ask("new passphrase: ")?;
@@ -49,7 +49,6 @@ pub(crate) fn passphrase(is_new: bool) -> Result<Vec<u8>, CliError> {
         }
         None => ask("passphrase of the key: ")?,
     };
-    line.truncate(line.iter().position(|byte| b"\r\n".contains(byte)).unwrap_or(line.len()));
     Ok(known.insert(line).clone())
 }
 

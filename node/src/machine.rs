@@ -78,7 +78,7 @@ pub use self::{
     releases::{Found, Match, is_release_file},
     settings::{generate_config, is_generated_config},
     sharing::Allowed,
-    signing::SignedBuilds,
+    signing::{SignedBuilds, passphrase_line},
     updating::{Change, Pinned},
     worker::worker,
 };

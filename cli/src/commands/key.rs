@@ -151,9 +151,11 @@ fn encrypt(context: &Context, is_encrypted: bool) -> Result<(), CliError> {
     let key = context.machine.key()?;
     let path = keys.path();
     match (&key, is_encrypted) {
-        (KeyFile::Plain(_), true) => keys.encrypt(&passphrase(true)?)?,
+        (KeyFile::Plain(_), true) => {
+            keys.encrypt(&node::machine::passphrase_line(&passphrase(true)?))?
+        }
         (KeyFile::Encrypted { .. }, false) => {
-            let passphrase = passphrase(false)?;
+            let passphrase = node::machine::passphrase_line(&passphrase(false)?);
             keys.convert(|key| key.decrypt(&passphrase))?;
             guard_key(&*context.machine.store()?)?;
         }
@@ -329,7 +331,9 @@ fn name_successor(
     let consent = new.try_sign(Signed::Succession, &succession(&from, &successor))?;
     // If the old key was protected, protect the new key too.
     let new = match new {
-        KeyFile::Plain(_) if !is_plain => new.encrypt(&passphrase(true)?)?,
+        KeyFile::Plain(_) if !is_plain => {
+            new.encrypt(&node::machine::passphrase_line(&passphrase(true)?))?
+        }
         _ => new,
     };
     context.machine.keys().prepare_successor(&new)?;

@@ -35,7 +35,7 @@ pub trait Frontend: Send + Sync {
         Box::new(|_| {})
     }
 
-    /// Returns the passphrase of the key. The machine passes an error on as
+    /// Returns a text whose first line is the passphrase. The machine passes an error on as
     /// [`super::Error::Passphrase`].
     fn passphrase(&self) -> std::result::Result<Vec<u8>, Box<dyn std::error::Error + Send + Sync>> {
         Err("the key needs a passphrase".into())

@@ -55,7 +55,13 @@ impl Machine {
         match key {
             _ if key.is_available() => Ok(key),
             KeyFile::Encrypted { .. } => {
-                Ok(key.decrypt(&self.frontend.passphrase().map_err(Error::Passphrase)?)?)
+                let text = self.frontend.passphrase().map_err(Error::Passphrase)?;
+                let line = passphrase_line(&text);
+                match key.clone().decrypt(&line) {
+                    // To release `a195a45`, a byte order mark was a part of the passphrase.
+                    Err(_) if line != first_line(&text) => Ok(key.decrypt(first_line(&text))?),
+                    result => Ok(result?),
+                }
             }
             _ => Err(Error::NotInAgent(key.attester())),
         }
@@ -177,4 +183,13 @@ fn with_causes(error: &dyn std::error::Error) -> String {
     let mut texts = Vec::from_iter(chain.map(ToString::to_string));
     texts.dedup_by(|cause, above| above.contains(cause.as_str()));
     texts.join(": ")
+}
+
+/// Returns the passphrase in the content of a file.
+pub fn passphrase_line(file: &[u8]) -> Vec<u8> {
+    first_line(protocol::text::decode(file).as_ref().map_or(file, |it| it.as_bytes())).into()
+}
+
+fn first_line(text: &[u8]) -> &[u8] {
+    text.split(|byte| b"\r\n".contains(byte)).next().unwrap_or_default()
 }
