@@ -22,6 +22,9 @@ use super::{Config, client::Client, error::FetchError, partial::disk_error};
 /// Name of the program, also used in error messages.
 pub(super) const NAME: &str = "cargo";
 
+/// Without this, cargo refuses to use a mirror that replaces the default registry.
+const REGISTRY: &str = "--registry=crates-io";
+
 /// Returns the copies of a crate in cargo's cache: at most one for each registry that has been
 /// used.
 pub(super) fn cached_copies(name: &str, version: &str) -> Vec<PathBuf> {
@@ -47,7 +50,7 @@ pub(super) fn download(
     let package = format!("{name}@{version}");
     let location = format!("crate:{package}");
     let client = client(&location, scratch, config)?;
-    match client.run(&["info", "--", &package], cancel) {
+    match client.run(&["info", REGISTRY, "--", &package], cancel) {
         Err(error @ FetchError::ClientFailed { .. }) => {
             match download_yanked(&client, name, version, cancel) {
                 Err(FetchError::ClientFailed { .. } | FetchError::MissingResult { .. }) => {
@@ -67,8 +70,8 @@ pub(super) fn newest(
     config: &Config,
     cancel: &AtomicBool,
 ) -> Result<String, FetchError> {
-    let info =
-        client(&format!("crate:{name}"), scratch, config)?.run(&["info", "--", name], cancel)?;
+    let info = client(&format!("crate:{name}"), scratch, config)?
+        .run(&["info", REGISTRY, "--", name], cancel)?;
     // The line is `version: 1.0.0 (latest 2.0.0)` if the newest version needs a newer rustc.
     let line = info.lines().rev().find_map(|line| line.strip_prefix("version: "));
     let version = line.and_then(|line| line.rsplit("(latest ").next()?.split([' ', ')']).next());

@@ -31,20 +31,24 @@ pub(super) fn path(source: &str, file: &str) -> String {
     format!("pool/main/{initials}/{source}/{file}")
 }
 
-/// Returns the URL of the first Debian mirror in apt's sources, or else of the public one. It ends
-/// with `/`.
-pub(super) fn mirror(
+/// Maximum number of apt's mirrors that are asked for a file.
+const MIRRORS_MAX: usize = 3;
+
+/// Returns the Debian mirrors in apt's sources, except for the public one. Each ends with `/`.
+pub(super) fn mirrors(
     location: &str,
     scratch: &Path,
     config: &Config,
     cancel: &AtomicBool,
-) -> Result<String, FetchError> {
+) -> Result<Vec<String>, FetchError> {
     let timeout = config.client_timeout;
     let apt =
         Client { name: NAME, programs: &[&[NAME]], dir: scratch, env: &[], location, timeout };
     let args = ["indextargets", "--no-release-info", "--format", "$(REPO_URI)", "Component: main"];
     let sources = match apt.run(&args, cancel) {
-        Err(FetchError::MissingClient { .. }) => settings::apt::sources()?,
+        Err(FetchError::MissingClient { .. } | FetchError::ClientFailed { .. }) => {
+            settings::apt::sources()?
+        }
         listed => listed?.lines().map(Into::into).collect(),
     };
     // Private mirrors have names such as `debian-remote`.
@@ -52,8 +56,21 @@ pub(super) fn mirror(
         let name = url.rsplit('/').nth(1).unwrap_or_default();
         url.starts_with("http") && name.contains("debian") && !name.contains("security")
     };
-    let found = sources.into_iter().filter(is_mirror).min_by_key(|url| !url.ends_with("/debian/"));
-    Ok(found.unwrap_or_else(|| settings::apt::PUBLIC_MIRROR.into()))
+    let mut found = Vec::new();
+    for source in sources {
+        for url in settings::apt::expand(source)?.into_iter().filter(is_mirror) {
+            if !found.contains(&url) {
+                found.push(url);
+            }
+        }
+    }
+    // Vendors have addresses such as `/linux/debian/` for their own packages.
+    found.sort_by_key(|url| (!url.ends_with("/debian/"), url.matches('/').count() > 4));
+    Ok(found
+        .into_iter()
+        .take_while(|url| url != settings::apt::PUBLIC_MIRROR)
+        .take(MIRRORS_MAX)
+        .collect())
 }
 
 /// Returns the version and the kind of a source archive. The kind is `orig`, `orig-COMPONENT` or
@@ -79,7 +96,9 @@ pub(super) fn newest(
         Some(mirror) => mirror.join(&INDEX),
         // apt checks a signature instead of using HTTPS.
         None => {
-            mirror(&format!("debian:{source}/{file}"), scratch, job.config, job.cancel)?
+            mirrors(&format!("debian:{source}/{file}"), scratch, job.config, job.cancel)?
+                .first()
+                .map_or(settings::apt::PUBLIC_MIRROR, String::as_str)
                 .replacen("http://", "https://", 1)
                 + INDEX
         }

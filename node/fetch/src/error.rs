@@ -223,6 +223,9 @@ impl FetchError {
             Self::PrivateHost { host, .. } => Some(format!(
                 "if you expect this host, add `'{host}'` to `fetch.privateHosts` in the configuration"
             )),
+            Self::Status { retry_after: Some(pause), .. } if !pause.is_zero() => {
+                Some(format!("the server asks for a pause of {} seconds; run the same command again after that", pause.as_secs().max(1)))
+            }
             Self::Status { status: 401 | 403 | 407, .. } => Some(
                 "the server or a proxy requires credentials; set a mirror that requires none in `fetch.mirrors`".into(),
             ),

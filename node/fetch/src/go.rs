@@ -42,13 +42,15 @@ pub(super) fn download(
         Client { name: GO, programs: &[&[GO]], dir: scratch, env: &env, location, timeout }
             .run(args, cancel)
     };
-    // With `direct`, a build file could make `go` contact any host.
-    let proxies = run(&[], &["env", "GOPROXY"])?;
-    let proxies: Vec<_> = proxies.trim().split([',', '|']).filter(|it| *it != "direct").collect();
-    let (proxies, cache) = (proxies.join("|"), scratch.join("cache"));
+    // With `direct`, a build file could make `go` contact any host. Those in GOPRIVATE are the user's.
+    let list = run(&[], &["env", "GOPROXY"])?;
+    let entries = list.trim().split_inclusive([',', '|']);
+    let proxies =
+        String::from_iter(entries.filter(|it| it.trim_end_matches([',', '|']).trim() != "direct"));
+    let proxies = proxies.trim_end_matches([',', '|']);
+    let cache = scratch.join("cache");
     let env = [
-        ("GOPROXY", if proxies.is_empty() { "off" } else { &proxies }),
-        ("GONOPROXY", "none"),
+        ("GOPROXY", if proxies.is_empty() { "off" } else { proxies }),
         ("GOSUMDB", "off"),
         ("GOFLAGS", "-modcacherw"),
         ("GOMODCACHE", &cache.to_string_lossy()),

@@ -11,6 +11,7 @@
 //! Files are stored as received. Decoding a content encoding would change the file, so no encoding
 //! is requested and none is decoded.
 
+mod retry;
 mod web;
 
 use std::{
@@ -35,6 +36,7 @@ use ureq::{
 };
 use url::{Host, Url};
 
+use self::retry::Retry;
 pub use self::web::{Reply, Web};
 use super::{
     Config, Progress, STALL_BYTES_MIN,
@@ -53,14 +55,8 @@ const CHUNK_BYTES: usize = 64 << 10;
 /// Maximum number of received chunks waiting to be written to disk.
 const QUEUED_CHUNKS_MAX: usize = 8;
 
-/// Number of new bytes that a download must receive before its retry count is reset.
-const RETRY_RESET_BYTES: u64 = 1 << 20;
-
 /// Minimum time between two progress reports.
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(100);
-
-/// Maximum delay that a server can request with `Retry-After`.
-const RETRY_AFTER_MAX: Duration = Duration::from_secs(60);
 
 /// Maximum length of a stored validator (`ETag` or `Last-Modified`), in bytes. Real validators are
 /// shorter than 100 bytes.
@@ -81,6 +77,8 @@ pub(super) struct Client {
     private_hosts: Vec<String>,
     connect_timeout: Duration,
     stall_timeout: Duration,
+    /// Maximum time to wait for a server that has sent `Retry-After`.
+    pause_timeout: Duration,
     /// The open connections, if the settings are final.
     agents: Option<Arc<Mutex<HashMap<url::Origin, Agent>>>>,
 }
@@ -162,6 +160,7 @@ impl Client {
             unverified_hosts: Vec::new(),
             login: None,
             agents: None,
+            pause_timeout: retry::WAIT_MAX,
             private_hosts: config.private_hosts.clone(),
             connect_timeout: config.connect_timeout,
             stall_timeout: config.stall_timeout,
@@ -172,6 +171,13 @@ impl Client {
     /// the host is on a private network.
     pub(super) fn allow_private_host(&mut self, url: &Url) {
         self.private_hosts.push(host_and_port(url));
+    }
+
+    /// Returns `false` for an address that has credentials, or is known to be in a private network.
+    pub(super) fn is_public(&self, url: &Url) -> bool {
+        url.username().is_empty()
+            && !names_private_address(url)
+            && !is_listed(&self.private_hosts, url)
     }
 
     /// Replaces the system's root certificates with those in a PEM file.
@@ -209,6 +215,7 @@ impl Client {
     fn exchange(&self, call: &Call, sender: &SyncSender<Message>) -> Result<(), FetchError> {
         let mut url = call.url.clone();
         for _ in 0..=REDIRECTS_MAX {
+            retry::await_pause(&url, self.pause_timeout)?;
             let response = self.request(call, &url)?;
             match redirect(&url, &response)? {
                 Some(next) if call.method == Method::GET => url = next,
@@ -445,12 +452,11 @@ impl Head {
     }
 
     fn status_error(&self) -> FetchError {
-        let seconds = self.text(header::RETRY_AFTER).and_then(|s| s.trim().parse().ok());
-        FetchError::Status {
-            url: redacted(&self.url),
-            status: self.status.as_u16(),
-            retry_after: seconds.map(Duration::from_secs),
-        }
+        let status = self.status.as_u16();
+        let retry_after = self.text(header::RETRY_AFTER).and_then(|after| {
+            retry::begin_pause(&self.url, status, after, self.text(header::DATE))
+        });
+        FetchError::Status { url: redacted(&self.url), status, retry_after }
     }
 }
 
@@ -625,59 +631,6 @@ fn read_document(
     }
     let kind = head.text(header::CONTENT_TYPE).unwrap_or_default().to_ascii_lowercase();
     Ok((document, kind, head.url))
-}
-
-/// Number of retries left, and the delay before the next one.
-struct Retry {
-    retries_left: u32,
-    retries: u32,
-    delay: Duration,
-    first_delay: Duration,
-    /// Length of the file when the retry count was last reset.
-    length_at_reset: u64,
-}
-
-impl Retry {
-    fn new(config: &Config) -> Self {
-        let (left, delay) = (config.retries, config.retry_delay);
-        Self { retries_left: left, retries: left, delay, first_delay: delay, length_at_reset: 0 }
-    }
-
-    /// Waits before the next attempt, or returns `error` if it is not retryable.
-    ///
-    /// If an attempt downloads at least [`RETRY_RESET_BYTES`], the retry count is reset, so that
-    /// large files can be downloaded over an unreliable connection.
-    fn pause(
-        &mut self,
-        error: FetchError,
-        length: u64,
-        cancel: &AtomicBool,
-    ) -> Result<(), FetchError> {
-        if !error.is_transient() {
-            return Err(error);
-        }
-        if length >= self.length_at_reset + RETRY_RESET_BYTES {
-            (self.retries_left, self.delay, self.length_at_reset) =
-                (self.retries, self.first_delay, length);
-        }
-        if self.retries_left == 0 {
-            return Err(error);
-        }
-        self.retries_left -= 1;
-        let requested = match error {
-            FetchError::Status { retry_after, .. } => {
-                retry_after.unwrap_or_default().min(RETRY_AFTER_MAX)
-            }
-            _ => Duration::ZERO,
-        };
-        let until = Instant::now() + self.delay.max(requested);
-        self.delay *= 2;
-        while let Some(rest) = until.checked_duration_since(Instant::now()) {
-            check_cancelled(cancel)?;
-            std::thread::sleep(rest.min(POLL_INTERVAL));
-        }
-        Ok(())
-    }
 }
 
 /// Returns the target of a redirect, or `None` for any other response.

@@ -38,6 +38,7 @@ mod client;
 mod config;
 mod debian;
 mod error;
+mod fallback;
 mod forward;
 mod go;
 mod http;
@@ -90,7 +91,7 @@ pub enum Progress {
 /// Fetches a file and checks it against its hash (SPEC §5.3).
 ///
 /// Tries local copies first, then each location in order. The mirror of a location is
-/// tried before the location itself.
+/// tried before the location itself. Public archives come last.
 ///
 /// The caller provides the directory `work`, where incomplete files are kept between calls. Only
 /// one fetch per hash runs at a time, even across processes. `progress` is only called on the
@@ -182,10 +183,13 @@ impl Fetching<'_> {
                 Location::Url(url) => redacted(url.as_str()),
                 package => package.to_string(),
             };
-            let tried = Some((shown, self.fetch_location(location)));
+            let tried = Some((shown, self.fetch_location(location, &mut attempts)));
             if let Some(path) = record_attempt(tried, &mut attempts)? {
                 return Ok(path);
             }
+        }
+        if let Some(path) = self.fall_back(locations, &mut attempts)? {
+            return Ok(path);
         }
         match attempts.len() {
             1 => Err(attempts.remove(0).1),
@@ -224,7 +228,11 @@ impl Fetching<'_> {
         template.as_ref()?.fill(name.as_str(), version.as_str(), file.as_deref())
     }
 
-    fn fetch_location(&mut self, location: &Location) -> Result<PathBuf, FetchError> {
+    fn fetch_location(
+        &mut self,
+        location: &Location,
+        attempts: &mut Vec<(String, FetchError)>,
+    ) -> Result<PathBuf, FetchError> {
         match location {
             // The caller has already asked the peers.
             Location::Archive(archive) => {
@@ -247,8 +255,16 @@ impl Fetching<'_> {
             Location::Debian { source, file } => {
                 let scratch = self.prepare_client(debian::NAME, location)?;
                 let Job { config, cancel, .. } = self.job;
-                let mirror = debian::mirror(&location.to_string(), scratch.path(), config, cancel)?;
-                self.fetch_mirror(&(mirror + &debian::path(source.as_str(), file.as_str())))
+                let path = debian::path(source.as_str(), file.as_str());
+                for mirror in
+                    debian::mirrors(&location.to_string(), scratch.path(), config, cancel)?
+                {
+                    let tried = Some((redacted(&mirror), self.fetch_mirror(&(mirror + &path))));
+                    if let Some(path) = record_attempt(tried, attempts)? {
+                        return Ok(path);
+                    }
+                }
+                self.fetch_archived(&format!("{}{path}", settings::apt::PUBLIC_MIRROR))
             }
             Location::Go { name, version } => {
                 self.fetch_module(&format!("{name}@{version}"), location)

@@ -39,7 +39,11 @@ pub struct Reply {
 impl Web {
     /// `typed` has the servers that the user has named, which may be in a private network.
     pub fn new<'u>(config: &Config, typed: impl IntoIterator<Item = &'u Url>) -> Self {
-        let mut client = Client { agents: Some(Arc::default()), ..Client::new(config) };
+        let mut client = Client {
+            agents: Some(Arc::default()),
+            pause_timeout: REPEATED_TIME_MAX,
+            ..Client::new(config)
+        };
         typed.into_iter().for_each(|url| client.allow_private_host(url));
         Self(client)
     }

@@ -38,6 +38,19 @@ pub(crate) fn sources() -> Result<Vec<String>, FetchError> {
     Ok(found)
 }
 
+/// Returns the addresses that a source stands for. Cloud images name a file with a list of them.
+pub(crate) fn expand(source: String) -> Result<Vec<String>, FetchError> {
+    let Some(path) = source.strip_prefix("mirror+file:") else { return Ok(vec![source]) };
+    let path = percent_encoding::percent_decode_str(path.trim_end_matches('/')).decode_utf8_lossy();
+    let list = read(Path::new(&*path))?;
+    let mut lines = Vec::from_iter(list.lines().map(str::split_whitespace));
+    lines.sort_by_key(|words| {
+        words.clone().find_map(|it| it.strip_prefix("priority:")?.parse().ok()).unwrap_or(u32::MAX)
+    });
+    let addresses = lines.iter_mut().filter_map(Iterator::next).filter(|it| !it.starts_with('#'));
+    Ok(addresses.map(|it| format!("{}/", it.trim_end_matches('/'))).collect())
+}
+
 /// Parses `deb [OPTIONS] ADDRESS SUITE COMPONENT…`.
 fn parse_line(line: &str) -> Option<&str> {
     let (kind, rest) = line.split('#').next()?.trim().split_once(char::is_whitespace)?;

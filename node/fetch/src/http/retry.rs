@@ -1,0 +1,114 @@
+//! Decides when a request is repeated. A server's `Retry-After` holds for all requests to it.
+
+use std::{
+    collections::HashMap,
+    sync::{LazyLock, Mutex, PoisonError, atomic::AtomicBool},
+    time::{Duration, Instant, SystemTime},
+};
+
+use url::{Origin, Url};
+
+use crate::{
+    Config, FetchError,
+    partial::{POLL_INTERVAL, check_cancelled},
+};
+
+/// Number of new bytes that a download must receive before its retry count is reset.
+const RETRY_RESET_BYTES: u64 = 1 << 20;
+
+/// Maximum time that a fetch waits for a server. If the server asks for more, the fetch fails.
+pub(super) const WAIT_MAX: Duration = Duration::from_secs(120);
+
+/// Maximum time for which a node leaves a server alone.
+const PAUSE_MAX: Duration = Duration::from_hours(24);
+
+/// The end of each server's pause, and the status that came with it.
+static PAUSES: LazyLock<Mutex<HashMap<Origin, (Instant, u16)>>> = LazyLock::new(Mutex::default);
+
+/// Records a `Retry-After`. `date` is the server's own time, because the clocks may differ.
+pub(super) fn begin_pause(
+    url: &Url,
+    status: u16,
+    after: &str,
+    date: Option<&str>,
+) -> Option<Duration> {
+    let time = |text: &str| httpdate::parse_http_date(text.trim()).ok();
+    let pause = match after.trim().parse() {
+        Ok(seconds) => Duration::from_secs(seconds),
+        Err(_) => {
+            time(after)?.duration_since(date.and_then(time).unwrap_or_else(SystemTime::now)).ok()?
+        }
+    };
+    let now = Instant::now();
+    let mut pauses = PAUSES.lock().unwrap_or_else(PoisonError::into_inner);
+    pauses.retain(|_, (end, _)| *end > now);
+    let (end, _) = pauses.entry(url.origin()).or_insert((now, status));
+    *end = (now + pause.min(PAUSE_MAX)).max(*end);
+    Some(pause)
+}
+
+/// Waits for the end of a server's pause. Fails at once if that takes longer than `timeout`.
+pub(super) fn await_pause(url: &Url, timeout: Duration) -> Result<(), FetchError> {
+    let pause = PAUSES.lock().unwrap_or_else(PoisonError::into_inner).get(&url.origin()).copied();
+    let Some((end, status)) = pause else { return Ok(()) };
+    let left = end.saturating_duration_since(Instant::now());
+    if left > timeout {
+        return Err(FetchError::Status {
+            url: super::redacted(url),
+            status,
+            retry_after: Some(left),
+        });
+    }
+    std::thread::sleep(left);
+    Ok(())
+}
+
+/// Number of retries left, and the delay before the next one.
+pub(super) struct Retry {
+    retries_left: u32,
+    retries: u32,
+    delay: Duration,
+    first_delay: Duration,
+    /// Length of the file when the retry count was last reset.
+    length_at_reset: u64,
+}
+
+impl Retry {
+    pub(super) fn new(config: &Config) -> Self {
+        let (left, delay) = (config.retries, config.retry_delay);
+        Self { retries_left: left, retries: left, delay, first_delay: delay, length_at_reset: 0 }
+    }
+
+    /// Waits before the next attempt, or returns `error` if it is not retryable.
+    ///
+    /// If an attempt downloads at least [`RETRY_RESET_BYTES`], the retry count is reset, so that
+    /// large files can be downloaded over an unreliable connection.
+    pub(super) fn pause(
+        &mut self,
+        error: FetchError,
+        length: u64,
+        cancel: &AtomicBool,
+    ) -> Result<(), FetchError> {
+        if !error.is_transient() {
+            return Err(error);
+        }
+        if length >= self.length_at_reset + RETRY_RESET_BYTES {
+            (self.retries_left, self.delay, self.length_at_reset) =
+                (self.retries, self.first_delay, length);
+        }
+        if self.retries_left == 0 {
+            return Err(error);
+        }
+        self.retries_left -= 1;
+        if matches!(error, FetchError::Status { retry_after, .. } if retry_after > Some(WAIT_MAX)) {
+            return Err(error);
+        }
+        let until = Instant::now() + self.delay;
+        self.delay *= 2;
+        while let Some(rest) = until.checked_duration_since(Instant::now()) {
+            check_cancelled(cancel)?;
+            std::thread::sleep(rest.min(POLL_INTERVAL));
+        }
+        Ok(())
+    }
+}
