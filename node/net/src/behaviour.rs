@@ -31,13 +31,12 @@ use libp2p::{
     },
     identify,
     identity::Keypair,
-    kad::{self, store::MemoryStore},
-    mdns, ping, relay,
+    kad, mdns, ping, relay,
     swarm::{NetworkBehaviour, behaviour::toggle::Toggle},
 };
 use protocol::{id::NarHash, limits, message};
 
-use super::{BLOB, Config, QUERY, addresses, gate::Gate, memory, streams};
+use super::{BLOB, Config, QUERY, addresses, gate::Gate, memory, providers::Providers, streams};
 
 /// Name and version of Assize's protocols, as reported by `identify`.
 const FAMILY: &str = "/assize/1";
@@ -85,7 +84,7 @@ pub(crate) struct Behaviour {
     pub(crate) gate: Gate,
     pub(crate) gossip:
         gossipsub::Behaviour<gossipsub::IdentityTransform, WhitelistSubscriptionFilter>,
-    pub(crate) kad: kad::Behaviour<MemoryStore>,
+    pub(crate) kad: kad::Behaviour<Providers>,
     reach: autonat::v2::client::Behaviour,
     reach_others: autonat::v2::server::Behaviour,
     relayed: relay::client::Behaviour,
@@ -173,7 +172,7 @@ impl Behaviour {
 
 /// Creates the DHT. It stores only provider records. These need not be trusted, because
 /// every downloaded archive is checked against its hash.
-fn kademlia(local: PeerId) -> kad::Behaviour<MemoryStore> {
+fn kademlia(local: PeerId) -> kad::Behaviour<Providers> {
     let mut config = kad::Config::new(KAD);
     config
         .set_query_timeout(SEARCH_TIMEOUT)
@@ -182,13 +181,7 @@ fn kademlia(local: PeerId) -> kad::Behaviour<MemoryStore> {
         .set_record_filtering(kad::StoreInserts::FilterBoth)
         .set_provider_record_ttl(Some(PROVIDER_LIFETIME))
         .set_provider_publication_interval(Some(PROVIDER_INTERVAL));
-    let store = kad::store::MemoryStoreConfig {
-        max_records: 0,
-        max_value_bytes: 0,
-        max_provided_keys: PROVIDED_MAX,
-        ..kad::store::MemoryStoreConfig::default()
-    };
-    kad::Behaviour::with_config(local, MemoryStore::with_config(local, store), config)
+    kad::Behaviour::with_config(local, Providers::new(local), config)
 }
 
 /// Creates the gossip protocol. Messages are validated before they are forwarded, queues are

@@ -31,6 +31,7 @@ mod gate;
 mod memory;
 mod node_id;
 pub mod peers;
+mod providers;
 mod streams;
 
 use std::time::Duration;
@@ -129,12 +130,18 @@ pub enum NetError {
 pub(crate) fn swarm(key: &SigningKey, config: &Config) -> Result<Swarm<Behaviour>, NetError> {
     let failed = |error: &dyn std::fmt::Display| NetError::Setup(error.to_string());
     let gate = Gate::default();
+    // A machine without a network may list no name server. resolv.conf(5) then means the local one.
+    let (name_servers, dns_options) = hickory_resolver::system_conf::read_system_conf()
+        .unwrap_or_else(|_| {
+            let local =
+                hickory_resolver::config::NameServerConfig::udp_and_tcp([127, 0, 0, 1].into());
+            (libp2p::dns::ResolverConfig::from_name_servers(vec![local]), Default::default())
+        });
     let mut swarm = SwarmBuilder::with_existing_identity(node_id::keypair(key))
         .with_tokio()
         .with_other_transport(|key| Gated::new(key, gate.clone()))
         .map_err(|e| failed(&e))?
-        .with_dns()
-        .map_err(|e| failed(&e))?
+        .with_dns_config(name_servers, dns_options)
         .with_relay_client(noise::Config::new, yamux::Config::default)
         .map_err(|e| failed(&e))?
         .with_behaviour(|key, relay| {

@@ -55,11 +55,25 @@ impl Reach {
         let (via_relay, direct): (BTreeSet<_>, BTreeSet<_>) =
             self.confirmed.iter().cloned().partition(is_relayed);
         match () {
-            () if !direct.is_empty() => Reachable::Yes { at: direct },
+            () if direct.iter().any(is_public)
+                || !direct.is_empty() && !via_relay.iter().any(is_public) =>
+            {
+                Reachable::Yes { at: direct }
+            }
             () if !via_relay.is_empty() => Reachable::Relayed { at: via_relay },
             () if !self.failed.is_empty() => Reachable::No { tried: self.failed.clone() },
             () => Reachable::Unknown,
         }
+    }
+
+    /// A neighbour that reaches a private address does not make a public relay unnecessary.
+    fn needs_relay(&self, relay: &Multiaddr) -> bool {
+        // A peer that is itself connected through a relay cannot be used as one.
+        !is_relayed(relay)
+            && match self.confirmed.is_empty() {
+                true => !self.failed.is_empty(),
+                false => is_public(relay) && !self.confirmed.iter().any(is_public),
+            }
     }
 
     pub(super) fn neighbours(&self) -> BTreeMap<String, Multiaddr> {
@@ -90,6 +104,7 @@ impl Driver {
                 // Earlier announcements do not contain the new address, so they are repeated.
                 let announced = std::mem::take(&mut self.reach.announced);
                 self.reach.to_announce.extend(announced);
+                self.reserve_relays();
             }
             SwarmEvent::ExternalAddrExpired { address } => {
                 _ = self.reach.confirmed.remove(&address)
@@ -157,12 +172,12 @@ impl Driver {
 
     /// Asks peers to relay connections to this node if it is not reachable.
     fn reserve_relays(&mut self) {
-        let Reachable::No { .. } = self.reach.reachable() else { return };
         let relays =
             self.reach.relays.iter().filter_map(|relay| Some((*relay, self.connected.get(relay)?)));
-        // A peer that is itself connected through a relay cannot be used as one.
-        let relays = relays.filter(|(_, link)| !is_relayed(&link.address));
-        let relays = relays.take(RELAYS_MAX).map(|(relay, link)| {
+        let mut relays =
+            Vec::from_iter(relays.filter(|(_, link)| self.reach.needs_relay(&link.address)));
+        relays.sort_by_key(|(_, link)| !is_public(&link.address));
+        let relays = relays.into_iter().take(RELAYS_MAX).map(|(relay, link)| {
             let without = link.address.iter().filter(|part| !matches!(part, Protocol::P2p(_)));
             without.collect::<Multiaddr>().with(Protocol::P2p(relay)).with(Protocol::P2pCircuit)
         });
@@ -242,4 +257,33 @@ impl Driver {
 /// Returns `true` if an address goes through a relay.
 fn is_relayed(address: &Multiaddr) -> bool {
     address.iter().any(|part| part == Protocol::P2pCircuit)
+}
+
+fn is_public(address: &Multiaddr) -> bool {
+    let ip = match address.iter().next() {
+        Some(Protocol::Ip4(ip)) => ip.into(),
+        Some(Protocol::Ip6(ip)) => ip.into(),
+        _ => return true,
+    };
+    access::address::private_network(ip).is_none()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_public_address_replaces_a_public_relay() {
+        let address = |text| format!("/ip4/{text}").parse::<Multiaddr>().unwrap();
+        for (confirmed, is_needed) in [
+            ("192.168.0.2", true),
+            ("10.0.0.1/p2p-circuit", true),
+            ("192.0.2.2", false),
+            ("192.0.2.2/p2p-circuit", false),
+        ] {
+            let reach = Reach { confirmed: [address(confirmed)].into(), ..Reach::default() };
+            assert_eq!(reach.needs_relay(&address("192.0.2.1")), is_needed, "{confirmed}");
+            assert!(!reach.needs_relay(&address("192.168.0.3")));
+        }
+    }
 }
