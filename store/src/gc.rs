@@ -168,7 +168,8 @@ impl Store {
         let age = options.older_than.unwrap_or(PARTIAL_AGE_MIN);
         let partial = sweep_files(&self.home.partial, options.dry_run, |path, metadata| {
             // An incomplete archive is locked while it is open.
-            let free = || File::open(path).is_ok_and(|file| file.try_lock().is_ok());
+            let free =
+                || platform::files::open_for_lock(path).is_ok_and(|file| file.try_lock().is_ok());
             is_older(start, last_use(metadata), age) && free()
         })?;
         report.temp.files += partial.files;

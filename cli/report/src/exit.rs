@@ -151,6 +151,16 @@ impl CliError {
             return self
                 .hint("the disk is full; free some space, for example with `assize store gc`");
         }
+        if let Some(limit) = platform::process::address_space_limit()
+            && ["alloc", "mmap", "os error 11", "os error 12", "out of memory"]
+                .iter()
+                .any(|it| text.contains(it) || self.details.concat().contains(it))
+        {
+            return self.hint(format!(
+                "the address space is limited to {}; raise that with `ulimit -v`",
+                output::bytes(limit)
+            ));
+        }
         if text.contains(protocol::format::Newer::WORDS) {
             // The usual hints for unreadable data suggest repairing or removing it.
             return self.hint(UPGRADE_HINT);

@@ -91,8 +91,8 @@ fn read_job() -> Result<Job, String> {
     }
     set_parent_process_death_signal(Some(Signal::KILL)).map_err(|e| e.to_string())?;
     let outlines = job.request.outlines.iter().filter(|directory| directory.exists());
-    confine::confine(job.request.sets.values().chain([&job.request.root]).chain(outlines), None)
-        .map_err(|e| e.to_string())?;
+    let readable = [&job.request.root].into_iter().chain(job.request.sets.values()).chain(outlines);
+    confine::confine_and_verify(readable.map(AsRef::as_ref), None)?;
     Ok(job)
 }
 

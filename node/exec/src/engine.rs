@@ -47,10 +47,21 @@ impl Tier {
     }
 }
 
+/// Minimum address space in which each memory of a build can reserve 4 GiB.
+const ADDRESS_SPACE_MIN: u64 = 128 << 30;
+
 const BASELINE_SUFFIX: &str = "-baseline.cwasm";
 
 fn new_engine(tier: Tier) -> Result<Engine, String> {
-    Engine::new(&config(tier)).map_err(|e| format!("{e:#}"))
+    let mut config = config(tier);
+    if platform::process::address_space_limit().is_some_and(|it| it < ADDRESS_SPACE_MIN) {
+        // The code then checks each address, which is slower. Guests cannot observe the difference.
+        config
+            .memory_reservation(0)
+            .memory_guard_size(64 << 10)
+            .memory_reservation_for_growth(128 << 20);
+    }
+    Engine::new(&config).map_err(|e| format!("{e:#}"))
 }
 
 pub(crate) fn config(tier: Tier) -> Config {

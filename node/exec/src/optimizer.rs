@@ -4,7 +4,6 @@
 //! exits quickly would never be optimized. Only a confined worker parses the module.
 
 use std::{
-    fs::File,
     io::{self, Read as _},
     os::unix::process::{CommandExt as _, parent_id},
     path::Path,
@@ -55,7 +54,7 @@ pub fn optimize(cache: &Path, memory: u64, code: u64, parent: u32) -> io::Result
         priority::lower();
     }
     // Optimizers take turns, because each can need gigabytes of memory.
-    let turn = File::open(modules.key_path())?;
+    let turn = platform::files::open_for_lock(&modules.key_path())?;
     turn.lock()?;
     // Do not recreate a cache that was deleted in the meantime.
     modules.key_path().metadata()?;

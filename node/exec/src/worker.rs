@@ -55,8 +55,9 @@ pub fn main() -> ExitCode {
     process::limit_self(job.limits.process_memory());
     process::raise_descriptors();
     let readable = job.inputs.values().chain(job.modules.values());
-    if let Err(error) = confine::confine(readable, Some(&job.scratch)) {
-        return answer(&Answer::Failed(Failure::Setup(error.to_string())));
+    if let Err(error) = confine::confine_and_verify(readable.map(AsRef::as_ref), Some(&job.scratch))
+    {
+        return answer(&Answer::Failed(Failure::Setup(error)));
     }
     let thread = std::thread::Builder::new().name("guest".into()).stack_size(THREAD_STACK_BYTES);
     answer(&match thread.spawn(move || build(&job)).map(std::thread::JoinHandle::join) {

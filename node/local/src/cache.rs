@@ -104,7 +104,7 @@ impl Cache {
         let age = age.unwrap_or(UNUSED_AGE).max(IN_USE_AGE);
         let mut area = Area::default();
         for entry in self.entries().filter(|entry| is_unused_for(entry, age)) {
-            let lock = File::open(&entry);
+            let lock = platform::files::open_for_lock(&entry);
             if lock.as_ref().is_ok_and(|it| matches!(it.try_lock(), Err(TryLockError::WouldBlock)))
             {
                 continue;

@@ -89,6 +89,25 @@ pub fn confine<P: AsRef<Path>>(
     Ok(())
 }
 
+/// Like [`confine`], and explains a file system on which Landlock denies what it should allow.
+pub fn confine_and_verify<'p>(
+    readable: impl IntoIterator<Item = &'p Path>,
+    scratch: Option<&Path>,
+) -> Result<(), String> {
+    let readable = Vec::from_iter(readable);
+    let opens = |path: &&&Path| std::fs::File::open(path).is_ok();
+    // The paths are in at most two places, such as the store and the cache.
+    let samples = Vec::from_iter(readable.first().into_iter().chain(readable.last()).filter(opens));
+    confine(&readable, scratch).map_err(|e| e.to_string())?;
+    match samples.into_iter().find(|it| !opens(it)) {
+        Some(path) => Err(format!(
+            "the kernel's sandbox (Landlock) denies `{}` although it is allowed, as on a Windows drive under WSL; move it to a Linux file system",
+            path.display()
+        )),
+        None => Ok(()),
+    }
+}
+
 /// System calls that workers may use with any arguments. Landlock restricts those that take paths.
 const CALLS: &[&str] = &[
     // Files.
@@ -172,6 +191,8 @@ fn filters(processor: TargetArch) -> Result<[BpfProgram; 2], seccompiler::Error>
     const CLONE_THREAD: u32 = 0x1_0000;
     const PR_SET_NAME: u32 = 15;
     const PR_SET_VMA: u32 = 0x5356_4d41;
+    const O_ACCMODE: u32 = 3;
+    const O_TRUNC: u32 = 0o1000;
     const F_GETFD: u32 = 1;
     const F_SETFD: u32 = 2;
     const F_GETFL: u32 = 3;
@@ -199,6 +220,16 @@ fn filters(processor: TargetArch) -> Result<[BpfProgram; 2], seccompiler::Error>
     // The arguments of `clone3` are in memory, where a filter cannot check them. Reporting the call
     // as unimplemented makes the C library fall back to `clone`.
     allowed.push(json!({ "syscall": "clone3" }));
+    // The same holds for the flags of `openat2`. Before Linux 6.2, Landlock lets `O_TRUNC` empty a file
+    // that is not opened for writing.
+    let mut refused = vec![json!({ "syscall": "clone3" }), json!({ "syscall": "openat2" })];
+    let open = processor_calls(processor).contains(&"open").then_some(("open", 1));
+    for (call, index) in open.into_iter().chain([("openat", 2)]) {
+        refused
+            .extend([O_TRUNC, O_TRUNC | O_ACCMODE].map(|flags| {
+                with(call, index, json!({ "masked_eq": O_TRUNC | O_ACCMODE }), flags)
+            }));
+    }
     let absent = json!({ "errno": ENOSYS });
     // In tests, a call that is missing from the list above must not go unnoticed. In release
     // builds, a newer C library may try calls that are not listed here, and will fall back if they
@@ -206,7 +237,7 @@ fn filters(processor: TargetArch) -> Result<[BpfProgram; 2], seccompiler::Error>
     let other = if cfg!(debug_assertions) { json!("kill_process") } else { absent.clone() };
     let filters = json!({
         "absent": {
-            "match_action": absent, "mismatch_action": "allow", "filter": [{ "syscall": "clone3" }],
+            "match_action": absent, "mismatch_action": "allow", "filter": refused,
         },
         "allowed": { "match_action": "allow", "mismatch_action": other, "filter": allowed },
     });

@@ -69,6 +69,11 @@ pub fn raise_descriptors() {
     let _ = setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum });
 }
 
+/// Returns the limit of `ulimit -v` in bytes, if there is one.
+pub fn address_space_limit() -> Option<u64> {
+    getrlimit(Resource::As).current
+}
+
 fn lower(resource: Resource, to: u64) {
     let Rlimit { maximum, .. } = getrlimit(resource);
     let to = maximum.map_or(to, |maximum| to.min(maximum));

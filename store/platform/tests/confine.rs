@@ -77,6 +77,19 @@ const WORKERS: &[(&str, Attempt, Attempt)] = &[
             read(&world.input())?;
             tempfile::tempfile_in(world.scratch())?;
             fs::write(world.scratch().join("file"), "")?;
+            // Landlock allows these in the scratch directory, so the refusal is that of the filter.
+            use rustix::{
+                fs::{CWD, Mode, OFlags, ResolveFlags, open, openat, openat2},
+                io::Errno,
+            };
+            let file = world.scratch().join("file");
+            for emptied in [
+                open(&file, OFlags::TRUNC, Mode::empty()),
+                openat(CWD, &file, OFlags::TRUNC, Mode::empty()),
+                openat2(CWD, &file, OFlags::TRUNC, Mode::empty(), ResolveFlags::empty()),
+            ] {
+                assert_eq!(emptied.err(), Some(Errno::NOSYS));
+            }
             fs::remove_file(world.scratch().join("file"))?;
             join_thread()
         },

@@ -1,7 +1,6 @@
 //! Starts the process of `optimizer.rs`.
 
 use std::{
-    fs::File,
     io::{self, Seek as _, Write as _},
     os::unix::process::CommandExt as _,
     path::{Path, PathBuf},
@@ -32,7 +31,7 @@ pub(super) fn start(
     if failure.exists() && !cache::is_unused_for(&failure, RETRY_INTERVAL) {
         return Ok(());
     }
-    let claim = File::open(baseline)?;
+    let claim = platform::files::open_for_lock(baseline)?;
     claim.try_lock()?;
     let mut module = tempfile::tempfile_in(cache.modules())?;
     module.write_all(wasm)?;
@@ -41,7 +40,7 @@ pub(super) fn start(
         .arg(cache.directory())
         .args([memory, code, std::process::id().into()].map(|number| number.to_string()))
         .stdin(module)
-        // The descriptor is read-only. It keeps the lock until the optimizer exits.
+        // The optimizer prints nothing. The descriptor keeps the lock until it exits.
         .stdout(claim)
         .stderr(Stdio::null())
         .current_dir("/")
