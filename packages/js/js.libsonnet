@@ -7,7 +7,7 @@ function(assize, packages) {
 
   // A directory with the `node_modules` for the packages at `roots`.
   local modules(name, lock, roots, ignoreScripts=[]) =
-    local paths = [it for it in lock.closure(roots) if it != '' && !std.get(lock.entry(it), 'inBundle', false)];
+    local paths = [it for it in lock.closure(roots, ignoreScripts) if it != '' && !std.get(lock.entry(it), 'inBundle', false)];
     local input(i) = 'tarball%d' % i;
     local unpack(i, path) = { run: '/in/unpack', args: ['unpack', '/in/' + input(i), '/out/' + path, '--strip', '1'] };
     local indices = std.range(0, std.length(paths) - 1);

@@ -19,8 +19,13 @@ function(lock)
     ];
     (std.filter(function(it) std.objectHas(all, it), candidates) + [null])[0];
 
-  // Optional packages with these fields contain machine code, or compile it.
-  local isPortable(entry) = !std.any([std.objectHas(entry, it) for it in ['os', 'cpu', 'hasInstallScript']]);
+  // Programs see Node.js on Linux. A package for certain processors contains machine code.
+  local allows(list, value) =
+    local names = if std.isString(list) then [list] else list;
+    !std.member(names, '!' + value) &&
+    (std.member(names, value) || names == ['any'] || std.all([std.startsWith(it, '!') for it in names]));
+  local runsHere(path) = allows(get(all[path], 'os', []), 'linux') && allows(get(all[path], 'cpu', []), 'none');
+  local needsScript(path, ignored) = get(all[path], 'hasInstallScript', false) && !std.member(ignored, nameOf(path));
 
   {
     entry(path):: all[path],
@@ -29,16 +34,24 @@ function(lock)
       if path != null then path else error 'package-lock.json has no package `%s`' % name,
 
     // Returns the paths of `roots` and of the packages that they need. A parent comes before its children.
-    closure(roots)::
+    closure(roots, ignoreScripts=[])::
       local visit(seen, path) =
         local entry = all[path];
-        local optional = std.objectFields(get(entry, 'optionalDependencies', {}) + get(entry, 'peerDependencies', {}));
+        local optional = std.objectFields(get(entry, 'optionalDependencies', {}));
+        local isOptional(name) =
+          std.member(optional, name) || get(get(get(entry, 'peerDependenciesMeta', {}), name, {}), 'optional', false);
         local required = [
           local found = locate(path, name);
           if found != null then found else error 'package-lock.json lacks `%s`, which `%s` needs' % [name, title(path)]
           for name in std.setDiff(std.objectFields(get(entry, 'dependencies', {})), optional)
         ];
-        local usable = [it for it in [locate(path, name) for name in optional] if it != null && isPortable(all[it])];
+        // With `--legacy-peer-deps`, the lock file can lack a required peer.
+        local usable = [
+          it
+          for name in optional + std.objectFields(get(entry, 'peerDependencies', {}))
+          for it in [locate(path, name)]
+          if it != null && (!isOptional(name) || runsHere(it) && !needsScript(it, ignoreScripts))
+        ];
         if std.member(seen, path) then seen else std.foldl(visit, required + usable, seen + [path]);
       std.sort(std.foldl(visit, roots, [])),
 
@@ -51,9 +64,9 @@ function(lock)
       local hashes = std.filter(isStrong, std.split(get(entry, 'integrity', ''), ' '));
       if resolved != '' && !isUrl then
         error '`%s` comes from `%s`; only registries and addresses of tarballs are supported' % [title(path), resolved]
-      else if std.objectHas(entry, 'os') || std.objectHas(entry, 'cpu') then
+      else if !runsHere(path) then
         error '`%s` runs only on %s' % [title(path), std.join(', ', get(entry, 'os', []) + get(entry, 'cpu', []))]
-      else if get(entry, 'hasInstallScript', false) && !std.member(ignoreScripts, nameOf(path)) then
+      else if needsScript(path, ignoreScripts) then
         error '`%s` has an install script; if it works without the script, add `%s` to `ignoreScripts`' %
               [title(path), nameOf(path)]
       else if hashes == [] then error '`%s` has no SHA-512 or SHA-256 hash in package-lock.json' % title(path)

@@ -55,6 +55,17 @@ struct Resolver<'r> {
 }
 
 impl Graph {
+    /// Returns `true` if a node has the feature `NAME` or `DEPENDENCY/NAME`.
+    pub(crate) fn has_feature(&self, node: &Node, feature: &str) -> bool {
+        let Some((name, feature)) = feature.split_once('/') else {
+            return node.features.contains(feature);
+        };
+        node.dependencies.iter().any(|(position, child)| {
+            node.manifest.dependencies[*position].name == name
+                && self.nodes[child].features.contains(feature)
+        })
+    }
+
     pub(crate) fn resolve(
         workspace: &Outline,
         root: &Value,
@@ -122,7 +133,29 @@ impl Resolver<'_> {
             .workspace
             .packages()
             .filter(|at| is_in(members, at) && !is_in(&table["exclude"], at));
-        directories.map(|directory| self.local(directory)).collect()
+        let mut selected =
+            directories.map(|directory| self.local(directory)).collect::<Result<Vec<_>>>()?;
+        if table.get("default-members").is_none() {
+            // Path dependencies inside the workspace are members too.
+            let mut pending = Vec::from_iter(selected.iter().flat_map(|it| it.paths.clone()));
+            while let Some(path) = pending.pop() {
+                if self.workspace.has(&join(&path, MANIFEST_FILE))
+                    && !self.is_excluded(&path)
+                    && selected.iter().all(|it| it.directory != path)
+                {
+                    let member = self.local(&path)?;
+                    pending.extend(member.paths.clone());
+                    selected.push(member);
+                }
+            }
+        }
+        Ok(selected)
+    }
+
+    fn is_excluded(&self, directory: &str) -> bool {
+        strings(&self.root["workspace"]["exclude"])
+            .iter()
+            .any(|it| Path::new(directory).starts_with(join("", it)))
     }
 
     fn add_roots(&mut self) -> Result<()> {
@@ -243,10 +276,9 @@ impl Resolver<'_> {
         for directory in dependency.path.clone().into_iter().chain(patches) {
             let manifest = self.local(&directory)?;
             if manifest.name() == locked.name && manifest.version() == locked.version {
-                let excluded = strings(&self.root["workspace"]["exclude"]);
                 let is_member = dependency.path.is_some()
                     && self.root["workspace"].is_object()
-                    && !excluded.iter().any(|it| Path::new(&directory).starts_with(it));
+                    && !self.is_excluded(&directory);
                 return Ok(Some(Manifest { is_member, ..manifest }));
             }
         }

@@ -21,6 +21,8 @@ pub(crate) struct Manifest {
     pub(crate) package: Value,
     /// The dependencies for our platform.
     pub(crate) dependencies: Vec<Dependency>,
+    /// The directories of the path dependencies for all platforms.
+    pub(crate) paths: Vec<String>,
     pub(crate) features: BTreeMap<String, Vec<String>>,
     pub(crate) targets: Vec<Target>,
     /// The flags for the `[lints.rust]` table.
@@ -84,6 +86,7 @@ impl Manifest {
             is_member: false,
             package: package.collect(),
             dependencies: Vec::new(),
+            paths: Vec::new(),
             features: entries(&toml["features"])
                 .map(|(name, it)| (name.clone(), strings(it)))
                 .collect(),
@@ -135,12 +138,14 @@ impl Manifest {
                 if is_optional && !self.features.values().flatten().any(|it| *it == explicit) {
                     self.features.entry(name.clone()).or_insert(vec![explicit]);
                 }
+                let path = origin["path"].as_str().map(|path| join(base, path));
+                self.paths.extend(path.clone());
                 self.dependencies.extend(applies.then(|| Dependency {
                     name: name.clone(),
                     package: origin["package"].as_str().unwrap_or(name).into(),
                     phase,
                     requirement: origin.as_str().or(origin["version"].as_str()).map(Into::into),
-                    path: origin["path"].as_str().map(|path| join(base, path)),
+                    path,
                     is_git: origin["git"].is_string(),
                     is_optional,
                     features,

@@ -12,10 +12,12 @@ pub(crate) const MANIFEST_FILE: &str = "Cargo.toml";
 
 pub(crate) const LOCK_FILE: &str = "Cargo.lock";
 
+const CONFIG_FILES: [&str; 2] = [".cargo/config", ".cargo/config.toml"];
+
 /// Maximum total length of the paths and manifests in a tree, in bytes.
 const BYTES_MAX: usize = 32 << 20;
 
-/// The paths of all Rust files, and the paths and texts of all manifests and of the lock file.
+/// The paths of all Rust files, and the paths and texts of Cargo's own files.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Outline(BTreeMap<String, String>);
 
@@ -26,7 +28,9 @@ impl Outline {
         let mut pending = vec![(Rc::from(""), NodeId::ROOT)];
         while let Some((parent, id)) = pending.pop() {
             let path = join(&parent, &String::from_utf8_lossy(index.name(id, archive)));
-            let is_read = path == LOCK_FILE || directory_of(&path).is_some();
+            let is_read = path == LOCK_FILE
+                || CONFIG_FILES.contains(&path.as_str())
+                || directory_of(&path).is_some();
             let text = index.content(id, archive).filter(|_| is_read);
             total += path.len() + text.map_or(0, <[u8]>::len);
             if total > BYTES_MAX {
@@ -43,6 +47,23 @@ impl Outline {
             }
         }
         Ok(Self(files))
+    }
+
+    /// Returns the directory of each crate that `cargo vendor` has copied, by `NAME-VERSION`.
+    pub fn vendored(&self) -> Result<BTreeMap<String, String>> {
+        let Some(file) = CONFIG_FILES.iter().find(|it| self.has(it)) else { return Ok([].into()) };
+        let sources = &self.toml(file)?["source"];
+        let replacements = entries(sources)
+            .filter_map(|(_, it)| sources[it["replace-with"].as_str()?]["directory"].as_str());
+        let vendors = Vec::from_iter(replacements.map(|it| join("", it)));
+        let mut found = BTreeMap::new();
+        for directory in self.packages().filter(|it| vendors.contains(&join(it, ".."))) {
+            let package = &self.toml(&join(directory, MANIFEST_FILE))?["package"];
+            let [name, version] =
+                ["name", "version"].map(|it| package[it].as_str().unwrap_or("0.0.0"));
+            found.insert(format!("{name}-{version}"), directory.into());
+        }
+        Ok(found)
     }
 
     pub(crate) fn has(&self, path: &str) -> bool {

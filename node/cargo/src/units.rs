@@ -37,7 +37,7 @@ pub(crate) fn plan(graph: &Graph, profiles: &Profiles, tests: bool) -> Result<Pl
         for (position, Target { kind, table, .. }) in node.manifest.targets.iter().enumerate() {
             let is_wanted = if tests { table["test"] != false } else { *kind != Kind::Test };
             let has_features =
-                strings(&table["required-features"]).iter().all(|it| node.features.contains(it));
+                strings(&table["required-features"]).iter().all(|it| graph.has_feature(node, it));
             if is_wanted && has_features && *kind != Kind::Script {
                 let unit = planner.unit(*key, position, tests)?;
                 planner.plan.roots.push(unit);

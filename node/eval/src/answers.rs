@@ -75,7 +75,9 @@ impl Question {
         derivation: &DerivationId,
         output: &Name,
     ) -> PathBuf {
-        let key = format!("{derivation} {output} {self:?}");
+        // The outlines of release `a195a45` lack Cargo's configuration.
+        let version = if *self == Self::Outline { " 2" } else { "" };
+        let key = format!("{derivation} {output} {self:?}{version}");
         directory.join(blake3::hash(key.as_bytes()).to_hex().as_str())
     }
 }

@@ -490,13 +490,16 @@ local rust = {
     { patches: [], files: [], script: true, flags: [], env: {}, libraries: [] } + override,
 
   // The source of a package that is not in the workspace.
-  local fetched(args, package) =
+  local fetched(at, args, package, vendored) =
     local override = overrideOf(args, package);
     local name = '%(name)s-%(version)s' % package;
     local src = get(
       override,
       'src',
-      if package.hash == null
+      if std.isObject(get(vendored, name, null)) then vendored[name]
+      else if std.objectHas(vendored, name)
+      then run(at, { name: name + '-source', tool: tools.files, args: copyTo('.', '/in/src/' + vendored[name]), inputs: { src: args.src } })
+      else if package.hash == null
       then error 'rust: `%(name)s` comes from Git, and has no hash; set `overrides.%(name)s.src`' % package
       else tools.unpack({
         name: name + '-source',
@@ -568,7 +571,7 @@ local rust = {
 
   // The units that Cargo would be asked for, each with its derivation and those that it needs.
   local roots(at, args, tests=false) =
-    local planned = native.cargo(args.src, only(args, options) { tests: tests }, function(it) fetched(args, it));
+    local planned = native.cargo(args.src, only(args, options) { tests: tests }, function(it, vendored) fetched(at, args, it, vendored), this.rustc);
     local packages = planned.plan.packages;
     // Each package gets only its own files, so that a change does not rebuild the others.
     local parts = split(at, tools.files, {
@@ -576,7 +579,7 @@ local rust = {
       from: planned.src,
       parts: { ['%(name)s-%(version)s' % it]: it.files + overrideOf(args, it).files for it in packages if it.files != [] },
     });
-    local sources = [if it.source == null then parts['%(name)s-%(version)s' % it] else fetched(args, it) for it in packages];
+    local sources = [if it.source == null then parts['%(name)s-%(version)s' % it] else fetched(at, args, it, planned.vendored) for it in packages];
     local units = [
       unit {
         from: packages[unit.package],

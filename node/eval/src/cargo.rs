@@ -33,9 +33,16 @@ fn to_jsonnet(value: &impl Serialize) -> Val {
     json.expect("a plan has only strings as keys")
 }
 
-/// Implements `cargo(src, options, fetch)`. `fetch` returns the source of a package in the lock
-/// file. The result has the fields `plan` and `src`.
+/// Implements `cargo(src, options, fetch, compiler)`. `fetch` returns the source of a package in the
+/// lock file. The result has the fields `plan`, `src` and `vendored`. The latter maps `NAME-VERSION`
+/// to a source, or to a directory in `src`.
 pub(super) fn plan(session: &Rc<Session>, call: &Call<'_>) -> Result<Val> {
+    if let Some(Token::Derivation(compiler)) = handle::token(&call.value(3)?)?
+        && compiler.is_fetch()
+    {
+        let compiler = handle::resolve(session, &compiler)?;
+        session.compilers.borrow_mut().insert(compiler);
+    }
     let mut src = call.value(0)?;
     if let Some(Token::Source(source)) = handle::token(&src)? {
         let exclude =
@@ -56,10 +63,33 @@ pub(super) fn plan(session: &Rc<Session>, call: &Call<'_>) -> Result<Val> {
 
     let mut first_error = None;
     let workspace = outline(session, &src)?.ok_or(cargo_plan::Error::Incomplete);
+    let mut vendored = ObjValueBuilder::new();
+    for (name, directory) in workspace
+        .as_ref()
+        .map_or(Ok([].into()), Outline::vendored)
+        .map_err(|e| failed(session, e, None))?
+    {
+        vendored.field(name).value(match handle::token(&src)? {
+            Some(Token::Source(it)) => handle::source(
+                session,
+                call.at,
+                it.path.join(directory),
+                vec![],
+                it.includes_ignored,
+            ),
+            _ => directory.into(),
+        });
+    }
+    let vendored = Val::Obj(vendored.build());
+    // The library that a group has pinned may be older.
+    let takes_vendored = fetch.params_len() > 1;
     let plan = workspace.and_then(|workspace| {
         cargo_plan::plan(&workspace, &options, &mut |package| {
-            let found =
-                native::apply(&fetch, &(to_jsonnet(package),)).and_then(|it| outline(session, &it));
+            let found = match takes_vendored {
+                true => native::apply(&fetch, &(to_jsonnet(package), vendored.clone())),
+                false => native::apply(&fetch, &(to_jsonnet(package),)),
+            };
+            let found = found.and_then(|it| outline(session, &it));
             found.map_err(|error| _ = first_error.get_or_insert(error)).ok()?
         })
     });
@@ -67,5 +97,6 @@ pub(super) fn plan(session: &Rc<Session>, call: &Call<'_>) -> Result<Val> {
     let mut result = ObjValueBuilder::new();
     result.field("plan").value(to_jsonnet(&plan));
     result.field("src").value(src);
+    result.field("vendored").value(vendored);
     Ok(Val::Obj(result.build()))
 }

@@ -229,6 +229,10 @@ impl Token {
 }
 
 impl LazyDerivation {
+    pub(super) fn is_fetch(&self) -> bool {
+        matches!(self.kind, Kind::Fetch)
+    }
+
     /// Returns the name for use in messages, or `?` if it is unknown. The name is not checked, so
     /// it may be invalid.
     pub(super) fn display_name(&self) -> String {

@@ -154,6 +154,10 @@ pub struct Reads {
     pub outputs: Vec<OutputUse>,
     /// An error that stands only if the answers from votes are right. The evaluation is incomplete.
     pub failure: Option<Box<EvalError>>,
+    /// In an incomplete evaluation, the fetches of the compilers for which outputs are read.
+    pub compilers: Vec<DerivationId>,
+    /// `true` if the outputs are read to find the attribute, which may then need no compiler.
+    pub is_selecting: bool,
 }
 
 /// A selected derivation.

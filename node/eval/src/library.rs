@@ -106,7 +106,7 @@ fn natives(session: &Rc<Session>) -> Val {
     });
     put("source", &["path", "?exclude", "?includeIgnored"], source);
     put("check", &["what", "args", "known", "required"], check);
-    put("cargo", &["src", "options", "fetch"], super::cargo::plan);
+    put("cargo", &["src", "options", "fetch", "?compiler"], super::cargo::plan);
     put("glob", &["src", "patterns", "?exclude"], contents::glob);
     put("read", &["src", "path"], contents::read);
     put("parseToml", &["text"], contents::parse_toml);

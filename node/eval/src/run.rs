@@ -44,7 +44,7 @@ pub(super) fn run(
     let mut run = Run { session: session.clone(), at: Path::default() };
     let result = run.request(request);
     let outputs = Vec::from_iter(session.reads.take());
-    let reads = Reads { outputs, failure: None };
+    let reads = Reads { outputs, ..Reads::default() };
     let sources = session.sources();
     let unbuilt = session.unbuilt.take();
     if !unbuilt.is_empty() {
@@ -59,6 +59,13 @@ pub(super) fn run(
             version: None,
             about: About::default(),
             question: Some(question),
+        };
+        let wanted =
+            request.attribute.as_deref().and_then(|it| Path::parse(it).ok()).unwrap_or_default();
+        let reads = Reads {
+            compilers: Vec::from_iter(session.compilers.take()),
+            is_selecting: run.at.0.len() < wanted.0.len(),
+            ..reads
         };
         let roots = unbuilt.into_iter().map(root).collect();
         return Ok(Outcome { roots, sources, reads, is_incomplete: true, ..Outcome::default() });

@@ -58,6 +58,7 @@ pub(super) struct Session {
     /// The questions about outputs that have no saved answers.
     pub(super) unbuilt: RefCell<BTreeSet<(DerivationId, Name, super::Question)>>,
     pub(super) reads: RefCell<BTreeSet<super::OutputUse>>,
+    pub(super) compilers: RefCell<BTreeSet<DerivationId>>,
     uses: RefCell<BTreeSet<FileUse>>,
     pub(super) watch: Arc<Activity>,
     pack: Pack,
@@ -81,6 +82,7 @@ impl Session {
             request,
             unbuilt: RefCell::default(),
             reads: RefCell::default(),
+            compilers: RefCell::default(),
             uses: RefCell::default(),
             watch,
             pack,

@@ -191,6 +191,7 @@ fn read_all(from: &mut impl Read) -> Result<Result<Evaluation, EvalError>, Strin
         }) => {
             sources.iter().try_for_each(check_source)?;
             wanted.extend(reads.outputs.iter().map(|it| it.derivation));
+            wanted.extend(&reads.compilers);
             let needed = needed(&roots, wanted, &derivations)?;
             derivations.retain(|id, _| needed.derivations.contains(id));
             sources.retain(|source| needed.archives.contains(&source.hash));

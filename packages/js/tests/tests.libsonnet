@@ -6,8 +6,9 @@ function(assize, packages)
     packages: {
       '': needs(['a']) { devDependencies: { unused: '*' } },
       'node_modules/a': needs(['@s/b', 'c', 'native']) {
-        optionalDependencies: { native: '*', compiled: '*', absent: '*' },
-        peerDependencies: { peer: '*' },
+        optionalDependencies: { native: '*', compiled: '*', absent: '*', unix: '*', mac: '*' },
+        peerDependencies: { peer: '*', plugin: '*' },
+        peerDependenciesMeta: { plugin: { optional: true } },
       },
       'node_modules/a/node_modules/@s/b': needs(['a', 'c', 'd']),
       'node_modules/a/node_modules/c': {},
@@ -19,13 +20,16 @@ function(assize, packages)
         resolved: 'https://example.org/d.tgz',
         integrity: 'sha1-a sha512-b',
       },
-      'node_modules/native': { os: ['linux'] },
-      'node_modules/peer': {},
+      'node_modules/native': { os: ['linux'], cpu: ['x64'] },
+      'node_modules/mac': { os: ['darwin'] },
+      'node_modules/peer': { hasInstallScript: true },
+      'node_modules/plugin': { hasInstallScript: true },
+      'node_modules/unix': { os: ['!win32'] },
       'node_modules/unused': {},
     },
   });
   assert std.assertEqual(
-    [std.strReplace(it, 'node_modules/', '') for it in npm.closure([''])], ['', 'a', 'a/@s/b', 'a/c', 'd', 'peer']
+    [std.strReplace(it, 'node_modules/', '') for it in npm.closure([''])], ['', 'a', 'a/@s/b', 'a/c', 'd', 'peer', 'unix']
   );
   assert std.assertEqual(
     npm.tarball(npm.find('d')), { npm: '@s/real@1.0.0', hash: 'sha512-b', url: 'https://example.org/d.tgz' }
