@@ -32,6 +32,7 @@ local assize = import 'assize.libsonnet';
   hiddenPackages:: ['gofmt', 'rg', 'fd', 'hexyl', 'tokei', 'difft', 'resvg-source', 'ruff', 'typst'],
 
   catalogue:: (import 'catalogue.libsonnet')($),
+  packageIndex:: (import 'index.libsonnet')($),
   'hello-rust':: (import 'hello-rust/hello-rust.libsonnet')(assize, $),
 
   clang: compiler.clang { check:: $.hello.check },
@@ -48,3 +49,5 @@ local assize = import 'assize.libsonnet';
 + (import 'sets/prebuilt.libsonnet')
 + (import 'sets/go.libsonnet')
 + (import 'sets/rust.libsonnet')
+// The names that other package managers use.
++ (local aliases = import 'aliases.json'; { [it]:: self[aliases[it]] for it in std.objectFields(aliases) })

@@ -27,6 +27,7 @@ mod eval;
 mod fetch;
 mod fool;
 mod group;
+mod info;
 mod init;
 mod install;
 mod installed;
@@ -100,7 +101,9 @@ enum Command {
     Fetch(fetch::Fetch),
     Run(run::Run),
     Install(install::Install),
+    Info(info::Info),
     List(installed::List),
+    Outdated(info::Outdated),
     Upgrade(install::Upgrade),
     Allow(allow::Allow),
     Remove(installed::Remove),
@@ -175,6 +178,16 @@ impl Cli {
             context.hints = hints.clone();
             context.machine.offline = has_flag(matches, "offline");
             context.machine.reading.no_substitute = has_flag(matches, "no_substitute");
+            context.machine.will_build = !has_flag(matches, "dry_run")
+                && !has_flag(matches, "keep_going")
+                && matches!(
+                    self.command,
+                    Command::Build(_)
+                        | Command::Run(_)
+                        | Command::Install(_)
+                        | Command::Upgrade(_)
+                        | Command::Shell(_)
+                );
             check_layout(&self.command, &context)?;
             if let Command::Audit(_) | Command::Node(_) | Command::Watch(_) = self.command {
                 context.machine = context.machine.with_whole_feeds();
@@ -245,7 +258,9 @@ fn dispatch(command: Command, context: &Context) -> Result<ExitCode, CliError> {
         Command::Fetch(command) => command.run(context),
         Command::Run(command) => command.run(context),
         Command::Install(command) => command.run(context),
+        Command::Info(command) => command.run(context),
         Command::List(command) => command.run(context),
+        Command::Outdated(command) => command.run(context),
         Command::Upgrade(command) => command.run(context),
         Command::Allow(command) => command.run(context),
         Command::Remove(command) => command.run(context),

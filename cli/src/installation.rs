@@ -66,6 +66,9 @@ pub(crate) fn print_switch(context: &Context, switch: &Switch) -> Result<(), Cli
             (Some(old), Some(new)) if (old.nar, &old.version) == (new.nar, &new.version) => {
                 format!("changed the settings of {name}")
             }
+            (Some(old), Some(new)) if short(old) == short(new) => {
+                format!("changed {name}  {}, another build", short(new))
+            }
             (Some(old), Some(new)) => format!("changed {name}  {} → {}", short(old), short(new)),
         });
     }

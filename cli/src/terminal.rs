@@ -33,6 +33,7 @@ pub(crate) struct Terminal {
 }
 
 impl Frontend for Terminal {
+    #[allow(clippy::too_many_lines, reason = "one arm for each event")]
     fn notify(&self, event: Event<'_>) {
         let text = match event {
             Event::Interrupted => {
@@ -57,6 +58,19 @@ impl Frontend for Terminal {
                     "cannot get some votes of {voter}, so their actions are not accepted"
                 ));
             }
+            Event::PeersDown(names) => return self.warn(report::network::unreachable(names)),
+            Event::CompilerMissing(name) => {
+                return self.warn(format!(
+                    "the compiler `{name}` is not in the store, and no registry has it"
+                ));
+            }
+            Event::WillBuild { name, cost } => {
+                format!("`{name}` is built here, which takes {}", report::installed::cost(cost))
+            }
+            Event::NotChecked { name, cause } => output::plain(&format!(
+                "cannot check `{name}`: {}",
+                CliError::from_error(Code::Failed, cause).summary().0
+            )),
             Event::BuildersNeedNode => {
                 return self
                     .warn("your builders are not asked; run `assize node start` first".into());

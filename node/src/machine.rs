@@ -20,6 +20,9 @@ mod drafting;
 mod error;
 mod evaluation;
 mod fetching;
+mod finding;
+mod outdated;
+mod roster;
 mod frontend;
 mod group_building;
 mod helpers;
@@ -75,7 +78,7 @@ pub use self::{
     project::Project,
     publishing::{Draft, PublishOptions},
     pushing::{Archives, Pushed},
-    releases::{Found, Match, is_release_file},
+    finding::{Cost, Entry, Match, Supply}, outdated::Outdated, releases::{Found, is_release_file},
     settings::{generate_config, is_generated_config},
     sharing::Allowed,
     signing::{SignedBuilds, passphrase_line},
@@ -114,6 +117,8 @@ pub struct Machine {
     pub offline: bool,
     /// `false` if an evaluation must fail instead of fetching and unpacking crates.
     pub may_build: bool,
+/// `true` if evaluations are followed by builds, so that a missing compiler can end them early.
+pub will_build: bool,
     /// The options for the outputs that evaluations read.
     pub reading: BuildOptions,
     /// Replaces the configured policy and that of the group.
@@ -143,7 +148,7 @@ impl Machine {
         let config_file = paths.user_config.clone().filter(|_| !own.exists()).unwrap_or(own);
         Self {
             offline: false,
-            may_build: true,
+            may_build: true, will_build: false,
             reading: BuildOptions::default(),
             policy: None,
             publisher: None,

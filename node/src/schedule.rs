@@ -160,7 +160,14 @@ impl<'d> Schedule<'d> {
         Ok(Self { graph, nodes, ready, again, substitute, demanded: 0, done: 0, resolved: 0 })
     }
 
-    fn derivation(&self, index: usize) -> &'d Derivation {
+    /// Moves the fetches that only peers can serve to the front, and returns their number.
+pub(crate) fn advance_peer_archives(&mut self) -> usize {
+ let (first, rest): (Vec<_>, Vec<_>) = self.ready.iter().partition(|it| peer_archive(self.derivation(**it)).is_some());
+ self.ready = first.iter().chain(&rest).copied().collect();
+ first.len()
+}
+
+fn derivation(&self, index: usize) -> &'d Derivation {
         self.graph.nodes()[index].derivation
     }
 
@@ -373,6 +380,15 @@ impl<'d> Schedule<'d> {
         let node = &self.nodes[self.graph.index_of(id)?];
         Some((node.action.as_ref(), node.outputs.as_ref()))
     }
+}
+
+
+/// Returns the archive of a fetch that no server has, such as that of the Rust compiler.
+pub(crate) fn peer_archive(derivation: &Derivation) -> Option<NarHash> {
+    let Kind::Fetch(fetch) = derivation.kind() else { return None };
+    let [only] = &fetch.locations[..] else { return None };
+    let protocol::location::Location::Archive(archive) = only.parse().ok()? else { return None };
+    Some(archive.nar)
 }
 
 #[cfg(test)]

@@ -12,7 +12,6 @@ local assize = import 'assize.libsonnet';
   hexyl:: (import '../hexyl/hexyl.libsonnet')(assize, packages),
   'resvg-source':: (import '../resvg/source.libsonnet')(assize, packages),
   rg:: (import '../ripgrep/ripgrep.libsonnet')(assize, packages),
-  ripgrep:: packages.rg,
   ruff:: (import '../ruff/ruff.libsonnet')(assize, packages),
   tokei:: (import '../tokei/tokei.libsonnet')(assize, packages),
   typst:: (import '../typst/typst.libsonnet')(assize, packages),

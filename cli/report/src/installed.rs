@@ -3,7 +3,7 @@
 use node::profile::{Installed, Selection};
 use protocol::{name::Name, plain::escape_line};
 
-/// Returns the version of a released program, or else the first few characters of its hash.
+/// Returns the version of a program, or else the first few characters of its hash.
 pub fn short(program: &Installed) -> String {
     program.version.as_ref().map_or_else(|| program.nar.to_string()[..16].into(), Name::to_string)
 }
@@ -15,4 +15,13 @@ pub fn describe(from: &Selection) -> String {
         None if from.attribute.contains('/') => from.attribute.clone(),
         None => format!("built-in {}", from.attribute),
     })
+}
+
+pub fn cost(cost: &node::machine::Cost) -> String {
+    let time = std::time::Duration::try_from_secs_f64(cost.cpu_seconds).unwrap_or_default();
+    format!(
+        "about {} of CPU time and {} MiB of memory with its dependencies",
+        crate::output::duration(time),
+        cost.memory_mib
+    )
 }

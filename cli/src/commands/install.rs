@@ -53,13 +53,11 @@ pub(crate) struct Install {
 impl Install {
     pub(crate) fn run(self, context: &Context) -> Result<ExitCode, CliError> {
         let Self { attributes, file, root, name, program, installing } = self;
-        let plan = context.machine.plan_install(&InstallRequest {
-            attributes,
-            file,
-            root,
-            name,
-            program,
-        })?;
+        let explain = if file.is_none() { super::info::search_hint } else { CliError::from };
+        let plan = context
+            .machine
+            .plan_install(&InstallRequest { attributes, file, root, name, program })
+            .map_err(explain)?;
         let names: Vec<_> = plan.commands().map(|(name, _)| name.clone()).collect();
         let options = installing.approve(context, &plan)?;
         print_switch(context, &context.machine.install(plan, &options)?)?;

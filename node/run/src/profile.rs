@@ -84,7 +84,7 @@ pub struct Selection {
 pub struct Installed {
     pub from: Selection,
     pub description: Option<String>,
-    /// The version of the release. `None` if the program does not come from a release.
+    /// The version of the release or the package, if it has one.
     pub version: Option<Name>,
     pub nar: NarHash,
     /// The path of the program in the archive.

@@ -16,7 +16,7 @@ use run::profile::{Installed, ProfileError, Programs, Selection, Switch};
 use store::Store;
 
 use super::{
-    AuthorLink, BuildOptions, Error, Event, Found, InstallError, Machine, Package, Project, Result,
+    AuthorLink, BuildOptions, Error, Event, Found, InstallError, Machine, LocalNode, Reach, Package, Project, Result,
     is_release_file, single_root,
 };
 
@@ -104,7 +104,7 @@ impl Machine {
         for name in names {
             let old =
                 installed.get(&name).ok_or_else(|| ProfileError::NotInstalled(name.clone()))?;
-            if old.version.is_some() && old.from.file.is_some() {
+            if super::outdated::is_from_release_file(old) {
                 self.notify(Event::NotUpgradable(&name));
                 continue;
             }
@@ -268,7 +268,25 @@ impl Machine {
         found.check_output(package.nar).map(|()| package)
     }
 
-    /// Builds and compiles programs. Garbage collection keeps their archives while the returned
+    /// Reports the cost of each built-in package that must be built. Returns the temporary node, which
+/// the builds use again.
+fn announce_costs(&self, store: &Arc<Store>, candidates: &Candidates) -> Result<Option<LocalNode>> {
+    let mut node = None;
+    for (name, candidate) in candidates.iter().filter(|(_, it)| it.from.file.is_none() && it.release.is_none()) {
+        // If the policy is invalid, the build says so.
+        let is_open = || self.judgement(store, None).and_then(|it| self.resolve(&it, &candidate.evaluation)).is_ok_and(|it| !it.is_complete());
+        if !is_open() { continue; }
+        if node.is_none() && !self.attesters()?.is_empty() {
+            node = Some(self.node(store, Reach::Peers)?.1);
+        }
+        if is_open() && let Some(cost) = self.indexed(&Project::builtin(), &candidate.from.attribute)?.and_then(|it| it.cost) {
+            self.notify(Event::WillBuild { name, cost: &cost });
+        }
+    }
+    Ok(node.flatten())
+}
+
+/// Builds and compiles programs. Garbage collection keeps their archives while the returned
     /// store is open.
     fn build_programs(
         &self,
@@ -277,9 +295,10 @@ impl Machine {
     ) -> Result<(Arc<Store>, Programs)> {
         let limits = self.config()?.limits;
         let store = self.store()?;
-        let mut programs = Programs::new();
+        let _node = self.announce_costs(&store, &candidates)?;
+let mut programs = Programs::new();
         for (name, candidate) in candidates {
-            let Root { access, description, .. } = candidate.root().clone();
+            let Root { access, description, version, .. } = candidate.root().clone();
             let package =
                 candidate.trusting.as_ref().unwrap_or(self).obtain(&candidate, &store, options)?;
             let Candidate { from, release, .. } = candidate;
@@ -288,7 +307,7 @@ impl Machine {
                 from,
                 description: description
                     .map(|text| text.chars().take(DESCRIPTION_CHARS_MAX).collect()),
-                version: release.map(|found| found.published.release.version),
+                version: release.map(|found| found.published.release.version).or_else(|| Name::new(version?).ok()),
                 nar: package.nar,
                 path: compiled.path,
                 wrapper: compiled.wrapper,

@@ -40,54 +40,8 @@ pub struct Found {
     pub file: Option<ReleaseFile>,
 }
 
-/// A built-in package or a release that [`Machine::search`] has found.
-#[derive(Serialize)]
-pub struct Match {
-    pub name: String,
-    pub version: Option<Name>,
-    pub set: bool,
-    pub description: String,
-}
 
 impl Machine {
-    /// Returns the built-in packages and the newest releases whose names or descriptions have all
-    /// `words`.
-    pub fn search(&self, words: &[String]) -> Result<Vec<Match>> {
-        let (_, builtin) = self.evaluate(&Project::builtin(), None, Mode::List)?;
-        let builtin = builtin.attributes.into_iter().filter_map(|attribute| {
-            Some(Match {
-                name: attribute.path,
-                version: None,
-                set: false,
-                description: attribute.description?,
-            })
-        });
-        let mut found: Vec<_> = builtin.collect();
-        let store = self.store()?;
-        let _connected = self.node(&store, Reach::Peers)?;
-        let trust = self.judgement(&store, None)?;
-        for publisher in trust.voters().keys().map(|(_, name)| name).collect::<BTreeSet<_>>() {
-            for published in self.releases(&trust, publisher, None)?.newest() {
-                let release = published.release.clone();
-                if release.description.parse::<GroupId>().is_ok()
-                    || release.name.as_str() == mirror::index::CHECKPOINT
-                {
-                    continue;
-                }
-                found.push(Match {
-                    name: format!("{publisher}/{}", release.name),
-                    version: Some(release.version),
-                    set: release.package.is_none(),
-                    description: release.description,
-                });
-            }
-        }
-        found.retain(|Match { name, description, .. }| {
-            let text = format!("{name} {description}").to_lowercase();
-            words.iter().all(|word| text.contains(&word.to_lowercase()))
-        });
-        Ok(found)
-    }
 
     /// Returns the releases of a voter. `detached` is the statement in a release file.
     pub(super) fn releases(

@@ -1,0 +1,167 @@
+//! `assize info` and `assize outdated`: describe packages without building them.
+
+use std::process::ExitCode;
+
+use node::machine::{Entry, Supply};
+use protocol::{name::Name, plain::escape_line};
+use report::{
+    Context,
+    exit::{CliError, Code},
+    installed,
+    output::{self, Style},
+};
+use serde_json::json;
+
+use crate::args::ProjectArgs;
+
+/// Show a package's version, licence, permissions and cost, without building it
+#[derive(clap::Args, Debug)]
+#[command(after_help = examples!("assize info lua", "assize info ripgrep --json"))]
+pub(crate) struct Info {
+    /// Package, or release such as `alice/tally`
+    #[arg(value_name = "ATTR")]
+    attribute: String,
+
+    #[command(flatten)]
+    project: ProjectArgs,
+
+    /// Run without network access
+    #[arg(long)]
+    offline: bool,
+}
+
+impl Info {
+    pub(crate) fn run(self, context: &Context) -> Result<ExitCode, CliError> {
+        let project = context.machine.project_for_program(&self.project.get(), &self.attribute)?;
+        let (entry, supply) =
+            context.machine.describe(&project, &self.attribute).map_err(search_hint)?;
+        let mut programs = context.machine.profile()?.programs()?;
+        programs.retain(|_, it| {
+            it.from.attribute == entry.name || entry.aliases.contains(&it.from.attribute)
+        });
+        if context.json {
+            let mut data = json!(entry);
+            data["supply"] = json!(supply);
+            data["installed"] = json!(programs);
+            output::json("info", &data)?;
+            return Ok(ExitCode::SUCCESS);
+        }
+        let title = format!("{} {}", entry.name, entry.version.as_deref().unwrap_or_default());
+        output::say(&Style::Bold.paint(&escape_line(title.trim_end())))?;
+        entry.description.iter().try_for_each(|it| output::say(&escape_line(it)))?;
+        let installed = programs.iter().map(|(name, it)| {
+            (
+                "installed",
+                format!("{} as `{name}` ({})", installed::short(it), installed::describe(&it.from)),
+            )
+        });
+        for (label, text) in rows(entry, &supply).into_iter().chain(installed) {
+            output::say(&format!("  {label:<12} {}", escape_line(&text)))?;
+        }
+        Ok(ExitCode::SUCCESS)
+    }
+}
+
+/// Adds `assize search` to the hint for a package that does not exist.
+pub(super) fn search_hint(error: node::machine::Error) -> CliError {
+    let is_missing = error.is_missing();
+    let error = CliError::from(error);
+    let similar = error
+        .summary()
+        .1
+        .filter(|it| it.ends_with('?'))
+        .map(|it| format!("{it} Otherwise, "))
+        .unwrap_or_default();
+    if is_missing {
+        error.hint(format!("{similar}run `assize search WORD` to find a package"))
+    } else {
+        error
+    }
+}
+
+fn rows(entry: Entry, supply: &Supply) -> Vec<(&'static str, String)> {
+    let optional = [
+        ("other names", Some(entry.aliases.join(", ")).filter(|it| !it.is_empty())),
+        ("licence", entry.about.license),
+        ("homepage", entry.about.homepage),
+        ("prebuilt", entry.about.prebuilt),
+        (
+            "differences",
+            entry.differences.or(Some(
+                "none recorded; like all programs, it starts no processes or threads".into(),
+            )),
+        ),
+        ("permissions", Some("use the current directory, and the files in its arguments".into())),
+    ];
+    let mut rows =
+        Vec::from_iter(optional.into_iter().filter_map(|(label, it)| Some((label, it?))));
+    rows.extend(
+        entry.access.iter().filter(|it| !it.is_current_directory()).map(|it| ("", it.to_string())),
+    );
+    match supply {
+        Supply::Store { .. } => rows.push(("to get it", "it is already in the store".into())),
+        Supply::Download { bytes, .. } => rows
+            .push(("to get it", format!("will be downloaded: at most {}", output::bytes(*bytes)))),
+        Supply::Build { missing } => {
+            rows.push((
+                "to get it",
+                "will be built here, because no accepted build is known".into(),
+            ));
+            rows.push((
+                "cost",
+                entry.cost.map_or("not measured".into(), |it| {
+                    format!(
+                        "{}, in {}; the result has {} MiB",
+                        installed::cost(&it),
+                        output::count(it.builds, "build"),
+                        it.size_mib
+                    )
+                }),
+            ));
+            rows.extend(missing.iter().map(|it| {
+                (
+                    "missing",
+                    format!(
+                        "`{it}`, which no registry has; join a group, or add a peer that has it"
+                    ),
+                )
+            }));
+        }
+    }
+    rows
+}
+
+/// List the installed programs that `assize upgrade` would change
+///
+/// Builds nothing. Exits with 1 if a program could not be checked.
+#[derive(clap::Args, Debug)]
+#[command(after_help = examples!("assize outdated", "assize outdated --json"))]
+pub(crate) struct Outdated {
+    /// Commands to check [default: all]
+    #[arg(value_name = "NAME")]
+    names: Vec<Name>,
+
+    /// Run without network access
+    #[arg(long)]
+    offline: bool,
+}
+
+impl Outdated {
+    pub(crate) fn run(self, context: &Context) -> Result<ExitCode, CliError> {
+        let (found, is_complete) = context.machine.outdated(&self.names)?;
+        if context.json {
+            output::json("outdated", &found)?;
+        } else if found.is_empty() && is_complete {
+            context.tell("all programs are up to date");
+        }
+        for it in found.iter().filter(|_| !context.json) {
+            let change = match (&it.installed, &it.current) {
+                (Some(old), Some(new)) if old.as_str() != new => format!("{old} → {new}"),
+                (_, Some(new)) => format!("{new}, another build"),
+                (_, None) => "another build".into(),
+            };
+            output::say(&format!("{}  {}", it.name, escape_line(&change)))?;
+        }
+        Ok(if is_complete { ExitCode::SUCCESS } else { Code::Failed.into() })
+    }
+}

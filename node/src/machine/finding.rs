@@ -1,0 +1,162 @@
+//! Searches and describes packages, without building any.
+
+use std::{collections::{BTreeMap, BTreeSet}, time::Duration};
+
+use access::{Access, Permission};
+use eval::{About, Mode};
+use net::{control::NodeClient, peers::PeersFile};
+use protocol::{id::NarHash, name::Name};
+use serde::{Deserialize, Serialize};
+use trust::group::GroupId;
+
+use super::{Error, FetchRequest, Machine, PackageError, Project, ProjectError, Reach, Result, single_root};
+use crate::schedule::peer_archive;
+
+/// The attribute in which a set describes its packages.
+const INDEX: &str = "packageIndex";
+
+/// A built-in package or a release that [`Machine::search`] has found.
+#[derive(Serialize)]
+pub struct Match {
+    pub name: String,
+    pub version: Option<Name>,
+    pub set: bool,
+pub aliases: Vec<String>,
+    pub description: String,
+}
+
+
+/// The description of a package. All texts may come from other people.
+#[derive(Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Entry {
+    pub name: String,
+    pub aliases: Vec<String>,
+    pub version: Option<String>,
+    pub description: Option<String>,
+    #[serde(flatten)]
+    pub about: About,
+    #[serde(deserialize_with = "declared")]
+    pub access: Access,
+    /// The differences from the native program.
+    pub differences: Option<String>,
+    pub cost: Option<Cost>,
+}
+
+/// The measured cost of building a package and its dependencies in an empty store.
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Cost {
+    pub builds: u64,
+    pub cpu_seconds: f64,
+    #[serde(rename = "memoryMiB")]
+    pub memory_mib: u64,
+    #[serde(rename = "sizeMiB")]
+    pub size_mib: f64,
+}
+
+/// The way in which this machine would get a package.
+#[derive(Serialize)]
+#[serde(tag = "by", rename_all = "camelCase")]
+pub enum Supply {
+    Store { nar: NarHash },
+    Download { nar: NarHash, bytes: u64 },
+    /// `missing` has the files that no server offers, and that the store lacks.
+    Build { missing: BTreeSet<Name> },
+}
+
+fn declared<'d, D: serde::Deserializer<'d>>(from: D) -> Result<Access, D::Error> {
+    let kinds = Option::<BTreeMap<String, Vec<String>>>::deserialize(from)?.into_iter().flatten();
+    let all = kinds.flat_map(|(kind, values)| values.into_iter().map(move |it| Permission::new(&kind, it)));
+    all.collect::<Result<_, _>>().map_err(serde::de::Error::custom)
+}
+
+impl Machine {
+    /// Returns the entries of a set, or nothing if it has no valid index.
+    pub(super) fn index(&self, project: &Project) -> Result<BTreeMap<String, Entry>> {
+        match (Self { may_build: false, ..self.clone() }).evaluate(project, Some(INDEX), Mode::Json) {
+            Err(Error::Eval(_) | Error::Project(ProjectError::NotFetched(_))) => Ok([].into()),
+            found => Ok(serde_json::from_str(&found?.1.json.unwrap_or_default()).unwrap_or_default()),
+        }
+    }
+
+    pub(super) fn indexed(&self, project: &Project, attribute: &str) -> Result<Option<Entry>> {
+        let mut all = self.index(project)?.into_iter().map(|(name, entry)| Entry { name, ..entry });
+        Ok(all.find(|it| it.name == attribute || it.aliases.iter().any(|it| it == attribute)))
+    }
+
+    /// Describes a package or a release. May download accepted outputs that its evaluation reads.
+    pub fn describe(&self, project: &Project, attribute: &str) -> Result<(Entry, Supply)> {
+        let is_alone = self.group()?.is_none() && (self.attesters()?.is_empty()
+            || PeersFile::new(self.home()).read()?.peers.is_empty() && NodeClient::connect(self.home()).is_err());
+        let machine = Self { may_build: false, offline: self.offline || is_alone, ..self.clone() };
+        let store = self.store()?;
+        let mut entry = self.indexed(project, attribute)?.unwrap_or_else(|| Entry { name: attribute.into(), ..Entry::default() });
+        let request = FetchRequest { evaluation: Default::default(), actions: vec![], policy: self.policy.clone(), wait: Duration::ZERO };
+        let plan = match machine.plan_fetch_of(&store, project, &[attribute.into()], request, |_| {}) {
+            Err(Error::Package(PackageError::Download(_))) => Default::default(),
+            plan => plan?,
+        };
+        let evaluation = match machine.evaluate(project, Some(attribute), Mode::Build) {
+            Err(Error::Project(ProjectError::NotFetched(needed))) => *needed,
+            evaluated => evaluated?.1,
+        };
+        if !evaluation.is_incomplete {
+            let root = single_root(&evaluation, attribute)?.clone();
+            entry = Entry { version: root.version, description: root.description, about: root.about, access: root.access, ..entry };
+        }
+        let output = plan.outputs.iter().flatten().max_by_key(|it| it.name == Name::out());
+        let was_built_here = plan.lines.iter().any(|(_, verdict)| verdict.is_none());
+        let supply = match output {
+            Some(it) if plan.download.is_empty() => Supply::Store { nar: it.nar },
+            Some(it) if !was_built_here => Supply::Download { nar: it.nar, bytes: crate::substitute::total(&plan.download) },
+            _ => {
+                let missing = evaluation.derivations.values().filter(|it| peer_archive(it).is_some_and(|nar| !store.contains(&nar)));
+                Supply::Build { missing: missing.map(|it| it.name().clone()).collect() }
+            }
+        };
+        Ok((entry, supply))
+    }
+
+    fn builtin_matches(&self) -> Result<Vec<Match>> {
+        let mut all = self.index(&Project::builtin())?;
+        for listed in self.evaluate(&Project::builtin(), None, Mode::List)?.1.attributes {
+            if listed.description.is_some() || listed.kind == "derivation" {
+                all.entry(listed.path.trim_matches('"').into()).or_default().description = listed.description;
+            }
+        }
+        let found = all.into_iter().map(|(name, entry)| Match {
+            name, version: entry.version.and_then(|it| Name::new(it).ok()), set: false, aliases: entry.aliases, description: entry.description.unwrap_or_default() });
+        Ok(found.collect())
+    }
+
+    /// Returns the built-in packages and the newest releases whose names or descriptions have all
+    /// `words`.
+    pub fn search(&self, words: &[String]) -> Result<Vec<Match>> {
+        let mut found = self.builtin_matches()?;
+        let store = self.store()?;
+        let _connected = self.node(&store, Reach::Peers)?;
+        let trust = self.judgement(&store, None)?;
+        for publisher in trust.voters().keys().map(|(_, name)| name).collect::<BTreeSet<_>>() {
+            for published in self.releases(&trust, publisher, None)?.newest() {
+                let release = published.release.clone();
+                if release.description.parse::<GroupId>().is_ok()
+                    || release.name.as_str() == mirror::index::CHECKPOINT
+                {
+                    continue;
+                }
+                found.push(Match {
+                    name: format!("{publisher}/{}", release.name),
+                    version: Some(release.version),
+                    set: release.package.is_none(), aliases: Vec::new(),
+                    description: release.description,
+                });
+            }
+        }
+        found.retain(|Match { name, description, aliases, .. }| { let text = format!("{name} {description} {}", aliases.join(" ")).to_lowercase();
+            words.iter().all(|word| text.contains(&word.to_lowercase()))
+        });
+        Ok(found)
+    }
+
+}
