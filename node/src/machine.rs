@@ -21,8 +21,6 @@ mod error;
 mod evaluation;
 mod fetching;
 mod finding;
-mod outdated;
-mod roster;
 mod frontend;
 mod group_building;
 mod helpers;
@@ -32,6 +30,7 @@ mod judging;
 mod mirrors;
 mod network;
 mod opening;
+mod outdated;
 mod outputs;
 mod programs;
 mod project;
@@ -39,6 +38,7 @@ mod publishing;
 mod pushing;
 mod reads;
 mod releases;
+mod roster;
 mod sets;
 mod settings;
 mod sharing;
@@ -66,6 +66,7 @@ pub use self::{
     },
     evaluation::{label, single_root},
     fetching::{FetchPlan, FetchRequest},
+    finding::{Cost, Entry, Match, Supply},
     frontend::{Event, Frontend, Standing, Unattended},
     group_building::GroupBuild,
     helpers::ClusterResult,
@@ -73,12 +74,13 @@ pub use self::{
     joining::JoinPlan,
     judging::{ListedSource, Target, list_sources, ran_without_outputs},
     network::{COMMAND_CAPACITY, LocalNode, Reach},
+    outdated::Outdated,
     outputs::{RequestedOutput, choose_output, requested_outputs},
     programs::{Compiled, Package},
     project::Project,
     publishing::{Draft, PublishOptions},
     pushing::{Archives, Pushed},
-    finding::{Cost, Entry, Match, Supply}, outdated::Outdated, releases::{Found, is_release_file},
+    releases::{Found, is_release_file},
     settings::{generate_config, is_generated_config},
     sharing::Allowed,
     signing::{SignedBuilds, passphrase_line},
@@ -117,8 +119,8 @@ pub struct Machine {
     pub offline: bool,
     /// `false` if an evaluation must fail instead of fetching and unpacking crates.
     pub may_build: bool,
-/// `true` if evaluations are followed by builds, so that a missing compiler can end them early.
-pub will_build: bool,
+    /// `true` if evaluations are followed by builds, so that a missing compiler can end them early.
+    pub will_build: bool,
     /// The options for the outputs that evaluations read.
     pub reading: BuildOptions,
     /// Replaces the configured policy and that of the group.
@@ -148,7 +150,8 @@ impl Machine {
         let config_file = paths.user_config.clone().filter(|_| !own.exists()).unwrap_or(own);
         Self {
             offline: false,
-            may_build: true, will_build: false,
+            may_build: true,
+            will_build: false,
             reading: BuildOptions::default(),
             policy: None,
             publisher: None,

@@ -322,11 +322,12 @@ impl Realiser {
         let mut realised = Realised::default();
         // A download waits for the network, so it is no job.
         let mut downloads = 0;
-// If a compiler is missing, all other downloads would be in vain.
-let mut compilers = schedule.advance_peer_archives();
+        // If a compiler is missing, all other downloads would be in vain.
+        let mut compilers = schedule.advance_peer_archives();
         loop {
             while running.len() - downloads < self.helpers.jobs().unwrap_or(self.options.jobs)
-                && downloads < DOWNLOADS_MAX && (compilers == 0 || running.is_empty())
+                && downloads < DOWNLOADS_MAX
+                && (compilers == 0 || running.is_empty())
                 && (realised.failed.is_empty() || self.options.keep_going)
             {
                 let Some(task) = schedule.take() else { break };
@@ -339,7 +340,7 @@ let mut compilers = schedule.advance_peer_archives();
             let (task, result) =
                 ended.unwrap_or_else(|it| std::panic::resume_unwind(it.into_panic()));
             downloads -= usize::from(task.substitute.is_some());
-compilers = compilers.saturating_sub(1);
+            compilers = compilers.saturating_sub(1);
             match result {
                 Ok(outputs) => {
                     let completed = match task.substitute {

@@ -161,13 +161,14 @@ impl<'d> Schedule<'d> {
     }
 
     /// Moves the fetches that only peers can serve to the front, and returns their number.
-pub(crate) fn advance_peer_archives(&mut self) -> usize {
- let (first, rest): (Vec<_>, Vec<_>) = self.ready.iter().partition(|it| peer_archive(self.derivation(**it)).is_some());
- self.ready = first.iter().chain(&rest).copied().collect();
- first.len()
-}
+    pub(crate) fn advance_peer_archives(&mut self) -> usize {
+        let (first, rest): (Vec<_>, Vec<_>) =
+            self.ready.iter().partition(|it| peer_archive(self.derivation(**it)).is_some());
+        self.ready = first.iter().chain(&rest).copied().collect();
+        first.len()
+    }
 
-fn derivation(&self, index: usize) -> &'d Derivation {
+    fn derivation(&self, index: usize) -> &'d Derivation {
         self.graph.nodes()[index].derivation
     }
 
@@ -381,7 +382,6 @@ fn derivation(&self, index: usize) -> &'d Derivation {
         Some((node.action.as_ref(), node.outputs.as_ref()))
     }
 }
-
 
 /// Returns the archive of a fetch that no server has, such as that of the Rust compiler.
 pub(crate) fn peer_archive(derivation: &Derivation) -> Option<NarHash> {

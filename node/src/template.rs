@@ -20,7 +20,7 @@ local cc = packages.cc;
     name: 'NAME',
     version: '0.1.0',
     description: 'a new program',
-    objects: [cc.object({ name: 'main', src: assize.source('src'), file: 'main.c' })],
+    objects: cc.units({ name: 'NAME', SOURCES }),
   }),
 
   // The programs for `assize shell`.
@@ -66,12 +66,24 @@ pub fn create(directory: &Path, name: &Name, packages: Pin) -> Result<(), Templa
     let text = if is_cargo(directory) {
         CARGO_BUILD.into()
     } else {
-        fs::create_dir_all(directory.join("src"))?;
-        match File::create_new(directory.join("src/main.c")) {
-            Err(e) if e.kind() == io::ErrorKind::AlreadyExists => {}
-            file => file?.write_all(MAIN.as_bytes())?,
+        let has_c = |it: &str| {
+            fs::read_dir(directory.join(it))
+                .into_iter()
+                .flatten()
+                .flatten()
+                .any(|it| it.path().extension() == Some("c".as_ref()))
+        };
+        if !has_c("src") && !has_c(".") {
+            fs::create_dir_all(directory.join("src"))?;
+            File::create_new(directory.join("src/main.c"))?.write_all(MAIN.as_bytes())?;
         }
-        BUILD.replace("NAME", name.as_str())
+        let sources = match (has_c("src"), directory.join("include").is_dir()) {
+            (true, false) => "src: assize.source('src'), files: ['**/*.c']",
+            (true, true) => "src: assize.source('.'), files: ['src/**/*.c'], include: ['include']",
+            (false, false) => "src: assize.source('.'), files: ['*.c']",
+            (false, true) => "src: assize.source('.'), files: ['*.c'], include: ['include']",
+        };
+        BUILD.replace("SOURCES", sources).replace("NAME", name.as_str())
     };
     let pins = [(Name::new("packages").expect("the name is valid"), packages)];
     sets::write(directory, pins.into()).map_err(io::Error::other)?;

@@ -74,11 +74,17 @@ pub fn severity_name(severity: Severity) -> &'static str {
 
 /// Lists the names of the attesters without duplicates, followed by the number of unknown keys.
 pub fn list_attesters(claimants: &[Claimant]) -> String {
-    let names: BTreeSet<_> =
-        claimants.iter().filter_map(|one| one.voter.as_ref()).map(Name::as_str).collect();
+    let name = |one: &Claimant| {
+        let name = one.voter.as_ref()?;
+        let has_copied = claimants
+            .iter()
+            .any(|it| it.voter == one.voter && it.execution_proof == ProofStatus::Wrong);
+        Some(if has_copied { format!("{name} (WRONG proof)") } else { name.to_string() })
+    };
+    let names = BTreeSet::from_iter(claimants.iter().filter_map(name));
     let unknown: BTreeSet<_> =
         claimants.iter().filter(|one| one.voter.is_none()).filter_map(|one| one.key).collect();
-    let mut parts: Vec<String> = names.into_iter().map(str::to_owned).collect();
+    let mut parts: Vec<String> = names.into_iter().collect();
     match unknown.len() {
         0 => {}
         1 => parts.push("an unknown key".into()),

@@ -3,7 +3,8 @@
 
 /// The suggested commands that evaluate a project, each with the maximum number of packages to pass
 /// to it.
-const COMMANDS: [(&str, usize); 7] = [
+const COMMANDS: [(&str, usize); 8] = [
+    ("assize info", 1),
     ("assize audit show", 1),
     ("assize build", usize::MAX),
     ("assize eval", 0),

@@ -110,3 +110,9 @@ pub fn omitted(paths: &[protocol::glob::Glob]) -> String {
     let more = if paths.len() > shown.len() { " and more" } else { "" };
     format!("left out what Git ignores: {}{more}; `--share-ignored` includes it", shown.join(", "))
 }
+
+pub fn unreachable(peers: &[String]) -> String {
+    let (shown, more) = peers.split_at(peers.len().min(5));
+    let more = if more.is_empty() { String::new() } else { format!(" and {} more", more.len()) };
+    format!("cannot reach {}{more}, so votes may be missing", shown.join(", "))
+}

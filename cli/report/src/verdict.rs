@@ -209,7 +209,7 @@ fn describe_vote(vote: &Vote) -> String {
 }
 
 /// Returns the best next step for the user, if any.
-pub fn next_step(verdict: &Verdict) -> Option<String> {
+pub fn next_step(verdict: &Verdict, has_node: bool) -> Option<String> {
     let Verdict { outcome, reasoning } = verdict;
     let is_revoked = |name: &Name| {
         reasoning.excluded.iter().any(|claim| {
@@ -228,6 +228,7 @@ pub fn next_step(verdict: &Verdict) -> Option<String> {
         Outcome::Pending | Outcome::Untrusted => Some(match (others.is_empty(), reasoning.missing.is_empty()) {
             (true, true) => "run `assize policy show` to see what is required".into(),
             (true, false) => "run `assize build` to add the vote of this machine".into(),
+            (false, _) if has_node => format!("ask {} to build and share it, or run `assize build` to build it here", others.join(" or ")),
             (false, _) => {
                 let who = others.join(" or ");
                 format!("run `assize node start` to receive the vote of {who}, or `assize attest import FILE` to read it from a file")

@@ -1,5 +1,7 @@
 //! `assize doctor`: checks this machine and suggests fixes.
 
+mod files;
+
 use std::process::ExitCode;
 
 use node::{
@@ -60,6 +62,8 @@ impl Doctor {
         let mut checks = vec![engine(), sandbox(), memory(), processors(), config(context)];
         checks.extend(store(context));
         checks.extend(key(context));
+        checks.extend(files::checks(context));
+        checks.extend(address_space());
         checks.extend(
             report::network::shared(&context.machine)
                 .ok()
@@ -127,6 +131,14 @@ fn memory() -> Check {
             "close other programs before you compile a large module such as clang for the first time",
         ),
     }
+}
+
+fn address_space() -> Option<Check> {
+    let found = format!(
+        "the address space is limited to {}, so programs may be slower or fail",
+        bytes(platform::process::address_space_limit()?)
+    );
+    Some(Check::problem(State::Warning, "limits", found, "raise the limit with `ulimit -v`"))
 }
 
 fn processors() -> Check {
@@ -223,22 +235,23 @@ fn store(context: &Context) -> Vec<Check> {
     checks
 }
 
-/// Looks for the package managers needed to fetch `npm:`, `pypi:` and `crate:` locations.
+/// Looks for the programs that fetches and sources use.
 fn clients() -> Vec<Check> {
-    let clients =
-        [("npm", "npm:", "Node.js"), ("pip", "pypi:", "Python"), ("cargo", "crate:", "Rust")];
-    let check = |(client, scheme, brings): (&'static str, &str, &str)| {
-        let path = std::env::var_os("PATH").unwrap_or_default();
-        let found =
-            std::env::split_paths(&path).map(|dir| dir.join(client)).find(|file| file.is_file());
-        match found {
-            Some(file) => Check::good(client, format!("{} fetches `{scheme}…`", file.display())),
-            None => Check::problem(
-                State::Warning,
-                client,
-                format!("not found; `{scheme}…` locations need a mirror"),
-                format!("install {brings}, or set `fetch.mirrors` in the configuration"),
-            ),
+    let clients = [
+        ("npm", "fetches `npm:…`", None),
+        ("pip", "fetches `pypi:…`", None),
+        ("cargo", "fetches `crate:…`", Some("install Rust, or set `fetch.mirrors.crate`")),
+        ("go", "fetches `go:…`", Some("install Go if you build programs that use Go modules")),
+        ("git", "lists the files of a checkout", Some("install Git if you build checkouts")),
+    ];
+    let check = |(client, task, remedy): (_, _, Option<&str>)| match (
+        node::shell::find_command(client),
+        remedy,
+    ) {
+        (Some(file), _) => Check::good(client, format!("{} {task}", file.display())),
+        (None, None) => Check::good(client, format!("not found, so Assize itself {task}")),
+        (None, Some(remedy)) => {
+            Check::problem(State::Warning, client, format!("not found; it {task}"), remedy)
         }
     };
     clients.map(check).into()

@@ -8,7 +8,7 @@ use node::{
 };
 use report::{
     Context,
-    exit::CliError,
+    exit::{CliError, Code},
     output::{self, Style},
     policy::read_policy,
     progress::Meter,
@@ -90,7 +90,13 @@ impl Fetch {
             },
         )?;
         self.print_plan(context, &plan)?;
-        let outputs = plan.accepted()?;
+        let outputs =
+            plan.accepted().map_err(CliError::from).map_err(|error| match error.code {
+                Code::Pending if self.wait.is_some() => {
+                    error.hint("wait longer, or run `assize build` to build it here")
+                }
+                _ => error,
+            })?;
         let bytes = substitute::total(&plan.download);
         if !plan.download.is_empty() {
             context.tell(&format!(

@@ -13,7 +13,7 @@ use report::{
 /// Create a project for a Cargo workspace, or with a small C program
 ///
 /// The project pins the built-in packages in `assize.lock`, so its compiler changes only when you
-/// run `assize update`. An existing `src/main.c` is kept.
+/// run `assize update`. The program consists of all C files in `src`, or else in the directory.
 #[derive(clap::Args, Debug)]
 #[command(after_help = examples!("assize init greet"))]
 pub(crate) struct Init {
@@ -45,6 +45,15 @@ impl Init {
                 false => format!("assize run -f {directory} {name}"),
             };
             context.tell(&format!("created a project; try it with `{command}`"));
+            if !template::is_cargo(&self.directory)
+                && ["Makefile", "configure", "CMakeLists.txt", "meson.build"]
+                    .iter()
+                    .any(|it| self.directory.join(it).exists())
+            {
+                context.tell(&output::hint(
+                    "to follow the project's own build system, see `assize port --help`",
+                ));
+            }
         }
         Ok(ExitCode::SUCCESS)
     }

@@ -101,7 +101,8 @@ fn add_ticket(context: &Context, file: &PeersFile, ticket: &Ticket) -> Result<()
             .hint("run `assize node status` on the other machine, and add one of its addresses"));
     };
     context.tell(&format!("your node will connect to {node} whenever it runs"));
-    if let Some(key) = ticket.attester {
+    let roster = context.machine.attesters().unwrap_or_default();
+    if let Some(key) = ticket.attester.filter(|key| roster.iter().all(|(_, it)| it.key != *key)) {
         context
             .tell(&format!("to trust the builds of its owner, run `assize trust add NAME {key}`"));
     }

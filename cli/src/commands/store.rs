@@ -308,7 +308,7 @@ fn gc(context: &Context, store: &Store, dry_run: bool, days: Option<u32>) -> Res
             }),
         )?);
     }
-    for nar in &report.nars {
+    for nar in report.nars.iter().filter(|_| dry_run) {
         output::say(&format!("{}  {}", nar.hash, bytes(nar.size)))?;
     }
     let verb = if dry_run { "would free" } else { "freed" };

@@ -2,10 +2,7 @@
 
 use std::{collections::BTreeSet, path::PathBuf, process::ExitCode, sync::Arc};
 
-use node::{
-    judgement::{TrustStateError, package_name},
-    net::peers::PeersFile,
-};
+use node::{judgement::package_name, net::peers::PeersFile};
 use protocol::{id::ActionId, key::AttesterKey, name::Name, ticket::Ticket};
 use report::{
     Context,
@@ -54,6 +51,9 @@ pub(crate) enum TrustCommand {
         /// Note for yourself
         #[arg(long, value_name = "TEXT")]
         note: Option<String>,
+        /// Replace the entry with this name; its groups and its operator stay unless you set them
+        #[arg(long)]
+        replace: bool,
     },
     /// List the attesters that you trust
     #[command(after_help = examples!("assize trust list", "assize trust list --json"))]
@@ -112,25 +112,37 @@ fn day(text: &str) -> Result<Day, String> {
 impl TrustCommand {
     pub(crate) fn run(self, context: &Context) -> Result<ExitCode, CliError> {
         match self {
-            Self::Add { name, key, groups, operator, until, note } => {
-                if context.machine.roster().read()?.get(&name).is_some_and(|known| known.key != key)
+            Self::Add { name, key, groups, operator, until, note, replace } => {
+                if !replace
+                    && context
+                        .machine
+                        .roster()
+                        .read()?
+                        .get(&name)
+                        .is_some_and(|known| known.key != key)
                 {
                     let what = format!("`{name}` is already in the roster, with another key");
-                    return Err(CliError::new(Code::Policy, what).hint(format!(
-                        "to replace the key, run `assize trust remove {name}` first"
-                    )));
+                    return Err(CliError::new(Code::Policy, what)
+                        .hint("to replace the key, add `--replace`"));
                 }
                 let groups = groups.into_iter().collect();
                 let until = until.map(Day::end);
-                let attester = Attester { key, groups, operator, until, note };
+                let mut attester = Attester { key, groups, operator, until, note };
                 let own = context.machine.keys().attester()?;
                 let before = general_rule(context);
                 change(context, |roster| {
+                    if let Some(old) = roster.get(&name).filter(|_| replace).cloned() {
+                        roster.remove(&name)?;
+                        attester.operator = attester.operator.or(old.operator);
+                        if attester.groups.is_empty() {
+                            attester.groups = old.groups;
+                        }
+                    }
                     roster.add(name.clone(), attester)?;
                     own.map_or(Ok(()), |own| roster.check_own(&own))
                 })?;
                 print(context, |n| *n == name)?;
-                print_policy_notes(context, before)?;
+                print_policy_notes(context, before);
                 if context.machine.roster().read()?.len() == 1 {
                     context.recommend_backup();
                 }
@@ -139,9 +151,7 @@ impl TrustCommand {
             Self::Remove { name } => remove(context, &name)?,
             Self::Group { name, groups } => {
                 let groups: BTreeSet<Name> = groups.into_iter().collect();
-                context.machine.roster().change(|roster| {
-                    roster.regroup(&name, groups.clone()).map_err(CliError::from)
-                })?;
+                change(context, |roster| roster.regroup(&name, groups))?;
                 print(context, |n| *n == name)?;
             }
             Self::Export { own_name } => export(context, own_name)?,
@@ -166,41 +176,29 @@ fn print(context: &Context, wanted: impl Fn(&Name) -> bool) -> Result<(), CliErr
 }
 
 /// Prints the notes about the policy, which may have changed with the roster.
-fn print_policy_notes(context: &Context, before: Option<String>) -> Result<(), CliError> {
+fn print_policy_notes(context: &Context, before: Option<String>) {
     match context.machine.compiled_policy() {
         Ok(policy) => policy.notes().iter().for_each(|note| context.tell(&format!("note: {note}"))),
-        Err(node::machine::Error::Trust(TrustStateError::Policy(error))) => {
-            context.tell(&format!("note: {error}"))
+        Err(error) => {
+            context.tell(&format!("warning: {}", output::plain(&CliError::from(error).summary().0)))
         }
-        Err(error) => return Err(error.into()),
     }
     if let Some((old, new)) =
         before.zip(general_rule(context)).filter(|(old, new)| old != new && old != SELF)
     {
         context.tell(&format!("note: the policy now needs {new}, instead of {old}"));
     }
-    Ok(())
 }
 
 fn general_rule(context: &Context) -> Option<String> {
     Some(context.machine.compiled_policy().ok()?.package_policies().next()?.rule().to_string())
 }
 
-/// Changes the roster, unless the result conflicts with the group.
 fn change<T>(
     context: &Context,
     change: impl FnOnce(&mut Roster) -> Result<T, RosterError>,
 ) -> Result<T, CliError> {
-    let group = context.machine.group()?;
-    context.machine.roster().change(|roster| {
-        let result = change(roster)?;
-        if let Some(group) = group {
-            group
-                .extend(roster, &context.machine.keys().attesters()?)
-                .map_err(|it| CliError::from(&it))?;
-        }
-        Ok(result)
-    })
+    context.machine.change_roster(|roster| Ok(change(roster)?))
 }
 
 /// Returns the actions whose outputs are accepted.
@@ -228,11 +226,10 @@ fn remove(context: &Context, name: &Name) -> Result<(), CliError> {
             .tell(&format!("note: the group's member `{name}` stays, until its admins remove it"));
     }
     let before = accepted(context, &store)?;
-    context.machine.roster().change(|roster| roster.remove(name).map_err(CliError::from))?;
+    let rule = general_rule(context);
+    change(context, |roster| roster.remove(name))?;
     let after = accepted(context, &store)?;
-    if let Err(error) = context.machine.compiled_policy() {
-        context.tell(&format!("warning: {}", CliError::from(error).summary().0));
-    }
+    print_policy_notes(context, rule);
     let doubtful: Vec<_> = before.difference(&after).collect();
     if context.json {
         let doubtful: Vec<_> = doubtful.iter().map(ToString::to_string).collect();
@@ -341,5 +338,6 @@ fn import(context: &Context, path: &std::path::Path) -> Result<(), CliError> {
         return Ok(output::json("import", &json!({ "added": count }))?);
     }
     context.tell(&format!("added {}", output::count(count, "attester")));
-    print_policy_notes(context, before)
+    print_policy_notes(context, before);
+    Ok(())
 }

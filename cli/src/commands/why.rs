@@ -146,7 +146,12 @@ fn print_next_step(
     {
         context
             .tell(&output::hint("run `assize group show` to see when each member has last voted"));
-    } else if let Some(next) = next_step(verdict) {
+    } else if let Some(next) =
+        next_step(verdict, NodeClient::connect(context.machine.home()).is_ok())
+    {
+        NodeClient::connect(context.machine.home())
+            .iter()
+            .try_for_each(|it| context.machine.report_absent(it))?;
         let next = context.hints.complete(&next);
         output::print_error(&format!("{}: {next}", Style::Hint.paint("hint")));
     }

@@ -138,7 +138,7 @@ fn start(
 
 enum Event {
     Line(String),
-    Answer(Result<Evaluation, EvalError>),
+    Answer(Box<Result<Evaluation, EvalError>>),
     /// One of the two pipes is closed.
     Closed,
 }
@@ -168,7 +168,7 @@ fn listen(
         let (send, limit) = (send.clone(), limits.answer.saturating_add(1 << 20));
         thread::spawn(move || {
             // If the worker has timed out, the receiver has been dropped and sending fails.
-            let _ = send.send(Event::Answer(wire::read(stdout.take(limit))));
+            let _ = send.send(Event::Answer(wire::read(stdout.take(limit)).into()));
             let _ = send.send(Event::Closed);
         });
     }
@@ -191,7 +191,7 @@ fn listen(
                 Some(question) if Instant::now() < end => answer(question),
                 _ => output.line(&line, &mut traces, on_trace),
             },
-            Ok(Event::Answer(answer)) => output.answer = Some(answer),
+            Ok(Event::Answer(answer)) => output.answer = Some(*answer),
             Ok(Event::Closed) => output.closed += 1,
             Err(mpsc::RecvTimeoutError::Timeout) => {
                 output.timed_out = true;

@@ -218,7 +218,7 @@ impl Session {
 
     /// Creates an error about a file of data. It has no trace, because the code is not to blame.
     pub(super) fn fail_in_data(&self, file: &Path, fault: Fault) -> Error {
-        self.fail_at(Some(SourceLocation::whole_file(file.to_string_lossy().into())), fault)
+        self.fail_at(Some(SourceLocation::whole_file(file.to_string_lossy())), fault)
     }
 
     /// Converts a Jsonnet error to an error that can be shown to the build file's author.

@@ -149,6 +149,13 @@ pub fn output_matches(action: &FetchAction, archive: &store::Archive) -> bool {
         && content.is_some_and(|bytes| partial::hash(action.sri.algorithm(), bytes) == action.sri)
 }
 
+/// Fails if a variable has an invalid address of a proxy.
+pub fn check_proxies() -> Result<(), FetchError> {
+    ["http://a.example", "https://a.example"]
+        .iter()
+        .try_for_each(|it| proxy::Proxies::from_env().choose(&http::parse(it)?).map(drop))
+}
+
 /// State of a running fetch.
 struct Fetching<'a> {
     fetch: &'a Fetch,

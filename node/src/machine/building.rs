@@ -11,11 +11,13 @@ use protocol::{id::DerivationId, output::Outputs};
 use store::Store;
 
 use super::{
-    Allowed, Error, Event, LocalNode, Machine, Reach, Result, Unattended, label, sharing::mention_omitted,
+    Allowed, Error, Event, LocalNode, Machine, Reach, Result, Unattended, label,
+    sharing::mention_omitted,
 };
 use crate::{
     realise::{Helpers, Observer, RealiseOptions, Realised, Realiser, State},
-    schedule::peer_archive, substitute::Substituter,
+    schedule::peer_archive,
+    substitute::Substituter,
 };
 
 /// The options of one build. Everything else comes from the configuration.
@@ -158,7 +160,9 @@ impl Machine {
         let (substituter, node) = self.substituter(&self.reading, store, root, needed)?;
         let has_votes = substituter.is_some() && !self.reading.no_substitute;
         let options = self.realise_options(&self.reading, substituter)?;
-if self.will_build { self.obtain_compilers(store, &options, needed)?; }
+        if self.will_build {
+            self.obtain_compilers(store, &options, needed)?;
+        }
         let realised = self.realise(
             store,
             &Arc::default(),
@@ -171,22 +175,40 @@ if self.will_build { self.obtain_compilers(store, &options, needed)?; }
     }
 
     /// Fails for a missing compiler before the first crate is fetched, unless builders have done the
-/// work.
-fn obtain_compilers(&self, store: &Arc<Store>, options: &RealiseOptions, needed: &Evaluation) -> Result<()> {
-    let reads = &needed.derivations.reads;
-    let is_missing = |id: &DerivationId| peer_archive(&needed.derivations[id]).is_some_and(|it| !store.contains(&it));
-    let missing = BTreeSet::from_iter(reads.compilers.iter().copied().filter(is_missing));
-    if missing.is_empty() || self.resolve(&self.judgement(store, None)?, needed)?.is_complete() {
-        return Ok(());
+    /// work.
+    fn obtain_compilers(
+        &self,
+        store: &Arc<Store>,
+        options: &RealiseOptions,
+        needed: &Evaluation,
+    ) -> Result<()> {
+        let reads = &needed.derivations.reads;
+        let is_missing = |id: &DerivationId| {
+            peer_archive(&needed.derivations[id]).is_some_and(|it| !store.contains(&it))
+        };
+        let missing = BTreeSet::from_iter(reads.compilers.iter().copied().filter(is_missing));
+        if missing.is_empty() || self.resolve(&self.judgement(store, None)?, needed)?.is_complete()
+        {
+            return Ok(());
+        }
+        if reads.is_selecting {
+            missing
+                .iter()
+                .for_each(|id| self.notify(Event::CompilerMissing(needed.derivations[id].name())));
+            return Ok(());
+        }
+        complete(self.realise(
+            store,
+            &Arc::default(),
+            options.clone(),
+            &["compiler".into()],
+            needed,
+            &missing,
+        )?)
+        .map(drop)
     }
-    if reads.is_selecting {
-        missing.iter().for_each(|id| self.notify(Event::CompilerMissing(needed.derivations[id].name())));
-        return Ok(());
-    }
-    complete(self.realise(store, &Arc::default(), options.clone(), &["compiler".into()], needed, &missing)?).map(drop)
-}
 
-/// Returns the actions and the outputs of the roots, as far as the builds of this machine and
+    /// Returns the actions and the outputs of the roots, as far as the builds of this machine and
     /// its cluster determine them. Adds the sources to the store, but executes nothing.
     pub fn known(
         &self,

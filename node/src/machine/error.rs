@@ -71,6 +71,8 @@ pub enum Error {
     NotInAgent(AttesterKey),
     #[error("unknown attester `{0}`")]
     UnknownAttester(String),
+    #[error("nothing was changed, because your policy would become invalid")]
+    BreaksPolicy(#[source] Box<trust::policy::PolicyError>),
     #[error("cannot execute the builds of others without a sandbox")]
     Unconfined(#[source] platform::confine::Unsupported),
     #[error("cannot realise `{}`: {}", .0.name, .0.error)]

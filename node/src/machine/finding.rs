@@ -1,15 +1,22 @@
 //! Searches and describes packages, without building any.
 
-use std::{collections::{BTreeMap, BTreeSet}, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
 use access::{Access, Permission};
 use eval::{About, Mode};
 use net::{control::NodeClient, peers::PeersFile};
-use protocol::{id::NarHash, name::Name};
+use protocol::{
+    id::{GroupId, NarHash},
+    name::Name,
+};
 use serde::{Deserialize, Serialize};
-use trust::group::GroupId;
 
-use super::{Error, FetchRequest, Machine, PackageError, Project, ProjectError, Reach, Result, single_root};
+use super::{
+    Error, FetchRequest, Machine, PackageError, Project, ProjectError, Reach, Result, single_root,
+};
 use crate::schedule::peer_archive;
 
 /// The attribute in which a set describes its packages.
@@ -21,10 +28,9 @@ pub struct Match {
     pub name: String,
     pub version: Option<Name>,
     pub set: bool,
-pub aliases: Vec<String>,
+    pub aliases: Vec<String>,
     pub description: String,
 }
-
 
 /// The description of a package. All texts may come from other people.
 #[derive(Default, Serialize, Deserialize)]
@@ -59,24 +65,35 @@ pub struct Cost {
 #[derive(Serialize)]
 #[serde(tag = "by", rename_all = "camelCase")]
 pub enum Supply {
-    Store { nar: NarHash },
-    Download { nar: NarHash, bytes: u64 },
+    Store {
+        nar: NarHash,
+    },
+    Download {
+        nar: NarHash,
+        bytes: u64,
+    },
     /// `missing` has the files that no server offers, and that the store lacks.
-    Build { missing: BTreeSet<Name> },
+    Build {
+        missing: BTreeSet<Name>,
+    },
 }
 
 fn declared<'d, D: serde::Deserializer<'d>>(from: D) -> Result<Access, D::Error> {
     let kinds = Option::<BTreeMap<String, Vec<String>>>::deserialize(from)?.into_iter().flatten();
-    let all = kinds.flat_map(|(kind, values)| values.into_iter().map(move |it| Permission::new(&kind, it)));
+    let all = kinds
+        .flat_map(|(kind, values)| values.into_iter().map(move |it| Permission::new(&kind, it)));
     all.collect::<Result<_, _>>().map_err(serde::de::Error::custom)
 }
 
 impl Machine {
     /// Returns the entries of a set, or nothing if it has no valid index.
     pub(super) fn index(&self, project: &Project) -> Result<BTreeMap<String, Entry>> {
-        match (Self { may_build: false, ..self.clone() }).evaluate(project, Some(INDEX), Mode::Json) {
+        match (Self { may_build: false, ..self.clone() }).evaluate(project, Some(INDEX), Mode::Json)
+        {
             Err(Error::Eval(_) | Error::Project(ProjectError::NotFetched(_))) => Ok([].into()),
-            found => Ok(serde_json::from_str(&found?.1.json.unwrap_or_default()).unwrap_or_default()),
+            found => {
+                Ok(serde_json::from_str(&found?.1.json.unwrap_or_default()).unwrap_or_default())
+            }
         }
     }
 
@@ -87,31 +104,52 @@ impl Machine {
 
     /// Describes a package or a release. May download accepted outputs that its evaluation reads.
     pub fn describe(&self, project: &Project, attribute: &str) -> Result<(Entry, Supply)> {
-        let is_alone = self.group()?.is_none() && (self.attesters()?.is_empty()
-            || PeersFile::new(self.home()).read()?.peers.is_empty() && NodeClient::connect(self.home()).is_err());
+        let is_alone = self.group()?.is_none()
+            && (self.attesters()?.is_empty()
+                || PeersFile::new(self.home()).read()?.peers.is_empty()
+                    && NodeClient::connect(self.home()).is_err());
         let machine = Self { may_build: false, offline: self.offline || is_alone, ..self.clone() };
         let store = self.store()?;
-        let mut entry = self.indexed(project, attribute)?.unwrap_or_else(|| Entry { name: attribute.into(), ..Entry::default() });
-        let request = FetchRequest { evaluation: Default::default(), actions: vec![], policy: self.policy.clone(), wait: Duration::ZERO };
-        let plan = match machine.plan_fetch_of(&store, project, &[attribute.into()], request, |_| {}) {
-            Err(Error::Package(PackageError::Download(_))) => Default::default(),
-            plan => plan?,
+        let mut entry = self
+            .indexed(project, attribute)?
+            .unwrap_or_else(|| Entry { name: attribute.into(), ..Entry::default() });
+        let request = FetchRequest {
+            evaluation: Default::default(),
+            actions: vec![],
+            policy: self.policy.clone(),
+            wait: Duration::ZERO,
         };
+        let plan =
+            match machine.plan_fetch_of(&store, project, &[attribute.into()], request, |_| {}) {
+                Err(Error::Package(PackageError::Download(_))) => Default::default(),
+                plan => plan?,
+            };
         let evaluation = match machine.evaluate(project, Some(attribute), Mode::Build) {
             Err(Error::Project(ProjectError::NotFetched(needed))) => *needed,
             evaluated => evaluated?.1,
         };
         if !evaluation.is_incomplete {
             let root = single_root(&evaluation, attribute)?.clone();
-            entry = Entry { version: root.version, description: root.description, about: root.about, access: root.access, ..entry };
+            entry = Entry {
+                version: root.version,
+                description: root.description,
+                about: root.about,
+                access: root.access,
+                ..entry
+            };
         }
-        let output = plan.outputs.iter().flatten().max_by_key(|it| it.name == Name::out());
+        let output = plan.outputs.iter().flatten().max_by_key(|it| it.output == "out");
         let was_built_here = plan.lines.iter().any(|(_, verdict)| verdict.is_none());
         let supply = match output {
             Some(it) if plan.download.is_empty() => Supply::Store { nar: it.nar },
-            Some(it) if !was_built_here => Supply::Download { nar: it.nar, bytes: crate::substitute::total(&plan.download) },
+            Some(it) if !was_built_here => {
+                Supply::Download { nar: it.nar, bytes: crate::substitute::total(&plan.download) }
+            }
             _ => {
-                let missing = evaluation.derivations.values().filter(|it| peer_archive(it).is_some_and(|nar| !store.contains(&nar)));
+                let missing = evaluation
+                    .derivations
+                    .values()
+                    .filter(|it| peer_archive(it).is_some_and(|nar| !store.contains(&nar)));
                 Supply::Build { missing: missing.map(|it| it.name().clone()).collect() }
             }
         };
@@ -122,11 +160,17 @@ impl Machine {
         let mut all = self.index(&Project::builtin())?;
         for listed in self.evaluate(&Project::builtin(), None, Mode::List)?.1.attributes {
             if listed.description.is_some() || listed.kind == "derivation" {
-                all.entry(listed.path.trim_matches('"').into()).or_default().description = listed.description;
+                all.entry(listed.path.trim_matches('"').into()).or_default().description =
+                    listed.description;
             }
         }
         let found = all.into_iter().map(|(name, entry)| Match {
-            name, version: entry.version.and_then(|it| Name::new(it).ok()), set: false, aliases: entry.aliases, description: entry.description.unwrap_or_default() });
+            name,
+            version: entry.version.and_then(|it| Name::new(it).ok()),
+            set: false,
+            aliases: entry.aliases,
+            description: entry.description.unwrap_or_default(),
+        });
         Ok(found.collect())
     }
 
@@ -148,15 +192,16 @@ impl Machine {
                 found.push(Match {
                     name: format!("{publisher}/{}", release.name),
                     version: Some(release.version),
-                    set: release.package.is_none(), aliases: Vec::new(),
+                    set: release.package.is_none(),
+                    aliases: Vec::new(),
                     description: release.description,
                 });
             }
         }
-        found.retain(|Match { name, description, aliases, .. }| { let text = format!("{name} {description} {}", aliases.join(" ")).to_lowercase();
+        found.retain(|Match { name, description, aliases, .. }| {
+            let text = format!("{name} {description} {}", aliases.join(" ")).to_lowercase();
             words.iter().all(|word| text.contains(&word.to_lowercase()))
         });
         Ok(found)
     }
-
 }

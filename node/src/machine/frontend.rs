@@ -75,14 +75,20 @@ pub enum Event<'e> {
     Node(&'e NodeEvent),
     /// Peers have statements that did not arrive in time.
     NotSynced,
-/// These peers are not connected. Each has its owner's name in the roster, or else its id.
-PeersDown(&'e [String]),
-/// Crates are fetched although this compiler is not in the store.
-CompilerMissing(&'e Name),
-/// A package is about to be built for an installation.
-WillBuild { name: &'e Name, cost: &'e super::Cost },
-/// The current version of an installed program is unknown.
-NotChecked { name: &'e Name, cause: &'e super::Error },
+    /// These peers are not connected. Each has its id, and its owner's name if that is known.
+    PeersDown(&'e [String]),
+    /// Crates are fetched although this compiler is not in the store.
+    CompilerMissing(&'e Name),
+    /// A package is about to be built for an installation.
+    WillBuild {
+        name: &'e Name,
+        cost: &'e super::Cost,
+    },
+    /// The current version of an installed program is unknown.
+    NotChecked {
+        name: &'e Name,
+        cause: &'e super::Error,
+    },
     /// Builders are configured, but cannot be asked without a running node.
     BuildersNeedNode,
     /// A local build of this derivation has contradicted the cluster, whose results are discarded.

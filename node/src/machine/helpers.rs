@@ -48,6 +48,11 @@ pub struct ClusterResult {
 }
 
 impl Machine {
+    /// Checks the settings for clusters and builders.
+    pub fn check_helpers(&self) -> Result<()> {
+        Self { offline: false, ..self.clone() }.helpers(&self.store()?, false).map(drop)
+    }
+
     /// A shared build needs votes, which a cluster cannot give. Builders must not see a private one.
     pub(super) fn helpers(&self, store: &Arc<Store>, is_shared: bool) -> Result<Arc<Helpers>> {
         let (config, remote) = self.whole_config()?;

@@ -16,8 +16,8 @@ use run::profile::{Installed, ProfileError, Programs, Selection, Switch};
 use store::Store;
 
 use super::{
-    AuthorLink, BuildOptions, Error, Event, Found, InstallError, Machine, LocalNode, Reach, Package, Project, Result,
-    is_release_file, single_root,
+    AuthorLink, BuildOptions, Error, Event, Found, InstallError, LocalNode, Machine, Package,
+    Project, Reach, Result, is_release_file, single_root,
 };
 
 /// Maximum length of an installed program's description, in characters.
@@ -269,24 +269,40 @@ impl Machine {
     }
 
     /// Reports the cost of each built-in package that must be built. Returns the temporary node, which
-/// the builds use again.
-fn announce_costs(&self, store: &Arc<Store>, candidates: &Candidates) -> Result<Option<LocalNode>> {
-    let mut node = None;
-    for (name, candidate) in candidates.iter().filter(|(_, it)| it.from.file.is_none() && it.release.is_none()) {
-        // If the policy is invalid, the build says so.
-        let is_open = || self.judgement(store, None).and_then(|it| self.resolve(&it, &candidate.evaluation)).is_ok_and(|it| !it.is_complete());
-        if !is_open() { continue; }
-        if node.is_none() && !self.attesters()?.is_empty() {
-            node = Some(self.node(store, Reach::Peers)?.1);
+    /// the builds use again.
+    fn announce_costs(
+        &self,
+        store: &Arc<Store>,
+        candidates: &Candidates,
+    ) -> Result<Option<LocalNode>> {
+        let mut node = None;
+        for (name, candidate) in
+            candidates.iter().filter(|(_, it)| it.from.file.is_none() && it.release.is_none())
+        {
+            // If the policy is invalid, the build says so.
+            let is_open = || {
+                self.judgement(store, None)
+                    .and_then(|it| self.resolve(&it, &candidate.evaluation))
+                    .is_ok_and(|it| !it.is_complete())
+            };
+            if !is_open() {
+                continue;
+            }
+            if node.is_none() && !self.attesters()?.is_empty() {
+                node = Some(self.node(store, Reach::Peers)?.1);
+            }
+            if is_open()
+                && let Some(cost) = self
+                    .indexed(&Project::builtin(), &candidate.from.attribute)?
+                    .and_then(|it| it.cost)
+            {
+                self.notify(Event::WillBuild { name, cost: &cost });
+            }
         }
-        if is_open() && let Some(cost) = self.indexed(&Project::builtin(), &candidate.from.attribute)?.and_then(|it| it.cost) {
-            self.notify(Event::WillBuild { name, cost: &cost });
-        }
+        Ok(node.flatten())
     }
-    Ok(node.flatten())
-}
 
-/// Builds and compiles programs. Garbage collection keeps their archives while the returned
+    /// Builds and compiles programs. Garbage collection keeps their archives while the returned
     /// store is open.
     fn build_programs(
         &self,
@@ -296,7 +312,7 @@ fn announce_costs(&self, store: &Arc<Store>, candidates: &Candidates) -> Result<
         let limits = self.config()?.limits;
         let store = self.store()?;
         let _node = self.announce_costs(&store, &candidates)?;
-let mut programs = Programs::new();
+        let mut programs = Programs::new();
         for (name, candidate) in candidates {
             let Root { access, description, version, .. } = candidate.root().clone();
             let package =
@@ -307,7 +323,9 @@ let mut programs = Programs::new();
                 from,
                 description: description
                     .map(|text| text.chars().take(DESCRIPTION_CHARS_MAX).collect()),
-                version: release.map(|found| found.published.release.version).or_else(|| Name::new(version?).ok()),
+                version: release
+                    .map(|found| found.published.release.version)
+                    .or_else(|| Name::new(version?).ok()),
                 nar: package.nar,
                 path: compiled.path,
                 wrapper: compiled.wrapper,

@@ -97,6 +97,9 @@ impl Machine {
 
     /// Leaves the group, even if its file is damaged. Installed programs and statements stay.
     pub fn leave(&self) -> Result<()> {
+        if let (Ok(config), Ok(roster)) = (self.config(), self.roster().read()) {
+            self.keep_policy_valid(config.policy, &roster)?;
+        }
         self.forget_mirrors();
         match std::fs::remove_file(self.group_file().path()) {
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => {

@@ -100,7 +100,24 @@ impl Machine {
         {
             self.notify(Event::NotSynced);
         }
+        node.iter().try_for_each(|it| self.report_absent(it))?;
         Ok((node, local))
+    }
+
+    /// Reports the peers that a node is not connected to. Their votes may be missing.
+    pub fn report_absent(&self, node: &NodeClient) -> Result<()> {
+        let absent = self.block_on(node.status())?.map(|it| it.absent).unwrap_or_default();
+        if absent.is_empty() {
+            return Ok(());
+        }
+        let owners = PeersFile::new(self.home()).read()?.owners;
+        let roster = self.attesters()?;
+        let name = |id: &String| {
+            let owner = roster.iter().find(|(_, it)| owners.get(id) == Some(&it.key.to_string()));
+            owner.map_or_else(|| id.clone(), |(name, _)| format!("{name} ({id})"))
+        };
+        self.notify(Event::PeersDown(&Vec::from_iter(absent.iter().map(name))));
+        Ok(())
     }
 
     /// Like [`Machine::node`], but does not wait.

@@ -23,13 +23,17 @@ impl Machine {
         if let Some(name) = names.iter().find(|it| !programs.contains_key(*it)) {
             return Err(ProfileError::NotInstalled(name.clone()).into());
         }
-        programs.retain(|name, it| (names.is_empty() || names.contains(name)) && !is_from_release_file(it));
+        programs.retain(|name, it| {
+            (names.is_empty() || names.contains(name)) && !is_from_release_file(it)
+        });
         let mut found = Vec::new();
         let mut is_complete = true;
         for (name, program) in programs {
             match self.current_version(&program) {
                 Ok((_, false)) => {}
-                Ok((current, true)) => found.push(Outdated { name, installed: program.version, current }),
+                Ok((current, true)) => {
+                    found.push(Outdated { name, installed: program.version, current })
+                }
                 Err(Error::Interrupted) => return Err(Error::Interrupted),
                 Err(cause) => {
                     self.notify(Event::NotChecked { name: &name, cause: &cause });
@@ -54,17 +58,26 @@ impl Machine {
         let (version, output) = if let Some(found) = found {
             (Some(found.release().version.to_string()), Some(found.package()?.output.nar))
         } else {
-            let project = Project { file: from.file.clone(), root: from.root.clone(), builtin: from.file.is_none() };
+            let project = Project {
+                file: from.file.clone(),
+                root: from.root.clone(),
+                builtin: from.file.is_none(),
+            };
             match self.describe(&project, &from.attribute)? {
-                (entry, Supply::Store { nar } | Supply::Download { nar, .. }) => (entry.version, Some(nar)),
+                (entry, Supply::Store { nar } | Supply::Download { nar, .. }) => {
+                    (entry.version, Some(nar))
+                }
                 (entry, Supply::Build { .. }) => (entry.version, None),
             }
         };
-        let is_other = program.version.as_ref().is_some_and(|it| Some(it.as_str()) != version.as_deref());
+        let is_other =
+            program.version.as_ref().is_some_and(|it| Some(it.as_str()) != version.as_deref());
         Ok((version, is_other || output != Some(program.nar)))
     }
 }
 
 pub(super) fn is_from_release_file(program: &Installed) -> bool {
-    program.version.is_some() && program.from.file.as_ref().is_some_and(|it| !it.is_dir()) && program.from.attribute.parse::<Reference>().is_ok()
+    program.version.is_some()
+        && program.from.file.as_ref().is_some_and(|it| !it.is_dir())
+        && program.from.attribute.parse::<Reference>().is_ok()
 }

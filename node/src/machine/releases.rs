@@ -10,21 +10,21 @@ use eval::{Evaluation, Mode};
 use local::tree::{self, Tree};
 use protocol::{
     evidence::Evidence,
-    id::{GroupId, NarHash},
+    id::NarHash,
     key::AttesterKey,
     name::Name,
     output::Output,
     release::{Package, Release},
     statement::Signed,
 };
-use serde::Serialize;
+
 use store::Store;
 use trust::{
     release::{Published, Releases},
     roster::SELF,
 };
 
-use super::{Error, Machine, Project, Reach, ReleaseError, Result, choose_output, single_root};
+use super::{Error, Machine, Reach, ReleaseError, Result, choose_output, single_root};
 use crate::release::{self, Judged, Reference, ReleaseFile};
 
 /// Returns `true` if an argument names a release file.
@@ -40,9 +40,7 @@ pub struct Found {
     pub file: Option<ReleaseFile>,
 }
 
-
 impl Machine {
-
     /// Returns the releases of a voter. `detached` is the statement in a release file.
     pub(super) fn releases(
         &self,

@@ -44,6 +44,8 @@ impl From<Error> for CliError {
             Error::NotInAgent(_) => with(Code::Key).hint("add the key with `ssh-add FILE`"),
             Error::UnknownAttester(_) => with(Code::NotFound)
                 .hint("run `assize trust list` to list the attesters, or use a key (`key:…`)"),
+            Error::BreaksPolicy(_) => with(Code::Policy)
+                .hint("change the policy first; `assize policy show` names its file"),
             Error::Unconfined(_) => {
                 with(Code::Failed).hint("run `assize doctor` to see how to enable it")
             }
@@ -129,7 +131,9 @@ impl From<PackageError> for CliError {
             PackageError::UnknownAction(_) => {
                 with(Code::NotFound).hint("use an attribute instead, or build the package first")
             }
-            PackageError::InputsUnknown(_) => with(Code::NotFound).hint("run `assize build` first"),
+            PackageError::InputsUnknown(_) => with(Code::NotFound).hint(
+                "run `assize build` first; `assize info` describes a package without a build",
+            ),
             PackageError::NotAccepted { action, is_disputed } => {
                 let code = if is_disputed { Code::Disputed } else { Code::Pending };
                 with(code).hint(format!("run `assize why {action}` to see the votes"))

@@ -29,8 +29,15 @@ impl Show {
         let package = displayed_name(&store, &action)?;
         if dispute.sides.is_empty() {
             let what = format!("there are no statements about {action}");
-            return Err(CliError::new(Code::NotFound, what)
-                .hint("run `assize node start` to receive statements from others"));
+            return Err(CliError::new(Code::NotFound, what).hint(
+                if node::control::NodeClient::connect(context.machine.home()).is_ok()
+                    || context.machine.group()?.is_some()
+                {
+                    "ask a builder to share this build"
+                } else {
+                    "run `assize node start` to receive statements from others"
+                },
+            ));
         }
         if context.json {
             let data = Disagreement { action: action.to_string(), package, dispute };

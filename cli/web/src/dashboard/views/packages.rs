@@ -109,7 +109,7 @@ pub(in crate::dashboard) fn show(
     let body = html! {
         h2 { "Verdict" }
         (page::lines(&explain(action, &package, &verdict)))
-        @if let Some(next) = next_step(&verdict) { p { "Next step: " (Plain(next)) "." } }
+        @if let Some(next) = next_step(&verdict, true) { p { "Next step: " (Plain(next)) "." } }
         h2 { "Statements" }
         @if dispute.sides.is_empty() {
             p { "There are no statements about this action." }

@@ -1,0 +1,97 @@
+//! Reads the files and settings that other commands need, with the functions that they use.
+
+use std::path::Path;
+
+use node::{
+    Machine,
+    eval::{BUILD_FILE, Mode},
+    machine::{Error, Project, ProjectError},
+    net::peers::PeersFile,
+};
+use report::{
+    Context,
+    exit::{CliError, Code},
+    output::count,
+};
+
+use super::{Check, State};
+
+/// Returns what it has found, or `None` if there is nothing to say.
+type Probe = fn(&Machine) -> Result<Option<String>, CliError>;
+
+const PROBES: [(&str, Probe); 9] = [
+    ("roster", |it| Ok(Some(count(it.roster().read()?.len(), "attester")))),
+    ("group", |it| {
+        let Some(group) = it.group()? else { return Ok(None) };
+        group.check_expiry(node::attest::now()).map_err(Error::from)?;
+        Ok(Some(group.terms().name.to_string()))
+    }),
+    ("policy", |it| {
+        Ok(it.compiled_policy()?.package_policies().next().map(|it| it.rule().to_string()))
+    }),
+    ("peers", |it| Ok(Some(count(PeersFile::new(it.home()).read()?.peers.len(), "peer")))),
+    ("node key", |it| {
+        it.keys().node_path().exists().then(|| it.keys().node()).transpose()?;
+        Ok(None)
+    }),
+    ("proxy", |_| {
+        Ok(node::fetch::check_proxies().map(|()| None).map_err(|e| Error::Fetch(e.into()))?)
+    }),
+    ("executor", |it| Ok(it.check_helpers().map(|()| None)?)),
+    ("programs", programs),
+    ("project", project),
+];
+
+pub(super) fn checks(context: &Context) -> Vec<Check> {
+    let mut machine = context.machine.clone();
+    machine.offline = true;
+    machine.may_build = false;
+    // One broken file makes several probes fail.
+    let mut reported = Vec::from_iter(
+        [machine.config().err(), machine.store().err()]
+            .into_iter()
+            .flatten()
+            .map(|it| CliError::from(it).summary().0),
+    );
+    let check = |(name, probe): (_, Probe)| match probe(&machine) {
+        Ok(found) => found.map(|it| Check::good(name, it)),
+        Err(error) => {
+            let (found, hint) = error.summary();
+            if reported.contains(&found) {
+                return None;
+            }
+            reported.push(found.clone());
+            // The machine itself is in order, whatever is in the current directory.
+            let state = if name == "project" { State::Warning } else { State::Bad };
+            Some(Check::problem(state, name, found, hint.unwrap_or("repair or remove the file")))
+        }
+    };
+    PROBES.into_iter().filter_map(check).collect()
+}
+
+fn programs(machine: &Machine) -> Result<Option<String>, CliError> {
+    let store = machine.store()?;
+    let profile = machine.profile()?;
+    let programs = profile.programs()?;
+    for (name, program) in &programs {
+        profile.allowed(name, program)?;
+        if !store.contains(&program.nar) || !profile.bin().join(name.as_str()).exists() {
+            return Err(CliError::new(Code::Failed, format!("files of `{name}` are missing"))
+                .hint(format!("run `assize upgrade {name}`")));
+        }
+    }
+    Ok(Some(format!("{} installed", programs.len())))
+}
+
+fn project(machine: &Machine) -> Result<Option<String>, CliError> {
+    if !Path::new(BUILD_FILE).exists() {
+        return Ok(None);
+    }
+    match machine.evaluate(&Project::default(), None, Mode::List) {
+        // A download would be the next step.
+        Err(Error::Project(ProjectError::NotFetched(_)) | Error::Fetch(_) | Error::Set(_)) => {
+            Ok(None)
+        }
+        listed => Ok(Some(count(listed?.1.attributes.len(), "attribute"))),
+    }
+}
