@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use eval::{EvalError, Mode, Request};
+use eval::{EvalError, FileUse, Mode, Request};
 use exec::Limits;
 use local::cache::Cache;
 use net::PeerId;
@@ -134,7 +134,21 @@ impl Config {
             mode: Mode::Json,
         };
         let evaluation = eval::evaluate_cached(executable, cache, &request, |_| {});
-        let json = evaluation.map_err(ConfigError::Eval)?.json.unwrap_or_default();
+        let evaluation = evaluation.map_err(ConfigError::Eval)?;
+        // `std.parseJson` lets the last of two equal keys win, which a reader of a policy may overlook.
+        for used in &evaluation.uses {
+            if let FileUse::Import { path, .. } = used
+                && request.contains(path)
+                && let Ok(bytes) = request.read(path)
+                && let Err(error) = protocol::json::from_str::<serde_json::Value>(
+                    &protocol::text::decode_lossy(&bytes),
+                )
+                && error.is_data()
+            {
+                return Err(invalid(&path.to_string_lossy(), error));
+            }
+        }
+        let json = evaluation.json.unwrap_or_default();
         // Parse the text into a `Value` first. Otherwise, errors would refer to line numbers in the
         // evaluated JSON, which the file's author never sees.
         let value: serde_json::Value = serde_json::from_str(&json).map_err(ConfigError::Content)?;

@@ -83,7 +83,7 @@ pub use self::{
     releases::{Found, is_release_file},
     settings::{generate_config, is_generated_config},
     sharing::Allowed,
-    signing::{SignedBuilds, passphrase_line},
+    signing::{SignedBuilds, decrypt_key, passphrase_line},
     updating::{Change, Pinned},
     worker::worker,
 };

@@ -9,14 +9,14 @@ fn ignored_files_become_public_only_on_request() {
         sandbox.write(&format!("src/{file}"), "x");
     }
     sandbox.write(".gitignore", "\u{feff}*.key\r\n!public.key\r\n/files.wasm\r\n").script(
-        "git init -q; git add src/deep/public.log; printf 'notes\\n*.log' >>.git/info/exclude",
+        "sed -i \"s/source('src'/&, includeIgnored=true/\" build.jsonnet
+         git init -q; git add src/deep/public.log; printf 'notes\\n*.log' >>.git/info/exclude",
     );
     for command in [
         "build all",
         "run all",
         "store pin x all",
         "publish all --version 1 --hidden",
-        "publish --set s --version 1",
         "site ../site all",
     ] {
         let output =

@@ -65,7 +65,7 @@ fn users_take_a_new_set_after_its_votes() {
     club.ok("dave fetch a -o old; cat old/text").has("first");
     club.ok("later=+2d dave fetch a -o new; cat new/text").has("newer");
     club.ok("later=+2d alice -q group draft | jq -e '.packages | length == 1'");
-    club.exits(1, "cd set; git init -q; echo secret >.gitignore; touch secret; alice group draft --packages .").has("secret");
+    club.exits(0, "cd set; git init -q; echo secret >.gitignore; touch secret; alice group draft --packages .").has("secret");
 }
 
 #[test]

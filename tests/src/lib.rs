@@ -62,7 +62,9 @@ impl Sandbox {
         let directory = tempfile::tempdir().expect("a temporary directory");
         let home = directory.path().join("home");
         fs::create_dir(directory.path().join("project")).expect("a directory for the project");
-        let sandbox = Self { executable: executable.into(), directory, home, variables: [].into() };
+        // A fetch that fails on purpose must not turn to public servers.
+        let variables = [("ASSIZE_NO_FALLBACK".into(), "1".into())].into();
+        let sandbox = Self { executable: executable.into(), directory, home, variables };
         sandbox.configure("{}");
         sandbox
     }

@@ -162,6 +162,10 @@ impl Outdated {
             };
             output::say(&format!("{}  {}", it.name, escape_line(&change)))?;
         }
-        Ok(if is_complete { ExitCode::SUCCESS } else { Code::Failed.into() })
+        if !is_complete {
+            return Err(CliError::new(Code::Failed, "some programs could not be checked")
+                .hint("fix their projects, or remove them with `assize remove NAME`"));
+        }
+        Ok(ExitCode::SUCCESS)
     }
 }

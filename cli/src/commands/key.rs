@@ -155,8 +155,8 @@ fn encrypt(context: &Context, is_encrypted: bool) -> Result<(), CliError> {
             keys.encrypt(&node::machine::passphrase_line(&passphrase(true)?))?
         }
         (KeyFile::Encrypted { .. }, false) => {
-            let passphrase = node::machine::passphrase_line(&passphrase(false)?);
-            keys.convert(|key| key.decrypt(&passphrase))?;
+            let passphrase = passphrase(false)?;
+            keys.convert(|key| node::machine::decrypt_key(key, &passphrase))?;
             guard_key(&*context.machine.store()?)?;
         }
         (KeyFile::Plain(_), false) => {}
@@ -251,11 +251,23 @@ fn restore(context: &Context, dir: &Path) -> Result<(), CliError> {
     let store = context.machine.store()?;
     // The key comes last, so that an interrupted restore can be retried.
     import_file(context, &store, &dir.join(FEED_FILE))?;
-    for (name, path) in settings(context).into_iter().filter(|(name, _)| dir.join(name).exists()) {
-        match path.exists() {
-            true => context.tell(&format!("kept the existing `{}`", path.display())),
-            false => write_private(&path, &file::read(&dir.join(name), SETTINGS_BYTES_MAX)?)?,
-        }
+    let saved = settings(context).into_iter().filter(|(name, _)| dir.join(name).exists());
+    let (kept, new): (Vec<_>, Vec<_>) = saved.partition(|(_, path)| path.exists());
+    kept.iter()
+        .for_each(|(_, path)| context.tell(&format!("kept the existing `{}`", path.display())));
+    for (name, path) in &new {
+        write_private(path, &file::read(&dir.join(name), SETTINGS_BYTES_MAX)?)?;
+    }
+    // Only a new machine finds a restored configuration.
+    if !kept.is_empty()
+        && !new.is_empty()
+        && let Err(error) =
+            crate::context::create(Some(context.machine.home().into()), context.json, true)?
+                .machine
+                .compiled_policy()
+    {
+        new.iter().try_for_each(|(_, path)| fs::remove_file(path))?;
+        return Err(CliError::from(error).hint("the backup does not fit the existing files; move those away, or choose another `--home`"));
     }
     context.machine.keys().create(&key, Some(Doubt::Restored))?;
     guard_key(&store)?;

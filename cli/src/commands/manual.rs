@@ -52,6 +52,7 @@ const GLOBAL_OPTIONS: &str =
 const ENVIRONMENT: &str = "\
 ASSIZE_HOME              directory of the store, unless --home is given
 ASSIZE_CACHE             directory of the cache, which all stores share
+ASSIZE_NO_FALLBACK       if set, no public archive is asked for a file that has vanished
 ASSIZE_PASSPHRASE_FILE   file with the passphrase of an encrypted key
 SSH_AUTH_SOCK            socket of the ssh-agent that holds the key
 NO_COLOR                 turns colours off

@@ -30,6 +30,7 @@ impl Outline {
             let path = join(&parent, &String::from_utf8_lossy(index.name(id, archive)));
             let is_read = path == LOCK_FILE
                 || CONFIG_FILES.contains(&path.as_str())
+                    && matches!(index.node_of(id), Node::File { .. })
                 || directory_of(&path).is_some();
             let text = index.content(id, archive).filter(|_| is_read);
             total += path.len() + text.map_or(0, <[u8]>::len);

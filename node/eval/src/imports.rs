@@ -54,7 +54,7 @@ pub(super) struct Imports {
     #[trace(skip)]
     total: Cell<u64>,
     #[trace(skip)]
-    kinds: RefCell<BTreeMap<PathBuf, Kind>>,
+    data: RefCell<BTreeMap<String, (PathBuf, Kind)>>,
 }
 
 impl Imports {
@@ -65,7 +65,7 @@ impl Imports {
             scanned: RefCell::default(),
             counted: RefCell::default(),
             total: Cell::new(0),
-            kinds: RefCell::default(),
+            data: RefCell::default(),
         }
     }
 
@@ -73,16 +73,18 @@ impl Imports {
     /// the path as a string literal.
     fn find(&self, from: &Path, path: &str) -> Option<(Import, SourceLocation)> {
         let scanned = self.scanned.borrow();
-        let mut same = scanned.get(from)?.iter().filter(|(import, _)| import.path == path);
-        let first = same.next()?.clone();
+        let same = scanned.get(from)?.iter().filter(|(import, _)| import.path == path);
         // If a file is imported both as code and as data, it will be parsed, so the code import
         // takes precedence.
-        Some(same.find(|(import, _)| import.kind == Kind::Code).cloned().unwrap_or(first))
+        same.min_by_key(|(import, _)| (import.kind != Kind::Code, import.kind != Kind::Data))
+            .cloned()
     }
 
     /// Returns the contents of a file, reading it unless it is already in `self.read`.
-    fn load(&self, path: &Path) -> std::result::Result<Vec<u8>, String> {
-        if let Some(bytes) = self.read.borrow_mut().remove(path) {
+    fn load(&self, path: &Path, kind: Kind) -> std::result::Result<Vec<u8>, String> {
+        if kind == Kind::Code
+            && let Some(bytes) = self.read.borrow_mut().remove(path)
+        {
             return Ok(bytes);
         }
         let bytes = self.session.read(path)?;
@@ -94,10 +96,10 @@ impl Imports {
                 "the imported files have more than {TOTAL_BYTES_MAX} bytes in total"
             ));
         }
-        let text = match self.kinds.borrow().get(path) {
-            Some(Kind::Code) => text::decode(&bytes).map(|it| text::unix_lines(&it)),
-            Some(Kind::Text) => text::decode_data(&bytes).map(Into::into),
-            Some(Kind::Data) | None => return Ok(bytes),
+        let text = match kind {
+            Kind::Code => text::decode(&bytes).map(|it| text::unix_lines(&it)),
+            Kind::Text => text::decode_data(&bytes).map(Into::into),
+            Kind::Data => return Ok(bytes),
         };
         text.map(String::into_bytes).map_err(|e| e.to_string())
     }
@@ -114,10 +116,13 @@ impl Imports {
         let resolved = self.session.resolve(from, path).map_err(|why| {
             self.session.fail_at(at.clone(), Fault::Import { path: path.to_owned(), why })
         })?;
-        let is_data = matches!(kind, Some(Kind::Text | Kind::Data));
-        // The evaluator reads each file once, so the first import decides how it is decoded.
-        self.kinds.borrow_mut().entry(resolved.clone()).or_insert(kind.unwrap_or(Kind::Text));
-        if !is_data && !self.scanned.borrow().contains_key(&resolved) {
+        if let Some(kind @ (Kind::Text | Kind::Data)) = kind {
+            // The evaluator caches one content for each path, but each kind is decoded differently.
+            let name = SourcePath::new(SourceVirtual(format!("{kind:?} {resolved:?}").into()));
+            self.data.borrow_mut().insert(name.to_string(), (resolved, kind));
+            return Ok(name);
+        }
+        if !self.scanned.borrow().contains_key(&resolved) {
             self.scan(&resolved, path, at, kind.is_some())?;
         }
         Ok(SourcePath::new(SourceFile::new(resolved)))
@@ -134,7 +139,7 @@ impl Imports {
         let failed =
             |why| self.session.fail_at(at.clone(), Fault::Import { path: import.to_owned(), why });
         let name = path.to_string_lossy().into_owned();
-        let bytes = self.load(path).map_err(failed)?;
+        let bytes = self.load(path, Kind::Code).map_err(failed)?;
         let text = match std::str::from_utf8(&bytes) {
             Ok(text) => text,
             Err(_) => return Err(failed("it is not UTF-8".into())),
@@ -184,10 +189,17 @@ impl ImportResolver for Imports {
         let pinned = Path::new(LIBRARY_SET).join(LIBRARY);
         let pinned =
             self.session.request.sets.contains_key(LIBRARY_SET).then_some(pinned.as_path());
-        let Some(path) = project_file(resolved).or(pinned) else {
+        let data = self.data.borrow();
+        let data = data
+            .get(&resolved.to_string())
+            .filter(|_| project_file(resolved).is_none())
+            .map(|(path, kind)| (path.as_path(), *kind));
+        let Some((path, kind)) =
+            data.or(project_file(resolved).or(pinned).map(|it| (it, Kind::Code)))
+        else {
             return Ok(LIBRARY_TEXT.into());
         };
-        self.load(path).map_err(|why| -> Error {
+        self.load(path, kind).map_err(|why| -> Error {
             self.session.fail(Fault::Import { path: path.to_string_lossy().into_owned(), why })
         })
     }

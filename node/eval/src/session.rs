@@ -288,8 +288,7 @@ impl Session {
                 runtime(format!("`{name}` is not defined"), suggestion(similar))
             }
             ErrorKind::ImportBadFileUtf8(path) => {
-                let path =
-                    project_file(path).unwrap_or(Path::new("")).to_string_lossy().into_owned();
+                let path = path.to_string();
                 (None, Fault::Import { path, why: "it is not UTF-8".into() })
             }
             other => {

@@ -157,6 +157,8 @@ fn may_be_gone(error: &FetchError) -> bool {
             !matches!(&**source, ureq::Error::ConnectProxyFailed(why) if is_refusal(why))
         }
         FetchError::Hash { .. }
+        | FetchError::Stalled { .. }
+        | FetchError::Truncated { .. }
         | FetchError::MissingResult { .. }
         | FetchError::NoFile { .. }
         | FetchError::NoFileWithHash { .. } => true,

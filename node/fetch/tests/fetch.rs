@@ -25,6 +25,8 @@ use tempfile::TempDir;
 
 use server::{BreakingConnection, Server, serve, serve_tls, write_file, write_response};
 
+#[path = "fetch/outside.rs"]
+mod outside;
 #[path = "fetch/server.rs"]
 mod server;
 #[path = "fetch/without_clients.rs"]
@@ -596,6 +598,7 @@ impl Fetching {
             locations: locations.iter().map(|l| (*l).to_owned()).collect(),
             sri: sri(&body()),
             config: Config {
+                mirrors: outside::archives_at(&outside::NOTHING),
                 retries: 2,
                 retry_delay: Duration::from_millis(20),
                 private_hosts: vec!["127.0.0.1".into(), "localhost".into()],

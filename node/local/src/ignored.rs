@@ -33,7 +33,10 @@ impl Checkout {
         match repository.and_then(|_| Listing::of(root)) {
             None => Self { top: repository.unwrap_or(root).into(), listing: None },
             // A repository that ignores the whole project is not the project's own.
-            listing => Self { top: root.into(), listing: listing.filter(|it| !it.is_empty()) },
+            listing => Self {
+                top: root.into(),
+                listing: listing.filter(|it| !it.is_empty() || !git::ignores(root)),
+            },
         }
     }
 

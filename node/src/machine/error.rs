@@ -125,7 +125,7 @@ pub enum Error {
 
 impl Error {
     /// Returns `true` if the requested file or attribute does not exist.
-    pub(super) fn is_missing(&self) -> bool {
+    pub fn is_missing(&self) -> bool {
         match self {
             Self::Eval(error) => error.is_missing(),
             Self::Unreadable { source, .. }

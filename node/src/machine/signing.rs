@@ -56,12 +56,7 @@ impl Machine {
             _ if key.is_available() => Ok(key),
             KeyFile::Encrypted { .. } => {
                 let text = self.frontend.passphrase().map_err(Error::Passphrase)?;
-                let line = passphrase_line(&text);
-                match key.clone().decrypt(&line) {
-                    // To release `a195a45`, a byte order mark was a part of the passphrase.
-                    Err(_) if line != first_line(&text) => Ok(key.decrypt(first_line(&text))?),
-                    result => Ok(result?),
-                }
+                Ok(decrypt_key(key, &text)?)
             }
             _ => Err(Error::NotInAgent(key.attester())),
         }
@@ -192,4 +187,14 @@ pub fn passphrase_line(file: &[u8]) -> Vec<u8> {
 
 fn first_line(text: &[u8]) -> &[u8] {
     text.split(|byte| b"\r\n".contains(byte)).next().unwrap_or_default()
+}
+
+/// Decrypts a key with the passphrase in the content of a file.
+pub fn decrypt_key(key: KeyFile, file: &[u8]) -> Result<KeyFile, attest::key::KeyFileError> {
+    let line = passphrase_line(file);
+    match key.clone().decrypt(&line) {
+        // To release `a195a45`, a byte order mark was a part of the passphrase.
+        Err(_) if line != first_line(file) => key.decrypt(first_line(file)),
+        result => result,
+    }
 }

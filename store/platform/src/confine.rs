@@ -65,6 +65,7 @@ pub fn confine<P: AsRef<Path>>(
     if check().is_err() {
         return Ok(());
     }
+    crate::process::address_space_limit();
     let threads = std::fs::read_dir("/proc/self/task").map_or(1, Iterator::count);
     debug_assert_eq!(threads, 1, "other threads would keep their rights");
     let write: BitFlags<AccessFs> = AccessFs::ReadFile

@@ -71,7 +71,9 @@ pub fn raise_descriptors() {
 
 /// Returns the limit of `ulimit -v` in bytes, if there is one.
 pub fn address_space_limit() -> Option<u64> {
-    getrlimit(Resource::As).current
+    // A confined process cannot ask.
+    static LIMIT: LazyLock<Option<u64>> = LazyLock::new(|| getrlimit(Resource::As).current);
+    *LIMIT
 }
 
 fn lower(resource: Resource, to: u64) {

@@ -52,7 +52,7 @@ impl Manual {
             }
             let mut content = file::read(&path, FILE_BYTES_MAX)?;
             if is_markdown(&path) {
-                content = converter.page(&path, &String::from_utf8_lossy(&content)).into();
+                content = converter.page(&path, &protocol::text::decode_lossy(&content)).into();
             }
             total += content.len();
             if total > TOTAL_BYTES_MAX {

@@ -106,6 +106,26 @@ fn files_apply_however_they_were_saved() {
 }
 
 #[test]
+fn mirror_list_is_tried_by_priority_and_ubuntu_gets_the_public_mirror() {
+    let server = registry(None);
+    let url = server.url("");
+    let list = tempfile::NamedTempFile::new().unwrap();
+    fs::write(
+        &list,
+        format!("# a\n{url}/last-debian\n{url}/b-debian\tpriority:2\n{url}/a-debian\tpriority:1\n"),
+    )
+    .unwrap();
+    let sources =
+        format!("deb {url}/ubuntu x main\ndeb mirror+file://{} x main", list.path().display());
+    let (_, internet) = fetch(DEBIAN, ("etc/apt/sources.list", sources.as_bytes()), &[]);
+    let asked = Vec::from_iter(
+        server.requests().iter().map(|it| it.line.split('/').nth(1).unwrap().to_owned()),
+    );
+    assert_eq!(asked, ["a-debian", "b-debian", "last-debian"]);
+    assert_eq!(internet[0], fetch(DEBIAN, ("none", b""), &[]).1[0]);
+}
+
+#[test]
 fn variables_override_files() {
     let server = registry(None);
     fetch(NPM, (".npmrc", b"registry=wrong"), &[("NPM_CONFIG_REGISTRY", &server.url("/npm"))])

@@ -6,7 +6,7 @@ use std::{
     ops::Bound,
     os::unix::ffi::OsStrExt as _,
     path::{Path, PathBuf},
-    process::Command,
+    process::{Command, Output},
 };
 
 /// The absolute paths of the files below a directory that Git does not ignore.
@@ -14,26 +14,15 @@ use std::{
 pub(super) struct Listing {
     tracked: BTreeSet<PathBuf>,
     untracked: BTreeSet<PathBuf>,
+    /// The inner repositories that Git cannot read. All their files count as untracked.
+    unreadable: Vec<PathBuf>,
 }
 
 impl Listing {
     /// Returns `None` if Git is missing, or cannot read the repository.
     pub(super) fn of(directory: &Path) -> Option<Self> {
-        let mut git = Command::new("git");
-        // A foreign repository could name any command as its monitor. Without one, listing is safe
-        // whoever owns the files, as in a container.
-        git.args(["-c", "core.fsmonitor=", "-c", "safe.directory=*", "-c", "protocol.allow=never"]);
-        git.args(["ls-files", "-zt", "--cached", "--others", "--exclude-standard"]);
-        // Git sets these for its hooks.
-        for name in ["GIT_DIR", "GIT_WORK_TREE", "GIT_INDEX_FILE"] {
-            git.env_remove(name);
-        }
-        let output = git
-            .env("GIT_NO_LAZY_FETCH", "1")
-            .current_dir(directory)
-            .output()
-            .ok()
-            .filter(|it| it.status.success())?;
+        let output =
+            git(directory, &["ls-files", "-zt", "--cached", "--others", "--exclude-standard"])?;
         let mut listing = Self::default();
         for line in output.stdout.split(|byte| *byte == 0) {
             let [tag, b' ', name @ ..] = line else { continue };
@@ -42,7 +31,9 @@ impl Listing {
                 .insert(path.clone());
             let is_inner = |it: PathBuf| it == path && it != directory;
             if path.join(".git").exists() && path.canonicalize().is_ok_and(is_inner) {
-                let mut submodule = Self::of(&path)?;
+                let mut submodule =
+                    Self::of(&path).unwrap_or(Self { unreadable: vec![path], ..Self::default() });
+                listing.unreadable.append(&mut submodule.unreadable);
                 listing.tracked.append(&mut submodule.tracked);
                 listing.untracked.append(&mut submodule.untracked);
             }
@@ -59,7 +50,7 @@ impl Listing {
     }
 
     pub(super) fn has_untracked(&self, path: &Path) -> bool {
-        has_below(&self.untracked, path)
+        has_below(&self.untracked, path) || self.unreadable.iter().any(|it| path.starts_with(it))
     }
 }
 
@@ -67,4 +58,25 @@ impl Listing {
 pub(super) fn has_below(files: &BTreeSet<PathBuf>, path: &Path) -> bool {
     let mut later = files.range::<Path, _>((Bound::Included(path), Bound::Unbounded));
     later.next().is_some_and(|it| it.starts_with(path))
+}
+
+pub(super) fn ignores(directory: &Path) -> bool {
+    git(directory, &["check-ignore", "-q", "."]).is_some()
+}
+
+fn git(directory: &Path, args: &[&str]) -> Option<Output> {
+    let mut git = Command::new("git");
+    // A foreign repository could name any command as its monitor. Without one, listing is safe
+    // whoever owns the files, as in a container.
+    git.args(["-c", "core.fsmonitor=", "-c", "safe.directory=*", "-c", "protocol.allow=never"]);
+    git.args(args);
+    // Git sets these for its hooks.
+    for name in ["GIT_DIR", "GIT_WORK_TREE", "GIT_INDEX_FILE"] {
+        git.env_remove(name);
+    }
+    git.env("GIT_NO_LAZY_FETCH", "1")
+        .current_dir(directory)
+        .output()
+        .ok()
+        .filter(|it| it.status.success())
 }

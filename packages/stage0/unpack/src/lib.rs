@@ -98,6 +98,8 @@ fn entries(archive: &Path, dest: &Path, choice: &Choice) -> Result<Vec<String>, 
         }
     } else if tar::is_tar(&start) {
         tar::unpack(&mut file, &mut destination)?;
+    } else if matches!(start[..], [0x1f, 0x9d, ..] | [0x5d, 0, 0, ..]) {
+        return Err(Problem::Unsupported("the old formats .Z and .lzma").into());
     } else if zip::has_directory(&mut file) {
         zip::unpack(&mut file, &mut destination)?;
     } else {

@@ -150,6 +150,7 @@ struct Entry {
     name: Vec<u8>,
     /// The name with `/` as the separator, and in UTF-8 if its encoding is known.
     path: Vec<u8>,
+    is_guessed: bool,
     method: u16,
     flags: u16,
     crc: u32,
@@ -175,6 +176,7 @@ impl Entry {
         let is_unix = matches!(header[5], 3 | 19); // Unix or macOS.
         let mut entry = Self {
             path: name.clone(),
+            is_guessed: false,
             name,
             flags: u16_at(&header, 8),
             method: u16_at(&header, 10),
@@ -186,6 +188,7 @@ impl Entry {
         };
         entry.read_extra(&extra)?;
         if !is_unix {
+            entry.is_guessed = str::from_utf8(&entry.path).is_err();
             entry.path = names::from_windows(&entry.path).into();
             let has_directory_attribute = header[38] & 0x10 != 0;
             if has_directory_attribute && entry.size == 0 {
@@ -236,6 +239,9 @@ impl Entry {
         let Some(path) = destination.choose(&self.path, is_directory)? else {
             return Ok(());
         };
+        if self.is_guessed {
+            destination.notices.add("read as code page 437, because the name is not UTF-8", &path);
+        }
         if is_directory {
             if self.size != 0 {
                 return Err(Problem::Size);

@@ -38,7 +38,10 @@ fn stripped(archive: &[u8]) -> String {
 
 #[test]
 fn backslashes_separate_only_on_windows() {
-    unpacks(&from_windows(&[r"a\", r"a\b/c", r"a\gr#n"]), "a/ a/b/ a/b/c= a/grün=");
+    unpacks(
+        &from_windows(&[r"a\", r"a\b/c", r"a\gr#n"]),
+        "a/ a/b/ a/b/c= a/grün= [read as code page 437, because the name is not UTF-8: a/grün]",
+    );
     refuses(&from_windows(&[r"..\a"]), r"..\a: path contains `..`");
     refuses(&from_windows(&["a/b", r"a\b"]), r"a\b: is in the archive twice");
     unpacks(&zip(&[stored(r"a\x2db", "")]), r"a\x2db=");

@@ -1,0 +1,137 @@
+//! A source is what its project tracks.
+
+use serde_json::json;
+
+use crate::project;
+
+const FIELDS: &str = "
+    hash:: assize.source('.').nar,
+    files:: assize.glob(assize.source('src'), ['**']),
+    everything:: assize.glob(assize.source('src', includeIgnored=true), ['**']),
+    named:: assize.glob(assize.source('dist'), ['**']),
+    read:: assize.read(assize.source('src'), 'a.o'),
+    needs: tools.select({ name: 'needs', from: assize.source('src'), globs: ['*.o'] }),
+    both: tools.tree({ name: 'both', src: assize.source('src'), add: { b: assize.source('src/a.o') } }),";
+
+const GIT: &str = "git() { command git -c user.name=a -c user.email=a@example.org -c protocol.file.allow=always \"$@\"; };";
+
+#[test]
+fn clean_checkouts_of_one_commit_have_one_hash() {
+    let sandbox = project(FIELDS);
+    let hashes = sandbox.script(&format!(r#"{GIT}
+        git init -q ../part; cd ../part; echo '*.tmp' >.gitignore; touch own.o; git add .; git commit -qm a
+        git init -q ../top; cd ../top; cp -r ../project app; mkdir app/src; touch app/src/{{a.c,forced.o}}
+        printf '*.o\n/app/target/\n' >.gitignore; git submodule -q add "$PWD/../part" app/src/part
+        git add .; git add -f app/src/forced.o; git commit -qm a
+        assize eval -f app hash
+        git clone -q --recursive . ../clone; cd ../clone/app; assize eval hash
+        mkdir -p target empty src/objects; mkfifo target/pipe src/pipe; printf '*.c\nmine\n' >../.git/info/exclude
+        touch mine src/{{objects/a.o,part/a.tmp,'*.o',$'\xff.o'}}; test -z "$(git status --porcelain)"
+        assize eval hash
+        git add -f src/objects/a.o; assize eval hash
+        touch new; assize eval hash"#));
+    let mut hashes = Vec::from_iter(hashes.lines());
+    assert_eq!(hashes[1..3], [hashes[0]; 2]);
+    hashes.dedup();
+    assert_eq!(hashes.len(), 3);
+    assert_eq!(
+        sandbox.json(&["eval", "-f", "../top/app", "files"]),
+        json!(["a.c", "forced.o", "part/.gitignore", "part/own.o"])
+    );
+}
+
+#[test]
+fn rules_apply_alike_with_and_without_a_repository() {
+    // The last is a home directory whose repository ignores everything.
+    for repository in
+        ["echo '*.c' >../.gitignore", "git init -q", "git init -q ..; echo '*' >../.gitignore"]
+    {
+        let sandbox = project(FIELDS);
+        sandbox.script(&format!(
+            "{repository}; mkdir src dist; touch src/{{a.c,a.o,b.o,x}} dist/{{a.o,b}}"
+        ));
+        for saved in crate::saved::forms("*.o\n!b.o\ndist/\n{x,y}\n") {
+            sandbox.write(".gitignore", saved);
+            assert_eq!(
+                sandbox.json(&["eval", "files"]),
+                json!(["a.c", "b.o", "x"]),
+                "{repository}"
+            );
+            assert_eq!(sandbox.json(&["eval", "named"]), json!(["a.o", "b"]));
+        }
+        assert_eq!(sandbox.json(&["eval", "everything"]), json!(["a.c", "a.o", "b.o", "x"]));
+        sandbox.write(".gitignore", vec![b'#'; 1 << 20]).ok(["eval", "files"]);
+        sandbox.write(".gitignore", vec![b'#'; (1 << 20) + 1]).fails(
+            &["eval", "files"],
+            3,
+            &[".gitignore", "limit"],
+        );
+    }
+}
+
+#[test]
+fn failure_names_the_omitted_file() {
+    let sandbox = project(FIELDS);
+    sandbox.write(".gitignore", "*.o").write("src/a.c", "").write("src/a.o", "");
+    sandbox.fails(&["-q", "build", "needs"], 100, &["omits `a.o`", "includeIgnored"]);
+    sandbox.fails(&["eval", "read"], 3, &["omits `a.o`"]);
+    sandbox.write("src/?.c", "").write(".gitignore", r"\?.c").fails(
+        &["eval", "files"],
+        3,
+        &["`?.c`", "rename"],
+    );
+}
+
+#[test]
+fn named_directory_is_shared_only_if_no_rule_is_about_its_files() {
+    let sandbox = project(FIELDS);
+    sandbox.write("src/a.o", "").script("git init -q; echo '*.o' >.git/info/exclude");
+    sandbox.fails(&["build", "--share", "needs"], 1, &["src/a.o", "--share-ignored"]);
+    sandbox.write(".git/info/exclude", "src/").ok(["build", "--share", "needs"]);
+}
+
+#[test]
+fn release_has_named_and_forced_files_but_no_other_ignored_ones() {
+    let sandbox = project(FIELDS);
+    sandbox
+        .write("src/.gitignore", "*.o")
+        .script("git init -q; touch src/{a,forced,secret}.o; git add -f src/forced.o");
+    let files = sandbox.ok(["publish", "both", "--dry-run"]);
+    assert!(files.contains("@@/omitted-1.json") && !files.contains("secret"), "{files}");
+    sandbox.script("assize publish both --version 1 --hidden; assize release both -o r.assize; assize verify r.assize");
+    assert_eq!(sandbox.script("cat $ASSIZE_CACHE/*/*/@@/omitted-1.json"), r#"[["src","a.o"]]"#);
+    assert_eq!(sandbox.build("self/both"), sandbox.build("both"));
+    let set = sandbox.run(["publish", "--set", "s", "--dry-run"]);
+    assert!(
+        set.out.contains("forced.o") && !set.out.contains("secret.o") && set.err.contains("secret"),
+        "{}{}",
+        set.out,
+        set.err
+    );
+}
+
+#[test]
+fn workspace_has_the_programs_and_vendored_crates_of_cargo() {
+    let sandbox = project(
+        "local src = assize.source('w'),
+         programs:: [std.objectFields(packages.rust.workspace({ src: it })) for it in [src, tools.tree({ name: 'w', src: src })]]",
+    );
+    sandbox.configure("{ fetch: { offline: true } }").script(r#"
+        mkdir -p w/.cargo w/third/tide/src; cd w
+        for it in app extra; do cargo new -q --vcs none $it; done; touch {extra,third/tide}/src/lib.rs
+        printf '[workspace]\nmembers = ["app"]\nresolver = "3"' >Cargo.toml
+        printf '[package]\nname = "tide"\nversion = "1.0.0"' >third/tide/Cargo.toml
+        printf '{"files":{},"package":"%064d"}' 0 >third/tide/.cargo-checksum.json
+        printf '[source]\ncrates-io.replace-with = "v"\nv.directory = "third"' >.cargo/config.toml; ln -s config.toml .cargo/config
+        printf '[features]\non = []\noff = []' >>extra/Cargo.toml
+        printf 'tide = "1"\nextra = { path = "../extra", features = ["on"] }\n' >>app/Cargo.toml
+        for it in on off; do
+          echo 'fn main() {}' >app/$it.rs
+          printf '[[bin]]\nname = "%s"\npath = "%s.rs"\nrequired-features = ["extra/%s"]\n' $it $it $it >>app/Cargo.toml
+        done
+        cargo build -q --offline --target-dir ../target; test -f ../target/debug/on -a -f ../target/debug/extra -a ! -e ../target/debug/off"#);
+    assert_eq!(
+        sandbox.json(&["eval", "programs"]),
+        json!([["app", "extra", "on"], ["app", "extra", "on"]])
+    );
+}
