@@ -7,7 +7,7 @@ const PROJECT: &str = "local assize = import 'assize.libsonnet';
 local copy(name, from, to, access={}) = assize.derivation({
   name: name,
   access: access,
-  inputs: { from: assize.source(from), files: assize.source('files.wasm') },
+  inputs: { from: assize.source(from, includeIgnored=true), files: assize.source('files.wasm') },
   steps: [{ run: '/in/files', args: ['files', 'copy', '/in/from', to] }],
 });
 {

@@ -101,7 +101,7 @@ fn release_has_named_and_forced_files_but_no_other_ignored_ones() {
     sandbox.script("assize publish both --version 1 --hidden; assize release both -o r.assize; assize verify r.assize");
     assert_eq!(sandbox.script("cat $ASSIZE_CACHE/*/*/@@/omitted-1.json"), r#"[["src","a.o"]]"#);
     assert_eq!(sandbox.build("self/both"), sandbox.build("both"));
-    let set = sandbox.run(["publish", "--set", "s", "--dry-run"]);
+    let set = sandbox.run(["publish", "--set", "s", "--version", "1", "--dry-run"]);
     assert!(
         set.out.contains("forced.o") && !set.out.contains("secret.o") && set.err.contains("secret"),
         "{}{}",

@@ -25,7 +25,7 @@ use trust::{date::Day, roster::SELF, verdict::Outcome};
 /// Searches the built-in packages, and the releases of everyone in your roster. Exits with code 4
 /// if nothing matches.
 #[derive(clap::Args, Debug)]
-#[command(after_help = examples!("assize search json", "assize search self/"))]
+#[command(after_help = examples!("assize search json", "assize search ripgrep"))]
 pub(crate) struct Search {
     /// Words that must all occur [default: list everything]
     #[arg(value_name = "WORD")]

@@ -534,7 +534,7 @@ fn imports_must_be_regular_files_of_the_project() {
     fails("fifo", "build.jsonnet:3:65: cannot import `fifo`: it is not a regular file");
     fails("none", "build.jsonnet:4:18: cannot import `none`: no such file");
     fails("big", "build.jsonnet:4:38: cannot import `big`: it is larger than 4194304 bytes");
-    fails("utf", "build.jsonnet:4:60: cannot import `utf`: it is not UTF-8");
+    fails("utf", "build.jsonnet:4:60: cannot import `utf`: line 1 is not UTF-8");
     fails("deep", "a/deep:2:6: syntax error: expected ");
     fails("both", "a/brackets:1:501: brackets are nested 501 levels deep; at most 500 are allowed");
     fails("cycle", "a/cycle:1:1: infinite recursion in `cycle`");

@@ -8,7 +8,7 @@
 //! | gate | refuse private addresses advertised by peers | |
 //! | gossipsub | new statements, rebuild requests | validation before forwarding, scores |
 //! | identify, ping | information about peers | libp2p's defaults |
-//! | kademlia | providers of archives | [`PROVIDED_MAX`] keys for 24 hours, no other records |
+//! | kademlia | providers of archives | `PROVIDED_MAX` keys for 24 hours, no other records |
 //! | mDNS | nodes on the local network | one dial for each announcement |
 //! | autonat 2 | test whether this node is reachable | eight addresses |
 //! | relay, dcutr | nodes that cannot be reached directly | 128 KiB and two minutes per circuit |
@@ -62,9 +62,6 @@ const CONNECTIONS_MAX: u32 = 192;
 /// Process memory usage, in bytes, above which new connections are refused. Memory-mapped
 /// files do not count.
 const MEMORY_MAX: u64 = 2 << 30;
-
-/// Maximum number of archives for which this node stores provider records, including its own.
-pub(crate) const PROVIDED_MAX: usize = 16_384;
 
 /// Lifetime of a provider record. The provider republishes the record every [`PROVIDER_INTERVAL`].
 const PROVIDER_LIFETIME: Duration = Duration::from_secs(24 * 3600);

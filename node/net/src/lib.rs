@@ -44,8 +44,7 @@ use serde::Deserialize;
 pub(crate) use self::{
     addresses::group as address_group,
     behaviour::{
-        Behaviour, BehaviourEvent, PROVIDED_MAX, RELAY_HOP, feeds_topic, provider_key,
-        rebuild_requests_topic,
+        Behaviour, BehaviourEvent, RELAY_HOP, feeds_topic, provider_key, rebuild_requests_topic,
     },
 };
 

@@ -16,7 +16,8 @@ use libp2p::{
     },
 };
 
-use crate::PROVIDED_MAX;
+/// Maximum number of archives for which this node stores provider records, including its own.
+pub(crate) const PROVIDED_MAX: usize = 16_384;
 
 /// Minimum interval between two searches for expired records.
 const SWEEP_INTERVAL: Duration = Duration::from_secs(60);

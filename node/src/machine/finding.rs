@@ -15,7 +15,8 @@ use protocol::{
 use serde::{Deserialize, Serialize};
 
 use super::{
-    Error, FetchRequest, Machine, PackageError, Project, ProjectError, Reach, Result, single_root,
+    Cost, Error, FetchRequest, Machine, PackageError, Project, ProjectError, Reach, Result,
+    single_root,
 };
 use crate::schedule::peer_archive;
 
@@ -47,18 +48,6 @@ pub struct Entry {
     /// The differences from the native program.
     pub differences: Option<String>,
     pub cost: Option<Cost>,
-}
-
-/// The measured cost of building a package and its dependencies in an empty store.
-#[derive(Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub struct Cost {
-    pub builds: u64,
-    pub cpu_seconds: f64,
-    #[serde(rename = "memoryMiB")]
-    pub memory_mib: u64,
-    #[serde(rename = "sizeMiB")]
-    pub size_mib: f64,
 }
 
 /// The way in which this machine would get a package.

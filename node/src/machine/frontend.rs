@@ -82,7 +82,7 @@ pub enum Event<'e> {
     /// A package is about to be built for an installation.
     WillBuild {
         name: &'e Name,
-        cost: &'e super::Cost,
+        cost: &'e Cost,
     },
     /// The current version of an installed program is unknown.
     NotChecked {
@@ -157,4 +157,16 @@ pub struct Standing {
     pub trust: attest::judgement::TrustState,
     /// The first fault of each mirror in the last round, or `None` if they were not asked.
     pub faults: Option<Vec<Arc<mirror::Fault>>>,
+}
+
+/// The measured cost of building a package and its dependencies in an empty store.
+#[derive(serde::Serialize, serde::Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Cost {
+    pub builds: u64,
+    pub cpu_seconds: f64,
+    #[serde(rename = "memoryMiB")]
+    pub memory_mib: u64,
+    #[serde(rename = "sizeMiB")]
+    pub size_mib: f64,
 }

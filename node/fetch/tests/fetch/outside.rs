@@ -6,7 +6,9 @@ use std::{
 };
 
 use fetch::{Mirrors, Prefix};
+use protocol::sri::{Algorithm, Sri};
 use serde_json::json;
+use sha2::{Digest as _, Sha256};
 
 use super::{
     Fetching, body,
@@ -34,8 +36,9 @@ fn fetch(
     let origins = serve(move |_, _, out| write_response(out, status, "", b""));
     let apt = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(&apt, "Dir \"/dev/null\";").unwrap();
-    Fetching::new(&[location]).child(&[
-        ("PATH", Some("/dev/null")),
+    let sri = Sri::new(Algorithm::Sha256, Sha256::digest(body()).to_vec()).unwrap();
+    Fetching { sri, ..Fetching::new(&[location]) }.child(&[
+        ("PATH", Some("/absent")),
         ("APT_CONFIG", apt.path().to_str()),
         ("all_proxy", Some(&origins.url(""))),
         ("no_proxy", Some("127.0.0.1")),
@@ -88,7 +91,7 @@ fn only_a_vanished_public_file_is_sought_by_its_hash() {
     fetch(public, "404 Not Found", &archive, "1").unwrap_err();
     fetch(&NOTHING.url("/a"), "404 Not Found", &archive, "").unwrap_err();
     assert!(archive.requests().is_empty());
-    let hash = data_encoding::HEXLOWER.encode(super::sri(&body()).digest());
+    let hash = data_encoding::HEXLOWER.encode(&Sha256::digest(body()));
     for location in [public, "npm:a@1.0.0", "pypi:a@1.0"] {
         assert!(
             fetch(location, "404 Not Found", &archive, "")

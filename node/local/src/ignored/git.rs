@@ -67,7 +67,7 @@ pub(super) fn ignores(directory: &Path) -> bool {
 fn git(directory: &Path, args: &[&str]) -> Option<Output> {
     let mut git = Command::new("git");
     // A foreign repository could name any command as its monitor. Without one, listing is safe
-    // whoever owns the files, as in a container.
+    // even if another user owns the files, as in a container.
     git.args(["-c", "core.fsmonitor=", "-c", "safe.directory=*", "-c", "protocol.allow=never"]);
     git.args(args);
     // Git sets these for its hooks.

@@ -18,7 +18,7 @@ use super::{Driver, NodeEvent, Reachable, kept::serves};
 use crate::BehaviourEvent;
 
 /// Maximum number of archives that this node announces in the DHT.
-pub(super) const ANNOUNCED_ARCHIVES_MAX: usize = crate::PROVIDED_MAX / 2;
+pub(super) const ANNOUNCED_ARCHIVES_MAX: usize = crate::providers::PROVIDED_MAX / 2;
 
 /// Maximum number of archives that are announced in one call to [`Driver::announce`].
 const ANNOUNCEMENTS_AT_ONCE_MAX: usize = 4;

@@ -1,4 +1,4 @@
-//! The differences between an archive and its unpacked files, of which the user must be told.
+//! The differences between an archive and its unpacked files, which the user must see.
 
 use std::collections::BTreeMap;
 
