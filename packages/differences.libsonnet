@@ -34,6 +34,6 @@
   vvp: 'Loads no native VPI modules, so it needs the output of the installed `iverilog`',
   'wasm-opt': 'Does not update DWARF. No `--outlining` or `--extra-fuzz-command`',
   xmllint: 'No network, no compressed files, and no catalogue of the system',
-  xsltproc: 'No network, no compressed files, and no catalogue of the system',
+  xsltproc: 'No network, no compressed files, and no catalogue of the system. No EXSLT `crypto` functions',
   zip: 'Takes a password only with `-P`. `-T` fails',
 }

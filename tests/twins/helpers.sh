@@ -24,3 +24,23 @@ gnu_test() {
   LC_ALL=C AWK=awk PERL=perl PCRE_WORKS=1 srcdir=. abs_srcdir=$PWD top_srcdir=$top abs_top_srcdir=$top \
     abs_top_builddir=$top bash "$TEST" 9>&2
 }
+
+# Prints the tests of libjpeg-turbo, in the order in which they read each other's output.
+# Columns: program, name, options, output, input, and the name of the checksum.
+jpeg_tests() {
+  perl -0ne 's/TESTIMAGES/testimages/g; s/TESTORIG/testorig.jpg/g; s/""/;/g;
+    s/add_test\(cjpeg\S+\s+\S+\s+cjpeg\S+([^)]*?)-outfile/"add_bittest(cjpeg input " . join(";", split " ", $1)/ge;
+    print join(" ", split " ", tr/"${}//dr), "\n" for /add_bittest\((.*?)\)/gs' CMakeLists.txt |
+    grep -v '^PROG\|FLOAT\|_scale'
+}
+
+# Runs the lines of `jpeg_tests` on stdin, and returns whether the last output has its checksum.
+run_jpeg_tests() {
+  local program options words output input sum
+  while read -r program _ options output input sum _; do
+    IFS=';' read -ra words <<<"${options#;}"
+    rm -f "$output"
+    "$program" "${words[@]}" -outfile "$output" "$input" &&
+      grep -Pzq "$sum\s+$(md5sum <"$output" | head -c 32)" CMakeLists.txt
+  done
+}

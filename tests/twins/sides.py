@@ -3,9 +3,11 @@
 import atexit
 import json
 import os
+import shlex
 import shutil
 import subprocess
 import sys
+import tempfile
 from pathlib import Path
 
 PACKAGES = Path(__file__).resolve().parents[2] / "packages"
@@ -27,6 +29,32 @@ def assize(store, work, *args):
     return run("assize", "-q", *args, env=env)
 
 
+def unpack_from_testing(package, prefix):
+    """Unpacks a package of Debian testing with all its libraries, and leaves the system's packages alone."""
+    with tempfile.TemporaryDirectory() as name:
+        state = Path(name)
+        mirrors = run("apt-get", "indextargets", "--no-release-info", "--format", "$(REPO_URI)").split()
+        mirror = next((it for it in mirrors if it.endswith("/debian/")), None)
+        if not mirror:
+            sys.exit(f"cannot download `{package}`: apt has no mirror of Debian")
+        (state / "sources.list").write_text(f"deb {mirror} testing main\n")
+        directories = {"Etc::SourceList": state / "sources.list", "Etc::SourceParts": os.devnull,
+                       "State": state, "State::status": os.devnull, "Cache": state}
+        apt = ["apt-get", "-qq", *(f"-oDir::{key}={path}" for key, path in directories.items())]
+        run(*apt, "update")
+        run(*apt, "install", "--download-only", "--no-install-recommends", "-oDebug::NoLocking=1", package)
+        (prefix / "bin").mkdir(parents=True)
+        for archive in state.glob("archives/*.deb"):
+            run("dpkg-deb", "--extract", archive, prefix)
+    loader = next(prefix.glob("usr/lib/*/ld-linux*"))
+    for program in prefix.glob("usr/bin/*"):
+        libraries = os.pathsep.join(map(str, [loader.parent, *loader.parent.glob("*/")]))
+        words = ["env", f"PYTHONHOME={prefix}/usr", loader, "--library-path", libraries, program]
+        launcher = prefix / "bin" / program.name
+        launcher.write_text(f'#!/bin/sh\nexec {shlex.join(map(str, words))} "$@"\n')
+        launcher.chmod(0o755)
+
+
 def twin(registry, package, command, version):
     """Returns the native command. Only PyPI and npm always have the version of the set."""
     if registry == "apt":
@@ -43,6 +71,8 @@ def twin(registry, package, command, version):
             run(sys.executable, "-m", "pip", "--python", prefix / "bin/python", "install", f"{package}<={version}")
         elif registry == "npm":
             run("npm", "install", "--global", "--ignore-scripts", "--prefix", prefix, f"{package}@{version}")
+        elif registry == "testing":
+            unpack_from_testing(package, prefix)
         else:
             run("micromamba", "create", "-y", "-q", "-p", prefix, "-c", "conda-forge", package)
         (prefix / "complete").touch()
