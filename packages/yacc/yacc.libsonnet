@@ -14,7 +14,7 @@ function(assize, packages)
     only:: ['*.c', '*.h', 'test/calc.y', 'test/yacc/calc.*'],
     files:: ['*.c'],
     exclude:: ['btyaccpar.c'],
-    flags:: ['-DYYPATCH=' + std.split(self.version, '.')[2], '-DMAXTABLE=32500', '-DMIXEDCASE_FILENAMES'],
+    flags:: ['-DYYPATCH=' + std.split(self.version, '.')[2], '-DMAXTABLE=32500', '-DMIXEDCASE_FILENAMES', '-DHAVE_GETOPT'],
     // The variant with backtracking. It also knows `%locations` and `%initial-action` from Bison.
     btyacc:: self { exclude:: ['yaccpar.c'], flags+:: ['-DYYBTYACC', '-UMAXTABLE', '-DMAXTABLE=1000000'] },
     check:: self.test([

@@ -49,7 +49,8 @@ pub(super) fn select(all: &Variables, preset: &Variables, args: &[OsString]) -> 
         let rest = command.as_ref().and_then(|it| name.strip_prefix(it));
         rest.is_some_and(|it| {
             it.starts_with('_')
-                || ["", "LIB", "OPT", "PATH"].contains(&it.trim_start_matches(char::is_numeric))
+                || ["", "ENV", "LIB", "OPT", "PATH"]
+                    .contains(&it.trim_start_matches(char::is_numeric))
         }) && !SECRET.iter().any(|it| name.contains(it))
     };
     let mut named = BTreeSet::new();
