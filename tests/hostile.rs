@@ -399,6 +399,10 @@ fn builds_for_others_need_a_sandbox() {
         for command in [&["watch", "--once"][..], &["node", "run", "--watch"]] {
             sandbox.fails(command, 1, &["without a sandbox", "Landlock", "run `assize doctor`"]);
         }
+        sandbox
+            .configure("{ buildUnconfined: true, network: { mdns: false } }")
+            .ok(["watch", "--once"]);
+        assert!(sandbox.run(["doctor"]).out.contains("builds for others run all the same"));
     };
     std::thread::scope(|scope| scope.spawn(on_old_kernel).join().expect("a successful test"));
 }

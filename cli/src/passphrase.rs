@@ -1,8 +1,6 @@
 //! Reads the passphrase of this machine's key.
 
 use std::{
-    fs::File,
-    io::{self, Read as _, Write as _},
     path::Path,
     sync::{Mutex, PoisonError},
 };
@@ -11,7 +9,6 @@ use report::{
     exit::{CliError, Code},
     file,
 };
-use rustix::termios::{LocalModes, OptionalActions, SpecialCodeIndex, tcgetattr, tcsetattr};
 
 /// The environment variable that names a file containing the passphrase.
 pub(crate) const PASSPHRASE_FILE: &str = "ASSIZE_PASSPHRASE_FILE";
@@ -33,7 +30,7 @@ pub(crate) fn passphrase(is_new: bool) -> Result<Vec<u8>, CliError> {
         return Ok(known.clone());
     }
     let ask = |prompt| {
-        ask(prompt).map_err(|e| {
+        platform::terminal::ask_secret(prompt, PASSPHRASE_BYTES_MAX).map_err(|e| {
             CliError::new(Code::Key, format!("cannot read a passphrase from the terminal: {e}"))
                 .hint(format!("set `{PASSPHRASE_FILE}` to the path of a file with the passphrase"))
         })
@@ -50,22 +47,4 @@ pub(crate) fn passphrase(is_new: bool) -> Result<Vec<u8>, CliError> {
         None => ask("passphrase of the key: ")?,
     };
     Ok(known.insert(line).clone())
-}
-
-/// Reads a line from the terminal without echoing it.
-fn ask(prompt: &str) -> io::Result<Vec<u8>> {
-    let mut terminal = File::options().read(true).write(true).open("/dev/tty")?;
-    let before = tcgetattr(&terminal)?;
-    let mut hidden = before.clone();
-    // Make Ctrl-C end the input instead of killing the process, so that echo is always restored.
-    hidden.local_modes.remove(LocalModes::ECHO | LocalModes::ISIG);
-    hidden.local_modes.insert(LocalModes::ICANON);
-    hidden.special_codes[SpecialCodeIndex::VEOL] = before.special_codes[SpecialCodeIndex::VINTR];
-    tcsetattr(&terminal, OptionalActions::Now, &hidden)?;
-    let mut line = vec![0; PASSPHRASE_BYTES_MAX];
-    let len = terminal.write_all(prompt.as_bytes()).and_then(|()| terminal.read(&mut line));
-    tcsetattr(&terminal, OptionalActions::Now, &before)?;
-    terminal.write_all(b"\n")?;
-    line.truncate(len?);
-    if line.ends_with(b"\n") { Ok(line) } else { Err(io::ErrorKind::Interrupted.into()) }
 }

@@ -59,12 +59,13 @@ pub enum ConfigError {
     RelativeShare(PathBuf),
 }
 
-/// The settings for builds on other machines. They are no fields of [`Config`], because programs
-/// construct that type.
+/// The settings for builds on and for other machines. They are no fields of [`Config`], because
+/// programs construct that type.
 pub(crate) struct Remote {
     pub(crate) executor: Option<cluster::Settings>,
     pub(crate) builders: BTreeMap<Name, PeerId>,
     pub(crate) build_for: Vec<PeerId>,
+    pub(crate) build_unconfined: bool,
 }
 
 pub(crate) fn invalid(key: &str, why: impl std::fmt::Display) -> ConfigError {
@@ -91,6 +92,7 @@ impl Remote {
         let build_for: Vec<String> = take(settings, "buildFor")?;
         Ok(Self {
             executor: take(settings, "executor")?,
+            build_unconfined: take(settings, "buildUnconfined")?,
             builders: builders
                 .into_iter()
                 .map(|(name, id)| Ok((name, node("builders", id)?)))

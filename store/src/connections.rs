@@ -4,10 +4,11 @@ use std::{
     collections::BTreeMap,
     io,
     net::Shutdown,
-    os::unix::net::UnixStream,
     sync::{Mutex, MutexGuard, PoisonError},
     time::{Duration, Instant},
 };
+
+use platform::ipc::Stream;
 
 /// Maximum number of simultaneous clients. Each client has its own thread.
 pub const CLIENTS_MAX: usize = 64;
@@ -26,7 +27,7 @@ struct State {
     /// The start of the current idle period.
     idle_since: Option<Instant>,
     next_id: u64,
-    streams: BTreeMap<u64, UnixStream>,
+    streams: BTreeMap<u64, Stream>,
 }
 
 /// A guard that marks a request as in progress until the guard is dropped.
@@ -72,7 +73,7 @@ impl Connections {
     }
 
     /// Adds a connection and returns its id. Returns `None` if there are too many connections.
-    pub(crate) fn add(&self, stream: &UnixStream) -> io::Result<Option<u64>> {
+    pub(crate) fn add(&self, stream: &Stream) -> io::Result<Option<u64>> {
         let mut state = self.lock();
         if state.streams.len() >= CLIENTS_MAX {
             return Ok(None);

@@ -48,7 +48,7 @@ impl<T> IoContext<T> for io::Result<T> {
 pub(crate) fn sync_dir(path: &Path) -> Result<(), DiskError> {
     #[cfg(test)]
     crate::power::on_directory_sync(path, false);
-    File::open(path).and_then(|dir| dir.sync_all()).context("sync", path)?;
+    platform::files::sync_directory(path).context("sync", path)?;
     #[cfg(test)]
     crate::power::on_directory_sync(path, true);
     Ok(())
@@ -77,13 +77,12 @@ pub(crate) fn sync_content(file: &File) -> io::Result<()> {
     Ok(())
 }
 
-/// Creates a directory and its missing parents with the given mode, and syncs the parents. Without
+/// Creates a private directory and its missing parents, and syncs the parents. Without
 /// these syncs, a crash could lose the directory, and with it files that were already synced.
-pub(crate) fn create_dir(path: &Path, mode: u32) -> Result<(), DiskError> {
-    use std::os::unix::fs::DirBuilderExt as _;
+pub(crate) fn create_dir(path: &Path) -> Result<(), DiskError> {
     let new: Vec<_> =
         path.ancestors().take_while(|at| !at.as_os_str().is_empty() && !at.is_dir()).collect();
-    fs::DirBuilder::new().recursive(true).mode(mode).create(path).context("create", path)?;
+    platform::files::private_directory().recursive(true).create(path).context("create", path)?;
     let parent = |at: &&Path| match at.parent() {
         Some(parent) if parent.as_os_str().is_empty() => Path::new(".").to_owned(),
         Some(parent) => parent.to_owned(),

@@ -1,8 +1,6 @@
 //! The paths in a store.
 
 use std::{
-    fs::Permissions,
-    os::unix::fs::PermissionsExt as _,
     path::{Path, PathBuf},
     sync::Arc,
 };
@@ -50,9 +48,7 @@ impl Home {
 
     /// Moves the index's path to a temporary directory, which is in memory if possible.
     pub(crate) fn with_temporary_index(self) -> Option<Self> {
-        let mut builder = tempfile::Builder::new();
-        builder.prefix("assize-index-").permissions(Permissions::from_mode(0o700));
-        let dir = builder.tempdir_in("/dev/shm").or_else(|_| builder.tempdir()).ok()?;
+        let dir = platform::files::temporary_in_memory("assize-index-").ok()?;
         Some(Self { index: dir.path().join("index"), _temporary: Some(Arc::new(dir)), ..self })
     }
 

@@ -35,12 +35,11 @@ mod format;
 use std::{
     collections::{BTreeSet, HashSet},
     fs::OpenOptions,
-    io::Read as _,
-    os::unix::fs::FileExt as _,
     path::{Path, PathBuf},
     sync::atomic::{AtomicBool, Ordering::Relaxed},
 };
 
+use platform::files::Positioned as _;
 use protocol::{
     id::{ActionId, NarHash},
     key::AttesterKey,
@@ -460,9 +459,7 @@ fn boot_id() -> [u8; 16] {
         return simulated;
     }
     let read = || -> Option<[u8; 16]> {
-        let mut text = String::new();
-        let file = std::fs::File::open("/proc/sys/kernel/random/boot_id").ok()?;
-        file.take(64).read_to_string(&mut text).ok()?;
+        let text = platform::host::boot_id()?;
         let digits: Vec<u32> = text.chars().filter_map(|c| c.to_digit(16)).collect();
         let bytes: Vec<u8> =
             digits.chunks_exact(2).map(|pair| (pair[0] * 16 + pair[1]) as u8).collect();

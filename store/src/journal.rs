@@ -25,7 +25,6 @@ use std::{
     collections::HashMap,
     fs::{File, OpenOptions},
     io,
-    os::unix::fs::FileExt as _,
     path::{Path, PathBuf},
     sync::{Arc, Condvar, Mutex, MutexGuard, OnceLock, PoisonError},
 };
@@ -36,6 +35,7 @@ use crate::{
     fact::Fact,
     index_update::IndexUpdate,
 };
+use platform::files::Positioned as _;
 
 pub(crate) use self::location::Location;
 

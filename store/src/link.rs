@@ -11,12 +11,11 @@
 //! be safe to repeat.
 
 use std::{
-    os::unix::net::UnixStream,
     sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak},
     time::{Duration, Instant},
 };
 
-use rustix::event::{PollFd, PollFlags, Timespec, poll};
+use platform::ipc::{Stream, is_readable};
 
 use crate::{
     ConnectError, Notice, OpenError, RemoteError, ServedError, Service, Store,
@@ -67,10 +66,7 @@ pub enum StoreEvent<'e> {
 impl StoreEvent<'_> {
     /// Returns the event to report when the owner is unresponsive.
     pub(crate) fn from_delay(pid: Option<u32>) -> Self {
-        let is_suspended = |pid: &u32| {
-            let status = std::fs::read_to_string(format!("/proc/{pid}/status"));
-            status.is_ok_and(|status| status.contains("\nState:\tT"))
-        };
+        let is_suspended = |pid: &u32| platform::process::is_suspended(*pid);
         pid.filter(is_suspended).map_or(Self::Waiting { pid }, |pid| Self::Suspended { pid })
     }
 }
@@ -84,7 +80,7 @@ pub(crate) struct Link {
 }
 
 enum Route {
-    Connected(UnixStream),
+    Connected(Stream),
     Hosting(Arc<Host>),
 }
 
@@ -96,7 +92,7 @@ struct Host {
 }
 
 impl Link {
-    pub(crate) fn new(home: Home, stream: Option<UnixStream>, observer: Observer) -> Self {
+    pub(crate) fn new(home: Home, stream: Option<Stream>, observer: Observer) -> Self {
         Self { home, route: Arc::new(Mutex::new(stream.map(Route::Connected))), observer }
     }
 
@@ -149,7 +145,7 @@ impl Link {
         Some(direct(&host.store))
     }
 
-    fn exchange(&self, to: &UnixStream, request: &Request) -> Result<Vec<Response>, ServedError> {
+    fn exchange(&self, to: &Stream, request: &Request) -> Result<Vec<Response>, ServedError> {
         send(to, request)?;
         // Some requests are expected to be slow, so report a delay only if the owner is suspended.
         while !is_readable(to, WAIT_GRACE) {
@@ -213,12 +209,12 @@ fn serve_until_released(route: &Weak<Mutex<Option<Route>>>, idle_time: Duration)
     }
 }
 
-fn send(to: &UnixStream, request: &Request) -> Result<(), ServedError> {
+fn send(to: &Stream, request: &Request) -> Result<(), ServedError> {
     let frame = wire::frame(request).ok_or(ServedError::TooLong { limit: FRAME_BYTES_MAX })?;
     wire::send(to, &frame).map_err(|_| ServedError::Disconnected)
 }
 
-fn receive(from: &UnixStream) -> Result<Vec<Response>, ServedError> {
+fn receive(from: &Stream) -> Result<Vec<Response>, ServedError> {
     let mut responses = Vec::new();
     loop {
         let part: Part = wire::receive(from, FRAME_BYTES_MAX).map_err(|error| match error {
@@ -232,21 +228,13 @@ fn receive(from: &UnixStream) -> Result<Vec<Response>, ServedError> {
     }
 }
 
-/// Waits until data arrives or the connection is closed. Returns `false` if neither happens within
-/// `timeout`.
-fn is_readable(stream: &UnixStream, timeout: Duration) -> bool {
-    let timeout = Timespec::try_from(timeout).ok();
-    let ready = poll(&mut [PollFd::new(stream, PollFlags::IN)], timeout.as_ref());
-    !matches!(ready, Ok(0) | Err(rustix::io::Errno::INTR))
-}
-
 fn owner_pid(home: &Home) -> Option<u32> {
     FileLock::open(home.owner_lock()).ok()?.note().trim().parse().ok()
 }
 
 pub(crate) enum Entered {
     Owner(FileLock),
-    Client(UnixStream),
+    Client(Stream),
 }
 
 /// The state of a search for the store's owner.
@@ -309,7 +297,7 @@ impl<'h, W: FnOnce(Option<u32>) -> bool> Search<'h, W> {
 
     /// Connects to the owner. Returns `None` if no process is serving the store, or if the owner
     /// has too many clients.
-    fn connect(&mut self) -> Result<Option<UnixStream>, OpenError> {
+    fn connect(&mut self) -> Result<Option<Stream>, OpenError> {
         let Ok(stream) = crate::socket::connect(&self.home.socket()) else { return Ok(None) };
         let hello = wire::frame(&Hello { version: VERSION }).expect("a greeting is short");
         // An owner that refuses the connection may respond without reading the greeting.

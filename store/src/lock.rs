@@ -4,9 +4,10 @@
 use std::{
     fs::{self, File, OpenOptions, TryLockError},
     io,
-    os::unix::fs::{FileExt as _, MetadataExt as _},
     path::{Path, PathBuf},
 };
+
+use platform::files::Positioned as _;
 
 use crate::{
     DiskError, Store,
@@ -125,7 +126,9 @@ impl Store {
                 return Ok(None);
             }
             // The previous holder may have removed the file after this call opened it.
-            if lock.file.metadata().context("read the metadata of", &lock.path)?.nlink() > 0 {
+            if platform::files::is_named(&lock.file, &lock.path)
+                .context("read the metadata of", &lock.path)?
+            {
                 return Ok(Some(WorkLock(lock)));
             }
         }

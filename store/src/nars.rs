@@ -8,9 +8,8 @@
 //! hash, whereas `check_nar` does so only if the file has changed.
 
 use std::{
-    fs::{self, File, Metadata, Permissions},
+    fs::{self, File, Metadata},
     io::{self, Read, Write as _},
-    os::unix::fs::{MetadataExt as _, PermissionsExt as _},
     path::{Path, PathBuf},
     sync::{Arc, PoisonError},
     time::{Duration, SystemTime},
@@ -265,8 +264,7 @@ impl Store {
             return sync_dir(dir);
         }
         let path = file.path().to_owned();
-        file.as_file()
-            .set_permissions(Permissions::from_mode(0o444))
+        platform::files::protect_from_changes(file.as_file())
             .context("set the permissions of", &path)?;
         seal(file.as_file(), &hash, SystemTime::now()).context("update the times of", &path)?;
         sync_file(file.as_file()).context("sync", &path)?;
@@ -376,7 +374,9 @@ fn seal(file: &File, hash: &NarHash, time: SystemTime) -> io::Result<()> {
 /// one-in-a-million chance of passing by accident. On file systems that do not store nanoseconds,
 /// the result is always `false`.
 fn is_sealed(metadata: &Metadata, hash: &NarHash) -> bool {
-    metadata.mtime_nsec().unsigned_abs() % SEALS == seal_digits(hash)
+    let modified =
+        metadata.modified().ok().and_then(|it| it.duration_since(SystemTime::UNIX_EPOCH).ok());
+    modified.is_some_and(|it| u64::from(it.subsec_nanos()) % SEALS == seal_digits(hash))
 }
 
 fn seal_digits(hash: &NarHash) -> u64 {
@@ -414,6 +414,8 @@ fn fill_buffer(reader: &mut impl Read, buffer: &mut [u8]) -> io::Result<usize> {
 
 #[cfg(test)]
 mod tests {
+    use std::os::unix::fs::PermissionsExt as _;
+
     use super::*;
 
     /// Creates a store in a temporary directory, which is removed at the end of the test.

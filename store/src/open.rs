@@ -10,14 +10,11 @@
 //! ```
 
 use std::{
-    fs::{self, File, Permissions},
+    fs::{self, File},
     io::{self, Read as _},
-    os::unix::fs::{MetadataExt as _, PermissionsExt as _},
     path::Path,
     sync::Mutex,
 };
-
-use rustix::process::geteuid;
 
 use crate::{
     Layout, Notice, OpenError, RebuildReason, Store,
@@ -110,10 +107,10 @@ impl Store {
     pub(crate) fn own(mut home: Home, lock: FileLock) -> Result<Self, OpenError> {
         Layout::read(&home.root)?;
         for dir in [&home.cas, &home.journal, &home.logs] {
-            create_dir(dir, 0o755)?;
+            create_dir(dir)?;
         }
         for dir in [&home.tmp, &home.quarantine, &home.shared, &home.running] {
-            create_dir(dir, 0o700)?;
+            create_dir(dir)?;
         }
         // The directories may not be durable yet, because the process that created them may have
         // been killed before it synced them.
@@ -153,28 +150,19 @@ impl Store {
 /// could have written the files in it. Those users may have tampered with the machine code that
 /// runs during builds.
 pub fn create_home(root: &Path) -> Result<(), OpenError> {
-    create_dir(root, 0o700)?;
+    create_dir(root)?;
     let metadata = fs::metadata(root).context("read the metadata of", root)?;
-    let mode = metadata.mode() & 0o777;
-    if metadata.uid() != geteuid().as_raw() {
-        return Err(OpenError::Foreign { path: root.into(), owner: user_name(metadata.uid()) });
+    let exposure = platform::files::exposure(&metadata);
+    if let Some(owner) = exposure.foreign_owner {
+        return Err(OpenError::Foreign { path: root.into(), owner });
     }
-    if mode & 0o022 != 0 && !disk::list(root)?.is_empty() {
-        return Err(OpenError::Writable { path: root.into(), mode });
+    if exposure.is_writable && !disk::list(root)?.is_empty() {
+        return Err(OpenError::Writable { path: root.into(), mode: exposure.mode });
     }
-    if mode & 0o077 != 0 {
-        let private = Permissions::from_mode(0o700);
-        fs::set_permissions(root, private).context("set the permissions of", root)?;
+    if exposure.is_accessible {
+        platform::files::make_directory_private(root).context("set the permissions of", root)?;
     }
     Ok(())
-}
-
-/// Returns a user's name for use in messages, or the numeric id if the name is unknown.
-fn user_name(uid: u32) -> String {
-    let users = fs::read_to_string("/etc/passwd").unwrap_or_default();
-    let mut users = users.lines().map(|line| line.split(':').collect::<Vec<_>>());
-    let user = users.find(|fields| fields.get(2).is_some_and(|id| id.parse() == Ok(uid)));
-    user.map_or_else(|| format!("user {uid}"), |fields| format!("`{}`", fields[0]))
 }
 
 /// Empties `tmp/`, unless clients may have files in it.

@@ -10,23 +10,16 @@ use std::{
     ffi::OsString,
     fs::{self, File},
     io::{self, BufWriter, Read, Write},
-    os::unix::{
-        ffi::{OsStrExt as _, OsStringExt as _},
-        fs::{MetadataExt as _, OpenOptionsExt as _},
-    },
     path::{Path, PathBuf},
 };
 
-use cap_std::{
-    ambient_authority,
-    fs::{Dir, OpenOptions},
-};
+use cap_std::{ambient_authority, fs::Dir};
+use platform::trees::{self, Kind, entry_kind, special_file_name};
 use protocol::{
     glob::Glob,
     id::NarHash,
     nar::{Fault, WriteError, Writer},
 };
-use rustix::fs::OFlags;
 
 use crate::disk::{DiskError, IoContext as _};
 
@@ -102,10 +95,7 @@ pub fn pack(root: &Path, exclude: &[Glob], to: impl Write) -> Result<PackStats, 
         let dir = Dir::open_ambient_dir(root, ambient_authority()).context("open", root)?;
         pack.tree(dir)?;
     } else if kind.is_file() {
-        let mut options = fs::OpenOptions::new();
-        let file =
-            options.read(true).custom_flags((OFlags::NOFOLLOW | OFlags::NONBLOCK).bits() as i32);
-        pack.file(&[], file.open(root).context("open", root)?)?;
+        pack.file(&[], platform::files::open_no_follow(root).context("open", root)?)?;
     } else {
         return Err(PackError::Special { path: root.to_owned(), kind: special_file_name(kind) });
     }
@@ -131,14 +121,6 @@ struct Level {
     entries: std::vec::IntoIter<(OsString, Kind)>,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Kind {
-    File,
-    Directory,
-    Symlink,
-    Other(&'static str),
-}
-
 impl<W: Write> Pack<'_, W> {
     /// Packs a directory without recursion. The open directories are on a stack, which has at most
     /// 64 levels because the writer refuses deeper trees.
@@ -159,15 +141,15 @@ impl<W: Write> Pack<'_, W> {
             if !path.is_empty() {
                 path.push(b'/');
             }
-            path.extend_from_slice(name.as_bytes());
+            path.extend_from_slice(name.as_encoded_bytes());
             if names.contains(&path[..]) || globs.iter().any(|glob| glob.matches(&path)) {
                 self.stats.excluded += 1;
                 continue;
             }
-            self.writer.entry(name.as_bytes()).map_err(|e| self.pack_error(&path, e))?;
+            self.writer.entry(name.as_encoded_bytes()).map_err(|e| self.pack_error(&path, e))?;
             match kind {
                 Kind::File => {
-                    let file = open_in(&level.dir, &name, OFlags::NONBLOCK);
+                    let file = trees::open_file(&level.dir, &name);
                     self.file(&path, file.context("open", &self.full_path(&path))?)?;
                 }
                 Kind::Symlink => {
@@ -175,8 +157,8 @@ impl<W: Write> Pack<'_, W> {
                     self.symlink(&path, target.context("read", &self.full_path(&path))?)?;
                 }
                 Kind::Directory => {
-                    let dir = open_in(&level.dir, &name, OFlags::DIRECTORY);
-                    let dir = Dir::from_std_file(dir.context("open", &self.full_path(&path))?);
+                    let dir = trees::open_directory(&level.dir, &name)
+                        .context("open", &self.full_path(&path))?;
                     let level = self.enter(dir, &path)?;
                     open.push(level);
                 }
@@ -210,7 +192,7 @@ impl<W: Write> Pack<'_, W> {
             let kind = special_file_name(metadata.file_type());
             return Err(PackError::Special { path: self.full_path(path), kind });
         }
-        let executable = metadata.mode() & 0o100 != 0;
+        let executable = trees::is_executable(&metadata);
         let mut content = Content::new(file);
         let written = self.writer.file(executable, metadata.len(), &mut content);
         content.read_error().context("read", &self.full_path(path))?;
@@ -221,7 +203,9 @@ impl<W: Write> Pack<'_, W> {
     }
 
     fn symlink(&mut self, path: &[u8], target: PathBuf) -> Result<(), PackError> {
-        self.writer.symlink(target.as_os_str().as_bytes()).map_err(|e| self.pack_error(path, e))?;
+        self.writer
+            .symlink(target.as_os_str().as_encoded_bytes())
+            .map_err(|e| self.pack_error(path, e))?;
         self.stats.symlinks += 1;
         Ok(())
     }
@@ -241,7 +225,7 @@ impl<W: Write> Pack<'_, W> {
         if path.is_empty() {
             return self.root.to_owned();
         }
-        self.root.join(OsString::from_vec(path.to_vec()))
+        self.root.join(trees::host_name(path))
     }
 }
 
@@ -272,38 +256,6 @@ impl Read for Content {
                 );
             }
         })
-    }
-}
-
-/// Opens a directory entry for reading. Fails if the entry is a symlink.
-pub(crate) fn open_in(dir: &Dir, name: impl AsRef<Path>, flags: OFlags) -> io::Result<File> {
-    use cap_std::fs::OpenOptionsExt as _;
-    let mut options = OpenOptions::new();
-    options.read(true).custom_flags((OFlags::NOFOLLOW | flags).bits() as i32);
-    dir.open_with(name, &options).map(cap_std::fs::File::into_std)
-}
-
-fn entry_kind(file_type: cap_std::fs::FileType) -> Kind {
-    use cap_std::fs::FileTypeExt as _;
-    match file_type {
-        _ if file_type.is_file() => Kind::File,
-        _ if file_type.is_dir() => Kind::Directory,
-        _ if file_type.is_symlink() => Kind::Symlink,
-        _ if file_type.is_fifo() => Kind::Other("fifo"),
-        _ if file_type.is_socket() => Kind::Other("socket"),
-        _ if file_type.is_char_device() || file_type.is_block_device() => Kind::Other("device"),
-        _ => Kind::Other("special file"),
-    }
-}
-
-/// Returns the name of a file type that cannot be packed.
-fn special_file_name(file_type: fs::FileType) -> &'static str {
-    use std::os::unix::fs::FileTypeExt as _;
-    match file_type {
-        _ if file_type.is_fifo() => "fifo",
-        _ if file_type.is_socket() => "socket",
-        _ if file_type.is_char_device() || file_type.is_block_device() => "device",
-        _ => "special file",
     }
 }
 

@@ -15,13 +15,13 @@
 
 use std::{
     collections::BTreeSet,
-    fs::{self, File, OpenOptions},
+    fs::{self, File},
     io,
-    os::unix::fs::{FileExt as _, MetadataExt as _, OpenOptionsExt as _},
     path::{Path, PathBuf},
     sync::{Mutex, MutexGuard, PoisonError},
 };
 
+use platform::files::Positioned as _;
 use protocol::{id::NarHash, limits, message};
 use tempfile::{NamedTempFile, TempPath};
 
@@ -87,7 +87,7 @@ impl Store {
         if size > PARTIAL_BYTES_MAX {
             return Err(io::Error::from(io::ErrorKind::FileTooLarge)).context("receive", &part);
         }
-        create_dir(dir, 0o700)?;
+        create_dir(dir)?;
         let bits_len = message::piece_count(size).div_ceil(8) as usize;
         let file = open_exclusive(&part)?;
         if self.contains(nar) {
@@ -250,8 +250,8 @@ impl Pieces {
 /// kill the process (mmap(2)).
 fn open_exclusive(part: &Path) -> Result<File, DiskError> {
     loop {
-        let mut options = OpenOptions::new();
-        let options = options.read(true).write(true).create(true).truncate(false).mode(0o600);
+        let mut options = platform::files::private_file();
+        let options = options.read(true).write(true).create(true).truncate(false);
         let file = options.open(part).context("open", part)?;
         file.lock().context("lock", part)?;
         // The file may have been renamed or removed by the process that had it open.
@@ -263,8 +263,7 @@ fn open_exclusive(part: &Path) -> Result<File, DiskError> {
 
 /// Returns `true` if the path `name` still refers to the open file.
 fn is_named(file: &File, name: &Path) -> Result<bool, DiskError> {
-    let file = file.metadata().context("read the metadata of", name)?;
-    Ok(fs::metadata(name).is_ok_and(|named| (named.dev(), named.ino()) == (file.dev(), file.ino())))
+    platform::files::is_named(file, name).context("read the metadata of", name)
 }
 
 fn bits_path(part: &Path) -> PathBuf {

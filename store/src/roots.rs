@@ -32,7 +32,7 @@ pub fn directory(home: &Path) -> PathBuf {
 /// Locks [`directory`], blocking until the lock is available. The caller must not wait for the
 /// store while holding this lock.
 pub fn lock(home: &Path) -> Result<File, DiskError> {
-    disk::create_dir(&directory(home), 0o700)?;
+    disk::create_dir(&directory(home))?;
     let path = directory(home).join("lock");
     let file = File::create(&path).context("create", &path)?;
     file.lock().context("lock", &path)?;

@@ -15,17 +15,16 @@
 
 use std::{
     io::{BufReader, ErrorKind},
-    os::unix::net::{UnixListener, UnixStream},
     sync::Arc,
     thread::JoinHandle,
     time::{Duration, Instant},
 };
 
+use platform::ipc::{Listener, Stream, accept_until, is_ours};
 use protocol::{
     evidence::{Evidence, UnverifiedEvidence},
     statement::Signed,
 };
-use rustix::event::{PollFd, PollFlags, poll};
 
 use crate::{
     AppendError, ConnectError, DiskError, Fault, IndexError, IngestError, Kept, LookupError,
@@ -70,7 +69,7 @@ pub struct Service {
     store: Arc<Store>,
     name: Option<SocketName>,
     /// Closed to signal that no more connections should be accepted.
-    wake: Option<UnixStream>,
+    wake: Option<Stream>,
     accepting: Option<JoinHandle<Vec<JoinHandle<()>>>>,
 }
 
@@ -106,7 +105,7 @@ impl Store {
         // The current process holds the lock, so any existing socket must have been left by
         // a dead process.
         let (listener, name) = socket::listen(&socket)?;
-        let (wake, stop_signal) = UnixStream::pair().context("create a socket next to", &socket)?;
+        let (wake, stop_signal) = Stream::pair().context("create a socket next to", &socket)?;
         let store = self.clone();
         let accepting = std::thread::Builder::new()
             .name("store".into())
@@ -143,24 +142,12 @@ impl Drop for Service {
 
 /// Accepts connections until the other end of `stop_signal` is closed. Returns the threads that
 /// handle these connections.
-fn accept(
-    store: &Arc<Store>,
-    listener: &UnixListener,
-    stop_signal: &UnixStream,
-) -> Vec<JoinHandle<()>> {
+fn accept(store: &Arc<Store>, listener: &Listener, stop_signal: &Stream) -> Vec<JoinHandle<()>> {
     let mut threads: Vec<JoinHandle<()>> = Vec::new();
     loop {
-        let mut ready =
-            [PollFd::new(listener, PollFlags::IN), PollFd::new(stop_signal, PollFlags::IN)];
-        match poll(&mut ready, None) {
-            Ok(_) | Err(rustix::io::Errno::INTR) => {}
-            Err(_) => std::thread::sleep(RETRY_INTERVAL),
-        }
-        if !ready[1].revents().is_empty() {
-            return threads;
-        }
-        match listener.accept() {
-            Ok((stream, _)) => threads.extend(start_client(store, stream)),
+        match accept_until(listener, stop_signal) {
+            Ok(None) => return threads,
+            Ok(Some(stream)) => threads.extend(start_client(store, stream)),
             Err(e) if matches!(e.kind(), ErrorKind::WouldBlock | ErrorKind::Interrupted) => {}
             Err(_) => std::thread::sleep(RETRY_INTERVAL),
         }
@@ -170,7 +157,7 @@ fn accept(
 
 /// Starts a thread for a connection. Closes the connection if the client limit has been reached, or
 /// if the thread cannot be started.
-fn start_client(store: &Arc<Store>, stream: UnixStream) -> Option<JoinHandle<()>> {
+fn start_client(store: &Arc<Store>, stream: Stream) -> Option<JoinHandle<()>> {
     let Backend::Local(local) = &store.backend else { return None };
     let Some(id) = local.connections.add(&stream).ok()? else {
         greet(&stream, Err(ConnectError::Full { limit: CLIENTS_MAX as u32 }))?;
@@ -199,7 +186,7 @@ impl Drop for ConnectionGuard {
 }
 
 /// Serves a client. Returns `None` when the connection is closed.
-fn serve(store: &Store, stream: &UnixStream) -> Option<()> {
+fn serve(store: &Store, stream: &Stream) -> Option<()> {
     if !is_ours(stream) {
         return greet(stream, Err(ConnectError::User));
     }
@@ -221,15 +208,8 @@ fn serve(store: &Store, stream: &UnixStream) -> Option<()> {
     }
 }
 
-fn greet(stream: &UnixStream, welcome: wire::Welcome) -> Option<()> {
+fn greet(stream: &Stream, welcome: wire::Welcome) -> Option<()> {
     wire::send(stream, &wire::frame(&Greeting(welcome))?).ok()
-}
-
-/// Returns `true` if the other process runs as the same user, or as root, which has full access
-/// anyway.
-fn is_ours(stream: &UnixStream) -> bool {
-    rustix::net::sockopt::socket_peercred(stream)
-        .is_ok_and(|peer| peer.uid == rustix::process::geteuid() || peer.uid.is_root())
 }
 
 /// An error in the form of a response.

@@ -51,7 +51,7 @@ pub(crate) fn write(home: &Home, head: SignedHead) -> Result<(), DiskError> {
     let path = path(home, &head.attester());
     let mut bytes = Evidence::Head(head).to_bytes();
     bytes.extend(crc32c::crc32c(&bytes).to_le_bytes());
-    disk::create_dir(&home.heads, 0o700)?;
+    disk::create_dir(&home.heads)?;
     let write = || {
         let mut file = tempfile::NamedTempFile::new_in(&home.tmp)?;
         file.write_all(&bytes)?;

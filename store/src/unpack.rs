@@ -8,21 +8,16 @@
 use std::{
     ffi::OsStr,
     io::{self, Write as _},
-    os::unix::ffi::OsStrExt as _,
     path::{Path, PathBuf},
 };
 
-use cap_std::{
-    ambient_authority,
-    fs::{Dir, DirBuilder, DirBuilderExt as _, OpenOptions, OpenOptionsExt as _},
-};
+use cap_std::{ambient_authority, fs::Dir};
+use platform::trees;
 use protocol::nar::{Index, Node, NodeId};
-use rustix::fs::OFlags;
 
 use crate::{
     Archive,
     disk::{DiskError, IoContext as _},
-    pack::open_in,
 };
 
 /// The number and the total size of the unpacked entries.
@@ -69,7 +64,7 @@ impl Archive {
 /// directories 0755, as restricted by the umask. Nothing is synced.
 pub fn unpack(bytes: &[u8], index: &Index, to: &Path) -> Result<UnpackStats, UnpackError> {
     // `Path` ignores a trailing `.` component, but `o/.` is not a valid name for a new file.
-    let mut parts = to.as_os_str().as_bytes().rsplit(|byte| *byte == b'/');
+    let mut parts = to.as_os_str().as_encoded_bytes().rsplit(|byte| *byte == b'/');
     let ends_in_dot = parts.find(|part| !part.is_empty()) == Some(b".");
     let name = to.file_name().filter(|_| !ends_in_dot);
     let name = name.ok_or_else(|| UnpackError::NoName { path: to.to_owned() })?;
@@ -94,7 +89,7 @@ pub fn unpack(bytes: &[u8], index: &Index, to: &Path) -> Result<UnpackStats, Unp
             continue;
         };
         *children = rest;
-        let name = OsStr::from_bytes(index.name(*child, bytes));
+        let name = trees::host_name(index.name(*child, bytes));
         path.push(name);
         match unpack.node(dir, name, *child, &path)? {
             Some(level) => open.push(level),
@@ -122,25 +117,21 @@ impl<'a> Unpack<'a> {
         let content = self.index.content(id, self.bytes).unwrap_or_default();
         let level = match self.index.node_of(id) {
             Node::File { executable, .. } => {
-                let mut options = OpenOptions::new();
-                options.write(true).create_new(true).mode(if executable { 0o755 } else { 0o644 });
-                let mut file = check_created(dir.open_with(name, &options), path)?;
+                let mut file = check_created(trees::create_file(dir, name, executable), path)?;
                 file.write_all(content).context("write", path)?;
                 self.stats.files += 1;
                 self.stats.bytes += content.len() as u64;
                 None
             }
             Node::Symlink { .. } => {
-                check_created(dir.symlink_contents(OsStr::from_bytes(content), name), path)?;
+                check_created(trees::create_symlink(dir, name, content), path)?;
                 self.stats.symlinks += 1;
                 None
             }
             Node::Directory(children) => {
-                check_created(dir.create_dir_with(name, DirBuilder::new().mode(0o755)), path)?;
+                check_created(trees::create_directory(dir, name), path)?;
                 self.stats.directories += 1;
-                let dir = Dir::from_std_file(
-                    open_in(dir, name, OFlags::DIRECTORY).context("open", path)?,
-                );
+                let dir = trees::open_directory(dir, name).context("open", path)?;
                 Some((dir, self.index.children(children)))
             }
         };

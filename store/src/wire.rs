@@ -12,9 +12,7 @@
 //! keys are never sent.
 
 use std::{
-    ffi::OsStr,
     io::{self, Read},
-    os::unix::ffi::OsStrExt as _,
     path::PathBuf,
 };
 
@@ -609,11 +607,11 @@ fn put_path<W: Write>(
     e: &mut Encoder<W>,
     path: &std::path::Path,
 ) -> Result<(), WriteFailed<W::Error>> {
-    e.bytes(path.as_os_str().as_bytes())?.ok()
+    e.bytes(path.as_os_str().as_encoded_bytes())?.ok()
 }
 
 fn get_path(d: &mut Decoder<'_>) -> Result<PathBuf, Malformed> {
-    Ok(PathBuf::from(OsStr::from_bytes(d.bytes()?)))
+    Ok(PathBuf::from(platform::trees::host_name(d.bytes()?)))
 }
 
 #[cfg(test)]
@@ -686,7 +684,7 @@ mod tests {
     }
 
     fn notices() -> Vec<Notice> {
-        let path = PathBuf::from(OsStr::from_bytes(b"/a/\xff"));
+        let path = PathBuf::from(platform::trees::host_name(b"/a/\xff"));
         let rebuilt = |reason| Notice::IndexRebuilt { reason, facts: 300 };
         vec![
             Notice::TornTail { segment: 1, at: 2, cut: 3, saved: None },

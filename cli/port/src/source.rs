@@ -2,7 +2,6 @@
 
 use std::{
     fs, io,
-    os::unix::fs::PermissionsExt as _,
     path::{Path, PathBuf},
     time::{Duration, SystemTime},
 };
@@ -175,7 +174,7 @@ fn copy(from: &Path, to: &Path, excluded: &[&str]) -> io::Result<()> {
             _ if excluded.iter().any(|name| entry.file_name() == *name) => {}
             kind if kind.is_dir() => copy(&entry.path(), &to, &[])?,
             kind if kind.is_symlink() => {
-                std::os::unix::fs::symlink(fs::read_link(entry.path())?, to)?
+                platform::files::symlink(fs::read_link(entry.path())?, to)?
             }
             kind if kind.is_file() => _ = fs::copy(entry.path(), to)?,
             _ => {}
@@ -194,10 +193,7 @@ pub(super) fn prepare(work: &Work) -> io::Result<()> {
         let path = root.join(path);
         // Unpacking does not keep permissions.
         let is_script = fs::read(&path)?.starts_with(b"#!") || path.ends_with("configure");
-        fs::set_permissions(
-            &path,
-            fs::Permissions::from_mode(if is_script { 0o755 } else { 0o644 }),
-        )?;
+        platform::files::set_executable(&path, is_script)?;
         if path.ends_with("config.sub") {
             fs::write(&path, CONFIG_SUB)?;
         }

@@ -2,7 +2,6 @@
 
 use std::{
     env, fs, io,
-    os::unix::fs::PermissionsExt as _,
     process::{Command, Stdio},
 };
 
@@ -119,7 +118,7 @@ pub(super) fn write_tools(work: &Work, memory: u64) -> io::Result<()> {
         for name in names.split(' ') {
             let path = work.path("bin").join(name);
             write(&path, format!("#!/bin/sh\n{line}\n"))?;
-            fs::set_permissions(path, fs::Permissions::from_mode(0o755))?;
+            platform::files::set_executable(&path, true)?;
         }
     }
     fs::create_dir(work.path("tmp"))?;

@@ -5,7 +5,6 @@ use std::{
     collections::BTreeMap,
     env, fs,
     io::{self, Write as _},
-    os::unix::fs::PermissionsExt as _,
     path::{Path, PathBuf},
     process::ExitCode,
 };
@@ -228,7 +227,7 @@ impl Compiler {
         let module = fs::read(linked)?;
         fs::write(&output, &module)?;
         if output.is_file() {
-            fs::set_permissions(&output, fs::Permissions::from_mode(0o755))?;
+            platform::files::set_executable(&output, true)?;
         }
         let ldflags = call.ldflags.clone();
         self.record(&Record::Linked(Program { hash: hash(&module), objects, libraries, ldflags }))

@@ -7,8 +7,6 @@ mod parts;
 
 use std::{error::Error, fmt, io, path::Path, process::ExitCode};
 
-use rustix::io::Errno;
-
 use crate::{
     hints::Hints,
     output::{self, Style},
@@ -146,7 +144,7 @@ impl CliError {
     pub fn complete_hint(mut self, hints: &Hints) -> Self {
         // Errors from other processes arrive as text.
         let (text, _) = self.summary();
-        if [Errno::NOSPC, Errno::DQUOT].iter().any(|errno| text.contains(&errno.to_string())) {
+        if platform::files::mentions_full_disk(&text) {
             self.code = Code::Failed;
             return self
                 .hint("the disk is full; free some space, for example with `assize store gc`");

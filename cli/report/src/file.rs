@@ -1,11 +1,12 @@
 //! Reads and writes files for commands. The path `-` means stdin or stdout.
 
 use std::{
-    fs::{File, Permissions},
+    fs::File,
     io::{self, Read, Write},
-    os::unix::fs::PermissionsExt as _,
     path::Path,
 };
+
+use platform::files::{Readers, temporary_in};
 
 use crate::{
     exit::{CliError, Code},
@@ -27,18 +28,17 @@ pub fn write<T>(
     path: &Path,
     content: impl FnOnce(&mut dyn Write) -> Result<T, CliError>,
 ) -> Result<T, CliError> {
-    let old = path.metadata().ok().filter(|it| it.is_file());
-    write_with_mode(path, old.map_or(0o666, |it| it.permissions().mode() & 0o777), content)
+    write_for(path, Readers::Like(path), content)
 }
 
 /// Like [`write`], but only the user can read the file.
 pub fn write_private(path: &Path, content: &[u8]) -> Result<(), CliError> {
-    write_with_mode(path, 0o600, |file| Ok(file.write_all(content)?))
+    write_for(path, Readers::Owner, |file| Ok(file.write_all(content)?))
 }
 
-fn write_with_mode<T>(
+fn write_for<T>(
     path: &Path,
-    mode: u32,
+    readers: Readers<'_>,
     content: impl FnOnce(&mut dyn Write) -> Result<T, CliError>,
 ) -> Result<T, CliError> {
     if is_standard(path) {
@@ -49,10 +49,7 @@ fn write_with_mode<T>(
             .hint("choose a file in an existing directory, on a disk with free space")
     };
     let directory = path.parent().filter(|p| !p.as_os_str().is_empty()).unwrap_or(Path::new("."));
-    let file = tempfile::Builder::new()
-        .permissions(Permissions::from_mode(mode))
-        .tempfile_in(directory)
-        .map_err(cannot)?;
+    let file = temporary_in(directory, readers).map_err(cannot)?;
     let mut writer = io::BufWriter::with_capacity(1 << 20, file);
     let result = content(&mut writer)?;
     let file = writer.into_inner().map_err(|e| cannot(e.into_error()))?;

@@ -166,7 +166,7 @@ impl Display {
 
     /// Prints the new messages, then repaints the tree.
     fn paint(&self, over: bool) {
-        let (width, height) = terminal();
+        let (width, height) = platform::terminal::size();
         let mut screen = self.lock();
         let mut text = String::new();
         if screen.painted > 0 {
@@ -278,14 +278,6 @@ impl Observer for Display {
             painter.thread().unpark();
             let _ = painter.join();
         }
-    }
-}
-
-/// Returns the width and the height of the terminal.
-fn terminal() -> (usize, usize) {
-    match rustix::termios::tcgetwinsize(io::stderr()) {
-        Ok(size) if size.ws_col > 0 && size.ws_row > 0 => (size.ws_col.into(), size.ws_row.into()),
-        _ => (80, 24),
     }
 }
 

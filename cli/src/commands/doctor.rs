@@ -59,7 +59,7 @@ const MEMORY_FREE_MIN: u64 = 3 << 30;
 
 impl Doctor {
     pub(crate) fn run(self, context: &Context) -> Result<ExitCode, CliError> {
-        let mut checks = vec![engine(), sandbox(), memory(), processors(), config(context)];
+        let mut checks = vec![engine(), sandbox(context), memory(), processors(), config(context)];
         checks.extend(store(context));
         checks.extend(key(context));
         checks.extend(files::checks(context));
@@ -103,23 +103,26 @@ fn engine() -> Check {
     }
 }
 
-fn sandbox() -> Check {
+fn sandbox(context: &Context) -> Check {
+    let others = match context.machine.builds_unconfined() {
+        Ok(true) => "builds for others run all the same, until you remove `buildUnconfined`",
+        _ => "builds for others are refused, unless you set `buildUnconfined: true`",
+    };
     match node::confine::check() {
         Ok(()) => Check::good("sandbox", "the kernel confines builds and evaluations"),
         Err(why) => Check::problem(
             State::Warning,
             "sandbox",
-            format!("{why}, so a bug in wasmtime could expose your files and keys to a package"),
-            "use Linux 5.13 or later, and add `landlock` to the list `lsm=` of the kernel's parameters",
+            format!(
+                "{why}, so only WebAssembly confines builds, and a bug in wasmtime could expose your files and keys"
+            ),
+            Vec::from_iter(node::confine::REMEDY.into_iter().chain([others])).join("; "),
         ),
     }
 }
 
 fn memory() -> Check {
-    let info = std::fs::read_to_string("/proc/meminfo").unwrap_or_default();
-    let available = info.lines().find_map(|line| line.strip_prefix("MemAvailable:"));
-    let kib = available.and_then(|rest| rest.trim().trim_end_matches(" kB").parse::<u64>().ok());
-    match kib.map(|kib| kib << 10) {
+    match platform::usage::available_memory() {
         None => Check::good("memory", "unknown on this system"),
         Some(free) if free >= MEMORY_FREE_MIN => {
             Check::good("memory", format!("{} available", bytes(free)))

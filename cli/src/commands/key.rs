@@ -2,7 +2,6 @@
 
 use std::{
     fs,
-    os::unix::fs::DirBuilderExt as _,
     path::{Path, PathBuf},
     process::ExitCode,
     sync::Arc,
@@ -197,7 +196,7 @@ fn settings(context: &Context) -> [(&'static str, PathBuf); 5] {
 
 fn write_private(path: &Path, content: &[u8]) -> Result<(), CliError> {
     let dir = path.parent().unwrap_or(Path::new("."));
-    let created = fs::DirBuilder::new().recursive(true).mode(0o700).create(dir);
+    let created = platform::files::private_directory().recursive(true).create(dir);
     created
         .and_then(|()| document::write(path, content))
         .map_err(|e| CliError::new(Code::Failed, format!("cannot write `{}`: {e}", path.display())))
@@ -217,7 +216,7 @@ pub(super) fn read_key(path: &Path) -> Result<KeyFile, CliError> {
 fn backup(context: &Context, dir: &Path) -> Result<(), CliError> {
     let attester = existing_key(context)?.attester();
     let store = context.machine.store()?;
-    fs::DirBuilder::new().mode(0o700).create(dir).map_err(|e| {
+    platform::files::private_directory().create(dir).map_err(|e| {
         CliError::new(Code::Failed, format!("cannot create `{}`: {e}", dir.display()))
             .hint("choose a directory that does not exist yet")
     })?;
@@ -235,7 +234,7 @@ fn backup(context: &Context, dir: &Path) -> Result<(), CliError> {
         }
         write_private(&dir.join(name), &content)?;
     }
-    fs::File::open(dir.join(".."))?.sync_all()?;
+    platform::files::sync_directory(&dir.join(".."))?;
     if context.json {
         let data = serde_json::json!({ "key": attester, "dir": dir, "items": count });
         return Ok(output::json("backup", &data)?);

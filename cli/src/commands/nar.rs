@@ -4,7 +4,6 @@ use std::{
     ffi::{OsStr, OsString},
     fs::File,
     io::{self, BufWriter, Write as _},
-    os::unix::ffi::OsStrExt as _,
     path::{Path, PathBuf},
     process::ExitCode,
 };
@@ -211,7 +210,7 @@ impl Bytes {
 }
 
 fn find_path(index: &Index, bytes: &Bytes, path: &OsStr) -> Result<NodeId, CliError> {
-    index.lookup(path.as_bytes(), bytes.as_slice()).ok_or_else(|| {
+    index.lookup(path.as_encoded_bytes(), bytes.as_slice()).ok_or_else(|| {
         CliError::new(Code::NotFound, format!("there is no `{}` in the archive", path.display()))
             .hint("run `assize nar ls ARCHIVE` to list the files")
     })
@@ -221,7 +220,7 @@ fn list(context: &Context, bytes: &Bytes, path: &OsStr) -> Result<(), CliError> 
     let index = bytes.index()?;
     find_path(&index, bytes, path)?;
     let parts: Vec<_> =
-        path.as_bytes().split(|b| *b == b'/').filter(|part| !part.is_empty()).collect();
+        path.as_encoded_bytes().split(|b| *b == b'/').filter(|part| !part.is_empty()).collect();
     let path = &parts.join(&b'/')[..];
     let below = |entry: &[u8]| {
         path.is_empty()

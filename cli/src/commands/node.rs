@@ -6,7 +6,6 @@ use std::{
     fs::File,
     io::Write as _,
     net::SocketAddr,
-    os::unix::process::CommandExt as _,
     path::{Path, PathBuf},
     process::{Command as Process, ExitCode, Stdio},
     sync::{Arc, Mutex, PoisonError},
@@ -20,6 +19,10 @@ use node::{
     net::{Config, Multiaddr},
     watch::{Event, Watch},
 };
+use platform::{
+    host::{self, Service},
+    process,
+};
 use report::{
     Context,
     exit::{CliError, Code, UNLOCK_HINT},
@@ -28,12 +31,7 @@ use report::{
     output,
     rebuild::log_line,
 };
-use rustix::process::Signal;
-use sd_notify::NotifyState;
-use tokio::{
-    signal::unix::{SignalKind, signal},
-    sync::mpsc,
-};
+use tokio::sync::mpsc;
 use web::{
     dashboard::{Dashboard, Monitor},
     site::server::Server,
@@ -138,8 +136,7 @@ impl Run {
     /// Runs the node in this process until it is stopped.
     fn run(self, context: &Context) -> Result<ExitCode, CliError> {
         if self.dies_with_parent {
-            rustix::process::set_parent_process_death_signal(Some(Signal::KILL))
-                .map_err(std::io::Error::from)?;
+            process::die_with_parent();
         }
         let configured = context.machine.config()?;
         let config = self.network_config(configured.network)?;
@@ -210,13 +207,12 @@ impl Run {
                     monitor,
                 ));
             }
-            // This has no effect without systemd.
-            let _ = sd_notify::notify(&[NotifyState::Ready]);
+            host::report(Service::Ready);
             driver.run(received).await;
             // From this point on, another node can start. That node will wait for the store instead
             // of failing.
             drop(service);
-            let _ = sd_notify::notify(&[NotifyState::Stopping]);
+            host::report(Service::Stopping);
             // Wait until all requests have been answered or dropped, and the socket has been
             // removed.
             let _ = tokio::time::timeout(SHUTDOWN_TIMEOUT, controlled).await;
@@ -282,9 +278,8 @@ impl Run {
                 command.arg(flag).arg(address.to_string());
             }
         }
-        // Use a separate process group, so that Ctrl-C does not reach the node.
-        command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(last_words).process_group(0);
-        let mut process = command.spawn()?;
+        command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(last_words);
+        let mut process = process::spawn_apart(&mut command)?;
         let begun = Instant::now();
         let node = loop {
             match NodeClient::connect(context.machine.home()) {
@@ -361,13 +356,9 @@ fn parse_addresses(texts: &[String]) -> Result<Vec<Multiaddr>, CliError> {
 
 /// Stops the node when this process receives SIGTERM or SIGINT.
 fn stop_on_signal(commands: mpsc::Sender<Command>) -> std::io::Result<()> {
-    let mut terminate = signal(SignalKind::terminate())?;
-    let mut interrupt = signal(SignalKind::interrupt())?;
+    let requested = process::shutdown_requested()?;
     tokio::spawn(async move {
-        tokio::select! {
-            _ = terminate.recv() => {}
-            _ = interrupt.recv() => {}
-        }
+        requested.await;
         let _ = commands.send(Command::Stop).await;
     });
     Ok(())
@@ -399,14 +390,14 @@ async fn rebuild(watch: Watch, log: Arc<Mutex<Log>>, monitor: Arc<Monitor>) {
 
 /// Notifies the systemd watchdog at the required interval, for as long as the node responds.
 async fn notify_watchdog(commands: mpsc::Sender<Command>) {
-    let Some(patience) = sd_notify::watchdog_enabled() else { return };
+    let Some(patience) = host::service_timeout() else { return };
     let mut pause = tokio::time::interval(patience / 2);
     loop {
         pause.tick().await;
         if NodeClient::InProcess(commands.clone()).status().await.is_err() {
             return;
         }
-        let _ = sd_notify::notify(&[NotifyState::Watchdog]);
+        host::report(Service::Alive);
     }
 }
 

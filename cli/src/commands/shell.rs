@@ -5,7 +5,6 @@ use std::{
     ffi::OsString,
     fs::File,
     io,
-    os::unix::process::CommandExt as _,
     path::PathBuf,
     process::{Command, ExitCode},
 };
@@ -15,13 +14,8 @@ use report::{
     Context,
     exit::{CliError, Code},
 };
-use rustix::io::{FdFlags, fcntl_dupfd_cloexec, fcntl_setfd};
 
 use crate::{args::ProjectArgs, installation::InstallArgs};
-
-/// Lowest number to use for the file descriptor that the shell inherits. Lower numbers are left
-/// free for scripts.
-const DESCRIPTOR_MIN: i32 = 64;
 
 /// Start a shell with programs on its PATH, without installing them
 ///
@@ -47,15 +41,15 @@ pub(crate) struct Shell {
 impl Shell {
     pub(crate) fn run(self, context: &Context) -> Result<ExitCode, CliError> {
         let (bin, held) = self.prepare(context)?;
-        // The commands are kept until the shell and its children have closed this descriptor.
-        let held = fcntl_dupfd_cloexec(held, DESCRIPTOR_MIN).map_err(io::Error::from)?;
-        fcntl_setfd(&held, FdFlags::empty()).map_err(io::Error::from)?;
         let path =
             env::join_paths([bin].into_iter().chain(search_path())).map_err(io::Error::other)?;
         let mut words = self.command.into_iter();
         let shell = || env::var_os("SHELL").filter(|shell| !shell.is_empty());
         let program = words.next().or_else(shell).unwrap_or_else(|| "/bin/sh".into());
-        let error = Command::new(&program).args(words).env("PATH", path).exec();
+        let error = platform::process::run_in_place(
+            Command::new(&program).args(words).env("PATH", path),
+            held,
+        );
         Err(CliError::new(Code::Failed, format!("cannot run `{}`: {error}", program.display()))
             .hint("name an existing command after `--`"))
     }

@@ -291,8 +291,11 @@ fn take_ticket(note: &mut Option<String>) -> Option<Ticket> {
 }
 
 fn import(context: &Context, path: &std::path::Path) -> Result<(), CliError> {
-    let others = Roster::parse(&file::read_text(path, ROSTER_BYTES_MAX)?)
-        .map_err(|it| CliError::from(it).detail(format!("in `{}`", path.display())))?;
+    let others = Roster::parse(&file::read_text(path, ROSTER_BYTES_MAX)?).map_err(|it| {
+        CliError::from(it)
+            .detail(format!("in `{}`", path.display()))
+            .hint("fix the file, or get a new one from `assize trust export`")
+    })?;
     let own = context
         .machine
         .keys()

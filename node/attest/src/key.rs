@@ -17,11 +17,8 @@ mod doubt;
 mod file;
 
 use std::{
-    fs::{self, File, OpenOptions},
+    fs::{self, File},
     io::{self, Read as _},
-    os::unix::fs::{
-        DirBuilderExt as _, MetadataExt as _, OpenOptionsExt as _, PermissionsExt as _,
-    },
     path::{Path, PathBuf},
 };
 
@@ -271,24 +268,23 @@ fn io(what: &'static str, path: &Path) -> impl FnOnce(io::Error) -> KeyFileError
 }
 
 fn directory(dir: &Path) -> Result<(), KeyFileError> {
-    fs::DirBuilder::new().recursive(true).mode(0o700).create(dir).map_err(io("create", dir))
+    platform::files::private_directory().recursive(true).create(dir).map_err(io("create", dir))
 }
 
 fn read(path: &Path) -> Result<Option<KeyFile>, KeyFileError> {
-    // Do not follow a symlink, and do not block on a pipe.
-    let flags = rustix::fs::OFlags::NOFOLLOW | rustix::fs::OFlags::NONBLOCK;
-    let file = match OpenOptions::new().read(true).custom_flags(flags.bits() as i32).open(path) {
+    let file = match platform::files::open_no_follow(path) {
         Err(e) if e.kind() == io::ErrorKind::NotFound => return Ok(None),
         other => other.map_err(io("read", path))?,
     };
     let metadata = file.metadata().map_err(io("read", path))?;
-    let user = rustix::process::geteuid().as_raw();
-    if !metadata.is_file() || (metadata.uid() != user && user != 0) {
+    let exposure = platform::files::exposure(&metadata);
+    if !metadata.is_file()
+        || exposure.foreign_owner.is_some() && !platform::files::is_administrator()
+    {
         return Err(KeyFileError::Foreign { path: path.into() });
     }
-    let mode = metadata.permissions().mode() & 0o777;
-    if mode & 0o077 != 0 {
-        return Err(KeyFileError::Exposed { path: path.into(), mode });
+    if exposure.is_accessible {
+        return Err(KeyFileError::Exposed { path: path.into(), mode: exposure.mode });
     }
     let mut bytes = Vec::new();
     file.take(FILE_BYTES_MAX).read_to_end(&mut bytes).map_err(io("read", path))?;
@@ -302,6 +298,8 @@ fn read(path: &Path) -> Result<Option<KeyFile>, KeyFileError> {
 
 #[cfg(test)]
 mod tests {
+    use std::os::unix::fs::PermissionsExt as _;
+
     use super::*;
 
     #[test]

@@ -3,9 +3,7 @@
 //! An entry is a sequence of parts, each preceded by its length (u32, little-endian): the identity
 //! of the executable, the result as JSON, and then the derivations.
 
-use std::{
-    collections::BTreeMap, ops::Deref, os::unix::fs::MetadataExt as _, path::Path, sync::OnceLock,
-};
+use std::{collections::BTreeMap, ops::Deref, path::Path, sync::OnceLock};
 
 use local::cache::Cache;
 use protocol::{derivation::Derivation, id::DerivationId};
@@ -86,10 +84,11 @@ pub fn evaluate_cached(
 ) -> Result<Evaluation, EvalError> {
     let limits = EvalLimits::default();
     let omissions = Omissions::new(request, cache.has_tree_with(&request.root));
-    let (Ok(key), Ok(file)) = (serde_json::to_vec(request), exe.metadata()) else {
+    let (Ok(key), Ok(file)) = (serde_json::to_vec(request), platform::files::change_stamp(exe))
+    else {
         return evaluate_with(exe, request, &limits, &omissions, on_trace);
     };
-    let identity = format!("{:?}", (file.ino(), file.len(), file.ctime(), file.ctime_nsec()));
+    let identity = format!("{file:?}");
     let cached = cache.get(&key).and_then(|entry| read(&entry, &identity));
     let is_current = |it: &Evaluation| {
         let answers = request.outlines.as_deref().unwrap_or(Path::new(""));

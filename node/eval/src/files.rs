@@ -4,14 +4,12 @@
 //! `@name`. No relative path leads out of the project or the set in which it is written.
 
 use std::{
-    fs::{self, OpenOptions},
+    fs::{self},
     io::{self, Read as _},
-    os::unix::fs::OpenOptionsExt as _,
     path::{Path, PathBuf},
 };
 
 use protocol::glob::Glob;
-use rustix::fs::OFlags;
 use serde::{Deserialize, Serialize};
 
 use super::{BUILD_FILE, Request, SourceUse};
@@ -127,10 +125,8 @@ impl Request {
 
     /// Reads a file for an import.
     pub fn read(&self, path: &Path) -> Result<Vec<u8>, String> {
-        // `NONBLOCK` avoids blocking if the file is a FIFO. `NOFOLLOW` makes the call fail if the
-        // file has been replaced by a symlink since its path was resolved.
-        let flags = (OFlags::NONBLOCK | OFlags::NOFOLLOW).bits().cast_signed();
-        let file = OpenOptions::new().read(true).custom_flags(flags).open(self.host_path(path));
+        // The file may have been replaced by a symlink since its path was resolved.
+        let file = platform::files::open_no_follow(&self.host_path(path));
         let file = file.map_err(describe_error)?;
         let metadata = file.metadata().map_err(describe_error)?;
         if metadata.is_dir() {

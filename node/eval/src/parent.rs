@@ -3,7 +3,6 @@
 
 use std::{
     io::{BufRead, BufReader, Read, Write},
-    os::unix::process::ExitStatusExt,
     path::Path,
     process::{Child, ExitStatus, Stdio},
     sync::mpsc,
@@ -11,7 +10,7 @@ use std::{
     time::Instant,
 };
 
-use platform::process;
+use platform::process::{self, Death};
 
 use super::{
     EvalError, EvalLimits, Evaluation, Fault, Request,
@@ -44,12 +43,6 @@ const ALLOCATOR: [(&str, &str); 3] = [
     ("MALLOC_TOP_PAD_", "16777216"),
     ("GLIBC_TUNABLES", "glibc.malloc.tcache_count=60000:glibc.malloc.hugetlb=1"),
 ];
-
-const SIGABRT: i32 = 6;
-const SIGBUS: i32 = 7;
-const SIGKILL: i32 = 9;
-const SIGSEGV: i32 = 11;
-const SIGXCPU: i32 = 24;
 
 /// Evaluates a request in a worker process.
 ///
@@ -239,20 +232,19 @@ impl WorkerOutput {
         let doing = self.doing.clone();
         let seconds = limits.time.as_secs();
         let bytes = limits.memory;
-        match status.signal() {
+        match process::death(status) {
             _ if self.timed_out => Fault::TimedOut { seconds, doing },
-            Some(SIGXCPU) => Fault::TimedOut { seconds, doing },
-            // The kernel sends this signal when the hard CPU time limit is reached, and when the
-            // system runs out of memory.
-            Some(SIGKILL) => Fault::OutOfMemory { bytes, doing },
-            Some(SIGABRT) if self.runtime.contains("memory allocation of") => {
+            Some((Death::TimeUp, _)) => Fault::TimedOut { seconds, doing },
+
+            Some((Death::Killed, _)) => Fault::OutOfMemory { bytes, doing },
+            Some((Death::Aborted, _)) if self.runtime.contains("memory allocation of") => {
                 Fault::OutOfMemory { bytes, doing }
             }
-            Some(SIGABRT) if self.runtime.contains("has overflowed its stack") => {
+            Some((Death::Aborted, _)) if self.runtime.contains("has overflowed its stack") => {
                 Fault::StackOverflow { doing }
             }
-            Some(SIGSEGV | SIGBUS) => Fault::StackOverflow { doing },
-            Some(signal) => Fault::Crashed { signal, doing },
+            Some((Death::InvalidAddress, _)) => Fault::StackOverflow { doing },
+            Some((_, signal)) => Fault::Crashed { signal, doing },
             None => {
                 Fault::Answer { why: format!("the process ended without sending one ({status})") }
             }

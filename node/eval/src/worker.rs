@@ -12,7 +12,6 @@
 use std::{
     fs::File,
     io::{BufRead as _, Read as _},
-    os::fd::AsFd,
     panic::{AssertUnwindSafe, catch_unwind},
     process::ExitCode,
     sync::{Arc, Mutex, PoisonError, mpsc},
@@ -20,8 +19,7 @@ use std::{
     time::Duration,
 };
 
-use platform::confine;
-use rustix::process::{Resource, Rlimit, Signal, set_parent_process_death_signal, setrlimit};
+use platform::{confine, process};
 use serde::{Deserialize, Serialize};
 
 use super::{
@@ -61,7 +59,7 @@ const PARSE_CHECK_INTERVAL: Duration = Duration::from_millis(50);
 pub fn worker(pack: Pack) -> ExitCode {
     // Do not write through `Stdout`, because it is line-buffered and would search all output for
     // newlines.
-    let Ok(out) = std::io::stdout().as_fd().try_clone_to_owned().map(File::from) else {
+    let Ok(out) = process::unbuffered_stdout() else {
         return ExitCode::FAILURE;
     };
     let written = match read_job() {
@@ -80,16 +78,9 @@ fn read_job() -> Result<Job, String> {
     let stdin = std::io::stdin().lock();
     stdin.take(JOB_BYTES_MAX).read_until(b'\n', &mut text).map_err(|e| e.to_string())?;
     let job: Job = serde_json::from_slice(&text).map_err(|e| e.to_string())?;
-    // The hard limit is higher than the soft limit, so a worker that runs out of CPU time is
-    // killed by SIGXCPU. This signal tells the parent that the time is up.
-    let both = |limit: u64| Rlimit { current: Some(limit), maximum: Some(limit.saturating_add(5)) };
-    let limits = [(Resource::Data, job.memory), (Resource::Cpu, job.cpu_seconds)];
-    let none = Rlimit { current: Some(0), maximum: Some(0) };
-    setrlimit(Resource::Core, none).map_err(|e| format!("cannot disable core dumps: {e}"))?;
-    for (resource, limit) in limits {
-        setrlimit(resource, both(limit)).map_err(|e| format!("cannot limit {resource:?}: {e}"))?;
-    }
-    set_parent_process_death_signal(Some(Signal::KILL)).map_err(|e| e.to_string())?;
+    process::limit_self(job.memory);
+    process::limit_cpu(job.cpu_seconds);
+    process::die_with_parent();
     let outlines = job.request.outlines.iter().filter(|directory| directory.exists());
     let readable = [&job.request.root].into_iter().chain(job.request.sets.values()).chain(outlines);
     confine::confine_and_verify(readable.map(AsRef::as_ref), None)?;

@@ -3,11 +3,11 @@
 use std::{
     fs::File,
     io,
-    os::unix::fs::FileExt as _,
     path::{Path, PathBuf},
     sync::Arc,
 };
 
+use platform::files::Positioned as _;
 use protocol::nar;
 use sandbox::{Disk, DiskFile, vfs::Archive};
 

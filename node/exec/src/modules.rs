@@ -21,7 +21,6 @@ use std::{
     collections::HashMap,
     fs,
     io::{self, Write as _},
-    os::unix::fs::MetadataExt as _,
     path::{Path, PathBuf},
     process::Stdio,
     sync::{Arc, Mutex, PoisonError},
@@ -29,6 +28,7 @@ use std::{
 };
 
 use local::cache::{self, Cache, set_used};
+use platform::files::{ChangeStamp, change_stamp};
 use platform::process;
 use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _},
@@ -86,15 +86,11 @@ pub struct Modules {
     executable: PathBuf,
     /// The verified version of each module in use. The inner lock is held while a module is being
     /// compiled, so that each is compiled only once.
-    verified: Mutex<HashMap<blake3::Hash, Arc<tokio::sync::Mutex<Option<Version>>>>>,
+    verified: Mutex<HashMap<blake3::Hash, Arc<tokio::sync::Mutex<Option<ChangeStamp>>>>>,
 }
 
-/// The inode of a file, and the time at which its content or metadata last changed.
-type Version = (u64, i64, i64);
-
-fn version(path: &Path) -> Option<Version> {
-    let metadata = fs::metadata(path).ok()?;
-    Some((metadata.ino(), metadata.ctime(), metadata.ctime_nsec()))
+fn version(path: &Path) -> Option<ChangeStamp> {
+    change_stamp(path).ok()
 }
 
 fn failed(path: &Path) -> impl FnOnce(io::Error) -> ModuleError {
@@ -194,7 +190,7 @@ impl Modules {
     async fn refresh(
         &self,
         path: &Path,
-        known: &mut Option<Version>,
+        known: &mut Option<ChangeStamp>,
         wasm: &[u8],
         memory: u64,
         code: u64,
@@ -262,7 +258,7 @@ impl Modules {
         memory: u64,
         code: u64,
         compiling: impl FnMut(u8),
-    ) -> Result<Option<Version>, ModuleError> {
+    ) -> Result<Option<ChangeStamp>, ModuleError> {
         fs::create_dir_all(&self.directory).map_err(failed(&self.directory))?;
         let key = self.key()?;
         let digest = path.with_extension("b3");

@@ -5,15 +5,16 @@
 
 use std::{
     io::{self, Read as _},
-    os::unix::process::{CommandExt as _, parent_id},
     path::Path,
-    process::Command,
     thread,
     time::{Duration, Instant, SystemTime},
 };
 
 use local::cache::Cache;
-use platform::priority;
+use platform::{
+    priority,
+    process::{self, parent_id},
+};
 use sandbox::module::MODULE_BYTES_MAX;
 
 use super::modules::{Modules, background::failure_path};
@@ -28,20 +29,13 @@ const WAIT_MAX: Duration = Duration::from_mins(10);
 /// Maximum time for optimizing one module.
 const TIME_MAX: Duration = Duration::from_mins(30);
 
-/// The path of this program. It stays valid if Assize is upgraded in the meantime.
-const EXECUTABLE: &str = "/proc/self/exe";
-
 /// Optimizes the module on stdin for the process `parent`. This function implements
 /// `assize worker optimize`.
 pub fn optimize(cache: &Path, memory: u64, code: u64, parent: u32) -> io::Result<()> {
-    // Inherited locks and pipes must not outlive the command. Without unsafe code, only `exec` can
-    // close them.
-    if close_fds::iter_open_fds(3).next().is_some() {
-        close_fds::set_fds_cloexec(3, &[]);
-        return Err(Command::new(EXECUTABLE).args(std::env::args_os().skip(1)).exec());
-    }
+    // Inherited locks and pipes must not outlive the command.
+    process::drop_inherited()?;
     let begun = Instant::now();
-    let modules = Modules::new(&Cache::new(cache), Path::new(EXECUTABLE));
+    let modules = Modules::new(&Cache::new(cache), &process::own_executable()?);
     // A running program keeps its code, so only programs that start later can benefit.
     let earliest = SystemTime::now() + HEAD_START;
     while parent_id() == parent

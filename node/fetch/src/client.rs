@@ -10,14 +10,13 @@
 
 use std::{
     io::Read,
-    os::unix::process::CommandExt,
     path::Path,
     process::{Child, Command, ExitStatus, Stdio},
     sync::{atomic::AtomicBool, mpsc},
     time::{Duration, Instant},
 };
 
-use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process_group, waitid};
+use platform::process;
 
 use super::{
     error::{FetchError, quote},
@@ -76,12 +75,8 @@ impl Client<'_> {
                 .args(args)
                 .current_dir(self.dir)
                 .envs(self.env.iter().copied());
-            command
-                .stdin(Stdio::null())
-                .stdout(Stdio::piped())
-                .stderr(Stdio::piped())
-                .process_group(0);
-            match command.spawn() {
+            command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
+            match process::spawn_apart(&mut command) {
                 Ok(child) => return Ok(child),
                 Err(e) if e.kind() == std::io::ErrorKind::NotFound && self.dir.is_dir() => {}
                 Err(source) => return Err(FetchError::Client { client: self.name, source }),
@@ -93,16 +88,12 @@ impl Client<'_> {
     /// Waits until the package manager exits, and kills the rest of its process group.
     fn wait(&self, child: &mut Child, cancel: &AtomicBool) -> Result<ExitStatus, FetchError> {
         let failed = |source| FetchError::Client { client: self.name, source };
-        let pid = Pid::from_child(child);
         let deadline = Instant::now() + self.timeout;
         let result = loop {
-            // `NOWAIT` does not reap the process, so its process group id cannot be reused before
-            // the kill.
-            let options = WaitIdOptions::EXITED | WaitIdOptions::NOWAIT | WaitIdOptions::NOHANG;
-            match waitid(WaitId::Pid(pid), options) {
-                Ok(None) => {}
-                Ok(Some(_)) => break Ok(()),
-                Err(e) => break Err(failed(e.into())),
+            match process::has_exited(child) {
+                Ok(false) => {}
+                Ok(true) => break Ok(()),
+                Err(e) => break Err(failed(e)),
             }
             if let Err(cancelled) = check_cancelled(cancel) {
                 break Err(cancelled);
@@ -112,9 +103,7 @@ impl Client<'_> {
             }
             std::thread::sleep(POLL_INTERVAL);
         };
-        // Fails if the group no longer exists, which is fine.
-        let _ = kill_process_group(pid, Signal::KILL);
-        let status = child.wait().map_err(failed)?;
+        let status = process::kill_tree(child).map_err(failed)?;
         result.map(|()| status)
     }
 }

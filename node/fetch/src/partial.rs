@@ -10,7 +10,6 @@
 use std::{
     fs::{self, File, OpenOptions},
     io::{Read, Seek, Write},
-    os::unix::fs::MetadataExt,
     path::{Path, PathBuf},
     sync::atomic::{AtomicBool, Ordering},
     time::Duration,
@@ -234,8 +233,7 @@ fn lock(path: &Path, cancel: &AtomicBool) -> Result<File, FetchError> {
         }
         // The previous lock holder may have renamed or removed the file. In that case, the locked
         // file is no longer at `path`.
-        let inode = file.metadata().map_err(disk_error(path))?.ino();
-        if fs::metadata(path).is_ok_and(|metadata| metadata.ino() == inode) {
+        if platform::files::is_named(&file, path).map_err(disk_error(path))? {
             return Ok(file);
         }
     }

@@ -3,9 +3,10 @@
 use std::{
     fs,
     io::{self, Write as _},
-    os::unix::fs::PermissionsExt as _,
     path::{Path, PathBuf},
 };
+
+use platform::files::{Readers, temporary_in};
 
 use crate::{
     cache::{Cache, set_used},
@@ -43,8 +44,7 @@ impl Files {
             fs::create_dir_all(path.parent().unwrap_or(directory))?;
             // Create the temporary file at the top level. In a subdirectory, it would change a
             // source's hash.
-            let mode = fs::Permissions::from_mode(0o666);
-            let mut file = tempfile::Builder::new().permissions(mode).tempfile_in(directory)?;
+            let mut file = temporary_in(directory, Readers::Default)?;
             file.write_all(content)?;
             file.persist(path)?;
         }

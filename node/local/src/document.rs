@@ -2,11 +2,12 @@
 //! whole, by one process at a time.
 
 use std::{
-    fs::{DirBuilder, File, OpenOptions, Permissions},
+    fs::{File, OpenOptions},
     io::{self, Read as _, Write as _},
-    os::unix::fs::{DirBuilderExt as _, PermissionsExt as _},
     path::Path,
 };
+
+use platform::files::{Readers, temporary_in};
 
 /// Reads a text file of at most `limit` bytes. Returns `None` if there is no such file.
 pub fn read(path: &Path, limit: u64) -> io::Result<Option<String>> {
@@ -34,8 +35,7 @@ pub fn change<T, E>(
     change: impl FnOnce() -> Result<(T, String), E>,
 ) -> Result<T, E> {
     let dir = path.parent().unwrap_or(Path::new("/"));
-    let mut directory = DirBuilder::new();
-    let created = directory.recursive(true).mode(0o700).create(dir);
+    let created = platform::files::private_directory().recursive(true).create(dir);
     created.map_err(|e| failed("create the directory of", e))?;
     let lock = OpenOptions::new().create(true).truncate(false).write(true).open(dir.join(lock));
     let lock = lock.map_err(|e| failed("lock", e))?;
@@ -47,21 +47,19 @@ pub fn change<T, E>(
 
 /// Replaces a file atomically and durably. Only its owner can read the new file.
 pub fn write(path: &Path, content: &[u8]) -> io::Result<()> {
-    write_with_mode(path, content, 0o600)
+    write_for(path, content, Readers::Owner)
 }
 
 /// Like [`write`], but for a file in a project, which keeps its permissions.
 pub fn write_source(path: &Path, text: &str) -> io::Result<()> {
-    let mode = path.metadata().map_or(0o666, |old| old.permissions().mode());
-    write_with_mode(path, text.as_bytes(), mode)
+    write_for(path, text.as_bytes(), Readers::Like(path))
 }
 
-fn write_with_mode(path: &Path, content: &[u8], mode: u32) -> io::Result<()> {
+fn write_for(path: &Path, content: &[u8], readers: Readers<'_>) -> io::Result<()> {
     let dir = path.parent().unwrap_or(Path::new("/"));
-    let mut file =
-        tempfile::Builder::new().permissions(Permissions::from_mode(mode)).tempfile_in(dir)?;
+    let mut file = temporary_in(dir, readers)?;
     file.write_all(content)?;
     file.as_file().sync_all()?;
     file.persist(path).map_err(|e| e.error)?;
-    File::open(dir)?.sync_all()
+    platform::files::sync_directory(dir)
 }

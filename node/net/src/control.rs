@@ -45,6 +45,7 @@ use axum::{
 use http_body_util::{BodyExt as _, Full, Limited};
 use hyper::{Method, Request, body::Bytes};
 use hyper_util::rt::TokioIo;
+use platform::ipc::{AsyncListener, AsyncStream};
 use protocol::{
     id::{ActionId, NarHash},
     key::AttesterKey,
@@ -54,7 +55,7 @@ use protocol::{
 use serde::{Deserialize, Serialize};
 use store::socket::{self, SocketName};
 use tokio::{
-    net::{TcpListener, UnixListener, UnixStream},
+    net::TcpListener,
     sync::{mpsc, oneshot, watch},
     time,
 };
@@ -145,7 +146,7 @@ pub trait Monitor: Send + Sync + 'static {
 
 /// A node's control socket and metrics listener.
 pub struct Control {
-    listener: UnixListener,
+    listener: AsyncListener,
     /// Serves only the monitoring endpoints.
     metrics: Option<TcpListener>,
     name: SocketName,
@@ -160,7 +161,7 @@ impl Control {
         let (listener, name) =
             socket::listen(&socket_path(home)).map_err(|e| ControlError::Socket(e.into()))?;
         let listener =
-            UnixListener::from_std(listener).map_err(|e| ControlError::Socket(e.into()))?;
+            AsyncListener::from_std(listener).map_err(|e| ControlError::Socket(e.into()))?;
         let metrics = match metrics {
             Some(address) => {
                 let listening = TcpListener::bind(address).await;
@@ -606,7 +607,7 @@ async fn send(
     let not_running = |source| ControlError::NotRunning { home: home.to_owned(), source };
     let stream = socket::connect(&self::socket_path(home)).map_err(not_running)?;
     stream.set_nonblocking(true).map_err(not_running)?;
-    let stream = UnixStream::from_std(stream).map_err(not_running)?;
+    let stream = AsyncStream::from_std(stream).map_err(not_running)?;
     let (mut sender, connection) =
         hyper::client::conn::http1::handshake(TokioIo::new(stream)).await.map_err(failed)?;
     tokio::spawn(connection);

@@ -7,8 +7,9 @@ use std::{
     path::{Component, Path, PathBuf},
 };
 
+use platform::files::{PASS_THROUGH, open_without_links};
 use rustix::{
-    fs::{CWD, Mode, OFlags, ResolveFlags, openat, openat2},
+    fs::{CWD, Mode, OFlags, openat},
     io::{Errno, Result},
 };
 
@@ -118,23 +119,23 @@ pub(crate) fn last_name(path: &Path) -> &OsStr {
 }
 
 pub(crate) fn open_parent(path: &Path) -> Result<OwnedFd> {
-    open_exactly(path.parent().unwrap_or(path), OFlags::PATH | OFlags::DIRECTORY, Mode::empty())
+    open_exactly(path.parent().unwrap_or(path), PASS_THROUGH | OFlags::DIRECTORY, Mode::empty())
 }
 
 /// Opens an absolute path. A symlink anywhere in it gives [`Errno::LOOP`] or [`Errno::NOTDIR`].
 pub(crate) fn open_exactly(path: &Path, flags: OFlags, mode: Mode) -> Result<OwnedFd> {
-    let terminal = if flags.contains(OFlags::PATH) { OFlags::empty() } else { OFlags::NOCTTY };
+    let terminal = if flags.contains(PASS_THROUGH) { OFlags::empty() } else { OFlags::NOCTTY };
     let flags = flags | terminal | OFlags::CLOEXEC;
     let mode = if flags.contains(OFlags::CREATE) { mode } else { Mode::empty() };
-    match openat2(CWD, path, flags, mode, ResolveFlags::NO_SYMLINKS) {
-        // Linux before 5.6 lacks the call, and some containers forbid it.
+    match open_without_links(path, flags, mode) {
+        // macOS and Linux before 5.6 lack the call, and some containers forbid it.
         Err(Errno::NOSYS | Errno::PERM) => open_stepwise(path, flags, mode),
         result => result,
     }
 }
 
 fn open_stepwise(path: &Path, flags: OFlags, mode: Mode) -> Result<OwnedFd> {
-    let passing = OFlags::PATH | OFlags::DIRECTORY | OFlags::NOFOLLOW | OFlags::CLOEXEC;
+    let passing = PASS_THROUGH | OFlags::DIRECTORY | OFlags::NOFOLLOW | OFlags::CLOEXEC;
     let root = openat(CWD, "/", passing, Mode::empty())?;
     let mut names = path.parent().into_iter().flatten().skip(1);
     let parent = names.try_fold(root, |at, name| openat(at, name, passing, Mode::empty()))?;

@@ -5,7 +5,6 @@
 
 use std::{
     io,
-    os::fd::OwnedFd,
     sync::{
         Arc, OnceLock,
         atomic::{AtomicU8, AtomicU32, Ordering::SeqCst},
@@ -14,15 +13,27 @@ use std::{
     time::{Duration, Instant},
 };
 
+use platform::ipc::Stream;
 use rustix::{
-    event::{EventfdFlags, PollFd, PollFlags, Timespec, eventfd},
+    event::{PollFd, PollFlags, Timespec},
     io::Errno,
 };
 use signal_hook::consts::{SIGALRM, SIGHUP, SIGINT, SIGPIPE, SIGQUIT, SIGTERM, SIGUSR1, SIGUSR2};
 
 /// The signals that ask a program to end.
 const URGENT: [i32; 4] = [SIGHUP, SIGINT, SIGQUIT, SIGTERM];
-const OTHERS: [i32; 3] = [SIGALRM, SIGUSR1, SIGUSR2];
+const OTHERS: [i32; 3] = [SIGALRM, RENUMBERED[0].0, RENUMBERED[1].0];
+
+/// The signals whose numbers in a program can differ from those on the host.
+const RENUMBERED: [(i32, i32); 2] = [(10, SIGUSR1), (12, SIGUSR2)];
+
+fn on_host(signal: i32) -> i32 {
+    RENUMBERED.iter().find(|it| it.0 == signal).map_or(signal, |it| it.1)
+}
+
+fn in_program(signal: i32) -> i32 {
+    RENUMBERED.iter().find(|it| it.1 == signal).map_or(signal, |it| it.0)
+}
 
 /// The time in which a program must receive an urgent signal.
 const PATIENCE: Duration = Duration::from_secs(1);
@@ -42,7 +53,8 @@ pub(crate) struct Signals {
 
 struct Watcher {
     /// Becomes readable when a signal is pending.
-    bell: OwnedFd,
+    bell: Stream,
+    ringer: Stream,
     clean_up: Box<dyn Fn() + Send + Sync>,
 }
 
@@ -54,14 +66,18 @@ impl Signals {
     ) -> io::Result<()> {
         let watched = URGENT.into_iter().chain(OTHERS);
         let ignored = platform::process::ignored_signals();
-        for signal in watched.clone().filter(|it| ignored.contains(it)) {
+        for signal in watched.clone().filter(|it| ignored.contains(&on_host(*it))) {
             self.dispose(signal as usize, Some(IGNORE));
         }
-        let bell = eventfd(0, EventfdFlags::CLOEXEC | EventfdFlags::NONBLOCK)?;
-        self.watcher.get_or_init(|| Watcher { bell, clean_up: Box::new(clean_up) });
-        let (mut arrivals, this) = (signal_hook::iterator::Signals::new(watched)?, self.clone());
+        let (bell, ringer) = Stream::pair()?;
+        bell.set_nonblocking(true).and(ringer.set_nonblocking(true))?;
+        self.watcher.get_or_init(|| Watcher { bell, ringer, clean_up: Box::new(clean_up) });
+        let (mut arrivals, this) =
+            (signal_hook::iterator::Signals::new(watched.map(on_host))?, self.clone());
         let thread = thread::Builder::new().name("signals".into());
-        thread.spawn(move || arrivals.forever().for_each(|it| this.arrived(it))).map(drop)
+        thread
+            .spawn(move || arrivals.forever().for_each(|it| this.arrived(in_program(it))))
+            .map(drop)
     }
 
     fn arrived(&self, signal: i32) {
@@ -83,7 +99,7 @@ impl Signals {
         if disposition == HANDLE {
             self.pending.fetch_or(1 << signal, SeqCst);
             // This fails only if the bell is ringing already.
-            let _ = self.watcher.get().map(|it| rustix::io::write(&it.bell, &1u64.to_ne_bytes()));
+            let _ = self.watcher.get().map(|it| rustix::io::write(&it.ringer, &[1]));
         }
         disposition != DEFAULT
     }
@@ -99,7 +115,7 @@ impl Signals {
         {
             (watcher.clean_up)();
             // This fails only for an unknown signal.
-            let _ = signal_hook::low_level::emulate_default_handler(signal);
+            let _ = signal_hook::low_level::emulate_default_handler(on_host(signal));
         }
     }
 

@@ -4,7 +4,6 @@ use std::{
     collections::BTreeSet,
     fs::{self, File},
     io::Write as _,
-    os::unix::fs::OpenOptionsExt as _,
     path::Path,
     sync::Arc,
 };
@@ -65,10 +64,9 @@ impl Machine {
             return Err(MemberError::KeyInMirror(key_file.into()).into());
         }
         let key = KeyFile::generate()?;
-        let mut file = File::options()
+        let mut file = platform::files::private_file()
             .write(true)
             .create_new(true)
-            .mode(0o600)
             .open(key_file)
             .map_err(failed)?;
         file.write_all(key.to_text().as_bytes()).and_then(|()| file.sync_all()).map_err(failed)?;

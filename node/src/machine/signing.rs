@@ -81,6 +81,11 @@ impl Machine {
         Ok(RebuildRequest::try_sign(&self.unlocked_key()?, number, actions)?)
     }
 
+    /// Returns `true` if the user allows builds for others without a process sandbox.
+    pub fn builds_unconfined(&self) -> Result<bool> {
+        Ok(self.whole_config()?.1.build_unconfined)
+    }
+
     /// Creates a rebuilder that signs with this machine's key. Fails if this system cannot confine
     /// worker processes, because a rebuilder executes untrusted code.
     pub fn rebuilder(
@@ -89,7 +94,9 @@ impl Machine {
         node: Option<NodeClient>,
         limits: Limits,
     ) -> Result<Rebuilder> {
-        platform::confine::check().map_err(Error::Unconfined)?;
+        if !self.builds_unconfined()? {
+            platform::confine::check().map_err(Error::Unconfined)?;
+        }
         let reach = if node.is_some() { Reach::Peers } else { Reach::Offline };
         let attester = self.attester(self.unlocked_key()?, reach);
         Ok(Rebuilder::new(self.builder(store), node, attester, limits))

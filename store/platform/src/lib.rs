@@ -1,12 +1,23 @@
 //! Provides the functions that depend on the operating system.
-#![forbid(unsafe_code)]
+//!
+//! The modules name operations by their purpose. `system` has what differs between Linux and macOS.
 
 pub mod confine;
 pub mod files;
+pub mod host;
+pub mod ipc;
+mod limits;
 pub mod priority;
 pub mod process;
+pub mod records;
 pub mod shell;
+#[cfg_attr(target_os = "linux", path = "system/linux.rs")]
+#[cfg_attr(target_os = "macos", path = "system/macos.rs")]
+mod system;
+pub mod terminal;
+pub mod trees;
 pub mod usage;
+pub mod watchdog;
 
 use std::time::{SystemTime, UNIX_EPOCH};
 

@@ -47,7 +47,7 @@ pub(crate) fn guard(dir: &Path, undecoded: Option<&[u8]>) -> Result<PathBuf, Dis
     let write = |name: &str, content: &[u8]| {
         let path = guard.join(name);
         if !path.exists() {
-            disk::create_dir(&guard, 0o700)?;
+            disk::create_dir(&guard)?;
             let mut file = tempfile::NamedTempFile::new_in(&guard).context("create", &path)?;
             file.write_all(content)
                 .and_then(|()| disk::sync_file(file.as_file()))

@@ -46,7 +46,7 @@ impl<T: AsRef<str>> Render for Plain<T> {
 /// Renders a page. `section` is the path of its entry in the navigation bar. If `live` is set, the
 /// page refreshes itself.
 pub(super) fn frame(title: &str, section: &str, live: bool, body: &Markup) -> Markup {
-    let machine = std::fs::read_to_string("/proc/sys/kernel/hostname");
+    let machine = platform::host::name();
     html! {
         (DOCTYPE)
         html lang="en" {
@@ -61,7 +61,7 @@ pub(super) fn frame(title: &str, section: &str, live: bool, body: &Markup) -> Ma
             body {
                 a.skip href="#content" { "Skip to the content" }
                 header {
-                    p { strong { "Assize" } @if let Ok(name) = &machine { " on " (Plain(name.trim())) } }
+                    p { strong { "Assize" } @if let Some(name) = machine { " on " (Plain(name)) } }
                     nav aria-label="Pages" {
                         ul {
                             @for (address, name) in PAGES {

@@ -2,9 +2,8 @@
 
 use std::{
     collections::BTreeSet,
-    fs::{self, Permissions},
+    fs::{self},
     io::{self, Write as _},
-    os::unix::fs::PermissionsExt as _,
     path::{Component, Path},
     sync::Arc,
 };
@@ -69,9 +68,8 @@ impl<'w> Writer<'w> {
         let write = || {
             let parent = target.parent().unwrap_or(self.directory);
             fs::create_dir_all(parent)?;
-            let mut file = tempfile::Builder::new()
-                .permissions(Permissions::from_mode(0o666))
-                .tempfile_in(parent)?;
+            let mut file =
+                platform::files::temporary_in(parent, platform::files::Readers::Default)?;
             file.write_all(content)?;
             Ok::<_, io::Error>(file.persist(&target)?)
         };

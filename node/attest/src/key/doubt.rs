@@ -5,9 +5,10 @@
 //! status change time, and a machine started from a disk snapshot has a new boot id.
 //! `keys/confirmed.json` records both values as of the last time the feed was complete.
 
-use std::{fs, os::unix::fs::MetadataExt as _, path::PathBuf};
+use std::path::PathBuf;
 
 use local::document;
+use platform::{files::change_stamp, host::boot_id};
 use serde::{Deserialize, Serialize};
 use store::Layout;
 
@@ -89,7 +90,7 @@ impl Keys {
             Some(Record::Doubt(doubt)) => Some(doubt),
             Some(Record::Confirmed { key_changed, boot_id: then }) if key_changed == changed => {
                 // A store that has never used the network has no peer to ask.
-                (then != boot_id() && self.has_node()).then_some(Doubt::Rebooted)
+                (Some(then) != boot_id() && self.has_node()).then_some(Doubt::Rebooted)
             }
             None if self
                 .dir
@@ -106,8 +107,10 @@ impl Keys {
     /// The caller must hold the lock.
     pub(super) fn write_doubt(&self, doubt: Option<Doubt>) -> Result<(), KeyFileError> {
         let Some(key_changed) = self.key_changed() else { return Ok(()) };
-        let record = doubt
-            .map_or_else(|| Record::Confirmed { key_changed, boot_id: boot_id() }, Record::Doubt);
+        let record = doubt.map_or_else(
+            || Record::Confirmed { key_changed, boot_id: boot_id().unwrap_or_default() },
+            Record::Doubt,
+        );
         self.write_record(&record)
     }
 
@@ -122,12 +125,8 @@ impl Keys {
     }
 
     fn key_changed(&self) -> Option<(i64, i64)> {
-        fs::metadata(self.path()).ok().map(|file| (file.ctime(), file.ctime_nsec()))
+        Some(change_stamp(&self.path()).ok()?.time)
     }
-}
-
-fn boot_id() -> String {
-    fs::read_to_string("/proc/sys/kernel/random/boot_id").unwrap_or_default().trim().to_owned()
 }
 
 #[cfg(test)]

@@ -2,7 +2,6 @@
 
 use std::{
     io::{self, Seek as _, Write as _},
-    os::unix::process::CommandExt as _,
     path::{Path, PathBuf},
     process::Stdio,
     thread,
@@ -36,17 +35,16 @@ pub(super) fn start(
     let mut module = tempfile::tempfile_in(cache.modules())?;
     module.write_all(wasm)?;
     module.rewind()?;
-    let mut child = process::worker(executable, "optimize")
+    let mut command = process::worker(executable, "optimize");
+    command
         .arg(cache.directory())
         .args([memory, code, std::process::id().into()].map(|number| number.to_string()))
         .stdin(module)
         // The optimizer prints nothing. The descriptor keeps the lock until it exits.
         .stdout(claim)
         .stderr(Stdio::null())
-        .current_dir("/")
-        // Ctrl-C ends the command, but not the optimizer.
-        .process_group(0)
-        .spawn()?;
+        .current_dir("/");
+    let mut child = process::spawn_apart(&mut command)?;
     thread::Builder::new().spawn(move || child.wait()).map(drop)
 }
 

@@ -2,9 +2,7 @@
 
 use std::{
     collections::BTreeSet,
-    ffi::OsStr,
     ops::Bound,
-    os::unix::ffi::OsStrExt as _,
     path::{Path, PathBuf},
     process::{Command, Output},
 };
@@ -26,7 +24,7 @@ impl Listing {
         let mut listing = Self::default();
         for line in output.stdout.split(|byte| *byte == 0) {
             let [tag, b' ', name @ ..] = line else { continue };
-            let path = directory.join(OsStr::from_bytes(name));
+            let path = directory.join(platform::trees::host_name(name));
             if *tag == b'?' { &mut listing.untracked } else { &mut listing.tracked }
                 .insert(path.clone());
             let is_inner = |it: PathBuf| it == path && it != directory;

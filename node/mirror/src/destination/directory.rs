@@ -1,9 +1,8 @@
 //! A mirror in a directory. A lock makes its writes conditional.
 
 use std::{
-    fs::{self, DirBuilder, File},
+    fs::{self, File},
     io::{self, Write as _},
-    os::unix::fs::DirBuilderExt as _,
     path::{Path, PathBuf},
 };
 
@@ -70,12 +69,12 @@ impl Storage for Directory {
         match write_through(self.scratch.path()) {
             Err(error) if error.kind() == io::ErrorKind::CrossesDevices => {
                 let staging = self.root.join(STAGING);
-                DirBuilder::new().mode(0o700).create(&staging)?;
+                platform::files::private_directory().create(&staging)?;
                 write_through(&staging).and(fs::remove_dir(&staging))?;
             }
             result => result?,
         }
-        File::open(parent)?.sync_all()?;
+        platform::files::sync_directory(parent)?;
         root.sync_all().map(|()| true)
     }
 

@@ -9,7 +9,6 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     fs::{self, File, OpenOptions},
     io::{self, Write as _},
-    os::unix::fs::{DirBuilderExt as _, FileExt as _},
     path::{Path, PathBuf},
     sync::{
         Mutex, MutexGuard, PoisonError,
@@ -17,6 +16,7 @@ use std::{
     },
 };
 
+use platform::files::Positioned as _;
 use protocol::{
     evidence::{self, Equivocation, Evidence, EvidenceError, KeyProofs, UnverifiedEvidence},
     feed::{FeedError, Head},
@@ -72,7 +72,7 @@ impl UnknownFeeds {
     /// Opens the feeds of a store. Removes files that cannot be read.
     pub(super) fn open(store: &Store) -> io::Result<Self> {
         let dir = store.unknown_feeds_dir().to_owned();
-        fs::DirBuilder::new().recursive(true).mode(0o700).create(&dir)?;
+        platform::files::private_directory().recursive(true).create(&dir)?;
         let lock = File::create(dir.join("lock"))?;
         let has_lock = lock.try_lock().is_ok();
         let mut feeds = BTreeMap::new();

@@ -120,7 +120,7 @@ impl Call<'_> {
         self.memory.put_words(
             to,
             [
-                it.st_dev,
+                it.st_dev as u64,
                 it.st_ino,
                 type_number(FileType::from_raw_mode(it.st_mode)).into(),
                 it.st_nlink as u64,

@@ -110,7 +110,7 @@ impl Call<'_> {
     }
 
     pub(super) fn fd_datasync(&mut self, fd: u32) -> Result<()> {
-        fs::fdatasync(&self.guest.descriptors.get(fd)?.fd)
+        platform::files::sync_data(&self.guest.descriptors.get(fd)?.fd)
     }
 
     pub(super) fn fd_close(&mut self, fd: u32) -> Result<()> {

@@ -26,7 +26,7 @@ use super::{
 const PAUSE: Duration = Duration::from_millis(5);
 
 /// The types of record locks, by their numbers in requests.
-const TYPES: [libc::c_int; 3] = [libc::F_RDLCK, libc::F_WRLCK, libc::F_UNLCK];
+const TYPES: [libc::c_int; 3] = [libc::F_RDLCK as _, libc::F_WRLCK as _, libc::F_UNLCK as _];
 
 /// Maximum number of closed descriptors that are kept for one locked file.
 const KEPT_MAX: usize = 256;
@@ -34,7 +34,7 @@ const KEPT_MAX: usize = 256;
 /// The files that have record locks. Closing any descriptor of such a file would end them all, so
 /// that merely reading a database during a transaction could corrupt it.
 #[derive(Default)]
-pub(super) struct Locked(BTreeMap<(u64, u64), Vec<OwnedFd>>);
+pub(super) struct Locked(BTreeMap<(libc::dev_t, u64), Vec<OwnedFd>>);
 
 impl Locked {
     pub(super) fn close(&mut self, it: Descriptor) -> Result<()> {
@@ -49,7 +49,7 @@ impl Locked {
     }
 }
 
-fn identity(fd: &OwnedFd) -> Result<(u64, u64)> {
+fn identity(fd: &OwnedFd) -> Result<(libc::dev_t, u64)> {
     fstat(fd).map(|it| (it.st_dev, it.st_ino))
 }
 

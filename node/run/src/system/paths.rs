@@ -212,7 +212,7 @@ impl Guest {
             // Programs open the directory of a file to sync it.
             Target::Passage(path) if !writes && (is_directory || self.is_greeted) => {
                 let open = |flags| open_exactly(&path, flags | OFlags::DIRECTORY, Mode::empty());
-                let fd = open(OFlags::RDONLY).or_else(|_| open(OFlags::PATH))?;
+                let fd = open(OFlags::RDONLY).or_else(|_| open(platform::files::PASS_THROUGH))?;
                 Ok(Descriptor::new(fd, Role::Passage(path), true, false))
             }
             Target::Passage(path) => {

@@ -12,11 +12,6 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use nix::{
-    fcntl::{FcntlArg, fcntl},
-    libc,
-};
-
 use rustix::{
     fs::{Mode, OFlags},
     io::Errno,
@@ -45,14 +40,13 @@ pub(super) fn lock_for(directory: &Path, opened: &mut Descriptors) -> Result<Opt
     else {
         return Ok(None);
     };
-    let (file, kind) = match open(&path, true) {
-        Ok(file) => (file, libc::F_WRLCK),
-        Err(_) => (open(&path, false).map_err(|_| Errno::PERM)?, libc::F_RDLCK),
+    let (file, is_exclusive) = match open(&path, true) {
+        Ok(file) => (file, true),
+        Err(_) => (open(&path, false).map_err(|_| Errno::PERM)?, false),
     };
-    // An ordinary record lock would end as soon as the program closed any descriptor of the file.
-    match fcntl(&file, FcntlArg::F_OFD_SETLK(&whole_file(kind))) {
-        Ok(_) => Ok(Some(file)),
-        Err(nix::Error::EAGAIN | nix::Error::EACCES) => Err(Errno::EXIST),
+    match platform::records::try_lock(&file, is_exclusive) {
+        Ok(true) => Ok(Some(file)),
+        Ok(false) => Err(Errno::EXIST),
         // The file system has no locks, so native programs hold none either.
         Err(_) => Ok(None),
     }
@@ -64,10 +58,8 @@ pub(super) fn check_unlocked(path: &Path, own: &Locks) -> Result<(), Errno> {
         return Ok(());
     }
     let Ok(file) = open(path, false) else { return Ok(()) };
-    let mut lock = whole_file(libc::F_WRLCK);
     let mut start = Vec::new();
-    let is_refused = fcntl(&file, FcntlArg::F_OFD_GETLK(&mut lock)).is_ok()
-        && i32::from(lock.l_type) != libc::F_UNLCK
+    let is_refused = platform::records::is_locked(&file)
         && file.take(SQLITE.len() as u64).read_to_end(&mut start).is_ok()
         // A new database has no header until its first transaction ends.
         && start != SQLITE && start.iter().any(|byte| *byte != 0);
@@ -78,14 +70,10 @@ pub(super) fn check_unlocked(path: &Path, own: &Locks) -> Result<(), Errno> {
 pub(super) fn inherit_mode(new: &Entry, replaced: &Entry) {
     if let Some(old) = replaced.path.symlink_metadata().ok().filter(|it| it.is_file()) {
         // Some file systems have no modes.
-        let _ = new.set_mode((old.mode() & 0o777).into());
+        let _ = new.set_mode(Mode::from_raw_mode((old.mode() & 0o777) as _));
     }
 }
 
 fn open(path: &Path, writes: bool) -> Result<File, Errno> {
     open_exactly(path, access(true, writes) | OFlags::NONBLOCK, Mode::empty()).map(File::from)
-}
-
-fn whole_file(kind: libc::c_int) -> libc::flock {
-    libc::flock { l_type: kind as _, l_whence: libc::SEEK_SET as _, l_start: 0, l_len: 0, l_pid: 0 }
 }

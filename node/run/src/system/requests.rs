@@ -95,12 +95,13 @@ impl Call<'_> {
     }
 
     fn creation_mode(&mut self, [mode, ..]: &mut Words) -> Result<()> {
-        self.guest.creation_mode = u32::try_from(*mode).ok().map(|it| (it & 0o1777).into());
+        self.guest.creation_mode =
+            u32::try_from(*mode).ok().map(|it| Mode::from_raw_mode((it & 0o1777) as _));
         Ok(())
     }
 
     fn umask(&mut self, [mask, ..]: &mut Words) -> Result<()> {
-        *mask = process::umask((*mask as u32 & 0o777).into()).bits().into();
+        *mask = process::umask(Mode::from_raw_mode((*mask & 0o777) as _)).bits().into();
         Ok(())
     }
 
@@ -110,7 +111,7 @@ impl Call<'_> {
 
     fn chmod(&mut self, words: &mut Words) -> Result<()> {
         let [fd, path, _, _, mode, ..] = *words;
-        let mode = Mode::from_raw_mode(mode as u32 & 0o7777);
+        let mode = Mode::from_raw_mode((mode & 0o7777) as _);
         // These bits would let other users run the program's own machine code as this user. The rest
         // is applied anyway, because many programs ignore the error.
         let harmless = mode - Mode::SUID - Mode::SGID;
@@ -144,7 +145,7 @@ impl Call<'_> {
     }
 
     fn access(&mut self, words: &mut Words) -> Result<()> {
-        let wanted = Access::from_bits_truncate(words[4] as u32 & 7);
+        let wanted = Access::from_bits_truncate((words[4] & 7) as _);
         let target = self.guest.find(&self.named(words)?, Use::Inspect)?;
         let (path, writable) = match &target {
             Target::File { path, writable } => (path, *writable),

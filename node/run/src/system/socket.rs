@@ -21,8 +21,8 @@ use rustix::{
     event::PollFlags,
     io::{Errno, Result, retry_on_intr},
     net::{
-        RecvAncillaryBuffer, RecvFlags, SendAncillaryBuffer, SendFlags, Shutdown, SocketFlags,
-        accept_with, recvmsg, sendmsg, shutdown, sockopt::set_tcp_nodelay,
+        RecvAncillaryBuffer, RecvFlags, SendAncillaryBuffer, SendFlags, Shutdown, accept, recvmsg,
+        sendmsg, shutdown, sockopt::set_tcp_nodelay,
     },
 };
 
@@ -99,15 +99,15 @@ impl Call<'_> {
         // A connection must stay in the queue if the program cannot learn its number.
         self.memory.slice(to, 4)?;
         let number = self.guest.descriptors.lowest_free(0)?;
-        let flags = match flags {
-            0 => SocketFlags::CLOEXEC,
-            NONBLOCK => SocketFlags::CLOEXEC | SocketFlags::NONBLOCK,
-            _ => return Err(Errno::INVAL),
-        };
+        if flags & !NONBLOCK != 0 {
+            return Err(Errno::INVAL);
+        }
         if listener.role == Role::Listener {
             self.guest.wait_for(listener, PollFlags::IN)?;
         }
-        let fd = retry_on_intr(|| accept_with(&listener.fd, flags))?;
+        let fd = retry_on_intr(|| accept(&listener.fd))?;
+        rustix::io::fcntl_setfd(&fd, rustix::io::FdFlags::CLOEXEC)?;
+        rustix::io::ioctl_fionbio(&fd, flags == NONBLOCK)?;
         // Without this option, every other small write would wait for the peer's acknowledgement.
         // Programs cannot set it themselves in preview 1. Setting it fails only if the peer is
         // gone, which a later call will report.
@@ -168,10 +168,10 @@ impl Call<'_> {
         if flags != 0 {
             return Err(Errno::INVAL);
         }
-        // If the peer is gone, the program gets an error instead of a signal.
+        // If the peer is gone, the program gets an error instead of a signal, which Rust ignores.
         self.memory.drain(vectors, count, to, |all| {
             retry_on_intr(|| {
-                sendmsg(&it.fd, all, &mut SendAncillaryBuffer::default(), SendFlags::NOSIGNAL)
+                sendmsg(&it.fd, all, &mut SendAncillaryBuffer::default(), SendFlags::empty())
             })
         })
     }
