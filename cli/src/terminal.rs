@@ -59,6 +59,9 @@ impl Frontend for Terminal {
                 ));
             }
             Event::PeersDown(names) => return self.warn(report::network::unreachable(names)),
+            Event::SubmoduleMissing(source) => {
+                return self.warn(output::plain(&format!("a submodule in `{}` is empty; run `git submodule update --init --recursive`", source.display())).to_string());
+            }
             Event::CompilerMissing(name) => {
                 return self.warn(format!(
                     "the compiler `{name}` is not in the store, and no registry has it"

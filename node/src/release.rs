@@ -95,6 +95,8 @@ pub fn collect(cache: &Cache, request: &Request, uses: &[FileUse]) -> io::Result
         for (n, used) in uses.iter().rev().enumerate() {
             let (path, exclude) = match used {
                 FileUse::Source(source) => (&source.path, source.patterns()),
+                // A source may have converted the file.
+                FileUse::Import { path, .. } if target(path)?.exists() => continue,
                 FileUse::Import { path, .. } => (path, Vec::new()),
                 // The path must exist, but its content is not needed.
                 FileUse::Path { resolved, .. } if !target(resolved)?.exists() => {

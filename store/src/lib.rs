@@ -38,6 +38,7 @@ mod check;
 mod client;
 mod client_error;
 mod connections;
+mod conversion;
 mod disk;
 mod entries;
 mod error;
@@ -88,6 +89,7 @@ pub use self::{
     bundle::{ExportError, ExportSummary, ImportError, ImportSummary},
     client_error::{ConnectError, Fault, RemoteError, ServedError},
     connections::CLIENTS_MAX,
+    conversion::Conversion,
     disk::DiskError,
     error::{AppendSignedError, IngestError, LookupError, OpenError, RecordError},
     fact::{

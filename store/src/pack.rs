@@ -21,7 +21,13 @@ use protocol::{
     nar::{Fault, WriteError, Writer},
 };
 
-use crate::disk::{DiskError, IoContext as _};
+use crate::{
+    Conversion,
+    disk::{DiskError, IoContext as _},
+};
+
+/// Maximum size of a file whose content is converted, in bytes.
+const CONVERTED_BYTES_MAX: u64 = 256 << 20;
 
 /// Size of the write buffer, in bytes. Large enough for BLAKE3 to use SIMD instructions
 /// effectively.
@@ -78,7 +84,7 @@ pub enum PackError {
 ///
 /// Entries whose path relative to `root` matches a pattern in `exclude` are omitted, together with
 /// everything below them. As in Nix, a file counts as executable if its owner may execute it. All
-/// other metadata is ignored.
+/// other metadata is ignored. A pattern can also stand for a [`Conversion`].
 ///
 /// # Errors
 ///
@@ -86,7 +92,9 @@ pub enum PackError {
 /// incomplete archive.
 pub fn pack(root: &Path, exclude: &[Glob], to: impl Write) -> Result<PackStats, PackError> {
     let to = BufWriter::with_capacity(WRITE_BUFFER_BYTES, to);
-    let mut pack = Pack { root, exclude, writer: Writer::new(to), stats: PackStats::default() };
+    let conversions = exclude.iter().map(Glob::as_str).filter(|it| it.starts_with("./")).collect();
+    let mut pack =
+        Pack { root, exclude, conversions, writer: Writer::new(to), stats: PackStats::default() };
     let kind = fs::symlink_metadata(root).context("read the metadata of", root)?.file_type();
     if kind.is_symlink() {
         let target = fs::read_link(root).context("read", root)?;
@@ -109,6 +117,7 @@ pub fn pack(root: &Path, exclude: &[Glob], to: impl Write) -> Result<PackStats, 
 struct Pack<'a, W: Write> {
     root: &'a Path,
     exclude: &'a [Glob],
+    conversions: HashSet<&'a str>,
     writer: Writer<BufWriter<W>>,
     stats: PackStats,
 }
@@ -192,13 +201,40 @@ impl<W: Write> Pack<'_, W> {
             let kind = special_file_name(metadata.file_type());
             return Err(PackError::Special { path: self.full_path(path), kind });
         }
-        let executable = trees::is_executable(&metadata);
+        let has = |it: Conversion| {
+            !self.conversions.is_empty() && self.conversions.contains(it.pattern(path).as_str())
+        };
+        let executable = has(Conversion::Executable)
+            || trees::is_executable(&metadata) && !has(Conversion::NotExecutable);
+        if has(Conversion::Symlink) || has(Conversion::UnixLines) {
+            let mut bytes = Vec::new();
+            let read = match metadata.len() {
+                length @ ..=CONVERTED_BYTES_MAX => file.take(length).read_to_end(&mut bytes),
+                _ => Err(io::ErrorKind::FileTooLarge.into()),
+            };
+            read.context("undo Git's conversion of", &self.full_path(path))?;
+            if has(Conversion::Symlink) {
+                return self.symlink(path, trees::host_name(&bytes).into());
+            }
+            let bytes = Conversion::unix_lines(&bytes);
+            return self.content(path, executable, bytes.len() as u64, &bytes[..]);
+        }
+        self.content(path, executable, metadata.len(), file)
+    }
+
+    fn content(
+        &mut self,
+        path: &[u8],
+        executable: bool,
+        length: u64,
+        file: impl Read,
+    ) -> Result<(), PackError> {
         let mut content = Content::new(file);
-        let written = self.writer.file(executable, metadata.len(), &mut content);
+        let written = self.writer.file(executable, length, &mut content);
         content.read_error().context("read", &self.full_path(path))?;
         written.map_err(|e| self.pack_error(path, e))?;
         self.stats.files += 1;
-        self.stats.bytes += metadata.len();
+        self.stats.bytes += length;
         Ok(())
     }
 
@@ -231,13 +267,13 @@ impl<W: Write> Pack<'_, W> {
 
 /// A file that remembers its last read error, so that read errors can be distinguished from write
 /// errors.
-pub(crate) struct Content {
-    file: File,
+pub(crate) struct Content<R = File> {
+    file: R,
     failed: Option<io::Error>,
 }
 
-impl Content {
-    pub(crate) fn new(file: File) -> Self {
+impl<R> Content<R> {
+    pub(crate) fn new(file: R) -> Self {
         Self { file, failed: None }
     }
 
@@ -247,7 +283,7 @@ impl Content {
     }
 }
 
-impl Read for Content {
+impl<R: Read> Read for Content<R> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         self.file.read(buffer).inspect_err(|e| {
             if e.kind() != io::ErrorKind::Interrupted {

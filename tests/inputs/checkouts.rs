@@ -135,3 +135,45 @@ fn workspace_has_the_programs_and_vendored_crates_of_cargo() {
         json!([["app", "extra", "on"], ["app", "extra", "on"]])
     );
 }
+
+#[test]
+fn settings_of_git_change_neither_a_source_nor_a_release() {
+    let sandbox = project("p: tools.tree({ name: 'p', src: assize.source('src'), add: {
+        one: assize.source('one'), two: tools.write({ name: 'two', file: 'f', text: importstr 'two' }) } })");
+    sandbox.script(&format!(
+        r"{GIT} git init -q; mkdir src; echo a | tee one two src/{{a,x,b.bat,t.txt,$'t\tb'}}
+        printf 'a\r\n' >src/dos; printf '\0\r\n' >src/binary; chmod +x src/x; ln -s a src/link
+        printf '*.bat eol=crlf\n*.txt text\n' >.gitattributes; git add .; git commit -qm a"
+    ));
+    let clone = |n: usize, setting: &str, then: &str| {
+        sandbox.script(&format!(r#"{GIT}
+        git clone -q -c core.{setting} . ../{n}; cd ../{n}; {then}; test -z "$(git status --porcelain)"
+        assize publish p --version {n} >&2; assize build p | cut -c-56; assize build self/p | cut -c-56"#))
+    };
+    let expected = clone(1, "eol=lf", ":");
+    assert_eq!(clone(2, "eol=crlf", r"grep -q $'\r' src/t.txt"), expected);
+    assert_eq!(clone(3, "autocrlf=true", r"grep -q $'\r' two"), expected);
+    assert_eq!(clone(4, "symlinks=false", "test ! -L src/link"), expected);
+    assert_eq!(clone(5, "fileMode=false", "chmod +x one src/a; chmod -x src/x"), expected);
+    assert!(
+        sandbox
+            .script(r"cd ../3; printf 'new\r\n' >src/a; assize build p -o out; cat out/a")
+            .ends_with("new\n")
+    );
+}
+
+#[test]
+fn empty_submodule_is_reported() {
+    let sandbox = project(
+        "a: tools.tree({ name: 'a', src: assize.source('src') }),
+        b: tools.tree({ name: 'b', src: assize.source('src', exclude=['part']) })",
+    );
+    sandbox.script(&format!(
+        "git init -q; mkdir -p src/part; git update-index --add --cacheinfo 160000,{},src/part",
+        "1".repeat(40)
+    ));
+    assert_eq!(
+        ["a", "b"].map(|it| sandbox.run(["build", it]).err.contains("git submodule update")),
+        [true, false]
+    );
+}

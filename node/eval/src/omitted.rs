@@ -18,6 +18,9 @@ use super::{FileUse, Request, SourceUse, stderr};
 /// A pattern that matches no path.
 const MARK: &str = ".";
 
+/// The pattern that records a missing submodule. Like a conversion, it follows the omitted paths.
+const LACKS_SUBMODULE: &str = "./submodule";
+
 /// The directory and the name of the file with which a source tree replaces Git (SPEC §10.9).
 const LIST_SET: &str = "@@";
 const LIST_FILE: &str = "omitted-1.json";
@@ -77,7 +80,12 @@ impl<'r> Omissions<'r> {
             return self.listed(path);
         }
         let checkout = self.checkout.get_or_init(|| Checkout::new(&self.request.root));
-        let omitted = checkout.omitted(&self.request.host_path(path), own)?;
+        let path = self.request.host_path(path);
+        let mut omitted = if path.is_dir() { checkout.omitted(&path, own)? } else { Vec::new() };
+        omitted.extend(checkout.conversions(&path));
+        if checkout.lacks_submodule(&path, own) {
+            omitted.extend(Glob::new(LACKS_SUBMODULE));
+        }
         Ok([MARK].into_iter().chain(omitted.iter().map(Glob::as_str)).map(Into::into).collect())
     }
 
@@ -118,7 +126,12 @@ impl SourceUse {
 
     /// Returns the paths that are left out because the project does not track them.
     pub fn omitted(&self) -> &[String] {
-        self.parts().1.get(1..).unwrap_or_default()
+        let added = self.parts().1.get(1..).unwrap_or_default();
+        &added[..added.partition_point(|it| !it.starts_with("./"))]
+    }
+
+    pub fn lacks_submodule(&self) -> bool {
+        self.parts().1.last().is_some_and(|it| it == LACKS_SUBMODULE)
     }
 }
 

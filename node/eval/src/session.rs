@@ -119,10 +119,7 @@ impl Session {
     /// Returns `exclude` with the paths in a source that the project does not track. A package set has
     /// none.
     pub(super) fn with_omitted(&self, path: &Path, exclude: &[Glob]) -> Result<Vec<Glob>, Fault> {
-        if !self.watch.report
-            || !self.request.split(path).0.is_empty()
-            || !self.request.host_path(path).is_dir()
-        {
+        if !self.watch.report || !self.request.split(path).0.is_empty() {
             return Ok(exclude.into());
         }
         Ok(match self.omitted.borrow_mut().entry((path.into(), exclude.into())) {
@@ -167,6 +164,14 @@ impl Session {
         let bytes = self.request.read(path)?;
         let used = FileUse::Import { path: path.into(), hash: blake3::hash(&bytes).into() };
         self.uses.borrow_mut().insert(used);
+        if bytes.contains(&b'\r') {
+            let patterns = self.with_omitted(path, &[]).map_err(|it| it.to_string())?;
+            if patterns.contains(&store::Conversion::UnixLines.pattern(b"")) {
+                // As a source, the file is converted in a release too.
+                self.pack(path, &patterns).map_err(|it| it.to_string())?;
+                return Ok(store::Conversion::unix_lines(&bytes));
+            }
+        }
         Ok(bytes)
     }
 

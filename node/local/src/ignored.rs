@@ -51,6 +51,23 @@ impl Checkout {
         walk.omitted.iter().map(|path| pattern(path, &walk.kept)).collect()
     }
 
+    /// Returns the patterns that give `path` and the files below it the form that Git has recorded.
+    pub fn conversions(&self, path: &Path) -> Vec<Glob> {
+        let all = self.listing.iter().flat_map(|it| &it.conversions);
+        all.filter_map(|(file, it)| {
+            Some(it.pattern(file.strip_prefix(path).ok()?.as_os_str().as_encoded_bytes()))
+        })
+        .collect()
+    }
+
+    /// Returns `true` if a source needs a submodule that is not checked out.
+    pub fn lacks_submodule(&self, path: &Path, exclude: &[Glob]) -> bool {
+        let is_excluded =
+            |path: &Path| exclude.iter().any(|it| it.matches(path.as_os_str().as_encoded_bytes()));
+        let absent = self.listing.iter().flat_map(|it| &it.absent);
+        absent.flat_map(|it| it.strip_prefix(path)).any(|it| !it.ancestors().any(is_excluded))
+    }
+
     fn walk<'w>(&'w self, directory: &'w Path, exclude: &'w [Glob]) -> io::Result<Walk<'w>> {
         let mut walk = Walk {
             directory,

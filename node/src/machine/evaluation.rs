@@ -54,6 +54,9 @@ impl Machine {
     /// Adds the sources of an evaluation to the store.
     pub fn add_sources(&self, store: &Store, evaluation: &Evaluation) -> Result<()> {
         for source in &evaluation.sources {
+            if source.lacks_submodule() {
+                self.notify(super::Event::SubmoduleMissing(&source.path));
+            }
             if store.contains(&source.hash) {
                 continue;
             }

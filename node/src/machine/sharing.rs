@@ -49,14 +49,16 @@ impl Machine {
     /// Copies a project as a package set, without the names that begin with a dot.
     pub(super) fn copy_project(&self, root: &Path, allowed: Allowed) -> Result<Tree> {
         let mut exclude = Vec::from_iter(Glob::new("**/.*"));
+        let checkout = Checkout::new(root);
         if !allowed.ignored {
-            let mut omitted = Checkout::new(root).omitted(root, &exclude)?;
+            let mut omitted = checkout.omitted(root, &exclude)?;
             omitted.retain(|it| !exclude[0].matches(it.as_str().as_bytes()));
             if !omitted.is_empty() {
                 self.notify(Event::Omitted(&omitted));
             }
             exclude.extend(omitted);
         }
+        exclude.extend(checkout.conversions(root));
         Ok(Tree::copy(self.cache(), root, &exclude)?)
     }
 

@@ -7,6 +7,8 @@ use std::{
     process::{Command, Output},
 };
 
+use store::Conversion;
+
 /// The absolute paths of the files below a directory that Git does not ignore.
 #[derive(Default)]
 pub(super) struct Listing {
@@ -14,17 +16,31 @@ pub(super) struct Listing {
     untracked: BTreeSet<PathBuf>,
     /// The inner repositories that Git cannot read. All their files count as untracked.
     unreadable: Vec<PathBuf>,
+    /// What gives the files the form that they have in the index.
+    pub(super) conversions: Vec<(PathBuf, Conversion)>,
+    /// The submodules that are not checked out.
+    pub(super) absent: Vec<PathBuf>,
 }
 
 impl Listing {
     /// Returns `None` if Git is missing, or cannot read the repository.
     pub(super) fn of(directory: &Path) -> Option<Self> {
-        let output =
-            git(directory, &["ls-files", "-zt", "--cached", "--others", "--exclude-standard"])?;
+        let settings = Settings::of(directory);
+        let mut args = vec!["ls-files", "-zts", "--cached", "--others", "--exclude-standard"];
+        // With this option, Git reads every file.
+        args.extend((settings.all_crlf || settings.text_crlf).then_some("--eol"));
+        let output = git(directory, &args)?;
         let mut listing = Self::default();
         for line in output.stdout.split(|byte| *byte == 0) {
-            let [tag, b' ', name @ ..] = line else { continue };
+            let [tag, b' ', rest @ ..] = line else { continue };
+            let count = 1 + usize::from(*tag != b'?') + usize::from(args.contains(&"--eol"));
+            let name = rest.splitn(count, |byte| *byte == b'\t').last()?;
+            let facts = String::from_utf8_lossy(&rest[..rest.len() - name.len()]);
             let path = directory.join(platform::trees::host_name(name));
+            listing.conversions.extend(settings.conversions(&facts).map(|it| (path.clone(), it)));
+            if facts.starts_with("160000") && !path.join(".git").exists() {
+                listing.absent.push(path.clone());
+            }
             if *tag == b'?' { &mut listing.untracked } else { &mut listing.tracked }
                 .insert(path.clone());
             let is_inner = |it: PathBuf| it == path && it != directory;
@@ -33,6 +49,8 @@ impl Listing {
                     Self::of(&path).unwrap_or(Self { unreadable: vec![path], ..Self::default() });
                 listing.unreadable.append(&mut submodule.unreadable);
                 listing.tracked.append(&mut submodule.tracked);
+                listing.conversions.append(&mut submodule.conversions);
+                listing.absent.append(&mut submodule.absent);
                 listing.untracked.append(&mut submodule.untracked);
             }
         }
@@ -49,6 +67,54 @@ impl Listing {
 
     pub(super) fn has_untracked(&self, path: &Path) -> bool {
         has_below(&self.untracked, path) || self.unreadable.iter().any(|it| path.starts_with(it))
+    }
+}
+
+/// The settings with which a clean checkout differs from its index.
+#[derive(Default)]
+struct Settings {
+    lacks_modes: bool,
+    lacks_symlinks: bool,
+    all_crlf: bool,
+    text_crlf: bool,
+}
+
+impl Settings {
+    fn of(directory: &Path) -> Self {
+        let names = r"^core\.(filemode|symlinks|autocrlf|eol)$";
+        let found = git(directory, &["config", "--get-regexp", names])
+            .map(|it| it.stdout)
+            .unwrap_or_default();
+        let mut settings = Self::default();
+        for line in String::from_utf8_lossy(&found).to_lowercase().lines() {
+            let (name, value) = line.split_once(' ').unwrap_or((line, "true"));
+            let is_off = ["false", "no", "off", "0", ""].contains(&value);
+            match name {
+                "core.filemode" => settings.lacks_modes = is_off,
+                "core.symlinks" => settings.lacks_symlinks = is_off,
+                "core.autocrlf" => settings.all_crlf = !is_off,
+                _ => settings.text_crlf = value == "crlf",
+            }
+        }
+        settings
+    }
+
+    /// `facts` is what `git ls-files` prints before a name.
+    fn conversions(&self, facts: &str) -> impl Iterator<Item = Conversion> {
+        let has = |it| facts.contains(it);
+        let is_text = has("attr/text") || self.all_crlf && !has("attr/-text");
+        [
+            (self.lacks_modes && facts.starts_with("100755"), Conversion::Executable),
+            (self.lacks_modes && facts.starts_with("100644"), Conversion::NotExecutable),
+            (self.lacks_symlinks && facts.starts_with("120000"), Conversion::Symlink),
+            // A file with `eol=crlf` has the same bytes in every checkout.
+            (
+                is_text && has("i/lf") && (has("w/crlf") || has("w/mixed")) && !has("eol=crlf"),
+                Conversion::UnixLines,
+            ),
+        ]
+        .into_iter()
+        .filter_map(|(applies, it)| applies.then_some(it))
     }
 }
 
