@@ -4,6 +4,7 @@ function(lock)
   local version = get(lock, 'lockfileVersion');
   local all =
     if std.member([2, 3], version) then lock.packages
+    else if version == null then error 'package-lock.json has no `lockfileVersion`; run `npm install`'
     else error 'package-lock.json has version %s; run `npm install --lockfile-version 3`' % version;
   local segments(path) = if path == '' then [''] else std.split('/' + path, '/node_modules/');
   // The field `name` is set for aliases.

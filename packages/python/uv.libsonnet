@@ -6,7 +6,9 @@ function(assize, text, python)
   local parsed = assize.parseToml(text);
   local required = get(parsed, 'requires-python', '');
   local all =
-    if get(parsed, 'version') != 1 then
+    if !('version' in parsed) then
+      error 'uv.lock has no `version`; run `uv lock`'
+    else if get(parsed, 'version') != 1 then
       error 'uv.lock has version %s; only version 1 is supported' % get(parsed, 'version')
     // uv omits the markers that follow from these two fields.
     else if !markers.satisfies(required) then
