@@ -160,7 +160,8 @@ pub(crate) fn evidence_error(path: &Path, error: &EvidenceError) -> CliError {
             Code::Failed
         }
     };
-    CliError::from_error(code, error).detail(format!("in `{}`", path.display()))
+    let failed = CliError::from_error(code, error).detail(format!("in `{}`", path.display()));
+    match error { EvidenceError::Magic => failed.hint("evidence is binary, so a conversion to CRLF or UTF-16 destroys it; write it with `-o FILE`"), _ => failed }
 }
 
 /// Reports the items of unknown kinds in a file.

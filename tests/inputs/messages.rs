@@ -94,3 +94,28 @@ fn node_starts_without_a_name_server() {
     );
     assert!(status.contains("/ip4/127.0.0.1"), "{status}");
 }
+
+#[test]
+fn doctor_finds_broken_programs_and_ports_in_use() {
+    let sandbox = project("");
+    sandbox.script("assize install numbers.numbers; assize doctor; rm ../home/bin/numbers; echo junk >../home/bin/numbers");
+    let finds = |text: &str| {
+        let out = sandbox.run(["doctor"]).out;
+        assert!(out.contains(text), "{out}")
+    };
+    finds("assize upgrade numbers");
+    sandbox.script("assize upgrade numbers; assize doctor; chmod u+w ../home/cas/*/*; truncate -s 100 ../home/cas/*/*");
+    finds("`numbers` is damaged");
+    let taken = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let port = taken.local_addr().unwrap().port();
+    sandbox.configure(&format!("{{ watch: {{ attesters: ['bob'] }}, network: {{ listen: ['/ip4/127.0.0.1/tcp/{port}'] }} }}"));
+    finds("✘ ports");
+    finds("! watch");
+}
+
+#[test]
+fn policy_in_use_needs_no_change() {
+    let sandbox = project("");
+    sandbox.configure("{ policy: 'one', share: [] }").ok(["policy", "use", "one"]);
+    sandbox.fails(&["policy", "use", "local-only"], 12, &["by hand"]);
+}

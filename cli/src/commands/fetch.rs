@@ -93,7 +93,7 @@ impl Fetch {
         let outputs =
             plan.accepted().map_err(CliError::from).map_err(|error| match error.code {
                 Code::Pending if self.wait.is_some() => {
-                    error.hint("wait longer, or run `assize build` to build it here")
+                    error.hint("run `assize build` to build it here, or wait longer if other builders have not voted")
                 }
                 _ => error,
             })?;

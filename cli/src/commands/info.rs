@@ -18,7 +18,7 @@ use crate::args::ProjectArgs;
 #[derive(clap::Args, Debug)]
 #[command(after_help = examples!("assize info lua", "assize info ripgrep --json"))]
 pub(crate) struct Info {
-    /// Package, or release such as `alice/tally`
+    /// Package, or release such as `alice/tally` or its link
     #[arg(value_name = "ATTR")]
     attribute: String,
 
@@ -32,7 +32,10 @@ pub(crate) struct Info {
 
 impl Info {
     pub(crate) fn run(self, context: &Context) -> Result<ExitCode, CliError> {
-        let project = context.machine.project_for_program(&self.project.get(), &self.attribute)?;
+        let project = match self.attribute.contains("://") {
+            true => self.project.get(),
+            false => context.machine.project_for_program(&self.project.get(), &self.attribute)?,
+        };
         let (entry, supply) =
             context.machine.describe(&project, &self.attribute).map_err(search_hint)?;
         let mut programs = context.machine.profile()?.programs()?;
@@ -79,6 +82,14 @@ pub(super) fn search_hint(error: node::machine::Error) -> CliError {
     }
 }
 
+/// Replaces the Markdown links in a text by their labels.
+fn without_links(text: &str) -> String {
+    let mut parts = text.split("](");
+    let first = parts.next().into_iter();
+    String::from_iter(first.chain(parts.map(|it| it.split_once(')').map_or(it, |it| it.1))))
+        .replace('[', "")
+}
+
 fn rows(entry: Entry, supply: &Supply) -> Vec<(&'static str, String)> {
     let optional = [
         ("other names", Some(entry.aliases.join(", ")).filter(|it| !it.is_empty())),
@@ -87,7 +98,7 @@ fn rows(entry: Entry, supply: &Supply) -> Vec<(&'static str, String)> {
         ("prebuilt", entry.about.prebuilt),
         (
             "differences",
-            entry.differences.or(Some(
+            entry.differences.as_deref().map(without_links).or(Some(
                 "none recorded; like all programs, it starts no processes or threads".into(),
             )),
         ),
@@ -122,7 +133,7 @@ fn rows(entry: Entry, supply: &Supply) -> Vec<(&'static str, String)> {
                 (
                     "missing",
                     format!(
-                        "`{it}`, which no registry has; join a group, or add a peer that has it"
+                        "`{it}`, which no registry has; it must come from a peer, or from the mirror of a group"
                     ),
                 )
             }));

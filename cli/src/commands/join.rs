@@ -32,6 +32,13 @@ impl Join {
     pub(crate) fn run(self, context: &Context) -> Result<ExitCode, CliError> {
         let machine = &context.machine;
         let plan = if Address::is_meant(&self.group) {
+            if self.group.contains("#key:") {
+                return Err(CliError::new(
+                    report::exit::Code::Usage,
+                    "this link names a release, not a group",
+                )
+                .hint("pass it to `assize info` or `assize install`"));
+            }
             let link: Link = self.group.parse().map_err(Error::Link)?;
             machine.plan_join(machine.open_link(link.clone())?, Some(link.address))?
         } else {

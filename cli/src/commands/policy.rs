@@ -123,6 +123,12 @@ fn use_policy(context: &Context, text: &str) -> Result<(), CliError> {
     };
     let path = context.machine.config_file();
     if path.exists() && !is_generated_config(path) {
+        let wanted = serde_json::from_str(&policy)
+            .unwrap_or_else(|_| Value::from(policy.trim_matches('\'')));
+        if context.machine.config().is_ok_and(|it| it.policy == Some(wanted)) {
+            context.tell(&format!("`{}` already has this policy", path.display()));
+            return Ok(());
+        }
         let what = format!("`{}` was written by hand, so it is not changed", path.display());
         return Err(
             CliError::new(Code::Policy, what).hint(format!("set `policy: {policy}` in that file"))

@@ -74,8 +74,9 @@ impl Push {
             context.machine.push(&self.place, kind, builder)?;
         let link =
             group.map(|it| Link::new(&it, self.url.clone())).transpose().map_err(Error::Link)?;
+        let address = link.as_ref().map(|it| it.address.clone()).or(self.url);
         let link = link.map(|it| it.to_string());
-        let url = self.url.as_ref().map_or("URL/".into(), ToString::to_string);
+        let url = address.as_ref().map_or("URL/".into(), ToString::to_string);
         let releases =
             Vec::from_iter(releases.iter().map(|(key, name)| format!("{url}#{key}/{name}")));
         let bytes = archives.iter().sum();
@@ -94,7 +95,7 @@ impl Push {
         ));
         link.iter().try_for_each(|it| output::say(&format!("assize join {}", quote(it))))?;
         releases.iter().try_for_each(|it| output::say(&format!("assize install {}", quote(it))))?;
-        if !releases.is_empty() && self.url.is_none() {
+        if !releases.is_empty() && address.is_none() {
             context.tell("replace `URL` with the address of the mirror, or add `--url URL`");
         }
         Ok(ExitCode::SUCCESS)

@@ -177,6 +177,9 @@ fn print(context: &Context, wanted: impl Fn(&Name) -> bool) -> Result<(), CliErr
 
 /// Prints the notes about the policy, which may have changed with the roster.
 fn print_policy_notes(context: &Context, before: Option<String>) {
+    for name in context.machine.unknown_watched().unwrap_or_default() {
+        context.tell(&format!("note: the setting `watch.attesters` has the unknown name `{name}`"));
+    }
     match context.machine.compiled_policy() {
         Ok(policy) => policy.notes().iter().for_each(|note| context.tell(&format!("note: {note}"))),
         Err(error) => {
@@ -222,8 +225,12 @@ fn accepted(context: &Context, store: &Arc<Store>) -> Result<BTreeSet<ActionId>,
 fn remove(context: &Context, name: &Name) -> Result<(), CliError> {
     let store = context.machine.store()?;
     if context.machine.group()?.is_some_and(|it| it.members().get(name).is_some()) {
-        context
-            .tell(&format!("note: the group's member `{name}` stays, until its admins remove it"));
+        let what = format!("the group's member `{name}` stays, until its admins remove it");
+        if context.machine.roster().read()?.get(name).is_none() {
+            return Err(CliError::new(Code::NotFound, what)
+                .hint("to count only the others, name them in `assize policy use`"));
+        }
+        context.tell(&format!("note: {what}"));
     }
     let before = accepted(context, &store)?;
     let rule = general_rule(context);

@@ -53,7 +53,8 @@ impl FromStr for Address {
     type Err = LinkError;
 
     fn from_str(text: &str) -> Result<Self, LinkError> {
-        let url = Url::parse(&format!("{}/", text.trim().trim_end_matches('/'))).ok();
+        let text = text.trim_matches(|c: char| c.is_whitespace() || "<>\u{feff}".contains(c));
+        let url = Url::parse(&format!("{}/", text.trim_end_matches('/'))).ok();
         let is_plain = |url: &Url| {
             matches!(url.scheme(), "http" | "https")
                 && !url.authority().contains('@')

@@ -257,8 +257,9 @@ fn add<T: PartialEq>(list: &mut Vec<T>, items: impl Iterator<Item = T>) {
 }
 
 fn remove(terms: &mut Terms, members: &mut Roster, name: &str) -> Result<()> {
+    let pasted = protocol::text::pasted(name);
     let address = name.parse().map(|it: Address| it.to_string()).unwrap_or_default();
-    let removed = terms.admins.extract_if(.., |it| it.to_string() == name).count()
+    let removed = terms.admins.extract_if(.., |it| it.to_string() == pasted).count()
         + terms.mirrors.extract_if(.., |it| *it == address).count();
     match name.parse().ok().and_then(|name| members.remove(&name).ok()) {
         Some(member) => terms

@@ -93,7 +93,12 @@ impl Machine {
 
     /// Describes a package or a release. May download accepted outputs that its evaluation reads.
     pub fn describe(&self, project: &Project, attribute: &str) -> Result<(Entry, Supply)> {
+        if mirror::Address::is_meant(attribute) {
+            let author: super::authors::AuthorLink = attribute.parse()?;
+            return self.trusting(&author)?.describe(project, &author.reference().to_string());
+        }
         let is_alone = self.group()?.is_none()
+            && self.author.is_none()
             && (self.attesters()?.is_empty()
                 || PeersFile::new(self.home()).read()?.peers.is_empty()
                     && NodeClient::connect(self.home()).is_err());

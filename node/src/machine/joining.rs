@@ -71,7 +71,10 @@ impl Machine {
         let policy = Policy::compile(own.as_ref().unwrap_or(&terms.policy), &roster, now);
         Ok(JoinPlan {
             before,
-            policy: policy.map_err(TrustStateError::Policy)?,
+            policy: policy.map_err(|error| match own {
+                Some(_) => Error::BreaksPolicy(error.into()),
+                None => TrustStateError::Policy(error).into(),
+            })?,
             has_own_policy: own.is_some(),
             after: Membership { chain, address: address.map(|it| it.to_string()) },
         })

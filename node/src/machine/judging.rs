@@ -114,6 +114,13 @@ impl Machine {
         })
     }
 
+    /// Returns the names in the setting `watch.attesters` that stand for nobody.
+    pub fn unknown_watched(&self) -> Result<Vec<protocol::name::Name>> {
+        let (roster, mut names) = (self.attesters()?, self.config()?.watch.attesters);
+        names.retain(|name| roster.get(name).is_none() && !roster.groups().contains(name));
+        Ok(names)
+    }
+
     /// Returns the key of an attester. `text` is a key, `self`, or a name in the roster.
     pub fn find_attester(&self, text: &str) -> Result<AttesterKey> {
         let key = protocol::text::pasted(text);

@@ -123,7 +123,7 @@ impl From<node::judgement::TrustStateError> for CliError {
             TrustStateError::Own(_) => Self::from_error(Code::Policy, &error)
                 .hint("this machine is `self`; remove the other name with `assize trust remove NAME`"),
             TrustStateError::Policy(_) => Self::from_error(Code::Policy, &error).hint(
-                "run `assize trust list` to see the names that rules can use, then fix `policy` in the configuration",
+                "run `assize trust list` to see the names that rules can use, which a new version of your group may have changed, then fix `policy` in the configuration",
             ),
             TrustStateError::Lookup(lookup) => lookup_error(lookup),
         }

@@ -1,6 +1,9 @@
 //! Reads the files and settings that other commands need, with the functions that they use.
 
-use std::path::Path;
+use std::{
+    net::{TcpListener, UdpSocket},
+    path::Path,
+};
 
 use node::{
     Machine,
@@ -19,7 +22,7 @@ use super::{Check, State};
 /// Returns what it has found, or `None` if there is nothing to say.
 type Probe = fn(&Machine) -> Result<Option<String>, CliError>;
 
-const PROBES: [(&str, Probe); 9] = [
+const PROBES: [(&str, Probe); 12] = [
     ("roster", |it| Ok(Some(count(it.roster().read()?.len(), "attester")))),
     ("group", |it| {
         let Some(group) = it.group()? else { return Ok(None) };
@@ -38,7 +41,16 @@ const PROBES: [(&str, Probe); 9] = [
         Ok(node::fetch::check_proxies().map(|()| None).map_err(|e| Error::Fetch(e.into()))?)
     }),
     ("executor", |it| Ok(it.check_helpers().map(|()| None)?)),
+    ("watch", |it| match it.unknown_watched()?.first() {
+        Some(name) => {
+            Err(CliError::new(Code::NotFound, format!("unknown attester or group `{name}`"))
+                .hint("add it with `assize trust add`, or remove it from `watch.attesters`"))
+        }
+        None => Ok(None),
+    }),
+    ("ports", ports),
     ("programs", programs),
+    ("launchers", launchers),
     ("project", project),
 ];
 
@@ -61,8 +73,12 @@ pub(super) fn checks(context: &Context) -> Vec<Check> {
                 return None;
             }
             reported.push(found.clone());
-            // The machine itself is in order, whatever is in the current directory.
-            let state = if name == "project" { State::Warning } else { State::Bad };
+            // Assize itself works in spite of these faults.
+            let state = if ["project", "watch", "launchers"].contains(&name) {
+                State::Warning
+            } else {
+                State::Bad
+            };
             Some(Check::problem(state, name, found, hint.unwrap_or("repair or remove the file")))
         }
     };
@@ -75,12 +91,49 @@ fn programs(machine: &Machine) -> Result<Option<String>, CliError> {
     let programs = profile.programs()?;
     for (name, program) in &programs {
         profile.allowed(name, program)?;
+        if store.contains(&program.nar) && store.open_nar(&program.nar).is_err() {
+            return Err(CliError::new(Code::Failed, format!("the archive of `{name}` is damaged"))
+                .hint("run `assize store verify`"));
+        }
         if !store.contains(&program.nar) || !profile.bin().join(name.as_str()).exists() {
             return Err(CliError::new(Code::Failed, format!("files of `{name}` are missing"))
                 .hint(format!("run `assize upgrade {name}`")));
         }
     }
     Ok(Some(format!("{} installed", programs.len())))
+}
+
+fn launchers(machine: &Machine) -> Result<Option<String>, CliError> {
+    let profile = machine.profile()?;
+    match profile.programs()?.keys().find(|it| !profile.has_launcher(it)) {
+        Some(name) => {
+            Err(CliError::new(Code::Failed, format!("the command `{name}` cannot start Assize"))
+                .hint(format!("run `assize upgrade {name}`")))
+        }
+        None => Ok(None),
+    }
+}
+
+fn ports(machine: &Machine) -> Result<Option<String>, CliError> {
+    if node::net::control::NodeClient::connect(machine.home()).is_ok() {
+        return Ok(None);
+    }
+    for address in machine.config()?.network.listen.iter().flatten().map(ToString::to_string) {
+        let ["", "ip4" | "ip6", host, kind, port, ..] = Vec::from_iter(address.split('/'))[..]
+        else {
+            continue;
+        };
+        let Ok(port @ 1..) = port.parse::<u16>() else { continue };
+        let bound = match kind {
+            "udp" => UdpSocket::bind((host, port)).map(drop),
+            _ => TcpListener::bind((host, port)).map(drop),
+        };
+        bound.map_err(|e| {
+            CliError::new(Code::Failed, format!("a node cannot listen on {address}: {e}"))
+                .hint("change the setting `network.listen`")
+        })?;
+    }
+    Ok(None)
 }
 
 fn project(machine: &Machine) -> Result<Option<String>, CliError> {

@@ -17,6 +17,14 @@ impl Profile {
         self.directory.join("assize")
     }
 
+    /// Returns `true` if the launcher of an installed command would start Assize.
+    pub fn has_launcher(&self, command: &Name) -> bool {
+        let text = local::document::read(&self.bin().join(command.as_str()), 64 << 10);
+        text.is_ok_and(|it| it.is_some_and(|it| it.contains(LAUNCH)))
+            && (self.executable_link().exists()
+                || search_path().iter().any(|it| it.join("assize").exists()))
+    }
+
     /// Points the launchers at the running executable. Package managers keep each version in its own
     /// directory, so the name under which the user finds it lasts longer than its real path.
     pub(super) fn link_executable(&self) -> Result<(), ProfileError> {
