@@ -16,7 +16,7 @@ pub(super) struct Listing {
     untracked: BTreeSet<PathBuf>,
     /// The inner repositories that Git cannot read. All their files count as untracked.
     unreadable: Vec<PathBuf>,
-    /// What gives the files the form that they have in the index.
+    /// The changes that give files the form that they have in the index.
     pub(super) conversions: Vec<(PathBuf, Conversion)>,
     /// The submodules that are not checked out.
     pub(super) absent: Vec<PathBuf>,

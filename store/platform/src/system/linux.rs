@@ -1,4 +1,4 @@
-//! Linux.
+//! The calls that only Linux has.
 
 use std::{
     fs, io,
