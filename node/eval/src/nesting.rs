@@ -26,9 +26,9 @@ pub(super) const TREE_DEPTH_MAX: usize = 10_000;
 pub(super) enum Kind {
     /// `import`: the file is parsed and evaluated.
     Code,
-    /// `importstr`.
+    /// `importstr`: the file becomes a string.
     Text,
-    /// `importbin`.
+    /// `importbin`: the file becomes an array of bytes.
     Data,
 }
 
