@@ -273,6 +273,10 @@ pub fn copy_dir(from: &Path, to: &Path) {
     for entry in fs::read_dir(from).expect("a directory") {
         let entry = entry.expect("an entry");
         let (source, target) = (entry.path(), to.join(entry.file_name()));
+        if let Ok(link) = fs::read_link(&source) {
+            std::os::unix::fs::symlink(link, &target).expect("a symlink");
+            continue;
+        }
         if source.is_dir() {
             copy_dir(&source, &target);
             continue;
