@@ -8,10 +8,11 @@ use std::path::Path;
 
 use bzip2::bufread::BzDecoder;
 use flate2::bufread::GzDecoder;
-use lzma_rust2::{LzipReader, XzReader};
+use lzma_rust2::{LzipReader, LzmaReader, XzReader};
 use ruzstd::decoding::errors::{FrameDecoderError, ReadFrameHeaderError};
 use ruzstd::decoding::{BlockDecodingStrategy, FrameDecoder};
 
+use crate::lzw::LzwReader;
 use crate::problem::Problem;
 
 /// Maximum size of a decompression window, in KiB. Large enough for `zstd --long` and `xz -9`.
@@ -26,6 +27,8 @@ pub(crate) enum Compression {
     Bzip2,
     Zstd,
     Lzip,
+    Lzma,
+    Lzw,
 }
 
 impl Compression {
@@ -36,6 +39,9 @@ impl Compression {
             [0x1f, 0x8b, 8, ..] => Some(Self::Gzip),
             [0xfd, b'7', b'z', b'X', b'Z', 0, ..] => Some(Self::Xz),
             [b'L', b'Z', b'I', b'P', 1, ..] => Some(Self::Lzip),
+            // The usual properties, and the start of a window size. A tar entry named `]` has more zeros.
+            [0x5d, 0, a, b, c, ..] if [*a, *b, *c] != [0; 3] => Some(Self::Lzma),
+            [0x1f, 0x9d, ..] => Some(Self::Lzw),
             // Next comes a magic number: the digits of pi for a block, or those of sqrt(pi) for the
             // end of the stream.
             [b'B', b'Z', b'h', b'1'..=b'9', 0x31, 0x41, ..]
@@ -47,8 +53,8 @@ impl Compression {
     }
 
     /// Returns a reader for the decompressed content of `file`.
-    pub(crate) fn reader<'a>(self, file: impl BufRead + 'a) -> Box<dyn Read + 'a> {
-        match self {
+    pub(crate) fn reader<'a>(self, file: impl BufRead + 'a) -> io::Result<Box<dyn Read + 'a>> {
+        Ok(match self {
             Self::Gzip => Streams::boxed(file, 0x1f, GzDecoder::new, GzDecoder::into_inner),
             Self::Xz => {
                 let open = |file| XzReader::new_mem_limit(file, false, WINDOW_KIB);
@@ -58,7 +64,9 @@ impl Compression {
             Self::Zstd => Box::new(ZstdReader::new(file)),
             // The format itself limits the window to 512 MiB.
             Self::Lzip => Box::new(LzipReader::new(file)),
-        }
+            Self::Lzma => Box::new(LzmaReader::new_mem_limit(file, WINDOW_KIB, None)?),
+            Self::Lzw => Box::new(LzwReader::new(file)?),
+        })
     }
 
     /// Returns the name of the decompressed file, which is the name of `archive` without its
@@ -70,6 +78,8 @@ impl Compression {
             Self::Bzip2 => ".bz2",
             Self::Zstd => ".zst",
             Self::Lzip => ".lz",
+            Self::Lzma => ".lzma",
+            Self::Lzw => ".Z",
         };
         let name = archive.file_name().unwrap_or_default().to_string_lossy();
         match name.strip_suffix(suffix) {

@@ -25,6 +25,9 @@ pub const TARGET_BYTES: usize = 4095;
 /// The start of a file in which macOS keeps the attributes of another file.
 const APPLE_DOUBLE: [u8; 4] = [0, 5, 0x16, 7];
 
+/// Maximum number of symlinks in a path, as on Linux.
+const LINKS_MAX: usize = 40;
+
 const METADATA: &str = "left out metadata of macOS";
 
 /// The selection of entries from an archive, and their new names.
@@ -116,6 +119,10 @@ impl<'a> Destination<'a> {
         if place.is_root() {
             return if is_directory { Ok(None) } else { Err(Problem::Nameless) };
         }
+        let (named, place) = (place.clone(), self.resolve(place));
+        if named != place {
+            self.notices.add("unpacked through a symlink", format!("{named} as {place}"));
+        }
         let is_escaped = str::from_utf8(name).is_err();
         if is_escaped {
             self.notices.add("renamed, because the name is not UTF-8", &place);
@@ -192,7 +199,10 @@ impl<'a> Destination<'a> {
     /// a copy can't be distinguished from a hard link.
     pub(crate) fn hard_link(&mut self, path: &Relative, target: &[u8]) -> Result<(), Problem> {
         let name = parse(target)?;
-        let found = self.place(&name).and_then(|it| Some((self.unpacked.get(&it)?.clone(), it)));
+        let found = self
+            .place(&name)
+            .map(|it| self.resolve(it))
+            .and_then(|it| Some((self.unpacked.get(&it)?.clone(), it)));
         let original = match found {
             // tar writes this for a file that its arguments name twice.
             Some((Unpacked::File | Unpacked::Symlink(_), original)) if original == *path => {
@@ -216,7 +226,7 @@ impl<'a> Destination<'a> {
         }
         for (path, entry) in &self.unpacked {
             let Unpacked::Symlink(target) = entry else { continue };
-            if self.stays_inside(path, target) {
+            if self.inside(path, target).is_some() {
                 let place = path.on(&self.root);
                 tree::symlink(Path::new(target), &place)
                     .map_err(|error| taken(&place, error.source).of(path.as_str().as_bytes()))?;
@@ -231,7 +241,8 @@ impl<'a> Destination<'a> {
         Ok(self.notices.into_lines())
     }
 
-    fn stays_inside(&self, link: &Relative, target: &str) -> bool {
+    /// Returns the path to which a symlink leads, unless it may lead outside.
+    fn inside(&self, link: &Relative, target: &str) -> Option<String> {
         let mut at: Vec<&str> = link.components().collect();
         at.pop();
         for component in target.split('/').filter(|it| !matches!(*it, "" | ".")) {
@@ -241,11 +252,11 @@ impl<'a> Destination<'a> {
             }
             let left = Relative::parse(at.join("/").as_bytes());
             if !left.is_ok_and(|it| self.unpacked.get(&it) == Some(&Unpacked::Directory)) {
-                return false;
+                return None;
             }
             at.pop();
         }
-        !target.starts_with('/')
+        (!target.starts_with('/')).then(|| at.join("/"))
     }
 
     fn place(&self, path: &Relative) -> Option<Relative> {
@@ -258,6 +269,22 @@ impl<'a> Destination<'a> {
             Some(to.join(&below))
         });
         Some(renamed.unwrap_or(path))
+    }
+
+    /// Replaces the parents of `path` that are symlinks to unpacked directories.
+    fn resolve(&self, mut path: Relative) -> Relative {
+        for _ in 0..LINKS_MAX {
+            let Some(real) = path.ancestors().find_map(|link| {
+                let Unpacked::Symlink(target) = self.unpacked.get(&link)? else { return None };
+                let target = Relative::parse(self.inside(&link, target)?.as_bytes()).ok()?;
+                let exists = target.is_root() || self.unpacked.contains_key(&target);
+                exists.then_some(target.join(&path.below(&link)?))
+            }) else {
+                break;
+            };
+            path = real;
+        }
+        path
     }
 
     /// Creates the parent directories of `path`, and removes an earlier version of it.

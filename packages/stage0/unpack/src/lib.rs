@@ -21,6 +21,7 @@
 mod ar;
 mod compression;
 pub mod destination;
+mod lzw;
 mod names;
 mod notices;
 mod problem;
@@ -88,7 +89,10 @@ fn entries(archive: &Path, dest: &Path, choice: &Choice) -> Result<Vec<String>, 
     } else if ar::is_ar(&start) {
         ar::unpack(&mut file, &mut destination)?;
     } else if let Some(compression) = Compression::of(&start) {
-        let mut content = BufReader::with_capacity(BUFFER_BYTES, compression.reader(file));
+        let mut content = BufReader::with_capacity(
+            BUFFER_BYTES,
+            compression.reader(file).map_err(Problem::Read)?,
+        );
         let start = self::start(&mut content)?;
         let mut content = start.as_slice().chain(content);
         if tar::is_tar(&start) {
@@ -98,8 +102,6 @@ fn entries(archive: &Path, dest: &Path, choice: &Choice) -> Result<Vec<String>, 
         }
     } else if tar::is_tar(&start) {
         tar::unpack(&mut file, &mut destination)?;
-    } else if matches!(start[..], [0x1f, 0x9d, ..] | [0x5d, 0, 0, ..]) {
-        return Err(Problem::Unsupported("the old formats .Z and .lzma").into());
     } else if zip::has_directory(&mut file) {
         zip::unpack(&mut file, &mut destination)?;
     } else {

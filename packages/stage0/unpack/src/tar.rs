@@ -2,7 +2,7 @@
 //! extended headers.
 //!
 //! Parsing is strict wherever other tools disagree with each other, because attacks exploit such
-//! differences. Headers must have valid checksums. No entry can follow the end marker.
+//! differences. Headers must have valid checksums. No entry after the end marker counts.
 
 use std::io::{ErrorKind, Read};
 
@@ -336,16 +336,15 @@ fn block(archive: &mut dyn Read) -> Result<Block, Problem> {
     }
 }
 
-/// Returns `true` if anything but zeros follows the end marker, such as a signature. An entry there
-/// is an error, because tools disagree on it. Reading to the end also verifies the checksum of the
-/// compressed data.
+/// Returns `true` if anything but zeros follows the end marker, such as a signature or a second
+/// archive. Reading to the end also verifies the checksum of the compressed data.
 fn has_trailer(archive: &mut dyn Read) -> Result<bool, Problem> {
     let mut has_data = false;
     loop {
         match crate::start(archive) {
             Ok(block) if block.is_empty() => return Ok(has_data),
             Ok(block) if is_zero(&block) => {}
-            Ok(block) if is_tar(&block) => return Err(Problem::TrailingData),
+
             Ok(_) => has_data = true,
             Err(Problem::Read(error)) if error.get_ref().is_some_and(|it| it.is::<Problem>()) => {
                 return Ok(true);

@@ -5,7 +5,7 @@
 //! in the same archive. Therefore, both must have the same name and compression method, and entries
 //! must not overlap.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::io::{BufRead, Read, Seek, SeekFrom};
 
 use deflate64::Deflate64Decoder;
@@ -52,7 +52,7 @@ pub(crate) fn unpack<R: BufRead + Seek>(
 ) -> Result<(), EntryProblem> {
     let directory = Directory::find(archive)?;
     let mut used = Used::default();
-    let mut seen = BTreeSet::new();
+    destination.has_versions = true;
     if directory.has_trailer {
         destination.notices.add("ignored", Problem::TrailingData);
     }
@@ -66,13 +66,7 @@ pub(crate) fn unpack<R: BufRead + Seek>(
         entry
             .seek_content(archive, directory.start, &mut used)
             .map_err(|problem| problem.of(&entry.name))?;
-        if seen.insert((entry.name.clone(), entry.kind, entry.size, entry.crc)) {
-            entry.unpack(archive, destination).map_err(|problem| problem.of(&entry.name))?;
-        } else if !entry.path.ends_with(b"/") {
-            destination
-                .notices
-                .add("in the archive twice, with the same checksum", names::escape(&entry.path));
-        }
+        entry.unpack(archive, destination).map_err(|problem| problem.of(&entry.name))?;
     }
     if at != directory.end {
         return Err(MALFORMED.into());
@@ -307,9 +301,9 @@ impl Entry {
             0 => Box::new(&mut packed),
             8 => Box::new(DeflateDecoder::new(&mut packed)),
             9 => Box::new(Deflate64Decoder::with_buffer(&mut packed)),
-            12 => Compression::Bzip2.reader(&mut packed),
-            93 => Compression::Zstd.reader(&mut packed),
-            95 => Compression::Xz.reader(&mut packed),
+            12 => Compression::Bzip2.reader(&mut packed).map_err(Problem::Read)?,
+            93 => Compression::Zstd.reader(&mut packed).map_err(Problem::Read)?,
+            95 => Compression::Xz.reader(&mut packed).map_err(Problem::Read)?,
             _ => return Err(Problem::Unsupported("this method of compression")),
         };
         let mut content = CrcReader::new(decoder.take(limit));

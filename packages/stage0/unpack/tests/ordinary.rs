@@ -43,7 +43,10 @@ fn backslashes_separate_only_on_windows() {
         "a/ a/b/ a/b/c= a/grün= [read as code page 437, because the name is not UTF-8: a/grün]",
     );
     refuses(&from_windows(&[r"..\a"]), r"..\a: path contains `..`");
-    refuses(&from_windows(&["a/b", r"a\b"]), r"a\b: is in the archive twice");
+    unpacks(
+        &from_windows(&["a/b", r"a\b"]),
+        "a/ a/b= [in the archive twice, so the later entry counts: a/b]",
+    );
     unpacks(&zip(&[stored(r"a\x2db", "")]), r"a\x2db=");
 }
 
@@ -84,8 +87,22 @@ fn losses_and_merges_are_reported() {
         "a=2 [in the archive twice, so the later entry counts: a]",
     );
     unpacks(
-        &zip(&[stored("a", "1"), stored("a", "1")]),
-        "a=1 [in the archive twice, with the same checksum: a]",
+        &zip(&[stored("a", "1"), stored("a", "2")]),
+        "a=2 [in the archive twice, so the later entry counts: a]",
+    );
+    unpacks(
+        &[tar(&[file("a", "1")]), tar(&[file("b", "2")])].concat(),
+        "a=1 [ignored: more data after the end of the archive]",
+    );
+    unpacks(
+        &tar(&[
+            directory("d"),
+            symlink("l", "d"),
+            symlink("m", "l"),
+            file("m/f", "1"),
+            hard_link("g", "m/f"),
+        ]),
+        "d/ d/f=1 g=1 l->d m->l [unpacked through a symlink: m/f as d/f]",
     );
     unpacks(&tar(&[file("/a", "")]), "a= [removed the leading `/`: a]");
     unpacks(&file("a", "1"), "a=1 [the archive may be incomplete: it has no end marker]");
@@ -126,4 +143,20 @@ fn rarer_kinds_of_archives_are_read() {
     unpacks(include_bytes!("fixtures/deflate64.zip"), "a: 1000 bytes");
     unpacks(include_bytes!("fixtures/bzip2.zip"), "a: 1000 bytes");
     unpacks(include_bytes!("fixtures/lzip.tar.lz"), "a: 1000 bytes");
+}
+
+#[test]
+fn old_compressors_are_read() {
+    // The change of content makes `compress` empty its table.
+    let content = "seq 99999; yes | head -9999; seq 99999 | tr 0-9 a-j";
+    for program in ["compress", "compress -b 10", "lzma", "lzma -0"] {
+        let bench =
+            Bench::new("archive", &made_by(&format!("({content}) >a; tar -c a | {program}")));
+        bench.unpack(&choice("")).unwrap();
+        assert!(fs::read(bench.root().join("out/a")).unwrap() == made_by(content), "{program}");
+    }
+    for damaged in [&b"\x1f\x9d\x91"[..], b"\x1f\x9d\x90\x01\x01", b"\x1f\x9d\x90a\xfe\xff"] {
+        refuses(damaged, "damaged: invalid code in a .Z file");
+    }
+    unpacks(&tar(&[file("]", "1")]), "]=1");
 }
