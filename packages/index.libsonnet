@@ -11,7 +11,10 @@ function(packages)
     } + {
       aliases: [it for it in std.objectFields(aliases) if aliases[it] == name],
       cost: std.get(costs, name),
-      differences: std.get(differences, name),
+      local interpreter = std.get(packages[name], 'runsOn'),
+      local inherited = if interpreter != null then 'From `%s`: %s' % [interpreter, differences[interpreter]],
+      local lines = std.prune([std.get(differences, name), inherited]),
+      differences: if lines != [] then std.join('. ', lines),
     }
     for name in std.set(std.objectFields(packages) + packages.hiddenPackages)
     if std.isObject(packages[name]) && std.objectHasAll(packages[name], 'license')

@@ -7,6 +7,7 @@ function(assize, packages)
     local this = self,
     name:: name,
     lock:: import 'package-lock.json',
+    runsOn:: 'quickjs',
     check:: tools.expect({ name: this.name + '-check', tool: this } + this.expected),
   } + fields);
   {

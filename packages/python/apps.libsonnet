@@ -8,6 +8,7 @@ function(assize, packages)
     local this = self,
     name:: name,
     lock:: importstr 'uv.lock',
+    runsOn:: 'python',
     check:: tools.expect({ name: this.name + '-check', tool: this } + this.expected),
   } + fields);
   {
