@@ -10,7 +10,7 @@ use std::{
 use node::{
     driver::NodeEvent,
     eval::BUILD_FILE,
-    machine::{Event, Frontend},
+    machine::{Event, Frontend, Gap},
     realise::Observer,
     release::Judged,
     shell::quote,
@@ -59,8 +59,14 @@ impl Frontend for Terminal {
                 ));
             }
             Event::PeersDown(names) => return self.warn(report::network::unreachable(names)),
-            Event::SubmoduleMissing(source) => {
-                return self.warn(output::plain(&format!("a submodule in `{}` is empty; run `git submodule update --init --recursive`", source.display())).to_string());
+            Event::Incomplete(source, gap) => {
+                let command = match gap {
+                    Gap::Submodule => "submodule update --init --recursive",
+                    Gap::Sparse => "sparse-checkout disable",
+                    Gap::Lfs => "lfs pull",
+                };
+                let source = output::plain(&source.to_string_lossy()).to_string();
+                return self.warn(format!("`{source}` lacks files of its commit, so it has another hash; run `git {command}`"));
             }
             Event::CompilerMissing(name) => {
                 return self.warn(format!(

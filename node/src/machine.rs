@@ -87,6 +87,7 @@ pub use self::{
     updating::{Change, Pinned},
     worker::worker,
 };
+pub use local::ignored::Gap;
 
 /// The files that a [`Machine`] uses. All paths are absolute.
 #[derive(Debug, Clone)]

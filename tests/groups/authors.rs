@@ -9,6 +9,7 @@ fn author_counts_for_one_package(club: &Club) {
     club.ok("alice publish -f set app; alice build --share -f set a
         alice --json push $DEST/alice --url $URL/alice | jq -r .data.releases[0] >link");
     club.ok("dave info $(cat link)").has("app 1.0").has("will be downloaded");
+    club.ok("dave verify $(cat link)").has("its author suffices").has("accepted");
     club.exits(2, "dave join $(cat link)").has("assize install");
     club.exits(1, "dave install $(cat link)").has("its author alone");
     club.exits(42, "dave install $(cat link) -y; dave/bin/app")

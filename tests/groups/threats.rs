@@ -108,6 +108,7 @@ fn frozen_group_accepts_nothing(club: &Club) {
     club.exits(10, "later=+4d erin install app").has("alice, bob, carol").lacks("built");
     club.exits(10, "later=+4d dave upgrade").has("nothing is accepted");
     club.exits(42, "faketime -f +4d dave/bin/app");
+    club.ok("later=+4d erin info app").has("not possible now").lacks("will be");
     club.ok("later=+4d erin install app --no-substitute").has("built plan").has("built app");
     // Hiding a version has the same effect at once, unless the mirrors also cut the feeds.
     club.ok("change; push alice bob; delete alice/group/2; delete bob/group/2");

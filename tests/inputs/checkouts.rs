@@ -177,3 +177,32 @@ fn empty_submodule_is_reported() {
         [true, false]
     );
 }
+
+const TREE: &str = "a: tools.tree({ name: 'a', src: assize.source('src') })";
+
+#[test]
+fn sparse_checkout_and_pointers_are_reported() {
+    let sandbox = project(TREE);
+    let warnings = |change: &str| {
+        sandbox.script(&format!(
+            "{GIT} {change}; assize build a 2>&1 | sed -n 's/.*another hash; run //p'"
+        ))
+    };
+    assert_eq!(
+        warnings("git init -q; mkdir -p src/{a,b}; touch src/{a,b}/f; git add .; git commit -qm a"),
+        ""
+    );
+    assert_eq!(warnings("git sparse-checkout set src/a"), "`git sparse-checkout disable`\n");
+    assert_eq!(warnings("git sparse-checkout set src; echo 'f filter=lfs' >.gitattributes"), "");
+    assert_eq!(warnings("echo version https://git-lfs.example/v1 >src/a/f"), "`git lfs pull`\n");
+}
+
+#[test]
+fn repository_that_ignores_the_whole_project_does_not_stop_sharing() {
+    let sandbox = project(&format!(
+        "{TREE}, b: tools.tree({{ name: 'b', src: assize.source('src', includeIgnored=true) }})"
+    ));
+    sandbox.script("git init -q ..; echo '*' >../.gitignore; echo '*.key' >.gitignore; mkdir src; touch src/{a,b.key}; assize build --share a");
+    let refused = sandbox.run(["build", "--share", "b"]);
+    assert!(refused.code != 0 && refused.err.contains("b.key"), "{}", refused.err);
+}

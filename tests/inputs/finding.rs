@@ -24,6 +24,7 @@ fn search_has_the_whole_catalogue_with_versions_and_other_names() {
         assert!(find(&name)["aliases"].as_array().unwrap().contains(&json!(alias)));
     }
     assert_eq!(sandbox.json(&["search", "FD-find"])[0]["name"], "fd");
+    assert!(sandbox.ok(["search", "c compiler"]).contains("clang"));
     sandbox.fails(&["install", "emacs"], 4, &["assize search"]);
 }
 
@@ -35,6 +36,7 @@ fn info_needs_no_download() {
         (&info("jq")["supply"], info("jq")["cost"]["cpuSeconds"].is_f64()),
         (&json!({ "by": "build", "missing": [] }), true)
     );
+    assert!(sandbox.ok(["info", "black"]).contains("From `python`: Lacks some modules"));
     let text = sandbox.ok(["info", "fd-find"]);
     for part in ["MIT", ".gitignore", "`--exec`", "will be built", "CPU time", "rustc-"] {
         assert!(text.contains(part), "{text}");
@@ -55,6 +57,8 @@ fn missing_compiler_is_the_first_error() {
         assert!(output.err.contains(&format!("cannot fetch `{compiler}")), "{}", output.err);
         assert_eq!(output.err.matches(r#""began""#).count(), 1, "{}", output.err);
     }
+    let offline = Sandbox::new(ASSIZE).run(["install", "--offline", "rg"]).err;
+    assert!(offline.contains("rustc-") && !offline.contains("without `--offline`"), "{offline}");
 }
 
 #[test]

@@ -23,6 +23,8 @@ fn peer_is_named_only_while_it_is_down() {
     );
     bob.script("sed -i \"s/text: 'a'/text: 'b'/\" build.jsonnet");
     bob.fails(&["fetch", "a"], 10, &["cannot reach alice"]);
+    let says = |args: &str| bob.script(args).contains("! network      cannot reach alice");
+    assert!(says("assize doctor") && !says("assize doctor --offline"));
     let why = bob.script("assize node start >&2; assize why a 2>&1 || true; assize node stop");
     assert!(why.contains("cannot reach alice") && !why.contains("node start"), "{why}");
 }

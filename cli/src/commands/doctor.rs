@@ -20,7 +20,11 @@ use serde::Serialize;
 /// Check this machine and the store for problems, and suggest fixes
 #[derive(clap::Args, Debug)]
 #[command(after_help = examples!("assize doctor", "assize doctor --json"))]
-pub(crate) struct Doctor {}
+pub(crate) struct Doctor {
+    /// Do not contact peers and mirrors
+    #[arg(long)]
+    offline: bool,
+}
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
@@ -63,6 +67,8 @@ impl Doctor {
         checks.extend(store(context));
         checks.extend(key(context));
         checks.extend(files::checks(context));
+        // The checks above have reported any broken file.
+        checks.extend(network(&context.machine).unwrap_or_default());
         checks.extend(address_space());
         checks.extend(
             report::network::shared(&context.machine)
@@ -89,6 +95,27 @@ impl Doctor {
         }
         Ok(if bad { ExitCode::FAILURE } else { ExitCode::SUCCESS })
     }
+}
+
+fn network(machine: &node::Machine) -> Result<Vec<Check>, node::machine::Error> {
+    let store = machine.store()?;
+    let (node, _local) = machine.node(&store, node::machine::Reach::Peers)?;
+    let absent = node.map(|it| machine.absent(&it)).transpose()?.filter(|it| !it.is_empty());
+    let faults = machine.standing(&store)?.and_then(|it| it.faults).unwrap_or_default();
+    let found = faults
+        .iter()
+        .map(|it| report::group::fault(it))
+        .chain(absent.map(|it| report::network::unreachable(&it)));
+    Ok(found
+        .map(|it| {
+            Check::problem(
+                State::Warning,
+                "network",
+                it,
+                "check your connection, then ask its operator",
+            )
+        })
+        .collect())
 }
 
 fn engine() -> Check {

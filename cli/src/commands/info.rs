@@ -32,7 +32,7 @@ pub(crate) struct Info {
 
 impl Info {
     pub(crate) fn run(self, context: &Context) -> Result<ExitCode, CliError> {
-        let project = match self.attribute.contains("://") {
+        let project = match node::mirror::Address::is_meant(&self.attribute) {
             true => self.project.get(),
             false => context.machine.project_for_program(&self.project.get(), &self.attribute)?,
         };
@@ -110,13 +110,16 @@ fn rows(entry: Entry, supply: &Supply) -> Vec<(&'static str, String)> {
         entry.access.iter().filter(|it| !it.is_current_directory()).map(|it| ("", it.to_string())),
     );
     match supply {
+        Supply::Refused { reason } => {
+            rows.push(("to get it", format!("not possible now: {reason}")))
+        }
         Supply::Store { .. } => rows.push(("to get it", "it is already in the store".into())),
         Supply::Download { bytes, .. } => rows
             .push(("to get it", format!("will be downloaded: at most {}", output::bytes(*bytes)))),
         Supply::Build { missing } => {
             rows.push((
                 "to get it",
-                "will be built here, because no accepted build is known".into(),
+                "will be built here from downloaded sources and compilers, because no accepted build is known".into(),
             ));
             rows.push((
                 "cost",

@@ -99,9 +99,7 @@ impl Watch {
         let (once, named) = (self.once, !self.attesters.is_empty());
         let machine = Some(context.machine.clone()).filter(|_| self.votes.is_none());
         let config = self.override_config(context.machine.config()?.watch);
-        let roster = context.machine.attesters()?;
-        let known = |name: &&Name| roster.get(name).is_some() || roster.groups().contains(name);
-        for name in config.attesters.iter().filter(|name| !known(name)) {
+        for name in context.machine.unknown_names(config.attesters.clone())? {
             let what = format!("unknown attester or group `{name}`");
             if named {
                 return Err(CliError::new(Code::NotFound, what)

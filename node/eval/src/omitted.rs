@@ -10,16 +10,16 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use local::{document, ignored::Checkout};
+use local::{
+    document,
+    ignored::{Checkout, Gap},
+};
 use protocol::glob::Glob;
 
 use super::{FileUse, Request, SourceUse, stderr};
 
 /// A pattern that matches no path.
 const MARK: &str = ".";
-
-/// The pattern that records a missing submodule. Like a conversion, it follows the omitted paths.
-const LACKS_SUBMODULE: &str = "./submodule";
 
 /// The directory and the name of the file with which a source tree replaces Git (SPEC §10.9).
 const LIST_SET: &str = "@@";
@@ -41,6 +41,11 @@ pub(super) fn ask_parent(path: &Path, exclude: &[Glob]) -> Result<Vec<Glob>, Str
     io::stdin().read_line(&mut line).map_err(|e| e.to_string())?;
     let answer: Answer = serde_json::from_str(&line).map_err(|e| e.to_string())?;
     Ok(exclude.iter().cloned().chain(answer?.into_iter().flat_map(Glob::new)).collect())
+}
+
+/// Returns the pattern that records a gap. Like a conversion, it follows the omitted paths.
+fn gap_pattern(gap: Gap) -> String {
+    format!("./{gap:?}")
 }
 
 /// The parent's side.
@@ -83,9 +88,8 @@ impl<'r> Omissions<'r> {
         let path = self.request.host_path(path);
         let mut omitted = if path.is_dir() { checkout.omitted(&path, own)? } else { Vec::new() };
         omitted.extend(checkout.conversions(&path));
-        if checkout.lacks_submodule(&path, own) {
-            omitted.extend(Glob::new(LACKS_SUBMODULE));
-        }
+        let gaps = Gap::ALL.into_iter().filter(|it| checkout.lacks(*it, &path, own));
+        omitted.extend(gaps.map(gap_pattern).flat_map(Glob::new));
         Ok([MARK].into_iter().chain(omitted.iter().map(Glob::as_str)).map(Into::into).collect())
     }
 
@@ -130,8 +134,8 @@ impl SourceUse {
         &added[..added.partition_point(|it| !it.starts_with("./"))]
     }
 
-    pub fn lacks_submodule(&self) -> bool {
-        self.parts().1.last().is_some_and(|it| it == LACKS_SUBMODULE)
+    pub fn gaps(&self) -> impl Iterator<Item = Gap> {
+        Gap::ALL.into_iter().filter(|it| self.parts().1.contains(&gap_pattern(*it)))
     }
 }
 

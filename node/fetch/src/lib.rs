@@ -177,6 +177,14 @@ impl Fetching<'_> {
             }
         }
         if self.job.config.offline {
+            if let [Location::Archive(archive)] = locations
+                && self.job.config.mirrors.archive.is_none()
+            {
+                return Err(FetchError::NoArchive {
+                    name: self.fetch.name.to_string(),
+                    nar: archive.nar,
+                });
+            }
             return Err(FetchError::Offline { name: self.fetch.name.to_string() });
         }
         let mut attempts = Vec::new();

@@ -12,6 +12,7 @@ use ignore::gitignore::{Gitignore, GitignoreBuilder};
 use protocol::{glob::Glob, text};
 use store::Archive;
 
+pub use self::git::Gap;
 use self::git::Listing;
 
 /// Maximum size of a `.gitignore`, in bytes.
@@ -60,12 +61,15 @@ impl Checkout {
         .collect()
     }
 
-    /// Returns `true` if a source needs a submodule that is not checked out.
-    pub fn lacks_submodule(&self, path: &Path, exclude: &[Glob]) -> bool {
+    /// Returns `true` if a source needs a file that is not checked out for this reason.
+    pub fn lacks(&self, gap: Gap, path: &Path, exclude: &[Glob]) -> bool {
         let is_excluded =
             |path: &Path| exclude.iter().any(|it| it.matches(path.as_os_str().as_encoded_bytes()));
         let absent = self.listing.iter().flat_map(|it| &it.absent);
-        absent.flat_map(|it| it.strip_prefix(path)).any(|it| !it.ancestors().any(is_excluded))
+        absent
+            .filter(|it| it.1 == gap)
+            .flat_map(|it| it.0.strip_prefix(path))
+            .any(|it| !it.ancestors().any(is_excluded))
     }
 
     fn walk<'w>(&'w self, directory: &'w Path, exclude: &'w [Glob]) -> io::Result<Walk<'w>> {
@@ -195,10 +199,11 @@ fn pattern(path: &Path, kept: &[PathBuf]) -> io::Result<Glob> {
 
 /// Returns the paths in the archive of `directory` that Git ignores, and any `.git`. The content of
 /// such a directory is not listed. `directory` itself never counts, unless it cannot be read.
-pub fn in_archive(directory: &Path, archive: &Archive) -> Vec<PathBuf> {
+pub fn in_archive(project: Option<&Path>, directory: &Path, archive: &Archive) -> Vec<PathBuf> {
     let mut checkout = Checkout::new(directory);
     if checkout.listing.is_none() {
-        checkout.top = repository(directory).unwrap_or(Path::new("/")).into();
+        let inner = project.filter(|it| git::ignores(it));
+        checkout.top = inner.or(repository(directory)).unwrap_or(Path::new("/")).into();
     }
     let Ok(walk) = checkout.walk(directory, &[]) else { return vec![directory.into()] };
     let entries = archive.index().walk(archive.bytes());

@@ -22,7 +22,7 @@ pub struct AuthorLink {
 }
 
 impl AuthorLink {
-    pub(super) fn reference(&self) -> Reference {
+    pub fn reference(&self) -> Reference {
         Reference {
             publisher: self.key.to_string(),
             name: self.name.clone(),
@@ -60,7 +60,7 @@ impl fmt::Display for AuthorLink {
 impl Machine {
     /// Returns a clone that asks the author's mirror, and accepts the author's builds unless another
     /// voter disagrees.
-    pub(super) fn trusting(&self, author: &AuthorLink) -> Result<Self> {
+    pub fn trusting(&self, author: &AuthorLink) -> Result<Self> {
         let store = self.store()?;
         self.ask_mirrors(&store)?;
         let machine =

@@ -54,8 +54,8 @@ impl Machine {
     /// Adds the sources of an evaluation to the store.
     pub fn add_sources(&self, store: &Store, evaluation: &Evaluation) -> Result<()> {
         for source in &evaluation.sources {
-            if source.lacks_submodule() {
-                self.notify(super::Event::SubmoduleMissing(&source.path));
+            for gap in source.gaps() {
+                self.notify(super::Event::Incomplete(&source.path, gap));
             }
             if store.contains(&source.hash) {
                 continue;

@@ -65,6 +65,10 @@ pub enum Supply {
     Build {
         missing: BTreeSet<Name>,
     },
+    /// The group can accept nothing, so its set may be outdated.
+    Refused {
+        reason: String,
+    },
 }
 
 fn declared<'d, D: serde::Deserializer<'d>>(from: D) -> Result<Access, D::Error> {
@@ -134,6 +138,11 @@ impl Machine {
         }
         let output = plan.outputs.iter().flatten().max_by_key(|it| it.output == "out");
         let was_built_here = plan.lines.iter().any(|(_, verdict)| verdict.is_none());
+        let is_of_group = self.policy.is_none()
+            && self.group_tree(&machine.request(project, None, Mode::List)?.root)?.is_some();
+        if let Some(Err(error)) = is_of_group.then(|| self.check_quorum(&store)) {
+            return Ok((entry, Supply::Refused { reason: error.to_string() }));
+        }
         let supply = match output {
             Some(it) if plan.download.is_empty() => Supply::Store { nar: it.nar },
             Some(it) if !was_built_here => {
@@ -194,7 +203,13 @@ impl Machine {
         }
         found.retain(|Match { name, description, aliases, .. }| {
             let text = format!("{name} {description} {}", aliases.join(" ")).to_lowercase();
-            words.iter().all(|word| text.contains(&word.to_lowercase()))
+            words.join(" ").to_lowercase().split_whitespace().all(|word| {
+                // Descriptions begin with a verb, so "compiler" must find "Compiles".
+                let verb =
+                    word.strip_suffix("er").or(word.strip_suffix("or")).filter(|it| it.len() > 3);
+                text.contains(word)
+                    || verb.is_some_and(|it| description.to_lowercase().starts_with(it))
+            })
         });
         Ok(found)
     }

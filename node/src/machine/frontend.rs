@@ -125,8 +125,8 @@ pub enum Event<'e> {
     DownloadingSet(&'e Name),
     /// A package set lacks these paths, which Git ignores.
     Omitted(&'e [protocol::glob::Glob]),
-    /// This source has a submodule that is not checked out.
-    SubmoduleMissing(&'e std::path::Path),
+    /// A part of this source is not checked out.
+    Incomplete(&'e std::path::Path, local::ignored::Gap),
     /// A notice of the build that has unpacked a package set.
     Unpacked(&'e str),
     /// A set was not updated, because its origin has only an older version.

@@ -114,11 +114,15 @@ impl Machine {
         })
     }
 
-    /// Returns the names in the setting `watch.attesters` that stand for nobody.
-    pub fn unknown_watched(&self) -> Result<Vec<protocol::name::Name>> {
-        let (roster, mut names) = (self.attesters()?, self.config()?.watch.attesters);
+    /// Returns those of `names` that stand for no attester or group.
+    pub fn unknown_names(&self, mut names: Vec<Name>) -> Result<Vec<Name>> {
+        let roster = self.attesters()?;
         names.retain(|name| roster.get(name).is_none() && !roster.groups().contains(name));
         Ok(names)
+    }
+
+    pub fn unknown_watched(&self) -> Result<Vec<Name>> {
+        self.unknown_names(self.config()?.watch.attesters)
     }
 
     /// Returns the key of an attester. `text` is a key, `self`, or a name in the roster.

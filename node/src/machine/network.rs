@@ -106,9 +106,18 @@ impl Machine {
 
     /// Reports the peers that a node is not connected to. Their votes may be missing.
     pub fn report_absent(&self, node: &NodeClient) -> Result<()> {
+        let absent = self.absent(node)?;
+        if !absent.is_empty() {
+            self.notify(Event::PeersDown(&absent));
+        }
+        Ok(())
+    }
+
+    /// Returns the names of those peers.
+    pub fn absent(&self, node: &NodeClient) -> Result<Vec<String>> {
         let absent = self.block_on(node.status())?.map(|it| it.absent).unwrap_or_default();
         if absent.is_empty() {
-            return Ok(());
+            return Ok(Vec::new());
         }
         let owners = PeersFile::new(self.home()).read()?.owners;
         let roster = self.attesters()?;
@@ -116,8 +125,7 @@ impl Machine {
             let owner = roster.iter().find(|(_, it)| owners.get(id) == Some(&it.key.to_string()));
             owner.map_or_else(|| id.clone(), |(name, _)| format!("{name} ({id})"))
         };
-        self.notify(Event::PeersDown(&Vec::from_iter(absent.iter().map(name))));
-        Ok(())
+        Ok(absent.iter().map(name).collect())
     }
 
     /// Like [`Machine::node`], but does not wait.

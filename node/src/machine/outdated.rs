@@ -67,6 +67,7 @@ impl Machine {
                 (entry, Supply::Store { nar } | Supply::Download { nar, .. }) => {
                     (entry.version, Some(nar))
                 }
+                (_, Supply::Refused { reason }) => return Err(std::io::Error::other(reason).into()),
                 (entry, Supply::Build { .. }) => (entry.version, None),
             }
         };

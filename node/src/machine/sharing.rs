@@ -32,7 +32,8 @@ impl Allowed {
         if self.ignored || !directory.is_dir() {
             return Ok(());
         }
-        let mut ignored = local::ignored::in_archive(directory, &store.open_nar(nar)?);
+        let project = directory.ancestors().find(|it| it.join(eval::BUILD_FILE).exists());
+        let mut ignored = local::ignored::in_archive(project, directory, &store.open_nar(nar)?);
         if self.hidden {
             ignored.retain(|path| {
                 !path.file_name().is_some_and(|it| it.as_encoded_bytes().starts_with(b"."))

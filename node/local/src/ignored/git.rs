@@ -9,6 +9,24 @@ use std::{
 
 use store::Conversion;
 
+/// The start of the file that Git LFS leaves in place of one that it has not downloaded.
+const LFS_POINTER: &[u8] = b"version https://git-lfs";
+
+/// Maximum size of that file, in bytes.
+const LFS_POINTER_BYTES_MAX: u64 = 1024;
+
+/// The reason why a checkout lacks a part of its commit.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Gap {
+    Submodule,
+    Sparse,
+    Lfs,
+}
+
+impl Gap {
+    pub const ALL: [Self; 3] = [Self::Submodule, Self::Sparse, Self::Lfs];
+}
+
 /// The absolute paths of the files below a directory that Git does not ignore.
 #[derive(Default)]
 pub(super) struct Listing {
@@ -18,8 +36,7 @@ pub(super) struct Listing {
     unreadable: Vec<PathBuf>,
     /// The changes that give files the form that they have in the index.
     pub(super) conversions: Vec<(PathBuf, Conversion)>,
-    /// The submodules that are not checked out.
-    pub(super) absent: Vec<PathBuf>,
+    pub(super) absent: Vec<(PathBuf, Gap)>,
 }
 
 impl Listing {
@@ -38,8 +55,10 @@ impl Listing {
             let facts = String::from_utf8_lossy(&rest[..rest.len() - name.len()]);
             let path = directory.join(platform::trees::host_name(name));
             listing.conversions.extend(settings.conversions(&facts).map(|it| (path.clone(), it)));
-            if facts.starts_with("160000") && !path.join(".git").exists() {
-                listing.absent.push(path.clone());
+            if *tag == b'S' && path.symlink_metadata().is_err() {
+                listing.absent.push((path.clone(), Gap::Sparse));
+            } else if facts.starts_with("160000") && !path.join(".git").exists() {
+                listing.absent.push((path.clone(), Gap::Submodule));
             }
             if *tag == b'?' { &mut listing.untracked } else { &mut listing.tracked }
                 .insert(path.clone());
@@ -54,6 +73,7 @@ impl Listing {
                 listing.untracked.append(&mut submodule.untracked);
             }
         }
+        listing.absent.extend(lfs_pointers(directory).into_iter().map(|it| (it, Gap::Lfs)));
         Some(listing)
     }
 
@@ -122,6 +142,21 @@ impl Settings {
 pub(super) fn has_below(files: &BTreeSet<PathBuf>, path: &Path) -> bool {
     let mut later = files.range::<Path, _>((Bound::Included(path), Bound::Unbounded));
     later.next().is_some_and(|it| it.starts_with(path))
+}
+
+fn lfs_pointers(directory: &Path) -> Vec<PathBuf> {
+    let names = git(directory, &["ls-files", "-z", ":(attr:filter=lfs)"])
+        .map(|it| it.stdout)
+        .unwrap_or_default();
+    let paths =
+        names.split(|byte| *byte == 0).map(|it| directory.join(platform::trees::host_name(it)));
+    paths
+        .filter(|path| {
+            path.symlink_metadata()
+                .is_ok_and(|it| it.is_file() && it.len() <= LFS_POINTER_BYTES_MAX)
+                && std::fs::read(path).is_ok_and(|it| it.starts_with(LFS_POINTER))
+        })
+        .collect()
 }
 
 pub(super) fn ignores(directory: &Path) -> bool {
