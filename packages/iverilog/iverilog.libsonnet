@@ -13,7 +13,8 @@ function(assize, packages)
   local define(names) = [['# undef %s\n' % name, '# define %s 1\n' % name] for name in unix.paths('HAVE_%s', names)];
   local size(type, bytes) = ['SIZEOF_%s 0' % type, 'SIZEOF_%s %d' % [type, bytes]];
   local rename(prefix, names) = ['-D%s=%s_%s' % [name, prefix, name] for name in unix.paths('%s', names)];
-  local yacc(grammar, to, flags) = unix.step('yacc', flags + ['-d', '-o', '/out/' + to, '/out/' + grammar]);
+  local bison(grammar, to, flags) =
+    packages.bison.steps('/out/' + grammar, '/out/' + to, flags) + [unix.files(['remove', '/tmp/bison.out'])];
   local flex(scanner, to, flags=[]) = packages.flex.steps('/out/' + scanner, '/out/' + to, flags);
 
   // C++ files that are compiled together. Most of the time for a single file is spent on its headers.
@@ -84,24 +85,15 @@ function(assize, packages)
     },
 
     local tables = unix.program { name:: 'draw_tt', src:: this.src, files:: ['vvp/draw_tt.c'] },
-    generators:: packages.flex.inputs { yacc: packages.yacc.btyacc, gperf: packages.gperf, draw_tt: tables },
-    generate:: [
-      yacc('parse.y', 'parse.cc', ['-L', '-p', 'VL', '-H', '/out/parse.h']),
-      yacc('syn-rules.y', 'syn-rules.cc', ['-p', 'syn_']),
-      yacc('driver/cfparse.y', 'driver/cfparse.c', ['-L', '-p', 'cf']),
-      yacc('vpi/sdf_parse.y', 'vpi/sdf_parse.c', ['-L', '-p', 'sdf']),
-      yacc('vpi/table_mod_parse.y', 'vpi/table_mod_parse.c', ['-p', 'tblmod']),
-      yacc('vvp/parse.y', 'vvp/parse.cc', ['-H', '/out/vvp/parse.h']),
-    ] + [
-      // Bison passes no location to `yyerror`, and starts in line 1.
-      unix.files([
-        'substitute',
-        '/out/' + parser,
-        'yyerror(&yylloc, msg)=yyerror(msg)',
-        'YYLTYPE  yylloc;=YYLTYPE yylloc = {1, 1, 1, 1};',
-      ])
-      for parser in ['parse.cc', 'driver/cfparse.c', 'vpi/sdf_parse.c', 'vpi/table_mod_parse.c']
-    ] + [
+    generators:: packages.bison.inputs + packages.flex.inputs { gperf: packages.gperf, draw_tt: tables },
+    generate:: std.flattenArrays([
+      bison('parse.y', 'parse.cc', ['-p', 'VL', '--defines=/out/parse.h']),
+      bison('syn-rules.y', 'syn-rules.cc', ['-p', 'syn_']),
+      bison('driver/cfparse.y', 'driver/cfparse.c', ['-d', '-p', 'cf']),
+      bison('vpi/sdf_parse.y', 'vpi/sdf_parse.c', ['-d', '-p', 'sdf']),
+      bison('vpi/table_mod_parse.y', 'vpi/table_mod_parse.c', ['-d', '-p', 'tblmod']),
+      bison('vvp/parse.y', 'vvp/parse.cc', ['--defines=/out/vvp/parse.h']),
+    ]) + [
       unix.step('draw_tt', [], stdout='/out/vvp/tables.cc'),
       unix.step('gperf', unix.paths('%s', |||
         -o -i 7 -C -k 1-4,6,9,$ -H keyword_hash -N check_identifier -t /out/lexor_keyword.gperf

@@ -21,7 +21,7 @@ function(assize, packages)
         READLINK READLINKAT REGEX_H SETLOCALE SIGNAL_H STDARG_H STDINT_H STDLIB_H STRCHR STRDUP STRERROR STRFTIME
         STRING_H STRNLEN STRRCHR STRUCT_STAT_ST_MTIM_TV_NSEC STRUCT_TM_TM_GMTOFF SYMLINK SYS_STAT_H SYS_TIME_H
         SYS_TYPES_H SYS_WAIT_H TIMEGM TIME_H UNISTD_H UNLINKAT UTIMENSAT WCHAR_H WCHAR_T WCRTOMB WCSCMP WCSCPY WCSLEN
-        WCTOMB WCTYPE_H WMEMCMP WMEMCPY WMEMMOVE ZLIB_H ZSTD_H ZSTD_compressStream GETEUID SIGACTION
+        WCTOMB WCTYPE_H WMEMCMP WMEMCPY WMEMMOVE ZLIB_H ZSTD_H ZSTD_compressStream GETEUID SIGACTION LIBLZ4 LZ4_H LZ4HC_H
       |||) + {
         BSDTAR_VERSION_STRING: '"%s"' % version,
         ICONV_CONST: '',
@@ -36,7 +36,9 @@ function(assize, packages)
     libarchive: unix.library + release {
       name:: 'libarchive',
       description:: 'Library that reads and writes tar, zip, cpio, 7z, ISO and other archives',
-      files:: ['libarchive/*.c'],
+      add:: { lz4: packages.lz4.src },
+      files:: ['libarchive/*.c', 'lz4/lib/lz4.c', 'lz4/lib/lz4hc.c'],
+      include:: ['lz4/lib'],
       exclude:: ['**/*_windows.c', '**/archive_disk_acl_*.c'],
       // `openat` cannot open `..`, so the parent of each directory stays open, as it does for symlinks.
       edits:: {
