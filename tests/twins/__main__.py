@@ -23,6 +23,7 @@ import sides
 HERE = Path(__file__).resolve().parent
 TASKS, SUITES = (tomllib.loads((HERE / name).read_text()) for name in ["tasks.toml", "suites.toml"])
 KINDS = TASKS.pop("kinds")
+WITHOUT_SUITE = " ".join(SUITES.pop("none").values()).split()
 SECONDS_MAX = 300
 
 
@@ -31,6 +32,8 @@ def shell(script, side, directory, **variables):
     temporary = directory.with_name("tmp")
     temporary.mkdir(exist_ok=True)
     env = {"LANG": "C.UTF-8", "TZ": "America/New_York", "HOME": directory.with_name("home"), "TMPDIR": temporary}
+    # `rustc` would look for its toolchain in the new home.
+    env |= {"RUSTUP_HOME": Path.home() / ".rustup"} | {k: v for k, v in os.environ.items() if k.startswith("RUSTUP_")}
     with tempfile.TemporaryFile() as out, tempfile.TemporaryFile() as err:
         child = subprocess.Popen(
             ["bash", "-c", f". '{HERE}/helpers.sh'\n{script}"], cwd=directory, env=env | side | variables,
@@ -115,6 +118,11 @@ parser.add_argument("--store", choices=sides.STORES, default="set", help="the st
 parser.add_argument("--only", choices=["tasks", "suites"])
 parser.add_argument("--tail", type=int, default=1000, help="the number of characters to show of a failed test")
 options = parser.parse_args()
+listed = [*SUITES, *WITHOUT_SUITE]
+if unclear := [name for name in TASKS if listed.count(name) != 1]:
+    sys.exit(f"these need either a suite or one reason under `none` in suites.toml: {' '.join(unclear)}")
+if unknown := [name for name in listed if name not in TASKS]:
+    sys.exit(f"these are in suites.toml, but not in tasks.toml: {' '.join(unknown)}")
 names = [name for name, row in TASKS.items() if row.get("store", "set") == options.store]
 first = int(time.time() // 86400) * 7 % len(names)
 wrong = []

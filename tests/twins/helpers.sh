@@ -44,3 +44,7 @@ run_jpeg_tests() {
       grep -Pzq "$sum\s+$(md5sum <"$output" | head -c 32)" CMakeLists.txt
   done
 }
+
+# Turns tests of $P that are written in Rust into scripts, and prints their names.
+# usage: replay FILE
+replay() { python3 -B "${BASH_SOURCE%/*}/replay.py" "$P" "$1" && basename -s .test ./*.test; }

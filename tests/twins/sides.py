@@ -97,11 +97,15 @@ def both(name, row, work):
     atexit.register(uninstall, store)
     assize(store, work, "install", "--yes", "-f", PACKAGES, "--as", command, name)
     assize(store, work, "allow", command, *row.get("allow", "").split())
+    for companion in row.get("with", []):
+        assize(store, work, "install", "--yes", "-f", PACKAGES, companion)
     pair = []
     for side, target in [("installed", store / "bin" / command), ("native", native)]:
         directory = work / side / name
         directory.mkdir(parents=True)
         (directory / command).symlink_to(target)
+        for companion in row.get("with", []):
+            (directory / companion).symlink_to(target.with_name(companion))
         pair.append({"PATH": f"{directory}:{os.environ['PATH']}", "ASSIZE_CACHE": store, "P": command, "TWIN": native})
     return pair
 
@@ -113,6 +117,7 @@ def source(name, suite, work):
         shutil.copytree(PACKAGES, project / "packages")
         target.parent.mkdir()
     expression = suite.get("source", "package { only:: [] }.src")
-    (project / "build.jsonnet").write_text(f"local package = (import 'packages/build.jsonnet').{name}; {expression}")
+    scope = f"local set = import 'packages/build.jsonnet', package = set['{name}'];"
+    (project / "build.jsonnet").write_text(f"{scope} {expression}")
     assize(STORES["set"], work, "build", "-f", project, "-o", target)
     return target
