@@ -372,7 +372,7 @@ fn killed_worker_fails_build() {
     sandbox.ok(["store", "verify"]);
 }
 
-/// The sandbox's restrictions are tested in `store/platform/tests/confine.rs`.
+/// The sandbox's restrictions are tested in `store/platform/tests/confine/`.
 #[test]
 fn worker_enters_sandbox_without_environment() {
     let sandbox = sandbox(ENDLESS, "seconds: 60");

@@ -2,7 +2,6 @@
 
 use std::{path::PathBuf, sync::Arc};
 
-use etcetera::BaseStrategy as _;
 use node::{
     Machine,
     builtin::Files,
@@ -25,26 +24,26 @@ const BUILTIN: Builtin = Builtin {
 pub(crate) fn create(home: Option<PathBuf>, json: bool, quiet: bool) -> Result<Context, CliError> {
     // The user may have no home directory, in which case the store path must be given
     // explicitly.
-    let strategy = etcetera::choose_base_strategy();
+    let directories = platform::host::directories();
     // Read `ASSIZE_HOME` manually. If clap handled this variable, the usage line would list
     // `--home` as required.
     let named = || std::env::var_os("ASSIZE_HOME").filter(|h| !h.is_empty()).map(PathBuf::from);
-    let home = match (home.or_else(named), &strategy) {
+    let home = match (home.or_else(named), &directories) {
         (Some(home), _) => std::path::absolute(home)?,
-        (None, Ok(strategy)) => strategy.data_dir().join("assize"),
+        (None, Ok(directories)) => directories.store.clone(),
         (None, Err(error)) => {
             return Err(CliError::from_error(Code::Failed, error)
                 .hint("choose a directory for the store with `--home DIR`"));
         }
     };
 
-    let strategy = strategy.ok();
+    let directories = directories.ok();
     // With a relative path, any checkout could supply machine code.
     let cache = std::env::var_os("ASSIZE_CACHE").map(PathBuf::from).filter(|it| it.is_absolute());
     let paths = Paths {
         home,
-        cache: cache.or_else(|| Some(strategy.as_ref()?.cache_dir().join("assize"))),
-        user_config: strategy.map(|it| it.config_dir().join("assize/config.jsonnet")),
+        cache: cache.or_else(|| Some(directories.as_ref()?.cache.clone())),
+        user_config: directories.map(|it| it.config.join("config.jsonnet")),
         executable: std::env::current_exe()?,
     };
     let machine = Machine::new(paths, BUILTIN, Arc::new(Terminal { json, quiet }));

@@ -9,7 +9,8 @@ use std::{
     process::ExitCode,
 };
 
-use etcetera::BaseStrategy as _;
+use platform::paths::Real as _;
+
 use node::{
     profile::{LAUNCH, LaunchError, ProfileError},
     run::{Event, Refusal, RunError},
@@ -22,6 +23,16 @@ use report::{
     output::{self, Colour},
     program,
 };
+
+/// Acts as a launcher, if this executable is one. Otherwise returns `None`.
+pub(crate) fn forward() -> Option<ExitCode> {
+    let error = node::profile::forward()?;
+    Some(
+        CliError::new(Code::Failed, format!("cannot start Assize: {error}"))
+            .hint("run `assize upgrade`")
+            .report(false),
+    )
+}
 
 /// Runs an installed program. Returns `None` if this process was not started by a launcher.
 pub(crate) fn main() -> Option<ExitCode> {
@@ -43,7 +54,7 @@ fn run(
     args: Vec<OsString>,
 ) -> Result<ExitCode, CliError> {
     // The path leads through a generation, which can be deleted while the program runs.
-    let home = home.canonicalize().map_err(|e| {
+    let home = home.real().map_err(|e| {
         CliError::unreadable(&home, &e)
             .hint("if the store has moved, run `assize upgrade --home DIR` with its new place")
     })?;
@@ -132,7 +143,7 @@ fn own_files(context: &Context) -> Vec<PathBuf> {
     paths.extend(variables.into_iter().flatten().flat_map(std::path::absolute));
     let search_path = env::var_os("PATH").unwrap_or_default();
     let directories = env::split_paths(&search_path).filter(|dir| dir.is_absolute());
-    paths.extend(directories.map(|dir| dir.join("assize")));
+    paths.extend(directories.map(|dir| dir.join(node::shell::executable_name("assize"))));
     // The configuration may be a symlink, and can import the files next to its target.
     for config in context
         .machine
@@ -141,7 +152,7 @@ fn own_files(context: &Context) -> Vec<PathBuf> {
         .as_deref()
         .into_iter()
         .chain([context.machine.config_file()])
-        .flat_map(Path::canonicalize)
+        .flat_map(Path::real)
     {
         let imports = config.parent().map(Path::to_owned);
         paths.extend(
@@ -149,11 +160,8 @@ fn own_files(context: &Context) -> Vec<PathBuf> {
         );
         paths.push(config);
     }
-    if let Ok(strategy) = etcetera::choose_base_strategy() {
-        paths.extend(
-            [strategy.config_dir(), strategy.data_dir(), strategy.cache_dir()]
-                .map(|dir| dir.join("assize")),
-        );
-    }
+    paths.extend(
+        platform::host::directories().into_iter().flat_map(|it| [it.config, it.store, it.cache]),
+    );
     paths
 }

@@ -25,7 +25,12 @@ use std::process::ExitCode;
 
 /// Runs the command in the arguments of this process.
 pub fn main() -> ExitCode {
-    report::exit::catch_panic(|| {
-        node::machine::worker().or_else(launch::main).unwrap_or_else(commands::Cli::main)
+    platform::process::main(|| {
+        report::exit::catch_panic(|| {
+            launch::forward()
+                .or_else(node::machine::worker)
+                .or_else(launch::main)
+                .unwrap_or_else(commands::Cli::main)
+        })
     })
 }

@@ -10,6 +10,13 @@ pub(crate) fn path_advice(shell: &Path, bin: &Path, home: &Path) -> String {
     let (line, file) = match shell.file_stem().and_then(|it| it.to_str()).unwrap_or_default() {
         // This command is permanent.
         "fish" => return format!("run `fish_add_path {}`", quote(&text.replace('\\', r"\\"))),
+        // Every shell on Windows gets this setting.
+        _ if !node::shell::HAS_SCRIPTS => {
+            return format!(
+                "run `[Environment]::SetEnvironmentVariable('Path', {} + [Environment]::GetEnvironmentVariable('Path', 'User'), 'User')` in PowerShell, and open a new terminal",
+                quote(&format!("{text};"))
+            );
+        }
         "zsh" => (export, "~/.zshrc"),
         // Most terminals start no login shell, and a login shell reads only one profile.
         "bash" => {

@@ -8,6 +8,7 @@ use eval::{EvalError, FileUse, Mode, Request};
 use exec::Limits;
 use local::cache::Cache;
 use net::PeerId;
+use platform::paths::Real as _;
 use protocol::name::Name;
 use serde::Deserialize;
 
@@ -119,7 +120,7 @@ impl Config {
         cache: &Cache,
         path: &Path,
     ) -> Result<Settings, ConfigError> {
-        let canonical = match path.canonicalize() {
+        let canonical = match path.real() {
             Ok(path) => path,
             Err(e) if e.kind() == std::io::ErrorKind::NotFound => return Ok(Settings::new()),
             Err(source) => return Err(ConfigError::Io { path: path.into(), source }),
@@ -186,8 +187,7 @@ impl Config {
     /// Returns `true` if the project in `root` is shared by default. The path must not contain
     /// symlinks.
     pub fn shares(&self, root: &Path) -> bool {
-        let contains =
-            |shared: &PathBuf| shared.canonicalize().is_ok_and(|at| root.starts_with(at));
+        let contains = |shared: &PathBuf| shared.real().is_ok_and(|at| root.starts_with(at));
         self.share.iter().any(contains)
     }
 

@@ -116,7 +116,7 @@ pub fn collect(cache: &Cache, request: &Request, uses: &[FileUse]) -> io::Result
 /// Moves `from` to `to`. Directories that exist in both are merged.
 fn merge(from: &Path, to: &Path) -> io::Result<()> {
     if !tree::is_directory(from) || !tree::is_directory(to) {
-        return fs::rename(from, to);
+        return platform::files::rename(from, to);
     }
     let entries = fs::read_dir(from)?.collect::<io::Result<Vec<_>>>()?;
     entries.iter().try_for_each(|entry| merge(&entry.path(), &to.join(entry.file_name())))

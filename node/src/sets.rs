@@ -12,9 +12,7 @@ pub mod fetches;
 
 use std::{
     collections::BTreeMap,
-    fmt,
-    fs::File,
-    io,
+    fmt, io,
     path::{Path, PathBuf},
     str::FromStr,
 };
@@ -175,7 +173,7 @@ pub fn read(root: &Path) -> Result<Pins, LockError> {
 /// Adds or replaces pins, atomically. Concurrent changes to other pins are kept.
 pub fn write(root: &Path, changed: Pins) -> Result<(), LockError> {
     let failed = |e| LockError(root.into(), e);
-    let _turn = File::open(root).and_then(|it| it.lock().map(|()| it)).map_err(failed)?;
+    let _turn = platform::locks::hold(root).map_err(failed)?;
     let lock = Lock { version: FORMAT, sets: read(root)?.into_iter().chain(changed).collect() };
     let text = serde_json::to_string_pretty(&lock).map_err(|e| failed(e.into()))? + "\n";
     document::write_source(&root.join(LOCK_FILE), &text).map_err(failed)

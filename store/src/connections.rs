@@ -3,7 +3,6 @@
 use std::{
     collections::BTreeMap,
     io,
-    net::Shutdown,
     sync::{Mutex, MutexGuard, PoisonError},
     time::{Duration, Instant},
 };
@@ -90,7 +89,7 @@ impl Connections {
 
     pub(crate) fn disconnect_all(&self) {
         for stream in self.lock().streams.values() {
-            let _ = stream.shutdown(Shutdown::Both);
+            platform::ipc::close(stream);
         }
     }
 }

@@ -103,7 +103,7 @@ pub(crate) fn list(path: &Path) -> Result<Vec<fs::DirEntry>, DiskError> {
 /// Moves `path` into the directory `quarantine` under an unused name, and returns the new path.
 pub(crate) fn quarantine(path: &Path, quarantine: &Path) -> Result<PathBuf, DiskError> {
     let to = free_name(path, quarantine);
-    fs::rename(path, &to).context("move", path)?;
+    platform::files::rename(path, &to).context("move", path)?;
     Ok(to)
 }
 

@@ -168,8 +168,7 @@ impl Store {
         let age = options.older_than.unwrap_or(PARTIAL_AGE_MIN);
         let partial = sweep_files(&self.home.partial, options.dry_run, |path, metadata| {
             // An incomplete archive is locked while it is open.
-            let free =
-                || platform::files::open_for_lock(path).is_ok_and(|file| file.try_lock().is_ok());
+            let free = || platform::locks::try_hold(path).is_ok();
             is_older(start, last_use(metadata), age) && free()
         })?;
         report.temp.files += partial.files;
@@ -198,6 +197,7 @@ impl Store {
         }
         match fs::remove_file(&path) {
             Err(e) if e.kind() == io::ErrorKind::NotFound => {}
+            Err(e) if platform::files::is_busy(&e) => return Ok(false),
             other => other.context("remove", &path)?,
         }
         Ok(true)
@@ -257,9 +257,10 @@ fn sweep_files(
     let mut failed = Ok(());
     disk::walk(dir, &mut |path, metadata| {
         if failed.is_ok() && unwanted(path, metadata) {
-            area.add(metadata.len());
-            if !dry_run {
-                failed = fs::remove_file(path).context("remove", path);
+            match if dry_run { Ok(()) } else { fs::remove_file(path) } {
+                Ok(()) => area.add(metadata.len()),
+                Err(e) if platform::files::is_busy(&e) => {}
+                error => failed = error.context("remove", path),
             }
         }
     })?;

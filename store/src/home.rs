@@ -69,7 +69,7 @@ impl Home {
     /// process that has the index open.
     pub(crate) fn discard_failed_index(&self) {
         // If this also fails, the corruption is detected when the index is next opened or used.
-        let _ = std::fs::rename(&self.index, self.discarded_index());
+        let _ = platform::files::rename(&self.index, self.discarded_index());
     }
 
     /// Returns the path of the socket on which the owner serves its clients.

@@ -12,9 +12,10 @@ use crate::{
     disk::{self, DiskError, IoContext as _},
     home::Home,
     journal::segment_path,
+    marks, roots,
 };
 
-const FORMAT: Format = Format { name: "store", version: 3 };
+const FORMAT: Format = Format { name: "store", version: 4 };
 const FILE: &str = "version";
 
 /// The layouts that this version can open.
@@ -25,6 +26,8 @@ pub enum Layout {
     Public,
     /// Version 2, or a new store.
     Unnumbered,
+    /// Version 3, whose marks have names that are invalid on Windows.
+    Colons,
     Current,
 }
 
@@ -41,19 +44,28 @@ impl Layout {
             }
             read => {
                 read.and_then(|_| Ok(FORMAT.check_label(&label)?)).context("read", &path)?;
-                Ok(Self::Current)
+                Ok(if label.starts_with(b"assize store 3") { Self::Colons } else { Self::Current })
             }
         }
     }
 
-    /// Records that the store in `root` needs no further migration.
+    /// Renames the marks of the store in `root`, and records that it needs no further migration.
     pub fn set_current(root: &Path) -> Result<(), DiskError> {
+        marks::migrate(&Home::new(root).shared)?;
+        if roots::directory(root).exists() {
+            let _lock = roots::lock(root)?;
+            let mut all = disk::list(&roots::directory(root))?
+                .into_iter()
+                .map(|it| it.path())
+                .filter(|it| it.is_dir());
+            all.try_for_each(|it| marks::migrate(&it))?;
+        }
         let path = root.join(FILE);
         let write = || {
             let mut file = tempfile::NamedTempFile::new_in(Home::new(root).tmp)?;
             writeln!(file, "assize {} {}", FORMAT.name, FORMAT.version)?;
             disk::sync_file(file.as_file())?;
-            file.persist(&path).map(drop).map_err(|e| e.error)
+            platform::files::replace(file, &path).map(drop)
         };
         write().context("write", &path)
     }

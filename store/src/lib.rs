@@ -55,6 +55,7 @@ mod layout;
 mod link;
 mod lock;
 mod map;
+mod marks;
 mod nars;
 mod notice;
 mod open;

@@ -7,7 +7,8 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use platform::files::Positioned as _;
+pub(crate) use platform::locks::Access;
+use platform::{files::Positioned as _, locks};
 
 use crate::{
     DiskError, Store,
@@ -23,12 +24,6 @@ const NOTE_BYTES_MAX: usize = 1024;
 pub struct FileLock {
     file: File,
     path: PathBuf,
-}
-
-#[derive(Clone, Copy)]
-pub(crate) enum Access {
-    Shared,
-    Exclusive,
 }
 
 impl FileLock {
@@ -49,24 +44,12 @@ impl FileLock {
     /// Blocks until the lock is acquired. When switching between shared and exclusive access, the
     /// existing lock is released first.
     pub(crate) fn lock(&self, access: Access) -> Result<(), DiskError> {
-        loop {
-            let locked = match access {
-                Access::Shared => self.file.lock_shared(),
-                Access::Exclusive => self.file.lock(),
-            };
-            if !locked.as_ref().is_err_and(|e| e.kind() == io::ErrorKind::Interrupted) {
-                return locked.context("lock", &self.path);
-            }
-        }
+        locks::lock(&self.file, access).context("lock", &self.path)
     }
 
     /// Like [`Self::lock`], but returns `false` instead of waiting.
     pub(crate) fn try_lock(&self, access: Access) -> Result<bool, DiskError> {
-        let locked = match access {
-            Access::Shared => self.file.try_lock_shared(),
-            Access::Exclusive => self.file.try_lock(),
-        };
-        match locked {
+        match locks::try_lock(&self.file, access) {
             Ok(()) => Ok(true),
             Err(TryLockError::WouldBlock) => Ok(false),
             Err(TryLockError::Error(e)) => Err(DiskError::new("lock", &self.path, e)),
@@ -92,7 +75,7 @@ impl Drop for FileLock {
     /// Unlocks the file explicitly. Closing it is not enough, because a newly spawned child process
     /// briefly holds a copy of the file descriptor.
     fn drop(&mut self) {
-        let _ = self.file.unlock();
+        locks::unlock(&self.file);
     }
 }
 

@@ -15,6 +15,7 @@ use std::{
     time::{Duration, SystemTime},
 };
 
+use platform::files::TIME_STEP;
 use protocol::{id::NarHash, nar};
 use tempfile::NamedTempFile;
 
@@ -264,7 +265,7 @@ impl Store {
             return sync_dir(dir);
         }
         let path = file.path().to_owned();
-        platform::files::protect_from_changes(file.as_file())
+        platform::files::protect_from_changes(file.as_file(), false)
             .context("set the permissions of", &path)?;
         seal(file.as_file(), &hash, SystemTime::now()).context("update the times of", &path)?;
         sync_file(file.as_file()).context("sync", &path)?;
@@ -275,7 +276,7 @@ impl Store {
         if let Err(refused) = file.persist_noclobber(&to)
             && !fs::metadata(&to).is_ok_and(|found| found.len() == size && is_sealed(&found, &hash))
         {
-            refused.file.persist(&to).map_err(|e| e.error).context("rename to", &to)?;
+            platform::files::replace(refused.file, &to).context("rename to", &to)?;
         }
         added_archives.iter_mut().for_each(|added| _ = added.insert(hash));
         drop(added_archives);
@@ -300,7 +301,7 @@ impl Store {
     fn mark_as_added(&self, path: &Path, hash: NarHash, size: u64) -> Result<bool, DiskError> {
         let mut added_archives =
             self.added_during_gc.lock().unwrap_or_else(PoisonError::into_inner);
-        let file = match File::open(path) {
+        let file = match platform::files::open_for_times(path) {
             Err(e) if e.kind() == io::ErrorKind::NotFound => return Ok(false),
             other => other.context("open", path)?,
         };
@@ -320,7 +321,7 @@ impl Store {
     /// that also forges the modification time. Use [`Store::verify`] to detect those.
     pub fn check_nar(&self, hash: &NarHash) -> Result<(), GetError> {
         let path = self.nar_path(hash);
-        let file = match File::open(&path) {
+        let file = match platform::files::open_for_times(&path) {
             Err(e) if e.kind() == io::ErrorKind::NotFound => {
                 return Err(GetError::Missing { hash: *hash });
             }
@@ -383,7 +384,7 @@ fn seal_digits(hash: &NarHash) -> u64 {
     let bytes = hash.as_bytes().first_chunk().expect("a hash has 32 bytes");
     // Zero is never a valid seal, because file systems without nanosecond timestamps always report
     // zero.
-    1 + u64::from_le_bytes(*bytes) % (SEALS - 1)
+    TIME_STEP * (1 + u64::from_le_bytes(*bytes) % (SEALS / TIME_STEP - 1))
 }
 
 /// Returns the BLAKE3 hash of `bytes`. Long data is hashed on all cores.

@@ -10,8 +10,8 @@
 //! ```
 
 use std::{
-    fs::{self, File},
-    io::{self, Read as _},
+    fs::{self},
+    io,
     path::Path,
     sync::Mutex,
 };
@@ -305,7 +305,8 @@ pub(crate) fn discard_index(home: &Home) -> Result<(), DiskError> {
     ignore_missing(fs::remove_dir_all(&discarded)).context("remove", &discarded)?;
     // Rename the index first, because it must never be opened after some of its files have been
     // removed.
-    ignore_missing(fs::rename(&home.index, &discarded)).context("move", &home.index)?;
+    ignore_missing(platform::files::rename(&home.index, &discarded))
+        .context("move", &home.index)?;
     // The caller is about to modify the journal, so the old index must not reappear after a power
     // failure.
     sync_dir(&home.root)?;
@@ -359,8 +360,9 @@ fn replay(
 
 /// Returns a random id for a new journal.
 fn random_id() -> Result<[u8; 16], DiskError> {
-    let path = Path::new("/dev/urandom");
     let mut id = [0; 16];
-    File::open(path).and_then(|mut file| file.read_exact(&mut id)).context("read", path)?;
+    getrandom::fill(&mut id)
+        .map_err(io::Error::other)
+        .context("choose a random id for the", "journal".as_ref())?;
     Ok(id)
 }

@@ -14,6 +14,7 @@ use std::{
 };
 
 use cap_std::{ambient_authority, fs::Dir};
+use platform::paths;
 use platform::trees::{self, Kind, entry_kind, special_file_name};
 use protocol::{
     glob::Glob,
@@ -190,7 +191,7 @@ impl<W: Write> Pack<'_, W> {
             dir.entries()?.map(entry).collect()
         };
         let mut entries = list().context("list", &self.full_path(path))?;
-        // Sort the names bytewise, which is how `OsString` is ordered on Unix.
+        // Sort the names bytewise, which is how `OsString` is ordered.
         entries.sort_unstable_by(|(a, _), (b, _)| a.cmp(b));
         Ok(Level { dir, path_len: path.len(), entries: entries.into_iter() })
     }
@@ -206,15 +207,16 @@ impl<W: Write> Pack<'_, W> {
         };
         let executable = has(Conversion::Executable)
             || trees::is_executable(&metadata) && !has(Conversion::NotExecutable);
-        if has(Conversion::Symlink) || has(Conversion::UnixLines) {
+        let is_symlink = has(Conversion::Symlink) || trees::is_stand_in(&metadata);
+        if is_symlink || has(Conversion::UnixLines) {
             let mut bytes = Vec::new();
             let read = match metadata.len() {
                 length @ ..=CONVERTED_BYTES_MAX => file.take(length).read_to_end(&mut bytes),
                 _ => Err(io::ErrorKind::FileTooLarge.into()),
             };
             read.context("undo Git's conversion of", &self.full_path(path))?;
-            if has(Conversion::Symlink) {
-                return self.symlink(path, trees::host_name(&bytes).into());
+            if is_symlink {
+                return self.link_to(path, &bytes);
             }
             let bytes = Conversion::unix_lines(&bytes);
             return self.content(path, executable, bytes.len() as u64, &bytes[..]);
@@ -239,9 +241,11 @@ impl<W: Write> Pack<'_, W> {
     }
 
     fn symlink(&mut self, path: &[u8], target: PathBuf) -> Result<(), PackError> {
-        self.writer
-            .symlink(target.as_os_str().as_encoded_bytes())
-            .map_err(|e| self.pack_error(path, e))?;
+        self.link_to(path, paths::with_slashes(&target).as_os_str().as_encoded_bytes())
+    }
+
+    fn link_to(&mut self, path: &[u8], target: &[u8]) -> Result<(), PackError> {
+        self.writer.symlink(target).map_err(|e| self.pack_error(path, e))?;
         self.stats.symlinks += 1;
         Ok(())
     }
@@ -261,7 +265,7 @@ impl<W: Write> Pack<'_, W> {
         if path.is_empty() {
             return self.root.to_owned();
         }
-        self.root.join(trees::host_name(path))
+        self.root.join(paths::from_bytes(path).unwrap_or("?".as_ref()))
     }
 }
 

@@ -223,7 +223,7 @@ impl Partial {
         fs::write(&new, content).context("write", &new)?;
         // The bitmap is not synced. After a crash, an older version of it may reappear, which does
         // no harm.
-        fs::rename(&new, &path).context("rename to", &path)
+        platform::files::rename(&new, &path).context("rename to", &path)
     }
 
     fn lock(&self) -> MutexGuard<'_, Pieces> {
@@ -253,7 +253,7 @@ fn open_exclusive(part: &Path) -> Result<File, DiskError> {
         let mut options = platform::files::private_file();
         let options = options.read(true).write(true).create(true).truncate(false);
         let file = options.open(part).context("open", part)?;
-        file.lock().context("lock", part)?;
+        platform::locks::lock(&file, crate::lock::Access::Exclusive).context("lock", part)?;
         // The file may have been renamed or removed by the process that had it open.
         if is_named(&file, part)? {
             return Ok(file);

@@ -3,7 +3,7 @@
 //!
 //! ```text
 //! profile/lock           locked while the directories are changed or listed
-//! profile/NAME/nar:…     an empty file for each protected archive
+//! profile/NAME/nar-…     an empty file for each protected archive
 //! ```
 //!
 //! Unlike a pin, such a directory can be created without opening the store. The directory can also
@@ -22,6 +22,7 @@ use crate::{
     DiskError,
     disk::{self, IoContext as _},
     home::Home,
+    marks,
 };
 
 /// Returns the parent of all directories that protect archives in the store at `home`.
@@ -34,15 +35,13 @@ pub fn directory(home: &Path) -> PathBuf {
 pub fn lock(home: &Path) -> Result<File, DiskError> {
     disk::create_dir(&directory(home))?;
     let path = directory(home).join("lock");
-    let file = File::create(&path).context("create", &path)?;
-    file.lock().context("lock", &path)?;
-    Ok(file)
+    platform::locks::create_and_hold(&path).context("lock", &path)
 }
 
 /// Protects an archive from garbage collection by creating a marker file in `directory`. The caller
 /// must sync the directory afterwards.
 pub fn protect(directory: &Path, nar: &NarHash) -> io::Result<()> {
-    File::create(directory.join(nar.to_string())).map(drop)
+    File::create(marks::path(directory, nar)).map(drop)
 }
 
 /// Returns the path of an archive. A protected archive can be read without opening the store.
@@ -56,7 +55,7 @@ pub(crate) fn protected(home: &Path) -> Result<BTreeSet<NarHash>, DiskError> {
     if directory(home).exists() {
         let _lock = lock(home)?;
         disk::walk(&directory(home), &mut |path, _| {
-            nars.extend(path.file_name().and_then(|name| name.to_str()?.parse::<NarHash>().ok()));
+            nars.extend(path.file_name().and_then(marks::parse::<NarHash>));
         })?;
     }
     Ok(nars)

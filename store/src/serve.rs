@@ -105,7 +105,8 @@ impl Store {
         // The current process holds the lock, so any existing socket must have been left by
         // a dead process.
         let (listener, name) = socket::listen(&socket)?;
-        let (wake, stop_signal) = Stream::pair().context("create a socket next to", &socket)?;
+        let (wake, stop_signal) =
+            platform::ipc::pair().context("create a socket next to", &socket)?;
         let store = self.clone();
         let accepting = std::thread::Builder::new()
             .name("store".into())

@@ -17,6 +17,7 @@ use crate::{
     DiskError, Store,
     disk::{self, IoContext as _, sync_dir},
     home::Home,
+    marks,
 };
 
 impl Store {
@@ -30,7 +31,7 @@ impl Store {
         let mut is_changed = false;
         // Mark the action last, so that it is never shared without its archives.
         for id in nars.into_iter().map(NarHash::to_string).chain(action.map(ActionId::to_string)) {
-            let path = dir.join(id);
+            let path = marks::path(dir, &id);
             match OpenOptions::new().write(true).create_new(true).open(&path) {
                 Err(e) if e.kind() == io::ErrorKind::AlreadyExists => {}
                 created => is_changed |= created.context("create", &path).map(|_: File| true)?,
@@ -41,23 +42,20 @@ impl Store {
 
     /// Returns `true` if other nodes may see an action.
     pub fn is_shared_action(&self, id: &ActionId) -> bool {
-        self.home.shared.join(id.to_string()).exists()
+        marks::exists(&self.home.shared, id)
     }
 
     /// Returns `true` if other nodes may download an archive. This does not imply that the archive
     /// is in the store.
     pub fn is_shared_nar(&self, hash: &NarHash) -> bool {
-        self.home.shared.join(hash.to_string()).exists()
+        marks::exists(&self.home.shared, hash)
     }
 }
 
 /// Returns the number of shared actions in the store at `home`. The store does not need to be open.
 pub fn count_shared_actions(home: &Path) -> Result<usize, DiskError> {
-    let marks = disk::list(&Home::new(home).shared)?;
-    let is_action = |mark: &std::fs::DirEntry| {
-        mark.file_name().to_str().is_some_and(|name| name.parse::<ActionId>().is_ok())
-    };
-    Ok(marks.iter().filter(|mark| is_action(mark)).count())
+    let all = disk::list(&Home::new(home).shared)?;
+    Ok(all.iter().filter_map(|it| marks::parse::<ActionId>(&it.file_name())).count())
 }
 
 #[cfg(test)]

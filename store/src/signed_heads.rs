@@ -24,13 +24,13 @@ use crate::{
 const FILE_BYTES_MAX: u64 = 256;
 
 fn path(home: &Home, attester: &AttesterKey) -> PathBuf {
-    home.heads.join(attester.to_string().replace(':', "-"))
+    crate::marks::path(&home.heads, attester)
 }
 
 /// Returns the keys that have a signed head.
 pub(crate) fn attesters(home: &Home) -> Result<impl Iterator<Item = AttesterKey>, DiskError> {
     let files = disk::list(&home.heads)?.into_iter();
-    Ok(files.filter_map(|file| file.file_name().to_str()?.replace('-', ":").parse().ok()))
+    Ok(files.filter_map(|file| crate::marks::parse(&file.file_name())))
 }
 
 /// Returns the signed head of a feed. A damaged file counts as missing: the feed then seems older
@@ -56,7 +56,7 @@ pub(crate) fn write(home: &Home, head: SignedHead) -> Result<(), DiskError> {
         let mut file = tempfile::NamedTempFile::new_in(&home.tmp)?;
         file.write_all(&bytes)?;
         disk::sync_file(file.as_file())?;
-        file.persist(&path).map_err(|e| e.error)
+        platform::files::replace(file, &path)
     };
     write().map_err(|e| DiskError::new("write", &path, e))?;
     disk::sync_dir(&home.heads)

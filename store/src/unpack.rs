@@ -7,7 +7,7 @@
 
 use std::{
     ffi::OsStr,
-    io::{self, Write as _},
+    io,
     path::{Path, PathBuf},
 };
 
@@ -89,7 +89,15 @@ pub fn unpack(bytes: &[u8], index: &Index, to: &Path) -> Result<UnpackStats, Unp
             continue;
         };
         *children = rest;
-        let name = trees::host_name(index.name(*child, bytes));
+        let name = index.name(*child, bytes);
+        let refused = |e| {
+            DiskError::new(
+                "create",
+                format!("{}/{}", path.display(), String::from_utf8_lossy(name)).as_ref(),
+                e,
+            )
+        };
+        let name = trees::host_name(name).map_err(refused)?;
         path.push(name);
         match unpack.node(dir, name, *child, &path)? {
             Some(level) => open.push(level),
@@ -117,8 +125,7 @@ impl<'a> Unpack<'a> {
         let content = self.index.content(id, self.bytes).unwrap_or_default();
         let level = match self.index.node_of(id) {
             Node::File { executable, .. } => {
-                let mut file = check_created(trees::create_file(dir, name, executable), path)?;
-                file.write_all(content).context("write", path)?;
+                check_created(trees::create_file(dir, name, content, executable), path)?;
                 self.stats.files += 1;
                 self.stats.bytes += content.len() as u64;
                 None

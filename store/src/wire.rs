@@ -611,7 +611,7 @@ fn put_path<W: Write>(
 }
 
 fn get_path(d: &mut Decoder<'_>) -> Result<PathBuf, Malformed> {
-    Ok(PathBuf::from(platform::trees::host_name(d.bytes()?)))
+    Ok(platform::paths::from_bytes(d.bytes()?).unwrap_or("?".as_ref()).into())
 }
 
 #[cfg(test)]

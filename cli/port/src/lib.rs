@@ -25,6 +25,7 @@ use node::{
     machine::{BuildOptions, Package, Project},
     sets::{self, Origin, Pins},
 };
+use platform::paths::Real as _;
 use protocol::name::Name;
 use report::{
     Context,
@@ -92,7 +93,7 @@ impl Port {
         let pins = Pins::from([(set, pin)]);
 
         let mut temporary = tempfile::Builder::new().prefix("assize-port-").tempdir()?;
-        let work = Work(temporary.path().canonicalize()?);
+        let work = Work(temporary.path().real()?);
         let src = self.prepare(context, &work, &pins, &source, &name)?;
         let system = self.command.clone().map(System::Custom).or_else(|| System::detect(&work));
         let system = system.ok_or_else(|| {

@@ -7,6 +7,7 @@ use std::{
 };
 
 use node::fetch::newest;
+use platform::paths::Real as _;
 use protocol::{location::Location, name::Name, sri::Algorithm};
 use report::{
     Context,
@@ -32,7 +33,7 @@ pub(super) enum Source {
 impl Source {
     pub(super) fn parse(text: &str) -> Result<Self, CliError> {
         let hint = "name a directory, an archive, a URL, or debian:SOURCE/FILE";
-        match fs::canonicalize(text) {
+        match Path::new(text).real() {
             Ok(path) if path.is_dir() => Ok(Self::Directory(path)),
             Ok(path) => Ok(Self::Archive(path)),
             Err(_) if text.contains(':') => text
@@ -85,7 +86,7 @@ impl Source {
             [only] if only.file_type()?.is_dir() => (only.path(), "\n    strip: 1,"),
             _ => (work.path("unpacked"), ""),
         };
-        fs::rename(top, work.path("original"))?;
+        platform::files::rename(top, work.path("original"))?;
         let name = quote(&format!("{name}-source"));
         Ok(format!(
             "packages.tools.unpack({{\n    name: {name},\n    archive: {archive},{strip}\n  }})"

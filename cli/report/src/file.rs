@@ -53,7 +53,7 @@ fn write_for<T>(
     let mut writer = io::BufWriter::with_capacity(1 << 20, file);
     let result = content(&mut writer)?;
     let file = writer.into_inner().map_err(|e| cannot(e.into_error()))?;
-    file.persist(path).map_err(|e| cannot(e.error))?;
+    platform::files::replace(file, path).map_err(cannot)?;
     Ok(result)
 }
 

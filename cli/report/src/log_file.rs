@@ -30,7 +30,7 @@ impl LogFile {
         if self.len > LOG_BYTES_MAX {
             let mut before = self.path.clone().into_os_string();
             before.push(".1");
-            let renamed = std::fs::rename(&self.path, before);
+            let renamed = platform::files::rename(&self.path, before);
             if let Ok(new) = renamed.and_then(|()| Self::open(&self.path)) {
                 *self = new;
             }

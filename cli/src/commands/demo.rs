@@ -16,6 +16,7 @@ use std::{
 };
 
 use node::attest;
+use platform::paths::Real as _;
 use protocol::{
     evidence::Evidence,
     feed::Head,
@@ -80,7 +81,7 @@ pub(crate) struct Demo {
 
 /// Creates the directory for `--keep`, and returns its absolute path.
 fn create_kept(path: &Path) -> Result<PathBuf, CliError> {
-    fs::create_dir(path).and_then(|()| path.canonicalize()).map_err(|e| {
+    fs::create_dir(path).and_then(|()| path.real()).map_err(|e| {
         CliError::new(Code::Failed, format!("cannot create `{}`: {e}", path.display()))
             .hint("choose a path that does not exist yet")
     })

@@ -13,6 +13,7 @@ use node::{
     machine::{GroupBuild, MemberError},
     shell::quote,
 };
+use platform::paths::Real as _;
 use protocol::{name::Name, plain::escape_line};
 use report::{
     Context,
@@ -121,7 +122,7 @@ fn sign(context: &Context, path: &Path, yes: bool) -> Result<(), CliError> {
     context.machine.sign_group(&mut document)?;
     match file::is_standard(path) {
         true => output::raw(document.to_string().as_bytes())?,
-        false => node::document::write_source(&path.canonicalize()?, &document.to_string())?,
+        false => node::document::write_source(&path.real()?, &document.to_string())?,
     }
     context.tell(&match document.check_adoption(previous.as_ref(), node::attest::now()) {
         Ok(()) => format!(

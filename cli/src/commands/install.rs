@@ -6,6 +6,7 @@ use std::{
 };
 
 use node::{machine::InstallRequest, shell::find_command};
+use platform::paths::Real as _;
 use protocol::name::Name;
 use report::{Context, exit::CliError, output::hint};
 
@@ -69,14 +70,17 @@ impl Install {
 /// Prints a hint if an installed command is not on the `PATH`, or is shadowed by another command.
 fn check_path(context: &Context, bin: &Path, names: &[Name]) {
     let problem = names.iter().find_map(|name| match find_command(name.as_str()) {
-        Some(found) if found.canonicalize().ok() == bin.join(name.as_str()).canonicalize().ok() => {
+        Some(found)
+            if found.real().ok()
+                == bin.join(node::shell::executable_name(name.as_str())).real().ok() =>
+        {
             None
         }
         Some(found) => Some(format!("your shell finds `{}` first", found.display())),
         None => Some(format!("`{name}` is not on your PATH")),
     });
     if let Some(problem) = problem {
-        let shell = std::env::var_os("SHELL").unwrap_or_default();
+        let shell = platform::shell::preferred();
         let advice = path_advice(shell.as_ref(), bin, &std::env::home_dir().unwrap_or_default());
         context.tell(&hint(&format!("{problem}; {advice}")));
     }

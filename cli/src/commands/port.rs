@@ -46,6 +46,13 @@ pub(crate) struct Port {
 
 impl Port {
     pub(crate) fn run(self, context: &Context) -> Result<ExitCode, CliError> {
+        if !node::shell::HAS_SCRIPTS {
+            return Err(CliError::new(
+                report::exit::Code::Failed,
+                "porting needs `/bin/sh` and make, which this system lacks",
+            )
+            .hint("run this command in WSL; its result builds on every system"));
+        }
         let Self { source, name, with, exceptions, command, building, args } = self;
         let building = building.options();
         port::Port { source, name, with, exceptions, command, building, args }.run(context)

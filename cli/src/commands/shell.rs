@@ -44,11 +44,10 @@ impl Shell {
         let path =
             env::join_paths([bin].into_iter().chain(search_path())).map_err(io::Error::other)?;
         let mut words = self.command.into_iter();
-        let shell = || env::var_os("SHELL").filter(|shell| !shell.is_empty());
-        let program = words.next().or_else(shell).unwrap_or_else(|| "/bin/sh".into());
+        let program = words.next().unwrap_or_else(platform::shell::preferred);
         let error = platform::process::run_in_place(
             Command::new(&program).args(words).env("PATH", path),
-            held,
+            Some(held),
         );
         Err(CliError::new(Code::Failed, format!("cannot run `{}`: {error}", program.display()))
             .hint("name an existing command after `--`"))

@@ -13,6 +13,7 @@ use node::{
     machine::{choose_output, label},
     program,
 };
+use platform::paths::Real as _;
 use protocol::{
     action::Action,
     derivation::{Input, Kind},
@@ -214,15 +215,16 @@ impl Site {
     /// Fails if the site would become a part of its own sources.
     fn check_outside(&self, evaluation: &Evaluation) -> Result<(), CliError> {
         let absolute = std::path::absolute(self.directory.join(INDEX))?;
-        let resolve = |known: &Path| {
-            Some(known.canonicalize().ok()?.join(absolute.strip_prefix(known).ok()?))
-        };
+        let resolve =
+            |known: &Path| Some(known.real().ok()?.join(absolute.strip_prefix(known).ok()?));
         let index = absolute.ancestors().find_map(resolve).unwrap_or_default();
         for source in &evaluation.sources {
             let Ok(inside) = index.strip_prefix(&source.path) else { continue };
             let mut globs = source.exclude.iter().flat_map(Glob::new);
             if !globs.any(|glob| {
-                inside.ancestors().any(|it| glob.matches(it.as_os_str().as_encoded_bytes()))
+                inside.ancestors().any(|it| {
+                    glob.matches(platform::paths::with_slashes(it).as_os_str().as_encoded_bytes())
+                })
             }) {
                 let (site, source) = (self.directory.display(), source.path.display());
                 return Err(CliError::new(Code::Usage, format!("`{site}` is inside the source `{source}`"))

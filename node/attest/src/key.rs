@@ -222,7 +222,7 @@ impl Keys {
     /// Keeps other processes from rotating the key until the returned file is dropped.
     pub fn lock_rotation(&self) -> Result<File, KeyFileError> {
         let path = self.dir.join("rotation.lock");
-        File::create(&path).and_then(|file| file.lock().map(|()| file)).map_err(io("lock", &path))
+        platform::locks::create_and_hold(&path).map_err(io("lock", &path))
     }
 
     /// Replaces the attester's key with the next one. The old key is kept in `retired/`.
@@ -239,16 +239,16 @@ impl Keys {
             write(&retired.join(name), &old.to_text())?;
         }
         let next = self.successor_path();
-        self.replace_key(None, || fs::rename(&next, self.path()).map_err(io("rename", &next)))
+        self.replace_key(None, || {
+            platform::files::rename(&next, self.path()).map_err(io("rename", &next))
+        })
     }
 
     /// Creates the directory, and keeps other processes from changing it until the returned file is
     /// dropped.
     fn lock(&self) -> Result<File, KeyFileError> {
         directory(&self.dir)?;
-        File::open(&self.dir)
-            .and_then(|dir| dir.lock().map(|()| dir))
-            .map_err(io("lock", &self.dir))
+        platform::locks::hold(&self.dir).map_err(io("lock", &self.dir))
     }
 }
 

@@ -137,6 +137,6 @@ pub fn save_voted_answer(
     let mut file = tempfile::NamedTempFile::new_in(directory)?;
     voted.map_or(Ok(()), |nar| write!(file, "{nar}"))?;
     file.write_all(&question.answer(archive.index(), archive.bytes()))?;
-    file.persist(question.path(directory, &root.derivation, output))?;
+    platform::files::replace(file, question.path(directory, &root.derivation, output))?;
     Ok(())
 }

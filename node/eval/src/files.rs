@@ -4,11 +4,11 @@
 //! `@name`. No relative path leads out of the project or the set in which it is written.
 
 use std::{
-    fs::{self},
     io::{self, Read as _},
     path::{Path, PathBuf},
 };
 
+use platform::paths::Real as _;
 use protocol::glob::Glob;
 use serde::{Deserialize, Serialize};
 
@@ -85,13 +85,13 @@ impl Request {
     /// could report any path.
     pub fn contains(&self, path: &Path) -> bool {
         let host = self.host_path(path);
-        path.is_relative() && fs::canonicalize(&host).is_ok_and(|canonical| canonical == host)
+        path.is_relative() && host.real().is_ok_and(|canonical| canonical == host)
     }
 
     /// Resolves `path`, which is written in the file `from`. It either begins with `@` and the name
     /// of a set, or is relative to the directory of that file. The result contains no symlinks.
     pub(super) fn resolve(&self, from: &Path, path: &str) -> Result<PathBuf, String> {
-        if Path::new(path).is_absolute() {
+        if Path::new(path).has_root() {
             return Err("the path must be relative to the current file".into());
         }
         if path.is_empty() || path.contains('\0') {
@@ -114,11 +114,11 @@ impl Request {
                 }
             }
         };
-        let canonical = fs::canonicalize(directory.join(relative)).map_err(describe_error)?;
+        let canonical = directory.join(relative).real().map_err(describe_error)?;
         let inside = canonical.strip_prefix(directory).map_err(|_| "it is outside the project")?;
         let resolved: PathBuf = Path::new(key).iter().chain(inside).collect();
         match self.split(&resolved).0 {
-            found if found == key => Ok(resolved),
+            found if found == key => Ok(platform::paths::with_slashes(&resolved).into()),
             found => Err(format!("`{found}` is also the name of a package set")),
         }
     }

@@ -16,7 +16,10 @@ pub fn load(path: &Path) -> wasmtime::Result<Module> {
     // processes cannot write to the directory either, and data from peers is never stored there.
     // On a cluster, the file comes from the same storage as the running executable.
     // Wasmtime itself checks the version, the target and the configuration.
-    unsafe { Module::deserialize_file(engine, path) }
+    unsafe {
+        Module::deserialize_file(engine, path)
+            .or_else(|e| Module::deserialize(engine, unmapped(path, e)?))
+    }
 }
 
 /// Like [`load`], but for a component. Returns `None` if the file contains a core module.
@@ -27,7 +30,20 @@ pub fn load_component(path: &Path) -> wasmtime::Result<Option<Component>> {
     }
     let engine = Tier::of(path).engine().map_err(wasmtime::Error::msg)?;
     // SAFETY: the same as in `load`.
-    unsafe { Component::deserialize_file(engine, path) }.map(Some)
+    unsafe {
+        Component::deserialize_file(engine, path)
+            .or_else(|e| Component::deserialize(engine, unmapped(path, e)?))
+    }
+    .map(Some)
+}
+
+/// Reads a file that the system has refused to map, as Wine does.
+fn unmapped(path: &Path, error: wasmtime::Error) -> wasmtime::Result<Vec<u8>> {
+    if error.root_cause().is::<std::io::Error>() {
+        std::fs::read(path).or(Err(error))
+    } else {
+        Err(error)
+    }
 }
 
 /// Returns an engine whose code runs on all workers of a cluster, whose processors may differ.

@@ -100,7 +100,7 @@ pub(crate) fn config(tier: Tier) -> Config {
             | WasmFeatures::THREADS;
         config.strategy(Strategy::Winch).wasm_features(unsupported | rare, false);
         // Only debuggers and profilers need these tables.
-        config.native_unwind_info(false).debug_symbols(false);
+        config.native_unwind_info(platform::host::NEEDS_UNWIND_TABLES).debug_symbols(false);
     }
     config
 }

@@ -428,7 +428,12 @@ impl Builder {
         let mut outputs = BTreeMap::new();
         for name in &build.recipe.outputs {
             let path = scratch.join(format!("{name}.nar"));
-            let file = fs::File::open(&path).map_err(io("open an output"))?;
+            // Windows syncs only a file that is open for writing.
+            let file = fs::File::options()
+                .read(true)
+                .write(true)
+                .open(&path)
+                .map_err(io("open an output"))?;
             let path = tempfile::TempPath::try_from_path(path).map_err(io("open an output"))?;
             let file = tempfile::NamedTempFile::from_parts(file, path);
             let store = self.store.clone();

@@ -172,7 +172,7 @@ impl Modules {
             if self.refresh(&path, &mut verified, wasm, memory, code, &mut compiling).await.is_ok()
             {
                 // This tells waiting optimizers that a program is starting with baseline code.
-                let _ = fs::File::open(self.key_path())
+                let _ = platform::files::open_for_times(&self.key_path())
                     .and_then(|key| key.set_modified(SystemTime::now()));
                 if is_first_use {
                     // If this fails, the next command tries again.
@@ -272,14 +272,13 @@ impl Modules {
         let hash = keyed_digest(&key, path, new.path()).map_err(failed(new.path()))?;
         // Another process may have compiled the module, too. Its file must stay, because the sandbox
         // of a worker allows one inode, not a path.
-        let directory = fs::File::open(&self.directory).map_err(failed(&self.directory))?;
-        directory.lock().map_err(failed(&self.directory))?;
+        let _turn = platform::locks::hold(&self.directory).map_err(failed(&self.directory))?;
         let found = version(path);
         if is_intact(&key, path) {
             return Ok(found);
         }
         fs::write(&digest, hash.to_hex().as_str()).map_err(failed(&digest))?;
-        new.persist(path).map_err(|e| failed(path)(e.error))?;
+        platform::files::replace(new, path).map_err(failed(path))?;
         Ok(version(path))
     }
 
@@ -391,7 +390,7 @@ impl Modules {
         if let Some(key) = read() {
             return Ok(key);
         }
-        refused.file.persist(&path).map_err(|e| failed(&path)(e.error))?;
+        platform::files::replace(refused.file, &path).map_err(failed(&path))?;
         Ok(key)
     }
 }

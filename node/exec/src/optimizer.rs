@@ -48,8 +48,7 @@ pub fn optimize(cache: &Path, memory: u64, code: u64, parent: u32) -> io::Result
         priority::lower();
     }
     // Optimizers take turns, because each can need gigabytes of memory.
-    let turn = platform::files::open_for_lock(&modules.key_path())?;
-    turn.lock()?;
+    let _turn = platform::locks::hold(&modules.key_path())?;
     // Do not recreate a cache that was deleted in the meantime.
     modules.key_path().metadata()?;
     let mut wasm = Vec::new();

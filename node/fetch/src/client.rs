@@ -11,7 +11,7 @@
 use std::{
     io::Read,
     path::Path,
-    process::{Child, Command, ExitStatus, Stdio},
+    process::{Child, ExitStatus, Stdio},
     sync::{atomic::AtomicBool, mpsc},
     time::{Duration, Instant},
 };
@@ -69,7 +69,7 @@ impl Client<'_> {
 
     fn spawn(&self, args: &[&str]) -> Result<Child, FetchError> {
         for program in self.programs {
-            let mut command = Command::new(program[0]);
+            let mut command = platform::shell::command(program[0]);
             command
                 .args(&program[1..])
                 .args(args)

@@ -65,7 +65,7 @@ pub(super) fn download(
     let pack = || -> io::Result<Archive> {
         let to = tree.join(module);
         fs::create_dir_all(to.parent().unwrap_or(&tree))?;
-        fs::rename(files, to)?;
+        platform::files::rename(files, to)?;
         let mut file = fs::File::create(&path)?;
         store::pack(&tree, &[], &mut file).map_err(io::Error::other)?;
         if file.stream_position()? > config.limit {

@@ -351,7 +351,7 @@ impl Fetching<'_> {
             return Err(FetchError::Hash { expected, found, location });
         }
         let path = scratch.path().with_extension("nar");
-        std::fs::rename(archive, &path).map_err(disk_error(&path))?;
+        platform::files::rename(archive, &path).map_err(disk_error(&path))?;
         Ok(path)
     }
 

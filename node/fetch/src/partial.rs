@@ -15,6 +15,7 @@ use std::{
     time::Duration,
 };
 
+use platform::locks::{self, Access};
 use protocol::sri::{Algorithm, Sri};
 use serde::{Deserialize, Serialize};
 use sha2::Digest;
@@ -176,7 +177,7 @@ impl Partial {
             self.length = 0;
             return Ok(Err(found));
         }
-        fs::rename(&self.part, &self.whole).map_err(disk_error(&self.whole))?;
+        platform::files::rename(&self.part, &self.whole).map_err(disk_error(&self.whole))?;
         Ok(Ok(self.whole.clone()))
     }
 
@@ -225,7 +226,7 @@ fn lock(path: &Path, cancel: &AtomicBool) -> Result<File, FetchError> {
             .map_err(disk_error(path))?;
         loop {
             check_cancelled(cancel)?;
-            match file.try_lock() {
+            match locks::try_lock(&file, Access::Exclusive) {
                 Ok(()) => break,
                 Err(fs::TryLockError::WouldBlock) => std::thread::sleep(POLL_INTERVAL),
                 Err(fs::TryLockError::Error(e)) => return Err(disk_error(path)(e)),

@@ -46,7 +46,7 @@ impl Files {
             // source's hash.
             let mut file = temporary_in(directory, Readers::Default)?;
             file.write_all(content)?;
-            file.persist(path)?;
+            platform::files::replace(file, path)?;
         }
         Ok(())
     }

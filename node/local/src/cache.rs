@@ -11,13 +11,14 @@
 
 use std::{
     collections::BTreeMap,
-    fs::{self, File, TryLockError},
+    fs::{self, File},
     io::{self, Write as _},
     path::{Path, PathBuf},
     sync::{Mutex, PoisonError},
     time::{Duration, SystemTime},
 };
 
+use platform::locks::{self, Access};
 use store::Area;
 
 /// Default time after which an unused entry is removed. Compiling a module again can take minutes.
@@ -87,7 +88,7 @@ impl Cache {
             let mut file = tempfile::NamedTempFile::new_in(self.evaluations())?;
             file.write_all(value)?;
             file.write_all(blake3::hash(value).as_bytes())?;
-            Ok(file.persist(self.entry(key))?)
+            platform::files::replace(file, self.entry(key))
         };
         let _ = write();
     }
@@ -104,14 +105,15 @@ impl Cache {
         let age = age.unwrap_or(UNUSED_AGE).max(IN_USE_AGE);
         let mut area = Area::default();
         for entry in self.entries().filter(|entry| is_unused_for(entry, age)) {
-            let lock = platform::files::open_for_lock(&entry);
-            if lock.as_ref().is_ok_and(|it| matches!(it.try_lock(), Err(TryLockError::WouldBlock)))
-            {
+            let lock = locks::try_hold(&entry);
+            if lock.as_ref().is_err_and(|it| it.kind() == io::ErrorKind::WouldBlock) {
                 continue;
             }
+            let before = area;
             measure(&entry, &mut area);
-            if !dry_run {
-                remove(&entry)?;
+            match if dry_run { Ok(()) } else { remove(&entry) } {
+                Err(e) if platform::files::is_busy(&e) => area = before,
+                result => result?,
             }
         }
         Ok(area)
@@ -147,8 +149,8 @@ pub fn remove(path: &Path) -> io::Result<()> {
 /// Protects an entry from [`Cache::sweep`] until this process ends, if the entry exists.
 pub fn hold(path: &Path) {
     static HELD: Mutex<BTreeMap<PathBuf, File>> = Mutex::new(BTreeMap::new());
-    if let Ok(file) = File::open(path)
-        && file.lock_shared().is_ok()
+    if let Ok(file) = platform::files::open_for_lock(path)
+        && locks::lock(&file, Access::Shared).is_ok()
     {
         HELD.lock().unwrap_or_else(PoisonError::into_inner).insert(path.into(), file);
     }
@@ -158,7 +160,8 @@ pub fn hold(path: &Path) {
 pub fn set_used(path: &Path) {
     // Each change of a timestamp makes running builds check the entry again.
     if is_unused_for(path, IN_USE_AGE / 6) {
-        let _ = File::open(path).and_then(|file| file.set_modified(SystemTime::now()));
+        let _ = platform::files::open_for_times(path)
+            .and_then(|file| file.set_modified(SystemTime::now()));
     }
 }
 

@@ -2,7 +2,7 @@
 //! whole, by one process at a time.
 
 use std::{
-    fs::{File, OpenOptions},
+    fs::File,
     io::{self, Read as _, Write as _},
     path::Path,
 };
@@ -37,9 +37,7 @@ pub fn change<T, E>(
     let dir = path.parent().unwrap_or(Path::new("/"));
     let created = platform::files::private_directory().recursive(true).create(dir);
     created.map_err(|e| failed("create the directory of", e))?;
-    let lock = OpenOptions::new().create(true).truncate(false).write(true).open(dir.join(lock));
-    let lock = lock.map_err(|e| failed("lock", e))?;
-    lock.lock().map_err(|e| failed("lock", e))?;
+    let _lock = platform::locks::create_and_hold(&dir.join(lock)).map_err(|e| failed("lock", e))?;
     let (result, text) = change()?;
     write(path, text.as_bytes()).map_err(|e| failed("write", e))?;
     Ok(result)
@@ -60,6 +58,6 @@ fn write_for(path: &Path, content: &[u8], readers: Readers<'_>) -> io::Result<()
     let mut file = temporary_in(dir, readers)?;
     file.write_all(content)?;
     file.as_file().sync_all()?;
-    file.persist(path).map_err(|e| e.error)?;
+    platform::files::replace(file, path)?;
     platform::files::sync_directory(dir)
 }

@@ -9,6 +9,7 @@ use std::{
 };
 
 use ignore::gitignore::{Gitignore, GitignoreBuilder};
+use platform::paths::with_slashes;
 use protocol::{glob::Glob, text};
 use store::Archive;
 
@@ -56,15 +57,18 @@ impl Checkout {
     pub fn conversions(&self, path: &Path) -> Vec<Glob> {
         let all = self.listing.iter().flat_map(|it| &it.conversions);
         all.filter_map(|(file, it)| {
-            Some(it.pattern(file.strip_prefix(path).ok()?.as_os_str().as_encoded_bytes()))
+            Some(it.pattern(
+                with_slashes(file.strip_prefix(path).ok()?).as_os_str().as_encoded_bytes(),
+            ))
         })
         .collect()
     }
 
     /// Returns `true` if a source needs a file that is not checked out for this reason.
     pub fn lacks(&self, gap: Gap, path: &Path, exclude: &[Glob]) -> bool {
-        let is_excluded =
-            |path: &Path| exclude.iter().any(|it| it.matches(path.as_os_str().as_encoded_bytes()));
+        let is_excluded = |path: &Path| {
+            exclude.iter().any(|it| it.matches(with_slashes(path).as_os_str().as_encoded_bytes()))
+        };
         let absent = self.listing.iter().flat_map(|it| &it.absent);
         absent
             .filter(|it| it.1 == gap)
@@ -133,7 +137,7 @@ impl Walk<'_> {
         entries.sort_by_cached_key(fs::DirEntry::file_name);
         self.rules.push(rules(&directory)?);
         for entry in entries {
-            let path = inside.join(entry.file_name());
+            let path = with_slashes(&inside.join(entry.file_name())).into_owned();
             let is_directory = entry.file_type()?.is_dir();
             let is_omitted = entry.file_name() == ".git" || self.omits(&entry.path(), is_directory);
             let is_excluded =

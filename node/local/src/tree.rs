@@ -58,9 +58,11 @@ impl Tree {
         }
         let path = cache.trees().join(archive.nar.to_hex());
         // An intact tree must stay, because another command may be reading it.
-        if fs::rename(&new, &path).is_err() && Self::find(cache, &archive.nar).is_none() {
+        if platform::files::rename(&new, &path).is_err()
+            && Self::find(cache, &archive.nar).is_none()
+        {
             cache::remove(&path)?;
-            fs::rename(&new, &path)?;
+            platform::files::rename(&new, &path)?;
         }
         Ok(Self { path, archive })
     }

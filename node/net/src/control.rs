@@ -23,6 +23,8 @@
 //! If no node is running, a command can start a temporary one in its own process. [`NodeClient`]
 //! works with both kinds of nodes.
 
+mod listener;
+
 use std::{
     collections::BTreeMap,
     convert::Infallible,
@@ -217,7 +219,7 @@ impl Control {
             .with_state(commands.clone())
             .merge(monitoring.clone());
         let gone = commands.clone();
-        let owner = axum::serve(listener, control)
+        let owner = axum::serve(listener::Local(listener), control)
             .with_graceful_shutdown(async move { gone.closed().await });
         let Some(metrics) = metrics else {
             let served = owner.await;

@@ -3,7 +3,10 @@
 use std::io;
 
 use component::{Entry, Files, Lookup, Place, Purpose};
-use rustix::stdio::{stderr, stdin, stdout};
+use platform::{
+    paths::from_program,
+    posix::io::{Errno, into_file, standard},
+};
 
 use crate::{
     resolve::open_parent,
@@ -18,7 +21,12 @@ impl View {
             Purpose::Move => Use::Move,
         };
         self.settle_claims();
-        Ok(self.look_up(from, path.as_ref(), follows, purpose)?)
+        Ok(self.look_up(
+            from,
+            &from_program(path.as_bytes()).ok_or(Errno::INVAL)?,
+            follows,
+            purpose,
+        )?)
     }
 }
 
@@ -27,16 +35,14 @@ impl Files for View {
         let reads = lookup.purpose == Purpose::Read;
         Ok(match self.target(lookup)? {
             Target::File { path, writable } => Place::Entry(Entry {
-                directory: open_parent(&path)?.into(),
+                directory: into_file(open_parent(&path)?)?,
                 is_writable: writable,
                 path,
             }),
             Target::Passage(_) => Place::Passage,
-            Target::Stdio(fd) => Place::Stream(Box::new(move || {
-                Ok([stdin(), stdout(), stderr()][fd as usize].try_clone_to_owned()?.into())
-            })),
+            Target::Stdio(fd) => Place::Stream(Box::new(move || Ok(into_file(standard(fd)?)?))),
             Target::Stream(stream) => {
-                Place::Stream(Box::new(move || Ok(stream.open(reads, !reads)?.into())))
+                Place::Stream(Box::new(move || Ok(into_file(stream.open(reads, !reads)?)?)))
             }
         })
     }

@@ -4,7 +4,7 @@
 //! and its arguments. Directories, variables and network access must be granted individually.
 //!
 //! Core modules get WASI preview 1 (`system.rs`). Components get WASI 0.2 (the `component` crate).
-#![deny(unsafe_code)]
+#![forbid(unsafe_code)]
 
 mod files;
 pub mod profile;
@@ -16,7 +16,7 @@ mod view;
 
 use std::{
     ffi::OsString,
-    fs, io,
+    io,
     net::{IpAddr, SocketAddr},
     path::{Path, PathBuf},
     sync::{Arc, Once},
@@ -27,6 +27,7 @@ use local::{
     cache::{self, Cache},
     tree::Tree,
 };
+use platform::paths::Real as _;
 use protocol::{id::NarHash, wrapper::Wrapper};
 use sandbox::wasi::End;
 use store::Archive;
@@ -91,7 +92,7 @@ pub fn mounts(
     if tree.archive.nar != *nar {
         return Err(io::Error::other(format!("the archive {nar} is corrupted")));
     }
-    let root = tree.path.canonicalize()?;
+    let root = tree.path.real()?;
     let grant = |(guest, path): (&String, _)| Grant {
         host: root.join(path),
         guest: guest.clone(),
@@ -120,10 +121,10 @@ impl Grants {
     /// Also grants directories under their absolute paths, if an argument uses such a path.
     pub fn add_absolute_names(&mut self) {
         for grant in self.directories.clone() {
-            let Ok(host) = grant.host.canonicalize() else { continue };
+            let Ok(host) = grant.host.real() else { continue };
             let paths = paths_in(&self.args).map(Path::new).filter(|path| path.is_absolute());
             let mut names = paths.flat_map(Path::ancestors);
-            let name = names.find(|name| name.canonicalize().is_ok_and(|found| found == host));
+            let name = names.find(|name| name.real().is_ok_and(|found| found == host));
             if let Some(guest) = name.and_then(Path::to_str)
                 && self.directories.iter().all(|grant| grant.guest != guest)
             {
@@ -149,10 +150,10 @@ impl Grants {
     /// Returns an argument that names a file outside all granted directories, along with the
     /// directory that would have to be granted.
     pub fn missing_directory(&self) -> Option<(String, String)> {
-        let granted: Vec<_> = self.directories.iter().flat_map(|d| d.host.canonicalize()).collect();
+        let granted: Vec<_> = self.directories.iter().flat_map(|d| d.host.real()).collect();
         let is_missing = |path: PathBuf| !granted.iter().any(|host| path.starts_with(host));
         let file =
-            paths_in(&self.args).find(|path| fs::canonicalize(path).is_ok_and(is_missing))?;
+            paths_in(&self.args).find(|path| Path::new(path).real().is_ok_and(is_missing))?;
         let path = Path::new(file);
         let directory = if path.is_dir() { file } else { path.parent()?.to_str()? };
         Some((file.into(), if directory.is_empty() { "." } else { directory }.into()))

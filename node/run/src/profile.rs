@@ -8,15 +8,18 @@
 //! profile/current              symlink to a generation
 //! profile/7/generation.json    the programs of generation 7
 //! profile/7/bin/jq             a script that starts `assize --launch`
-//! profile/7/nar:…              protects an archive (`store::roots`)
+//! profile/7/nar-…              protects an archive (`store::roots`)
 //! profile/tmp-…                a generation that is being created or deleted
 //! profile/shell-…              the programs of a shell, which holds a lock on the directory
 //! ```
+//!
+//! On Windows, symlinks are text files, and `copies.rs` makes `bin`.
 //!
 //! The programs of a generation never change, so readers do not need a lock. This module never
 //! opens the store.
 
 mod allowed;
+mod copies;
 mod launch;
 mod launcher;
 mod variables;
@@ -25,12 +28,16 @@ use std::{
     collections::BTreeMap,
     fs::{self, File},
     io::{self, Write as _},
-    os::unix::fs::{OpenOptionsExt as _, symlink},
     path::{Path, PathBuf},
 };
 
 use access::Access;
 use local::document;
+use platform::{
+    files::{self, sync_directory as sync},
+    locks,
+    shell::HAS_SCRIPTS,
+};
 use protocol::{
     format::{Format, Newer},
     id::NarHash,
@@ -41,6 +48,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use store::roots;
 
+pub use copies::forward;
 pub use launch::{Launch, LaunchError};
 
 /// The first argument that a launcher passes to `assize`. It is followed by the store path, the
@@ -169,7 +177,7 @@ impl Profile {
     /// Returns the number of the current generation, or `None` if nothing was ever installed.
     pub fn current(&self) -> Result<Option<u32>, ProfileError> {
         let link = self.directory.join(CURRENT);
-        let number = match fs::read_link(&link) {
+        let number = match files::read_pointer(&link) {
             Err(e) if e.kind() == io::ErrorKind::NotFound => return Ok(None),
             target => target.map_err(failed(&link))?.to_string_lossy().parse(),
         };
@@ -195,7 +203,9 @@ impl Profile {
 
     /// Returns a generation, and the JSON from which it was read.
     fn read_manifest(&self, name: &str) -> Result<(Generation, Value), ProfileError> {
-        let path = self.directory.join(name).join(MANIFEST);
+        let number = if name == CURRENT && !HAS_SCRIPTS { self.current()? } else { None };
+        let path =
+            self.directory.join(number.map_or(name.into(), |it| it.to_string())).join(MANIFEST);
         let read = || -> io::Result<Value> {
             let text = document::read(&path, MANIFEST_BYTES_MAX)?.ok_or(io::ErrorKind::NotFound)?;
             Ok(serde_json::from_str(&text)?)
@@ -272,7 +282,7 @@ impl Profile {
         for number in &old {
             let path = self.directory.join(number.to_string());
             let doomed = self.directory.join(format!("{TEMPORARY}{number}"));
-            fs::rename(&path, doomed).map_err(failed(&path))?;
+            files::rename(&path, doomed).map_err(failed(&path))?;
         }
         sync(&self.directory).map_err(failed(&self.directory))?;
         self.remove_temporary()?;
@@ -290,8 +300,7 @@ impl Profile {
             let name = format!("{SHELL}{:016x}", getrandom::u64()?);
             let directory = self.directory.join(&name);
             self.write(&directory, &name, &generation)?;
-            let held = File::open(&directory)?;
-            held.lock()?;
+            let held = locks::hold(&directory)?;
             Ok((directory.join("bin"), held))
         };
         create().map_err(failed(&self.directory))
@@ -319,7 +328,7 @@ impl Profile {
             };
             let staged = self.directory.join(format!("{TEMPORARY}{number}"));
             self.write(&staged, CURRENT, &new)
-                .and_then(|()| fs::rename(&staged, self.directory.join(number.to_string())))
+                .and_then(|()| files::rename(&staged, self.directory.join(number.to_string())))
                 .map_err(failed(&staged))?;
             generation = Some(number);
         }
@@ -337,7 +346,7 @@ impl Profile {
             return Err(io::ErrorKind::FileTooLarge.into());
         }
         self.write_launchers(directory, name, generation.programs.keys())?;
-        create(&directory.join(MANIFEST), 0o444, &manifest)?;
+        create(&directory.join(MANIFEST), false, &manifest)?;
         for program in generation.programs.values() {
             roots::protect(directory, &program.nar)?;
         }
@@ -352,7 +361,12 @@ impl Profile {
         let _ = self.write_launchers(&directory, CURRENT, programs.keys());
         let current = self.directory.join(CURRENT);
         let relative = current.strip_prefix(&self.home).unwrap_or(&current);
-        self.link(&self.bin(), &relative.join("bin"))?;
+        if HAS_SCRIPTS {
+            self.link(&self.bin(), &relative.join("bin"))?;
+        } else {
+            self.write_copies(&self.bin(), CURRENT, programs.keys())
+                .map_err(failed(&self.bin()))?;
+        }
         // This also syncs the generation's directory entry to disk before `current` points to it.
         self.link_executable()?;
         self.link(&current, Path::new(&number.to_string()))
@@ -361,8 +375,8 @@ impl Profile {
     /// Creates or replaces a symlink, atomically and durably.
     fn link(&self, path: &Path, target: &Path) -> Result<(), ProfileError> {
         let new = self.directory.join(format!("{TEMPORARY}link"));
-        symlink(target, &new)
-            .and_then(|()| fs::rename(&new, path))
+        files::create_pointer(target, &new)
+            .and_then(|()| files::rename(&new, path))
             .and_then(|()| sync(path.parent().unwrap_or(path)))
             .map_err(failed(path))
     }
@@ -378,9 +392,12 @@ impl Profile {
     fn remove_temporary(&self) -> Result<(), ProfileError> {
         for name in self.names()? {
             let path = self.directory.join(&name);
-            let is_unused = || File::open(&path).is_ok_and(|held| held.try_lock().is_ok());
+            let is_unused = || locks::try_hold(&path).is_ok();
             if name.starts_with(TEMPORARY) || name.starts_with(SHELL) && is_unused() {
-                fs::remove_dir_all(&path).map_err(failed(&path))?;
+                match local::cache::remove(&path) {
+                    Err(e) if files::is_busy(&e) => {}
+                    result => result.map_err(failed(&path))?,
+                }
             }
         }
         Ok(())
@@ -415,12 +432,9 @@ fn unknown_field<'v>(stored: &'v Value, known: &Value) -> Option<&'v str> {
     }
 }
 
-fn create(path: &Path, mode: u32, text: &str) -> io::Result<()> {
-    let mut file = File::options().write(true).create_new(true).mode(mode).open(path)?;
+fn create(path: &Path, is_executable: bool, text: &str) -> io::Result<()> {
+    let mut file = File::create_new(path)?;
     file.write_all(text.as_bytes())?;
+    files::protect_from_changes(&file, is_executable)?;
     file.sync_all()
-}
-
-fn sync(directory: &Path) -> io::Result<()> {
-    File::open(directory)?.sync_all()
 }

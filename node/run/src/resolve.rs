@@ -3,14 +3,14 @@
 use std::{
     ffi::{OsStr, OsString},
     fs,
-    os::fd::OwnedFd,
     path::{Component, Path, PathBuf},
 };
 
-use platform::files::{PASS_THROUGH, open_without_links};
-use rustix::{
-    fs::{CWD, Mode, OFlags, openat},
-    io::{Errno, Result},
+use platform::paths;
+pub(crate) use platform::posix::fs::open_exactly;
+use platform::posix::{
+    fs::{Mode, OFlags, PASS_THROUGH},
+    io::{Errno, OwnedFd, Result},
 };
 
 /// Maximum number of symlinks in one path, as on Linux.
@@ -42,6 +42,8 @@ pub(crate) fn resolve(
 
 /// Resolves a relative path that must never leave `top`.
 pub(crate) fn beneath(top: &Path, path: &Path, follow: bool) -> Result<PathBuf> {
+    let has_drive = matches!(path.components().next(), Some(Component::Prefix(_)));
+    let path = path.strip_prefix(top).ok().filter(|_| has_drive).unwrap_or(path);
     walk(top.into(), path, follow, |at| at.starts_with(top).then_some(()).ok_or(Errno::PERM))
 }
 
@@ -65,6 +67,15 @@ fn walk(
             visit(&at)?;
         } else if name != "." {
             at.push(name);
+            // A drive is followed by its root.
+            if !at.has_root() {
+                continue;
+            }
+            if paths::IGNORES_CASE
+                && let Some(stored) = paths::as_stored(&at)
+            {
+                at = stored;
+            }
             visit(&at)?;
             if (follow || !pending.is_empty())
                 && let Ok(target) = fs::read_link(&at)
@@ -120,41 +131,4 @@ pub(crate) fn last_name(path: &Path) -> &OsStr {
 
 pub(crate) fn open_parent(path: &Path) -> Result<OwnedFd> {
     open_exactly(path.parent().unwrap_or(path), PASS_THROUGH | OFlags::DIRECTORY, Mode::empty())
-}
-
-/// Opens an absolute path. A symlink anywhere in it gives [`Errno::LOOP`] or [`Errno::NOTDIR`].
-pub(crate) fn open_exactly(path: &Path, flags: OFlags, mode: Mode) -> Result<OwnedFd> {
-    let terminal = if flags.contains(PASS_THROUGH) { OFlags::empty() } else { OFlags::NOCTTY };
-    let flags = flags | terminal | OFlags::CLOEXEC;
-    let mode = if flags.contains(OFlags::CREATE) { mode } else { Mode::empty() };
-    match open_without_links(path, flags, mode) {
-        // macOS and Linux before 5.6 lack the call, and some containers forbid it.
-        Err(Errno::NOSYS | Errno::PERM) => open_stepwise(path, flags, mode),
-        result => result,
-    }
-}
-
-fn open_stepwise(path: &Path, flags: OFlags, mode: Mode) -> Result<OwnedFd> {
-    let passing = PASS_THROUGH | OFlags::DIRECTORY | OFlags::NOFOLLOW | OFlags::CLOEXEC;
-    let root = openat(CWD, "/", passing, Mode::empty())?;
-    let mut names = path.parent().into_iter().flatten().skip(1);
-    let parent = names.try_fold(root, |at, name| openat(at, name, passing, Mode::empty()))?;
-    openat(parent, last_name(path), flags | OFlags::NOFOLLOW, mode)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn opening_follows_no_symlink() {
-        let directory = tempfile::tempdir().unwrap();
-        let top = directory.path().canonicalize().unwrap();
-        fs::write(top.join("file"), "").unwrap();
-        std::os::unix::fs::symlink(".", top.join("link")).unwrap();
-        for open in [open_exactly, open_stepwise] {
-            let opens = |path| open(&top.join(path), OFlags::RDONLY, Mode::empty()).is_ok();
-            assert_eq!(["file", "/", "link", "link/file"].map(opens), [true, true, false, false]);
-        }
-    }
 }

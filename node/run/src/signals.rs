@@ -13,27 +13,19 @@ use std::{
     time::{Duration, Instant},
 };
 
-use platform::ipc::Stream;
-use rustix::{
+use platform::posix::{
     event::{PollFd, PollFlags, Timespec},
-    io::Errno,
+    io::{Errno, OwnedFd, readv, writev},
 };
-use signal_hook::consts::{SIGALRM, SIGHUP, SIGINT, SIGPIPE, SIGQUIT, SIGTERM, SIGUSR1, SIGUSR2};
+use platform::signals as host;
 
-/// The signals that ask a program to end.
-const URGENT: [i32; 4] = [SIGHUP, SIGINT, SIGQUIT, SIGTERM];
-const OTHERS: [i32; 3] = [SIGALRM, RENUMBERED[0].0, RENUMBERED[1].0];
+/// The signals that ask a program to end: `SIGHUP`, `SIGINT`, `SIGQUIT` and `SIGTERM`.
+const URGENT: [i32; 4] = [1, 2, 3, 15];
 
-/// The signals whose numbers in a program can differ from those on the host.
-const RENUMBERED: [(i32, i32); 2] = [(10, SIGUSR1), (12, SIGUSR2)];
+/// `SIGUSR1`, `SIGUSR2` and `SIGALRM`.
+const OTHERS: [i32; 3] = [10, 12, 14];
 
-fn on_host(signal: i32) -> i32 {
-    RENUMBERED.iter().find(|it| it.0 == signal).map_or(signal, |it| it.1)
-}
-
-fn in_program(signal: i32) -> i32 {
-    RENUMBERED.iter().find(|it| it.1 == signal).map_or(signal, |it| it.0)
-}
+const SIGPIPE: i32 = 13;
 
 /// The time in which a program must receive an urgent signal.
 const PATIENCE: Duration = Duration::from_secs(1);
@@ -52,9 +44,8 @@ pub(crate) struct Signals {
 }
 
 struct Watcher {
-    /// Becomes readable when a signal is pending.
-    bell: Stream,
-    ringer: Stream,
+    /// The first descriptor becomes readable when a signal is pending.
+    bell: Option<[OwnedFd; 2]>,
     clean_up: Box<dyn Fn() + Send + Sync>,
 }
 
@@ -65,19 +56,17 @@ impl Signals {
         clean_up: impl Fn() + Send + Sync + 'static,
     ) -> io::Result<()> {
         let watched = URGENT.into_iter().chain(OTHERS);
-        let ignored = platform::process::ignored_signals();
-        for signal in watched.clone().filter(|it| ignored.contains(&on_host(*it))) {
+        let ignored = host::ignored();
+        for signal in watched.clone().filter(|it| ignored.contains(it)) {
             self.dispose(signal as usize, Some(IGNORE));
         }
-        let (bell, ringer) = Stream::pair()?;
-        bell.set_nonblocking(true).and(ringer.set_nonblocking(true))?;
-        self.watcher.get_or_init(|| Watcher { bell, ringer, clean_up: Box::new(clean_up) });
-        let (mut arrivals, this) =
-            (signal_hook::iterator::Signals::new(watched.map(on_host))?, self.clone());
-        let thread = thread::Builder::new().name("signals".into());
-        thread
-            .spawn(move || arrivals.forever().for_each(|it| this.arrived(in_program(it))))
-            .map(drop)
+        let (bell, this) = (host::bell()?, self.clone());
+        self.watcher.get_or_init(|| Watcher { bell, clean_up: Box::new(clean_up) });
+        host::watch(watched, move |it| this.arrived(it))
+    }
+
+    fn bell(&self) -> Option<&[OwnedFd; 2]> {
+        self.watcher.get()?.bell.as_ref()
     }
 
     fn arrived(&self, signal: i32) {
@@ -99,7 +88,7 @@ impl Signals {
         if disposition == HANDLE {
             self.pending.fetch_or(1 << signal, SeqCst);
             // This fails only if the bell is ringing already.
-            let _ = self.watcher.get().map(|it| rustix::io::write(&it.ringer, &[1]));
+            let _ = self.bell().map(|[_, ringer]| writev(ringer, &[io::IoSlice::new(&[1])]));
         }
         disposition != DEFAULT
     }
@@ -114,8 +103,7 @@ impl Signals {
             self.watcher.get().filter(|_| URGENT.contains(&signal) || OTHERS.contains(&signal))
         {
             (watcher.clean_up)();
-            // This fails only for an unknown signal.
-            let _ = signal_hook::low_level::emulate_default_handler(on_host(signal));
+            host::die_of(signal);
         }
     }
 
@@ -141,8 +129,7 @@ impl Signals {
 
     /// Returns the rest of the previous alarm, or `None` if signals are not watched.
     pub(crate) fn alarm(&self, seconds: u32) -> Option<u32> {
-        use nix::unistd::alarm::{cancel, set};
-        self.watcher.get().map(|_| if seconds == 0 { cancel() } else { set(seconds) }.unwrap_or(0))
+        self.watcher.get().and_then(|_| host::alarm(seconds))
     }
 
     /// Waits for a descriptor or the deadline. Fails with [`Errno::INTR`] if a signal is pending.
@@ -151,15 +138,19 @@ impl Signals {
         fds: &mut Vec<PollFd<'s>>,
         deadline: Option<Instant>,
     ) -> Result<(), Errno> {
-        let (own, bell) = (fds.len(), self.watcher.get().map(|it| &it.bell));
+        let (own, bell) = (fds.len(), self.bell().map(|[bell, _]| bell));
         fds.extend(bell.map(|it| PollFd::new(it, PollFlags::IN)));
         while !self.is_pending() {
             let left = deadline.map(|it| it.saturating_duration_since(Instant::now()));
-            match rustix::event::poll(fds, left.and_then(|it| Timespec::try_from(it).ok()).as_ref())
-            {
+            match platform::posix::event::poll(
+                fds,
+                left.and_then(|it| Timespec::try_from(it).ok()).as_ref(),
+            ) {
                 Ok(0) => return Ok(()),
                 Ok(_) if fds[..own].iter().any(|it| !it.revents().is_empty()) => return Ok(()),
-                Ok(_) | Err(Errno::INTR) => _ = bell.map(|it| rustix::io::read(it, &mut [0; 8])),
+                Ok(_) | Err(Errno::INTR) => {
+                    _ = bell.map(|it| readv(it, &mut [io::IoSliceMut::new(&mut [0; 8])]))
+                }
                 Err(error) => return Err(error),
             }
         }

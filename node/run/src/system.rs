@@ -11,7 +11,7 @@ mod errno;
 mod listing;
 mod locks;
 mod lookup;
-mod mapping;
+
 mod memory;
 mod paths;
 mod plain;
@@ -21,15 +21,13 @@ mod requests;
 pub(crate) mod socket;
 mod zone;
 
-use std::{
-    collections::BTreeSet, ffi::OsString, fs::File, io, path::PathBuf, sync::Arc, time::Instant,
-};
+use std::{collections::BTreeSet, ffi::OsString, io, path::PathBuf, sync::Arc, time::Instant};
 
 use exec::Limiter;
-use rustix::{
-    fs::{Mode, OFlags, Stat},
-    io::Errno,
-    stdio,
+use platform::paths::Real as _;
+use platform::posix::{
+    fs::{self, Mode, OFlags, Stat},
+    io::{Errno, standard},
 };
 use sandbox::wasi::MODULE;
 use wasmtime::{Caller, Extern, Linker};
@@ -122,7 +120,7 @@ impl Guest {
 
 fn open_granted(grant: &Grant) -> Result<Descriptor, RunError> {
     let open = || -> io::Result<_> {
-        let path = grant.host.canonicalize()?;
+        let path = grant.host.real()?;
         let fd = open_exactly(&path, OFlags::DIRECTORY, Mode::empty())?;
         Ok(Descriptor::new(fd, Role::File { path, writable: !grant.read_only }, true, false)
             .named(&grant.guest))
@@ -136,9 +134,8 @@ fn preopen(
     adds_null: bool,
 ) -> io::Result<Descriptors> {
     let mut all = Descriptors::default();
-    for (fd, reads) in [(stdio::stdin(), true), (stdio::stdout(), false), (stdio::stderr(), false)]
-    {
-        all.add(Descriptor::new(fd.try_clone_to_owned()?, Role::Stream, reads, !reads))?;
+    for fd in 0..3 {
+        all.add(Descriptor::new(standard(fd)?, Role::Stream, fd == 0, fd != 0))?;
     }
     let listeners = listeners
         .into_iter()
@@ -149,8 +146,12 @@ fn preopen(
     if adds_null {
         // A libc opens this path as `.` in a directory of that name. Preopening `/dev` would hide
         // the relative path `dev`.
-        let null = File::options().read(true).write(true).open("/dev/null")?;
-        all.add(Descriptor::new(null.into(), Role::Stream, true, true).named("/dev/null"))?;
+        let null = fs::open(
+            std::path::Path::new("/dev/null"),
+            OFlags::RDWR | OFlags::CLOEXEC,
+            Mode::empty(),
+        )?;
+        all.add(Descriptor::new(null, Role::Stream, true, true).named("/dev/null"))?;
     }
     Ok(all)
 }

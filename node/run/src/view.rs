@@ -14,7 +14,6 @@ mod target;
 use std::{
     collections::{BTreeMap, BTreeSet},
     ffi::OsStr,
-    os::unix::ffi::OsStrExt as _,
     path::{Path, PathBuf},
     sync::{
         Mutex, MutexGuard, PoisonError,
@@ -22,7 +21,8 @@ use std::{
     },
 };
 
-use rustix::io::{Errno, Result};
+use platform::paths::{self, IGNORES_CASE, folded};
+use platform::posix::io::{Errno, Result};
 
 use crate::resolve::{literally, resolve, trace};
 pub(crate) use arguments::paths_in;
@@ -98,7 +98,8 @@ impl View {
         view.hidden = hidden.filter_map(&mut fix).collect();
         view.user_home = user_home.and_then(fix);
         view.above.extend(current.ancestors().map(Path::to_owned));
-        view.passages = view.above.iter().cloned().chain(["/dev".into(), "/tmp".into()]).collect();
+        view.passages =
+            view.above.iter().cloned().chain(["/", "/dev", "/tmp"].map(Into::into)).collect();
         view.streams
             .extend(DEVICES.iter().filter_map(|it| Some((it.into(), Stream::at(it.as_ref())?))));
         for device in STDIO.into_iter().chain(DEVICES) {
@@ -158,7 +159,9 @@ impl View {
             return Some(Target::File { path: literally(mounted, text, None)?, writable: false });
         }
         let path = literally(self.start(from, text), text, Some(&self.current))?;
-        let is_plain = self.ambiguous().is_none()
+        // Another spelling of a hidden path could pass the checks.
+        let is_plain = !IGNORES_CASE
+            && self.ambiguous().is_none()
             && !self.is_hidden(&path)
             && !is_within(&path, "/dev".as_ref());
         let writable =
@@ -253,8 +256,8 @@ impl View {
         found.or_else(|| {
             let database = JOURNALS
                 .iter()
-                .find_map(|it| path.as_os_str().as_bytes().strip_suffix(it.as_bytes()))?;
-            let database = Path::new(OsStr::from_bytes(database));
+                .find_map(|it| path.as_os_str().as_encoded_bytes().strip_suffix(it.as_bytes()))?;
+            let database = paths::from_bytes(database)?;
             self.granted.get(database).copied().filter(|_| !path.is_dir() && !database.is_dir())
         })
     }
@@ -274,22 +277,28 @@ impl View {
 
     /// Returns `true` for paths such as `~/.ssh` and `~/.profile`.
     fn is_dotfile(&self, path: &Path) -> bool {
-        has_dot(path) && path.parent() == self.user_home.as_deref()
+        (has_dot(path) || paths::SETTINGS_IN_HOME.iter().any(|it| path.ends_with(it)))
+            && path.parent() == self.user_home.as_deref()
     }
 
     fn is_hidden(&self, path: &Path) -> bool {
-        self.hidden.iter().any(|hidden| is_within(path, hidden))
+        // A path that does not exist yet keeps the program's spelling.
+        self.hidden
+            .iter()
+            .any(|it| is_within(path, it) || IGNORES_CASE && is_within(&folded(path), &folded(it)))
     }
 }
 
 fn has_dot(path: &Path) -> bool {
-    path.file_name().is_some_and(|name| name.as_bytes().starts_with(b"."))
+    path.file_name().is_some_and(|name| name.as_encoded_bytes().starts_with(b"."))
 }
 
 /// Like [`Path::starts_with`], but much faster, and only for resolved paths.
 fn is_within(path: &Path, top: &Path) -> bool {
-    let [path, top] = [path, top].map(|it| it.as_os_str().as_bytes());
-    top == b"/" || matches!(path.strip_prefix(top), Some([] | [b'/', ..]))
+    let [path, top] = [path, top].map(|it| it.as_os_str().as_encoded_bytes());
+    const SEPARATOR: u8 = std::path::MAIN_SEPARATOR as u8;
+    path.strip_prefix(top)
+        .is_some_and(|rest| top.ends_with(&[SEPARATOR]) || matches!(rest, [] | [SEPARATOR, ..]))
 }
 
 fn stdio_number(path: &Path) -> Option<u32> {

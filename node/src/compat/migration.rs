@@ -39,8 +39,10 @@ impl Migration {
 
     /// Shares what the earlier release has signed, and lets its key sign again.
     pub fn finish(self, store: &Store) -> Result<(), MigrationError> {
-        if self.0 == Layout::Current {
-            return Ok(());
+        match self.0 {
+            Layout::Current => return Ok(()),
+            Layout::Colons => return Ok(Layout::set_current(store.home())?),
+            _ => {}
         }
         let keys = Keys::new(store.home());
         let was_public = self.was_public();

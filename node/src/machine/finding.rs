@@ -139,7 +139,8 @@ impl Machine {
         let output = plan.outputs.iter().flatten().max_by_key(|it| it.output == "out");
         let was_built_here = plan.lines.iter().any(|(_, verdict)| verdict.is_none());
         let is_of_group = self.policy.is_none()
-            && self.group_tree(&machine.request(project, None, Mode::List)?.root)?.is_some();
+            && attribute.parse::<crate::release::Reference>().is_err()
+            && self.group_tree(&machine.project_path(project, false)?)?.is_some();
         if let Some(Err(error)) = is_of_group.then(|| self.check_quorum(&store)) {
             return Ok((entry, Supply::Refused { reason: error.to_string() }));
         }

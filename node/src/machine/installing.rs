@@ -10,6 +10,7 @@ use std::{
 use access::Permission;
 use eval::{BUILD_FILE, Evaluation, Mode, Root};
 use mirror::Address;
+use platform::paths::Real as _;
 use platform::shell::find_command;
 use protocol::name::Name;
 use run::profile::{Installed, ProfileError, Programs, Selection, Switch};
@@ -155,7 +156,7 @@ impl Machine {
 
     fn requested_candidate(&self, request: &InstallRequest, attribute: &str) -> Result<Candidate> {
         let canonical = |path: &Path| {
-            path.canonicalize().map_err(|source| Error::Unreadable { path: path.into(), source })
+            path.real().map_err(|source| Error::Unreadable { path: path.into(), source })
         };
         let mut file = request.file.as_deref().map(canonical).transpose()?;
         if let Some(file) = file.as_mut().filter(|file| file.ends_with(BUILD_FILE)) {

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use attest::{group::GroupFile, judgement::RosterFile, key::Keys};
 use exec::Builder;
 use local::cache::Cache;
+use platform::paths::Real as _;
 use run::profile::Profile;
 use store::{OpenError, Store, StoreEvent};
 
@@ -25,8 +26,10 @@ impl Machine {
             };
             let found =
                 private().find(|it| platform::files::is_writable(it)).or_else(|| private().next());
-            // Every access below `/dev/null` fails. Opening the store reports the cause.
-            Cache::new(&found.and_then(|it| it.canonicalize().ok()).unwrap_or("/dev/null".into()))
+            // Opening the store reports the cause.
+            Cache::new(
+                &found.and_then(|it| it.real().ok()).unwrap_or(platform::paths::NOWHERE.into()),
+            )
         })
     }
 

@@ -4,6 +4,7 @@
 use std::path::{Path, PathBuf};
 
 use eval::{BUILD_FILE, Mode, Request};
+use platform::paths::Real as _;
 
 use super::{Error, Event, Machine, ProjectError, Result};
 use crate::{release, sets};
@@ -50,8 +51,7 @@ impl Machine {
     /// Returns the canonical root directory, and the file to evaluate relative to it.
     fn locate(&self, project: &Project, is_everything: bool) -> Result<(PathBuf, PathBuf)> {
         let canonical = |path: &Path| {
-            path.canonicalize()
-                .map_err(|source| ProjectError::Unreadable { path: path.into(), source })
+            path.real().map_err(|source| ProjectError::Unreadable { path: path.into(), source })
         };
         let mut file = canonical(&self.project_path(project, is_everything)?)?;
         if file.is_dir() {
@@ -64,7 +64,7 @@ impl Machine {
         let Ok(relative) = file.strip_prefix(&root) else {
             return Err(ProjectError::OutsideRoot { file, root }.into());
         };
-        Ok((root, relative.into()))
+        Ok((root, platform::paths::with_slashes(relative).into()))
     }
 
     /// Returns the root directory, for a command that changes or publishes the whole project.

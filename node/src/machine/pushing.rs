@@ -11,6 +11,7 @@ use std::{
 use attest::{key::KeyFile, summary::Summary};
 use eval::Evaluation;
 use mirror::{Destination, PushError, diskless, push};
+use platform::paths::Real as _;
 use protocol::{
     derivation::Kind,
     id::{NarHash, bare},
@@ -59,8 +60,8 @@ impl Machine {
         let to = self.destination(&store, place)?;
         let failed = |error| MemberError::KeyFile(key_file.into(), error);
         let directory =
-            std::path::absolute(key_file)?.with_file_name(".").canonicalize().map_err(failed)?;
-        if place.canonicalize().is_ok_and(|place| directory.starts_with(place)) {
+            std::path::absolute(key_file)?.with_file_name(".").real().map_err(failed)?;
+        if place.real().is_ok_and(|place| directory.starts_with(place)) {
             return Err(MemberError::KeyInMirror(key_file.into()).into());
         }
         let key = KeyFile::generate()?;

@@ -113,7 +113,7 @@ impl ReleaseFile {
         if program::read(&self.archive, SUMS) != Some(self.sums().as_bytes()) {
             return Err(ReleaseFileError::Mismatch(SUMS));
         }
-        Ok(Tree::create(cache, |to| fs::rename(top.join(SOURCE), to))?)
+        Ok(Tree::create(cache, |to| platform::files::rename(top.join(SOURCE), to))?)
     }
 
     /// Returns the SHA-256 of each file in the output, in the format of `sha256sum`.

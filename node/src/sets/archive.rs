@@ -80,9 +80,9 @@ pub(crate) async fn unpack_with(
                 notices.extend(
                     beside.iter().map(|it| format!("left out {}", it.file_name().display())),
                 );
-                fs::rename(only.path(), to)
+                platform::files::rename(only.path(), to)
             }
-            _ => fs::rename(all, to),
+            _ => platform::files::rename(all, to),
         }
     })?;
     Ok((tree, notices))

@@ -1,9 +1,25 @@
 //! Facts about this machine, and its service manager.
 
-use sd_notify::NotifyState;
-pub use sd_notify::watchdog_enabled as service_timeout;
+use std::path::PathBuf;
 
-pub use crate::system::{boot_id, host_name as name};
+pub use crate::family::{
+    host::*,
+    system::{boot_id, host_name as name},
+};
+
+/// `true` if the engine needs tables for unwinding in all its machine code.
+pub const NEEDS_UNWIND_TABLES: bool = cfg!(windows);
+
+/// `true` if Git checks text out with CRLF by default.
+pub const USES_CRLF: bool = cfg!(windows);
+
+/// The user's directories for Assize.
+#[derive(Debug)]
+pub struct Directories {
+    pub store: PathBuf,
+    pub cache: PathBuf,
+    pub config: PathBuf,
+}
 
 #[derive(Debug, Clone, Copy)]
 pub enum Service {
@@ -11,13 +27,4 @@ pub enum Service {
     /// Must be reported within each [`service_timeout`].
     Alive,
     Stopping,
-}
-
-/// Has no effect without a service manager that asks for it.
-pub fn report(state: Service) {
-    let _ = sd_notify::notify(&[match state {
-        Service::Ready => NotifyState::Ready,
-        Service::Alive => NotifyState::Watchdog,
-        Service::Stopping => NotifyState::Stopping,
-    }]);
 }

@@ -1,23 +1,24 @@
 //! Provides the functions that depend on the operating system.
 //!
-//! The modules name operations by their purpose. `system` has what differs between Linux and macOS.
+//! The modules name operations by their purpose. `unix` and `windows` implement the same functions,
+//! and `unix` documents them.
 
 pub mod confine;
+#[cfg_attr(unix, path = "unix/mod.rs")]
+#[cfg_attr(windows, path = "windows/mod.rs")]
+mod family;
 pub mod files;
 pub mod host;
-pub mod ipc;
-mod limits;
+pub mod locks;
+pub mod paths;
 pub mod priority;
 pub mod process;
-pub mod records;
 pub mod shell;
-#[cfg_attr(target_os = "linux", path = "system/linux.rs")]
-#[cfg_attr(target_os = "macos", path = "system/macos.rs")]
-mod system;
-pub mod terminal;
 pub mod trees;
 pub mod usage;
 pub mod watchdog;
+
+pub use family::{ipc, posix, records, signals, terminal};
 
 use std::time::{SystemTime, UNIX_EPOCH};
 

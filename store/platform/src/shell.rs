@@ -1,6 +1,27 @@
-//! Quotes words and finds commands as a POSIX shell does.
+//! Quotes words and finds commands as a POSIX shell does, or as PowerShell does on Windows.
 
-use std::{env, path::PathBuf};
+use std::{env, ffi::OsString, path::PathBuf, process::Command};
+
+/// `true` if a script can be a command, and a symlink can be on the `PATH`.
+pub const HAS_SCRIPTS: bool = cfg!(unix);
+
+const SUFFIXES: &[&str] = if cfg!(windows) { &[".exe", ".cmd", ".bat"] } else { &[""] };
+
+/// Returns the user's shell.
+pub fn preferred() -> OsString {
+    let usual = if cfg!(windows) { "powershell" } else { "/bin/sh" };
+    env::var_os("SHELL").filter(|it| !it.is_empty()).unwrap_or(usual.into())
+}
+
+/// Returns the file name of an executable.
+pub fn executable_name(command: &str) -> String {
+    [command, env::consts::EXE_SUFFIX].concat()
+}
+
+/// Like [`Command::new`], which on Windows would not find `npm.cmd`.
+pub fn command(name: &str) -> Command {
+    Command::new(cfg!(windows).then(|| find_command(name)).flatten().unwrap_or(name.into()))
+}
 
 /// Quotes a word if it contains characters that are special to the shell.
 pub fn quote(word: &str) -> String {
@@ -17,7 +38,7 @@ pub fn quote_path(path: &std::path::Path) -> String {
 }
 
 fn quoted(word: &str) -> String {
-    format!("'{}'", word.replace('\'', r"'\''"))
+    format!("'{}'", word.replace('\'', if cfg!(windows) { "''" } else { r"'\''" }))
 }
 
 /// Returns the directories listed in `PATH`.
@@ -27,5 +48,7 @@ pub fn search_path() -> Vec<PathBuf> {
 
 /// Returns the file that a shell would run for a command.
 pub fn find_command(name: &str) -> Option<PathBuf> {
-    search_path().iter().map(|directory| directory.join(name)).find(|path| path.is_file())
+    let candidates =
+        |directory: PathBuf| SUFFIXES.iter().map(move |it| directory.join([name, it].concat()));
+    search_path().into_iter().flat_map(candidates).find(|path| path.is_file())
 }

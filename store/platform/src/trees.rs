@@ -1,19 +1,12 @@
 //! The entries of real directories, as archives see them. Nothing here follows a symlink.
+//!
+//! Packing an unpacked archive gives that archive on every system. What a system cannot store is an
+//! error when unpacking.
 
-use std::{
-    ffi::OsStr,
-    fs::{self, File},
-    io,
-    os::unix::{
-        ffi::OsStrExt as _,
-        fs::{FileTypeExt as _, MetadataExt as _},
-    },
-};
+pub use crate::family::trees::*;
 
-use cap_std::fs::{
-    Dir, DirBuilder, DirBuilderExt as _, FileTypeExt as _, OpenOptions, OpenOptionsExt as _,
-};
-use rustix::fs::{Mode, OFlags, openat};
+/// `false` if only Git knows which files of a checkout are executable.
+pub const HAS_MODES: bool = cfg!(unix);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Kind {
@@ -21,64 +14,4 @@ pub enum Kind {
     Directory,
     Symlink,
     Other(&'static str),
-}
-
-pub fn entry_kind(file_type: cap_std::fs::FileType) -> Kind {
-    match file_type {
-        _ if file_type.is_file() => Kind::File,
-        _ if file_type.is_dir() => Kind::Directory,
-        _ if file_type.is_symlink() => Kind::Symlink,
-        _ if file_type.is_fifo() => Kind::Other("fifo"),
-        _ if file_type.is_socket() => Kind::Other("socket"),
-        _ if file_type.is_char_device() || file_type.is_block_device() => Kind::Other("device"),
-        _ => Kind::Other("special file"),
-    }
-}
-
-/// Returns the name of a file type that cannot be packed.
-pub fn special_file_name(file_type: fs::FileType) -> &'static str {
-    match file_type {
-        _ if file_type.is_fifo() => "fifo",
-        _ if file_type.is_socket() => "socket",
-        _ if file_type.is_char_device() || file_type.is_block_device() => "device",
-        _ => "special file",
-    }
-}
-
-/// Returns the name or path that has these bytes in an archive.
-pub fn host_name(bytes: &[u8]) -> &OsStr {
-    OsStr::from_bytes(bytes)
-}
-
-/// As in Nix, the owner's permission decides.
-pub fn is_executable(file: &fs::Metadata) -> bool {
-    file.mode() & 0o100 != 0
-}
-
-/// `name` must be one component, here and below.
-pub fn open_file(parent: &Dir, name: &OsStr) -> io::Result<File> {
-    open(parent, name, OFlags::NONBLOCK)
-}
-
-pub fn open_directory(parent: &Dir, name: &OsStr) -> io::Result<Dir> {
-    open(parent, name, OFlags::DIRECTORY).map(Dir::from_std_file)
-}
-
-fn open(parent: &Dir, name: &OsStr, flags: OFlags) -> io::Result<File> {
-    Ok(openat(parent, name, flags | OFlags::NOFOLLOW | OFlags::CLOEXEC, Mode::empty())?.into())
-}
-
-pub fn create_file(parent: &Dir, name: &OsStr, is_executable: bool) -> io::Result<File> {
-    let mode = if is_executable { 0o755 } else { 0o644 };
-    Ok(parent
-        .open_with(name, OpenOptions::new().write(true).create_new(true).mode(mode))?
-        .into_std())
-}
-
-pub fn create_directory(parent: &Dir, name: &OsStr) -> io::Result<()> {
-    parent.create_dir_with(name, DirBuilder::new().mode(0o755))
-}
-
-pub fn create_symlink(parent: &Dir, name: &OsStr, target: &[u8]) -> io::Result<()> {
-    parent.symlink_contents(host_name(target), name)
 }

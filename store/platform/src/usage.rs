@@ -1,3 +1,3 @@
 //! Measures the resources that processes use. `None` means that the system does not tell.
 
-pub use crate::system::{anonymous_memory, available_memory, cpu_time};
+pub use crate::family::system::{anonymous_memory, available_memory, cpu_time};

@@ -4,10 +4,16 @@ use std::fs::{self, File};
 
 use cap_std::{ambient_authority, fs::Dir};
 use platform::{
-    files::{self, Readers},
+    files::{self, Positioned as _, Readers},
+    locks::{
+        self,
+        Access::{Exclusive, Shared},
+    },
     records, trees,
 };
 
+/// Wine enforces no permissions. `tests/systems/windows.sh` checks that they are requested.
+#[cfg(unix)]
 #[test]
 fn private_files_and_their_replacements_are_closed_to_others() {
     let top = files::temporary_in_memory("").unwrap();
@@ -31,17 +37,50 @@ fn equal_copy_is_another_file() {
     let open = File::create(&path).unwrap();
     let before = files::change_stamp(&path).unwrap();
     assert!(files::is_named(&open, &path).unwrap());
-    files::temporary_in(top.path(), Readers::Default).unwrap().persist(&path).unwrap();
+    files::rename(&path, top.path().join("old")).unwrap();
+    files::replace(files::temporary_in(top.path(), Readers::Default).unwrap(), &path).unwrap();
     assert!(
         !files::is_named(&open, &path).unwrap() && files::change_stamp(&path).unwrap() != before
     );
 }
 
 #[test]
-fn lock_is_exclusive_and_its_file_is_writable() {
-    let file = tempfile::NamedTempFile::new().unwrap();
-    let [first, second] = [(); 2].map(|()| files::open_for_lock(file.path()).unwrap());
-    assert!(first.try_lock().is_ok() && second.try_lock().is_err() && first.set_len(0).is_ok());
+fn locks_exclude_each_other_but_no_reader() {
+    let top = tempfile::tempdir().unwrap();
+    let file = top.path().join("f");
+    fs::write(&file, "a").unwrap();
+    for path in [top.path(), &file] {
+        let [first, second] = [(); 2].map(|()| files::open_for_lock(path).unwrap());
+        let gets = |file: &File, access| locks::try_lock(file, access).is_ok();
+        assert!(gets(&first, Shared) && gets(&second, Shared) && locks::try_hold(path).is_err());
+        locks::unlock(&second);
+        assert!(gets(&first, Exclusive) && !gets(&second, Shared));
+        assert_eq!(fs::read(&file).unwrap(), b"a");
+        drop(first);
+        assert!(gets(&second, Exclusive));
+    }
+    // NFS needs this.
+    assert!(cfg!(windows) || files::open_for_lock(&file).unwrap().set_len(0).is_ok());
+}
+
+#[test]
+fn positioned_access_leaves_the_cursor() {
+    let (file, mut bytes) = (tempfile::tempfile().unwrap(), [0; 2]);
+    file.write_all_at(b"abc", 1).and(file.read_exact_at(&mut bytes, 2)).unwrap();
+    assert!(&bytes == b"bc" && file.read_exact_at(&mut bytes, 3).is_err());
+    assert_eq!(std::io::read_to_string(file).unwrap(), "\0abc");
+}
+
+#[test]
+fn files_and_directories_keep_exact_times() {
+    let top = tempfile::tempdir().unwrap();
+    let file = top.path().join("f");
+    files::protect_from_changes(&File::create(&file).unwrap(), false).unwrap();
+    let time = std::time::UNIX_EPOCH + std::time::Duration::new(1 << 30, files::TIME_STEP as u32);
+    for path in [top.path(), &file] {
+        files::open_for_times(path).unwrap().set_modified(time).unwrap();
+        assert_eq!(path.metadata().unwrap().modified().unwrap(), time);
+    }
 }
 
 #[test]
@@ -60,7 +99,7 @@ fn trees_keep_the_executable_bit_and_follow_no_link() {
     let top = tempfile::tempdir().unwrap();
     let dir = Dir::open_ambient_dir(&top, ambient_authority()).unwrap();
     for (name, is_executable) in [("a", false), ("ü", true)] {
-        trees::create_file(&dir, name.as_ref(), is_executable).unwrap();
+        trees::create_file(&dir, name.as_ref(), b"", is_executable).unwrap();
         assert_eq!(
             trees::is_executable(&fs::metadata(top.path().join(name)).unwrap()),
             is_executable
@@ -70,11 +109,19 @@ fn trees_keep_the_executable_bit_and_follow_no_link() {
         let name = link.as_ref();
         trees::create_symlink(&dir, name, target.as_bytes()).unwrap();
         assert!(
-            trees::open_file(&dir, name).is_err() && trees::open_directory(&dir, name).is_err()
+            trees::open_directory(&dir, name).is_err()
+                && trees::create_file(&dir, name, b"", false).is_err()
         );
-        assert!(
-            trees::create_file(&dir, name, false).is_err()
-                && files::open_no_follow(&top.path().join(link)).is_err()
-        );
+        for opened in [trees::open_file(&dir, name), files::open_no_follow(&top.path().join(link))]
+        {
+            let found = match opened {
+                Ok(file) => {
+                    assert!(trees::is_stand_in(&file.metadata().unwrap()));
+                    std::io::read_to_string(file).unwrap().into()
+                }
+                Err(_) => dir.read_link(name).unwrap(),
+            };
+            assert_eq!(found, *target);
+        }
     }
 }

@@ -1,5 +1,5 @@
 //! The contracts about processes, which are the same on every system. Linux also runs the
-//! watchdogs that macOS needs.
+//! watchdogs that the others need.
 
 use std::{
     env,
@@ -71,6 +71,7 @@ fn main() {
     }
     assert!(process::kill_tree(&mut parent).unwrap().success());
     assert_eq!(io::read_to_string(parent.stdout.unwrap()).unwrap(), "");
-    assert!(platform::host::boot_id().is_some_and(|it| it.len() == 36));
+    let boot = platform::host::boot_id().unwrap();
+    assert!(boot.replace('-', "").len() == 32 && platform::host::boot_id() == Some(boot));
     println!("the contracts about processes hold");
 }

@@ -52,7 +52,7 @@ pub(crate) fn guard(dir: &Path, undecoded: Option<&[u8]>) -> Result<PathBuf, Dis
             file.write_all(content)
                 .and_then(|()| disk::sync_file(file.as_file()))
                 .context("write", &path)?;
-            file.persist(&path).map_err(|e| e.error).context("create", &path)?;
+            platform::files::replace(file, &path).context("create", &path)?;
             disk::sync_dir(&guard).and_then(|()| disk::sync_dir(dir))?;
         }
         Ok(path)

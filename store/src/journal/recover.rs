@@ -308,6 +308,6 @@ pub(crate) fn filter(
     }
     let mut new = tempfile::NamedTempFile::new_in(tmp).context("create a file in", tmp)?;
     new.write_all(&good).and_then(|()| sync_file(new.as_file())).context("write", new.path())?;
-    new.persist(&path).map_err(|e| e.error).context("replace", &path)?;
+    platform::files::replace(new, &path).context("replace", &path)?;
     sync_dir(dir)
 }

@@ -95,7 +95,9 @@ fn programs(machine: &Machine) -> Result<Option<String>, CliError> {
             return Err(CliError::new(Code::Failed, format!("the archive of `{name}` is damaged"))
                 .hint("run `assize store verify`"));
         }
-        if !store.contains(&program.nar) || !profile.bin().join(name.as_str()).exists() {
+        if !store.contains(&program.nar)
+            || !profile.bin().join(node::shell::executable_name(name.as_str())).exists()
+        {
             return Err(CliError::new(Code::Failed, format!("files of `{name}` are missing"))
                 .hint(format!("run `assize upgrade {name}`")));
         }

@@ -6,6 +6,7 @@ use std::{
 };
 
 use maud::{DOCTYPE, PreEscaped, html};
+use platform::paths::Real as _;
 use pulldown_cmark::{CodeBlockKind, Event, Options, Parser, Tag, TagEnd};
 use report::{
     exit::{CliError, Code},
@@ -40,7 +41,7 @@ struct Converter<'c> {
 impl Manual {
     /// Converts a Markdown file, and all files in its directory that links lead to.
     pub fn read(first: &Path, title: &str, programs: &[&str]) -> Result<Self, CliError> {
-        let first = first.canonicalize()?;
+        let first = first.real()?;
         let root = first.parent().unwrap_or(&first);
         let mut converter = Converter { root, title, programs, queue: vec![first.clone()] };
         let mut manual = Self { first: Some(converter.site_path(&first)), files: BTreeMap::new() };
@@ -88,7 +89,7 @@ impl Converter<'_> {
         if path.is_dir() {
             path.push("README.md");
         }
-        let path = path.canonicalize().ok().filter(|path| path.is_file())?;
+        let path = path.real().ok().filter(|path| path.is_file())?;
         if path
             .strip_prefix(self.root)
             .ok()?

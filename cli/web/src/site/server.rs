@@ -19,6 +19,7 @@ use axum::{
     response::{IntoResponse as _, Response},
     routing::get,
 };
+use platform::paths::Real as _;
 use protocol::{
     evidence::{self, Evidence},
     key::AttesterKey,
@@ -61,10 +62,7 @@ impl Server {
             CliError::new(Code::Failed, format!("cannot listen on {address}: {e}"))
                 .hint("choose another port for `--http`")
         })?;
-        Ok(Self {
-            listener,
-            files: Files { store, directory: site.map(Path::canonicalize).transpose()? },
-        })
+        Ok(Self { listener, files: Files { store, directory: site.map(Path::real).transpose()? } })
     }
 
     pub async fn serve(self) -> io::Result<()> {
@@ -136,7 +134,7 @@ impl Files {
 
     fn in_directory(&self, path: &str) -> Option<File> {
         let directory = self.directory.as_ref()?;
-        let found = directory.join(path).canonicalize().ok()?;
+        let found = directory.join(path).real().ok()?;
         let is_hidden = found
             .strip_prefix(directory)
             .ok()?

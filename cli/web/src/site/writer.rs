@@ -71,7 +71,7 @@ impl<'w> Writer<'w> {
             let mut file =
                 platform::files::temporary_in(parent, platform::files::Readers::Default)?;
             file.write_all(content)?;
-            Ok::<_, io::Error>(file.persist(&target)?)
+            platform::files::replace(file, &target)
         };
         write().map_err(|e| {
             CliError::new(Code::Failed, format!("cannot write `{}`: {e}", target.display()))

@@ -5,7 +5,6 @@ use std::{
     time::Duration,
 };
 
-use platform::ipc::Stream;
 use protocol::key::{AttesterKey, Context, Signature, Signer, SignerError, Verifier};
 
 use super::file::{KeyFile, ssh_public_key};
@@ -66,11 +65,7 @@ fn sign(attester: &AttesterKey, bytes: &[u8]) -> io::Result<Signature> {
 }
 
 fn request(message: &[u8]) -> io::Result<Vec<u8>> {
-    let socket = std::env::var_os("SSH_AUTH_SOCK").filter(|path| !path.is_empty());
-    let socket = socket.ok_or_else(|| io::Error::other("`SSH_AUTH_SOCK` is not set"))?;
-    let mut stream = Stream::connect(socket)?;
-    stream.set_read_timeout(Some(RESPONSE_TIMEOUT))?;
-    stream.set_write_timeout(Some(RESPONSE_TIMEOUT))?;
+    let mut stream = platform::ipc::agent(RESPONSE_TIMEOUT)?;
     stream.write_all(&with_len(message)?)?;
     let mut len = [0; 4];
     stream.read_exact(&mut len)?;

@@ -30,8 +30,7 @@ pub(super) fn start(
     if failure.exists() && !cache::is_unused_for(&failure, RETRY_INTERVAL) {
         return Ok(());
     }
-    let claim = platform::files::open_for_lock(baseline)?;
-    claim.try_lock()?;
+    let claim = platform::locks::try_hold(baseline)?;
     let mut module = tempfile::tempfile_in(cache.modules())?;
     module.write_all(wasm)?;
     module.rewind()?;

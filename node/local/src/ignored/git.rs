@@ -7,6 +7,8 @@ use std::{
     process::{Command, Output},
 };
 
+use platform::paths::Real as _;
+use platform::{host::USES_CRLF, trees::HAS_MODES};
 use store::Conversion;
 
 /// The start of the file that Git LFS leaves in place of one that it has not downloaded.
@@ -53,7 +55,9 @@ impl Listing {
             let count = 1 + usize::from(*tag != b'?') + usize::from(args.contains(&"--eol"));
             let name = rest.splitn(count, |byte| *byte == b'\t').last()?;
             let facts = String::from_utf8_lossy(&rest[..rest.len() - name.len()]);
-            let path = directory.join(platform::trees::host_name(name));
+            let Some(path) = platform::paths::from_bytes(name).map(|it| directory.join(it)) else {
+                continue;
+            };
             listing.conversions.extend(settings.conversions(&facts).map(|it| (path.clone(), it)));
             if *tag == b'S' && path.symlink_metadata().is_err() {
                 listing.absent.push((path.clone(), Gap::Sparse));
@@ -63,7 +67,7 @@ impl Listing {
             if *tag == b'?' { &mut listing.untracked } else { &mut listing.tracked }
                 .insert(path.clone());
             let is_inner = |it: PathBuf| it == path && it != directory;
-            if path.join(".git").exists() && path.canonicalize().is_ok_and(is_inner) {
+            if path.join(".git").exists() && path.real().is_ok_and(is_inner) {
                 let mut submodule =
                     Self::of(&path).unwrap_or(Self { unreadable: vec![path], ..Self::default() });
                 listing.unreadable.append(&mut submodule.unreadable);
@@ -105,7 +109,7 @@ impl Settings {
         let found = git(directory, &["config", "--get-regexp", names])
             .map(|it| it.stdout)
             .unwrap_or_default();
-        let mut settings = Self::default();
+        let mut settings = Self { text_crlf: USES_CRLF, ..Self::default() };
         for line in String::from_utf8_lossy(&found).to_lowercase().lines() {
             let (name, value) = line.split_once(' ').unwrap_or((line, "true"));
             let is_off = ["false", "no", "off", "0", ""].contains(&value);
@@ -113,10 +117,10 @@ impl Settings {
                 "core.filemode" => settings.lacks_modes = is_off,
                 "core.symlinks" => settings.lacks_symlinks = is_off,
                 "core.autocrlf" => settings.all_crlf = !is_off,
-                _ => settings.text_crlf = value == "crlf",
+                _ => settings.text_crlf = value == "crlf" || value == "native" && USES_CRLF,
             }
         }
-        settings
+        Self { lacks_modes: settings.lacks_modes || !HAS_MODES, ..settings }
     }
 
     /// `facts` is what `git ls-files` prints before a name.
@@ -148,8 +152,10 @@ fn lfs_pointers(directory: &Path) -> Vec<PathBuf> {
     let names = git(directory, &["ls-files", "-z", ":(attr:filter=lfs)"])
         .map(|it| it.stdout)
         .unwrap_or_default();
-    let paths =
-        names.split(|byte| *byte == 0).map(|it| directory.join(platform::trees::host_name(it)));
+    let paths = names
+        .split(|byte| *byte == 0)
+        .filter_map(platform::paths::from_bytes)
+        .map(|it| directory.join(it));
     paths
         .filter(|path| {
             path.symlink_metadata()

@@ -30,8 +30,7 @@ impl Directory {
     }
 
     fn lock(&self) -> io::Result<File> {
-        let lock = File::open(&self.root)?;
-        lock.lock()?;
+        let lock = platform::locks::hold(&self.root)?;
         local::cache::remove(&self.root.join(STAGING)).map(|()| lock)
     }
 }
@@ -51,7 +50,7 @@ impl Storage for Directory {
     }
 
     fn replace(&self, path: &str, old: Option<&str>, content: &[u8]) -> io::Result<bool> {
-        let root = self.lock()?;
+        let _lock = self.lock()?;
         if self.read(path)?.map(|(_, tag)| tag).as_deref() != old {
             return Ok(false);
         }
@@ -64,7 +63,7 @@ impl Storage for Directory {
                 .make_in(directory, |it| File::create_new(it))?;
             file.write_all(content)?;
             file.as_file().sync_all()?;
-            file.persist(&target).map(drop).map_err(|it| it.error)
+            platform::files::replace(file, &target).map(drop)
         };
         match write_through(self.scratch.path()) {
             Err(error) if error.kind() == io::ErrorKind::CrossesDevices => {
@@ -75,7 +74,7 @@ impl Storage for Directory {
             result => result?,
         }
         platform::files::sync_directory(parent)?;
-        root.sync_all().map(|()| true)
+        platform::files::sync_directory(&self.root).map(|()| true)
     }
 
     fn is_conditional(&self) -> io::Result<bool> {

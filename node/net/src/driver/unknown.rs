@@ -17,6 +17,7 @@ use std::{
 };
 
 use platform::files::Positioned as _;
+use platform::locks::{self, Access};
 use protocol::{
     evidence::{self, Equivocation, Evidence, EvidenceError, KeyProofs, UnverifiedEvidence},
     feed::{FeedError, Head},
@@ -74,7 +75,7 @@ impl UnknownFeeds {
         let dir = store.unknown_feeds_dir().to_owned();
         platform::files::private_directory().recursive(true).create(&dir)?;
         let lock = File::create(dir.join("lock"))?;
-        let has_lock = lock.try_lock().is_ok();
+        let has_lock = locks::try_lock(&lock, Access::Exclusive).is_ok();
         let mut feeds = BTreeMap::new();
         if has_lock {
             for entry in fs::read_dir(&dir)? {
@@ -101,7 +102,7 @@ impl UnknownFeeds {
     /// Takes the lock if the node that held it has exited. Removes that node's feeds, which peers
     /// will resend.
     pub(super) fn inherit_lock(&self) -> bool {
-        if self.has_lock() || self.lock.try_lock().is_err() {
+        if self.has_lock() || locks::try_lock(&self.lock, Access::Exclusive).is_err() {
             return false;
         }
         let files = fs::read_dir(&self.dir).into_iter().flatten().flatten();

@@ -11,6 +11,7 @@ use std::{
 use access::{Permission, expand};
 use exec::{Limits, ModuleError, Modules, Tier};
 use local::cache::Cache;
+use platform::paths::{Real as _, is_local, to_program};
 
 use protocol::id::NarHash;
 use store::{Archive, roots};
@@ -116,6 +117,12 @@ impl Profile {
         hidden: &[PathBuf],
     ) -> Result<Launch, LaunchError> {
         let current = env::current_dir().map_err(LaunchError::Directory)?;
+        let current = current.real().unwrap_or(current);
+        if !is_local(&current) {
+            return Err(LaunchError::Directory(io::Error::other(
+                "programs cannot use network drives",
+            )));
+        }
         let user_home = env::home_dir().filter(|home| home.is_absolute());
         let mut view = View::new(
             &current,
@@ -128,8 +135,10 @@ impl Profile {
             .collect();
         let preset = program.wrapper.as_ref().map(|it| it.env.clone()).unwrap_or_default();
         let mut chosen = variables::select(&all, &preset, &args);
-        chosen
-            .extend(view.add_temporary().map(|it| ("TMPDIR".into(), it.to_string_lossy().into())));
+        chosen.extend(
+            view.add_temporary()
+                .map(|it| ("TMPDIR".into(), to_program(&it).to_string_lossy().into())),
+        );
         let mut grants = Grants { memory: program.memory, ..Grants::default() };
         for permission in &program.access {
             match permission {
@@ -145,7 +154,7 @@ impl Profile {
                 }
                 // The caller's own `PWD` may be missing, or out of date.
                 Permission::Env(name) if permission.is_current_directory() => {
-                    chosen.insert(name.clone(), current.to_string_lossy().into());
+                    chosen.insert(name.clone(), to_program(&current).to_string_lossy().into());
                     view.expect_absolute_paths();
                 }
                 Permission::Env(name) => {

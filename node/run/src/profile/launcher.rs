@@ -5,10 +5,11 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use platform::shell::{quote, search_path};
+use platform::paths::Real as _;
+use platform::shell::{HAS_SCRIPTS, executable_name, quote, search_path};
 use protocol::name::Name;
 
-use super::{LAUNCH, MANIFEST, Profile, ProfileError, TEMPORARY, create, failed, sync};
+use super::{CURRENT, LAUNCH, MANIFEST, Profile, ProfileError, TEMPORARY, create, failed, sync};
 use crate::resolve::trace;
 
 impl Profile {
@@ -19,19 +20,30 @@ impl Profile {
 
     /// Returns `true` if the launcher of an installed command would start Assize.
     pub fn has_launcher(&self, command: &Name) -> bool {
-        let text = local::document::read(&self.bin().join(command.as_str()), 64 << 10);
-        text.is_ok_and(|it| it.is_some_and(|it| it.contains(LAUNCH)))
-            && (self.executable_link().exists()
-                || search_path().iter().any(|it| it.join("assize").exists()))
+        let path = self.bin().join(executable_name(command.as_str()));
+        let is_script = || {
+            local::document::read(&path, 64 << 10)
+                .is_ok_and(|it| it.is_some_and(|it| it.contains(LAUNCH)))
+        };
+        (if HAS_SCRIPTS { is_script() } else { path.is_file() })
+            && self.linked_executable().is_some()
+    }
+
+    pub(super) fn linked_executable(&self) -> Option<PathBuf> {
+        let linked =
+            platform::files::read_pointer(self.executable_link()).ok().filter(|it| it.exists());
+        linked.or_else(|| platform::shell::find_command("assize"))
     }
 
     /// Points the launchers at the running executable. Package managers keep each version in its own
     /// directory, so the name under which the user finds it lasts longer than its real path.
     pub(super) fn link_executable(&self) -> Result<(), ProfileError> {
-        let on_path =
-            search_path().into_iter().filter(|it| it.is_absolute()).map(|it| it.join("assize"));
+        let on_path = search_path()
+            .into_iter()
+            .filter(|it| it.is_absolute())
+            .map(|it| it.join(executable_name("assize")));
         let invoked = env::args_os().take(1).flat_map(std::path::absolute);
-        let own = self.directory.canonicalize().map_err(failed(&self.directory))?;
+        let own = self.directory.real().map_err(failed(&self.directory))?;
         let is_alias = |path: &PathBuf| {
             let is_lasting = |at: &PathBuf| !at.starts_with(&own) && !at.starts_with("/proc");
             trace(path).is_some_and(|(real, visited)| {
@@ -55,13 +67,16 @@ impl Profile {
         let home = self.home.to_str().ok_or_else(|| io::Error::other("the path is not UTF-8"))?;
         let bin = directory.join("bin");
         fs::create_dir_all(&bin)?;
+        if !HAS_SCRIPTS {
+            return if name == CURRENT { Ok(()) } else { self.write_copies(&bin, name, commands) };
+        }
         let staged = tempfile::Builder::new().prefix(TEMPORARY).tempdir_in(&self.directory)?;
         for command in commands {
             let [path, new] = [&bin, staged.path()].map(|dir| dir.join(command.as_str()));
             let text = script(&quote(home), name, command);
             if !fs::read(&path).is_ok_and(|found| found == text.as_bytes()) {
-                create(&new, 0o555, &text)?;
-                fs::rename(new, path)?;
+                create(&new, true, &text)?;
+                platform::files::rename(new, path)?;
             }
         }
         sync(&bin)

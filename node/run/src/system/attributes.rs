@@ -1,8 +1,6 @@
 //! The calls that read and change the attributes of files and descriptors.
 
-use std::io::IsTerminal as _;
-
-use rustix::{
+use platform::posix::{
     fs::{self, AtFlags, FileType, OFlags, Stat, Timespec, Timestamps, UTIME_NOW, UTIME_OMIT},
     io::{Errno, Result},
 };
@@ -55,7 +53,9 @@ impl Call<'_> {
             FileType::Directory => (SEEK | RESIZE, OFlags::empty()),
             FileType::RegularFile | FileType::BlockDevice => (0, fs::fcntl_getfl(&it.fd)?),
             // Programs take a character device without these rights for a terminal.
-            FileType::CharacterDevice if !it.fd.is_terminal() => (0, fs::fcntl_getfl(&it.fd)?),
+            FileType::CharacterDevice if !platform::posix::io::is_terminal(&it.fd) => {
+                (0, fs::fcntl_getfl(&it.fd)?)
+            }
             _ => (SEEK, fs::fcntl_getfl(&it.fd)?),
         };
         let lacking =

@@ -2,9 +2,9 @@
 
 use std::io::IoSliceMut;
 
-use rustix::{
+use platform::posix::{
     event::PollFlags,
-    fs::{self, FallocateFlags, FileType, OFlags, SeekFrom},
+    fs::{self, FileType, OFlags, SeekFrom},
     io::{self, Errno, Result, retry_on_intr},
 };
 
@@ -95,7 +95,7 @@ impl Call<'_> {
     }
 
     pub(super) fn fd_allocate(&mut self, fd: u32, at: u64, len: u64) -> Result<()> {
-        fs::fallocate(&self.resizable(fd)?.fd, FallocateFlags::empty(), at, len)
+        fs::allocate(&self.resizable(fd)?.fd, at, len)
     }
 
     pub(super) fn fd_advise(&mut self, fd: u32, at: u64, len: u64, _advice: u32) -> Result<()> {
@@ -110,7 +110,7 @@ impl Call<'_> {
     }
 
     pub(super) fn fd_datasync(&mut self, fd: u32) -> Result<()> {
-        platform::files::sync_data(&self.guest.descriptors.get(fd)?.fd)
+        fs::sync_data(&self.guest.descriptors.get(fd)?.fd)
     }
 
     pub(super) fn fd_close(&mut self, fd: u32) -> Result<()> {

@@ -2,13 +2,12 @@
 
 use std::{
     cell::OnceCell,
-    os::fd::OwnedFd,
     path::{Path, PathBuf},
 };
 
-use rustix::{
+use platform::posix::{
     fs::{FileType, fstat},
-    io::{Errno, Result, fcntl_dupfd_cloexec},
+    io::{Errno, OwnedFd, Result, fcntl_dupfd_cloexec},
 };
 
 /// Maximum number of open descriptors.

@@ -1,6 +1,6 @@
 //! The numbers that WASI preview 1 gives to errors.
 
-use rustix::io::Errno as E;
+use platform::posix::io::Errno as E;
 
 /// The errors in the order of their numbers, which begin with 1.
 #[rustfmt::skip]
@@ -19,10 +19,6 @@ const ERRORS: [E; 75] = [
 
 pub(super) fn number(error: E) -> u16 {
     ERRORS.iter().position(|it| *it == error).map_or_else(|| number(E::IO), |n| n as u16 + 1)
-}
-
-pub(super) fn from_nix(error: nix::Error) -> E {
-    E::from_raw_os_error(error as i32)
 }
 
 #[cfg(test)]

@@ -1,10 +1,8 @@
 //! `fd_readdir`. A directory is read once, however small the program's buffer is.
 
-use std::{ffi::OsStr, os::unix::ffi::OsStrExt as _};
-
-use rustix::{
-    fs::Dir,
-    io::{Errno, Result},
+use platform::posix::{
+    fs,
+    io::{Errno, OwnedFd, Result},
 };
 
 use super::{Call, attributes::type_number, descriptors::Role};
@@ -28,10 +26,12 @@ impl Call<'_> {
             _ => return Err(Errno::NOTDIR),
         };
         let is_shown = |name: &[u8]| {
-            passage.is_none_or(|(path, view)| view.is_setting(&path.join(OsStr::from_bytes(name))))
+            passage.is_none_or(|(path, view)| {
+                platform::paths::from_bytes(name).is_some_and(|it| view.is_setting(&path.join(it)))
+            })
         };
         if cookie == 0 || directory.listing.is_none() {
-            directory.listing = Some(list(Dir::read_from(&directory.fd)?, is_shown)?);
+            directory.listing = Some(list(&directory.fd, is_shown)?);
         }
         let rest =
             directory.listing.as_ref().and_then(|it| it.get(cookie as usize..)).unwrap_or_default();
@@ -41,19 +41,17 @@ impl Call<'_> {
     }
 }
 
-fn list(directory: Dir, is_shown: impl Fn(&[u8]) -> bool) -> Result<Vec<u8>> {
+fn list(directory: &OwnedFd, is_shown: impl Fn(&[u8]) -> bool) -> Result<Vec<u8>> {
     let mut bytes = Vec::new();
-    for entry in directory {
-        let entry = entry?;
-        let name = entry.file_name().to_bytes();
+    fs::list(directory, |name, inode, file_type| {
         if !is_shown(name) {
-            continue;
+            return;
         }
         bytes.extend(((bytes.len() + HEADER_BYTES + name.len()) as u64).to_le_bytes());
-        bytes.extend(entry.ino().to_le_bytes());
+        bytes.extend(inode.to_le_bytes());
         bytes.extend((name.len() as u32).to_le_bytes());
-        bytes.extend([type_number(entry.file_type()), 0, 0, 0]);
+        bytes.extend([type_number(file_type), 0, 0, 0]);
         bytes.extend(name);
-    }
+    })?;
     Ok(bytes)
 }

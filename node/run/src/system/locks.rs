@@ -2,31 +2,22 @@
 
 use std::{
     collections::BTreeMap,
-    os::fd::OwnedFd,
     time::{Duration, Instant},
 };
 
-use nix::{
-    fcntl::{FcntlArg, fcntl},
-    libc,
-};
-use rustix::{
-    fs::{FlockOperation, flock, fstat},
-    io::{Errno, Result},
+use platform::posix::{
+    fs::{FlockOperation, flock, fstat, lock_record},
+    io::{Errno, OwnedFd, Result},
 };
 
 use super::{
     Call,
     descriptors::{Descriptor, Role},
-    errno::from_nix,
     requests::Words,
 };
 
 /// The pause between attempts. A waiting system call could not be interrupted for a signal handler.
 const PAUSE: Duration = Duration::from_millis(5);
-
-/// The types of record locks, by their numbers in requests.
-const TYPES: [libc::c_int; 3] = [libc::F_RDLCK as _, libc::F_WRLCK as _, libc::F_UNLCK as _];
 
 /// Maximum number of closed descriptors that are kept for one locked file.
 const KEPT_MAX: usize = 256;
@@ -34,7 +25,7 @@ const KEPT_MAX: usize = 256;
 /// The files that have record locks. Closing any descriptor of such a file would end them all, so
 /// that merely reading a database during a transaction could corrupt it.
 #[derive(Default)]
-pub(super) struct Locked(BTreeMap<(libc::dev_t, u64), Vec<OwnedFd>>);
+pub(super) struct Locked(BTreeMap<(i128, u64), Vec<OwnedFd>>);
 
 impl Locked {
     pub(super) fn close(&mut self, it: Descriptor) -> Result<()> {
@@ -49,8 +40,8 @@ impl Locked {
     }
 }
 
-fn identity(fd: &OwnedFd) -> Result<(libc::dev_t, u64)> {
-    fstat(fd).map(|it| (it.st_dev, it.st_ino))
+fn identity(fd: &OwnedFd) -> Result<(i128, u64)> {
+    fstat(fd).map(|it| (it.st_dev.into(), it.st_ino))
 }
 
 impl Call<'_> {
@@ -69,13 +60,8 @@ impl Call<'_> {
         &mut self,
         [fd, command, kind, whence, start, len, holder, _]: &mut Words,
     ) -> Result<()> {
-        let l_type = *TYPES.get(*kind as usize).ok_or(Errno::INVAL)? as _;
-        let mut lock =
-            libc::flock { l_type, l_whence: *whence as _, l_start: *start, l_len: *len, l_pid: 0 };
         self.acquire(*fd, *command == 2, |fd| {
-            let action =
-                if *command == 0 { FcntlArg::F_GETLK(&mut lock) } else { FcntlArg::F_SETLK(&lock) };
-            fcntl(fd, action).map(drop).map_err(from_nix)
+            lock_record(fd, *command == 0, [kind, whence, start, len, holder])
         })?;
         let file = identity(&self.guest.descriptors.get(*fd as u32)?.fd)?;
         match [*command, *kind, *whence, *start, *len] {
@@ -84,9 +70,6 @@ impl Call<'_> {
             [1 | 2, 2, 0, 0, 0] => drop(self.guest.record_locks.0.remove(&file)),
             _ => {}
         }
-        *kind = TYPES.iter().position(|it| *it == i32::from(lock.l_type)).unwrap_or_default() as _;
-        (*whence, *start, *len, *holder) =
-            (lock.l_whence.into(), lock.l_start, lock.l_len, lock.l_pid.into());
         Ok(())
     }
 

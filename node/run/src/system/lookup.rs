@@ -2,17 +2,15 @@
 
 use std::{
     ffi::OsStr,
-    os::fd::OwnedFd,
     path::{Path, PathBuf},
 };
 
-use nix::sys::stat;
-use rustix::{
+use platform::posix::{
     fs::Mode,
-    io::{Errno, Result},
+    io::{Errno, OwnedFd, Result},
 };
 
-use super::{Call, Guest, descriptors::Role, errno::from_nix};
+use super::{Call, Guest, descriptors::Role};
 use crate::{
     resolve::{self, last_name, open_parent},
     view::{Stream, Target, Use},
@@ -46,9 +44,7 @@ impl Entry {
     }
 
     pub(super) fn set_mode(&self, mode: Mode) -> Result<()> {
-        let mode = stat::Mode::from_bits_truncate(mode.bits());
-        stat::fchmodat(&self.directory, self.name(), mode, stat::FchmodatFlags::NoFollowSymlink)
-            .map_err(from_nix)
+        platform::posix::fs::chmodat(&self.directory, self.name(), mode)
     }
 
     pub(super) fn name(&self) -> &OsStr {

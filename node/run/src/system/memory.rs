@@ -1,14 +1,12 @@
 //! The memory of a program that is not a build.
 
 use std::{
-    ffi::OsStr,
     io::{IoSlice, IoSliceMut},
     ops::Range,
-    os::unix::ffi::OsStrExt as _,
     path::PathBuf,
 };
 
-use rustix::io::{Errno, Result};
+use platform::posix::io::{Errno, Result};
 
 use crate::resolve::PATH_BYTES_MAX;
 
@@ -36,7 +34,7 @@ impl Memory<'_> {
         if len as usize > PATH_BYTES_MAX {
             return Err(Errno::NAMETOOLONG);
         }
-        Ok(OsStr::from_bytes(self.slice(at, len)?).into())
+        platform::paths::from_program(self.slice(at, len)?).ok_or(Errno::INVAL)
     }
 
     pub(super) fn words<const N: usize>(&self, at: u32) -> Result<[u64; N]> {

@@ -3,7 +3,8 @@
 //! A path is resolved and checked first. The operation then follows no symlink, so another process
 //! cannot redirect it after the check.
 
-use rustix::{
+use platform::paths::folded;
+use platform::posix::{
     fs::{self, AtFlags, Mode, OFlags},
     io::{Errno, Result},
 };
@@ -96,7 +97,11 @@ impl Call<'_> {
         if self.guest.created.remove(&old.path) {
             plain::inherit_mode(&old, &new);
         }
-        fs::renameat(&old.directory, old.name(), &new.directory, new.name())?;
+        // A name that differs only in case resolves to the old one.
+        let respelled = names[1].text.file_name().filter(|it| {
+            old.path == new.path && folded(it.as_ref()) == folded(new.name().as_ref())
+        });
+        fs::renameat(&old.directory, old.name(), &new.directory, respelled.unwrap_or(new.name()))?;
         self.guest.descriptors.moved(&old.path, &new.path);
         Ok(())
     }
@@ -212,7 +217,7 @@ impl Guest {
             // Programs open the directory of a file to sync it.
             Target::Passage(path) if !writes && (is_directory || self.is_greeted) => {
                 let open = |flags| open_exactly(&path, flags | OFlags::DIRECTORY, Mode::empty());
-                let fd = open(OFlags::RDONLY).or_else(|_| open(platform::files::PASS_THROUGH))?;
+                let fd = open(OFlags::RDONLY).or_else(|_| open(fs::PASS_THROUGH))?;
                 Ok(Descriptor::new(fd, Role::Passage(path), true, false))
             }
             Target::Passage(path) => {

@@ -8,13 +8,13 @@ use std::{
     collections::BTreeMap,
     fs::File,
     io::Read as _,
-    os::unix::fs::MetadataExt as _,
     path::{Path, PathBuf},
 };
 
-use rustix::{
-    fs::{Mode, OFlags},
-    io::Errno,
+use platform::paths::Real as _;
+use platform::posix::{
+    fs::{FileType, Mode, OFlags, lstat},
+    io::{Errno, into_file},
 };
 
 use super::{descriptors::Descriptors, lookup::Entry};
@@ -35,7 +35,7 @@ pub(super) fn lock_for(directory: &Path, opened: &mut Descriptors) -> Result<Opt
     let named = directory
         .extension()
         .filter(|it| *it == "lock")
-        .and_then(|_| directory.with_extension("").canonicalize().ok());
+        .and_then(|_| directory.with_extension("").real().ok());
     let Some(path) = named.filter(|file| file.is_file() && opened.paths().any(|it| it == file))
     else {
         return Ok(None);
@@ -68,12 +68,15 @@ pub(super) fn check_unlocked(path: &Path, own: &Locks) -> Result<(), Errno> {
 
 /// Gives a new file the mode of the one that it replaces, as its program would do if it could.
 pub(super) fn inherit_mode(new: &Entry, replaced: &Entry) {
-    if let Some(old) = replaced.path.symlink_metadata().ok().filter(|it| it.is_file()) {
+    if let Some(old) = lstat(&replaced.path)
+        .ok()
+        .filter(|it| FileType::from_raw_mode(it.st_mode) == FileType::RegularFile)
+    {
         // Some file systems have no modes.
-        let _ = new.set_mode(Mode::from_raw_mode((old.mode() & 0o777) as _));
+        let _ = new.set_mode(Mode::from_raw_mode(old.st_mode & 0o777));
     }
 }
 
 fn open(path: &Path, writes: bool) -> Result<File, Errno> {
-    open_exactly(path, access(true, writes) | OFlags::NONBLOCK, Mode::empty()).map(File::from)
+    open_exactly(path, access(true, writes) | OFlags::NONBLOCK, Mode::empty()).and_then(into_file)
 }

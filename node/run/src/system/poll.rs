@@ -2,8 +2,8 @@
 
 use std::time::{Duration, Instant};
 
-use rustix::{
-    event::{PollFd, PollFlags},
+use platform::posix::{
+    event::{IS_PROMPT, PollFd, PollFlags},
     fs::{FileType, OFlags, fcntl_getfl},
     io::{Errno, Result, ioctl_fionread},
 };
@@ -114,6 +114,7 @@ impl Guest {
     /// Does the waiting of a blocking call, so that a signal for a handler can interrupt it.
     pub(super) fn wait_for(&self, it: &Descriptor, flags: PollFlags) -> Result<()> {
         if !self.signals.has_handlers()
+            || !IS_PROMPT && !it.is_socket()
             || it.file_type() == FileType::RegularFile
             || fcntl_getfl(&it.fd)?.contains(OFlags::NONBLOCK)
         {

@@ -6,9 +6,9 @@ use std::{
     time::Duration,
 };
 
-use rustix::{
+use platform::posix::{
     io::{Errno, Result},
-    time::{ClockId, Timespec, clock_getres, clock_gettime},
+    process::{ClockId, Timespec, clock_getres, clock_gettime},
 };
 
 use super::{Call, Guest, descriptors::Role, memory::Memory};

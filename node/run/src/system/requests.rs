@@ -1,14 +1,14 @@
 //! The requests for what WASI lacks. `packages/system/README.md` defines them.
 
-use std::{os::unix::ffi::OsStrExt as _, path::Path};
+use std::path::Path;
 
-use rustix::{
-    fs::{self, Access, AtFlags, FileType, Gid, Mode, Uid},
+use platform::posix::{
+    fs::{self, Access, FileType, Mode},
     io::{Errno, Result},
-    process,
+    mapping, process,
 };
 
-use super::{Call, descriptors::Role, lookup::Name, mapping};
+use super::{Call, descriptors::Role, lookup::Name};
 use crate::{
     resolve::open_exactly,
     view::{Target, Use},
@@ -70,7 +70,8 @@ impl Call<'_> {
     }
 
     fn put_path(&mut self, path: &Path, buffer: i64, size: i64) -> Result<()> {
-        let text = [path.as_os_str().as_bytes(), b"\0"].concat();
+        let text =
+            [platform::paths::to_program(path).as_os_str().as_encoded_bytes(), b"\0"].concat();
         if text.len() as i64 > size {
             Err(Errno::NAMETOOLONG)
         } else {
@@ -136,12 +137,12 @@ impl Call<'_> {
     fn chown(&mut self, words: &mut Words) -> Result<()> {
         let [fd, path, _, _, user, group, ..] = words.map(|it| it as u32);
         let [user, group] = [user, group].map(|it| (it != u32::MAX).then_some(it));
-        let (user, group) = (user.map(Uid::from_raw), group.map(Gid::from_raw));
+
         if path == 0 {
             return fs::fchown(self.guest.descriptors.get(fd)?.changeable()?, user, group);
         }
         let entry = self.guest.entry(&self.named(words)?, Use::Write)?;
-        fs::chownat(&entry.directory, entry.name(), user, group, AtFlags::SYMLINK_NOFOLLOW)
+        fs::chownat(&entry.directory, entry.name(), user, group)
     }
 
     fn access(&mut self, words: &mut Words) -> Result<()> {
@@ -159,8 +160,7 @@ impl Call<'_> {
     }
 
     fn identity(&mut self, words: &mut Words) -> Result<()> {
-        let [user, effective_user] = [process::getuid(), process::geteuid()].map(Uid::as_raw);
-        let [group, effective_group] = [process::getgid(), process::getegid()].map(Gid::as_raw);
+        let [user, effective_user, group, effective_group] = process::identity();
         *words = [user, effective_user, group, effective_group, std::process::id(), 0, 0, 0]
             .map(i64::from);
         Ok(())
@@ -194,8 +194,14 @@ impl Call<'_> {
 
     fn zone(&mut self, words: &mut Words) -> Result<()> {
         let [time, at, len, ..] = *words;
-        let setting = (at != 0).then(|| self.memory.path(at as u32, len as u32)).transpose()?;
-        let setting = setting.map(|it| it.to_string_lossy().into_owned());
+        let setting = (at != 0)
+            .then(|| {
+                self.memory
+                    .slice(at as u32, (len as u32).min(crate::resolve::PATH_BYTES_MAX as u32))
+            })
+            .transpose()?;
+        let setting =
+            setting.map(|it| String::from_utf8_lossy(it.to_vec().as_slice()).into_owned());
         let local = self.guest.zones.at(setting, time);
         let mut name = [0; 8];
         name.iter_mut()

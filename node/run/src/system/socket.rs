@@ -17,13 +17,10 @@ use std::{
     net::{SocketAddr, TcpListener},
 };
 
-use rustix::{
+use platform::posix::{
     event::PollFlags,
-    io::{Errno, Result, retry_on_intr},
-    net::{
-        RecvAncillaryBuffer, RecvFlags, SendAncillaryBuffer, SendFlags, Shutdown, accept, recvmsg,
-        sendmsg, shutdown, sockopt::set_tcp_nodelay,
-    },
+    io::{Errno, Result},
+    net::{Shutdown, accept, receive, send, shutdown},
 };
 
 use super::{
@@ -105,13 +102,7 @@ impl Call<'_> {
         if listener.role == Role::Listener {
             self.guest.wait_for(listener, PollFlags::IN)?;
         }
-        let fd = retry_on_intr(|| accept(&listener.fd))?;
-        rustix::io::fcntl_setfd(&fd, rustix::io::FdFlags::CLOEXEC)?;
-        rustix::io::ioctl_fionbio(&fd, flags == NONBLOCK)?;
-        // Without this option, every other small write would wait for the peer's acknowledgement.
-        // Programs cannot set it themselves in preview 1. Setting it fails only if the peer is
-        // gone, which a later call will report.
-        let _ = set_tcp_nodelay(&fd, true);
+        let fd = accept(&listener.fd, flags == NONBLOCK)?;
         self.guest.descriptors.set(number, Descriptor::new(fd, Role::Connection, true, true))?;
         self.memory.put_u32(to, number)
     }
@@ -142,16 +133,11 @@ impl Call<'_> {
         if flags & !(PEEK | WAITALL) != 0 {
             return Err(Errno::INVAL);
         }
-        let mut how = RecvFlags::empty();
-        how.set(RecvFlags::PEEK, flags & PEEK != 0);
-        how.set(RecvFlags::WAITALL, flags & WAITALL != 0);
+
         self.guest.wait_for(it, PollFlags::IN)?;
         self.memory.fill(vectors, count, to, |all| match all {
             [] => Ok(0),
-            _ => Ok(retry_on_intr(|| {
-                recvmsg(&it.fd, all, &mut RecvAncillaryBuffer::default(), how)
-            })?
-            .bytes),
+            _ => receive(&it.fd, all, flags & PEEK != 0, flags & WAITALL != 0),
         })
     }
 
@@ -169,11 +155,7 @@ impl Call<'_> {
             return Err(Errno::INVAL);
         }
         // If the peer is gone, the program gets an error instead of a signal, which Rust ignores.
-        self.memory.drain(vectors, count, to, |all| {
-            retry_on_intr(|| {
-                sendmsg(&it.fd, all, &mut SendAncillaryBuffer::default(), SendFlags::empty())
-            })
-        })
+        self.memory.drain(vectors, count, to, |all| send(&it.fd, all))
     }
 
     pub(super) fn sock_shutdown(&mut self, fd: u32, how: u32) -> Result<()> {

@@ -35,9 +35,13 @@ impl Zones {
             File::open(path)?.take(FILE_BYTES_MAX).read_to_end(&mut bytes)?;
             Ok(bytes)
         });
-        let name = setting.unwrap_or("localtime").trim_start_matches(':');
+        let local = platform::posix::process::local_zone();
+        let name = setting.unwrap_or(&local).trim_start_matches(':');
         // Only the user may choose a file.
-        let is_file = name.starts_with('/') || name.contains("..") || name.contains("localtime");
+        let is_file = setting.is_none()
+            || name.starts_with('/')
+            || name.contains("..")
+            || name.contains("localtime");
         let is_users =
             self.knows_local && (setting.is_none() || env::var("TZ").ok().as_deref() == setting);
         // Without dates, C libraries take those of the United States.

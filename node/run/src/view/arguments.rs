@@ -3,9 +3,10 @@
 use std::{
     ffi::OsStr,
     fs,
-    os::unix::ffi::OsStrExt as _,
     path::{Path, PathBuf},
 };
+
+use platform::paths;
 
 use super::{Ambiguous, Stream, View, scratch::stem, stdio_number};
 use crate::resolve::trace;
@@ -13,17 +14,23 @@ use crate::resolve::trace;
 /// Returns the arguments that may be paths, including those in `--name=PATH` and `-oPATH`. Skips the
 /// program name and arguments such as `/` and `..`, which are often separators or filters.
 pub(crate) fn paths_in(args: &[impl AsRef<OsStr>]) -> impl Iterator<Item = &Path> {
-    let words = args.iter().skip(1).map(AsRef::as_ref).map(|arg| match arg.as_bytes() {
+    let words = args.iter().skip(1).map(AsRef::as_ref).map(|arg| match arg.as_encoded_bytes() {
         // A program could create a file named `-a=SECRET` and wait for a glob to match it.
         whole @ [b'-', _, rest @ ..] if fs::symlink_metadata(arg).is_err() => match rest {
-            [b'/', ..] | [b'.', b'.', b'/', ..] => rest,
+            [b'.', b'.', it, ..] | [it, ..] if is_separator(it) => rest,
+            _ if paths::from_bytes(rest).is_some_and(Path::is_absolute) => rest,
             _ => whole.splitn(2, |it| *it == b'=').last().unwrap_or(whole),
         },
         whole => whole,
     });
     words
-        .filter(|word| word.iter().any(|it| !b"./".contains(it)))
-        .map(|it| OsStr::from_bytes(it).as_ref())
+        .filter(|word| word.iter().any(|it| *it != b'.' && !is_separator(it)))
+        .filter_map(paths::from_bytes)
+        .filter(|it| paths::is_local(it))
+}
+
+fn is_separator(byte: &u8) -> bool {
+    std::path::is_separator(char::from(*byte))
 }
 
 impl View {
@@ -55,7 +62,7 @@ impl View {
         let is_ancestor = |it: &Path| {
             it.ends_with("..")
                 || it == "/"
-                || it.starts_with("..") && it.as_os_str().as_bytes().contains(&b'*')
+                || it.starts_with("..") && it.as_os_str().as_encoded_bytes().contains(&b'*')
         };
         self.names_ancestor = args.iter().any(|it| is_ancestor(it.as_ref().as_ref()));
         for argument in paths_in(args) {
@@ -63,7 +70,7 @@ impl View {
             let path = self.current.join(argument);
             // A bare word such as `.config` is more likely to be a filter expression than a request
             // to grant `~/.config`.
-            let is_word = !argument.as_os_str().as_bytes().contains(&b'/');
+            let is_word = !argument.as_os_str().as_encoded_bytes().iter().any(is_separator);
             if !(is_word && self.is_dotfile(&path)) {
                 self.add_argument(path);
             }
@@ -77,7 +84,7 @@ impl View {
         }
         let Some((resolved, visited)) = trace(&path) else { return };
         let is_descriptor =
-            ["/dev/fd", "/proc/self/fd"].map(|it| Some(Path::new(it))).contains(&path.parent());
+            paths::DESCRIPTORS.map(|it| Some(Path::new(it))).contains(&path.parent());
         // An attacker may have put a harmless-looking symlink into a checkout.
         let is_local =
             |at: &&PathBuf| !is_descriptor && at.starts_with(&self.current) && at.is_symlink();
@@ -105,7 +112,7 @@ impl View {
     fn grant_named(&mut self, path: &Path, visited: Vec<PathBuf>, writable: bool) {
         // A program may create the directories of its output. A pattern such as `/a/d` names none.
         let missing = path.ancestors().take_while(|it| !it.exists()).last();
-        let path = missing.filter(|it| it.parent() != Some("/".as_ref())).unwrap_or(path);
+        let path = missing.filter(|it| it.ancestors().count() != 2).unwrap_or(path);
         if self.grant(path, visited, writable) {
             self.above.extend(path.ancestors().skip(1).map(Path::to_owned));
             self.stems.insert(stem(path));

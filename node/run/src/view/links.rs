@@ -5,12 +5,11 @@
 
 use std::{
     fs, io,
-    os::unix::fs::MetadataExt as _,
     path::{Path, PathBuf},
     time::UNIX_EPOCH,
 };
 
-use rustix::io::{Errno, Result};
+use platform::posix::io::{Errno, Result};
 
 use super::View;
 
@@ -29,7 +28,7 @@ impl View {
             .and_then(|it| it.duration_since(UNIX_EPOCH).ok())
             .unwrap_or_default();
         let identity = [
-            &metadata.ino().to_le_bytes()[..],
+            &platform::posix::fs::lstat(link).ok()?.st_ino.to_le_bytes()[..],
             &born.as_nanos().to_le_bytes(),
             target.as_os_str().as_encoded_bytes(),
         ];

@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use rustix::io::Errno;
+use platform::posix::io::Errno;
 
 use super::{Use, View, locked};
 use crate::resolve::resolve;

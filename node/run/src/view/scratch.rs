@@ -5,12 +5,12 @@ use std::{
     env,
     ffi::OsString,
     fs,
-    os::unix::fs::DirBuilderExt as _,
     path::{Path, PathBuf},
     sync::OnceLock,
 };
 
-use rustix::io::{Errno, Result};
+use platform::paths::Real as _;
+use platform::posix::io::{Errno, Result};
 
 use super::{View, has_dot, locked};
 use crate::resolve::last_name;
@@ -35,8 +35,7 @@ pub(super) struct Claims {
 impl View {
     /// Grants a directory for temporary files, and returns its path.
     pub(crate) fn add_temporary(&mut self) -> Option<PathBuf> {
-        let mut places =
-            [env::temp_dir(), "/tmp".into()].into_iter().flat_map(|it| it.canonicalize());
+        let mut places = [env::temp_dir(), "/tmp".into()].into_iter().flat_map(|it| it.real());
         let parent = places.find(|it| !self.is_hidden(it))?;
         let path = parent.join(format!("assize-{:016x}", getrandom::u64().ok()?));
         self.spellings.add_exactly(&path);
@@ -50,7 +49,7 @@ impl View {
         let Some(it) = self.temporary.as_ref().filter(|it| used.starts_with(&it.path)) else {
             return Ok(());
         };
-        let create = || fs::DirBuilder::new().mode(0o700).create(&it.path).is_ok();
+        let create = || platform::files::private_directory().create(&it.path).is_ok();
         if *it.is_created.get_or_init(create) { Ok(()) } else { Err(Errno::ACCESS) }
     }
 
@@ -60,7 +59,8 @@ impl View {
         {
             // The program may still be creating files, which it cannot do under another name.
             let doomed = it.path.with_extension("old");
-            let _ = fs::rename(&it.path, &doomed).and_then(|()| fs::remove_dir_all(doomed));
+            let _ = platform::files::rename(&it.path, &doomed)
+                .and_then(|()| fs::remove_dir_all(doomed));
         }
     }
 
@@ -110,7 +110,7 @@ impl View {
         let parent = path.parent()?;
         let is_delicate = has_dot(path)
             || parent.ancestors().any(|at| self.is_dotfile(at))
-            || self.is_hidden(&parent.join("assize"));
+            || self.is_hidden(&parent.join(platform::shell::executable_name("assize")));
         let mut name = OsString::from(DISGUISE);
         name.extend([format!("{}-", std::process::id()).as_ref(), path.file_name()?, "~".as_ref()]);
         (is_delicate && !self.stems.contains(&stem(path))).then(|| parent.join(name))

@@ -26,7 +26,7 @@ pub(super) struct Spellings {
 impl Spellings {
     /// Returns the previous entry in `named`.
     pub(super) fn add(&mut self, path: &Path) -> Option<bool> {
-        if path.is_absolute() {
+        if path.has_root() {
             self.leading.extend(as_passed(path).ancestors().map(Path::to_owned));
         }
         self.add_exactly(path)
@@ -34,13 +34,13 @@ impl Spellings {
 
     /// Like [`Spellings::add`], but a relative `dev` or `tmp` keeps its meaning.
     pub(super) fn add_exactly(&mut self, path: &Path) -> Option<bool> {
-        self.named.insert(as_passed(path), path.is_absolute())
+        self.named.insert(as_passed(path), path.has_root())
     }
 
     pub(super) fn add_argument(&mut self, argument: &Path, current: &Path) {
         let passed = as_passed(argument);
         let meanings = [current.join(&passed), Path::new("/").join(&passed)];
-        if self.add(argument) == Some(argument.is_relative())
+        if self.add(argument) == Some(!argument.has_root())
             && meanings[0] != meanings[1]
             && meanings.iter().any(|path| path.exists())
         {

@@ -1,13 +1,10 @@
 //! The purposes and the results of looking up a path.
 
-use std::{
-    os::fd::OwnedFd,
-    path::{Path, PathBuf},
-};
+use std::path::{Path, PathBuf};
 
-use rustix::{
+use platform::posix::{
     fs::{self, FileType, Mode, OFlags, Stat},
-    io::{Errno, Result},
+    io::{Errno, OwnedFd, Result},
 };
 
 use crate::resolve::{access, wants_directory};

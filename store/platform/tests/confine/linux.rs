@@ -109,7 +109,7 @@ fn join_thread() -> io::Result<()> {
     thread.join().map_err(|_| io::Error::other("the thread panicked"))
 }
 
-fn main() -> ExitCode {
+pub(crate) fn main() -> ExitCode {
     let args: Vec<String> = std::env::args().skip(1).collect();
     if let [command, directory, worker, attack] = &args[..]
         && command == "attempt"

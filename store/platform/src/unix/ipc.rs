@@ -106,7 +106,7 @@ pub fn accept_until(listener: &Listener, stop: &Stream) -> io::Result<Option<Str
 /// Returns `true` if the other process runs as the same user, or as root, which has full access
 /// anyway.
 pub fn is_ours(stream: &Stream) -> bool {
-    crate::system::peer_user(stream)
+    super::system::peer_user(stream)
         .is_some_and(|it| [0, rustix::process::geteuid().as_raw()].contains(&it))
 }
 
@@ -116,6 +116,25 @@ pub fn is_readable(stream: &Stream, timeout: Duration) -> bool {
     let timeout = Timespec::try_from(timeout).ok();
     let ready = poll(&mut [PollFd::new(stream, PollFlags::IN)], timeout.as_ref());
     !matches!(ready, Ok(0) | Err(Errno::INTR))
+}
+
+pub fn pair() -> io::Result<(Stream, Stream)> {
+    Stream::pair()
+}
+
+/// Ends a connection, and wakes the threads that read from it.
+pub fn close(stream: &Stream) {
+    let _ = stream.shutdown(std::net::Shutdown::Both);
+}
+
+/// Connects to the user's ssh-agent.
+pub fn agent(timeout: Duration) -> io::Result<impl io::Read + io::Write> {
+    let socket = std::env::var_os("SSH_AUTH_SOCK").filter(|path| !path.is_empty());
+    let socket = socket.ok_or_else(|| io::Error::other("`SSH_AUTH_SOCK` is not set"))?;
+    let stream = Stream::connect(socket)?;
+    stream.set_read_timeout(Some(timeout))?;
+    stream.set_write_timeout(Some(timeout))?;
+    Ok(stream)
 }
 
 #[cfg(test)]

@@ -41,7 +41,7 @@ pub fn is_suspended(pid: u32) -> bool {
 }
 
 /// Returns the signals that this process ignores, for example because `nohup` has started it.
-pub fn ignored_signals() -> Vec<i32> {
+pub(crate) fn ignored_signals() -> Vec<i32> {
     let bits =
         field("/proc/self/status", "SigIgn:").and_then(|it| u64::from_str_radix(&it, 16).ok());
     (1..=64).filter(|signal| bits.unwrap_or(0) >> (signal - 1) & 1 != 0).collect()
@@ -64,7 +64,7 @@ pub fn die_with_parent() {
 }
 
 pub(crate) fn limit_memory(bytes: u64) {
-    crate::limits::lower(Resource::Data, bytes);
+    super::limits::lower(Resource::Data, bytes);
 }
 
 /// Returns a path of this program. It stays valid if Assize is upgraded in the meantime.
@@ -77,7 +77,11 @@ pub(crate) fn peer_user(stream: &UnixStream) -> Option<u32> {
 }
 
 /// Opens a path that has no symlink anywhere, in one step. Fails with `ENOSYS` if the system cannot.
-pub fn open_without_links(path: &Path, flags: OFlags, mode: Mode) -> rustix::io::Result<OwnedFd> {
+pub(crate) fn open_without_links(
+    path: &Path,
+    flags: OFlags,
+    mode: Mode,
+) -> rustix::io::Result<OwnedFd> {
     openat2(CWD, path, flags, mode, ResolveFlags::NO_SYMLINKS)
 }
 

@@ -64,7 +64,7 @@ pub fn is_suspended(pid: u32) -> bool {
     }
 }
 
-pub fn ignored_signals() -> Vec<i32> {
+pub(crate) fn ignored_signals() -> Vec<i32> {
     // SAFETY: The structure has only integers. Without a new action, the call only reads.
     let is_ignored = |signal: &i32| unsafe {
         let mut action: libc::sigaction = mem::zeroed();
@@ -96,7 +96,7 @@ pub(crate) fn peer_user(stream: &UnixStream) -> Option<u32> {
     Some(nix::unistd::getpeereid(stream).ok()?.0.as_raw())
 }
 
-pub fn open_without_links(_: &Path, _: OFlags, _: Mode) -> rustix::io::Result<OwnedFd> {
+pub(crate) fn open_without_links(_: &Path, _: OFlags, _: Mode) -> rustix::io::Result<OwnedFd> {
     Err(Errno::NOSYS)
 }
 

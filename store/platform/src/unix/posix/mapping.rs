@@ -1,4 +1,4 @@
-//! Maps files into a program's memory. This is the only module in the crate with `unsafe` code.
+//! Maps files into a program's memory.
 #![allow(unsafe_code)]
 
 use std::os::fd::OwnedFd;
@@ -13,7 +13,7 @@ const PAGE_BYTES: usize = 1 << 16;
 
 /// Replaces whole pages of a linear memory with zeros, or with a file from an offset on. If the flag
 /// is set, changes reach the file.
-pub(super) fn replace(pages: &mut [u8], file: Option<(&OwnedFd, u64, bool)>) -> Result<()> {
+pub fn replace(pages: &mut [u8], file: Option<(&OwnedFd, u64, bool)>) -> Result<()> {
     let len = pages.len();
     if !len.is_multiple_of(PAGE_BYTES) {
         return Err(Errno::INVAL);

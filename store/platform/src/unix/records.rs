@@ -5,7 +5,7 @@ use std::{fs::File, io};
 
 use nix::{errno::Errno, libc};
 
-use crate::system::record_lock;
+use super::system::record_lock;
 
 /// Returns `false` if another lock is in the way.
 pub fn try_lock(file: &File, is_exclusive: bool) -> io::Result<bool> {

@@ -1,0 +1,16 @@
+//! Linux and macOS. `system` has what differs between them.
+
+pub(crate) mod files;
+pub(crate) mod host;
+pub mod ipc;
+mod limits;
+pub(crate) mod paths;
+pub mod posix;
+pub(crate) mod process;
+pub mod records;
+pub mod signals;
+#[cfg_attr(target_os = "linux", path = "linux.rs")]
+#[cfg_attr(target_os = "macos", path = "macos.rs")]
+pub(crate) mod system;
+pub mod terminal;
+pub(crate) mod trees;

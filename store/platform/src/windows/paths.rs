@@ -1,0 +1,55 @@
+//! Paths with drives. A program sees `C:\a` as `/C:/a`.
+
+use std::{
+    borrow::Cow,
+    path::{Component, Path, PathBuf, Prefix},
+};
+
+use crate::paths::windows_name;
+
+pub const NOWHERE: &str = r"C:\?";
+
+/// The standard library adds the prefix again where a long path needs it.
+pub(crate) fn simplified(path: PathBuf) -> PathBuf {
+    match path.to_str().and_then(|it| it.strip_prefix(r"\\?\")) {
+        Some(rest) if let Some(share) = rest.strip_prefix(r"UNC\") => format!(r"\\{share}").into(),
+        Some(rest) if rest.get(1..2) == Some(":") => rest.into(),
+        _ => path,
+    }
+}
+
+pub fn with_slashes(path: &Path) -> Cow<'_, Path> {
+    path.to_str().map_or(path.into(), |it| PathBuf::from(it.replace('\\', "/")).into())
+}
+
+pub fn from_bytes(bytes: &[u8]) -> Option<&Path> {
+    str::from_utf8(bytes).ok().map(Path::new)
+}
+
+pub fn is_local(path: &Path) -> bool {
+    !matches!(path.components().next(), Some(Component::Prefix(it)) if !matches!(it.kind(), Prefix::Disk(_)))
+}
+
+/// A drive starts the path anew, because programs append an argument such as `C:\a` to their
+/// directory. The result names no device, stream or other machine.
+pub fn from_program(bytes: &[u8]) -> Option<PathBuf> {
+    let mut text = String::new();
+    for part in bytes.split_inclusive(|it| b"/\\".contains(it)) {
+        let inner = part.strip_suffix(b"/").or(part.strip_suffix(b"\\"));
+        match inner.unwrap_or(part) {
+            [drive, b':'] if drive.is_ascii_alphabetic() => {
+                text = format!("{}:/", char::from(*drive))
+            }
+            dots @ (b"." | b"..") => text += &".."[..dots.len()],
+            name => text += windows_name(name).ok()?,
+        }
+        if inner.is_some() && !text.ends_with('/') {
+            text.push('/');
+        }
+    }
+    Some(text.into())
+}
+
+pub fn to_program(path: &Path) -> PathBuf {
+    format!("{}{}", if path.is_absolute() { "/" } else { "" }, with_slashes(path).display()).into()
+}

@@ -1,0 +1,69 @@
+//! Waits for descriptors. Windows can wait only for sockets, so pipes are asked repeatedly.
+
+use std::{os::windows::io::AsRawSocket as _, thread, time::Duration};
+
+use windows_sys::Win32::Networking::WinSock as api;
+
+use super::io::{Errno, Object, OwnedFd, Result, peek};
+pub use super::types::Timespec;
+
+pub const IS_PROMPT: bool = false;
+
+const WAIT_MAX: Duration = Duration::from_millis(10);
+
+bitflags::bitflags! {
+    #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+    pub struct PollFlags: i16 {
+        const IN = api::POLLRDNORM;
+        const OUT = api::POLLWRNORM;
+        const ERR = api::POLLERR;
+        const HUP = api::POLLHUP;
+    }
+}
+
+pub struct PollFd<'f> {
+    fd: &'f OwnedFd,
+    wanted: PollFlags,
+    found: PollFlags,
+}
+
+impl<'f> PollFd<'f> {
+    pub fn new(fd: &'f OwnedFd, wanted: PollFlags) -> Self {
+        Self { fd, wanted, found: PollFlags::empty() }
+    }
+
+    pub fn revents(&self) -> PollFlags {
+        self.found
+    }
+}
+
+/// Fails with [`Errno::INTR`] after a short time, so that the caller can look for signals.
+pub fn poll(all: &mut [PollFd<'_>], timeout: Option<&Timespec>) -> Result<usize> {
+    let timeout = timeout.and_then(|it| Duration::try_from(*it).ok()).unwrap_or(Duration::MAX);
+    let (mut wait, mut sockets, mut owners) = (timeout.min(WAIT_MAX), Vec::new(), Vec::new());
+    for it in all.iter_mut() {
+        let socket = match it.fd.object() {
+            Object::Listener(socket) => socket.as_raw_socket(),
+            Object::Connection(socket) => socket.as_raw_socket(),
+            Object::Pipe(pipe) if it.wanted == PollFlags::IN && peek(pipe) == Some(0) => continue,
+            _ => {
+                (it.found, wait) = (it.wanted, Duration::ZERO);
+                continue;
+            }
+        };
+        sockets.push(api::WSAPOLLFD { fd: socket as _, events: it.wanted.bits(), revents: 0 });
+        owners.push(it);
+    }
+    if sockets.is_empty() {
+        thread::sleep(wait)
+    } else {
+        crate::family::ipc::poll(&mut sockets, Some(wait))?
+    }
+    for (it, socket) in owners.into_iter().zip(sockets) {
+        it.found = PollFlags::from_bits_truncate(socket.revents);
+    }
+    match all.iter().filter(|it| !it.found.is_empty()).count() {
+        0 if wait < timeout => Err(Errno::INTR),
+        count => Ok(count),
+    }
+}

@@ -1,0 +1,182 @@
+//! Files and directories. Windows names them only by whole paths, so a native process that swaps in
+//! a link at the right moment can redirect a call. A program cannot create symlinks.
+
+use std::{
+    ffi::{CString, OsStr, OsString},
+    fs::{self, File},
+    io::Seek as _,
+    os::windows::{
+        ffi::OsStringExt as _,
+        fs::{FileTypeExt as _, OpenOptionsExt as _},
+        io::AsRawHandle as _,
+    },
+    path::{Path, PathBuf},
+};
+
+pub use std::io::SeekFrom;
+
+use windows_sys::Win32::{
+    Foundation::{GENERIC_READ, GENERIC_WRITE},
+    Storage::FileSystem as api,
+};
+
+pub use self::fsync as sync_data;
+use super::io::{Errno, Object, OwnedFd, Result};
+pub use super::{
+    attributes::*,
+    locks::{FlockOperation, flock, lock_record},
+    types::*,
+};
+
+pub const PASS_THROUGH: OFlags = OFlags::PATH;
+
+const WRITES: OFlags = OFlags::WRONLY.union(OFlags::RDWR);
+
+/// Maximum length of a path, in UTF-16 units.
+const PATH_UNITS_MAX: usize = 8192;
+
+pub(super) fn path_of(fd: &OwnedFd) -> Result<PathBuf> {
+    let mut units = [0; PATH_UNITS_MAX];
+    // SAFETY: The call writes at most this number of units.
+    let len = unsafe {
+        api::GetFinalPathNameByHandleW(
+            fd.disk()?.as_raw_handle(),
+            units.as_mut_ptr(),
+            PATH_UNITS_MAX as u32,
+            0,
+        )
+    };
+    crate::family::checked(len.cast_signed())?;
+    Ok(OsString::from_wide(units.get(..len as usize).ok_or(Errno::NAMETOOLONG)?).into())
+}
+
+pub fn open(path: &Path, mut flags: OFlags, _: Mode) -> Result<OwnedFd> {
+    let path = if path == Path::new("/dev/null") { "NUL".as_ref() } else { path };
+    let is_new = flags.contains(OFlags::CREATE | OFlags::EXCL);
+    match path.metadata().map(|it| it.is_dir()) {
+        Ok(_) if is_new => return Err(Errno::EXIST),
+        Ok(true) if flags.intersects(WRITES | OFlags::CREATE | OFlags::TRUNC) => {
+            return Err(Errno::ISDIR);
+        }
+        Ok(true) => flags |= OFlags::DIRECTORY,
+        Ok(false) if flags.contains(OFlags::DIRECTORY) => return Err(Errno::NOTDIR),
+        _ => {}
+    }
+    let reads = if flags.intersects(OFlags::WRONLY | OFlags::PATH) {
+        api::FILE_READ_ATTRIBUTES
+    } else {
+        GENERIC_READ
+    };
+    let writes = if flags.intersects(WRITES | OFlags::TRUNC) { GENERIC_WRITE } else { 0 };
+    let syncs = if flags.intersects(OFlags::SYNC | OFlags::DSYNC) {
+        api::FILE_FLAG_WRITE_THROUGH
+    } else {
+        0
+    };
+    // With this flag, an administrator's program could ignore the permissions of a file.
+    let kind = if flags.contains(OFlags::DIRECTORY) { api::FILE_FLAG_BACKUP_SEMANTICS } else { 0 };
+    let mut options = File::options();
+    options.write(true).access_mode(reads | writes).custom_flags(kind | syncs);
+    options
+        .create(flags.contains(OFlags::CREATE))
+        .create_new(is_new)
+        .truncate(flags.contains(OFlags::TRUNC));
+    Ok(OwnedFd::of(options.open(path)?, flags))
+}
+
+pub fn open_exactly(path: &Path, flags: OFlags, mode: Mode) -> Result<OwnedFd> {
+    if path.ancestors().any(Path::is_symlink) { Err(Errno::LOOP) } else { open(path, flags, mode) }
+}
+
+pub fn fcntl_getfl(fd: &OwnedFd) -> Result<OFlags> {
+    Ok(fd.state().flags)
+}
+
+pub fn fcntl_setfl(fd: &OwnedFd, flags: OFlags) -> Result<()> {
+    match fd.object() {
+        Object::Listener(it) => it.set_nonblocking(flags.contains(OFlags::NONBLOCK))?,
+        Object::Connection(it) => it.set_nonblocking(flags.contains(OFlags::NONBLOCK))?,
+        _ => {}
+    }
+    for flag in [OFlags::APPEND, OFlags::NONBLOCK] {
+        fd.state().flags.set(flag, flags.contains(flag));
+    }
+    Ok(())
+}
+
+pub fn seek(fd: &OwnedFd, to: SeekFrom) -> Result<u64> {
+    Ok(fd.disk()?.seek(to)?)
+}
+
+pub fn ftruncate(fd: &OwnedFd, len: u64) -> Result<()> {
+    Ok(fd.disk()?.set_len(len)?)
+}
+
+pub fn allocate(fd: &OwnedFd, at: u64, len: u64) -> Result<()> {
+    ftruncate(fd, fstat(fd)?.st_size.max(at.saturating_add(len)))
+}
+
+/// Only a handle that can write can sync.
+pub fn fsync(fd: &OwnedFd) -> Result<()> {
+    let file = fd.disk().map_err(|_| Errno::INVAL)?;
+    Ok(if fcntl_getfl(fd)?.intersects(WRITES) {
+        file.sync_all()
+    } else {
+        crate::files::sync_directory(&path_of(fd)?)
+    }?)
+}
+
+/// A C library asks for each inode that is zero.
+pub fn list(directory: &OwnedFd, mut each: impl FnMut(&[u8], u64, FileType)) -> Result<()> {
+    let entries = fs::read_dir(path_of(directory)?)?;
+    for name in [".", ".."] {
+        each(name.as_bytes(), 0, FileType::Directory);
+    }
+    for entry in entries {
+        let entry = entry?;
+        each(entry.file_name().as_encoded_bytes(), 0, FileType::of(entry.file_type()?));
+    }
+    Ok(())
+}
+
+pub fn mkdirat(directory: &OwnedFd, name: &OsStr, _: Mode) -> Result<()> {
+    Ok(fs::create_dir(path_of(directory)?.join(name))?)
+}
+
+pub fn unlinkat(directory: &OwnedFd, name: &OsStr, flags: AtFlags) -> Result<()> {
+    let path = path_of(directory)?.join(name);
+    let kind = path.symlink_metadata()?.file_type();
+    match (flags.contains(AtFlags::REMOVEDIR), kind.is_dir()) {
+        (true, false) => Err(Errno::NOTDIR),
+        (false, true) => Err(Errno::ISDIR),
+        _ if kind.is_dir() || kind.is_symlink_dir() => Ok(fs::remove_dir(path)?),
+        _ => Ok(fs::remove_file(path)?),
+    }
+}
+
+pub fn renameat(from: &OwnedFd, old: &OsStr, to: &OwnedFd, new: &OsStr) -> Result<()> {
+    let (old, new) = (path_of(from)?.join(old), path_of(to)?.join(new));
+    // Windows would let the directory replace the file.
+    if old.is_dir() && new.is_file() {
+        Err(Errno::NOTDIR)
+    } else {
+        Ok(crate::files::rename(old, new)?)
+    }
+}
+
+pub fn linkat(from: &OwnedFd, old: &OsStr, to: &OwnedFd, new: &OsStr, _: AtFlags) -> Result<()> {
+    Ok(fs::hard_link(path_of(from)?.join(old), path_of(to)?.join(new))?)
+}
+
+pub fn readlinkat(directory: &OwnedFd, name: &OsStr, _: [u8; 0]) -> Result<CString> {
+    let path = path_of(directory)?.join(name);
+    if !path.symlink_metadata()?.is_symlink() {
+        return Err(Errno::INVAL);
+    }
+    let target = crate::paths::to_program(&crate::family::paths::simplified(fs::read_link(path)?));
+    CString::new(target.into_os_string().into_encoded_bytes()).map_err(|_| Errno::INVAL)
+}
+
+pub fn symlinkat(_: PathBuf, _: &OwnedFd, _: &OsStr) -> Result<()> {
+    Err(Errno::PERM)
+}

@@ -1,0 +1,64 @@
+//! The user's console.
+
+use std::{
+    fs::File,
+    io::{self, Write as _},
+    os::windows::io::{AsRawHandle as _, RawHandle},
+    ptr::null,
+};
+
+use windows_sys::Win32::System::Console as api;
+
+use super::checked;
+
+pub fn size() -> (usize, usize) {
+    let mut it = Default::default();
+    // SAFETY: The call fills this structure.
+    match unsafe { api::GetConsoleScreenBufferInfo(io::stderr().as_raw_handle(), &mut it) } {
+        0 => (80, 24),
+        _ => (
+            (it.srWindow.Right - it.srWindow.Left + 1) as _,
+            (it.srWindow.Bottom - it.srWindow.Top + 1) as _,
+        ),
+    }
+}
+
+/// Returns the previous mode.
+fn change_mode(console: RawHandle, change: impl FnOnce(u32) -> u32) -> io::Result<u32> {
+    let mut mode = 0;
+    // SAFETY: Another kind of handle only makes the calls fail.
+    unsafe {
+        checked(api::GetConsoleMode(console, &mut mode))?;
+        checked(api::SetConsoleMode(console, change(mode))).map(|()| mode)
+    }
+}
+
+pub(super) fn enable_escapes() {
+    for stream in [io::stdout().as_raw_handle(), io::stderr().as_raw_handle()] {
+        let _ = change_mode(stream, |it| it | api::ENABLE_VIRTUAL_TERMINAL_PROCESSING);
+    }
+}
+
+pub fn ask_secret(prompt: &str, bytes_max: usize) -> io::Result<Vec<u8>> {
+    let [input, output] =
+        ["CONIN$", "CONOUT$"].map(|it| File::options().read(true).write(true).open(it));
+    let (input, mut output) = (input?, output?);
+    output.write_all(prompt.as_bytes())?;
+    let before = change_mode(input.as_raw_handle(), |_| {
+        api::ENABLE_LINE_INPUT | api::ENABLE_PROCESSED_INPUT
+    })?;
+    let (mut units, mut len) = (vec![0u16; bytes_max], 0);
+    // SAFETY: The call writes at most this number of units.
+    let read = checked(unsafe {
+        api::ReadConsoleW(
+            input.as_raw_handle(),
+            units.as_mut_ptr().cast(),
+            bytes_max as u32,
+            &mut len,
+            null(),
+        )
+    });
+    change_mode(input.as_raw_handle(), |_| before).and(read).and(output.write_all(b"\r\n"))?;
+    let line = String::from_utf16_lossy(&units[..len as usize]);
+    Ok([line.strip_suffix("\r\n").ok_or(io::ErrorKind::Interrupted)?, "\n"].concat().into())
+}
