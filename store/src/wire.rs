@@ -684,7 +684,7 @@ mod tests {
     }
 
     fn notices() -> Vec<Notice> {
-        let path = PathBuf::from(platform::trees::host_name(b"/a/\xff"));
+        let path = PathBuf::from(platform::paths::from_bytes(b"/a/\xff").unwrap());
         let rebuilt = |reason| Notice::IndexRebuilt { reason, facts: 300 };
         vec![
             Notice::TornTail { segment: 1, at: 2, cut: 3, saved: None },

@@ -77,3 +77,30 @@ fn first_release_cannot_read_a_key_that_has_published() {
          assize key encrypt; assize key decrypt; grep -q OPENSSH new/keys/attester",
     );
 }
+
+#[test]
+fn marks_lose_their_colons_and_still_count() {
+    let data = repository().join("tests/compat/releases/a195a45/data.tar.xz");
+    for label in [":", "echo assize store 3 >version"] {
+        let sandbox = Sandbox::new(ASSIZE);
+        let marks = || {
+            sandbox.script(
+                "cd $ASSIZE_HOME; find . -name 'nar[:-]*' -o -name 'act[:-]*' | LC_ALL=C sort",
+            )
+        };
+        sandbox.script(&format!(
+            "tar --no-same-owner -xf {data:?}; mv alice $ASSIZE_HOME; cd $ASSIZE_HOME; {label}"
+        ));
+        let before = marks();
+        assert!(before.contains("profile/1/nar:") && before.contains("shared/act:"));
+        sandbox.ok(["store", "ls"]);
+        assert_eq!(marks(), before.replace(':', "-"));
+        assert_eq!(
+            sandbox.script("cat ../home/version; find ../home -name '*:*'"),
+            "assize store 4\n"
+        );
+        let swept = sandbox.json(&["store", "gc", "--dry-run"]);
+        sandbox.script("cd ../home/profile/1; for it in nar-*; do mv $it ${it/-/:}; done");
+        assert_eq!(sandbox.json(&["store", "gc", "--dry-run"])["nars"], swept["nars"]);
+    }
+}

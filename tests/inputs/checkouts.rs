@@ -206,3 +206,19 @@ fn repository_that_ignores_the_whole_project_does_not_stop_sharing() {
     let refused = sandbox.run(["build", "--share", "b"]);
     assert!(refused.code != 0 && refused.err.contains("b.key"), "{}", refused.err);
 }
+
+#[test]
+fn commit_has_the_hash_that_other_systems_get() {
+    project("").script(&format!("{:?}", tests::repository().join("tests/systems/checkout.sh")));
+}
+
+#[test]
+fn converted_file_is_limited() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let packs = |len| {
+        file.as_file().set_len(len).unwrap();
+        store::pack(file.path(), &[store::Conversion::UnixLines.pattern(b"")], std::io::sink())
+            .is_ok()
+    };
+    assert_eq!([256 << 20, (256 << 20) + 1].map(packs), [true, false]);
+}

@@ -87,13 +87,21 @@ pub fn measure(path: &Path) -> io::Result<Output> {
     Ok(Output { nar, size })
 }
 
+/// Fails unless the files are exactly those of the archive, so that no hash depends on this system.
 pub fn unpack(archive: &Archive, to: &Path) -> io::Result<()> {
-    match archive.index().len() {
-        ..=FILES_MAX => archive.unpack(to).map(drop).map_err(io::Error::other),
-        files => {
-            Err(io::Error::other(format!("found {files} files; at most {FILES_MAX} are allowed")))
-        }
+    let files = archive.index().len();
+    if files > FILES_MAX {
+        return Err(io::Error::other(format!(
+            "found {files} files; at most {FILES_MAX} are allowed"
+        )));
     }
+    archive.unpack(to).map_err(io::Error::other)?;
+    if measure(to)?.nar.as_bytes() == store::hash_bytes(archive.bytes()).as_bytes() {
+        return Ok(());
+    }
+    Err(io::Error::other(
+        "the file system of the cache changes names or executable bits; set `ASSIZE_CACHE` to another place",
+    ))
 }
 
 /// Copies exactly the files that an archive of `from` would contain.

@@ -31,6 +31,7 @@ impl Machine {
         time: Option<Duration>,
         jobs: Option<usize>,
     ) -> Result<GroupBuild> {
+        self.check_confined()?;
         let deadline = time.and_then(|time| Instant::now().checked_add(time));
         let store = self.store()?;
         let group = self.latest_group()?.ok_or(MemberError::NoGroup)?;

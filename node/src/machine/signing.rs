@@ -86,6 +86,15 @@ impl Machine {
         Ok(self.whole_config()?.1.build_unconfined)
     }
 
+    /// Fails unless this machine may execute other people's builds.
+    pub(super) fn check_confined(&self) -> Result<()> {
+        if self.builds_unconfined()? {
+            Ok(())
+        } else {
+            platform::confine::check().map_err(Error::Unconfined)
+        }
+    }
+
     /// Creates a rebuilder that signs with this machine's key. Fails if this system cannot confine
     /// worker processes, because a rebuilder executes untrusted code.
     pub fn rebuilder(
@@ -94,9 +103,7 @@ impl Machine {
         node: Option<NodeClient>,
         limits: Limits,
     ) -> Result<Rebuilder> {
-        if !self.builds_unconfined()? {
-            platform::confine::check().map_err(Error::Unconfined)?;
-        }
+        self.check_confined()?;
         let reach = if node.is_some() { Reach::Peers } else { Reach::Offline };
         let attester = self.attester(self.unlocked_key()?, reach);
         Ok(Rebuilder::new(self.builder(store), node, attester, limits))

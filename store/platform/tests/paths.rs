@@ -31,7 +31,7 @@ fn every_spelling_leads_to_the_stored_one() {
     let directory = tempfile::tempdir().unwrap();
     let top = directory.path().real().unwrap();
     let [stored, other] = ["Schlüssel", "SCHLÜSSEL"].map(|it| top.join(it));
-    platform::files::create_pointer("absent".as_ref(), &stored).unwrap();
+    platform::files::create_pointer(Path::new("absent"), &stored).unwrap();
     assert_eq!(paths::as_stored(&stored).as_ref(), Some(&stored));
     assert_eq!(paths::folded(&stored), paths::folded(&other));
     assert_eq!(paths::as_stored(&other), paths::IGNORES_CASE.then_some(stored));

@@ -1,0 +1,41 @@
+# Tests Assize on real machines, and compares what they build.
+name: systems
+on: [push, pull_request]
+permissions:
+  contents: read
+defaults:
+  run:
+    shell: bash
+jobs:
+  test:
+    strategy:
+      fail-fast: false
+      matrix:
+        os: [ubuntu-24.04, ubuntu-24.04-arm, macos-15, macos-15-intel, windows-2025]
+    runs-on: ${{ matrix.os }}
+    steps:
+      - uses: actions/checkout@v5
+        with: { persist-credentials: false }
+      - run: rustup default 1.95.0
+      - run: cargo test --locked -p platform
+      - run: cargo install --locked --path cli
+      - name: Build packages
+        run: xargs sh tests/systems/results.sh <tests/systems/packages.txt >results
+      - name: Use a checkout, an installed program and several nodes
+        working-directory: ${{ runner.temp }}
+        run: |
+          bash "$GITHUB_WORKSPACE/tests/systems/checkout.sh"
+          assize install lua
+          assize store gc
+          assize shell lua -- lua -e 'assert(io.open("a", "w")):write("right"):close()'
+          grep right a
+          assize doctor
+          assize demo
+      - uses: actions/upload-artifact@v4
+        with: { name: '${{ matrix.os }}', path: results }
+  compare:
+    needs: test
+    runs-on: ubuntu-24.04
+    steps:
+      - uses: actions/download-artifact@v5
+      - run: diff --from-file ./*/results
