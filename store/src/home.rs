@@ -69,7 +69,8 @@ impl Home {
     /// process that has the index open.
     pub(crate) fn discard_failed_index(&self) {
         // If this also fails, the corruption is detected when the index is next opened or used.
-        let _ = platform::files::rename(&self.index, self.discarded_index());
+        let _ = platform::files::rename_at_once(&self.index, self.discarded_index())
+            .or_else(|_| std::fs::create_dir(self.discarded_index()));
     }
 
     /// Returns the path of the socket on which the owner serves its clients.

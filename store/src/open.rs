@@ -159,7 +159,7 @@ pub fn create_home(root: &Path) -> Result<(), OpenError> {
     if exposure.is_writable && !disk::list(root)?.is_empty() {
         return Err(OpenError::Writable { path: root.into(), mode: exposure.mode });
     }
-    if exposure.is_accessible {
+    if exposure.is_accessible || !platform::files::KNOWS_EXPOSURE && disk::list(root)?.is_empty() {
         platform::files::make_directory_private(root).context("set the permissions of", root)?;
     }
     Ok(())

@@ -116,11 +116,17 @@ if find "$data" third fifth www -name '*[:<>"|?*\\]*' | grep .; then false; fi
 [ $# -gt 0 ] || exit 0
 
 echo '== packages'
-home=sources linux -q build --builtin clang sysroot "${@/%/.src}"
-cp -r sources reference && rm -rf "$store" && cp -r sources "$store"
-expected=$(ASSIZE_HOME=reference PATH=${LINUX%/*}:$PATH "$here/results.sh" --offline "$@")
+rm -rf "$store"
+expected=$(PATH=${LINUX%/*}:$PATH "$here/reference.sh" "$store" "$@")
 diff <(echo "$expected") <("$here/results.sh" --offline "$@")
-echo "$(wc -l <<<"$expected") builds are equal"
+echo "$(wc -l <<<"$expected") actions are equal"
 assize -q install --offline lua
 cp "$here/files.lua" 'my project' && cd 'my project'
 gives 3 'all is right' installed lua 'C:\tëst\my project\files.lua' <<<piped
+gives 0 '/C:/tëst/joined' installed lua -e 'print(arg[1]) os.exit()' files.lua 'C:\tëst\joined'
+opens() { installed lua -e "os.exit(io.open('$1', 'a') and 0 or 9)" "${@:2}"; }
+gives 9 'assize allow' opens ../joined
+assize -q allow lua --write '..\joined' && opens ../joined
+cd .. && opens a.txt && gives 9 'belongs to Assize' opens a.DLL
+cd "$data/../../.." && gives 9 'no access' opens appdata/a appdata
+gives 9 'no access' opens documents/powershell

@@ -85,7 +85,7 @@ impl Allow {
 /// Resolves symlinks now, because the user means what they lead to now.
 fn real(path: &Path) -> Result<String, CliError> {
     let resolved = node::run::real_path(path).map_err(|e| CliError::unreadable(path, &e))?;
-    resolved.into_os_string().into_string().map_err(|it| {
+    platform::paths::to_program(&resolved).into_os_string().into_string().map_err(|it| {
         CliError::new(Code::Usage, format!("the path {it:?} is not UTF-8"))
             .hint("allow a directory above it")
     })

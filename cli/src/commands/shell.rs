@@ -41,14 +41,15 @@ pub(crate) struct Shell {
 impl Shell {
     pub(crate) fn run(self, context: &Context) -> Result<ExitCode, CliError> {
         let (bin, held) = self.prepare(context)?;
-        let path =
-            env::join_paths([bin].into_iter().chain(search_path())).map_err(io::Error::other)?;
+        let path = env::join_paths([bin.clone()].into_iter().chain(search_path()))
+            .map_err(io::Error::other)?;
         let mut words = self.command.into_iter();
         let program = words.next().unwrap_or_else(platform::shell::preferred);
-        let error = platform::process::run_in_place(
-            Command::new(&program).args(words).env("PATH", path),
-            Some(held),
-        );
+        let other =
+            program.to_str().filter(|it| !bin.join(platform::shell::executable_name(it)).exists());
+        let mut command = other.map_or_else(|| Command::new(&program), platform::shell::command);
+        let error =
+            platform::process::run_in_place(command.args(words).env("PATH", path), Some(held));
         Err(CliError::new(Code::Failed, format!("cannot run `{}`: {error}", program.display()))
             .hint("name an existing command after `--`"))
     }

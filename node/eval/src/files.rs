@@ -114,6 +114,9 @@ impl Request {
                 }
             }
         };
+        if relative.has_root() {
+            return Err("it is outside the project".into());
+        }
         let canonical = directory.join(relative).real().map_err(describe_error)?;
         let inside = canonical.strip_prefix(directory).map_err(|_| "it is outside the project")?;
         let resolved: PathBuf = Path::new(key).iter().chain(inside).collect();

@@ -243,8 +243,10 @@ impl Modules {
         for (_, bytes, path) in modules {
             total = total.saturating_add(bytes);
             if total > max {
-                cache::remove(&path)?;
-                cache::remove(&path.with_extension("b3"))?;
+                match cache::remove(&path) {
+                    Err(e) if platform::files::is_busy(&e) => {}
+                    removed => removed.and_then(|()| cache::remove(&path.with_extension("b3")))?,
+                }
             }
         }
         Ok(())

@@ -158,12 +158,8 @@ pub(crate) fn swarm(key: &SigningKey, config: &Config) -> Result<Swarm<Behaviour
     for topic in behaviour::topics() {
         swarm.behaviour_mut().gossip.subscribe(&topic).map_err(|e| failed(&e))?;
     }
-    for (n, address) in config.listen().into_iter().enumerate() {
+    for address in config.listen() {
         let listening = swarm.listen_on(address.clone());
-        // A system may lack IPv6, or the options that QUIC needs. The first default needs neither.
-        if config.listen.is_none() && n > 0 {
-            continue;
-        }
         listening.map_err(|source| NetError::Listen { address, source })?;
     }
     config.external.iter().for_each(|address| swarm.add_external_address(address.clone()));

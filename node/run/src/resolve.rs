@@ -80,6 +80,9 @@ fn walk(
             if (follow || !pending.is_empty())
                 && let Ok(target) = fs::read_link(&at)
             {
+                if !paths::is_local(&target) {
+                    return Err(Errno::NOENT);
+                }
                 symlinks += 1;
                 if symlinks > SYMLINKS_MAX {
                     return Err(Errno::LOOP);

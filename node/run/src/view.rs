@@ -97,6 +97,13 @@ impl View {
         let hidden = hidden.iter().map(PathBuf::as_path).chain([Path::new("/proc")]);
         view.hidden = hidden.filter_map(&mut fix).collect();
         view.user_home = user_home.and_then(fix);
+        for settings in view
+            .user_home
+            .iter()
+            .flat_map(|home| paths::SETTINGS_IN_HOME.iter().map(|it| home.join(it)))
+        {
+            view.fixed.extend(settings.ancestors().map(Path::to_owned));
+        }
         view.above.extend(current.ancestors().map(Path::to_owned));
         view.passages =
             view.above.iter().cloned().chain(["/", "/dev", "/tmp"].map(Into::into)).collect();
@@ -241,7 +248,7 @@ impl View {
     fn access(&self, path: &Path) -> Option<bool> {
         let has_no_dotfiles =
             self.user_home.as_ref().is_none_or(|home| !is_within(home, &self.current));
-        if has_no_dotfiles && is_within(path, &self.current) {
+        if paths::SETTINGS_IN_HOME.is_empty() && has_no_dotfiles && is_within(path, &self.current) {
             return Some(true);
         }
         let (mut found, claims) = (None, locked(&self.claims));
@@ -277,11 +284,20 @@ impl View {
 
     /// Returns `true` for paths such as `~/.ssh` and `~/.profile`.
     fn is_dotfile(&self, path: &Path) -> bool {
-        (has_dot(path) || paths::SETTINGS_IN_HOME.iter().any(|it| path.ends_with(it)))
-            && path.parent() == self.user_home.as_deref()
+        self.user_home.as_deref().is_some_and(|home| {
+            has_dot(path) && path.parent() == Some(home) || paths::holds_settings(path, home)
+        })
     }
 
     fn is_hidden(&self, path: &Path) -> bool {
+        // The system could load such a file into Assize, or start it instead.
+        if paths::is_executable_by_name(path)
+            && self
+                .hidden
+                .contains(&path.with_file_name(platform::shell::executable_name("assize")))
+        {
+            return true;
+        }
         // A path that does not exist yet keeps the program's spelling.
         self.hidden
             .iter()

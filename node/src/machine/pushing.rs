@@ -65,10 +65,8 @@ impl Machine {
             return Err(MemberError::KeyInMirror(key_file.into()).into());
         }
         let key = KeyFile::generate()?;
-        let mut file = platform::files::private_file()
-            .write(true)
-            .create_new(true)
-            .open(key_file)
+        let mut file = platform::files::temporary_in(&directory, platform::files::Readers::Owner)
+            .and_then(|it| Ok(it.persist_noclobber(key_file)?))
             .map_err(failed)?;
         file.write_all(key.to_text().as_bytes()).and_then(|()| file.sync_all()).map_err(failed)?;
         diskless::create(&to, key.attester()).inspect_err(|_| _ = fs::remove_file(key_file))?;

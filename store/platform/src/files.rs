@@ -6,6 +6,12 @@ use tempfile::NamedTempFile;
 
 pub use crate::family::files::*;
 
+/// Like [`rename`], for a caller that can do without. Windows moves no directory with open files.
+pub use std::fs::rename as rename_at_once;
+
+/// `false` if [`exposure`] finds nothing, whatever the permissions are.
+pub const KNOWS_EXPOSURE: bool = cfg!(unix);
+
 /// The users who may read a new file.
 #[derive(Debug, Clone, Copy)]
 pub enum Readers<'p> {

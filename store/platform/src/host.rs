@@ -13,6 +13,8 @@ pub const NEEDS_UNWIND_TABLES: bool = cfg!(windows);
 /// `true` if Git checks text out with CRLF by default.
 pub const USES_CRLF: bool = cfg!(windows);
 
+pub const PIP_SETTINGS: &str = if cfg!(windows) { "pip.ini" } else { "pip.conf" };
+
 /// The user's directories for Assize.
 #[derive(Debug)]
 pub struct Directories {

@@ -11,11 +11,13 @@ pub use crate::family::paths::*;
 pub const IGNORES_CASE: bool = cfg!(not(target_os = "linux"));
 
 /// The directories in a user's home that hold settings and secrets, although they have no dot.
-pub const SETTINGS_IN_HOME: &[&str] =
-    cfg_select! { windows => &["AppData"], target_os = "macos" => &["Library"], _ => &[] };
+pub const SETTINGS_IN_HOME: &[&str] = cfg_select! { windows => &["AppData", "Documents/PowerShell", "Documents/WindowsPowerShell", "OneDrive/Documents/PowerShell", "OneDrive/Documents/WindowsPowerShell"], target_os = "macos" => &["Library"], _ => &[] };
 
 /// The directories in which shells name open files.
 pub const DESCRIPTORS: [&str; 2] = ["/dev/fd", "/proc/self/fd"];
+
+/// The extensions that make a file executable, whatever its mode is.
+const EXECUTABLE: &[&str] = cfg_select! { windows => &["bat", "cmd", "com", "dll", "exe", "js", "jse", "lnk", "msc", "ps1", "vbe", "vbs", "wsf", "wsh"], _ => &[] };
 
 pub trait Real {
     /// Returns the absolute path without symlinks, in the form that users and other programs know.
@@ -58,4 +60,12 @@ pub fn windows_name(bytes: &[u8]) -> Result<&str, &'static str> {
     } else {
         Ok(name)
     }
+}
+
+pub fn holds_settings(path: &Path, home: &Path) -> bool {
+    SETTINGS_IN_HOME.iter().any(|it| folded(&home.join(it)) == folded(path))
+}
+
+pub fn is_executable_by_name(path: &Path) -> bool {
+    EXECUTABLE.iter().any(|it| path.extension().is_some_and(|found| found.eq_ignore_ascii_case(it)))
 }

@@ -20,7 +20,14 @@ pub fn executable_name(command: &str) -> String {
 
 /// Like [`Command::new`], which on Windows would not find `npm.cmd`.
 pub fn command(name: &str) -> Command {
-    Command::new(cfg!(windows).then(|| find_command(name)).flatten().unwrap_or(name.into()))
+    let is_script = |it: &PathBuf| it.extension().is_some_and(|it| it != "exe");
+    Command::new(
+        cfg!(windows)
+            .then(|| find_command(name))
+            .flatten()
+            .filter(is_script)
+            .unwrap_or(name.into()),
+    )
 }
 
 /// Quotes a word if it contains characters that are special to the shell.

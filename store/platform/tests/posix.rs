@@ -56,13 +56,14 @@ fn files_behave_as_posix_says() {
 }
 
 #[test]
-fn part_of_a_record_lock_can_be_changed() {
+fn part_of_a_record_lock_can_be_changed_through_any_descriptor() {
     let file = tempfile::NamedTempFile::new().unwrap();
-    let fd = fs::open(file.path(), OFlags::RDWR, 0.into()).unwrap();
+    let fds = [(); 2].map(|()| fs::open(file.path(), OFlags::RDWR, 0.into()).unwrap());
     for (kind, start, len, is_locked) in
-        [(0, 0, 9, true), (1, 3, 3, true), (2, 0, 8, true), (2, 8, 0, false)]
+        [(0i64, 0, 9, true), (1, 3, 3, true), (2, 0, 8, true), (2, 8, 0, false)]
     {
-        fs::lock_record(&fd, false, [kind, 0, start, len, 0].each_mut()).unwrap();
+        fs::lock_record(&fds[kind.min(1) as usize], false, [kind, 0, start, len, 0].each_mut())
+            .unwrap();
         assert_eq!(platform::records::is_locked(file.as_file()), is_locked);
     }
 }

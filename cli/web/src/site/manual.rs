@@ -75,7 +75,10 @@ fn is_markdown(path: &Path) -> bool {
 impl Converter<'_> {
     fn site_path(&self, path: &Path) -> String {
         let path = if is_markdown(path) { path.with_extension("html") } else { path.into() };
-        format!("{MANUAL}/{}", path.strip_prefix(self.root).unwrap_or(&path).display())
+        format!(
+            "{MANUAL}/{}",
+            platform::paths::with_slashes(path.strip_prefix(self.root).unwrap_or(&path)).display()
+        )
     }
 
     /// Returns the new form of a link, and queues its file. Returns `None` if the file is missing,
@@ -85,7 +88,9 @@ impl Converter<'_> {
         if path.is_empty() || path.contains(':') {
             return Some(link.into());
         }
-        let mut path = page.parent()?.join(path.replace("%20", " "));
+        let mut path = page
+            .parent()?
+            .join(platform::paths::from_program(path.replace("%20", " ").as_bytes())?);
         if path.is_dir() {
             path.push("README.md");
         }

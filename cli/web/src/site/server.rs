@@ -134,6 +134,8 @@ impl Files {
 
     fn in_directory(&self, path: &str) -> Option<File> {
         let directory = self.directory.as_ref()?;
+        // On Windows, even looking for an absolute path could contact another machine.
+        let path = platform::paths::from_program(path.as_bytes()).filter(|it| !it.has_root())?;
         let found = directory.join(path).real().ok()?;
         let is_hidden = found
             .strip_prefix(directory)

@@ -31,6 +31,7 @@ fn files() -> Vec<PathBuf> {
     directories.push("/etc".into());
     if !named.as_deref().is_some_and(Path::exists) {
         directories.extend(in_home(".pip"));
+        directories.extend(path_variable("APPDATA").map(|dir| dir.join("pip")));
         directories.extend(
             path_variable("XDG_CONFIG_HOME")
                 .or_else(|| in_home(".config"))
@@ -38,7 +39,7 @@ fn files() -> Vec<PathBuf> {
         );
     }
     directories.extend(path_variable("VIRTUAL_ENV"));
-    directories.iter().map(|dir| dir.join("pip.conf")).chain(named).collect()
+    directories.iter().map(|dir| dir.join(platform::host::PIP_SETTINGS)).chain(named).collect()
 }
 
 fn key(section: &str, name: &str) -> String {

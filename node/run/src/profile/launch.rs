@@ -11,7 +11,7 @@ use std::{
 use access::{Permission, expand};
 use exec::{Limits, ModuleError, Modules, Tier};
 use local::cache::Cache;
-use platform::paths::{Real as _, is_local, to_program};
+use platform::paths::{Real as _, from_program, is_local, respell_argument, to_program};
 
 use protocol::id::NarHash;
 use store::{Archive, roots};
@@ -144,7 +144,14 @@ impl Profile {
             match permission {
                 _ if let Some(pattern) = permission.settings() => view.add_settings(pattern),
                 Permission::Read(path) | Permission::Write(path) => {
-                    let Some(path) = expand(path, user_home.as_deref()) else { continue };
+                    // Another separator could hide a `..` from the checks of a permission.
+                    let plain = from_program(path.as_bytes())
+                        .filter(|it| to_program(it).as_os_str() == path.as_str());
+                    let Some(path) =
+                        plain.and_then(|it| expand(it.to_str()?, user_home.as_deref()))
+                    else {
+                        continue;
+                    };
                     let writable = matches!(permission, Permission::Write(_));
                     if let Some(parent) = path.parent().filter(|_| writable) {
                         // If this fails, the program gets an error when it uses the path.
@@ -168,6 +175,7 @@ impl Profile {
         let is_withheld = |name: &String| all.contains_key(name) && !chosen.contains_key(name);
         let withheld = variables::in_script(&args).into_iter().filter(is_withheld).collect();
         grants.env = chosen.into_iter().collect();
+        args.iter_mut().skip(1).for_each(respell_argument);
         grants.args = args.iter().map(|it| it.to_string_lossy().into()).collect();
         if let Some(wrapper) = &program.wrapper {
             let mounts = crate::mounts(cache, wrapper, &program.nar, || self.archive(program));

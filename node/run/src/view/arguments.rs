@@ -25,8 +25,7 @@ pub(crate) fn paths_in(args: &[impl AsRef<OsStr>]) -> impl Iterator<Item = &Path
     });
     words
         .filter(|word| word.iter().any(|it| *it != b'.' && !is_separator(it)))
-        .filter_map(paths::from_bytes)
-        .filter(|it| paths::is_local(it))
+        .filter_map(paths::from_argument)
 }
 
 fn is_separator(byte: &u8) -> bool {

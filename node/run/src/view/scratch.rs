@@ -59,8 +59,8 @@ impl View {
         {
             // The program may still be creating files, which it cannot do under another name.
             let doomed = it.path.with_extension("old");
-            let _ = platform::files::rename(&it.path, &doomed)
-                .and_then(|()| fs::remove_dir_all(doomed));
+            let is_moved = platform::files::rename_at_once(&it.path, &doomed).is_ok();
+            let _ = fs::remove_dir_all(if is_moved { &doomed } else { &it.path });
         }
     }
 
@@ -113,7 +113,9 @@ impl View {
             || self.is_hidden(&parent.join(platform::shell::executable_name("assize")));
         let mut name = OsString::from(DISGUISE);
         name.extend([format!("{}-", std::process::id()).as_ref(), path.file_name()?, "~".as_ref()]);
-        (is_delicate && !self.stems.contains(&stem(path))).then(|| parent.join(name))
+        let is_expected =
+            self.stems.contains(&stem(path)) && !platform::paths::is_executable_by_name(path);
+        (is_delicate && !is_expected).then(|| parent.join(name))
     }
 
     /// Returns the files that have stayed under another name than the program gave them.

@@ -86,7 +86,8 @@ pub fn temporary_in_memory(prefix: &str) -> io::Result<TempDir> {
     builder.tempdir_in("/dev/shm").or_else(|_| builder.tempdir())
 }
 
-/// Returns the options for a file that only its owner can read, if it is created.
+/// Returns the options for a file that only its owner can read, if it is created in a private
+/// directory.
 pub fn private_file() -> OpenOptions {
     let mut options = File::options();
     options.mode(0o600);

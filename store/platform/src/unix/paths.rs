@@ -37,3 +37,9 @@ pub fn from_program(bytes: &[u8]) -> Option<PathBuf> {
 pub fn to_program(path: &Path) -> PathBuf {
     path.into()
 }
+
+/// Returns the local path that an argument of a program may name.
+pub use from_bytes as from_argument;
+
+/// Gives an argument that is clearly a path the form that a program expects.
+pub fn respell_argument(_: &mut std::ffi::OsString) {}

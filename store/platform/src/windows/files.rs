@@ -30,7 +30,7 @@ const PATIENCE: Duration = Duration::from_secs(10);
 /// Maximum size of a pointer, in bytes.
 const POINTER_BYTES_MAX: u64 = 128 << 10;
 
-/// Locked bytes cannot be read, so a lock takes one that no file has.
+/// The byte that stands for a whole file.
 const LOCKED: std::ops::Range<u64> = records::END..records::END + 1;
 
 /// The start of 1970, in seconds since 1601.
@@ -170,8 +170,12 @@ pub fn free_space(path: &Path) -> Option<u64> {
     .map(|()| free)
 }
 
-pub fn temporary_in(directory: &Path, _: Readers<'_>) -> io::Result<NamedTempFile> {
-    NamedTempFile::new_in(directory)
+pub fn temporary_in(directory: &Path, readers: Readers<'_>) -> io::Result<NamedTempFile> {
+    let file = NamedTempFile::new_in(directory)?;
+    if let Readers::Owner = readers {
+        make_directory_private(file.path())?;
+    }
+    Ok(file)
 }
 
 pub fn temporary_in_memory(prefix: &str) -> io::Result<TempDir> {

@@ -27,7 +27,7 @@ pub fn from_bytes(bytes: &[u8]) -> Option<&Path> {
 }
 
 pub fn is_local(path: &Path) -> bool {
-    !matches!(path.components().next(), Some(Component::Prefix(it)) if !matches!(it.kind(), Prefix::Disk(_)))
+    !matches!(path.components().next(), Some(Component::Prefix(it)) if !matches!(it.kind(), Prefix::Disk(_) | Prefix::VerbatimDisk(_)))
 }
 
 /// A drive starts the path anew, because programs append an argument such as `C:\a` to their
@@ -52,4 +52,28 @@ pub fn from_program(bytes: &[u8]) -> Option<PathBuf> {
 
 pub fn to_program(path: &Path) -> PathBuf {
     format!("{}{}", if path.is_absolute() { "/" } else { "" }, with_slashes(path).display()).into()
+}
+
+pub fn from_argument(bytes: &[u8]) -> Option<&Path> {
+    let plain = if let [b'/', _, b':', b'/', ..] = bytes { &bytes[1..] } else { bytes };
+    from_bytes(plain).filter(|it| is_local(it))
+}
+
+/// Patterns such as `\.` and `src\.` can name files too, and must stay.
+pub fn respell_argument(argument: &mut std::ffi::OsString) {
+    let (path, bytes) = (Path::new(argument), argument.as_encoded_bytes());
+    let is_path = bytes.contains(&b'\\')
+        && is_local(path)
+        && match path.is_absolute() {
+            true => path.ancestors().any(|it| it.parent().is_some() && it.exists()),
+            false => {
+                !path.has_root()
+                    && !bytes.ends_with(br"\.")
+                    && path.file_name().is_some()
+                    && path.exists()
+            }
+        };
+    if is_path {
+        *argument = to_program(path).into();
+    }
 }

@@ -8,7 +8,7 @@ use std::{
 };
 
 use windows_sys::Win32::{
-    Foundation::LocalFree,
+    Foundation::{ERROR_INVALID_FUNCTION, ERROR_NOT_SUPPORTED, LocalFree},
     Security::{
         Authorization::{
             ConvertSidToStringSidW, ConvertStringSecurityDescriptorToSecurityDescriptorW,
@@ -65,7 +65,14 @@ pub fn make_directory_private(path: &Path) -> io::Result<()> {
         let result =
             checked(SetFileSecurityW(path.as_ptr(), DACL_SECURITY_INFORMATION, descriptor));
         LocalFree(descriptor);
-        result
+        // A file system such as FAT has no permissions.
+        result.or_else(|e| {
+            if super::is_any(&e, &[ERROR_INVALID_FUNCTION, ERROR_NOT_SUPPORTED]) {
+                Ok(())
+            } else {
+                Err(e)
+            }
+        })
     }
 }
 

@@ -139,7 +139,7 @@ fn job_for(child: &Child, flags: u32) -> io::Result<OwnedHandle> {
     }
 }
 
-/// A child would otherwise keep these pipes open, and whoever reads them would wait for it.
+/// A child would otherwise keep these pipes open, and their reader would wait for it.
 fn withhold_streams() {
     for handle in
         [io::stdin().as_raw_handle(), io::stdout().as_raw_handle(), io::stderr().as_raw_handle()]

@@ -11,9 +11,9 @@ use windows_sys::Win32::{
 use super::{checked, is_any};
 
 /// No record reaches beyond this offset.
-pub(super) const END: u64 = 1 << 62;
+pub(super) const END: u64 = 1 << 61;
 
-/// The bytes that SQLite locks, and never reads. A lock on more would stop the program itself.
+/// The bytes that SQLite locks, and never reads.
 const DATABASE: Range<u64> = 1 << 30..(1 << 30) + 512;
 
 pub fn try_lock(file: &File, is_exclusive: bool) -> io::Result<bool> {
@@ -21,9 +21,21 @@ pub fn try_lock(file: &File, is_exclusive: bool) -> io::Result<bool> {
 }
 
 pub fn is_locked(file: &File) -> bool {
-    let result = lock(file, &(0..END), true, false);
-    unlock(file, &(0..END));
-    matches!(result, Ok(false))
+    [DATABASE, 0..END].iter().any(|it| {
+        let result = lock(file, it, true, false);
+        unlock(file, it);
+        matches!(result, Ok(false))
+    })
+}
+
+/// Locked bytes cannot be used, so locks move beyond the end of all files. A native program's lock on
+/// a whole file reaches there too.
+fn start_of(range: &Range<u64>) -> u64 {
+    if DATABASE.start <= range.start && range.end <= DATABASE.end {
+        range.start
+    } else {
+        END + range.start
+    }
 }
 
 fn halves(number: u64) -> [u32; 2] {
@@ -40,7 +52,7 @@ pub(super) fn lock(
     let flags = if is_exclusive { api::LOCKFILE_EXCLUSIVE_LOCK } else { 0 }
         | if waits { 0 } else { api::LOCKFILE_FAIL_IMMEDIATELY };
     let ([low, high], len, mut start) =
-        (halves(range.start), halves(range.end - range.start), OVERLAPPED::default());
+        (halves(start_of(range)), halves(range.end - range.start), OVERLAPPED::default());
     start.Anonymous.Anonymous = OVERLAPPED_0_0 { Offset: low, OffsetHigh: high };
     // SAFETY: The file is synchronous, so the call does not keep `start`.
     match checked(unsafe {
@@ -53,7 +65,7 @@ pub(super) fn lock(
 
 /// Has no effect unless exactly this range is locked.
 pub(super) fn unlock(file: &File, range: &Range<u64>) {
-    let [start, len] = [range.start, range.end - range.start].map(halves);
+    let [start, len] = [start_of(range), range.end - range.start].map(halves);
     // SAFETY: The file is open.
     unsafe { api::UnlockFile(file.as_raw_handle(), start[0], start[1], len[0], len[1]) };
 }

@@ -59,7 +59,14 @@ fn describe(file: &File) -> Result<Stat> {
 /// Programs compare inodes to see if their output is their input, or is discarded.
 pub fn fstat(fd: &OwnedFd) -> Result<Stat> {
     Ok(match fd.object() {
-        Object::Disk(file) => describe(file)?,
+        // An inherited handle may lack the right to read attributes.
+        Object::Disk(file) => describe(file).or_else(|e| {
+            if fd.state().flags == OFlags::WRONLY {
+                Ok(blank(FileType::RegularFile, 0o644))
+            } else {
+                Err(e)
+            }
+        })?,
         Object::Pipe(it) => {
             Stat { st_ino: it.as_raw_handle() as u64, ..blank(FileType::Fifo, 0o600) }
         }

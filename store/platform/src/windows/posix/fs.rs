@@ -156,6 +156,9 @@ pub fn unlinkat(directory: &OwnedFd, name: &OsStr, flags: AtFlags) -> Result<()>
 
 pub fn renameat(from: &OwnedFd, old: &OsStr, to: &OwnedFd, new: &OsStr) -> Result<()> {
     let (old, new) = (path_of(from)?.join(old), path_of(to)?.join(new));
+    if old.is_dir() && new.is_dir() && new.canonicalize()? != old.canonicalize()? {
+        fs::remove_dir(&new)?;
+    }
     // Windows would let the directory replace the file.
     if old.is_dir() && new.is_file() {
         Err(Errno::NOTDIR)

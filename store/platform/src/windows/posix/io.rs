@@ -19,7 +19,7 @@ use windows_sys::Win32::{
 };
 
 pub use super::errno::{Errno, Result};
-use super::{locks::Held, types::OFlags};
+use super::{locks::Records, types::OFlags};
 use crate::files::Positioned as _;
 
 /// The offset at which a write appends atomically.
@@ -40,7 +40,7 @@ pub(super) enum Object {
 #[derive(Debug)]
 pub(super) struct State {
     pub(super) flags: OFlags,
-    pub(super) locks: Vec<Held>,
+    pub(super) records: Option<Arc<Records>>,
 }
 
 #[derive(Debug)]
@@ -48,7 +48,7 @@ pub struct OwnedFd(Arc<(Object, Mutex<State>)>);
 
 impl OwnedFd {
     pub(super) fn new(object: Object, flags: OFlags) -> Self {
-        Self(Arc::new((object, State { flags, locks: Vec::new() }.into())))
+        Self(Arc::new((object, State { flags, records: None }.into())))
     }
 
     pub(super) fn of(file: File, flags: OFlags) -> Self {

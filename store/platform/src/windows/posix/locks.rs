@@ -1,6 +1,12 @@
 //! File locks. Windows cannot change a part of a lock, so it is released and taken again.
 
-use std::{fs::File, io::Seek as _, ops::Range};
+use std::{
+    collections::BTreeMap,
+    fs::File,
+    io::Seek as _,
+    ops::Range,
+    sync::{Arc, Mutex, Weak},
+};
 
 use super::io::{Errno, OwnedFd, Result};
 use crate::family::{
@@ -12,7 +18,27 @@ const WRITING: i64 = 1;
 const UNLOCKED: i64 = 2;
 
 /// A locked range, and `true` if it is exclusive.
-pub(super) type Held = (Range<u64>, bool);
+type Held = (Range<u64>, bool);
+
+/// The record locks on one file. They belong to the process, and not to a descriptor.
+#[derive(Debug)]
+pub(super) struct Records {
+    file: File,
+    held: Mutex<Vec<Held>>,
+}
+
+impl Records {
+    fn of(fd: &OwnedFd) -> Result<Arc<Self>> {
+        static ALL: Mutex<BTreeMap<(u64, u64), Weak<Records>>> = Mutex::new(BTreeMap::new());
+        let (file, mut all) = (fd.disk()?.try_clone()?, ALL.lock().map_err(|_| Errno::IO)?);
+        all.retain(|_, it| it.strong_count() > 0);
+        let known = all.entry(files::identity(&files::information(&file)?)).or_default();
+        let records =
+            known.upgrade().unwrap_or_else(|| Self { file, held: Mutex::default() }.into());
+        *known = Arc::downgrade(&records);
+        Ok(fd.state().records.insert(records).clone())
+    }
+}
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum FlockOperation {
@@ -35,8 +61,9 @@ pub fn lock_record(
     only_asks: bool,
     [kind, whence, start, len, holder]: [&mut i64; 5],
 ) -> Result<()> {
-    let (file, held) = (fd.disk()?, &mut fd.state().locks);
-    let range = range(file, *whence, *start, *len)?
+    let records = Records::of(fd)?;
+    let (file, held) = (&records.file, &mut *records.held.lock().map_err(|_| Errno::IO)?);
+    let range = range(fd.disk()?, *whence, *start, *len)?
         .filter(|_| (0..=UNLOCKED).contains(kind))
         .ok_or(Errno::INVAL)?;
     let overlaps = |it: &Held| it.0.start < range.end && range.start < it.0.end;

@@ -1,0 +1,15 @@
+#!/usr/bin/env bash
+# Prints the results of this machine, and leaves only its downloads in STORE, for one without a network.
+# usage: reference.sh STORE PACKAGE...
+set -euo pipefail
+ASSIZE_HOME=$(mktemp -d)
+trap 'rm -rf "$ASSIZE_HOME"' EXIT
+export ASSIZE_HOME ASSIZE_CACHE=${XDG_CACHE_HOME:-$HOME/.cache}/assize-tests/set
+"$(dirname "$0")/results.sh" "${@:2}"
+mkdir -p "$1/fetch"
+assize --json attest list self | jq -r '.data.built | select(.executionProof == null) | .outputs.out.nar // empty' |
+  while read -r nar; do
+    assize -q nar restore "$nar" "$1/file"
+    for hash in sha256 sha512; do ln -f "$1/file" "$1/fetch/$hash-$(${hash}sum <"$1/file" | cut -d ' ' -f 1)"; done
+    rm "$1/file"
+  done
