@@ -7,9 +7,10 @@ trap 'rm -rf "$ASSIZE_HOME"' EXIT
 export ASSIZE_HOME ASSIZE_CACHE=${XDG_CACHE_HOME:-$HOME/.cache}/assize-tests/set
 "$(dirname "$0")/results.sh" "${@:2}"
 mkdir -p "$1/fetch"
-assize --json attest list self | jq -r '.data.built | select(.executionProof == null) | .outputs.out.nar // empty' |
+assize --json attest list self | jq -r .data.built.action | xargs -n 1 assize --json show |
+  jq -r '.data | select(.what.kind == "fetch") | .outputs[0].nar' |
   while read -r nar; do
-    assize -q nar restore "$nar" "$1/file"
+    assize nar cat "$nar" / >"$1/file"
     for hash in sha256 sha512; do ln -f "$1/file" "$1/fetch/$hash-$(${hash}sum <"$1/file" | cut -d ' ' -f 1)"; done
     rm "$1/file"
   done

@@ -118,7 +118,8 @@ if find "$data" third fifth www -name '*[:<>"|?*\\]*' | grep .; then false; fi
 echo '== packages'
 rm -rf "$store"
 expected=$(PATH=${LINUX%/*}:$PATH "$here/reference.sh" "$store" "$@")
-diff <(echo "$expected") <("$here/results.sh" --offline "$@")
+"$here/results.sh" --offline "$@" >results
+diff - results <<<"$expected"
 echo "$(wc -l <<<"$expected") actions are equal"
 assize -q install --offline lua
 cp "$here/files.lua" 'my project' && cd 'my project'
