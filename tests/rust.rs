@@ -91,7 +91,7 @@ fn named_archive_comes_from_any_peer_but_must_match_its_hash() {
     owner.sandbox.write("build.jsonnet", &build).fails(
         &["build", "--offline", "right"],
         1,
-        &["not on this"],
+        &[import],
     );
     owner.sandbox.script(&format!("{import}; assize build right"));
     user.sandbox.write("build.jsonnet", &build).ok(["peer", "add", &owner.address]);

@@ -20,11 +20,12 @@ jobs:
       - run: cargo test --locked -p platform
       - run: cargo install --locked --path cli
       - name: Build packages
-        run: xargs sh tests/systems/results.sh <tests/systems/packages.txt >results
+        run: xargs sh tests/systems/results.sh built <tests/systems/packages.txt >results
       - name: Use a checkout, an installed program and several nodes
         working-directory: ${{ runner.temp }}
         run: |
           bash "$GITHUB_WORKSPACE/tests/systems/checkout.sh"
+          export ASSIZE_HOME=$GITHUB_WORKSPACE/built
           assize install lua
           assize store gc
           assize shell lua -- lua -e 'assert(io.open("a", "w")):write("right"):close()'

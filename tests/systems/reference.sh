@@ -5,7 +5,7 @@ set -euo pipefail
 ASSIZE_HOME=$(mktemp -d)
 trap 'rm -rf "$ASSIZE_HOME"' EXIT
 export ASSIZE_HOME ASSIZE_CACHE=${XDG_CACHE_HOME:-$HOME/.cache}/assize-tests/set
-"$(dirname "$0")/results.sh" "${@:2}"
+"$(dirname "$0")/results.sh" "$ASSIZE_HOME" "${@:2}"
 mkdir -p "$1/fetch"
 assize --json attest list self | jq -r .data.built.action | xargs -n 1 assize --json show |
   jq -r '.data | select(.what.kind == "fetch") | .outputs[0].nar' |

@@ -116,11 +116,12 @@ if find "$data" third fifth www -name '*[:<>"|?*\\]*' | grep .; then false; fi
 [ $# -gt 0 ] || exit 0
 
 echo '== packages'
-rm -rf "$store"
+store=$top/packages
 expected=$(PATH=${LINUX%/*}:$PATH "$here/reference.sh" "$store" "$@")
-"$here/results.sh" --offline "$@" >results
+"$here/results.sh" packages --offline "$@" >results
 diff - results <<<"$expected"
 echo "$(wc -l <<<"$expected") actions are equal"
+export ASSIZE_HOME='C:\tëst\packages'
 assize -q install --offline lua
 cp "$here/files.lua" 'my project' && cd 'my project'
 gives 3 'all is right' installed lua 'C:\tëst\my project\files.lua' <<<piped

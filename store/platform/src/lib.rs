@@ -4,19 +4,27 @@
 //! and `unix` documents them.
 
 pub mod confine;
-#[cfg_attr(unix, path = "unix/mod.rs")]
-#[cfg_attr(windows, path = "windows/mod.rs")]
-mod family;
 pub mod files;
 pub mod host;
 pub mod locks;
+mod names;
 pub mod paths;
 pub mod priority;
 pub mod process;
 pub mod shell;
 pub mod trees;
+mod types;
+#[cfg(unix)]
+mod unix;
 pub mod usage;
 pub mod watchdog;
+#[cfg(windows)]
+mod windows;
+
+#[cfg(unix)]
+use unix as family;
+#[cfg(windows)]
+use windows as family;
 
 pub use family::{ipc, posix, records, signals, terminal};
 

@@ -6,6 +6,7 @@ use std::{
 };
 
 pub use crate::family::paths::*;
+pub use crate::names::windows_name;
 
 /// `true` if a file usually has several spellings, such as `a` and `A`.
 pub const IGNORES_CASE: bool = cfg!(not(target_os = "linux"));
@@ -42,24 +43,6 @@ pub fn as_stored(path: &Path) -> Option<PathBuf> {
 /// Returns the same value for all paths that differ only in case.
 pub fn folded(path: &Path) -> PathBuf {
     path.to_string_lossy().to_lowercase().to_uppercase().into()
-}
-
-/// Returns a name, or the reason why Windows would refuse it or take it for another.
-pub fn windows_name(bytes: &[u8]) -> Result<&str, &'static str> {
-    let name = str::from_utf8(bytes).map_err(|_| "a name that is not UTF-8")?;
-    let stem = name.split('.').next().unwrap_or(name).trim_end_matches(' ').to_ascii_uppercase();
-    let port = stem.strip_prefix("COM").or(stem.strip_prefix("LPT")).and_then(|it| it.parse().ok());
-    if name.contains(|c| c < ' ' || r#"<>:"/\|?*"#.contains(c)) {
-        Err(r#"a name with a control character, or one of <>:"/\|?*"#)
-    } else if name.ends_with(['.', ' ']) {
-        Err("a name that ends in a dot or a space")
-    } else if matches!(port, Some('1'..='9' | '¹' | '²' | '³'))
-        || ["AUX", "CON", "CONIN$", "CONOUT$", "NUL", "PRN"].contains(&&*stem)
-    {
-        Err("the name of a device")
-    } else {
-        Ok(name)
-    }
 }
 
 pub fn holds_settings(path: &Path, home: &Path) -> bool {

@@ -12,6 +12,7 @@ use std::{
 use tokio::process::Child;
 
 pub use crate::family::process::*;
+pub use crate::types::Death;
 
 /// Returns the command `assize worker <kind>`. The worker gets only the variables that the system
 /// needs, because others may contain secrets.
@@ -43,17 +44,6 @@ pub fn spawn(mut command: tokio::process::Command) -> io::Result<Child> {
         let _ = reply.send(command.spawn());
     }));
     child.recv().map_err(|_| io::Error::other("cannot start the thread that spawns workers"))?
-}
-
-/// The cause for which a process has ended without an exit code.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Death {
-    TimeUp,
-    /// Killed from outside, which is also the system's answer to a lack of memory.
-    Killed,
-    Aborted,
-    InvalidAddress,
-    Other,
 }
 
 #[cfg(all(test, target_os = "linux"))]

@@ -4,14 +4,7 @@
 //! error when unpacking.
 
 pub use crate::family::trees::*;
+pub use crate::types::Kind;
 
 /// `false` if only Git knows which files of a checkout are executable.
 pub const HAS_MODES: bool = cfg!(unix);
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Kind {
-    File,
-    Directory,
-    Symlink,
-    Other(&'static str),
-}

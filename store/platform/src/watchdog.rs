@@ -3,16 +3,14 @@
 
 use std::{thread, time::Duration};
 
-use crate::family::process::{kill_self, parent_id};
-
 const CHECK_INTERVAL: Duration = Duration::from_millis(20);
 
-pub fn die_with_parent() {
+pub fn die_with_parent(parent_id: fn() -> u32, kill_self: fn()) {
     let parent = parent_id();
     when(move || parent_id() != parent, kill_self);
 }
 
-pub fn limit_memory(bytes: u64, used: fn() -> Option<u64>) {
+pub fn limit_memory(bytes: u64, used: fn() -> Option<u64>, kill_self: fn()) {
     when(move || used().is_some_and(|it| it > bytes), kill_self);
 }
 

@@ -25,7 +25,11 @@ fn play(role: &str) {
     match role.split_once(' ').unwrap() {
         ("memory", how) => {
             if how == "watchdog" {
-                watchdog::limit_memory(64 << 20, platform::usage::anonymous_memory)
+                watchdog::limit_memory(
+                    64 << 20,
+                    platform::usage::anonymous_memory,
+                    process::kill_self,
+                )
             } else {
                 process::limit_self(64 << 20)
             }
@@ -41,7 +45,7 @@ fn play(role: &str) {
             let mut child = own(&format!("child {how}")).stderr(io::stdout()).spawn().unwrap();
             return child.stdout.take().unwrap().read_exact(&mut [0]).unwrap();
         }
-        (_, "watchdog") => watchdog::die_with_parent(),
+        (_, "watchdog") => watchdog::die_with_parent(process::parent_id, process::kill_self),
         (_, "system") => process::die_with_parent(),
         _ => {}
     }

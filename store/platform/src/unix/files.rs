@@ -14,7 +14,7 @@ pub use std::os::unix::fs::{FileExt as Positioned, symlink};
 use rustix::{fs::OFlags, io::Errno, process::geteuid};
 use tempfile::{NamedTempFile, TempDir};
 
-use crate::files::{ChangeStamp, Exposure, Readers};
+use crate::types::{ChangeStamp, Exposure, Readers};
 
 /// A pointer is a small file that names a path.
 pub use std::{fs::read_link as read_pointer, os::unix::fs::symlink as create_pointer};

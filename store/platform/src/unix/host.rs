@@ -6,7 +6,7 @@ use etcetera::BaseStrategy as _;
 use sd_notify::NotifyState;
 pub use sd_notify::watchdog_enabled as service_timeout;
 
-use crate::host::{Directories, Service};
+use crate::types::{Directories, Service};
 
 pub fn directories() -> io::Result<Directories> {
     let base = etcetera::choose_base_strategy().map_err(io::Error::other)?;

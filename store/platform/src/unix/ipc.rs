@@ -86,8 +86,8 @@ fn with_short_path<T>(
     if shown.is_dir() {
         return action(shown.join(name));
     }
-    let private = crate::files::temporary_in_memory("")?;
-    crate::files::symlink(std::path::absolute(parent)?, private.path().join("d"))?;
+    let private = crate::unix::files::temporary_in_memory("")?;
+    crate::unix::files::symlink(std::path::absolute(parent)?, private.path().join("d"))?;
     action(private.path().join("d").join(name))
 }
 

@@ -9,3 +9,7 @@ pub(crate) fn lower(resource: Resource, to: u64) {
     // would still apply.
     let _ = setrlimit(resource, Rlimit { current: Some(to), maximum: Some(to) });
 }
+
+pub fn kill_self() {
+    let _ = rustix::process::kill_process(rustix::process::getpid(), rustix::process::Signal::KILL);
+}

@@ -22,7 +22,7 @@ use rustix::{
     io::Errno,
 };
 
-pub use crate::watchdog::die_with_parent;
+use super::limits::kill_self;
 
 pub use rustix::fs::fsync as sync_data;
 
@@ -111,5 +111,9 @@ pub(crate) fn record_lock(
 }
 
 pub(crate) fn limit_memory(bytes: u64) {
-    crate::watchdog::limit_memory(bytes, anonymous_memory);
+    crate::watchdog::limit_memory(bytes, anonymous_memory, kill_self);
+}
+
+pub fn die_with_parent() {
+    crate::watchdog::die_with_parent(std::os::unix::process::parent_id, kill_self);
 }

@@ -20,10 +20,11 @@ use rustix::{
 };
 use tokio::signal::unix::{SignalKind, signal};
 
+pub use super::limits::kill_self;
 pub use super::system::{die_with_parent, is_suspended, own_executable};
 pub use std::os::unix::process::parent_id;
 
-use crate::process::Death;
+use crate::types::Death;
 
 pub(crate) const SYSTEM_VARIABLES: &[&str] = &[];
 
@@ -143,8 +144,4 @@ pub fn lower_priority() {
 /// Runs a program's main function with a large stack, and a terminal that shows colours.
 pub fn main(body: fn() -> ExitCode) -> ExitCode {
     body()
-}
-
-pub(crate) fn kill_self() {
-    let _ = rustix::process::kill_process(rustix::process::getpid(), Signal::KILL);
 }

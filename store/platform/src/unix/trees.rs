@@ -15,7 +15,7 @@ use cap_std::fs::{
 };
 use rustix::fs::{Mode, OFlags, openat};
 
-use crate::trees::Kind;
+use crate::types::Kind;
 
 /// Returns the name that has these bytes in an archive, if this system can store it.
 pub fn host_name(bytes: &[u8]) -> io::Result<&OsStr> {

@@ -20,7 +20,7 @@ pub use std::os::windows::fs::symlink_file as symlink;
 
 pub use super::privacy::*;
 use super::{checked, is_any, records, wide};
-use crate::files::{ChangeStamp, Readers};
+use crate::types::{ChangeStamp, Readers};
 
 pub const TIME_STEP: u64 = 100;
 
@@ -99,7 +99,7 @@ pub fn open_for_lock(path: &Path) -> io::Result<File> {
         return File::open(path);
     }
     let (volume, number) = identity(&information(&open_any(path, 0)?)?);
-    let locks = crate::host::directories()?.cache.join("locks");
+    let locks = crate::windows::host::directories()?.cache.join("locks");
     private_directory().recursive(true).create(&locks)?;
     File::options()
         .write(true)

@@ -2,7 +2,7 @@
 
 use std::{env, io, path::PathBuf, time::Duration};
 
-use crate::host::{Directories, Service};
+use crate::types::{Directories, Service};
 
 /// `APPDATA` would copy the key to the user's other machines.
 pub fn directories() -> io::Result<Directories> {

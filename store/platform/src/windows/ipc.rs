@@ -83,7 +83,7 @@ pub fn listen(path: &Path) -> io::Result<(Listener, SocketName)> {
         .name("listener".into())
         .spawn(move || admit(&socket, secrets, &ringer.into(), &sender))?;
     let new = path.with_extension("new");
-    fs::write(&new, content).and_then(|()| crate::files::rename(new, path))?;
+    fs::write(&new, content).and_then(|()| crate::windows::files::rename(new, path))?;
     Ok((Listener { bell, queue: queue.into() }, SocketName(path.into())))
 }
 

@@ -5,7 +5,7 @@ use std::{
     path::{Component, Path, PathBuf, Prefix},
 };
 
-use crate::paths::windows_name;
+use crate::names::windows_name;
 
 pub const NOWHERE: &str = r"C:\?";
 

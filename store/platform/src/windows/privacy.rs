@@ -21,7 +21,7 @@ use windows_sys::Win32::{
 };
 
 use super::{checked, owned, wide};
-use crate::files::Exposure;
+use crate::types::Exposure;
 
 pub struct PrivateDirectory {
     is_recursive: bool,

@@ -23,9 +23,12 @@ use windows_sys::Win32::{
 
 pub use std::env::current_exe as own_executable;
 
-use super::{checked, owned, system};
-pub use crate::watchdog::die_with_parent;
-use crate::{process::Death, watchdog};
+use super::{
+    checked, owned,
+    system::{self, terminate},
+};
+
+use crate::{types::Death, watchdog};
 
 pub(crate) const SYSTEM_VARIABLES: &[&str] = &["LOCALAPPDATA", "SystemRoot"];
 
@@ -46,12 +49,11 @@ pub fn main(body: fn() -> ExitCode) -> ExitCode {
     }
 }
 
-pub(super) fn terminate(status: i32) {
-    // SAFETY: The call takes only numbers.
-    unsafe { api::TerminateProcess(api::GetCurrentProcess(), status.cast_unsigned()) };
+pub fn die_with_parent() {
+    watchdog::die_with_parent(parent_id, kill_self)
 }
 
-pub(crate) fn kill_self() {
+pub fn kill_self() {
     terminate(KILLED)
 }
 
@@ -89,7 +91,7 @@ pub fn is_suspended(_: u32) -> bool {
 }
 
 pub fn limit_self(memory: u64) {
-    watchdog::limit_memory(memory, system::anonymous_memory)
+    watchdog::limit_memory(memory, system::anonymous_memory, kill_self)
 }
 
 pub fn limit_cpu(seconds: u64) {

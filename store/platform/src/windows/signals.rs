@@ -38,7 +38,7 @@ pub fn watch(
 }
 
 pub fn die_of(signal: i32) {
-    super::process::terminate(if signal == SIGINT { STATUS_CONTROL_C_EXIT } else { 128 + signal })
+    super::system::terminate(if signal == SIGINT { STATUS_CONTROL_C_EXIT } else { 128 + signal })
 }
 
 pub fn alarm(_: u32) -> Option<u32> {

@@ -14,6 +14,7 @@ use windows_sys::Win32::{
         SystemInformation::{GlobalMemoryStatusEx, MEMORYSTATUSEX},
         Threading::{
             GetCurrentProcess, GetProcessTimes, OpenProcess, PROCESS_QUERY_LIMITED_INFORMATION,
+            TerminateProcess,
         },
     },
 };
@@ -100,4 +101,9 @@ pub fn boot_id() -> Option<String> {
         status
     };
     (status == 0).then(|| format!("{:032x}", ticks(time)))
+}
+
+pub(super) fn terminate(status: i32) {
+    // SAFETY: The call takes only numbers.
+    unsafe { TerminateProcess(GetCurrentProcess(), status.cast_unsigned()) };
 }

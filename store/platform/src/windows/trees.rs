@@ -10,7 +10,7 @@ use std::{
 
 use cap_std::fs::{Dir, OpenOptions};
 
-use crate::trees::Kind;
+use crate::types::Kind;
 
 /// Times in 1984. FAT stores only even seconds.
 const EXECUTABLE: Duration = Duration::from_secs(444_444_442);
@@ -20,7 +20,7 @@ pub fn host_name(bytes: &[u8]) -> io::Result<&OsStr> {
     let refuse = |what| {
         io::Error::new(io::ErrorKind::InvalidFilename, format!("Windows cannot store {what}"))
     };
-    crate::paths::windows_name(bytes).map(OsStr::new).map_err(refuse)
+    crate::names::windows_name(bytes).map(OsStr::new).map_err(refuse)
 }
 
 pub fn entry_kind(file_type: cap_std::fs::FileType) -> Kind {

@@ -18,8 +18,8 @@ use rustix::{
     io::{Errno, Result},
 };
 
-use crate::family::system::open_without_links;
-pub use crate::family::system::{PASS_THROUGH, sync_data};
+use crate::unix::system::open_without_links;
+pub use crate::unix::system::{PASS_THROUGH, sync_data};
 
 /// The types of record locks, by their numbers in requests.
 const TYPES: [libc::c_int; 3] = [libc::F_RDLCK as _, libc::F_WRLCK as _, libc::F_UNLCK as _];

@@ -11,12 +11,12 @@ use std::{
 use windows_sys::Win32::Storage::FileSystem as api;
 
 use super::{
-    fs::{open, path_of},
     io::{Errno, Object, OwnedFd, Result},
+    opening::{open, path_of},
     process::OWNER,
     types::*,
 };
-use crate::family::files::{identity, information, times};
+use crate::windows::files::{identity, information, times};
 
 /// Opens a symlink itself.
 fn open_entry(path: &Path, rights: u32) -> Result<File> {

@@ -6,7 +6,7 @@ use windows_sys::Win32::Foundation::{
     ERROR_LOCK_VIOLATION, ERROR_NEGATIVE_SEEK, ERROR_SHARING_VIOLATION,
 };
 
-use crate::family::is_any;
+use crate::windows::is_any;
 
 pub type Result<T> = std::result::Result<T, Errno>;
 

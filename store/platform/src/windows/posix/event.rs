@@ -57,7 +57,7 @@ pub fn poll(all: &mut [PollFd<'_>], timeout: Option<&Timespec>) -> Result<usize>
     if sockets.is_empty() {
         thread::sleep(wait)
     } else {
-        crate::family::ipc::poll(&mut sockets, Some(wait))?
+        crate::windows::ipc::poll(&mut sockets, Some(wait))?
     }
     for (it, socket) in owners.into_iter().zip(sockets) {
         it.found = PollFlags::from_bits_truncate(socket.revents);

@@ -2,91 +2,23 @@
 //! a link at the right moment can redirect a call. A program cannot create symlinks.
 
 use std::{
-    ffi::{CString, OsStr, OsString},
-    fs::{self, File},
+    ffi::{CString, OsStr},
+    fs,
     io::Seek as _,
-    os::windows::{
-        ffi::OsStringExt as _,
-        fs::{FileTypeExt as _, OpenOptionsExt as _},
-        io::AsRawHandle as _,
-    },
-    path::{Path, PathBuf},
+    os::windows::fs::FileTypeExt as _,
+    path::PathBuf,
 };
 
 pub use std::io::SeekFrom;
-
-use windows_sys::Win32::{
-    Foundation::{GENERIC_READ, GENERIC_WRITE},
-    Storage::FileSystem as api,
-};
 
 pub use self::fsync as sync_data;
 use super::io::{Errno, Object, OwnedFd, Result};
 pub use super::{
     attributes::*,
     locks::{FlockOperation, flock, lock_record},
+    opening::*,
     types::*,
 };
-
-pub const PASS_THROUGH: OFlags = OFlags::PATH;
-
-const WRITES: OFlags = OFlags::WRONLY.union(OFlags::RDWR);
-
-/// Maximum length of a path, in UTF-16 units.
-const PATH_UNITS_MAX: usize = 8192;
-
-pub(super) fn path_of(fd: &OwnedFd) -> Result<PathBuf> {
-    let mut units = [0; PATH_UNITS_MAX];
-    // SAFETY: The call writes at most this number of units.
-    let len = unsafe {
-        api::GetFinalPathNameByHandleW(
-            fd.disk()?.as_raw_handle(),
-            units.as_mut_ptr(),
-            PATH_UNITS_MAX as u32,
-            0,
-        )
-    };
-    crate::family::checked(len.cast_signed())?;
-    Ok(OsString::from_wide(units.get(..len as usize).ok_or(Errno::NAMETOOLONG)?).into())
-}
-
-pub fn open(path: &Path, mut flags: OFlags, _: Mode) -> Result<OwnedFd> {
-    let path = if path == Path::new("/dev/null") { "NUL".as_ref() } else { path };
-    let is_new = flags.contains(OFlags::CREATE | OFlags::EXCL);
-    match path.metadata().map(|it| it.is_dir()) {
-        Ok(_) if is_new => return Err(Errno::EXIST),
-        Ok(true) if flags.intersects(WRITES | OFlags::CREATE | OFlags::TRUNC) => {
-            return Err(Errno::ISDIR);
-        }
-        Ok(true) => flags |= OFlags::DIRECTORY,
-        Ok(false) if flags.contains(OFlags::DIRECTORY) => return Err(Errno::NOTDIR),
-        _ => {}
-    }
-    let reads = if flags.intersects(OFlags::WRONLY | OFlags::PATH) {
-        api::FILE_READ_ATTRIBUTES
-    } else {
-        GENERIC_READ
-    };
-    let writes = if flags.intersects(WRITES | OFlags::TRUNC) { GENERIC_WRITE } else { 0 };
-    let syncs = if flags.intersects(OFlags::SYNC | OFlags::DSYNC) {
-        api::FILE_FLAG_WRITE_THROUGH
-    } else {
-        0
-    };
-    // With this flag, an administrator's program could ignore the permissions of a file.
-    let kind = if flags.contains(OFlags::DIRECTORY) { api::FILE_FLAG_BACKUP_SEMANTICS } else { 0 };
-    let mut options = File::options();
-    options.write(true).access_mode(reads | writes).custom_flags(kind | syncs);
-    options
-        .create(flags.contains(OFlags::CREATE))
-        .create_new(is_new)
-        .truncate(flags.contains(OFlags::TRUNC));
-    Ok(OwnedFd::of(options.open(path)?, flags))
-}
-
-pub fn open_exactly(path: &Path, flags: OFlags, mode: Mode) -> Result<OwnedFd> {
-    if path.ancestors().any(Path::is_symlink) { Err(Errno::LOOP) } else { open(path, flags, mode) }
-}
 
 pub fn fcntl_getfl(fd: &OwnedFd) -> Result<OFlags> {
     Ok(fd.state().flags)
@@ -122,7 +54,7 @@ pub fn fsync(fd: &OwnedFd) -> Result<()> {
     Ok(if fcntl_getfl(fd)?.intersects(WRITES) {
         file.sync_all()
     } else {
-        crate::files::sync_directory(&path_of(fd)?)
+        crate::windows::files::sync_directory(&path_of(fd)?)
     }?)
 }
 
@@ -163,7 +95,7 @@ pub fn renameat(from: &OwnedFd, old: &OsStr, to: &OwnedFd, new: &OsStr) -> Resul
     if old.is_dir() && new.is_file() {
         Err(Errno::NOTDIR)
     } else {
-        Ok(crate::files::rename(old, new)?)
+        Ok(crate::windows::files::rename(old, new)?)
     }
 }
 
@@ -176,7 +108,8 @@ pub fn readlinkat(directory: &OwnedFd, name: &OsStr, _: [u8; 0]) -> Result<CStri
     if !path.symlink_metadata()?.is_symlink() {
         return Err(Errno::INVAL);
     }
-    let target = crate::paths::to_program(&crate::family::paths::simplified(fs::read_link(path)?));
+    let target =
+        crate::windows::paths::to_program(&crate::windows::paths::simplified(fs::read_link(path)?));
     CString::new(target.into_os_string().into_encoded_bytes()).map_err(|_| Errno::INVAL)
 }
 

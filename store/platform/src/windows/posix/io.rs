@@ -19,8 +19,8 @@ use windows_sys::Win32::{
 };
 
 pub use super::errno::{Errno, Result};
-use super::{locks::Records, types::OFlags};
-use crate::files::Positioned as _;
+use super::types::OFlags;
+use crate::windows::files::Positioned as _;
 
 /// The offset at which a write appends atomically.
 const AT_END: u64 = u64::MAX;
@@ -35,6 +35,16 @@ pub(super) enum Object {
     Device(File),
     Listener(TcpListener),
     Connection(TcpStream),
+}
+
+/// A locked range, and `true` if it is exclusive.
+pub(super) type Held = (std::ops::Range<u64>, bool);
+
+/// The record locks on one file. They belong to the process, and not to a descriptor.
+#[derive(Debug)]
+pub(super) struct Records {
+    pub(super) file: File,
+    pub(super) held: Mutex<Vec<Held>>,
 }
 
 #[derive(Debug)]

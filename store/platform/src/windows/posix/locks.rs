@@ -8,24 +8,14 @@ use std::{
     sync::{Arc, Mutex, Weak},
 };
 
-use super::io::{Errno, OwnedFd, Result};
-use crate::family::{
+use super::io::{Errno, Held, OwnedFd, Records, Result};
+use crate::windows::{
     files,
     records::{END, lock, unlock},
 };
 
 const WRITING: i64 = 1;
 const UNLOCKED: i64 = 2;
-
-/// A locked range, and `true` if it is exclusive.
-type Held = (Range<u64>, bool);
-
-/// The record locks on one file. They belong to the process, and not to a descriptor.
-#[derive(Debug)]
-pub(super) struct Records {
-    file: File,
-    held: Mutex<Vec<Held>>,
-}
 
 impl Records {
     fn of(fd: &OwnedFd) -> Result<Arc<Self>> {

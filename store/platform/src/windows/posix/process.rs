@@ -40,7 +40,7 @@ pub fn clock_gettime(clock: ClockId) -> Timespec {
         ClockId::Realtime => UNIX_EPOCH.elapsed().ok(),
         ClockId::Monotonic => Some(START.elapsed()),
         ClockId::ProcessCPUTime | ClockId::ThreadCPUTime => {
-            crate::usage::cpu_time(std::process::id())
+            crate::windows::system::cpu_time(std::process::id())
         }
     };
     time.and_then(|it| it.try_into().ok()).unwrap_or(Timespec { tv_sec: 0, tv_nsec: 0 })

@@ -9,8 +9,8 @@ pub mod posix;
 pub(crate) mod process;
 pub mod records;
 pub mod signals;
-#[cfg_attr(target_os = "linux", path = "linux.rs")]
-#[cfg_attr(target_os = "macos", path = "macos.rs")]
+#[cfg_attr(target_os = "linux", path = "unix/linux.rs")]
+#[cfg_attr(target_os = "macos", path = "unix/macos.rs")]
 pub(crate) mod system;
 pub mod terminal;
 pub(crate) mod trees;

@@ -7,6 +7,7 @@ pub mod fs;
 pub mod io;
 mod locks;
 pub mod net;
+mod opening;
 pub mod process;
 mod types;
 

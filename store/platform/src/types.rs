@@ -1,0 +1,67 @@
+//! The types that all systems share.
+
+use std::path::{Path, PathBuf};
+
+/// The users who may read a new file.
+#[derive(Debug, Clone, Copy)]
+pub enum Readers<'p> {
+    Owner,
+    /// Those that the user's settings allow.
+    Default,
+    /// Those of this file if it exists, as far as the settings allow.
+    Like(&'p Path),
+}
+
+/// The access that other users have to a file.
+#[derive(Debug)]
+pub struct Exposure {
+    /// The owner as a phrase for messages, unless it is this user.
+    pub foreign_owner: Option<String>,
+    pub is_accessible: bool,
+    pub is_writable: bool,
+    /// The permissions, for messages.
+    pub mode: u32,
+}
+
+/// A value that differs after a file was changed or replaced. Programs cannot set it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct ChangeStamp {
+    pub(crate) identity: (u64, u64),
+    /// Seconds and nanoseconds.
+    pub time: (i64, i64),
+}
+
+/// The user's directories for Assize.
+#[derive(Debug)]
+pub struct Directories {
+    pub store: PathBuf,
+    pub cache: PathBuf,
+    pub config: PathBuf,
+}
+
+#[derive(Debug, Clone, Copy)]
+pub enum Service {
+    Ready,
+    /// Must be reported within each [`service_timeout`].
+    Alive,
+    Stopping,
+}
+
+/// The cause for which a process has ended without an exit code.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Death {
+    TimeUp,
+    /// Killed from outside, which is also the system's answer to a lack of memory.
+    Killed,
+    Aborted,
+    InvalidAddress,
+    Other,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Kind {
+    File,
+    Directory,
+    Symlink,
+    Other(&'static str),
+}
