@@ -15,7 +15,7 @@ mod file;
 use std::{
     collections::{BTreeMap, BTreeSet},
     fmt, fs, io,
-    path::{Path, PathBuf},
+    path::Path,
     str::FromStr,
 };
 
@@ -23,7 +23,7 @@ use attest::judgement::TrustState;
 use eval::{BUILD_FILE, Evaluation, FileUse, Mode, Request, Root};
 use local::{
     cache::Cache,
-    tree::{self, Tree},
+    tree::{Packed, Tree},
 };
 use protocol::{
     action::Action,
@@ -34,7 +34,7 @@ use protocol::{
     name::Name,
     output::{Output, Outputs},
 };
-use store::LookupError;
+use store::{Assembly, LookupError};
 use trust::resolve::Resolution;
 
 use crate::schedule::{Known, Schedule, ScheduleError};
@@ -81,45 +81,40 @@ impl fmt::Display for Reference {
 
 /// Creates a source tree from the files that an evaluation has used.
 pub fn collect(cache: &Cache, request: &Request, uses: &[FileUse]) -> io::Result<Tree> {
-    Tree::create(cache, |top| {
-        let target = |path: &Path| -> io::Result<PathBuf> {
-            if !request.contains(path) {
-                return Err(io::Error::other(format!("`{}` has changed", path.display())));
-            }
-            let (key, _, inside) = request.split(path);
-            let mut target = top.join(if key.is_empty() { PROJECT } else { key });
-            target.extend(inside);
-            fs::create_dir_all(target.parent().unwrap_or(top)).map(|()| target)
+    let target = |path: &Path| {
+        let (key, _, inside) = request.split(path);
+        let whole = Path::new(if key.is_empty() { PROJECT } else { key }).join(inside);
+        platform::paths::with_slashes(&whole).as_os_str().as_encoded_bytes().to_vec()
+    };
+    let mut parts = Vec::new();
+    // In reverse order, files are added before the paths that lead to them are considered.
+    for used in uses.iter().rev() {
+        let (path, exclude) = match used {
+            FileUse::Source(source) => (&source.path, Some(source.patterns())),
+            FileUse::Import { path, .. } => (path, Some(Vec::new())),
+            // The path must exist, but its content is not needed.
+            FileUse::Path { resolved, .. } => (resolved, None),
+            FileUse::Failure => continue,
         };
-        // In reverse order, files are copied before the paths that lead to them are considered.
-        for (n, used) in uses.iter().rev().enumerate() {
-            let (path, exclude) = match used {
-                FileUse::Source(source) => (&source.path, source.patterns()),
-                // A source may have converted the file.
-                FileUse::Import { path, .. } if target(path)?.exists() => continue,
-                FileUse::Import { path, .. } => (path, Vec::new()),
-                // The path must exist, but its content is not needed.
-                FileUse::Path { resolved, .. } if !target(resolved)?.exists() => {
-                    fs::create_dir(target(resolved)?)?;
-                    continue;
-                }
-                FileUse::Path { .. } | FileUse::Failure => continue,
-            };
-            let (copy, target) = (top.with_file_name(n.to_string()), target(path)?);
-            tree::copy(cache, &request.host_path(path), &exclude, &copy)?;
-            merge(&copy, &target)?;
+        if !request.contains(path) {
+            return Err(io::Error::other(format!("`{}` has changed", path.display())));
         }
-        eval::pin_omissions(top, &top.join(PROJECT), uses)
-    })
-}
-
-/// Moves `from` to `to`. Directories that exist in both are merged.
-fn merge(from: &Path, to: &Path) -> io::Result<()> {
-    if !tree::is_directory(from) || !tree::is_directory(to) {
-        return platform::files::rename(from, to);
+        let packed = exclude.map(|it| Packed::from_path(cache, &request.host_path(path), &it));
+        parts.push((used, target(path), packed.transpose()?));
     }
-    let entries = fs::read_dir(from)?.collect::<io::Result<Vec<_>>>()?;
-    entries.iter().try_for_each(|entry| merge(&entry.path(), &to.join(entry.file_name())))
+    let mut all = Assembly::default();
+    for (used, path, packed) in &parts {
+        // A source may have converted an imported file.
+        if matches!(used, FileUse::Source(_)) || !all.contains(path) {
+            all.add(
+                path,
+                packed.as_ref().map(|it| Assembly::from(&it.archive)).unwrap_or_default(),
+            )?;
+        }
+    }
+    let omissions = eval::omissions(uses, |path| all.contains(&target(path)))?;
+    omissions.iter().try_for_each(|(path, list)| all.add(path, Assembly::file(list)))?;
+    Tree::assemble(cache, &all)
 }
 
 /// Returns the request that evaluates the package in a source tree.

@@ -32,6 +32,7 @@
 //! compressed, because they are read in place.
 #![deny(unsafe_code)]
 
+mod assembly;
 mod backend;
 mod bundle;
 mod check;
@@ -87,6 +88,7 @@ use protocol::id::{ActionId, NarHash};
 use self::home::Home;
 
 pub use self::{
+    assembly::Assembly,
     bundle::{ExportError, ExportSummary, ImportError, ImportSummary},
     client_error::{ConnectError, Fault, RemoteError, ServedError},
     connections::CLIENTS_MAX,

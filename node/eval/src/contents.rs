@@ -42,8 +42,12 @@ pub(super) fn ask<T: DeserializeOwned>(
         handle::pack(session, source)?;
         let mut archive = Vec::new();
         let path = session.request.host_path(&source.path);
-        store::pack(&path, &source.patterns(session).map_err(|it| session.fail(it))?, &mut archive)
-            .map_err(|e| fail(&e))?;
+        local::originals::pack(
+            &path,
+            &source.patterns(session).map_err(|it| session.fail(it))?,
+            &mut archive,
+        )
+        .map_err(|e| fail(&e))?;
         parse(question.answer(&Index::read(&archive).map_err(|e| fail(&e))?, &archive))
     } else {
         let (node, output) = token.output().map_err(|e| fail(&e))?.expect("it is not a source");

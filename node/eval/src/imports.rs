@@ -30,9 +30,8 @@ const LIBRARY_TEXT: &str = include_str!("assize.libsonnet");
 const LIBRARY_SET: &str = "@";
 
 /// Adds this version's library to a source tree, so that later versions get the same derivations.
-pub fn pin_library(tree: &Path) -> std::io::Result<()> {
-    std::fs::create_dir_all(tree.join(LIBRARY_SET))?;
-    std::fs::write(tree.join(LIBRARY_SET).join(LIBRARY), LIBRARY_TEXT)
+pub fn pin_library(tree: &mut store::Assembly<'_>) -> std::io::Result<()> {
+    tree.add(format!("{LIBRARY_SET}/{LIBRARY}"), store::Assembly::file(LIBRARY_TEXT.as_bytes()))
 }
 
 /// Maximum combined size of all imported files, in bytes.

@@ -60,7 +60,7 @@ pub use files::FileUse;
 pub use imports::pin_library;
 pub use local::source::PackFailed;
 pub use nesting::braces_around;
-pub use omitted::{omission_hint, pin_omissions};
+pub use omitted::{omission_hint, omissions};
 pub use parent::evaluate;
 pub use worker::worker;
 

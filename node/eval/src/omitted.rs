@@ -6,7 +6,7 @@
 use std::{
     cell::OnceCell,
     collections::BTreeSet,
-    fs, io,
+    io,
     path::{Path, PathBuf},
 };
 
@@ -107,19 +107,19 @@ impl<'r> Omissions<'r> {
 }
 
 /// Lists the files of a source tree that one source omits, but that the build file also names.
-pub fn pin_omissions(tree: &Path, project: &Path, uses: &[FileUse]) -> io::Result<()> {
+/// Returns the path and the content of that list. `is_present` gets paths in the project.
+pub fn omissions(
+    uses: &[FileUse],
+    is_present: impl Fn(&Path) -> bool,
+) -> io::Result<Option<(String, Vec<u8>)>> {
     let mut all = BTreeSet::new();
     for used in uses {
         let FileUse::Source(source) = used else { continue };
-        let is_present =
-            |it: &&String| project.join(&source.path).join(it).symlink_metadata().is_ok();
+        let is_present = |it: &&String| is_present(&source.path.join(it));
         all.extend(source.omitted().iter().filter(is_present).map(|it| (&source.path, it)));
     }
-    if all.is_empty() {
-        return Ok(());
-    }
-    fs::create_dir(tree.join(LIST_SET))?;
-    fs::write(tree.join(LIST_SET).join(LIST_FILE), serde_json::to_vec(&all)?)
+    let list = serde_json::to_vec(&all)?;
+    Ok((!all.is_empty()).then(|| (format!("{LIST_SET}/{LIST_FILE}"), list)))
 }
 
 impl SourceUse {

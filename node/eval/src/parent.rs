@@ -99,6 +99,12 @@ fn start(
 ) -> Result<(Child, mpsc::SyncSender<Vec<u8>>), EvalError> {
     let job = Job {
         request: request.clone(),
+        originals: request
+            .sets
+            .values()
+            .chain([&request.root])
+            .filter_map(|it| local::originals::find(it))
+            .collect(),
         memory: limits.memory,
         cpu_seconds: limits.time.as_secs().max(1) + 1,
         answer_bytes: limits.answer,

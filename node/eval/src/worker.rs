@@ -13,6 +13,7 @@ use std::{
     fs::File,
     io::{BufRead as _, Read as _},
     panic::{AssertUnwindSafe, catch_unwind},
+    path::PathBuf,
     process::ExitCode,
     sync::{Arc, Mutex, PoisonError, mpsc},
     thread,
@@ -34,6 +35,8 @@ use super::{
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct Job {
     pub(super) request: Request,
+    /// The unpacked trees of the request, each with the file of its archive.
+    pub(super) originals: Vec<(PathBuf, PathBuf)>,
     pub(super) memory: u64,
     pub(super) cpu_seconds: u64,
     pub(super) answer_bytes: u64,
@@ -81,6 +84,11 @@ fn read_job() -> Result<Job, String> {
     process::limit_self(job.memory);
     process::limit_cpu(job.cpu_seconds);
     process::die_with_parent();
+    job.originals
+        .iter()
+        .cloned()
+        .try_for_each(local::originals::open)
+        .map_err(|e| e.to_string())?;
     let outlines = job.request.outlines.iter().filter(|directory| directory.exists());
     let readable = [&job.request.root].into_iter().chain(job.request.sets.values()).chain(outlines);
     confine::confine_and_verify(readable.map(AsRef::as_ref), None)?;

@@ -5,7 +5,7 @@
 
 use std::{
     fs,
-    io::{self, Seek as _},
+    io::{self, Read},
     path::{Path, PathBuf},
     sync::atomic::AtomicBool,
 };
@@ -16,7 +16,7 @@ use protocol::{
     sri::{Algorithm, Sri},
 };
 use sha2::{Digest as _, Sha256};
-use store::Archive;
+use store::{Archive, Assembly};
 
 use super::{
     Config,
@@ -60,21 +60,37 @@ pub(super) fn download(
     // The cache writes `!a` for `A`.
     let escape =
         |c: char| c.is_ascii_uppercase().then_some('!').into_iter().chain(c.to_lowercase());
-    let files = cache.join(module.chars().flat_map(escape).collect::<String>());
-    let (tree, path) = (scratch.join("tree"), scratch.join("module.nar"));
-    let pack = || -> io::Result<Archive> {
-        let to = tree.join(module);
-        fs::create_dir_all(to.parent().unwrap_or(&tree))?;
-        platform::files::rename(files, to)?;
-        let mut file = fs::File::create(&path)?;
-        store::pack(&tree, &[], &mut file).map_err(io::Error::other)?;
-        if file.stream_position()? > config.limit {
-            return Err(io::ErrorKind::FileTooLarge.into());
-        }
-        Archive::open(&path).map_err(io::Error::other)
-    };
-    let found = hash(&pack().map_err(disk_error(scratch))?);
+    let name = String::from_iter(module.chars().flat_map(escape)).replace('@', "/@v/");
+    let zip = cache.join(format!("cache/download/{name}.zip"));
+    let path = scratch.join("module.nar");
+    let found = hash(&convert(&zip, &path, config.limit).map_err(disk_error(scratch))?);
     Ok((path, found.ok_or(FetchError::MissingResult { client: GO, missing: "module" })?))
+}
+
+/// Turns a zip file into an archive of at most `limit` bytes. `go` has checked its names and sizes.
+fn convert(zip: &Path, to: &Path, limit: u64) -> io::Result<Archive> {
+    let check = |size| if size > limit { Err(io::ErrorKind::FileTooLarge) } else { Ok(()) };
+    check(zip.metadata()?.len())?;
+    let zip = rawzip::ZipArchive::from_slice(fs::read(zip)?).map_err(io::Error::other)?;
+    let mut entries = zip.entries();
+    let mut files = Vec::new();
+    let mut size = 0;
+    while let Some(entry) = entries.next_entry().map_err(io::Error::other)? {
+        let data = zip.get_entry(entry.wayfinder()).map_err(io::Error::other)?.data();
+        let reader: Box<dyn Read> = match entry.compression_method() {
+            _ if entry.is_dir() => continue,
+            rawzip::CompressionMethod::STORE => Box::new(data),
+            _ => Box::new(flate2::bufread::DeflateDecoder::new(data)),
+        };
+        let mut content = Vec::new();
+        size += reader.take((limit - size).saturating_add(1)).read_to_end(&mut content)? as u64;
+        check(size)?;
+        files.push((entry.file_path().as_bytes(), content));
+    }
+    let mut all = Assembly::default();
+    files.iter().try_for_each(|(path, content)| all.add(path, Assembly::file(content)))?;
+    check(all.write(&[], fs::File::create(to)?)?.size)?;
+    Archive::open(to).map_err(io::Error::other)
 }
 
 /// Returns the hash of the files in an archive. Returns `None` if the archive contains anything

@@ -7,10 +7,12 @@ use std::{
 };
 
 use platform::files::{Readers, temporary_in};
+use store::Assembly;
 
 use crate::{
     cache::{Cache, set_used},
-    tree::{self, Tree},
+    originals,
+    tree::{Packed, Tree},
 };
 
 /// The files of a project, each with its relative path and its content. None of the files is
@@ -22,14 +24,19 @@ impl Files {
     /// Returns a directory in the cache that contains these files. Each version of the
     /// files has its own directory, so that several versions of the program can share the cache.
     pub fn in_cache(self, cache: &Cache) -> io::Result<PathBuf> {
-        let mut hasher = blake3::Hasher::new();
-        for part in self.0.iter().flat_map(|(path, content)| [path.as_bytes(), content]) {
-            hasher.update(&(part.len() as u64).to_le_bytes()).update(part);
-        }
-        let directory = cache.trees().join(format!("builtin-{:.16}", hasher.finalize().to_hex()));
+        let files = self.assembly()?;
+        let nar = files.write(&[], io::sink())?.nar;
+        let directory = cache.trees().join(format!("builtin-{:.16}", nar.to_hex()));
         set_used(&directory);
         self.write(&directory)?;
+        originals::keep(cache, &directory, &nar, |to| files.write(&[], to).map(drop))?;
         Ok(directory)
+    }
+
+    pub fn assembly(self) -> io::Result<Assembly<'static>> {
+        let mut all = Assembly::default();
+        self.0.iter().try_for_each(|(path, content)| all.add(path, Assembly::file(content)))?;
+        Ok(all)
     }
 
     /// Writes the files that are missing from `directory` or have changed. Nothing is synced,
@@ -42,8 +49,7 @@ impl Files {
                 continue;
             }
             fs::create_dir_all(path.parent().unwrap_or(directory))?;
-            // Create the temporary file at the top level. In a subdirectory, it would change a
-            // source's hash.
+
             let mut file = temporary_in(directory, Readers::Default)?;
             file.write_all(content)?;
             platform::files::replace(file, path)?;
@@ -54,8 +60,8 @@ impl Files {
 
 /// Unpacks the built-in set of an earlier release from its archive, compressed with Zstandard.
 pub fn unpack_released(cache: &Cache, compressed: &[u8]) -> io::Result<Tree> {
-    let scratch = tree::scratch(cache)?;
-    let path = scratch.path().join("set.nar");
-    zstd::stream::copy_decode(compressed, fs::File::create(&path)?)?;
-    Tree::unpack(cache, &store::Archive::open(&path).map_err(io::Error::other)?)
+    Tree::unpack(
+        cache,
+        &Packed::new(cache, |to| zstd::stream::copy_decode(compressed, to))?.archive,
+    )
 }

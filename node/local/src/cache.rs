@@ -64,6 +64,10 @@ impl Cache {
         self.0.join("outlines")
     }
 
+    pub(crate) fn originals(&self) -> PathBuf {
+        self.0.join("originals")
+    }
+
     fn evaluations(&self) -> PathBuf {
         self.0.join("evaluations")
     }
@@ -120,9 +124,16 @@ impl Cache {
     }
 
     fn entries(&self) -> impl Iterator<Item = PathBuf> {
-        [self.modules(), self.evaluations(), self.answers(), self.outlines(), self.trees()]
-            .into_iter()
-            .flat_map(children)
+        [
+            self.modules(),
+            self.evaluations(),
+            self.answers(),
+            self.outlines(),
+            self.originals(),
+            self.trees(),
+        ]
+        .into_iter()
+        .flat_map(children)
     }
 }
 

@@ -5,5 +5,6 @@ pub mod builtin;
 pub mod cache;
 pub mod document;
 pub mod ignored;
+pub mod originals;
 pub mod source;
 pub mod tree;

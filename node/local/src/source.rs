@@ -61,7 +61,7 @@ pub fn add(
         exclude.iter().map(|pattern| Glob::new(pattern.as_str())).collect();
     let globs = globs.map_err(|source| SourceError::Pattern { path: path.into(), source })?;
     let mut file = store.temp().map_err(SourceError::Temp)?;
-    store::pack(path, &globs, &mut file)
+    crate::originals::pack(path, &globs, &mut file)
         .map_err(|source| SourceError::Pack { path: path.into(), source })?;
     let admitted = store.add_archive_file(file, Some(hash));
     admitted.map(drop).map_err(|source| SourceError::AddArchive { path: path.into(), source })
@@ -71,8 +71,8 @@ pub fn add(
 /// identify a source.
 pub fn hash(path: &Path, exclude: &[Glob]) -> Result<NarHash, PackFailed> {
     let mut hasher = store::HashingWriter::sink();
-    match store::pack(path, exclude, &mut hasher) {
-        Ok(_) => Ok(hasher.finish().1),
+    match crate::originals::pack(path, exclude, &mut hasher) {
+        Ok(()) => Ok(hasher.finish().1),
         Err(error) => {
             let cause =
                 std::error::Error::source(&error).map_or(String::new(), |e| format!(": {e}"));

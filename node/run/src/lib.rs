@@ -87,7 +87,8 @@ pub fn mounts(
     }
     // The first lock covers the check of an existing tree, and the second covers a new tree.
     cache::hold(&cache.trees().join(nar.to_hex()));
-    let tree = Tree::find(cache, nar).map_or_else(|| Tree::unpack(cache, &open()?), Ok)?;
+    let tree =
+        Tree::find_files(cache, nar).map_or_else(|| Tree::unpack_files(cache, &open()?), Ok)?;
     cache::hold(&tree.path);
     if tree.archive.nar != *nar {
         return Err(io::Error::other(format!("the archive {nar} is corrupted")));

@@ -1,13 +1,13 @@
 //! Drafts and signs the versions of a group.
 
-use std::{fs, path::Path, time::Duration};
+use std::time::Duration;
 
 use eval::Mode;
-use local::tree::{self, Tree};
+use local::tree::{Packed, Tree};
 use mirror::Address;
 use protocol::{key::AttesterKey, name::Name, ticket::Ticket};
 use serde_json::{Value, json};
-use store::LookupError;
+use store::{Assembly, LookupError};
 use trust::{
     group::{Document, GroupError, PackageSet, Terms},
     roster::{Attester, Roster},
@@ -207,7 +207,7 @@ impl Machine {
     fn pin_packages(&self, project: &Project, allowed: Allowed) -> Result<Tree> {
         let store = self.store()?;
         let cache = self.cache();
-        let mut parts = Vec::new();
+        let mut parts: Vec<(String, _)> = Vec::new();
         if project.builtin {
             parts.push((PROJECT.into(), self.builtin_set()?.path));
         } else {
@@ -217,13 +217,14 @@ impl Machine {
             allowed.check(&store, &request.root, &copy.archive.nar)?;
             parts.extend(request.sets.into_iter().chain([(PROJECT.into(), copy.path)]));
         }
-        let tree = Tree::create(cache, |top: &Path| {
-            fs::create_dir(top)?;
-            parts
-                .iter()
-                .try_for_each(|(name, from)| tree::copy(cache, from, &[], &top.join(name)))?;
-            eval::pin_library(top)
-        })?;
+        let packed = parts.iter().map(|(_, from)| Packed::from_path(cache, from, &[]));
+        let packed = packed.collect::<std::io::Result<Vec<_>>>()?;
+        let mut all = Assembly::default();
+        for ((name, _), part) in parts.iter().zip(&packed) {
+            all.add(name, Assembly::from(&part.archive))?;
+        }
+        eval::pin_library(&mut all)?;
+        let tree = Tree::assemble(cache, &all)?;
         add_tree(&store, &tree).map(|()| tree)
     }
 

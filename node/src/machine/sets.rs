@@ -103,7 +103,7 @@ impl Machine {
 
     pub(super) fn builtin_set(&self) -> Result<Tree> {
         self.create_home()?;
-        Ok(Tree::create(self.cache(), |to| self.builtin.files.write(to))?)
+        Ok(Tree::assemble(self.cache(), &self.builtin.files.assembly()?)?)
     }
 
     /// Tries each location, because a server may answer a wrong address with a page to sign in. If none

@@ -10,18 +10,18 @@ use data_encoding::HEXLOWER;
 use local::{
     cache::Cache,
     source,
-    tree::{self, Tree},
+    tree::{self, Packed, Tree},
 };
 use protocol::{
     evidence::{self, Evidence, EvidenceError},
     format::Format,
-    nar::Node,
+    nar::{Node, NodeId},
     output::Output,
     statement::Body,
 };
 use run::program;
 use sha2::{Digest as _, Sha256};
-use store::{Archive, Store};
+use store::{Archive, Assembly, Store};
 use tempfile::TempDir;
 use trust::release::Published;
 
@@ -57,7 +57,7 @@ pub struct ReleaseFile {
     pub evidence: Vec<Evidence>,
     output: Output,
     archive: Archive,
-    scratch: TempDir,
+    _scratch: TempDir,
 }
 
 impl ReleaseFile {
@@ -69,13 +69,15 @@ impl ReleaseFile {
         output: &Archive,
         to: impl Write,
     ) -> io::Result<()> {
-        let scratch = tree::scratch(cache)?;
-        let path = |name| scratch.path().join(name);
-        fs::write(path(SUMS), sums(output, OUTPUT))?;
-        fs::write(path(EVIDENCE), evidence)?;
-        tree::unpack(output, &path(OUTPUT))?;
-        tree::copy(cache, &source.path, &[], &path(SOURCE))?;
-        store::pack(scratch.path(), &[], to).map(drop).map_err(io::Error::other)
+        tree::check_files(output)?;
+        let sums = sums(output, OUTPUT);
+        let source = Packed::from_path(cache, &source.path, &[])?;
+        let mut all = Assembly::default();
+        all.add(SUMS, Assembly::file(sums.as_bytes()))?;
+        all.add(EVIDENCE, Assembly::file(evidence))?;
+        all.add(OUTPUT, output.into())?;
+        all.add(SOURCE, Assembly::from(&source.archive))?;
+        all.write(&[], to).map(drop)
     }
 
     /// Reads a release file, and checks its signatures.
@@ -94,26 +96,33 @@ impl ReleaseFile {
         let evidence =
             items.map(|item| item.and_then(&mut verify)).collect::<Result<Vec<_>, _>>()?;
         let (published, output) = first_release(&evidence).ok_or(ReleaseFileError::Format)?;
-        Ok(Self { published, evidence, output, archive, scratch })
+        Ok(Self { published, evidence, output, archive, _scratch: scratch })
     }
 
     /// Checks the files against the release, and returns the source tree. This can be expensive,
     /// so check the publisher first.
     pub fn unpack(&self, cache: &Cache) -> Result<Tree, ReleaseFileError> {
-        let top = self.scratch.path().join("top");
-        tree::unpack(&self.archive, &top)?;
-        if fs::read_dir(&top)?.count() != [SUMS, EVIDENCE, OUTPUT, SOURCE].len() {
+        tree::check_files(&self.archive)?;
+        let top = self.archive.index().node_of(NodeId::ROOT);
+        if !matches!(top, Node::Directory(it) if it.len() == [SUMS, EVIDENCE, OUTPUT, SOURCE].len())
+        {
             return Err(ReleaseFileError::Format);
         }
         for (name, signed) in [(OUTPUT, self.output), (SOURCE, self.published.release.source)] {
-            if top.join(name).is_symlink() || tree::measure(&top.join(name))? != signed {
+            let part = self.part(name)?;
+            if matches!(part, Assembly::Symlink(_)) || part.write(&[], io::sink())? != signed {
                 return Err(ReleaseFileError::Mismatch(name));
             }
         }
         if program::read(&self.archive, SUMS) != Some(self.sums().as_bytes()) {
             return Err(ReleaseFileError::Mismatch(SUMS));
         }
-        Ok(Tree::create(cache, |to| platform::files::rename(top.join(SOURCE), to))?)
+        Ok(Tree::assemble(cache, &self.part(SOURCE)?)?)
+    }
+
+    fn part(&self, name: &str) -> io::Result<Assembly<'_>> {
+        Assembly::part(&self.archive, name.as_bytes())
+            .ok_or_else(|| io::Error::other(format!("`{name}` is missing")))
     }
 
     /// Returns the SHA-256 of each file in the output, in the format of `sha256sum`.
@@ -123,7 +132,14 @@ impl ReleaseFile {
 
     /// Adds the output to a store, after [`ReleaseFile::unpack`].
     pub fn add_output(&self, store: &Store) -> Result<(), source::SourceError> {
-        source::add(store, &self.scratch.path().join("top").join(OUTPUT), &[], self.output.nar)
+        let mut file = store.temp().map_err(source::SourceError::Temp)?;
+        self.part(OUTPUT)
+            .and_then(|it| it.write(&[], &mut file))
+            .map_err(source::SourceError::Temp)?;
+        let added = store.add_archive_file(file, Some(self.output.nar));
+        added
+            .map(drop)
+            .map_err(|source| source::SourceError::AddArchive { path: OUTPUT.into(), source })
     }
 }
 

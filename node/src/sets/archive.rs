@@ -1,6 +1,6 @@
 //! Package sets that come as tar or zip archives. An archive is untrusted, so a build unpacks it.
 
-use std::{collections::BTreeMap, fs, io, path::Path};
+use std::{collections::BTreeMap, io, path::Path};
 
 use exec::{BuildError, Builder, Limits, Options};
 use local::{
@@ -12,6 +12,7 @@ use protocol::{
     derivation::{Recipe, Step},
     name::{GuestPath, Name},
 };
+use store::Assembly;
 
 /// Returns the locations at which forges offer the archive of a commit. The second one is GitLab's.
 pub fn forge_locations(repository: &str, commit: &str) -> Vec<String> {
@@ -38,7 +39,7 @@ pub(crate) async fn unpack_with(
     litter: &[&str],
 ) -> io::Result<(Tree, Vec<String>)> {
     let input = |name, path| -> io::Result<_> {
-        let nar = tree::measure(path)?.nar;
+        let nar = source::hash(path, &[]).map_err(|it| io::Error::other(it.cause))?;
         source::add(builder.store(), path, &[], nar).map_err(io::Error::other)?;
         Ok((Name::new(name).expect("the name is valid"), nar))
     };
@@ -69,21 +70,15 @@ pub(crate) async fn unpack_with(
     let output =
         builder.store().open_nar(&built.outputs[&Name::out()].nar).map_err(io::Error::other)?;
     let mut notices = crate::notices::of_action(builder.store(), &Action::Build(action).id());
-    let tree = Tree::create(builder.modules().cache(), |to| {
-        let all = to.with_file_name("all");
-        tree::unpack(&output, &all)?;
-        let entries = fs::read_dir(&all)?.collect::<io::Result<Vec<_>>>()?;
+    let mut files = &Assembly::from(&output);
+    if let Assembly::Directory(entries) = files {
         let (beside, entries): (Vec<_>, Vec<_>) =
-            entries.iter().partition(|entry| litter.iter().any(|it| entry.file_name() == *it));
-        match &entries[..] {
-            [only] if tree::is_directory(&only.path()) => {
-                notices.extend(
-                    beside.iter().map(|it| format!("left out {}", it.file_name().display())),
-                );
-                platform::files::rename(only.path(), to)
-            }
-            _ => platform::files::rename(all, to),
+            entries.iter().partition(|(name, _)| litter.iter().any(|it| it.as_bytes() == *name));
+        if let [(_, only @ Assembly::Directory(_))] = entries[..] {
+            notices
+                .extend(beside.iter().map(|(name, _)| format!("left out {}", name.escape_ascii())));
+            files = only;
         }
-    })?;
-    Ok((tree, notices))
+    }
+    Ok((Tree::assemble(builder.modules().cache(), files)?, notices))
 }
