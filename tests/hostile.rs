@@ -563,8 +563,28 @@ fn misused_children_and_plugins_abort_without_a_statement() {
     let call = |instance| format!("(drop (call $call (i32.const {instance}) (i64.const 0)))");
     let read = "(call $read (i32.const 0) (i32.const 65535) (i32.const 0) (i32.const 2))";
     let grow = "(drop (memory.grow (i32.const 600)))";
+    let spawn = |len, pairs| {
+        format!(
+            "(drop (call $spawn (i32.const 0) (i32.const {len}) (i32.const 0) (i32.const 0) (i32.const 16) (i32.const {pairs})))"
+        )
+    };
+    let pipe = "(drop (call $pipe (i64.const 1))) (i32.store (i32.const 20) (i32.const 1))";
+    let [get, put] = [("get", 4), ("put", 5)].map(|(name, fd)| {
+        format!(
+            "(drop (call ${name} (i32.const {fd}) (i32.const 16) (i32.const 1) (i32.const 24)))"
+        )
+    });
     for (body, message) in [
-        (run(6, 0), "at most 2 ancestors"),
+        (run(6, 0), "at most 64 ancestors"),
+        (spawn(7, 0), "at most 64 ancestors"),
+        (spawn(6, 0), "no final NUL"),
+        (format!("(i32.store (i32.const 16) (i32.const 1024)) {}", spawn(7, 1)), "not below 1024"),
+        (format!("{grow} {}", spawn(7, 0)), "the memory limit"),
+        // Each process stays within its own stack, but together they would exceed that of the thread.
+        ("(call $down (i32.const 500000))".into(), "stack exhausted"),
+        (format!("{pipe} {put} {put} {get} {get}"), "a pipe holds 1 bytes"),
+        (format!("{pipe} {get} {put}"), "before its writer"),
+        (format!("(loop {pipe} (br 0))"), "no descriptor is free"),
         (run(5, 0), "no final NUL"),
         (run(6, 9), "is not open"),
         (run(-1, 0), "at most 4194304"),
@@ -583,9 +603,15 @@ fn misused_children_and_plugins_abort_without_a_statement() {
                (import "assize" "plugin_call" (func $call (param i32 i64) (result i64)))
                (import "assize" "plugin_read" (func $read (param i32 i32 i32 i32)))
                (import "{WASI}" "fd_close" (func $close (param i32) (result i32)))
+               (import "assize" "process_spawn" (func $spawn (param i32 i32 i32 i32 i32 i32) (result i32)))
+               (import "assize" "pipe_open" (func $pipe (param i64) (result i64)))
+               (import "{WASI}" "fd_read" (func $get (param i32 i32 i32 i32) (result i32)))
+               (import "{WASI}" "fd_write" (func $put (param i32 i32 i32 i32) (result i32)))
                (memory (export "memory") 1) (data (i32.const 0) "/in/x\00")
+               (func $down (param i32) (if (local.get 0) (then (call $down (i32.sub (local.get 0) (i32.const 1)))) (else {})))
                (func (export "_call") (param i64) (result i64) {} (i64.const 0))
                (func (export "_start") {body})"#,
+            spawn(7, 0),
             call(0)
         );
         let sandbox = sandbox(&module, "memory: 64 * 1024 * 1024");

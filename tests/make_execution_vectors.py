@@ -5,6 +5,7 @@ with the results that the text demands. The vectors are committed.
 
 import re
 import sys
+from contextlib import contextmanager
 from pathlib import Path
 from struct import pack
 
@@ -512,5 +513,113 @@ def family():
     program.write("family")
 
 
-for make in (family, beginning, changes, errors, files, names, waiting, directories, clocks, working_directory, null):
+class Shell(Program):
+    """A module that runs itself with `process_spawn`. The number of its arguments selects one of `roles`."""
+
+    IMPORTS = {
+        **{function: ([I64 if it else I32 for it in wide], [I32] * (function != "proc_exit")) for function, (_, wide) in FUNCTIONS.items()},
+        "process_spawn": ([I32] * 6, [I32]), "pipe_open": ([I64], [I64]),
+    }
+
+    def __init__(self):
+        super().__init__()
+        self.code = bytearray()
+        self.roles = [self.code]
+        super().call("args_sizes_get", 0, 4, regions=[number(1), number(8)])
+
+    def encoded(self, function, *arguments):
+        wide = [it == I64 for it in self.IMPORTS[function][0]]
+        return b"".join(map(constant, arguments, wide)) + b"\x10" + leb(list(self.IMPORTS).index(function))
+
+    def unrecorded(self, function, *arguments):
+        self.code += self.encoded(function, *arguments) + b"\x1a" * len(self.IMPORTS[function][1])
+
+    def call(self, function, *arguments, **result):
+        self.unrecorded(function, *arguments)
+        super().call(function, *arguments, **result)
+
+    @contextmanager
+    def child(self, result, pairs=(), directory=b"/"):
+        """Adds the calls of the block to a child. Its parent then closes the descriptor 1000 + `result`."""
+        outer, self.code = self.code, bytearray()
+        self.roles.append(self.code)
+        count = len(self.roles)
+        strings = b"/in/program\0" + directory + b"\0" + b"\xff\0" * count
+        table = self.put(b"".join(pack("<II", *pair) for pair in pairs))
+        outer += self.encoded("process_spawn", self.put(strings), len(strings), 0, 0, table, len(pairs))
+        outer += constant(1000, False) + b"\x6a" + self.encoded("fd_close") + b"\x1a"
+        super().call("args_sizes_get", 0, 4, regions=[number(count), number(2 * count)])
+        yield
+        self.code = outer
+        super().call("fd_close", 1000 + result, errno=EBADF)
+
+    def module(self):
+        body = b"\0" + self.encoded("args_sizes_get", 0, 4) + b"\x1a"
+        for count, code in enumerate(self.roles, 1):
+            body += b"\x41\0\x28\2\0" + constant(count, False) + b"\x46\x04\x40" + code + b"\x0b"
+        modules = ["wasi_snapshot_preview1" if function in FUNCTIONS else "assize" for function in self.IMPORTS]
+        return b"\0asm\1\0\0\0" + b"".join([
+            section(1, [b"\x60" + vector(parameters) + vector(results) for parameters, results in [*self.IMPORTS.values(), ([], [])]]),
+            section(2, [name(modules[n]) + name(function) + b"\0" + leb(n) for n, function in enumerate(self.IMPORTS)]),
+            section(3, [leb(len(modules))]),
+            section(4, [b"\x70\0\1"]),
+            section(5, [b"\0\x01"]),
+            section(7, [name("memory") + b"\x02\0", name("_start") + b"\0" + leb(len(modules))]),
+            section(10, [leb(len(body) + 1) + body + b"\x0b"]),
+            section(11, [b"\0\x41\0\x0b" + leb(len(self.memory)) + bytes(self.memory)]),
+        ])
+
+
+def spawning():
+    """Statuses, shared positions and working directories (SPEC §7.11)."""
+    program = Shell()
+    result = program.put(bytes(64))
+    with program.child(7 << 8):
+        program.call("proc_exit", 256 + 7)
+    with program.child(15):
+        program.unrecorded("proc_raise", 15)
+    # `unreachable`, a load outside the memory, a division by zero, and a call of a null reference.
+    for trap in (b"\0", b"\x41\x7f\x28\2\0\x1a", b"\x41\1\x41\0\x6d\x1a", b"\x41\0\x11\x30\0"):
+        with program.child(0), program.child(6):
+            program.code += trap
+    with program.child(0, [(3, 0), (1023, 0)], b"/in/tree/b"):
+        program.call("fd_close", 0, errno=EBADF)
+        program.call("fd_seek", 3, 5, 0, result, regions=[pack("<Q", 5)])
+        program.call("fd_tell", 1023, result, regions=[pack("<Q", 5)])
+        for path, inode in ((".", 6), ("..", 4), ("in", 2), ("in/..", 1)):
+            program.path("path_filestat_get", (4, 0), path, result, regions=[status(inode, DIRECTORY)])
+    program.call("fd_tell", 0, result, regions=[pack("<Q", 5)])
+    program.write("spawning")
+
+
+def pipes():
+    """A full pipe stops its writer, and a filter passes the cut on (SPEC §7.12)."""
+    program = Shell()
+    result = program.put(bytes(64))
+    rest = program.put(pack("<II", program.put(b"abc"), 3)), 1, result
+    three = [b"abc", number(3)]
+    for capacity in (6, 100, 1):
+        program.unrecorded("pipe_open", capacity)
+    program.call("fd_fdstat_get", 4, result, regions=[descriptor(0, 0, 0x8200002, 0)])
+    program.call("fd_filestat_get", 5, result, regions=[status(12, 0)])
+    program.call("fd_tell", 4, result, errno=ESPIPE)
+    program.call("fd_write", 4, *rest, errno=EBADF)
+    program.call("fd_read", 5, *rest, errno=EBADF)
+    with program.child(13, [(1, 5)]):
+        program.call("fd_write", 1, *rest, regions=three)
+        program.call("fd_write", 1, *rest, regions=three)
+        program.unrecorded("fd_write", 1, *rest)
+    program.call("fd_read", 4, *rest, regions=three)
+    with program.child(13, [(0, 4), (1, 7)]):
+        program.call("fd_read", 0, *rest, regions=three)
+        program.call("fd_write", 1, *rest, regions=three)
+        program.unrecorded("fd_read", 0, *rest)
+    program.call("fd_write", 7, *rest, errno=64)
+    program.call("fd_write", 9, *rest, regions=three)
+    program.call("fd_read", 8, *rest, regions=three)
+    program.call("fd_read", 8, *rest, regions=[b"", number(0)])
+    program.write("pipes")
+
+
+for make in (spawning, pipes, family, beginning, changes, errors, files, names, waiting, directories, clocks, working_directory, null):
     make()

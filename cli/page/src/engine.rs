@@ -6,6 +6,7 @@
 use std::{
     cell::{Cell, RefCell},
     collections::BTreeMap,
+    mem::discriminant,
     rc::Rc,
 };
 
@@ -15,7 +16,7 @@ use sandbox::{
     execution::{Engine, LoadError, read_module},
     memory::Memory as _,
     module::{self, Refused},
-    rewrite::rewrite,
+    rewrite::{is_own_trap, rewrite},
     spawn::{self, SpawnError},
     vfs::{Id, Vfs},
     wasi::{End, Guest},
@@ -23,7 +24,7 @@ use sandbox::{
 
 use crate::host::{self, GuestMemory};
 
-/// Maximum number of compiled modules that are kept for later steps.
+/// Maximum number of compiled modules that are kept, for each kind of [`Key`].
 const MODULES_MAX: usize = 32;
 
 /// Maximum number of bytes that `plugin_read` buffers.
@@ -35,8 +36,16 @@ thread_local! {
     /// The reason for the trap that is unwinding, if a host function has caused it.
     static END: Cell<Option<End>> = const { Cell::new(None) };
     static INPUTS: RefCell<Vec<NarHash>> = const { RefCell::new(Vec::new()) };
-    /// Modules of inputs, by archive and position.
-    static MODULES: RefCell<BTreeMap<(NarHash, u32), Rc<Module>>> = const { RefCell::new(BTreeMap::new()) };
+    static MODULES: RefCell<BTreeMap<Key, Rc<Module>>> = const { RefCell::new(BTreeMap::new()) };
+}
+
+/// Identifies the bytes of a module.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Key {
+    /// An archive, and a position in it.
+    Input(NarHash, u32),
+    /// The hash of a file that a build has written.
+    Made([u8; 32]),
 }
 
 /// A function that a guest exports.
@@ -90,7 +99,12 @@ impl Engine for Browser {
     }
 
     fn run(&mut self, module: &Rc<Module>, guest: Guest) -> (Guest, End) {
-        run(module, guest)
+        let (guest, mut end) = run(module, guest);
+        // A page signs no failures (SPEC §7.10).
+        if let End::Trap { deterministic, .. } = &mut end {
+            *deterministic = false;
+        }
+        (guest, end)
     }
 }
 
@@ -102,11 +116,11 @@ fn load(vfs: &Vfs, path: &str) -> Result<Rc<Module>, LoadError> {
     let (id, wasm) = read_module(vfs, path)?;
     let key = match id {
         Id::Packed(mount, node) => {
-            Some((INPUTS.with_borrow(|it| it[mount as usize]), node.position()))
+            Key::Input(INPUTS.with_borrow(|it| it[mount as usize]), node.position())
         }
-        Id::Made(_) => None,
+        Id::Made(_) => Key::Made(blake3::hash(&wasm).into()),
     };
-    if let Some(known) = MODULES.with_borrow(|modules| modules.get(&key?).cloned()) {
+    if let Some(known) = MODULES.with_borrow(|modules| modules.get(&key).cloned()) {
         return Ok(known);
     }
     module::check(&wasm)?;
@@ -118,10 +132,12 @@ fn load(vfs: &Vfs, path: &str) -> Result<Rc<Module>, LoadError> {
     let module =
         Rc::new(Module { handle, has_start: rewritten.has_start, has_call: rewritten.has_call });
     MODULES.with_borrow_mut(|modules| {
-        if modules.len() >= MODULES_MAX {
-            modules.clear();
+        // The programs that `configure` tries must not displace the compiler.
+        let is_alike = |other: &Key| discriminant(other) == discriminant(&key);
+        if modules.keys().filter(|it| is_alike(it)).count() >= MODULES_MAX {
+            modules.retain(|it, _| !is_alike(it));
         }
-        modules.extend(key.map(|key| (key, module.clone())));
+        modules.insert(key, module.clone());
     });
     Ok(module)
 }
@@ -149,8 +165,8 @@ pub(crate) fn set_end(end: End) {
 
 /// Returns the reason if the last operation has ended the guest.
 fn check() -> Result<(), End> {
-    // A browser does not say if a trap is due to its own limits, so none counts as deterministic.
-    let trap = |trap| End::Trap { trap, backtrace: Vec::new(), deterministic: false };
+    let trap =
+        |trap: String| End::Trap { deterministic: is_own_trap(&trap), trap, backtrace: Vec::new() };
     failure().map_or(Ok(()), |message| Err(END.take().unwrap_or_else(|| trap(message))))
 }
 
@@ -234,13 +250,29 @@ pub(crate) fn plugin_read([number, from, to, len]: [u32; 4]) -> Result<(), End> 
 pub(crate) fn process_run(arguments: [u32; 7]) -> Result<u32, End> {
     let (path, child) =
         with_caller(|parent, memory| spawn::fork(&mut parent.guest, &memory, arguments))?;
-    let (child, end) = match load(&child.world.vfs, &path) {
-        Ok(module) => run(&module, child),
-        Err(error) => (child, abort(SpawnError::Module(path, error))),
-    };
-    with_process(|parent| parent.guest.join(child));
-    match end {
+    match run_child(&path, child) {
         End::Exit(code) => Ok(code),
         other => Err(other),
     }
+}
+
+pub(crate) fn process_spawn(arguments: [u32; 6]) -> Result<u32, End> {
+    let (path, child) =
+        with_caller(|parent, memory| spawn::spawn(&mut parent.guest, &memory, arguments))?;
+    let end = run_child(&path, child);
+    with_process(|parent| spawn::status(&mut parent.guest, &path, end))
+}
+
+pub(crate) fn pipe_open([capacity]: [u64; 1]) -> Result<u64, End> {
+    with_caller(|process, _| Ok(process.guest.pipe_open(capacity)))?
+}
+
+fn run_child(path: &str, child: Guest) -> End {
+    // If this module runs out of memory, the borrow remains. No ancestor then mistakes that for a crash.
+    let (child, end) = match with_process(|_| load(&child.world.vfs, path)) {
+        Ok(module) => run(&module, child),
+        Err(error) => (child, abort(SpawnError::Module(path.into(), error))),
+    };
+    with_process(|parent| parent.guest.join(child));
+    end
 }

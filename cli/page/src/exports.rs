@@ -61,4 +61,6 @@ export_spawn! {
     plugin_call(instance: u32, argument: u64) -> u64;
     plugin_read(instance: u32, from: u32, to: u32, len: u32) -> ();
     process_run(args: u32, args_len: u32, env: u32, env_len: u32, stdin: u32, stdout: u32, stderr: u32) -> u32;
+    process_spawn(args: u32, args_len: u32, env: u32, env_len: u32, pairs: u32, count: u32) -> u32;
+    pipe_open(capacity: u64) -> u64;
 }

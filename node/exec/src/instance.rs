@@ -1,15 +1,9 @@
 //! Connects instances in wasmtime to the sandbox's functions.
 
-use std::{
-    collections::BTreeMap,
-    path::PathBuf,
-    sync::{Arc, Mutex, PoisonError},
-};
+use std::sync::{Arc, OnceLock};
 
 use sandbox::{
-    execution::{LoadError, read_module},
-    spawn::{self, ANCESTORS_MAX, SpawnError},
-    vfs::Vfs,
+    spawn::{self, SpawnError},
     wasi::{self, End, Guest},
 };
 use wasmtime::{
@@ -18,56 +12,27 @@ use wasmtime::{
 };
 
 use super::{
-    aot,
     engine::{self, Tier},
     limits::Limiter,
+    loader::Loader,
+    trap,
 };
 
-const _: () = assert!((ANCESTORS_MAX + 1) * engine::WASM_STACK_BYTES < engine::THREAD_STACK_BYTES);
+/// Maximum stack size of a process's ancestors, in bytes. The process may need a whole stack of its
+/// own, and the compiler runs on top of that.
+const ANCESTORS_STACK_BYTES_MAX: usize =
+    engine::THREAD_STACK_BYTES - engine::WASM_STACK_BYTES - (32 << 20);
 
 /// Maximum number of bytes that `plugin_read` buffers.
 const COPY_BYTES_MAX: usize = 64 << 10;
-
-/// The modules of a build.
-pub(super) struct Loader {
-    /// The machine code of modules in inputs, by their guest paths.
-    compiled: BTreeMap<String, PathBuf>,
-    loaded: Mutex<BTreeMap<String, Module>>,
-}
-
-impl Loader {
-    pub(super) fn new(compiled: BTreeMap<String, PathBuf>) -> Self {
-        Self { compiled, loaded: Mutex::default() }
-    }
-
-    /// Returns the module at an absolute path. Compiles it unless the parent has done so.
-    pub(super) fn load(&self, vfs: &Vfs, path: &str) -> Result<Module, LoadError> {
-        let mut loaded = self.loaded.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some(module) = loaded.get(path) {
-            return Ok(module.clone());
-        }
-        if let Some(compiled) = self.compiled.get(path) {
-            let module = aot::load(compiled).map_err(|e| LoadError::Host(format!("{e:#}")))?;
-            return Ok(loaded.entry(path.into()).or_insert(module).clone());
-        }
-        // Not cached, because the build may write another module to the same path.
-        Ok(engine::compile(&read_module(vfs, path)?.1)?)
-    }
-
-    /// Returns a module for an existing store, which cannot mix the code of two compilers.
-    fn load_optimized(&self, vfs: &Vfs, path: &str) -> Result<Module, LoadError> {
-        match self.compiled.get(path).map(|code| Tier::of(code)) {
-            Some(Tier::Baseline) => Ok(engine::compile(&read_module(vfs, path)?.1)?),
-            _ => self.load(vfs, path),
-        }
-    }
-}
 
 /// The data of a store: a guest with its instances.
 pub(super) struct Process {
     pub(super) guest: Guest,
     pub(super) limiter: Limiter,
     loader: Arc<Loader>,
+    /// The position of the stack at the start of the step.
+    stack: usize,
     /// The memory of the running instance. `None` during its start function.
     memory: Option<Memory>,
     /// The memory and the function `_call` of the program, and then of each plugin.
@@ -76,15 +41,50 @@ pub(super) struct Process {
 
 impl Process {
     pub(super) fn new(guest: Guest, limiter: Limiter, loader: &Arc<Loader>) -> Self {
-        Self { guest, limiter, loader: loader.clone(), memory: None, instances: Vec::new() }
+        Self {
+            guest,
+            limiter,
+            loader: loader.clone(),
+            stack: stack_position(),
+            memory: None,
+            instances: Vec::new(),
+        }
     }
 
-    pub(super) fn run(self, module: &Module) -> (Self, Result<()>) {
+    pub(super) fn run(self, module: &Module) -> (Self, End) {
         let mut store = Store::new(module.engine(), self);
         store.limiter(|process| &mut process.limiter);
         let result = start(&mut store, module);
-        (store.into_data(), result)
+        let process = store.into_data();
+        let end = result.map_or_else(|error| trap::end(error, &process.limiter), |()| End::Exit(0));
+        (process, end)
     }
+
+    fn run_child(&mut self, path: &str, mut child: Guest) -> Result<End> {
+        let result = match self.loader.load(&child.world.vfs, path, Tier::Baseline) {
+            _ if self.stack.abs_diff(stack_position()) > ANCESTORS_STACK_BYTES_MAX => {
+                Err(Trap::StackOverflow.into())
+            }
+            Ok(module) => {
+                let process = Self {
+                    stack: self.stack,
+                    ..Self::new(child, self.limiter.clone(), &self.loader)
+                };
+                let (process, end) = process.run(&module);
+                self.limiter.include_peak(&process.limiter);
+                child = process.guest;
+                Ok(end)
+            }
+            Err(error) => Err(SpawnError::Module(path.into(), error).into()),
+        };
+        self.guest.join(child);
+        result
+    }
+}
+
+fn stack_position() -> usize {
+    let marker = 0_u8;
+    std::ptr::from_ref(std::hint::black_box(&marker)).addr()
 }
 
 /// Creates an instance, and calls `_start`.
@@ -100,7 +100,16 @@ fn start(mut store: impl AsContextMut<Data = Process>, module: &Module) -> Resul
 
 type Call<'c> = Caller<'c, Process>;
 
-fn linker(module: &Module) -> Result<Linker<Process>> {
+/// Returns the linker of the module's engine. A script starts thousands of processes.
+fn linker(module: &Module) -> Result<&'static Linker<Process>> {
+    static LINKERS: [OnceLock<Linker<Process>>; 2] = [const { OnceLock::new() }; 2];
+    let is_optimized =
+        Tier::Optimized.engine().is_ok_and(|it| wasmtime::Engine::same(it, module.engine()));
+    let known = &LINKERS[usize::from(is_optimized)];
+    known.get().map_or_else(|| new_linker(module).map(|new| known.get_or_init(|| new)), Ok)
+}
+
+fn new_linker(module: &Module) -> Result<Linker<Process>> {
     let mut linker = Linker::new(module.engine());
     macro_rules! define {
         ($($name:ident($($arg:ident: $type:ty),*);)*) => {$(
@@ -125,6 +134,8 @@ fn linker(module: &Module) -> Result<Linker<Process>> {
     linker.func_wrap(spawn::MODULE, "plugin_load", plugin_load)?;
     linker.func_wrap(spawn::MODULE, "plugin_read", plugin_read)?;
     linker.func_wrap(spawn::MODULE, "process_run", process_run)?;
+    linker.func_wrap(spawn::MODULE, "process_spawn", process_spawn)?;
+    linker.func_wrap(spawn::MODULE, "pipe_open", pipe_open)?;
     Ok(linker)
 }
 
@@ -149,7 +160,8 @@ fn plugin_load(mut caller: Call<'_>, path: u32, len: u32) -> Result<u32> {
     let (memory, process) = own_memory(&caller)?.data_and_store_mut(&mut caller);
     let number = process.instances.len();
     let path = spawn::plugin_path(&memory, path, len, number)?;
-    let module = process.loader.load_optimized(&process.guest.world.vfs, &path);
+    // A store cannot mix the code of two compilers.
+    let module = process.loader.load(&process.guest.world.vfs, &path, Tier::Optimized);
     let module = module.map_err(|e| SpawnError::Module(path, e))?;
     let own = process.memory.take();
     contained(start(&mut caller, &module))?;
@@ -197,20 +209,30 @@ fn process_run(
 ) -> Result<u32> {
     let (memory, parent) = own_memory(&caller)?.data_and_store_mut(&mut caller);
     let arguments = [args, args_len, env, env_len, stdin, stdout, stderr];
-    let (path, mut child) = spawn::fork(&mut parent.guest, &memory, arguments)?;
-    let result = match parent.loader.load(&child.world.vfs, &path) {
-        Ok(module) => {
-            let process = Process::new(child, parent.limiter.clone(), &parent.loader);
-            let (process, result) = process.run(&module);
-            parent.limiter.include_peak(&process.limiter);
-            child = process.guest;
-            contained(result)
-        }
-        Err(error) => Err(SpawnError::Module(path, error).into()),
-    };
-    parent.guest.join(child);
-    result.map(|()| 0).or_else(|error| match error.downcast_ref() {
-        Some(End::Exit(code)) => Ok(*code),
-        _ => Err(error),
-    })
+    let (path, child) = spawn::fork(&mut parent.guest, &memory, arguments)?;
+    match parent.run_child(&path, child)? {
+        End::Exit(code) => Ok(code),
+        other => Err(other.into()),
+    }
+}
+
+fn process_spawn(
+    mut caller: Call<'_>,
+    args: u32,
+    args_len: u32,
+    env: u32,
+    env_len: u32,
+    pairs: u32,
+    count: u32,
+) -> Result<u32> {
+    let (memory, parent) = own_memory(&caller)?.data_and_store_mut(&mut caller);
+    let arguments = [args, args_len, env, env_len, pairs, count];
+    let (path, child) = spawn::spawn(&mut parent.guest, &memory, arguments)?;
+    let end = parent.run_child(&path, child)?;
+    Ok(spawn::status(&mut parent.guest, &path, end)?)
+}
+
+fn pipe_open(mut caller: Call<'_>, capacity: u64) -> Result<u64> {
+    own_memory(&caller)?;
+    Ok(caller.data_mut().guest.pipe_open(capacity)?)
 }

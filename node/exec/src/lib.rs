@@ -22,6 +22,7 @@ mod frames;
 mod instance;
 mod job;
 mod limits;
+mod loader;
 mod modules;
 mod optimizer;
 #[doc(hidden)]
@@ -29,6 +30,7 @@ pub mod probe;
 mod programs;
 pub mod remote;
 mod supervisor;
+mod trap;
 mod worker;
 
 use std::{
@@ -78,7 +80,7 @@ pub use worker::{compile, main as worker_main};
 
 pub use aot::{load as load_compiled, load_component};
 pub use limits::Limiter;
-pub use worker::{backtrace_frames as frames_of, trap_message};
+pub use trap::{backtrace_frames as frames_of, trap_message};
 
 /// Returns the stack size of a thread that runs WebAssembly, in bytes.
 pub const fn stack_bytes() -> usize {
@@ -368,13 +370,12 @@ impl Builder {
         let mut compiled = BTreeMap::new();
         let mut code_left = limits.code();
         for program in programs(&self.store, build)? {
-            let Program { step, spawns, .. } = program;
+            let Program { step, lowest, .. } = program;
             let (module, wasm) = (program.run.as_str(), program.wasm());
-            // A program and its plugins must come from the same compiler.
-            let lowest = if spawns || step.is_none() { Tier::Optimized } else { Tier::Baseline };
+
             // A Cargo workspace has dozens of small further modules.
             let compiling = |percent| {
-                if step.is_some() {
+                if step.is_some() || lowest == Tier::Baseline {
                     progress(Progress::Compiling { module, bytes: wasm.len(), percent });
                 }
             };

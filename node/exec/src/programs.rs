@@ -1,7 +1,7 @@
 //! Finds the modules of an action that can be compiled before it starts.
 
 use std::{
-    collections::{BTreeMap, BTreeSet, VecDeque, btree_map::Entry},
+    collections::{BTreeMap, BTreeSet, btree_map::Entry},
     sync::Arc,
 };
 
@@ -9,13 +9,16 @@ use protocol::{
     action::BuildAction,
     id::NarHash,
     name::{GuestPath, Name},
-    nar::{Node, NodeId},
+    nar::Node,
     wrapper::Wrapper,
 };
-use sandbox::{execution::wrapped_path, module::spawns};
+use sandbox::{
+    execution::wrapped_path,
+    module::{spawn_imports, spawns},
+};
 use store::{Archive, Store};
 
-use super::BuildError;
+use super::{BuildError, Tier};
 
 /// Maximum number of modules that are compiled because a step might load them.
 const FURTHER_MODULES_MAX: usize = 256;
@@ -28,7 +31,8 @@ pub struct Program {
     pub nar: NarHash,
     /// The path in the archive.
     pub path: String,
-    pub(crate) spawns: bool,
+    /// The lowest compiler that suits the module.
+    pub(crate) lowest: Tier,
     archive: Arc<Archive>,
 }
 
@@ -43,71 +47,99 @@ pub(crate) fn content<'a>(archive: &'a Archive, path: &str) -> Option<&'a [u8]> 
     archive.index().content(id, archive.bytes())
 }
 
-fn open(store: &Store, input: &Name, hash: &NarHash) -> Result<Archive, BuildError> {
-    store.open_nar(hash).map_err(|source| BuildError::Input { input: input.clone(), source })
-}
-
 /// Returns each module once. All inputs must be in the store.
 pub fn programs(store: &Store, build: &BuildAction) -> Result<Vec<Program>, BuildError> {
-    let mut programs = Vec::new();
-    let mut seen = BTreeSet::new();
-    let mut archives = BTreeMap::new();
-    // The modules that steps may load come last, and have no step.
-    let steps = build.recipe.steps.iter().enumerate();
-    let mut queue: VecDeque<_> = steps.map(|(n, step)| (Some(n + 1), step.run.clone())).collect();
-    let mut has_further = false;
-    while let Some((step, run)) = queue.pop_front() {
-        let Some((input, path)) = run.in_input() else { continue };
-        if seen.contains(&run) {
-            continue;
-        }
-        let Some((name, hash)) = build.inputs.iter().find(|(n, _)| n.as_str() == input) else {
-            continue;
-        };
-        let archive = match archives.entry(hash) {
-            Entry::Occupied(it) => Arc::clone(it.get()),
-            Entry::Vacant(it) => it.insert(Arc::new(open(store, name, hash)?)).clone(),
-        };
-        // Paths that contain symlinks are left to the worker, which sees the whole file system.
-        let Some(wasm) = content(&archive, path) else {
-            continue;
-        };
-        // The worker reports invalid wrappers. Only the file at a step's `run` can be one.
-        if let Some(wrapper) = Wrapper::parse(wasm).transpose() {
-            if let Ok(wrapper) = wrapper
-                && step.is_some_and(|n| build.recipe.steps[n - 1].run == run)
-                && let Ok(module) = GuestPath::new(wrapped_path(&run, &wrapper.module))
-                && module != run
-            {
-                queue.push_front((step, module));
-            }
-            continue;
-        }
-        let spawns = spawns(wasm);
-        if spawns && !std::mem::replace(&mut has_further, true) {
-            queue.extend(further_modules(store, build)?.into_iter().map(|path| (None, path)));
-        }
-        seen.insert(run.clone());
-        programs.push(Program { step, nar: *hash, path: path.into(), run, spawns, archive });
+    let mut search = Search { store, build, archives: BTreeMap::new(), found: Vec::new() };
+    for (n, step) in build.recipe.steps.iter().enumerate() {
+        search.add(Some(n + 1), &step.run, Tier::Baseline)?;
     }
-    Ok(programs)
+    let imports = search.found.iter().flat_map(|it| spawn_imports(it.wasm()));
+    let imports = BTreeSet::from_iter(imports.map(String::from));
+    if imports.is_empty() {
+        return Ok(search.found);
+    }
+    // A program and its plugins must come from the same compiler.
+    let lowest = if imports.contains("plugin_load") { Tier::Optimized } else { Tier::Baseline };
+    let end = search.found.len() + FURTHER_MODULES_MAX;
+    for name in build.inputs.keys() {
+        let archive = search.archive(name)?;
+        let mut paths = entries(&archive, "");
+        paths.retain(|it| it.ends_with(".wasm"));
+        if imports.contains("process_spawn") {
+            paths.extend(entries(&archive, "/bin").into_iter().chain([String::new()]));
+        }
+        for run in paths.iter().flat_map(|path| GuestPath::new(format!("/in/{name}{path}"))) {
+            if search.found.len() < end {
+                search.add(None, &run, lowest)?;
+            }
+        }
+    }
+    Ok(search.found)
 }
 
-/// Returns the files `/in/*/*.wasm`, which are compiled in advance so that their code is
-/// cached.
-fn further_modules(store: &Store, build: &BuildAction) -> Result<Vec<GuestPath>, BuildError> {
-    let mut paths = Vec::new();
-    for (input, hash) in &build.inputs {
-        let archive = open(store, input, hash)?;
-        let index = archive.index();
-        let Node::Directory(top) = index.node_of(NodeId::ROOT) else { continue };
-        let names = index
-            .children(top)
-            .iter()
-            .flat_map(|id| str::from_utf8(index.name(*id, archive.bytes())));
-        let names =
-            names.filter(|name| name.ends_with(".wasm")).take(FURTHER_MODULES_MAX - paths.len());
-        paths.extend(names.flat_map(|name| GuestPath::new(format!("/in/{input}/{name}"))));
+/// Returns the paths of a directory's entries. All paths except the empty one begin with `/`.
+fn entries(archive: &Archive, directory: &str) -> Vec<String> {
+    let index = archive.index();
+    let found = index.lookup(directory.trim_start_matches('/').as_bytes(), archive.bytes());
+    let Some(Node::Directory(children)) = found.map(|id| index.node_of(id)) else {
+        return Vec::new();
+    };
+    let names = index.children(children).iter().map(|id| index.name(*id, archive.bytes()));
+    names.flat_map(str::from_utf8).map(|name| format!("{directory}/{name}")).collect()
+}
+
+struct Search<'s> {
+    store: &'s Store,
+    build: &'s BuildAction,
+    archives: BTreeMap<NarHash, Arc<Archive>>,
+    found: Vec<Program>,
+}
+
+impl Search<'_> {
+    fn archive(&mut self, input: &Name) -> Result<Arc<Archive>, BuildError> {
+        Ok(match self.archives.entry(self.build.inputs[input]) {
+            Entry::Occupied(it) => it.get().clone(),
+            Entry::Vacant(it) => {
+                let opened = self.store.open_nar(it.key());
+                let opened =
+                    opened.map_err(|source| BuildError::Input { input: input.clone(), source })?;
+                it.insert(Arc::new(opened)).clone()
+            }
+        })
     }
-    Ok(paths)
+
+    /// Adds the module at `run`, or that of the wrapper there. Symlinks and invalid wrappers are
+    /// left to the worker, which sees the whole file system.
+    fn add(
+        &mut self,
+        step: Option<usize>,
+        run: &GuestPath,
+        lowest: Tier,
+    ) -> Result<(), BuildError> {
+        let Some((input, path)) = run.in_input() else { return Ok(()) };
+        let Some((name, nar)) =
+            Name::new(input).ok().and_then(|it| self.build.inputs.get_key_value(&it))
+        else {
+            return Ok(());
+        };
+        let archive = self.archive(name)?;
+        let (run, path) = match content(&archive, path).map(Wrapper::parse) {
+            Some(Ok(None)) => (run.clone(), path.into()),
+            Some(Ok(Some(it)))
+                if let Ok(module) = GuestPath::new(wrapped_path(run, &it.module)) =>
+            {
+                (module, it.module)
+            }
+            _ => return Ok(()),
+        };
+        let is_wanted =
+            |it: &&[u8]| it.starts_with(b"\0asm") || step.is_some() && !it.starts_with(b"{");
+        if let Some(wasm) = content(&archive, &path).filter(is_wanted)
+            && self.found.iter().all(|it| it.run != run)
+        {
+            let lowest = if spawns(wasm) { Tier::Optimized } else { lowest };
+            self.found.push(Program { step, run, nar: *nar, path, lowest, archive });
+        }
+        Ok(())
+    }
 }

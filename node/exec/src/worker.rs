@@ -26,22 +26,20 @@ use sandbox::{
     vfs::{Quota, ROOT, Vfs},
     wasi::{self, End, Guest, World},
 };
-use wasmtime::{Module, ThrownException, Trap, WasmBacktrace};
+use wasmtime::Module;
 
 use super::{
     engine::{self, THREAD_STACK_BYTES, Tier},
     files::{self, Scratch},
-    instance::{Loader, Process},
+    instance::Process,
     job::{Answer, Done, Frame, Job, Usage, send},
     limits::Limiter,
+    loader::Loader,
 };
 
 /// Maximum length of a job, in bytes. A job contains the paths of all inputs, and an action can
 /// have thousands of them.
 const JOB_BYTES_MAX: u64 = 64 << 20;
-
-/// Maximum number of WebAssembly frames in a backtrace.
-const BACKTRACE_FRAMES_MAX: usize = 32;
 
 /// Reads a job from stdin and runs it. This function implements `assize worker build`.
 pub fn main() -> ExitCode {
@@ -101,7 +99,7 @@ fn build(job: &Job) -> Result<Done> {
     })?;
     let log = Box::new(Pipe { left: job.limits.log, limit: job.limits.log });
     let world = World::new(vfs, log, &id, Recorder::new(&id, job.tracing));
-    let loader = Arc::new(Loader::new(job.modules.clone()));
+    let loader = Arc::new(Loader::new(&world.vfs, &job.modules));
     let mut engine = Wasmtime { loader, memory_limit: job.limits.memory, memory_peak: 0 };
     let (World { vfs, recorder, .. }, result) = execution::execute(build, world, &mut engine);
     let transcript = *recorder.finish().as_bytes();
@@ -179,71 +177,15 @@ impl Engine for Wasmtime {
     }
 
     fn load(&mut self, vfs: &Vfs, path: &str) -> Result<Module, LoadError> {
-        self.loader.load(vfs, path)
+        self.loader.load(vfs, path, Tier::Baseline)
     }
 
     fn run(&mut self, module: &Module, guest: Guest) -> (Guest, End) {
         let process = Process::new(guest, Limiter::new(self.memory_limit), &self.loader);
-        let (Process { guest, limiter, .. }, result) = process.run(module);
+        let (Process { guest, limiter, .. }, end) = process.run(module);
         self.memory_peak = self.memory_peak.max(limiter.peak());
-        (guest, result.map_or_else(|error| end(error, &limiter), |()| End::Exit(0)))
+        (guest, end)
     }
-}
-
-fn end(error: wasmtime::Error, limiter: &Limiter) -> End {
-    error.downcast().unwrap_or_else(|error| match limiter.failed_allocation(&error) {
-        Some(abort) => End::Abort(abort),
-        None => End::Trap {
-            trap: trap_message(&error),
-            backtrace: error.downcast_ref().map(backtrace_frames).unwrap_or_default(),
-            deterministic: is_deterministic(&error),
-        },
-    })
-}
-
-/// Returns `true` if every execution would end with this error. All other errors may be due to the
-/// engine or to this machine.
-fn is_deterministic(error: &wasmtime::Error) -> bool {
-    match error.downcast_ref::<Trap>() {
-        Some(
-            Trap::UnreachableCodeReached
-            | Trap::MemoryOutOfBounds
-            | Trap::TableOutOfBounds
-            | Trap::IndirectCallToNull
-            | Trap::BadSignature
-            | Trap::NullReference
-            | Trap::IntegerOverflow
-            | Trap::IntegerDivisionByZero
-            | Trap::BadConversionToInteger
-            | Trap::HeapMisaligned
-            | Trap::AtomicWaitNonSharedMemory,
-        ) => true,
-        Some(_) => false,
-        // An exception that the module does not catch.
-        None => error.is::<ThrownException>(),
-    }
-}
-
-pub fn trap_message(error: &wasmtime::Error) -> String {
-    match error.is::<ThrownException>() {
-        true => "uncaught exception".into(),
-        false => error.root_cause().to_string(),
-    }
-}
-
-/// Returns the WebAssembly frames of a trap, innermost first, each with its offset and name.
-pub fn backtrace_frames(backtrace: &WasmBacktrace) -> Vec<String> {
-    let frame = |frame: &wasmtime::FrameInfo| {
-        let name = frame.func_name().map_or_else(
-            || format!("wasm-function[{}]", frame.func_index()),
-            |name| name.escape_debug().take(200).collect(),
-        );
-        match frame.module_offset() {
-            Some(at) => format!("{at:#x} {name}"),
-            None => name,
-        }
-    };
-    backtrace.frames().iter().take(BACKTRACE_FRAMES_MAX).map(frame).collect()
 }
 
 /// Reads a module from stdin and compiles it using at most `memory` bytes of memory. This function

@@ -68,6 +68,29 @@ pub fn wrapped_path(run: &GuestPath, path: &str) -> String {
     format!("/{}/{path}", root.join("/"))
 }
 
+/// Returns the wrapper at `run`, or `None` if something else is there.
+pub(crate) fn read_wrapper(vfs: &Vfs, run: &GuestPath) -> Result<Option<Wrapper>, Refused> {
+    let Ok(id) = vfs.find(ROOT, &run.as_str().as_bytes()[1..], true) else { return Ok(None) };
+    let mut file = vec![0; vfs.len(id).min(WRAPPER_BYTES_MAX as u64 + 1) as usize];
+    let length = vfs.read(id, 0, &mut file).unwrap_or(0);
+    Wrapper::parse(&file[..length]).map_err(|e| Refused::Invalid(e.to_string()))
+}
+
+/// Finds the directories that the wrapper at `run` mounts.
+pub(crate) fn mounts(
+    vfs: &Vfs,
+    run: &GuestPath,
+    wrapper: &Wrapper,
+) -> Result<Vec<(Id, String)>, String> {
+    let find = |(guest, path): (&String, &String)| {
+        let found = vfs.find(ROOT, &wrapped_path(run, path).as_bytes()[1..], true).ok();
+        let found = found.filter(|id| vfs.file_type(*id) == FileType::Directory);
+        let missing = || format!("it mounts {path:?}, which is not a directory");
+        Ok((found.ok_or_else(missing)?, guest.clone()))
+    };
+    wrapper.mounts.iter().map(find).collect()
+}
+
 /// Creates the file system (SPEC §7.2). `archive` returns each input, in ascending order of names.
 pub fn mount<E>(
     build: &BuildAction,
@@ -188,7 +211,7 @@ impl Run<'_> {
     fn prepare<E: Engine>(&self, world: &mut World, engine: &mut E) -> Result<(E::Module, Start)> {
         let (step, run) = (self.number, &self.step.run);
         let refused = |refused| Failure::Refused { step, path: run.to_string(), refused };
-        let wrapper = self.wrapper(&world.vfs).map_err(refused)?;
+        let wrapper = read_wrapper(&world.vfs, run).map_err(refused)?;
         let path = wrapper.as_ref().map_or(run.to_string(), |it| wrapped_path(run, &it.module));
         let module = engine.load(&world.vfs, &path).map_err(|error| match error {
             LoadError::Missing => Failure::NoModule { step, path },
@@ -198,33 +221,14 @@ impl Run<'_> {
         Ok((module, self.start(world, wrapper.as_ref())?))
     }
 
-    fn wrapper(&self, vfs: &Vfs) -> Result<Option<Wrapper>, Refused> {
-        let found = vfs.find(ROOT, &self.step.run.as_str().as_bytes()[1..], true);
-        let Ok(id) = found else { return Ok(None) };
-        let mut file = vec![0; vfs.len(id).min(WRAPPER_BYTES_MAX as u64 + 1) as usize];
-        let length = vfs.read(id, 0, &mut file).unwrap_or(0);
-        Wrapper::parse(&file[..length]).map_err(|e| Refused::Invalid(e.to_string()))
-    }
-
-    /// Finds the directories that a wrapper mounts.
-    fn mounts(&self, vfs: &Vfs, wrapper: Option<&Wrapper>) -> Result<Vec<(Id, String)>> {
-        let run = &self.step.run;
-        let find = |(guest, path): (&String, &String)| {
-            let found = vfs.find(ROOT, &wrapped_path(run, path).as_bytes()[1..], true).ok();
-            let found = found.filter(|id| vfs.file_type(*id) == FileType::Directory);
-            let missing = || format!("it mounts {path:?}, which is not a directory");
-            Ok((found.ok_or_else(|| self.path_failure("wrapper", run, missing()))?, guest.clone()))
-        };
-        wrapper.iter().flat_map(|it| &it.mounts).map(find).collect()
-    }
-
     fn start(&self, world: &mut World, wrapper: Option<&Wrapper>) -> Result<Start> {
         let step = self.step;
         let below = |path: &GuestPath| path.as_str().as_bytes()[1..].to_vec();
         let cwd = step.cwd.as_ref();
-        let preopens =
-            preopens(&world.vfs, cwd.map(GuestPath::as_str), self.mounts(&world.vfs, wrapper)?)
-                .map_err(|e| self.path_failure("working directory", cwd.unwrap_or(&step.run), e))?;
+        let mounts = wrapper.map_or(Ok(Vec::new()), |it| mounts(&world.vfs, &step.run, it));
+        let mounts = mounts.map_err(|why| self.path_failure("wrapper", &step.run, why))?;
+        let preopens = preopens(&world.vfs, cwd.map(GuestPath::as_str), mounts)
+            .map_err(|e| self.path_failure("working directory", cwd.unwrap_or(&step.run), e))?;
         let stdin = match &step.stdin {
             None => {
                 let document = self.build.stdin_document().into_bytes();

@@ -80,12 +80,15 @@ pub fn check(wasm: &[u8]) -> Result<(), Refused> {
                 }
                 for import in imports.into_imports() {
                     let import = import?;
-                    let known = match import.module {
-                        imports::MODULE => imports::FUNCTIONS,
-                        imports::SPAWN_MODULE => &imports::SPAWN_FUNCTIONS,
-                        _ => &[],
+                    let is_known = match import.module {
+                        imports::MODULE => imports::FUNCTIONS.contains(&import.name),
+                        imports::SPAWN_MODULE => {
+                            imports::SPAWN_FUNCTIONS.contains(&import.name)
+                                || imports::SHELL_FUNCTIONS.contains(&import.name)
+                        }
+                        _ => false,
                     };
-                    if !known.contains(&import.name) || !matches!(import.ty, TypeRef::Func(_)) {
+                    if !is_known || !matches!(import.ty, TypeRef::Func(_)) {
                         let (module, name) = (import.module.into(), import.name.into());
                         return Err(Refused::Import { module, name });
                     }
@@ -119,11 +122,17 @@ pub fn check(wasm: &[u8]) -> Result<(), Refused> {
 
 /// Returns `true` if a module imports a function for child processes or plugins.
 pub fn spawns(wasm: &[u8]) -> bool {
+    spawn_imports(wasm).next().is_some()
+}
+
+/// Returns the functions for child processes, plugins and pipes that a module imports.
+pub fn spawn_imports(wasm: &[u8]) -> impl Iterator<Item = &str> {
     let imports = Parser::new(0).parse_all(wasm).map_while(Result::ok).find_map(|it| match it {
         Payload::ImportSection(imports) => Some(imports.into_imports()),
         _ => None,
     });
-    imports.into_iter().flatten().map_while(Result::ok).any(|it| it.module == imports::SPAWN_MODULE)
+    let imports = imports.into_iter().flatten().map_while(Result::ok);
+    imports.filter(|it| it.module == imports::SPAWN_MODULE).map(|it| it.name)
 }
 
 /// Rejects a module that is too large to compile.

@@ -78,6 +78,14 @@ fn require(is_supported: bool) -> Result<()> {
     is_supported.then_some(()).ok_or_else(unsupported)
 }
 
+/// Returns `true` if a browser's message proves that a rewritten module would trap on every engine.
+pub fn is_own_trap(message: &str) -> bool {
+    let message = message.to_ascii_lowercase();
+    ["unreachable", "out of bounds", "by zero", "null", "signature", "uncaught exception"]
+        .iter()
+        .any(|kind| message.contains(kind))
+}
+
 /// Rewrites a module that has passed [`crate::module::check`]. Custom sections are removed.
 pub fn rewrite(wasm: &[u8]) -> Result<Rewritten> {
     let mut declared = Declarations::default();
@@ -349,7 +357,10 @@ fn grow(
     widen(code.if_(Block::Empty).local_get(delta));
     code.i64_const(maximum.size as i64);
     widen(if is_table { code.table_size(index) } else { code.memory_size(index) });
-    code.i64_sub().i64_le_u().if_(Block::Empty).unreachable().end().end().local_get(result);
+    code.i64_sub().i64_le_u().if_(Block::Empty);
+    // An overflow is not among the traps of `is_own_trap`.
+    code.i32_const(i32::MIN).i32_const(-1).i32_div_s().br_if(0).unreachable();
+    code.end().end().local_get(result);
 }
 
 /// The type of a result that can be any NaN.

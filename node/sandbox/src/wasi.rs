@@ -7,8 +7,15 @@
 
 #[allow(clippy::too_many_arguments, reason = "the standard defines the signatures")]
 mod calls;
+mod pipe;
 
-use std::iter;
+use std::{
+    iter,
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering::Relaxed},
+    },
+};
 
 use protocol::id::ActionId;
 
@@ -33,6 +40,9 @@ const CLOCK_MAX: u64 = 1 << 62;
 
 /// Maximum number of open descriptors.
 const DESCRIPTORS_MAX: usize = 65_536;
+
+/// Maximum number of descriptors that a child inherits. Their numbers are below it.
+const INHERITED_MAX: usize = 1024;
 
 /// Maximum number of buffers in one vectored read or write, like `IOV_MAX`.
 const IO_VECTORS_MAX: u32 = 1024;
@@ -82,7 +92,35 @@ pub trait Terminal {
 #[derive(Clone)]
 enum Target {
     Log,
-    Node { id: Id, at: u64 },
+    /// Copies of a descriptor can share the position `at`.
+    Node {
+        id: Id,
+        at: Arc<AtomicU64>,
+    },
+    Pipe(Arc<pipe::Pipe>),
+}
+
+impl Target {
+    /// Returns the node that the descriptor keeps open.
+    fn held(&self) -> Option<Id> {
+        match self {
+            Self::Log => None,
+            Self::Node { id, .. } => Some(*id),
+            Self::Pipe(pipe) => Some(pipe.file),
+        }
+    }
+}
+
+/// The error type of the calls that can end a guest.
+enum Fault {
+    Call(CallError),
+    End(End),
+}
+
+impl<E: Into<CallError>> From<E> for Fault {
+    fn from(error: E) -> Self {
+        Self::Call(error.into())
+    }
 }
 
 #[derive(Clone)]
@@ -100,7 +138,7 @@ struct Descriptor {
 
 impl Descriptor {
     fn node(id: Id, rights: u64) -> Self {
-        let target = Target::Node { id, at: 0 };
+        let target = Target::Node { id, at: Arc::default() };
         Self { target, preopen: None, flags: 0, rights, inheriting: RIGHTS, last_listed: None }
     }
 
@@ -113,7 +151,7 @@ impl Descriptor {
 /// The state that all steps of a build share.
 pub struct World {
     pub vfs: Vfs,
-    log: Box<dyn Log + Send>,
+    pub(crate) log: Box<dyn Log + Send>,
     pub recorder: Recorder,
     terminal: Option<Box<dyn Terminal + Send>>,
     elapsed: u64,
@@ -173,11 +211,28 @@ pub(crate) struct Start {
     pub preopens: Vec<(Id, String)>,
 }
 
+/// The initial state of a child process.
+pub(crate) struct Child {
+    /// The arguments, each with its NUL.
+    pub args: Vec<Vec<u8>>,
+    /// The variables, each with its NUL.
+    pub env: Vec<Vec<u8>>,
+    /// Pairs of a number in the child and a descriptor of the parent.
+    pub descriptors: Vec<(u32, u32)>,
+    pub shares_positions: bool,
+    /// The directories that are preopened after the root.
+    pub mounts: Vec<(Id, String)>,
+    pub directory: Option<Vec<u8>>,
+}
+
 /// The state of a guest. Each step runs in a new guest.
 pub struct Guest {
     pub world: World,
     /// The number of processes that wait for this one.
     pub(crate) ancestors: usize,
+    /// The working directory of a process from `process_spawn`, without its first `/`.
+    directory: Option<Vec<u8>>,
+    has_opened_pipe: bool,
     args: Vec<Vec<u8>>,
     env: Vec<Vec<u8>>,
     descriptors: Vec<Option<Descriptor>>,
@@ -200,27 +255,43 @@ impl Guest {
         Self {
             world,
             ancestors: 0,
+            directory: None,
+            has_opened_pipe: false,
             args: start.args.into_iter().map(string).collect(),
             env: start.env.into_iter().map(|(k, v)| string(format!("{k}={v}"))).collect(),
             descriptors,
         }
     }
 
-    /// Creates a child process, which has the world until [`Guest::join`]. `lists` contains its
-    /// arguments and its variables. Returns `None` if a descriptor is not open.
-    pub(crate) fn fork(&mut self, lists: &[String; 2], stdio: [u32; 3]) -> Option<Self> {
-        let copy = |fd| Some(Descriptor { preopen: None, ..self.descriptor(fd).ok()?.clone() });
-        let stdio: Vec<_> = stdio.into_iter().map(copy).collect::<Option<_>>()?;
-        let [args, env] =
-            lists.each_ref().map(|it| it.split_inclusive('\0').map(Into::into).collect());
-        let world = std::mem::replace(&mut self.world, World::absent());
-        let ancestors = self.ancestors + 1;
-        let mut child = Self { world, ancestors, args, env, descriptors: Vec::new() };
-        let root = Descriptor { preopen: Some("/".into()), ..Descriptor::node(ROOT, RIGHTS) };
-        for descriptor in stdio.into_iter().chain([root]) {
-            child.open(descriptor).expect("the table is empty");
+    /// Creates a child process, which has the world until [`Guest::join`]. Returns `None` if a
+    /// descriptor is not open, or if its new number is too large.
+    pub(crate) fn fork(&mut self, child: Child) -> Option<Self> {
+        let Child { args, env, directory, .. } = child;
+        let mut descriptors = vec![None; 3];
+        for (number, fd) in child.descriptors {
+            let number = Some(number as usize).filter(|it| *it < INHERITED_MAX)?;
+            let mut copy = Descriptor { preopen: None, ..self.descriptor(fd).ok()?.clone() };
+            if let Target::Node { at, .. } = &mut copy.target
+                && !child.shares_positions
+            {
+                *at = Arc::new(at.load(Relaxed).into());
+            }
+            descriptors.resize(descriptors.len().max(number + 1), None);
+            descriptors[number] = Some(copy);
         }
-        Some(child)
+        for (id, name) in iter::once((ROOT, "/".into())).chain(child.mounts) {
+            let preopen = Some(Descriptor { preopen: Some(name), ..Descriptor::node(id, RIGHTS) });
+            match descriptors[3..].iter_mut().find(|it| it.is_none()) {
+                Some(free) => *free = preopen,
+                None => descriptors.push(preopen),
+            }
+        }
+        let mut world = std::mem::replace(&mut self.world, World::absent());
+        for id in descriptors.iter().flatten().filter_map(|it| it.target.held()) {
+            world.vfs.hold(id);
+        }
+        let ancestors = self.ancestors + 1;
+        Some(Self { world, ancestors, directory, has_opened_pipe: false, args, env, descriptors })
     }
 
     /// Takes the world back from a child process that has ended.
@@ -237,7 +308,7 @@ impl Guest {
     }
 
     fn release(&mut self, descriptor: &Descriptor) {
-        if let Target::Node { id, .. } = descriptor.target {
+        if let Some(id) = descriptor.target.held() {
             self.world.vfs.release(id);
         }
     }
@@ -249,7 +320,7 @@ impl Guest {
     fn node(&mut self, fd: u32) -> Result<Id, Errno> {
         match self.descriptor(fd)?.target {
             Target::Node { id, .. } => Ok(id),
-            Target::Log => Err(Errno::Inval),
+            Target::Log | Target::Pipe(_) => Err(Errno::Inval),
         }
     }
 
@@ -264,10 +335,11 @@ impl Guest {
     }
 
     /// Returns a descriptor's file and offset. Fails if the descriptor lacks `right`, or refers to
-    /// the log or a directory.
+    /// the log, a pipe or a directory.
     fn file(&mut self, fd: u32, right: u64) -> Result<(Id, u64), Errno> {
         let descriptor = self.descriptor(fd)?;
-        let Target::Node { id, at } = descriptor.target else { return Err(Errno::Spipe) };
+        let Target::Node { id, ref at } = descriptor.target else { return Err(Errno::Spipe) };
+        let at = at.load(Relaxed);
         if right != 0 && descriptor.rights & right == 0 {
             return Err(Errno::Badf);
         }
@@ -279,7 +351,7 @@ impl Guest {
 
     fn set_offset(&mut self, fd: u32, offset: u64) {
         if let Ok(Descriptor { target: Target::Node { at, .. }, .. }) = self.descriptor(fd) {
-            *at = offset;
+            at.store(offset, Relaxed);
         }
     }
 
@@ -289,7 +361,7 @@ impl Guest {
         if fd >= DESCRIPTORS_MAX {
             return Err(Errno::Mfile);
         }
-        if let Target::Node { id, .. } = descriptor.target {
+        if let Some(id) = descriptor.target.held() {
             self.world.vfs.hold(id);
         }
         if fd == self.descriptors.len() {
@@ -354,14 +426,15 @@ impl Guest {
         memory: &mut dyn Memory,
         number: u8,
         arguments: &[u64],
-        call: &dyn Fn(&mut Self, &mut Mem<'_>) -> Result<()>,
+        call: &dyn Fn(&mut Self, &mut Mem<'_>) -> Result<(), Fault>,
     ) -> Result<u32, End> {
         let mut mem = Mem::new(memory);
         let (errno, regions) = match call(self, &mut mem) {
             Ok(()) => (0, mem.regions()),
             // The standard does not define which memory a failing call reads.
-            Err(CallError::Errno(errno)) => (errno as u16, Vec::new()),
-            Err(CallError::Abort(abort)) => return Err(End::Abort(abort)),
+            Err(Fault::Call(CallError::Errno(errno))) => (errno as u16, Vec::new()),
+            Err(Fault::Call(CallError::Abort(abort))) => return Err(End::Abort(abort)),
+            Err(Fault::End(end)) => return Err(end),
         };
         self.world.recorder.call(number, arguments, errno, regions.iter().map(|it| &**it));
         Ok(errno.into())
@@ -390,7 +463,7 @@ macro_rules! define_methods {
         impl Guest {$(
             pub fn $name(&mut self, memory: &mut dyn Memory, $($arg: $type),*) -> Result<u32, End> {
                 let number = const { number(stringify!($name)) };
-                self.call(memory, number, &[$($arg as u64),*], &|guest, mem| calls::$name(guest, mem, $($arg),*))
+                self.call(memory, number, &[$($arg as u64),*], &|guest, mem| Ok(calls::$name(guest, mem, $($arg),*)?))
             }
         )*}
     };

@@ -104,6 +104,7 @@ pub(super) fn fd_fdstat_get(g: &mut Guest, m: &mut Mem<'_>, fd: u32, to: u32) ->
         // terminal.
         Target::Log if g.world.terminal.is_none() => FileType::Unknown,
         Target::Log => FileType::Device,
+        Target::Pipe(_) => FileType::Unknown,
         Target::Node { id, .. } => g.world.vfs.file_type(id),
     };
     let mut bytes = [0; 24];
@@ -144,10 +145,10 @@ pub(super) fn fd_fdstat_set_rights(
 }
 
 pub(super) fn fd_filestat_get(g: &mut Guest, m: &mut Mem<'_>, fd: u32, to: u32) -> Result<()> {
-    let stat = match g.descriptor(fd)?.target {
+    let stat = match g.descriptor(fd)?.target.clone() {
         Target::Node { id, .. } => g.world.vfs.stat(id),
-        Target::Log => Stat {
-            inode: 0,
+        stream => Stat {
+            inode: stream.held().map_or(0, |id| g.world.vfs.stat(id).inode),
             file_type: FileType::Unknown,
             links: 1,
             size: 0,
@@ -297,7 +298,11 @@ pub(super) fn fd_read(
     vectors: u32,
     count: u32,
     to: u32,
-) -> Result<()> {
+) -> Result<(), Fault> {
+    if let Some(pipe) = g.pipe(fd, RIGHT_READ)? {
+        let done = pipe.read(g, |g, at| read(g, m, pipe.file, vectors, count, at))?;
+        return Ok(m.put_u32(to, done)?);
+    }
     if let Some(terminal) = g.terminal(fd) {
         let mut buffers = (0..count.min(IO_VECTORS_MAX)).map(|n| m.vector(vectors, n));
         let first = buffers.find(|buffer| !matches!(buffer, Ok((_, 0))));
@@ -421,7 +426,12 @@ pub(super) fn fd_write(
     vectors: u32,
     count: u32,
     to: u32,
-) -> Result<()> {
+) -> Result<(), Fault> {
+    if let Some(pipe) = g.pipe(fd, RIGHT_WRITE)? {
+        let end = pipe.end(g)?;
+        let done = write(g, m, pipe.file, vectors, count, end)?;
+        return Ok(m.put_u32(to, done)?);
+    }
     if matches!(g.descriptor(fd)?.target, Target::Log) {
         let done = write_log(g, m, vectors, count)?;
         return Ok(m.put_u32(to, done)?);
@@ -457,7 +467,21 @@ fn path<'m>(
     path: u32,
     len: u32,
 ) -> Result<(Id, Cow<'m, [u8]>), Errno> {
-    Ok((g.directory(fd)?, m.read_argument(path, len)?))
+    let base = g.directory(fd)?;
+    let path = m.read_argument(path, len)?;
+    let is_root = base == ROOT && g.descriptor(fd)?.preopen.is_some();
+    let first = path.split(|byte| *byte == b'/').next().unwrap_or_default();
+    // wasi-libc sends relative paths to the root, unless the program has called `chdir`.
+    Ok(match &g.directory {
+        Some(directory)
+            if is_root
+                && !first.is_empty()
+                && g.world.vfs.entries(ROOT, None).all(|(name, _)| name != first) =>
+        {
+            (base, [&**directory, &*path].join(&b'/').into())
+        }
+        _ => (base, path),
+    })
 }
 
 pub(super) fn path_create_directory(
@@ -732,6 +756,7 @@ fn wait(g: &mut Guest, m: &Mem<'_>, at: u32) -> Result<Wait, Errno> {
             });
         }
         READ if g.terminal(m.u32(at + 16)?).is_some() => Ok(1),
+        READ if let Ok(Some(pipe)) = g.pipe(m.u32(at + 16)?, RIGHT_READ) => Ok(pipe.unread(g)),
         READ => match g.file(m.u32(at + 16)?, RIGHT_READ) {
             Ok((id, offset)) => Ok(g.world.vfs.len(id).saturating_sub(offset)),
             Err(errno) => Err(errno),

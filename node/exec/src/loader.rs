@@ -1,0 +1,96 @@
+//! Provides the machine code of modules inside a worker.
+
+use std::{
+    collections::{BTreeMap, HashMap, VecDeque},
+    path::PathBuf,
+    sync::{Mutex, PoisonError},
+};
+
+use sandbox::{
+    execution::{LoadError, read_module},
+    vfs::{Id, Vfs},
+};
+use wasmtime::Module;
+
+use super::{
+    aot,
+    engine::{self, Tier},
+};
+
+/// Maximum total size of the modules that a worker has compiled and still keeps, in bytes.
+const KEPT_BYTES_MAX: usize = 128 << 20;
+
+/// Maximum number of these modules. Each can need a descriptor.
+const KEPT_MAX: usize = 256;
+
+/// The modules of a build.
+pub(super) struct Loader {
+    /// The machine code of modules in inputs.
+    compiled: HashMap<Id, PathBuf>,
+    loaded: Mutex<HashMap<Id, Module>>,
+    /// The other modules with their hashes and sizes. The most recently used one comes last.
+    kept: Mutex<VecDeque<(blake3::Hash, usize, Module)>>,
+}
+
+impl Loader {
+    /// `compiled` has files with machine code, by guest path.
+    pub(super) fn new(vfs: &Vfs, compiled: &BTreeMap<String, PathBuf>) -> Self {
+        let compiled = compiled
+            .iter()
+            .filter_map(|(path, code)| Some((read_module(vfs, path).ok()?.0, code.clone())));
+        Self { compiled: compiled.collect(), loaded: Mutex::default(), kept: Mutex::default() }
+    }
+
+    /// Returns the module at an absolute path, from no compiler below `lowest`.
+    pub(super) fn load(&self, vfs: &Vfs, path: &str, lowest: Tier) -> Result<Module, LoadError> {
+        let (id, wasm) = read_module(vfs, path)?;
+        let is_usable = |code: &&PathBuf| lowest == Tier::Baseline || Tier::of(code) == lowest;
+        let Some(code) = self.compiled.get(&id).filter(is_usable) else {
+            return self.compile(&wasm);
+        };
+        let mut loaded = self.loaded.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(module) = loaded.get(&id) {
+            return Ok(module.clone());
+        }
+        let module = aot::load(code).map_err(|e| LoadError::Host(format!("{e:#}")))?;
+        Ok(loaded.entry(id).or_insert(module).clone())
+    }
+
+    /// The content identifies a module, because the build may write another one to the same file.
+    fn compile(&self, wasm: &[u8]) -> Result<Module, LoadError> {
+        let hash = blake3::hash(wasm);
+        let mut kept = self.kept.lock().unwrap_or_else(PoisonError::into_inner);
+        let module = match kept.iter().position(|it| it.0 == hash).and_then(|at| kept.remove(at)) {
+            Some((.., module)) => module,
+            None => engine::compile(wasm)?,
+        };
+        while kept.len() >= KEPT_MAX || kept.iter().map(|it| it.1).sum::<usize>() > KEPT_BYTES_MAX {
+            kept.pop_front();
+        }
+        kept.push_back((hash, wasm.len(), module.clone()));
+        Ok(module)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use sandbox::vfs::Quota;
+
+    use super::*;
+
+    #[test]
+    fn module_is_compiled_once_while_it_is_used() {
+        let loader = Loader::new(&Vfs::new(0, Quota { bytes: 0, files: 0 }, None), &[].into());
+        let compile = |pages: usize| {
+            let text =
+                format!(r#"(module (memory (export "memory") {pages}) (func (export "_start")))"#);
+            loader.compile(&wat::parse_str(text).unwrap()).unwrap()
+        };
+        let [used, unused] = [0, 1].map(compile);
+        for pages in 2..=KEPT_MAX {
+            assert_ne!(compile(pages).image_range(), used.image_range());
+            assert_eq!(compile(0).image_range(), used.image_range());
+        }
+        assert_ne!(compile(1).image_range(), unused.image_range());
+    }
+}
