@@ -47,6 +47,7 @@ fn store_with_clang() -> &'static Path {
             "xz",
             "quickjs",
             "libcxx",
+            "shell.check.programs",
         ]);
         // The engine may have changed since these packages were built.
         sandbox.ok(["build", "-f", &packages(), "--rebuild", "hello"]);
@@ -111,6 +112,47 @@ fn lua_runs_and_builds() {
     let primes = build(&sandbox, "primes");
     assert!(sandbox.cat(&primes, "primes.txt").starts_with("2 3 5 7 11 13 17 19 23 29\n31 "));
     assert!(sandbox.ok(["log", "-f", &packages, "primes"]).starts_with("168 primes up to 1000"));
+}
+
+#[test]
+fn scripts_are_reproducible_and_name_their_failures() {
+    let sandbox = sandbox();
+    for check in ["shell.check.language", "shell.check.programs"] {
+        build(&sandbox, check);
+        sandbox.ok(["build", "-f", &packages(), "--rebuild", check]);
+    }
+    sandbox.ok(["add", "packages", "builtin"]);
+    sandbox.write(
+        "build.jsonnet",
+        "(import '@packages').shell.run({ name: 'a', script: importstr 'a.sh' })",
+    );
+    for (script, message) in [
+        ("\u{feff}true\r\n\r\nfalse | cat\r\n", "line 3: exit code 1: false | cat"),
+        ("\nf() {\n  cat x\n}\nf", "line 3: exit code 1: cat x"),
+        ("\necho false >b\n. ./b", "./b: line 1: exit code 1: false"),
+        ("\n{ :; } >no/a\n:", "line 2: exit code 1"),
+        ("truncate -s 65M a; cat a | { echo; dd of=b bs=1M; } | head -1 || true", "a pipe holds"),
+        ("\nnothing", "line 2: nothing: not found"),
+        ("\necho $nothing", "line 2: nothing: parameter not set"),
+        ("\nfi", "line 2: syntax error"),
+        ("truncate -s 67108865 a; cat a | wc -c || true", "a pipe holds 67108864 bytes"),
+        ("echo a > >(cat) || true", "before its writer"),
+    ] {
+        sandbox.write("a.sh", script).fails(&["build"], 100, &[message]);
+    }
+}
+
+#[test]
+fn init_uses_the_makefile() {
+    let sandbox = sandbox();
+    sandbox
+        .write("a-1.0/Makefile", "hi: hi.o\r\n")
+        .write("a-1.0/hi.c", "int puts(const char *); int main() { puts(\"hi\"); }");
+    assert_eq!(sandbox.script("cd a-1.0; assize init; assize run a-1-0"), "hi\n");
+    sandbox.write("a-1.0/other", "\x7fELF").fails(&["build", "-f", "a-1.0"], 100, &["make clean"]);
+    let output =
+        sandbox.shell("cd a-1.0; sed -i s/dependencies/buildInputs/ build.jsonnet; assize build");
+    assert!(output.code != 0 && output.err.contains("use `dependencies`"), "{output:?}");
 }
 
 #[test]

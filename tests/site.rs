@@ -41,10 +41,14 @@ const DEEP: &str = r#"(module
     (i32.store (i32.const 0) (local.get 0)))
   (func (export "_start") (block (try_table (catch_all 0) (call $down (i32.const 500000))))))"#;
 
-/// Asks for a larger table than a browser allows.
+/// Its child, which has no stdin, asks for a larger table than a browser allows.
 const WIDE: &str = r#"(module
-  (memory (export "memory") 1) (table 1 funcref)
-  (func (export "_start") (drop (table.grow (ref.null func) (i32.const 11000000)))))"#;
+  (import "assize" "process_spawn" (func $spawn (param i32 i32 i32 i32 i32 i32) (result i32)))
+  (import "wasi_snapshot_preview1" "fd_close" (func $close (param i32) (result i32)))
+  (memory (export "memory") 1) (table 1 funcref) (data (i32.const 0) "/in/guest")
+  (func (export "_start") (drop (if (result i32) (call $close (i32.const 0))
+    (then (table.grow (ref.null func) (i32.const 11000000)))
+    (else (call $spawn (i32.const 0) (i32.const 11) (i32.const 0) (i32.const 0) (i32.const 0) (i32.const 0)))))))"#;
 
 fn machine() -> Machine {
     let machine = Machine::new(ASSIZE);
@@ -373,6 +377,12 @@ fn set_gives_the_same_results_in_browsers() {
         ["numbers", "hello"].iter().chain(rest).copied().collect::<Vec<_>>().join(" ")
     });
     engines_agree("set", &Vec::from_iter(chosen.split_whitespace()));
+}
+
+#[test]
+#[ignore = "needs the package set"]
+fn set_runs_scripts_in_browsers() {
+    engines_agree("set", &["shell.check.language", "shell.check.programs"]);
 }
 
 #[test]

@@ -94,3 +94,16 @@ fn rust_and_c_are_compiled_on_the_cluster() {
         says 0 alice run one; has 'Rust 42'; says 0 alice run two; has 'C++ 42'
         alice build one two --no-substitute | cmp hashes");
 }
+
+#[test]
+#[ignore = "needs the package set"]
+fn set_runs_scripts_on_the_cluster() {
+    let site = Site::justbuild();
+    site.sandbox.write("build.jsonnet", "local packages = import '@packages'; { a: packages.shell.run({
+      name: 'a', inputs: { figlet: packages.figlet }, script: 'echo TIME $$ $RANDOM | figlet >/out/a' }) }");
+    site.ok(&format!("alice add packages builtin; use alice; export ASSIZE_HOME={:?}
+        assize build --builtin figlet shell.inputs.shell
+        mkdir -p config/assize; cp alice/config.jsonnet config/assize; sed -i \"s/TIME/$(date +%s)/\" build.jsonnet
+        XDG_CONFIG_HOME=$PWD/config says 0 assize build a; has 'built a on the cluster'
+        assize build a --no-substitute | cmp <(grep ^nar: said)", tests::cache().join("set")));
+}

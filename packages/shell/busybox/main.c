@@ -1,0 +1,27 @@
+// Replaces the parts of BusyBox that its own build would generate, or that need Linux.
+#include <errno.h>
+static int *libc_errno(void) { return &errno; }
+#include "libbb.h"
+
+#define APPLET(name, main) int main(int, char **);
+#include "applets.h"
+#undef APPLET
+
+const char *applet_name;
+
+unsigned string_array_len(char **list) {
+  unsigned count = 0;
+  while (list[count]) count++;
+  return count;
+}
+
+const char *get_cached_username(uid_t id) { return "0"; }
+const char *get_cached_groupname(gid_t id) { return "0"; }
+void bb_show_usage(void) { bb_simple_error_msg_and_die("invalid arguments"); }
+
+int main(int argc, char **argv) {
+  bb_errno = libc_errno(), applet_name = bb_basename(argv[0]);
+#define APPLET(name, main) if (!strcmp(applet_name, name)) exit(main(argc, argv));
+#include "applets.h"
+  bb_simple_error_msg_and_die("no such utility");
+}

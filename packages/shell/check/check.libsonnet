@@ -1,0 +1,42 @@
+// The checks of the shell. tests/packages.rs has those in which a build must fail.
+function(assize, packages)
+  local shell = packages.shell;
+  {
+    language: shell.run({ name: 'shell-language', script: importstr 'language.sh' }),
+
+    programs: shell.run({
+      name: 'shell-programs',
+      inputs: shell.compiler.inputs { awk: packages.awk, figlet: packages.figlet, lua: packages.lua },
+      script: importstr 'programs.sh',
+    }),
+
+    // A release that finds a library of the set, and installs data.
+    package: shell.run({
+      name: 'shell-package',
+      inputs: { sum: shell.program { name:: 'sum', src:: assize.source('sum'), dependencies:: [packages.zlib] } },
+      script: '[ "$(sum)" = 352441c2 ] && [ "$(crc)" = 352441c2 ]',
+    }),
+
+    generators: shell.run({
+      name: 'shell-generators',
+      inputs: shell.compiler.inputs + shell.generators,
+      script: |||
+        printf '%s\n' '%code { int yylex(void), puts(const char *); }' '%token A' %% 'all: A A { puts("two"); }' >p.y
+        printf '%s\n' %% 'int main(void) { return yyparse(); }' >>p.y
+        printf '%s\n' '%option noyywrap' ' #include "p.tab.h"' %% 'a return A;' >s.l
+        bison -d p.y
+        flex -o s.c s.l
+        cc -Dyyerror=puts p.tab.c s.c
+        [ "$(printf aa | ./a.out)" = two ]
+      |||,
+    }),
+
+    ash: shell.run({
+      name: 'shell-ash',
+      inputs: shell.compiler.inputs {
+        src: packages.tools.unpack({ name: 'ash-tests', archive: assize.fetch(shell.busybox.archive), strip: 3, only: ['ash-*/*', '*echo.c'] }),
+        excluded: assize.source('excluded.txt'),
+      },
+      script: importstr 'ash.sh',
+    }),
+  }

@@ -1,0 +1,35 @@
+# shellcheck shell=bash disable=SC2016
+# The parts of the shell that depend on processes, descriptors and pipes.
+
+# usage: gives OUTPUT SCRIPT. Line ends in the output count as spaces.
+gives() {
+  found=$(sh -c "$2" 2>&1 | tr '\n' ' ') || true
+  [ "$found" = "$1 " ] || { printf '%s\n  gave `%s`, not `%s`\n' "$2" "$found" "$1" && failed=1; }
+}
+
+gives xx0 'seq 10 | sed s/1/x/ | grep x | awk "{ s = s \$1 } END { print s }"'
+gives '2/tmp 1 /build' 'x=1; f() { x=2; cd /tmp; }; (f; echo $x$PWD); echo $(echo $(echo $x)) $PWD'
+gives 5000 'wc -l <<END
+$(seq 5000)
+END'
+gives 'a b' 'exec 3>log; sh -c "echo a >&3"; echo b >&3; cat log'
+gives '2 3' 'seq 3 >in; { read a; sh -c "read b; echo \$b"; cat; } <in'
+gives 'a b c' '{ /bin/echo a; sh -c "echo b >&2"; echo c >/dev/stderr; } >log 2>&1; cat log'
+gives 'inner exit 3' 'trap "echo exit \$?" EXIT; (echo inner; exit 3)'
+gives 'caught 143' 'trap "echo caught" USR1; (kill -USR1 $$); exec 2>&-; sh -c "kill \$\$"; echo $?'
+gives '1 2 127 126' 'exec 2>&-; (set -e; false; :); echo $?; (: ${u?}); echo $?; nothing; echo $?; /tmp; echo $?'
+gives '/build/a x' 'mkdir -p a/b; cd a/b/..; printf "#!/usr/bin/env sh\npwd" >s; ./s; echo "{ echo \$1; }" >t; env ./t x'
+gives 'xargs: nothing: No such file or directory' 'echo | xargs nothing'
+gives '7 same' '(sleep 1000; exit 7) & wait $!; echo $?; cmp <(seq 3) <(seq 3) && echo same'
+gives 'b 4' 'awk "BEGIN { \"echo a\" | getline x; print x | \"tr a b\"; exit system(\"exit 4\") }"; echo $?'
+gives 'no no' '[ -d "" ] || echo no; [ -e /a ] || echo no'
+gives deep 'echo "case \$1 in 50) echo deep ;; *) sh \$0 \$((\$1 + 1)) ;; esac" >r; sh r 0'
+gives deep 'f() { case $1 in 100) echo deep ;; *) (f $(($1 + 1)); :) ;; esac; }; f 0'
+gives 'n 141' 'set -o pipefail; yes $(seq 900) | tr 1 n | head -1 | cut -c1; echo $?'
+gives '1 after' 'x=$(seq 9000); while :; do echo "$x"; done | head -1; echo after'
+gives 67108864 'truncate -s 64M large; cat large | cat >copy; stat -c %s copy; rm large copy'
+gives '511 refused' 'exec 511>&1; echo 511 >/dev/fd/511; (exec 512>&1) 2>&- || echo refused'
+gives 'ok refused' 'echo "#!/bin/true" >1; for n in 1 2 3 4; do echo "#!/build/$n" >$((n + 1)); done
+  ./4 && echo ok; ./5 2>&- || echo refused'
+gives ff0a '/bin/echo "$(printf "\377")" | od -An -tx1 | tr -d " "'
+exit "${failed-0}"

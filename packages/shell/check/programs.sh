@@ -1,0 +1,31 @@
+# shellcheck shell=bash disable=SC2016,SC2164
+# Programs of the set, the compiler and make, as children of the shell.
+mkdir -p a/build a/out && cd a
+seq 3 >../numbers
+[ "$(awk '{ sum += $1 } END { print sum }' ../numbers)" = 6 ]
+[ "$(awk --version | cut -c-11)" = 'awk version' ]
+[ "$(figlet -f term wrapped)" = wrapped ]
+printf '#!/usr/bin/lua\nprint(arg[1])' >script
+[ "$(./script found)" = found ]
+[ "$(lua -e 'while true do print(("y"):rep(9999)) end' | head -c 1)" = y ]
+
+echo 'int half(int n) { return 8 / n; }' >build/half.c
+echo 'int half(int); int main(int n, char **v, char **e) { return *e ? half(n - 1) : 0; }' >main.c
+cc -c build/half.c main.c
+cc -MD -MF build/half.d -c build/half.c -o build/half.o
+grep -q half.c build/half.d
+printf 'out/half: main.o build/libhalf.a(half.o)\n\t$(CC) $< -Lbuild -lhalf -o $@\nall:\n\t$(MAKE)' >Makefile
+make -j4 all
+[ "$(out/half x || echo $?)" = 8 ]
+[ "$(out/half || echo $?)" = 134 ]
+install -o root -g root out/half /out
+
+cc -shared -fPIC -Wl,--whole-archive build/libhalf.a -o libhalf.so
+touch /usr/local/half.h
+cc -I/usr/local/ -include half.h -march=native -Wl,--no-undefined main.c -L. -lhalf
+[ "$(./a.out x || echo $?)" = 8 ]
+
+printf 'b: a\n\tcp a b' >Makefile
+echo 1 >a && make
+echo 2 >a && make && make -q
+[ "$(cat b)" = 2 ]

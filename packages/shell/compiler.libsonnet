@@ -1,0 +1,69 @@
+// The commands `cc`, `c++`, `make` and their relatives, for scripts. Their flags are those of `packages.cc`.
+function(assize, packages)
+  local unix = packages.unix;
+  local numbered(prefix, handles) = { [prefix + i]: handles[i] for i in std.range(0, std.length(handles) - 1) };
+  local paths(format, list) = std.mapWithIndex(function(i, it) format % [i, it], list);
+  {
+    local this = self,
+
+    dependencies:: [],
+    flags:: [],
+    exceptions:: std.any([std.member(std.get(std.get(it, 'build', it), 'needs', []), 'exceptions') for it in this.dependencies]),
+    cc:: packages.cc { posix:: true, setjmp:: true, exceptions:: this.exceptions },
+
+    missing::
+      local cc = packages.cc { posix:: true };
+      local headers = assize.source('compiler/include');
+      cc.library({
+        name: 'missing',
+        headers: headers,
+        objects: cc.units({
+          name: 'missing',
+          src: assize.source('compiler', exclude=['*.sh', 'include']),
+          files: ['*.c'],
+          dependencies: [{ headers: headers }, unix.system],
+          flags: ['-D_GNU_SOURCE', '-Wall', '-Werror'],
+        }),
+      }),
+
+    local cc = this.cc,
+    local own = this.dependencies + [this.missing, unix.system],
+    local headers = [it.headers for it in own] + [cc.posixHeaders],
+    // Every link gets all libraries, because a Makefile does not name those that its own ones need.
+    local libraries = own + ['c-printscan-long-double'] + cc.librariesFor(['c++']),
+    local archives = [it for it in libraries if !std.isString(it)],
+    local flags(cxx) = cc.flagsFor(cxx) + paths('-isystem/in/headers%d%s', ['' for it in headers]) + this.flags,
+
+    // The variables of compiler/cc.sh.
+    settings:: {
+      llvm: ['/in/clang/' + cc.module],
+      c_flags: flags(false),
+      cxx_flags: flags(true),
+      link_flags: ['-Wl,--stack-first,-z,stack-size=%d' % cc.stackSize] + paths('-L/in/library%d/%s', ['lib' for it in archives]) + [
+        '-Wl,' + it
+        for it in cc.ldflags + std.flatMap(function(it) std.get(it, 'ldflags', []), cc.commonObjects) +
+                  paths('/in/object%d/%s', [it.object for it in cc.commonObjects]) +
+                  paths('/in/library%d/%s', [it.library for it in archives])
+      ] + ['-Wl,-l' + it for it in libraries if std.isString(it)],
+    },
+
+    inputs:: numbered('headers', headers) + numbered('library', archives) + numbered('object', cc.commonObjects) + {
+      clang: cc.clang,
+      sysroot: cc.sysroot,
+      make: packages.shell.make,
+      cc: assize.derivation({
+        name: 'cc',
+        inputs: { files: packages.tools.files, driver: assize.source('compiler/cc.sh') },
+        stdin: {
+          settings: std.lines([
+            '%s=%s' % [it, std.escapeStringBash(std.join('\n', this.settings[it]))]
+            for it in std.objectFields(this.settings)
+          ]),
+        },
+        steps: [unix.files(['copy', '/in/driver', '/out/']), unix.files(['write', '--json-field', 'settings', '/out/settings'])] + [
+          unix.files(['link', '../driver', '/out/bin/' + it])
+          for it in unix.words('ar c++ cc clang clang++ cpp g++ gcc ld nm objdump ranlib size strip')
+        ],
+      }),
+    },
+  }

@@ -1,0 +1,96 @@
+// Packages that use their own `configure` and Makefile.
+function(assize, packages)
+  local shell = packages.shell, tools = packages.tools;
+  local command(name, args) = std.join(' ', [name] + std.map(std.escapeStringBash, args));
+
+  // The compiler already finds each library, so these files only say that it exists.
+  local pkgConfig(libraries) = shell.run({
+    name: 'pkg-config-files',
+    script: std.lines([
+      command('printf >/out/%s.pc' % name, ['%s\n', 'Name: ' + name, 'Description:', 'Version: ' + std.get(it, 'version', '0'), 'Libs: -l' + stem])
+      for it in libraries
+      for stem in [it.library[std.length('lib/lib'):std.length(it.library) - std.length('.a')]]
+      for name in std.set([stem, 'lib' + stem, std.get(it, 'pkgConfig', std.get(it, 'name', stem))])
+    ]),
+  });
+
+  local phases = packages.unix.words('prepare configure build check install finish');
+
+  // A package can have any fields, so only likely mistakes are refused: other spellings, and the names of Nix.
+  local meant = { [std.asciiLower(it)]: it for it in ['configureFlags', 'makeFlags'] + [it + 'Phase' for it in phases] } +
+                { [hook + it]: it + 'Phase' for it in phases for hook in ['pre', 'post'] } +
+                { buildinputs: 'dependencies', nativebuildinputs: 'inputs', docheck: 'checkPhase', postpatch: 'preparePhase' };
+  local mistakes(package) = [
+    'package `%s`: unknown field `%s`; use `%s`' % [package.name, it, meant[std.asciiLower(it)]]
+    for it in std.objectFieldsAll(package)
+    if std.get(meant, std.asciiLower(it), it) != it
+  ];
+
+  local package = assize.package {
+    local this = self,
+
+    archive:: error 'package `%s`: set `src` or `archive`' % this.name,
+    src:: tools.unpack({ name: this.name + '-source', archive: assize.fetch(this.archive), strip: 1 }),
+    dependencies:: [],
+    sockets:: std.any([std.get(it, 'sockets', false) for it in this.dependencies]),
+    local target = if this.sockets then packages.wasip2 else { compiler: {}, env: {}, finishPhase: '' },
+    exceptions:: shell.compiler { dependencies:: this.dependencies }.exceptions,
+    compiler:: shell.compiler { dependencies:: this.dependencies, flags:: this.flags, exceptions:: this.exceptions } + target.compiler,
+    inputs:: {},
+    env:: {},
+    limits:: {},
+
+    configureFlags:: [],
+    makeFlags:: [],
+    local makeFlags = ['PREFIX=/usr/local', 'prefix=/usr/local'] + this.makeFlags,
+    preparePhase:: '',
+    configurePhase:: command('/in/phase configure', this.configureFlags) + '\n',
+    buildPhase:: command('make', makeFlags) + '\n',
+    checkPhase:: if this.sockets then '' else command('/in/phase check', makeFlags) + '\n',
+    installPhase:: command('/in/phase install', makeFlags) + '\n',
+    finishPhase:: command('/in/phase finish', [this.installed]) + '\n' + target.finishPhase,
+
+    build:: assize.derivation({
+      name: this.name,
+      mainProgram: std.get(this, 'mainProgram'),
+      env: { PKG_CONFIG_PATH: '/in/pc' } + target.env + this.env,
+      limits: this.limits,
+      executable: ['bin/*'],
+      inputs: shell.inputs + this.compiler.inputs + {
+        src: if this.patches == [] then this.src else tools.tree({ name: this.name + '-patched', src: this.src, patches: this.patches }),
+        phase: assize.source('phases.sh'),
+        [if this.dependencies != [] then 'pc']: pkgConfig(this.dependencies),
+        [if this.dependencies != [] then 'pkgconf']: shell.pkgconf,
+      } + this.inputs,
+      // All sources keep one time, so that make regenerates none of them.
+      steps: [shell.step('cp -a /in/src/. .')] + [
+        shell.step(this[it], it)
+        for it in if mistakes(this) == [] then [it + 'Phase' for it in phases] else error mistakes(this)[0]
+        if this[it] != ''
+      ],
+    }) { needs:: ['c++', 'posix', 'setjmp'] + if this.exceptions then ['exceptions'] else [] },
+  };
+
+  {
+    program:: package { mainProgram:: 'bin/' + self.name, installed:: self.mainProgram },
+
+    library:: package {
+      local this = self,
+      library:: 'lib/%s%s.a' % [if std.startsWith(self.name, 'lib') then '' else 'lib', self.name],
+      installed:: self.library,
+      headers:: shell.run({ name: this.name + '-headers', inputs: { src: this }, script: 'cp -RL /in/src/include/. /out' }),
+    },
+
+    pkgconf: self.program {
+      name:: 'pkgconf',
+      version:: '1.8.1',
+      license:: 'ISC',
+      archive:: {
+        debian: 'pkgconf/pkgconf_1.8.1.orig.tar.xz',
+        hash: 'sha256:644361ada2942be05655d4452eb018791647c31bba429b287f1f68deb2dc6840',
+      },
+      // Its tests need Kyua.
+      checkPhase:: '',
+      installPhase+:: 'ln -s pkgconf /out/bin/pkg-config',
+    },
+  }

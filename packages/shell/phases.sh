@@ -1,0 +1,97 @@
+#!/bin/sh
+# shellcheck shell=bash
+# The default phases of a package.
+# usage: phase configure|check|install|finish [ARGUMENT]...
+set -eu
+
+configure() {
+  if [ ! -f configure ]; then
+    [[ ! -f configure.ac || -f Makefile ]] && return
+    echo 'there is a configure.ac, but no configure; use a release archive, or run autoreconf first' >&2
+    exit 1
+  fi
+  # No release can recognize this system, and older ones refuse its name.
+  find . -name config.guess -o -name config.sub | while read -r file; do
+    # shellcheck disable=SC2016
+    echo 'echo "${1:-wasm32-unknown-wasi}"' >"$file" && touch -r configure "$file"
+  done
+  for feature in shared dependency-tracking nls; do
+    if grep -qE -e "--(en|dis)able-$feature" configure; then set -- "--disable-$feature" "$@"; fi
+  done
+  # Autoconf's default would add debug information.
+  CFLAGS=${CFLAGS--O2} CXXFLAGS=${CXXFLAGS--O2} ./configure --prefix=/usr/local "$@"
+}
+
+# Prints the first target that matches a pattern. The goal `.` runs no recipe.
+find_target() {
+  pattern=$1
+  shift
+  make -qp "$@" . 2>/dev/null | sed -nE "/^# Not a target/{n;d;}; s/^($pattern)::?( .*)?$/\1/p" | sort | head -1
+}
+
+begins_with() { [ -f "$2" ] && [ ! -L "$2" ] && [ "$(od -An -N4 -tx1 "$2")" = " $1" ]; }
+is_wasm() { begins_with '00 61 73 6d' "$1"; }
+
+# usage: find_native FILE...
+find_native() {
+  for file; do
+    begins_with '7f 45 4c 46' "$file" || begins_with 'cf fa ed fe' "$file" || continue
+    echo "$file is from a native build; run \"make clean\" in the source" >&2
+    return
+  done
+  return 1
+}
+
+check() {
+  target=$(find_target 'check|test' "$@")
+  if [ -z "$target" ]; then
+    echo 'no tests: the Makefile has neither the target "check" nor "test"'
+  else
+    make VERBOSE=1 "$@" "$target" || { find_native ./*; exit 2; }
+  fi
+}
+
+install() {
+  mkdir -p /out/bin /out/include /out/lib /out/share/man/man1
+  [ -z "$(find_target install "$@")" ] || exec make "$@" install
+  if find_native ./* bin/* build/*; then exit 1; fi
+  echo 'the Makefile has no target "install", so all programs and libraries that it has built are copied'
+  find . -name '*.a' -newer /in/src -exec cp {} /out/lib \;
+  find . -type f -newer /in/src ! -name '*.o' | while read -r file; do
+    if is_wasm "$file"; then cp "$file" /out/bin; fi
+  done
+}
+
+# Gives each program a wrapper, through which it finds its data. The argument is the file that must exist.
+finish() {
+  cd /out
+  find . -mindepth 1 \( -name '*.la' -o -type d -empty \) -delete
+  find . -type l | while read -r link; do
+    target=$(readlink "$link")
+    case $target in /usr/local/*) ln -sfn "$(dirname "$link" | sed 's|/[^/]*|/..|g')${target#/usr/local}" "$link" ;; esac
+  done
+  for directory in sbin games; do
+    if [ -d $directory ]; then mkdir -p bin && cp -a $directory/. bin && rm -r $directory; fi
+  done
+  if find_native bin/*; then exit 1; fi
+  mounts=
+  for directory in etc share/* lib/*; do
+    case ${directory#*/} in aclocal | cmake | doc | info | man | pkgconfig | bash-completion | fish | zsh) continue ;; esac
+    [ ! -d "$directory" ] || mounts="$mounts, \"/usr/local/$directory\": \"$directory\""
+  done
+  for program in bin/*; do
+    is_wasm "$program" || continue
+    name=${program%.wasm}
+    [ "$name" != "$program" ] || mv "$name" "$name.wasm"
+    echo "{\"module\": \"$name.wasm\", \"mounts\": {${mounts#, }}}" >"$name"
+  done
+  # A project's directory often has another name than its only program.
+  set -- "$1" bin/*.wasm
+  if [[ $# = 2 && -f "$2" && "${1%/*}" = bin && ! -e "$1" ]]; then cp -v "${2%.wasm}" "$1"; fi
+  [ ! -e "$1" ] || return 0
+  echo "the build has not made $1; it has installed: $(find bin lib -maxdepth 1 -type f -exec echo {} + 2>/dev/null)" >&2
+  echo 'set "mainProgram" or "library", or extend "installPhase"' >&2
+  exit 1
+}
+
+"$@"

@@ -1,0 +1,169 @@
+// BusyBox and GNU make, which the shell cannot build. Their licenses keep them in separate modules.
+function(assize, packages, missing)
+  local unix = packages.unix, words = unix.words;
+  local system = packages.cc.commonObjects;
+  local cc = packages.cc { posix:: true, setjmp:: true };
+  local process = { headers: assize.source('process') };
+  local headers = [process, missing, unix.system];
+
+  local program = unix.program {
+    local this = self,
+    objects:: cc.units({
+      name: this.name,
+      src: this.tree,
+      files: this.files,
+      include: this.include,
+      dependencies: headers,
+      flags: ['-D_GNU_SOURCE'] + this.flags,
+    }),
+    // `process` replaces the system layer, except for its library.
+    build:: cc { commonObjects:: [] }.program({
+      name: this.name,
+      objects: this.objects + cc.units({
+        name: 'process',
+        src: process.headers,
+        files: ['*.c'],
+        dependencies: [missing, unix.system, system[0]],
+        flags: ['-D_GNU_SOURCE', '-Wall', '-Werror'],
+      }),
+      libraries: [missing, unix.system, system[2]],
+      ldflags: ['--fatal-warnings', '--error-limit=0'] + unix.paths('--wrap=%s', 'chdir chmod fchmod fcntl') +
+               unix.paths('--wrap=__wasilibc_%s', 'find_abspath find_relpath_alloc nocwd_fstatat nocwd_openat_nomode') +
+               unix.paths('--wrap=__wasi_%s', |||
+                 fd_close fd_fdstat_get fd_fdstat_set_flags fd_filestat_get fd_filestat_set_size fd_filestat_set_times
+                 fd_read fd_readdir fd_renumber fd_seek fd_tell fd_write path_create_directory path_filestat_get
+                 path_filestat_set_times path_link path_open path_readlink path_remove_directory path_rename
+                 path_symlink path_unlink_file proc_exit
+               |||),
+    }),
+  };
+
+  local utilities = unix.paths('coreutils/%s', |||
+    basename cat chmod cksum comm cp cut date dd dirname echo env expand expr false fold head install ln ls md5_sha1_sum
+    mkdir mktemp mv nl od paste printenv printf pwd readlink realpath rm rmdir seq sleep sort split stat tac tail tee test
+    touch tr true truncate tsort uname uniq uudecode wc yes
+  |||) + words(|||
+    debianutils/which editors/awk editors/cmp editors/diff editors/sed findutils/find findutils/grep findutils/xargs
+    procps/kill shell/ash util-linux/hexdump
+  |||);
+
+  {
+    busybox: program {
+      local this = self,
+      name:: 'busybox',
+      version:: '1.37.0',
+      license:: 'GPL-2.0-only',
+      archive:: {
+        debian: 'busybox/busybox_1.37.0.orig.tar.bz2',
+        hash: 'sha256:3311dff32e746499f4df0d5df04d7eb396382d7e108bb9250e7b519b837043a4',
+      },
+      only:: ['**/*.c', '**/*.h', '**/Config.*'],
+      // Maps each command to the name of its main function.
+      commands:: { [name]: name for path in utilities for name in [std.split(path, '/')[1]] if !std.member(name, '_') } +
+                 { [it + 'sum']: 'md5_sha1_sum' for it in words('md5 sha1 sha256 sha512') } +
+                 { sh: 'ash', bash: 'ash', egrep: 'grep', fgrep: 'grep', unexpand: 'expand', base64: 'baseNUM' },
+      add:: { '.': assize.source('busybox') },
+      config:: { [it + '.h']: '' for it in words('NUM_APPLETS mntent netdb paths sys/statfs') } + {
+        'applets.h': std.lines(['APPLET("%s", %s_main)' % [it, this.commands[it]] for it in std.objectFields(this.commands)]),
+        'common_bufsiz.h': 'enum { COMMON_BUFSIZE = 1024 };\nextern char bb_common_bufsiz1[];\n#define setup_common_bufsiz()\n',
+      },
+      edits:: {
+        'shell/ash.c': [
+          // The caller forks. A child's errors must not unwind that frame, so it gets a handler of its own.
+          ['\tpid = fork();', '\tpid = forked;'],
+          ['\nforkshell(struct', '\n(forkshell)(struct'],
+          ['static int forkshell(struct job *, union node *, int);', |||
+            static int (forkshell)(struct job *, union node *, int), forked;
+            static void exitreset(void);
+            #define forkshell(...) ({ \
+              struct jmploc *handler = alloca(sizeof *handler); \
+              if (!(forked = fork())) { \
+                if (setjmp(handler->loc)) exitreset(), exitshell(); \
+                exception_handler = handler; \
+              } \
+              forkshell(__VA_ARGS__); })
+          |||],
+          // A trap for ERR must know the line of a pipeline, and the file that `.` is reading.
+          ['pipelen++;', 'if (pipelen++, lp->n->type == NCMD) lineno = lp->n->ncmd.linno;'],
+          ['in_trap_ERR = 1;', 'in_trap_ERR = 1; setvar0("FAILED_FILE", g_parsefile->pf_fd > 0 ? commandname : NULL);'],
+          // As in other shells, `set -e` covers the redirection of a compound command.
+          ['(n->nredir.n, flags & EV_TESTED);\n\t\t}', '(n->nredir.n, flags & EV_TESTED); } else checkexit = ~flags & EV_TESTED;'],
+          // Only a builtin can signal the shell.
+          ['#if JOBS\n\t{ BUILTIN_REGULAR       "jobs"    , jobscmd    },', '#if 1\n#define killcmd kill_main'],
+        ],
+        'coreutils/install.c': [['get_ug_id(uid_str, xuname2uid)', '0'], ['get_ug_id(gid_str, xgroup2gid)', '0']],
+        'editors/awk.c': [['ENABLE_FEATURE_ALLOW_EXEC', '1']],
+        'procps/kill.c': [['ENABLE_KILLALL5', '0'], ['ENABLE_KILLALL', '0']],
+        // make compares nanoseconds.
+        'libbb/copy_file.c': [['times[0].tv_usec = 0', 'times[0].tv_usec = source_stat.st_mtim.tv_nsec / 1000']],
+      },
+      generators:: { awk: packages.awk },
+      generate:: [unix.step(
+        'awk',
+        ['-f', '/in/src/config.awk', 'chosen=' + std.join(' ', ['/in/src/%s.c' % it for it in utilities])] +
+        ['/in/src/' + it for it in assize.glob(self.src, ['**/*.c', '**/Config.*'])],
+        stdout='/out/autoconf.h',
+      )],
+      include:: ['.', 'include'],
+      flags:: ['-DBB_VER="%s"' % self.version] + words(|||
+        -include autoconf.h -include missing.h -funsigned-char -DBB_GLOBAL_CONST= -DBB_EXTRA_VERSION=""
+        -DAUTOCONF_TIMESTAMP="" -DCONFIG_UNAME_OSNAME="WASI" -DCONFIG_BUSYBOX_EXEC_PATH="/bin/sh"
+        -DCONFIG_FEATURE_COPYBUF_KB=4 -DCONFIG_FEATURE_EDITING_MAX_LEN=1024 -DCONFIG_MD5_SMALL=1 -DCONFIG_SHA1_SMALL=3
+        -DCONFIG_SHA3_SMALL=1 -DCONFIG_SUBST_WCHAR=63 -DCONFIG_LAST_SUPPORTED_WCHAR=0
+      |||),
+      files:: [it + '.c' for it in utilities] + unix.paths('%s.c', |||
+        coreutils/libcoreutils/cp_mv_stat coreutils/test_ptr_hack main shell/ash_ptr_hack shell/math shell/random
+        shell/shell_common
+      |||) + unix.paths('libbb/%s.c', |||
+        ask_confirmation auto_string bb_bswap_64 bb_cat bb_getgroups bb_pwd bb_qsort bb_strtonum chomp common_bufsiz
+        compare_string_array concat_path_file concat_subpath_file const_hack copy_file copyfd crc32 default_error_retval
+        dump duration endofname executable fclose_nonstdin fflush_stdout_and_exit fgets_str full_write
+        get_last_path_component get_line_from_file getopt32 hash_md5_sha human_readable inode_hash isdirectory isqrt
+        last_char_is llist make_directory messages mode_string parse_config parse_mode perror_msg perror_nomsg_and_die
+        print_numbered_lines printable printable_string process_escape_sequence ptr_to_globals read read_printf
+        recursive_action remove_file replace safe_poll safe_strncpy safe_write signals single_argv skip_whitespace
+        sysconf time trim u_signal_names unicode uuencode verror_msg vfork_daemon_rexec wfopen wfopen_input xatonum xfunc_die
+        xfuncs xfuncs_printf xgetcwd xreadlink xrealloc_vector xregcomp
+      |||),
+    },
+
+    make: program {
+      name:: 'make',
+      version:: '4.4.1',
+      license:: 'GPL-3.0-or-later',
+      archive:: {
+        debian: 'make-dfsg/make-dfsg_4.4.1.orig.tar.xz',
+        hash: 'sha256:3b16b00ea1079af9f8096bbc71ff7cc00c249fc6a862003da3c42308a0adb0fe',
+      },
+      only:: ['src/*', 'lib/*'],
+      copies:: { 'lib/glob.h': 'lib/glob.in.h' },
+      edits:: { 'src/dir.c': [['sizeof (*d) - sizeof (d->d_name)', 'sizeof *d']] },
+      config:: {
+        'config.h': '#include "mkconfig.h"\n#include "process.h"\n' + unix.defines(unix.have(|||
+          ALLOCA_H ATEXIT CLOCK_GETTIME DIRENT_H DUP DUP2 FCNTL_H FDOPEN GETCWD INTTYPES_H LIMITS_H LOCALE_H LSTAT MEMPCPY
+          MEMRCHR MKSTEMP PIPE READLINK REALPATH SETVBUF SIGACTION STDINT_H STDLIB_H STPCPY STRCASECMP STRDUP STRERROR
+          STRINGS_H STRING_H STRNCASECMP STRNDUP STRSIGNAL STRTOLL SYS_WAIT_H UMASK UNISTD_H WAITPID DECL_BSD_SIGNAL
+          DECL_GETLOADAVG
+        |||) + {
+          FILE_TIMESTAMP_HI_RES: 1,
+          LIBDIR: '"/usr/lib"',
+          LOCALEDIR: '""',
+          MAKE_CXX: '"c++"',
+          MAKE_HOST: '"wasm32-unknown-wasi"',
+          NO_OUTPUT_SYNC: 1,
+          PATH_SEPARATOR_CHAR: "':'",
+          SCCS_GET: '"get"',
+          STDC_HEADERS: 1,
+          ST_MTIM_NSEC: 'st_mtim.tv_nsec',
+          bsd_signal: 'signal',
+          'getloadavg(...)': 'posix_no()',
+        }) + '#include "mkcustom.h"\n',
+      },
+      include:: ['.', 'src', 'lib'],
+      flags:: ['-DHAVE_CONFIG_H'],
+      files:: ['lib/glob.c'] + unix.paths('src/%s.c', |||
+        ar arscan commands default dir expand file function getopt getopt1 guile hash implicit job load main misc output
+        posixos read remake remote-stub rule shuffle signame strcache variable version vpath
+      |||),
+    },
+  }

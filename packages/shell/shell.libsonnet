@@ -1,0 +1,39 @@
+// Shell scripts, and packages that build with `configure` and `make`. The manual is docs/packaging/shell.md.
+function(assize, packages)
+  local unix = packages.unix;
+  local compiler = (import 'compiler.libsonnet')(assize, packages);
+  (import 'programs.libsonnet')(assize, packages, compiler.missing) +
+  (import 'package.libsonnet')(assize, packages) + {
+    local shell = self,
+
+    inputs:: {
+      shell: assize.derivation({
+        name: 'shell',
+        inputs: { files: packages.tools.files, busybox: shell.busybox, 'setup.sh': assize.source('setup.sh') },
+        steps: [unix.files(['copy', '/in/busybox/bin/busybox.wasm', '/in/setup.sh', '/out/'])] +
+               [unix.files(['link', '/in/shell/busybox.wasm', '/out/bin/' + it]) for it in std.objectFields(shell.busybox.commands)],
+      }),
+    },
+
+    // The set-up is line 0, so the lines of the script keep their numbers.
+    step(script, name='script'):: {
+      assert std.isString(script) : 'shell: a script must be a string; read a file with `importstr`',
+      run: '/in/shell/busybox.wasm',
+      args: ['sh', '-c', 'exec /bin/sh -c ". /usr/setup.sh\n$1" "$0" "$1"', name, std.strReplace(std.lstripChars(script, '\ufeff'), '\r\n', '\n')],
+      stdin: '/dev/null',
+    },
+
+    run(args)::
+      assert std.objectHasAll(args, 'script') : 'shell.run: `script` is missing';
+      assert !std.objectHasAll(args, 'steps') : 'shell.run: for several `steps`, use `assize.derivation` with `shell.step`';
+      assert !std.objectHas(std.get(args, 'inputs', {}), 'shell') : 'shell.run: the input `shell` is the shell itself';
+      assize.derivation({ [it]: args[it] for it in std.objectFields(args) if it != 'script' } + {
+        inputs+: shell.inputs,
+        steps: [shell.step(args.script)],
+      }),
+
+    compiler:: compiler,
+    // The name puts the scripts before the modules on the `PATH`.
+    generators:: packages.bison.inputs + packages.flex.inputs { _generators: assize.source('generators') },
+    check:: (import 'check/check.libsonnet')(assize, packages),
+  }
