@@ -34,6 +34,25 @@ local packages = import '@packages';
 packages.rust.workspace({ src: assize.source('.') })
 ";
 
+const MAKE_BUILD: &str = "\
+local assize = import 'assize.libsonnet';
+local packages = import '@packages';
+{
+  // Runs `configure` if there is one, and then `make`, `make check` and `make install`.
+  'NAME': packages.shell.program {
+    name:: 'NAME',
+    version:: '0.1.0',
+    description:: 'a new program',
+    src:: assize.source('.', exclude=['build.jsonnet', 'assize.lock', '**/*.o', '**/*.d']),
+    configureFlags:: [],
+    dependencies:: [],EXCEPTIONS
+  },
+
+  // The programs for `assize shell`.
+  shell:: { program: $['NAME'], lua: packages.lua },
+}
+";
+
 const MAIN: &str = r#"#include <stdio.h>
 
 int main(void) {
@@ -56,6 +75,18 @@ pub fn is_cargo(directory: &Path) -> bool {
     directory.join("Cargo.toml").exists()
 }
 
+/// Returns `true` if `directory` has a Makefile, or a script that writes one.
+pub fn is_make(directory: &Path) -> bool {
+    ["configure", "GNUmakefile", "Makefile", "makefile"]
+        .iter()
+        .any(|it| directory.join(it).is_file())
+}
+
+fn has_sources(directory: &Path, extensions: &[&str]) -> bool {
+    let mut entries = fs::read_dir(directory).into_iter().flatten().flatten();
+    entries.any(|it| extensions.iter().any(|end| it.path().extension() == Some(end.as_ref())))
+}
+
 /// Creates a project that imports `packages`. Never overwrites an existing file.
 pub fn create(directory: &Path, name: &Name, packages: Pin) -> Result<(), TemplateError> {
     let build = directory.join(BUILD_FILE);
@@ -65,14 +96,13 @@ pub fn create(directory: &Path, name: &Name, packages: Pin) -> Result<(), Templa
     }
     let text = if is_cargo(directory) {
         CARGO_BUILD.into()
+    } else if is_make(directory) {
+        let is_cxx = |it: &&str| has_sources(&directory.join(it), &["cc", "cpp", "cxx"]);
+        let exceptions =
+            if [".", "lib", "src"].iter().any(is_cxx) { "\n    exceptions:: true," } else { "" };
+        MAKE_BUILD.replace("EXCEPTIONS", exceptions).replace("NAME", name.as_str())
     } else {
-        let has_c = |it: &str| {
-            fs::read_dir(directory.join(it))
-                .into_iter()
-                .flatten()
-                .flatten()
-                .any(|it| it.path().extension() == Some("c".as_ref()))
-        };
+        let has_c = |it: &str| has_sources(&directory.join(it), &["c"]);
         if !has_c("src") && !has_c(".") {
             fs::create_dir_all(directory.join("src"))?;
             File::create_new(directory.join("src/main.c"))?.write_all(MAIN.as_bytes())?;

@@ -10,10 +10,11 @@ use report::{
     output,
 };
 
-/// Create a project for a Cargo workspace, or with a small C program
+/// Create a project for a Cargo workspace or a Makefile, or with a small C program
 ///
 /// The project pins the built-in packages in `assize.lock`, so its compiler changes only when you
-/// run `assize update`. The program consists of all C files in `src`, or else in the directory.
+/// run `assize update`. Without a Makefile or a `configure` script, the program consists of all C
+/// files in `src`, or else in the directory.
 #[derive(clap::Args, Debug)]
 #[command(after_help = examples!("assize init greet"))]
 pub(crate) struct Init {
@@ -46,7 +47,8 @@ impl Init {
             };
             context.tell(&format!("created a project; try it with `{command}`"));
             if !template::is_cargo(&self.directory)
-                && ["Makefile", "configure", "CMakeLists.txt", "meson.build"]
+                && !template::is_make(&self.directory)
+                && ["CMakeLists.txt", "meson.build"]
                     .iter()
                     .any(|it| self.directory.join(it).exists())
             {
