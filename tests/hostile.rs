@@ -578,6 +578,8 @@ fn misused_children_and_plugins_abort_without_a_statement() {
         (run(6, 0), "at most 64 ancestors"),
         (spawn(7, 0), "at most 64 ancestors"),
         (spawn(6, 0), "no final NUL"),
+        (format!("{grow} {}", spawn(127_105, 0)), "has 4194305 bytes"),
+        (format!("{grow} {}", spawn(127_104, 0)), "the memory limit"),
         (format!("(i32.store (i32.const 16) (i32.const 1024)) {}", spawn(7, 1)), "not below 1024"),
         (format!("{grow} {}", spawn(7, 0)), "the memory limit"),
         // Each process stays within its own stack, but together they would exceed that of the thread.

@@ -52,7 +52,9 @@ export class Host {
     try {
       return work()
     } catch (error) {
-      this.#failure = error instanceof WebAssembly.Exception ? 'uncaught exception' : String(error.message)
+      // Everything but a trap keeps the name of its class, which `is_own_trap` looks for.
+      const message = error instanceof WebAssembly.RuntimeError ? error.message : error
+      this.#failure = error instanceof WebAssembly.Exception ? 'uncaught exception' : String(message)
       return otherwise
     }
   }

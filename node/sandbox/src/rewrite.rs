@@ -84,6 +84,7 @@ pub fn is_own_trap(message: &str) -> bool {
     ["unreachable", "out of bounds", "by zero", "null", "signature", "uncaught exception"]
         .iter()
         .any(|kind| message.contains(kind))
+        && !message.contains("error:")
 }
 
 /// Rewrites a module that has passed [`crate::module::check`]. Custom sections are removed.
@@ -480,6 +481,12 @@ mod tests {
           (drop (table.grow $table (ref.null func) (i32.const 1)))
           (drop (f64.sqrt (f64.promote_f32 (f32.add (local.get 0) (local.get 0)))))
           (drop (f64x2.neg (f32x4.div (local.get 1) (local.get 1))))))"#;
+
+    #[test]
+    fn error_of_the_engine_is_no_own_trap() {
+        assert!(is_own_trap("indirect call signature mismatch"));
+        assert!(!is_own_trap("LinkError: imported function 'a.b' signature mismatch"));
+    }
 
     fn is_valid(wasm: &[u8], features: WasmFeatures) -> bool {
         Validator::new_with_features(features).validate_all(wasm).is_ok()

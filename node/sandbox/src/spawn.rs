@@ -24,6 +24,9 @@ const PLUGINS_MAX: usize = 256;
 /// Maximum length of a path, of all arguments, and of all variables, in bytes.
 const TEXT_BYTES_MAX: u32 = 4 << 20;
 
+/// Number of bytes that each argument or variable counts in addition to its length.
+const STRING_BYTES: u32 = 32;
+
 /// A misuse of [`FUNCTIONS`]. It aborts the build.
 #[derive(Debug, thiserror::Error)]
 pub enum SpawnError {
@@ -69,7 +72,10 @@ fn text(bytes: Vec<u8>) -> Result<String, SpawnError> {
 
 /// Splits a sequence of strings. Each keeps its NUL.
 fn strings(list: &[u8]) -> Result<Vec<Vec<u8>>, SpawnError> {
+    let count = list.iter().filter(|byte| **byte == 0).count() as u32;
+    let size = list.len() as u32 + count * STRING_BYTES;
     match list.last() {
+        _ if size > TEXT_BYTES_MAX => Err(SpawnError::TooLong(size)),
         Some(1..) => Err(SpawnError::Unterminated),
         _ => Ok(list.split_inclusive(|byte| *byte == 0).map(Into::into).collect()),
     }

@@ -233,6 +233,8 @@ pub struct Guest {
     /// The working directory of a process from `process_spawn`, without its first `/`.
     directory: Option<Vec<u8>>,
     has_opened_pipe: bool,
+    /// `None` until the first call of `fd_write`.
+    writes_only_stdout: Option<bool>,
     args: Vec<Vec<u8>>,
     env: Vec<Vec<u8>>,
     descriptors: Vec<Option<Descriptor>>,
@@ -257,6 +259,7 @@ impl Guest {
             ancestors: 0,
             directory: None,
             has_opened_pipe: false,
+            writes_only_stdout: None,
             args: start.args.into_iter().map(string).collect(),
             env: start.env.into_iter().map(|(k, v)| string(format!("{k}={v}"))).collect(),
             descriptors,
@@ -291,7 +294,16 @@ impl Guest {
             world.vfs.hold(id);
         }
         let ancestors = self.ancestors + 1;
-        Some(Self { world, ancestors, directory, has_opened_pipe: false, args, env, descriptors })
+        Some(Self {
+            world,
+            ancestors,
+            directory,
+            has_opened_pipe: false,
+            writes_only_stdout: None,
+            args,
+            env,
+            descriptors,
+        })
     }
 
     /// Takes the world back from a child process that has ended.

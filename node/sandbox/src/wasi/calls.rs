@@ -427,6 +427,7 @@ pub(super) fn fd_write(
     count: u32,
     to: u32,
 ) -> Result<(), Fault> {
+    *g.writes_only_stdout.get_or_insert(true) &= fd == 1;
     if let Some(pipe) = g.pipe(fd, RIGHT_WRITE)? {
         let end = pipe.end(g)?;
         let done = write(g, m, pipe.file, vectors, count, end)?;

@@ -48,7 +48,7 @@ impl Pipe {
     /// A filter passes the cut on, as in `yes | tr y n | head`. Its reader may need no more data.
     fn stop_reader(&self, guest: &mut Guest) -> End {
         match guest.pipe(1, RIGHT_WRITE) {
-            Ok(Some(next)) if !guest.has_opened_pipe && next.unread(guest) > 0 => {
+            Ok(Some(next)) if !guest.has_opened_pipe && guest.writes_only_stdout == Some(true) => {
                 next.is_cut.store(true, Relaxed);
                 End::Signal(SIGPIPE)
             }
@@ -60,7 +60,7 @@ impl Pipe {
     }
 
     /// Returns the position for a write.
-    pub(super) fn end(&self, guest: &Guest) -> Result<u64, Fault> {
+    pub(super) fn end(&self, guest: &mut Guest) -> Result<u64, Fault> {
         if self.has_ended.load(Relaxed) {
             let reason = "the reader of a pipe has run before its writer; use a file instead";
             return Err(Fault::End(abort(reason.into())));
@@ -69,7 +69,11 @@ impl Pipe {
         if end < self.capacity && !self.is_cut.load(Relaxed) {
             return Ok(end);
         }
-        self.is_cut.store(true, Relaxed);
+        if !self.is_cut.swap(true, Relaxed) {
+            guest.world.log.write(
+                format!("a pipe is full at {end} bytes, so its writer is stopped\n").as_bytes(),
+            )?;
+        }
         // A shell runs its subshells itself, and must end only one of them.
         Err(if guest.has_opened_pipe {
             Errno::Pipe.into()
