@@ -92,6 +92,8 @@ function(assize, packages, missing)
           ['#if JOBS\n\t{ BUILTIN_REGULAR       "jobs"    , jobscmd    },', '#if 1\n#define killcmd kill_main'],
         ],
         'coreutils/install.c': [['get_ug_id(uid_str, xuname2uid)', '0'], ['get_ug_id(gid_str, xgroup2gid)', '0']],
+        // The first write to stdout sets this error.
+        'coreutils/printf.c': [['*conv_err |= errno;', '*conv_err |= errno && errno != ENOTTY;']],
         'editors/awk.c': [['ENABLE_FEATURE_ALLOW_EXEC', '1']],
         'procps/kill.c': [['ENABLE_KILLALL5', '0'], ['ENABLE_KILLALL', '0']],
         // make compares nanoseconds.
