@@ -21,7 +21,7 @@ function(assize, packages)
           name: 'missing',
           src: assize.source('compiler', exclude=['*.sh', 'include']),
           files: ['*.c'],
-          dependencies: [{ headers: headers }, unix.system],
+          dependencies: [{ headers: headers }, unix.system, cc.commonObjects[0]],
           flags: ['-D_GNU_SOURCE', '-Wall', '-Werror'],
         }),
       }),
@@ -39,7 +39,7 @@ function(assize, packages)
       llvm: ['/in/clang/' + cc.module],
       c_flags: flags(false),
       cxx_flags: flags(true),
-      link_flags: ['-Wl,--stack-first,-z,stack-size=%d' % cc.stackSize] + paths('-L/in/library%d/%s', ['lib' for it in archives]) + [
+      link_flags: ['-Wl,--wrap=__assize_ask,--stack-first,-z,stack-size=%d' % cc.stackSize] + paths('-L/in/library%d/%s', ['lib' for it in archives]) + [
         '-Wl,' + it
         for it in cc.ldflags + std.flatMap(function(it) std.get(it, 'ldflags', []), cc.commonObjects) +
                   paths('/in/object%d/%s', [it.object for it in cc.commonObjects]) +

@@ -15,8 +15,11 @@ configure() {
     # shellcheck disable=SC2016
     echo 'echo "${1:-wasm32-unknown-wasi}"' >"$file" && touch -r configure "$file"
   done
+  # A hand-written script may know only one form of an option.
+  form=dis
+  if grep -q 'by GNU Autoconf' configure; then form='(en|dis)'; fi
   for feature in shared dependency-tracking nls; do
-    if grep -qE -e "--(en|dis)able-$feature" configure; then set -- "--disable-$feature" "$@"; fi
+    if grep -qE -e "--${form}able-$feature" configure; then set -- "--disable-$feature" "$@"; fi
   done
   # Autoconf's default would add debug information.
   CFLAGS=${CFLAGS--O2} CXXFLAGS=${CXXFLAGS--O2} ./configure --prefix=/usr/local "$@"

@@ -4,8 +4,7 @@
 
 #include "process.h"
 
-enum { SOCK_RDM = 7, SOCK_SEQPACKET, SOCK_RAW, TIOCGWINSZ };
-struct winsize { unsigned short ws_row, ws_col; };
+enum { SOCK_RDM = 7, SOCK_SEQPACKET, SOCK_RAW };
 #define clock_settime(...) posix_no()
 #define settimeofday(...) posix_no()
 #define ttyname_r(...) ENOTTY
@@ -14,4 +13,3 @@ struct winsize { unsigned short ws_row, ws_col; };
 #define socket(...) posix_no()
 #define bind(...) posix_no()
 #define listen(...) posix_no()
-#define sendto(...) posix_no()

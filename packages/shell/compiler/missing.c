@@ -20,11 +20,18 @@ WEAK int pause(void) FAIL(ENOSYS)
 WEAK int sigsuspend(const void *mask) FAIL(ENOSYS)
 WEAK int getrlimit(int resource, struct rlimit *to) { return to->rlim_cur = to->rlim_max = RLIM_INFINITY, 0; }
 WEAK int setrlimit(int resource, const struct rlimit *limit) FAIL(EPERM)
+WEAK int getpriority(int kind, unsigned id) { return 0; }
+WEAK int setpriority(int kind, unsigned id, int priority) FAIL(EPERM)
+WEAK int getdtablesize(void) { return 1024; }
+WEAK void flockfile(FILE *file) {}
+WEAK void funlockfile(FILE *file) {}
 
 WEAK int setuid(uid_t user) { return user == getuid() ? 0 : (errno = EPERM, -1); }
 WEAK int setgid(gid_t group) { return group == getgid() ? 0 : (errno = EPERM, -1); }
 WEAK int seteuid(uid_t user) { return setuid(user); }
 WEAK int setegid(gid_t group) { return setgid(group); }
+WEAK int setreuid(uid_t real, uid_t effective) { return -((~real && setuid(real)) || (~effective && setuid(effective))); }
+WEAK int setregid(gid_t real, gid_t effective) { return -((~real && setgid(real)) || (~effective && setgid(effective))); }
 WEAK int getgroups(int size, gid_t *groups) { return 0; }
 WEAK char *getlogin(void) { return getenv("LOGNAME"); }
 WEAK char *ttyname(int fd) { return errno = ENOTTY, NULL; }

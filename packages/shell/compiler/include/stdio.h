@@ -6,4 +6,5 @@
 #define P_tmpdir "/tmp"
 __EXTERN FILE *popen(const char *, const char *);
 __EXTERN int pclose(FILE *);
+__EXTERN void flockfile(FILE *), funlockfile(FILE *);
 #endif

@@ -8,4 +8,5 @@ __EXTERN int execv(const char *, char *const *), execvp(const char *, char *cons
 __EXTERN int execve(const char *, char *const *, char *const *);
 __EXTERN int setuid(uid_t), seteuid(uid_t), setgid(gid_t), setegid(gid_t), getgroups(int, gid_t *);
 __EXTERN char *getlogin(void), *ttyname(int);
+__EXTERN int setreuid(uid_t, uid_t), setregid(gid_t, gid_t), getdtablesize(void);
 #endif
