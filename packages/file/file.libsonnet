@@ -1,6 +1,6 @@
 function(assize, packages)
   local unix = packages.unix;
-  unix.program {
+  unix.configured {
     local this = self,
     name:: 'file',
     version:: '5.46',
@@ -12,22 +12,8 @@ function(assize, packages)
       debian: 'file/file_5.46.orig.tar.gz',
       hash: 'sha256-ycx3x8VgxUMTXtxVWvYJ1WGdvvARmX6YjOQKPXXYYIg=',
     },
-    only:: ['src/*', 'magic/Magdir/*', 'tests/*'],
-    copies:: { 'src/magic.h': 'src/magic.h.in' },
-    edits:: { 'src/magic.h': [['X.YY', std.strReplace(this.version, '.', '')]] },
-    config:: {
-      'config.h': unix.have(|||
-        ASCTIME_R ASPRINTF CTIME_R DPRINTF FCNTL_H GETLINE GETOPT_H GETOPT_LONG GMTIME_R INTTYPES_H LOCALTIME_R
-        MBRTOWC MBSTATE_T MEMMEM MKSTEMP PREAD STDINT_H STRCASESTR STRLCAT STRLCPY STRNDUP STRTOF STRUCT_OPTION
-        SYS_PARAM_H SYS_TIME_H UNISTD_H UTIME UTIME_H VASPRINTF WCHAR_H WCTYPE_H WCWIDTH
-      |||) + { BUILTIN_ELF: 1, ELFCORE: 1, VERSION: '"%s"' % this.version },
-    },
-    files:: unix.paths('src/%s.c', |||
-      apprentice ascmagic buffer cdf cdf_time compress der encoding file fmtcheck fsmagic funcs is_csv is_json is_simh
-      is_tar magic print readcdf readelf softmagic
-    |||),
-    include:: ['src'],
-    flags:: ['-DHAVE_CONFIG_H', '-DMAGIC="/usr/share/misc/magic"'],
+    configureFlags:: ['--datadir=/usr/share', 'ac_cv_func_fork=no'],
+    targets:: ['src magic.h', 'src file'],
     local magic = assize.derivation({
       name: 'file-magic',
       inputs: { file: this.executable, src: this.src, files: packages.tools.files },

@@ -1,6 +1,6 @@
 function(assize, packages)
   local unix = packages.unix;
-  unix.program {
+  unix.configured {
     name:: 'flac',
     version:: '1.5.0',
     description:: 'Encodes and decodes audio in the lossless FLAC format',
@@ -11,22 +11,8 @@ function(assize, packages)
       debian: 'flac/flac_1.5.0+ds.orig.tar.xz',
       hash: 'sha256-Udalv1o3tn+a+EfaoHwHCR9r8Vg9Wrt/uwZLxoQosPE=',
     },
-    only:: ['include/**', 'src/**'],
-    local version = self.version,
-    config:: {
-      'config.h': unix.have('BSWAP16 BSWAP32 FSEEKO ICONV INTTYPES_H LANGINFO_CODESET LROUND STDINT_H SYS_PARAM_H') + {
-        CPU_IS_BIG_ENDIAN: 0,
-        ENABLE_64_BIT_WORDS: 1,
-        FLAC__HAS_OGG: 0,
-        ICONV_CONST: '',
-        NDEBUG: 1,
-        PACKAGE_VERSION: '"%s"' % version,
-      },
-    },
-    files:: ['src/flac/*.c', 'src/libFLAC/*.c', 'src/share/*/*.c'],
-    exclude:: unix.paths('**/%s.c', '*_intrin_* charset_test iffscan makemap ogg_* win_utf8_io'),
-    include:: ['include', 'src/libFLAC/include'],
-    flags:: ['-DHAVE_CONFIG_H'],
+    configureFlags:: ['--disable-cpplibs', '--disable-multithreading', '--disable-ogg', '--disable-stack-smash-protection'],
+    targets:: ['src/libFLAC libFLAC.la', 'src/share', 'src/flac flac'],
     check:: self.test([
       self.run(['-8', '--verify', '--keep-foreign-metadata-if-present', '/in/lame/testcase.wav', '-o', '/out/a.flac']),
       self.run(['-d', '--keep-foreign-metadata-if-present', '/out/a.flac', '-o', 'a.wav']),

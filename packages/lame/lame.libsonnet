@@ -1,6 +1,6 @@
 function(assize, packages)
   local unix = packages.unix;
-  unix.program {
+  unix.configured {
     name:: 'lame',
     version:: '3.100',
     description:: 'Encodes and decodes MP3 audio',
@@ -11,19 +11,7 @@ function(assize, packages)
       debian: 'lame/lame_3.100.orig.tar.gz',
       hash: 'sha256-3f42yrhzeUA4riwSEFV600hXpLa9xRV4XR2p4XWx2h4=',
     },
-    only:: ['frontend/*', 'include/*', 'libmp3lame/**', 'mpglib/*', 'testcase.*'],
-    config:: {
-      'config.h': unix.have('ERRNO_H FCNTL_H GETTIMEOFDAY INTTYPES_H LIMITS_H MPGLIB STDINT_H UNISTD_H') + {
-        DECODE_ON_THE_FLY: 1,
-        STDC_HEADERS: 1,
-        USE_FAST_LOG: 1,
-        ieee754_float32_t: 'float',
-      },
-    },
-    files:: ['libmp3lame/*.c', 'mpglib/*.c'] +
-            unix.paths('frontend/%s.c', 'brhist console get_audio lame_main lametime main parse timestatus'),
-    include:: ['include', 'libmp3lame', 'mpglib'],
-    flags:: ['-DHAVE_CONFIG_H'],
+    targets:: ['mpglib', 'libmp3lame', 'frontend lame'],
     check:: self.test([
       self.run(['--nores', '/in/src/testcase.wav', '/out/a.mp3']),
       unix.equal('/out/a.mp3', '/in/src/testcase.mp3'),

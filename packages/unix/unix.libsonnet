@@ -110,6 +110,9 @@ function(assize, packages)
       }),
     },
 
+    configured:: self.program + (import 'configured.libsonnet')(assize, packages),
+    check:: (import 'check.libsonnet')(packages),
+
     // A copy of `src` with the patches `names` from `archive`, the `.debian.tar.xz` of a source package.
     withFixes(name, src, archive, names):: assize.derivation({
       name: name + '-fixed',
