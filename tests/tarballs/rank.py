@@ -9,7 +9,7 @@ entries = (dict(re.findall(r"^(\S+): (.*)", it, re.M)) for it in sys.stdin.read(
 packages = {it["Package"]: it for it in entries}
 sources = {name: it.get("Source", name).split()[0] for name, it in packages.items()}
 needs = {
-    name: {it for it in re.findall(r", ([\w.+-]+)", f", {row.get('Pre-Depends')}, {row.get('Depends')}") if it in packages}
+    name: packages.keys() & re.findall(r", ([\w.+-]+)", f", {row.get('Pre-Depends')}, {row.get('Depends')}")
     for name, row in packages.items()
 }
 users: Counter[str] = Counter()
