@@ -11,6 +11,7 @@
 #![forbid(unsafe_code)]
 
 mod client;
+mod connecting;
 mod firewall;
 mod names;
 mod paths;
@@ -28,7 +29,10 @@ use wasmtime::{
     Engine, ResourceLimiter, Result, Store,
     component::{Component, Linker, ResourceTable},
 };
-use wasmtime_wasi::{WasiCtx, WasiCtxBuilder, WasiCtxView, WasiView, p2::bindings::sync::Command};
+use wasmtime_wasi::{
+    WasiCtx, WasiCtxBuilder, WasiCtxView, WasiView,
+    p2::bindings::{sockets::network::IpSocketAddress, sync::Command},
+};
 use wasmtime_wasi_http::{
     WasiHttpCtx, WasiHttpCtxView, WasiHttpView, p2::bindings::sync::ProxyPre,
 };
@@ -77,6 +81,7 @@ impl Program {
         wasmtime_wasi::p2::add_to_linker_sync(&mut linker)?;
         wasmtime_wasi_http::p2::add_only_http_to_linker_sync(&mut linker)?;
         names::restrict(&mut linker)?;
+        connecting::keep_addresses(&mut linker)?;
         if let Some(files) = files {
             paths::restrict(&mut linker, &files)?;
         }
@@ -105,6 +110,8 @@ struct Guest {
     firewall: Firewall,
     /// The name that each DNS lookup asks for, by its index in `table`.
     lookups: HashMap<u32, String>,
+    /// The local address with which each TCP socket began to connect, by its index in `table`.
+    connecting: HashMap<u32, IpSocketAddress>,
     /// The descriptors that `paths.rs` has opened, by their indices in `table`.
     opened: HashMap<u32, paths::Opened>,
 }
@@ -125,6 +132,7 @@ fn new_store(engine: &Engine, host: Arc<dyn Host>) -> Result<Store<Guest>> {
         limiter,
         firewall,
         lookups: HashMap::new(),
+        connecting: HashMap::new(),
         opened: HashMap::new(),
     };
     let mut store = Store::new(engine, guest);

@@ -54,7 +54,7 @@ pub(crate) fn restrict(linker: &mut Linker<Guest>) -> Result<()> {
 }
 
 /// Separates the errors that the guest sees from those that make it trap.
-fn for_guest<T>(result: Result<T, SocketError>) -> Result<(Result<T, ErrorCode>,)> {
+pub(crate) fn for_guest<T>(result: Result<T, SocketError>) -> Result<(Result<T, ErrorCode>,)> {
     match result {
         Ok(value) => Ok((Ok(value),)),
         Err(error) => Ok((Err(error.downcast()?),)),
