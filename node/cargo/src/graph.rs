@@ -10,7 +10,7 @@ use protocol::glob::Glob;
 use serde_json::Value;
 
 use crate::{
-    Error, Kind, Locked, Options, Outline, Result,
+    Error, Kind, Locked, Options, Outline, Platform, Result,
     lock::Lock,
     manifest::{Dependency, Manifest, Phase},
     outline::{MANIFEST_FILE, entries, join, strings},
@@ -38,6 +38,7 @@ pub(crate) struct Graph {
     pub(crate) lock: Lock,
     pub(crate) nodes: BTreeMap<Key, Node>,
     pub(crate) roots: Vec<Key>,
+    target: Platform,
 }
 
 /// The request that enables all dependencies that are not optional.
@@ -55,6 +56,16 @@ struct Resolver<'r> {
 }
 
 impl Graph {
+    pub(crate) fn platform(&self, is_host: bool) -> Platform {
+        if is_host { Platform::HOST } else { self.target }
+    }
+
+    /// Returns `true` if a dependency is declared for the platform that would use it.
+    fn applies(&self, key: Key, dependency: &Dependency) -> bool {
+        let is_host = key.is_host || dependency.phase == Phase::Build;
+        dependency.platforms.contains(&self.platform(is_host))
+    }
+
     /// Returns `true` if a node has the feature `NAME` or `DEPENDENCY/NAME`.
     pub(crate) fn has_feature(&self, node: &Node, feature: &str) -> bool {
         let Some((name, feature)) = feature.split_once('/') else {
@@ -67,12 +78,13 @@ impl Graph {
     }
 
     pub(crate) fn resolve(
+        target: Platform,
         workspace: &Outline,
         root: &Value,
         options: &Options,
         fetch: &mut dyn FnMut(&Locked) -> Option<Outline>,
     ) -> Result<Self> {
-        let graph = Self { lock: Lock::read(workspace)?, nodes: [].into(), roots: vec![] };
+        let graph = Self { lock: Lock::read(workspace)?, nodes: [].into(), roots: vec![], target };
         let mut resolver = Resolver {
             graph,
             workspace,
@@ -209,7 +221,11 @@ impl Resolver<'_> {
             self.enable(key, |it| it.name == name)
         } else if let Some((name, _)) = request.split_once('/') {
             // `name?/feature` matches no dependency here.
-            if manifest.dependencies.iter().any(|it| it.name == name && it.is_optional) {
+            if manifest
+                .dependencies
+                .iter()
+                .any(|it| it.name == name && it.is_optional && self.graph.applies(key, it))
+            {
                 self.queue.push((key, format!("dep:{name}")));
                 self.queue.extend(manifest.features.get(name).map(|_| (key, name.into())));
             }
@@ -241,7 +257,10 @@ impl Resolver<'_> {
         let manifest = self.node(key).manifest.clone();
         let is_tested = self.options.tests && self.graph.roots.contains(&key);
         for (position, dependency) in manifest.dependencies.iter().enumerate() {
-            if !is_wanted(dependency) || dependency.phase == Phase::Development && !is_tested {
+            if !is_wanted(dependency)
+                || !self.graph.applies(key, dependency)
+                || dependency.phase == Phase::Development && !is_tested
+            {
                 continue;
             }
             let package = self.graph.lock.chosen(key.package, dependency)?;

@@ -1,4 +1,4 @@
-//! Computes the compilations of a Cargo workspace, as Cargo would for `wasm32-wasip1`.
+//! Computes the compilations of a Cargo workspace, as Cargo would for WASI.
 //!
 //! ```text
 //! outline.rs ─▶ manifest.rs, lock.rs ─▶ graph.rs: features ─▶ units.rs: arguments of rustc
@@ -21,6 +21,7 @@ use serde::{Deserialize, Serialize};
 
 pub use lock::Locked;
 pub use outline::{Outline, parse_toml};
+pub use platform::Platform;
 
 /// The equivalent of Cargo's command line.
 #[derive(Debug, Clone, Default, Deserialize)]
@@ -133,7 +134,18 @@ pub fn plan(
     options: &Options,
     fetch: &mut dyn FnMut(&Locked) -> Option<Outline>,
 ) -> Result<Plan> {
+    plan_for(Platform::default(), workspace, options, fetch)
+}
+
+/// Like [`plan`], for any target. Code that runs during the build is always for `wasm32-wasip1`.
+pub fn plan_for(
+    target: Platform,
+    workspace: &Outline,
+    options: &Options,
+    fetch: &mut dyn FnMut(&Locked) -> Option<Outline>,
+) -> Result<Plan> {
     let root = workspace.toml(outline::MANIFEST_FILE)?;
     let profiles = profile::Profiles::new(&root, options.profile.as_deref().unwrap_or("release"))?;
-    units::plan(&graph::Graph::resolve(workspace, &root, options, fetch)?, &profiles, options.tests)
+    let graph = graph::Graph::resolve(target, workspace, &root, options, fetch)?;
+    units::plan(&graph, &profiles, options.tests)
 }

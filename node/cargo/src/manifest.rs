@@ -7,7 +7,7 @@ use serde_json::Value;
 use crate::{
     Error, Kind, Outline, Result,
     outline::{MANIFEST_FILE, directory_of, elements, entries, join, strings},
-    platform,
+    platform::Platform,
 };
 
 /// Files next to a manifest that change often, but that no compilation reads.
@@ -19,7 +19,7 @@ pub(crate) struct Manifest {
     pub(crate) is_member: bool,
     /// The `[package]` table.
     pub(crate) package: Value,
-    /// The dependencies for our platform.
+    /// The dependencies for any of our platforms.
     pub(crate) dependencies: Vec<Dependency>,
     /// The directories of the path dependencies for all platforms.
     pub(crate) paths: Vec<String>,
@@ -43,6 +43,7 @@ pub(crate) struct Dependency {
     pub(crate) name: String,
     pub(crate) package: String,
     pub(crate) phase: Phase,
+    pub(crate) platforms: Vec<Platform>,
     pub(crate) requirement: Option<String>,
     /// The directory of a path dependency, relative to the workspace.
     pub(crate) path: Option<String>,
@@ -94,10 +95,10 @@ impl Manifest {
             lints: lints(&inherit(&toml["lints"], &workspace["lints"])["rust"]),
             files: Vec::new(),
         };
-        manifest.add_dependencies(&toml, workspace, true);
+        manifest.add_dependencies(&toml, workspace, &Platform::ALL);
         for (condition, table) in entries(&toml["target"]) {
-            let applies = platform::matches(condition).map_err(|e| invalid(e.to_string()))?;
-            manifest.add_dependencies(table, workspace, applies);
+            let platforms = Platform::matching(condition).map_err(|e| invalid(e.to_string()))?;
+            manifest.add_dependencies(table, workspace, &platforms);
         }
         manifest.add_targets(outline, &toml);
         manifest.select_files(outline);
@@ -117,7 +118,7 @@ impl Manifest {
         self.targets.iter().position(|target| kinds.contains(&target.kind))
     }
 
-    fn add_dependencies(&mut self, table: &Value, workspace: &Value, applies: bool) {
+    fn add_dependencies(&mut self, table: &Value, workspace: &Value, platforms: &[Platform]) {
         for (key, phase) in [
             ("dependencies", Phase::Normal),
             ("build-dependencies", Phase::Build),
@@ -140,10 +141,11 @@ impl Manifest {
                 }
                 let path = origin["path"].as_str().map(|path| join(base, path));
                 self.paths.extend(path.clone());
-                self.dependencies.extend(applies.then(|| Dependency {
+                self.dependencies.extend((!platforms.is_empty()).then(|| Dependency {
                     name: name.clone(),
                     package: origin["package"].as_str().unwrap_or(name).into(),
                     phase,
+                    platforms: platforms.to_vec(),
                     requirement: origin.as_str().or(origin["version"].as_str()).map(Into::into),
                     path,
                     is_git: origin["git"].is_string(),

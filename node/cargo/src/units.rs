@@ -8,7 +8,7 @@ use crate::{
     graph::{Graph, Key},
     manifest::{Phase, Target, variable},
     outline::strings,
-    platform::{self, TRIPLE},
+    platform::Platform,
     profile::{Profile, Profiles},
 };
 
@@ -128,6 +128,10 @@ impl Planner<'_> {
         let crate_name = target.name.replace('-', "_");
 
         let mut flags = [self.source_flags(key, target, is_test), profile.flags()].concat();
+        let platform = self.graph.platform(is_host);
+        flags.extend(
+            (platform != Platform::HOST).then(|| format!("--target={}", platform.triple())),
+        );
         let mut needs = BTreeSet::new();
         for (name, position) in self.externs(key, target.kind, is_test)? {
             let Unit { id, kind, needs: further, .. } = &self.plan.units[position];
@@ -182,10 +186,11 @@ impl Planner<'_> {
 
     fn script_settings(&mut self, key: Key, profile: &Profile) -> Result<Vec<String>> {
         let node = &self.graph.nodes[&key];
-        let mut variables = platform::variables();
+        let platform = self.graph.platform(key.is_host);
+        let mut variables = platform.variables();
         let mut set = |name: &str, value: &str| variables.insert(name.into(), value.into());
-        set("TARGET", TRIPLE);
-        set("HOST", TRIPLE);
+        set("TARGET", &platform.triple());
+        set("HOST", &Platform::HOST.triple());
         set("NUM_JOBS", "1");
         set("CARGO_ENCODED_RUSTFLAGS", "");
         set("PROFILE", self.profiles.base);

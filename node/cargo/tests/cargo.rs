@@ -40,10 +40,9 @@ fn text(value: &Value) -> &str {
 /// Leaves out code that runs during the build, which Cargo plans for another platform.
 fn compare(workspace: &str, command: &str, options: Value) {
     let directory = Path::new("../..").join(workspace);
-    let graph = cargo(
-        &directory,
-        &format!("{command} --target wasm32-wasip1 --unit-graph -Zunstable-options"),
-    );
+    let triple = options["target"].as_str().unwrap_or("wasm32-wasip1");
+    let graph =
+        cargo(&directory, &format!("{command} --target {triple} --unit-graph -Zunstable-options"));
     let is_compiled =
         |unit: &&Value| !unit["platform"].is_null() && unit["mode"] != "run-custom-build";
     let describe = |unit: &Value| {
@@ -64,14 +63,16 @@ fn compare(workspace: &str, command: &str, options: Value) {
     let expected: BTreeSet<_> =
         list(&graph["units"]).iter().filter(is_compiled).map(describe).collect();
 
-    let metadata = cargo(&directory, "metadata --format-version=1 --filter-platform=wasm32-wasip1");
+    let metadata =
+        cargo(&directory, &format!("metadata --format-version=1 --filter-platform={triple}"));
     let manifests: BTreeMap<_, _> = (list(&metadata["packages"]).iter())
         .map(|it| {
             ((text(&it["name"]), text(&it["version"])), Path::new(text(&it["manifest_path"])))
         })
         .collect();
+    let target = serde_json::from_value(triple.into()).unwrap();
     let options = serde_json::from_value(options).unwrap();
-    let plan = cargo_plan::plan(&outline(&directory), &options, &mut |it| {
+    let plan = cargo_plan::plan_for(target, &outline(&directory), &options, &mut |it| {
         manifests[&(&*it.name, &*it.version)].parent().map(outline)
     });
     let plan = plan.unwrap();
@@ -109,6 +110,11 @@ fn units_equal_those_of_cargo() {
         "tests/rust",
         "build --release -p shapes --no-default-features -F derive",
         json!({ "packages": ["shapes"], "noDefaultFeatures": true, "features": ["derive"] }),
+    );
+    compare(
+        "",
+        "build --release -p cli",
+        json!({ "packages": ["cli"], "target": "wasm32-wasip2" }),
     );
     compare("packages/stage0", "build --release", json!({}));
     compare("", "build --release -p cli", json!({ "packages": ["cli"] }));

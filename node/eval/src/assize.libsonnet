@@ -444,11 +444,16 @@ local rust = {
   rustflags:: [],
   // Runs rustc and clang in separate builds. The outputs are the same.
   keepIR:: false,
+  // Maps each `target` to the fields of this object that differ for it.
+  targets:: { 'wasm32-wasip1': {} },
+  // The directory of the C library.
+  libc:: '/in/std/lib/rustlib/wasm32-wasip1/lib/self-contained',
+  // The further `inputs` and `steps` that turn the linked module at `path` into a program.
+  finish(path):: { inputs: {}, steps: [] },
 
   local tools = this.cc.tools,
   local llvm(tool, args) = { run: below('/in/clang', this.cc.module), args: this.cc.argv(tool) + args },
   local rustc = below('/in/rustc', this.module),
-  local libc = '/in/std/lib/rustlib/wasm32-wasip1/lib/self-contained',
 
   // The differences between the passes of clang and those of the native rustc, at each level.
   local passes = {
@@ -474,12 +479,12 @@ local rust = {
   link(flags, to):: llvm('wasm-ld', [
     '-zstack-size=%d' % (8 * 1024 * 1024),
     '--stack-first',
-    libc + '/crt1-command.o',
+    this.libc + '/crt1-command.o',
     '/build/crate.o',
     '@/build/crate.link',
-  ] + flags + ['-L' + libc, '-lc', '-o', to]),
+  ] + flags + ['-L' + this.libc, '-lc', '-o', to]),
 
-  local options = ['packages', 'features', 'noDefaultFeatures', 'profile'],
+  local options = ['packages', 'features', 'noDefaultFeatures', 'profile', 'target'],
   local fields = options + ['env', 'limits', 'overrides', 'access'],
 
   local overrideOf(args, package) =
@@ -518,7 +523,9 @@ local rust = {
     local crates = { [u.id]: if isLinked then u.builds.whole else u.builds.metadata for u in needs };
     local program = if unit.kind == 'program' then 'bin/%s.wasm' % unit.name;
     local libraries = [l for u in [unit] + needs if isLinked && u.kind != 'script' for l in u.override.libraries];
-    local objects = if isLinked && !unit.isHost then this.commonObjects else [];
+    local compiler = if unit.isHost || !std.objectHas(args, 'target') then this else this + this.targets[args.target];
+    local objects = if isLinked && !unit.isHost then compiler.commonObjects else [];
+    local finish = if program == null then { inputs: {}, steps: [] } else compiler.finish('/out/' + program);
     {
       name: if program != null then unit.name else '%(name)s-%(version)s' % unit.from +
         get({ script: '-script', test: '-test-' + unit.name }, unit.kind, if unit.isHost then '-host' else ''),
@@ -528,16 +535,16 @@ local rust = {
       description: unit.env.CARGO_PKG_DESCRIPTION,
       mainProgram: program,
       env: unit.env + get(args, 'env', {}) + unit.override.env,
-      inputs: this.toolchain + numbered('library', libraries) + numbered('object', objects) + crates + {
+      inputs: compiler.toolchain + finish.inputs + numbered('library', libraries) + numbered('object', objects) + crates + {
         src: unit.src,
         [if unit.isHost then 'runtime']: this.runtime,
         [if script != null then 'script']: script.builds.whole,
         [if program != null then 'files']: tools.files,
       },
       steps:
-        this.compile(
+        compiler.compile(
           unit.flags + (if unit.kind == 'script' then [] else unit.override.flags) +
-          (if unit.isHost then ['--extern=std=/in/runtime/libhost.rmeta', '-Ldependency=/in/runtime'] else this.rustflags) +
+          (if unit.isHost then ['--extern=std=/in/runtime/libhost.rmeta', '-Ldependency=/in/runtime'] else compiler.rustflags) +
           (if !isLinked || unit.kind == 'macro' then ['--emit=metadata=%s.rmeta' % stem] else []),
           if isLinked then '/build/crate.o' else stem + '.o',
           unit.optLevel,
@@ -545,13 +552,13 @@ local rust = {
           else ['--build-script', '/in/script/lib%s.wasm' % script.id] + unit.scriptSettings + ['RUSTC=' + rustc, '--', rustc],
         ) +
         (if program == null then [] else [filesStep(['mkdir', '/out/bin'])]) +
-        if !isLinked then [] else [this.link(
+        if !isLinked then [] else [compiler.link(
           unit.ldflags + std.mapWithIndex(function(n, l) '/in/library%d/%s' % [n, l.library], libraries) +
           std.mapWithIndex(function(n, o) '/in/object%d/%s' % [n, o.object], objects) + ldflagsOf(objects) +
           (if unit.isHost then ['--wrap=stat'] else []) +
           (if unit.kind == 'macro' then ['/in/runtime/libplugin.o', '--export=_call'] else []),
           if program != null then '/out/' + program else stem + '.wasm',
-        )],
+        )] + finish.steps,
     } + only(args, ['limits', 'access']),
 
   // The derivation of a unit, and the one that is enough to compile dependent libraries.
@@ -609,10 +616,12 @@ local rust = {
   workspace:: located('rust.workspace', function(at, args)
     assert native.check('rust.workspace', args, fields + ['testArgs'], ['src']);
     local all = roots(at, args);
+    // Builds cannot run components.
+    local tests = roots(at, args { target: 'wasm32-wasip1' }, tests=true);
     {
       lib:: { [it.from.name]: it.builds.whole { dependencies:: it.dependencies } for it in all if it.kind != 'program' },
       // The first flag is the root of the crate.
-      checks:: { [it.flags[0][std.length('/in/src/'):]]: check(at, args, it) for it in roots(at, args, tests=true) },
+      checks:: { [it.flags[0][std.length('/in/src/'):]]: check(at, args, it) for it in tests },
     } + { [it.name]::: it.builds.whole for it in all if it.kind == 'program' }),
 
   // Returns one program of a workspace. Listing it fetches nothing.

@@ -2,10 +2,10 @@
 
 use std::rc::Rc;
 
-use cargo_plan::{Options, Outline};
+use cargo_plan::{Options, Outline, Platform};
 use jrsonnet_evaluator::{Error, ObjValueBuilder, Result, Val};
 use protocol::glob::Glob;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 use super::{
     Question, contents,
@@ -15,6 +15,14 @@ use super::{
     native::{self, Call},
     session::Session,
 };
+
+#[derive(Deserialize)]
+struct Arguments {
+    #[serde(default)]
+    target: Platform,
+    #[serde(flatten)]
+    options: Options,
+}
 
 /// The parts of a project's directory that are never sources.
 const NOT_SOURCES: [&str; 2] = ["target", "**/.git"];
@@ -58,7 +66,8 @@ pub(super) fn plan(session: &Rc<Session>, call: &Call<'_>) -> Result<Val> {
     let options = json::write(session, &call.value(1)?, None, &mut |token| {
         Err(session.fail(Fault::Text { handle: token.described() }))
     })?;
-    let options: Options = serde_json::from_str(&options).map_err(|e| failed(session, e, None))?;
+    let Arguments { target, options } =
+        serde_json::from_str(&options).map_err(|e| failed(session, e, None))?;
     let Val::Func(fetch) = call.value(2)? else { return Ok(Val::Null) };
 
     let mut first_error = None;
@@ -84,7 +93,7 @@ pub(super) fn plan(session: &Rc<Session>, call: &Call<'_>) -> Result<Val> {
     // The library that a group has pinned may be older.
     let takes_vendored = fetch.params_len() > 1;
     let plan = workspace.and_then(|workspace| {
-        cargo_plan::plan(&workspace, &options, &mut |package| {
+        cargo_plan::plan_for(target, &workspace, &options, &mut |package| {
             let found = match takes_vendored {
                 true => native::apply(&fetch, &(to_jsonnet(package), vendored.clone())),
                 false => native::apply(&fetch, &(to_jsonnet(package),)),
