@@ -28,6 +28,8 @@ local assize = import 'assize.libsonnet';
     commonObjects:: (import 'system/system.libsonnet').c($.cc),
   },
 
+  shell:: (import 'shell/shell.libsonnet')(assize, $),
+
   // The packages that need a compiler which no registry has. A group builds these, too.
   hiddenPackages:: ['gofmt', 'rg', 'fd', 'hexyl', 'tokei', 'difft', 'resvg-source', 'ruff', 'typst'],
 
@@ -47,6 +49,7 @@ local assize = import 'assize.libsonnet';
 + (import 'sets/c.libsonnet')
 + (import 'sets/apps.libsonnet')
 + (import 'sets/prebuilt.libsonnet')
++ (import 'sets/network.libsonnet')
 + (import 'sets/go.libsonnet')
 + (import 'sets/rust.libsonnet')
 // The names that other package managers use.

@@ -35,6 +35,12 @@ fn set_builds_from_lock_files() {
 
 #[test]
 #[ignore = "needs the package set"]
+fn set_runs_scripts_and_makefiles() {
+    follow("docs/packaging/shell.md", "set");
+}
+
+#[test]
+#[ignore = "needs the package set"]
 fn set_draws_figure() {
     follow("docs/packaging/examples/figure.md", "set");
 }
@@ -83,6 +89,31 @@ fn set_is_built_in() {
     assert_eq!(sandbox.ok(["eval"]), sandbox.ok(["eval", "-f", packages.to_str().unwrap()]));
     let checks = sandbox.ok(["build", "--builtin", "--all", "--dry-run"]);
     assert!(checks.contains("mkdocs.check") && !checks.contains("to build"), "{checks}");
+}
+
+#[test]
+#[ignore = "needs the package set"]
+fn set_builds_with_sockets() {
+    follow("docs/packaging/sockets.md", "set");
+}
+
+/// Runs a class of the tests in `sockets/`, which start servers on this machine.
+fn use_sockets(class: &str, store: &str) {
+    let sandbox = Sandbox::new(env!("CARGO_BIN_EXE_assize")).with_home(&cache().join(store));
+    sandbox.configure("{ baselineCompiler: false, share: [] }");
+    sandbox.script(&format!("python3 -B {:?} {class}", repository().join("tests/sockets")));
+}
+
+#[test]
+#[ignore = "needs the package set, and openssl"]
+fn set_uses_sockets() {
+    use_sockets("Set", "set");
+}
+
+#[test]
+#[ignore = "needs the Rust compiler"]
+fn rust_uses_sockets() {
+    use_sockets("Rust", "rust/home");
 }
 
 #[test]

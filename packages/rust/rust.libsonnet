@@ -1,5 +1,5 @@
 // The Rust compiler and its standard library. README.md explains where they come from.
-function(assize, cc, tools)
+function(assize, cc, tools, wasip2=error 'rust: the target wasm32-wasip2 needs `packages.wasip2`')
   local pinned(name) = assize.fetch({ name: name } + (import 'files.json')[name]);
   local library = tools.unpack({ name: 'rust-std-source', archive: pinned('rust-std-src-1.95.0.tar') });
   local files(args) = { run: '/in/files', args: ['files'] + args };
@@ -21,6 +21,8 @@ function(assize, cc, tools)
       super.commonObjects + if super.commonObjects == [] then [] else [(import '../system/system.libsonnet').rust(rust)],
     rustc:: pinned('rustc-1.95.0.wasm'),
     std:: tools.unpack({ name: 'rust-std', archive: pinned('rust-std-1.95.0.tar') }),
+    stdWasip2:: tools.unpack({ name: 'rust-std-wasip2', archive: pinned('rust-std-wasip2-1.95.0.tar') }),
+    targets+:: { 'wasm32-wasip2': wasip2.rust(rust.stdWasip2) },
 
     runtime:: assize.derivation({
       name: 'rust-runtime',

@@ -5,7 +5,7 @@ local assize = import 'assize.libsonnet';
   local packages = self,
 
   // Hidden, because no registry has the compiler; see rust/README.md.
-  rust:: (import '../rust/rust.libsonnet')(assize, packages.cc, packages.tools),
+  rust:: (import '../rust/rust.libsonnet')(assize, packages.cc, packages.tools, packages.wasip2),
 
   difft:: (import '../difftastic/difftastic.libsonnet')(assize, packages),
   fd:: (import '../fd/fd.libsonnet')(assize, packages),

@@ -17,6 +17,14 @@ interrupt() {
   status wait $!
 }
 
+# Starts a server until the task ends, and waits until it listens on $PORT.
+serve() {
+  "$@" >/dev/null 2>&1 &
+  # shellcheck disable=SC2064
+  trap "kill $!; wait" EXIT
+  until (: <>"/dev/tcp/127.0.0.1/$PORT") 2>/dev/null; do kill -0 $! && sleep 0.05 || return; done
+}
+
 # Runs $TEST with the variables that the Makefile of a GNU program sets.
 gnu_test() {
   local top=${PWD%/tests}

@@ -1,0 +1,59 @@
+// curl with Mbed TLS, Debian's fixes and Mozilla's root certificates.
+function(assize, packages) packages.shell.program {
+  local this = self,
+  local tools = packages.tools,
+  local unix = packages.unix,
+  name:: 'curl',
+  version:: '8.14.1',
+  description:: 'Transfers data with HTTP, HTTPS, FTP and other protocols',
+  license:: 'curl AND MPL-2.0',
+  homepage:: 'https://curl.se/',
+  updates:: 'debian:curl',
+  archive:: {
+    debian: 'curl/curl_%s.orig.tar.gz' % this.version,
+    hash: 'sha256:6766ada7101d292b42b8b15681120acd68effa4a9660935853cf6d61f0d984d4',
+  },
+  fixes:: {
+    debian: 'curl/curl_%s-2+deb13u7.debian.tar.xz' % this.version,
+    hash: 'sha256:e0f627ee2b9ae61078b2835edc25c8b94a0b57e180a1bc72dd8636ef260c370b',
+  },
+  // Applies the whole series, except for the patches that adapt the build to Debian.
+  local upstream = super.src,
+  src:: packages.shell.run({
+    name: 'curl-fixed',
+    inputs: { files: tools.files, src: upstream, debian: tools.unpack({ name: 'curl-debian', archive: assize.fetch(this.fixes), strip: 1 }) },
+    script: |||
+      cp -R /in/src/. /out
+      /in/files patch /out $(sed -E '/^(#|$|ZZZ|build-|11_omit)/d; s,^,/in/debian/patches/,' /in/debian/patches/series)
+    |||,
+  }),
+  // A directory with cacert.pem. This copy of the list is more recent than Debian's.
+  certificates:: tools.unpack({
+    name: 'root-certificates',
+    archive: assize.fetch({
+      pypi: 'certifi==2026.10.19.post1',
+      hash: 'sha256:1324c476b4811eff41a8bc2122cd0bbd4d9c7234c725446d99ab1612b3a7fdd2',
+    }),
+    strip: 1,
+    only: ['cacert.pem'],
+  }),
+
+  sockets:: true,
+  access:: {
+    connect: ['*'],
+    env: unix.words('PWD ALL_PROXY HTTPS_PROXY NO_PROXY all_proxy http_proxy https_proxy no_proxy'),
+  },
+  dependencies:: [packages.mbedtls, packages.zlib],
+  inputs:: { certificates: this.certificates },
+  // `--with-ca-embed` would need Perl to write this file.
+  preparePhase:: |||
+    printf '%s\n' 'const unsigned char curl_ca_embed[] = {' '#embed "/in/certificates/cacert.pem"' ', 0};' >src/tool_ca_embed.c
+  |||,
+  configureFlags:: ['--with-mbedtls', '--with-zlib', '--enable-ipv6', 'CPPFLAGS=-DCURL_CA_EMBED'] +
+                   unix.paths('--without-%s', 'ca-bundle ca-path libpsl') +
+                   unix.paths('--disable-%s', 'docs socketpair threaded-resolver unix-sockets'),
+  buildPhase:: 'make -C lib libcurl.la; make -C src curl',
+  installPhase:: 'mkdir /out/bin; cp src/curl /out/bin',
+
+  check:: packages.wasip2.check(this, ['libcurl/' + this.version, 'mbedTLS', 'ISRG Root X1']),
+}

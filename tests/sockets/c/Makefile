@@ -1,0 +1,2 @@
+all: probe streams
+install: ; cp probe streams $(PREFIX)/bin
