@@ -518,7 +518,7 @@ class Shell(Program):
 
     IMPORTS = {
         **{function: ([I64 if it else I32 for it in wide], [I32] * (function != "proc_exit")) for function, (_, wide) in FUNCTIONS.items()},
-        "process_spawn": ([I32] * 6, [I32]), "pipe_open": ([I64], [I64]),
+        "sched_yield": ([], [I32]), "process_spawn": ([I32] * 6, [I32]), "pipe_open": ([I64], [I64]),
     }
 
     def __init__(self):

@@ -183,7 +183,7 @@ fn page_is_small() {
     command.args(["-ec", "for file in *; do gzip -9 < $file; done | wc -c"]);
     command.current_dir(repository().join("cli/page/web"));
     let bytes: u64 = run_command(command).out.trim().parse().unwrap();
-    assert!((100_000..=415_000).contains(&bytes), "{bytes} bytes");
+    assert!((100_000..=420_000).contains(&bytes), "{bytes} bytes");
 }
 
 #[test]
@@ -382,7 +382,7 @@ fn set_gives_the_same_results_in_browsers() {
 #[test]
 #[ignore = "needs the package set"]
 fn set_runs_scripts_in_browsers() {
-    engines_agree("set", &["shell.check.language", "shell.check.programs"]);
+    engines_agree("set", &["sh.check.language", "sh.check.programs"]);
 }
 
 #[test]

@@ -475,7 +475,7 @@ macro_rules! define_methods {
         impl Guest {$(
             pub fn $name(&mut self, memory: &mut dyn Memory, $($arg: $type),*) -> Result<u32, End> {
                 let number = const { number(stringify!($name)) };
-                self.call(memory, number, &[$($arg as u64),*], &|guest, mem| Ok(calls::$name(guest, mem, $($arg),*)?))
+                self.call(memory, number, &[$($arg as u64),*], &|guest, mem| calls::$name(guest, mem, $($arg),*).map_err(Fault::from))
             }
         )*}
     };
