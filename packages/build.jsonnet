@@ -28,7 +28,8 @@ local assize = import 'assize.libsonnet';
     commonObjects:: (import 'system/system.libsonnet').c($.cc),
   },
 
-  shell:: (import 'shell/shell.libsonnet')(assize, $),
+  // In a project, the name `shell` belongs to `assize shell`.
+  sh:: (import 'shell/shell.libsonnet')(assize, $),
 
   // The packages that need a compiler which no registry has. A group builds these, too.
   hiddenPackages:: ['gofmt', 'rg', 'fd', 'hexyl', 'tokei', 'difft', 'resvg-source', 'ruff', 'typst'],

@@ -47,7 +47,7 @@ fn store_with_clang() -> &'static Path {
             "xz",
             "quickjs",
             "libcxx",
-            "shell.check.programs",
+            "sh.check.programs",
         ]);
         // The engine may have changed since these packages were built.
         sandbox.ok(["build", "-f", &packages(), "--rebuild", "hello"]);
@@ -117,14 +117,14 @@ fn lua_runs_and_builds() {
 #[test]
 fn scripts_are_reproducible_and_name_their_failures() {
     let sandbox = sandbox();
-    for check in ["shell.check.language", "shell.check.programs"] {
+    for check in ["sh.check.language", "sh.check.programs"] {
         build(&sandbox, check);
         sandbox.ok(["build", "-f", &packages(), "--rebuild", check]);
     }
     sandbox.ok(["add", "packages", "builtin"]);
     sandbox.write(
         "build.jsonnet",
-        "(import '@packages').shell.run({ name: 'a', script: importstr 'a.sh' })",
+        "(import '@packages').sh.run({ name: 'a', script: importstr 'a.sh' })",
     );
     for (script, message) in [
         ("\u{feff}true\r\n\r\nfalse | cat\r\n", "line 3: exit code 1: false | cat"),

@@ -39,7 +39,7 @@ local assize = import 'assize.libsonnet';
 local packages = import '@packages';
 {
   // Runs `configure` if there is one, and then `make`, `make check` and `make install`.
-  'NAME': packages.shell.program {
+  'NAME': packages.sh.program {
     name:: 'NAME',
     version:: '0.1.0',
     description:: 'a new program',

@@ -1,5 +1,5 @@
 // curl with Mbed TLS, Debian's fixes and Mozilla's root certificates.
-function(assize, packages) packages.shell.program {
+function(assize, packages) packages.sh.program {
   local this = self,
   local tools = packages.tools,
   local unix = packages.unix,
@@ -19,7 +19,7 @@ function(assize, packages) packages.shell.program {
   },
   // Applies the whole series, except for the patches that adapt the build to Debian.
   local upstream = super.src,
-  src:: packages.shell.run({
+  src:: packages.sh.run({
     name: 'curl-fixed',
     inputs: { files: tools.files, src: upstream, debian: tools.unpack({ name: 'curl-debian', archive: assize.fetch(this.fixes), strip: 1 }) },
     script: |||

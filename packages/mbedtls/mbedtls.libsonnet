@@ -1,5 +1,5 @@
 // Mbed TLS without its own sockets, so that one library serves both versions of WASI.
-function(assize, packages) packages.shell.library {
+function(assize, packages) packages.sh.library {
   local this = self,
   name:: 'mbedtls',
   version:: '3.6.7',
@@ -25,9 +25,9 @@ function(assize, packages) packages.shell.library {
   checkPhase:: '',
   installPhase:: 'mkdir /out/lib /out/include; cp library/*.a /out/lib; cp -R include/mbedtls include/psa /out/include',
 
-  check:: packages.shell.run({
+  check:: packages.sh.run({
     name: 'mbedtls-check',
-    inputs: packages.shell.compiler { dependencies:: [this] }.inputs { src: this.src },
+    inputs: packages.sh.compiler { dependencies:: [this] }.inputs { src: this.src },
     script: 'cc /in/src/programs/test/selftest.c -lmbedx509 -lmbedcrypto -o selftest; ./selftest',
   }),
 }

@@ -50,7 +50,7 @@ function(assize, packages)
     inputs:: numbered('headers', headers) + numbered('library', archives) + numbered('object', cc.commonObjects) + {
       clang: cc.clang,
       sysroot: cc.sysroot,
-      make: packages.shell.make,
+      make: packages.sh.make,
       cc: assize.derivation({
         name: 'cc',
         inputs: { files: packages.tools.files, driver: assize.source('compiler/cc.sh') },

@@ -1,6 +1,6 @@
 // Packages that use their own `configure` and Makefile.
 function(assize, packages)
-  local shell = packages.shell, tools = packages.tools;
+  local shell = packages.sh, tools = packages.tools;
   local command(name, args) = std.join(' ', [name] + std.map(std.escapeStringBash, args));
 
   // The compiler already finds each library, so these files only say that it exists.

@@ -24,9 +24,9 @@ function(assize, packages)
     },
 
     run(args)::
-      assert std.objectHasAll(args, 'script') : 'shell.run: `script` is missing';
-      assert !std.objectHasAll(args, 'steps') : 'shell.run: for several `steps`, use `assize.derivation` with `shell.step`';
-      assert !std.objectHas(std.get(args, 'inputs', {}), 'shell') : 'shell.run: the input `shell` is the shell itself';
+      assert std.objectHasAll(args, 'script') : 'sh.run: `script` is missing';
+      assert !std.objectHasAll(args, 'steps') : 'sh.run: for several `steps`, use `assize.derivation` with `sh.step`';
+      assert !std.objectHas(std.get(args, 'inputs', {}), 'shell') : 'sh.run: the input `shell` is the shell itself';
       assize.derivation({ [it]: args[it] for it in std.objectFields(args) if it != 'script' } + {
         inputs+: shell.inputs,
         steps: [shell.step(args.script)],

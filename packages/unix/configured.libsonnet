@@ -9,7 +9,7 @@ function(assize, packages) {
   files:: [],
   setjmp:: true,
 
-  executable:: packages.shell.program {
+  executable:: packages.sh.program {
     name:: this.name,
     mainProgram:: 'bin/%s.wasm' % this.name,
     src:: this.tree,

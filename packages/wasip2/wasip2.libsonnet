@@ -38,7 +38,7 @@ function(assize, packages)
       }),
     },
 
-    // The changes to `shell.compiler`.
+    // The changes to `sh.compiler`.
     compiler:: {
       cc+:: { target:: 'wasm32-wasip2', sysroot:: this.sysroot },
       settings+:: { link_flags+: ['-fuse-ld=lld'] },
@@ -87,7 +87,7 @@ function(assize, packages)
     },
 
     // A check that a package's program is a component that contains `texts`. A build cannot run it.
-    check(package, texts):: packages.shell.run({
+    check(package, texts):: packages.sh.run({
       name: package.name + '-check',
       inputs: { src: package },
       env: { PROGRAM: '/in/src/%s.wasm' % package.mainProgram },

@@ -1,5 +1,5 @@
 // webfs, with Debian's fixes.
-function(assize, packages) packages.shell.program {
+function(assize, packages) packages.sh.program {
   local this = self,
   local unix = packages.unix,
   name:: 'webfsd',

@@ -99,10 +99,10 @@ fn rust_and_c_are_compiled_on_the_cluster() {
 #[ignore = "needs the package set"]
 fn set_runs_scripts_on_the_cluster() {
     let site = Site::justbuild();
-    site.sandbox.write("build.jsonnet", "local packages = import '@packages'; { a: packages.shell.run({
+    site.sandbox.write("build.jsonnet", "local packages = import '@packages'; { a: packages.sh.run({
       name: 'a', inputs: { figlet: packages.figlet }, script: 'echo TIME $$ $RANDOM | figlet >/out/a' }) }");
     site.ok(&format!("alice add packages builtin; use alice; export ASSIZE_HOME={:?}
-        assize build --builtin figlet shell.inputs.shell
+        assize build --builtin figlet sh.inputs.shell
         mkdir -p config/assize; cp alice/config.jsonnet config/assize; sed -i \"s/TIME/$(date +%s)/\" build.jsonnet
         XDG_CONFIG_HOME=$PWD/config says 0 assize build a; has 'built a on the cluster'
         assize build a --no-substitute | cmp <(grep ^nar: said)", tests::cache().join("set")));

@@ -53,9 +53,9 @@ def setUpModule():
 class Handler(http.server.BaseHTTPRequestHandler):
     protocol_version = "HTTP/1.1"
 
-    def answer(self, status, body=b"", headers={}):
+    def answer(self, status, body=b"", headers=()):
         self.send_response(status)
-        for header in ({"Content-Length": len(body)} | headers).items():
+        for header in ({"Content-Length": len(body)} | dict(headers)).items():
             self.send_header(*header)
         self.end_headers()
         with contextlib.suppress(ConnectionError):
@@ -129,7 +129,8 @@ class Set(unittest.TestCase):
         run("assize run c --program bin/streams --dir c -- c/Makefile | cmp - c/Makefile")
 
     def test_installation_asks_for_network(self):
-        self.assertRegex(run("assize install -f . curl --as unapproved 2>&1", 1), rb"(?s)needs your permission.*connect")
+        said = run("assize install -f . curl --as unapproved 2>&1", 1)
+        self.assertRegex(said, rb"(?s)needs your permission.*connect")
 
     def test_https_needs_matching_certificate(self):
         for version in [ssl.TLSVersion.TLSv1_2, ssl.TLSVersion.TLSv1_3]:
@@ -144,7 +145,8 @@ class Set(unittest.TestCase):
 
     def test_embedded_roots_are_used(self):
         self.assertGreater(run(f"{self.curl} --dump-ca-embed").count(b"BEGIN CERTIFICATE"), 100)
-        self.assertIn(b"embedded CA bundle", run(f"{self.curl} -v --no-silent {self.serve(ssl.TLSVersion.TLSv1_3)} 2>&1", 60))
+        said = run(f"{self.curl} -v --no-silent {self.serve(ssl.TLSVersion.TLSv1_3)} 2>&1", 60)
+        self.assertIn(b"embedded CA bundle", said)
 
     def test_refused_socket_has_address(self):
         self.assertIn(b"(7) Failed to connect", run(f"{self.curl} {HOST}:{free_port()} 2>&1", 7))

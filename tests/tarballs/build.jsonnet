@@ -2,7 +2,7 @@
 local packages = import '../../packages/build.jsonnet';
 local words = packages.unix.words;
 
-local release(hash, file) = packages.shell.library {
+local release(hash, file) = packages.sh.library {
   local name = std.split(file, '_')[0],
   name:: name,
   version:: std.split(std.split(file, '_')[1], '.orig')[0],

@@ -1,6 +1,6 @@
 // The checks of the shell. tests/packages.rs has those in which a build must fail.
 function(assize, packages)
-  local shell = packages.shell;
+  local shell = packages.sh;
   {
     language: shell.run({ name: 'shell-language', script: importstr 'language.sh' }),
 

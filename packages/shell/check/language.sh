@@ -31,5 +31,6 @@ gives 67108864 'truncate -s 64M large; cat large | cat >copy; stat -c %s copy; r
 gives '511 refused' 'exec 511>&1; echo 511 >/dev/fd/511; (exec 512>&1) 2>&- || echo refused'
 gives 'ok refused' 'echo "#!/bin/true" >1; for n in 1 2 3 4; do echo "#!/build/$n" >$((n + 1)); done
   ./4 && echo ok; ./5 2>&- || echo refused'
+gives 'a b0' 'printf %s "$(echo a; echo b)"; echo $?'
 gives ff0a '/bin/echo "$(printf "\377")" | od -An -tx1 | tr -d " "'
 exit "${failed-0}"
