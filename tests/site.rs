@@ -382,7 +382,19 @@ fn set_gives_the_same_results_in_browsers() {
 #[test]
 #[ignore = "needs the package set"]
 fn set_runs_scripts_in_browsers() {
-    engines_agree("set", &["sh.check.language", "sh.check.programs"]);
+    let sandbox = Sandbox::new(ASSIZE).with_home(&cache().join("set"));
+    sandbox.configure("{ baselineCompiler: false, share: [] }");
+    // As sources, these programs are not compiled again.
+    sandbox.write("build.jsonnet", "local assize = import 'assize.libsonnet';
+        local check = ((import '@packages') { [it]: assize.source(it) for it in ['awk', 'figlet', 'lua'] } + {
+          sh+: { inputs: { shell: assize.source('shell') }, make: assize.source('make') } }).sh.check;
+        { language: check.language, programs: check.programs }");
+    sandbox.script("for it in awk figlet lua sh.make sh.inputs.shell; do assize build --builtin $it -o ${it##*.}; done
+        assize add packages builtin; assize site site --hidden --no-traces");
+    for browser in ["chromium", "firefox"] {
+        let (failed, builds) = rebuild_in(browser, &sandbox, "900");
+        assert!(failed.is_empty() && builds > 2, "{browser}: {failed:#?}");
+    }
 }
 
 #[test]
