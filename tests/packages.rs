@@ -121,11 +121,11 @@ fn scripts_are_reproducible_and_name_their_failures() {
         build(&sandbox, check);
         sandbox.ok(["build", "-f", &packages(), "--rebuild", check]);
     }
-    sandbox.ok(["add", "packages", "builtin"]);
     sandbox.write(
         "build.jsonnet",
         "(import '@packages').sh.run({ name: 'a', script: importstr 'a.sh' })",
     );
+    sandbox.ok(["add", "packages", "builtin"]);
     for (script, message) in [
         ("\u{feff}true\r\n\r\nfalse | cat\r\n", "line 3: exit code 1: false | cat"),
         ("\nf() {\n  cat x\n}\nf", "line 3: exit code 1: cat x"),
