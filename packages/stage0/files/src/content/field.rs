@@ -333,6 +333,12 @@ mod tests {
         assert!(text(b"{\"l\": [[[[", "k").is_err());
     }
 
+    #[test]
+    fn huge_number_is_skipped() {
+        check(r#"{"l": 1e501, "k": "v"}"#, Ok(Some("v")));
+        agree(r#"{"l": 1e501}"#).unwrap();
+    }
+
     proptest! {
         /// Checks that `serde_json` accepts the same documents and finds the same text.
         #[test]
@@ -354,7 +360,11 @@ mod tests {
     }
 
     fn agree(document: &str) -> Result<(), TestCaseError> {
-        let theirs: Option<Value> = serde_json::from_str(document).ok();
+        let theirs: Option<Value> = match serde_json::from_str(document) {
+            // JSON sets no limit for numbers, so this error says nothing about the document.
+            Err(error) if error.to_string().starts_with("number out of range") => return Ok(()),
+            result => result.ok(),
+        };
         let ours = text(document.as_bytes(), "k");
         match (&ours, &theirs) {
             (Ok(None), Some(Value::Object(fields))) => prop_assert!(!fields.contains_key("k")),
