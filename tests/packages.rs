@@ -132,6 +132,7 @@ fn scripts_are_reproducible_and_name_their_failures() {
         ("\necho false >b\n. ./b", "./b: line 1: exit code 1: false"),
         ("\n{ :; } >no/a\n:", "line 2: exit code 1"),
         ("truncate -s 65M a; cat a | { echo; dd of=b bs=1M; } | head -1 || true", "a pipe holds"),
+        ("true\nfalse && x\n\n# c\n", "line 2: exit code 1: false && x"),
         ("\nnothing", "line 2: nothing: not found"),
         ("\necho $nothing", "line 2: nothing: parameter not set"),
         ("\nfi", "line 2: syntax error"),

@@ -86,6 +86,8 @@ function(assize, packages, missing)
           // A trap for ERR must know the line of a pipeline, and the file that `.` is reading.
           ['pipelen++;', 'if (pipelen++, lp->n->type == NCMD) lineno = lp->n->ncmd.linno;'],
           ['in_trap_ERR = 1;', 'in_trap_ERR = 1; setvar0("FAILED_FILE", g_parsefile->pf_fd > 0 ? commandname : NULL);'],
+          // After `exit` or a syntax error, a trap for EXIT cannot rely on the line.
+          ['e = exception_type;\n\t\ts = state;', 'e = exception_type; s = state; if (e != EXEND) setvar0("ENDED_EARLY", "1");'],
           // As in other shells, `set -e` covers the redirection of a compound command.
           ['(n->nredir.n, flags & EV_TESTED);\n\t\t}', '(n->nredir.n, flags & EV_TESTED); } else checkexit = ~flags & EV_TESTED;'],
           // Only a builtin can signal the shell.

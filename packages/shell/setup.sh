@@ -18,11 +18,14 @@ link_programs() {
 mkdir /tmp/.bin 2>/dev/null && link_programs
 
 report_failure() {
-  case $- in *e*) ;; *) return ;; esac
   local text=$script_text
   [ ! -f "${FAILED_FILE-}" ] || text=$(/bin/cat "$FAILED_FILE")
   echo "${FAILED_FILE-$0}: line $2: exit code $1: $(printf '%s\n' "$text" | /bin/sed -n "$2s/^ *//p")" >&2
 }
-trap 'report_failure $? $LINENO' ERR
+on_error() { case $- in *e*) trap_has_reported=1 && report_failure "$@" ;; esac; }
+# A final `false && command` fails the script, but does not raise ERR.
+on_exit() { [ "$1" = 0 ] || [ -n "${ENDED_EARLY-}${trap_has_reported-}" ] || { unset FAILED_FILE && report_failure "$@"; }; }
+trap 'on_error $? $LINENO' ERR
+trap 'on_exit $? $LINENO' EXIT
 set -eEuo pipefail
 cd /build
