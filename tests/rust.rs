@@ -118,6 +118,26 @@ fn workspace_with_macros_and_scripts_is_reproducible() {
 
 #[test]
 #[ignore = "needs the compiler"]
+fn program_runs_in_a_script() {
+    let sandbox = with_compiler("");
+    let main = r#"
+        use std::{env, fs, io};
+        fn main() -> Result<(), Box<dyn std::error::Error>> {
+            let args: Vec<_> = env::args().collect();
+            let word = env::var("WORD")?;
+            io::copy(&mut io::stdin(), &mut io::stdout())?;
+            print!("{}{word}", fs::read_to_string(&args[1])?);
+            eprint!("{word}");
+            fs::write(&args[2], word)?;
+            std::process::exit(env::var("STATUS")?.parse()?)
+        }"#;
+    write_package(&sandbox, "[[bin]]\nname = 'child'\npath = 'src/main.rs'", main);
+    let check = "(import '@packages').sh.check.child((import 'build.jsonnet').child)";
+    sandbox.write("check.jsonnet", check).ok(["build", "-f", "check.jsonnet"]);
+}
+
+#[test]
+#[ignore = "needs the compiler"]
 fn change_rebuilds_crates_until_an_output_is_equal() {
     let sandbox = with_compiler("");
     copy_workspace(&sandbox).write("patched/README", "");

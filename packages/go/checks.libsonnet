@@ -9,6 +9,7 @@ function(assize, packages, go)
   {
     hello: prints(sample('hello'), ['hello from go%s on wasip1/wasm' % go.version]),
     vendored: prints(sample('vendored'), ['example.org/greeting@v1.2.3/greeting.go']),
+    child: packages.sh.check.child(sample('child')),
     features: prints(sample('features', features), [
       'embed: [text/shown.txt] [text/_hidden.txt text/shown.txt]',
       'assembly: 42',

@@ -10,6 +10,15 @@ function(assize, packages)
       script: importstr 'programs.sh',
     }),
 
+    interpreters: shell.run({
+      name: 'shell-interpreters',
+      inputs: { [it]: packages[it] for it in ['js-yaml', 'perl', 'python', 'resvg', 'tabulate'] } + { check: assize.source('child.sh') },
+      script: importstr 'interpreters.sh',
+    }),
+
+    // For the tests of Rust and Go. child.sh describes `program`.
+    child(program):: shell.run({ name: 'shell-child', inputs: { program: program }, script: importstr 'child.sh' }),
+
     // A release that finds a library of the set, and installs data.
     package: shell.run({
       name: 'shell-package',

@@ -1,0 +1,3 @@
+module example.org/child
+
+go 1.24
