@@ -1,19 +1,33 @@
 function(assize, packages)
   local unix = packages.unix;
-  unix.configured {
-    name:: 'bc',
+  local archive = { debian: 'bc/bc_1.07.1.orig.tar.gz', hash: 'sha256-Yq38qJsKHAFkws3KWcohDB1Ew//Eba+ZMc9JQmZMsCo=' };
+  local release = {
     version:: '1.07.1',
+    archive:: archive,
+    local version = self.version,
+    config:: { 'config.h': unix.configure('bc', archive).macros { VERSION: '"%s"' % version } },
+    files:: ['bc/*.c', 'lib/number.c'],
+    include:: ['bc', 'h'],
+  };
+  unix.program + release {
+    name:: 'bc',
     description:: 'Calculator with arbitrary precision (GNU bc)',
     license:: 'GPL-3.0-or-later',
     homepage:: 'https://www.gnu.org/software/bc/',
     updates:: 'debian:bc',
-    archive:: {
-      debian: 'bc/bc_1.07.1.orig.tar.gz',
-      hash: 'sha256-Yq38qJsKHAFkws3KWcohDB1Ew//Eba+ZMc9JQmZMsCo=',
+    // A first bc without the math library compiles that library.
+    generators:: {
+      fbc: unix.program + release { name:: 'fbc', config+:: { 'bc/libmath.h': '{0}\n' } },
+      awk: packages.awk,
     },
-    // The original script needs ed.
-    config:: { 'bc/fix-libmath_h': @"sed -i '$s/.*/0}/; $!s/.*/""&"",/; 1s/^/{/' libmath.h" },
-    targets:: ['lib', 'bc bc'],
+    generate:: [
+      unix.step('fbc', ['-c'], stdout='/build/libmath') { stdin: '/out/bc/libmath.b' },
+      unix.step(
+        'awk',
+        ['BEGIN { print "{" } NF { print "\\"" $0 "\\"," } END { print "0}" }', '/build/libmath'],
+        stdout='/out/bc/libmath.h'
+      ),
+    ],
     check:: self.test([
       self.run(['-l'], stdin='/build/program', stdout='/out/result'),
       unix.contains('/out/result', ['3.14159265358979323846264338327950288419', '1267650600228229401496703205376\n']),

@@ -25,6 +25,8 @@ function(assize, packages)
           flags: ['-D_GNU_SOURCE', '-Wall', '-Werror'],
         }),
       }),
+    // The functions that `missing` intercepts.
+    wrapped:: ['__assize_ask'],
 
     local cc = this.cc,
     local own = this.dependencies + [this.missing, unix.system],
@@ -39,7 +41,7 @@ function(assize, packages)
       llvm: ['/in/clang/' + cc.module],
       c_flags: flags(false),
       cxx_flags: flags(true),
-      link_flags: ['-Wl,--wrap=__assize_ask,--stack-first,-z,stack-size=%d' % cc.stackSize] + paths('-L/in/library%d/%s', ['lib' for it in archives]) + [
+      link_flags: ['-Wl,--wrap=' + it for it in this.wrapped] + ['-Wl,--stack-first,-z,stack-size=%d' % cc.stackSize] + paths('-L/in/library%d/%s', ['lib' for it in archives]) + [
         '-Wl,' + it
         for it in cc.ldflags + std.flatMap(function(it) std.get(it, 'ldflags', []), cc.commonObjects) +
                   paths('/in/object%d/%s', [it.object for it in cc.commonObjects]) +

@@ -110,8 +110,8 @@ function(assize, packages)
       }),
     },
 
-    configured:: self.program + (import 'configured.libsonnet')(assize, packages),
-    check:: (import 'check.libsonnet')(packages),
+    configure:: (import 'configure.libsonnet')(assize, packages),
+    check:: (import 'check.libsonnet')(assize, packages),
 
     // A copy of `src` with the patches `names` from `archive`, the `.debian.tar.xz` of a source package.
     withFixes(name, src, archive, names):: assize.derivation({
