@@ -176,6 +176,8 @@ class Set(unittest.TestCase):
         for _ in range(2):
             self.assertEqual(run(f"{self.curl} -L --compressed -c ../jar {url}/moved"), b"text")
             self.assertIn("ginger", Path("../jar").read_text())
+        run(f"umask 022; chmod 600 ../jar; {self.curl} -L --compressed -c ../jar {url}/moved")
+        self.assertEqual(Path("../jar").stat().st_mode & 0o777, 0o600)
 
     def test_server_answers_parallel_requests(self):
         webfsd = self.install("webfsd")

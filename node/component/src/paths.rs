@@ -78,7 +78,7 @@ pub enum Place<'p> {
 pub trait Files: Send + Sync {
     /// Resolves and checks a path.
     fn find(&self, lookup: Lookup<'_>) -> io::Result<Place<'_>>;
-    /// Checks that an entry may be moved to another path.
+    /// Checks that an entry may be moved to another path, and prepares the move.
     fn check_move(&self, old: Lookup<'_>, new: Lookup<'_>) -> io::Result<()>;
 }
 

@@ -1,15 +1,18 @@
 //! Applies a [`View`] to a component.
 
-use std::io;
+use std::{io, path::Path};
 
 use component::{Entry, Files, Lookup, Place, Purpose};
 use platform::{
     paths::from_program,
-    posix::io::{Errno, into_file, standard},
+    posix::{
+        fs::{FileType, Mode, chmodat, lstat},
+        io::{Errno, into_file, standard},
+    },
 };
 
 use crate::{
-    resolve::open_parent,
+    resolve::{last_name, open_parent},
     view::{Target, Use, View},
 };
 
@@ -28,6 +31,19 @@ impl View {
             purpose,
         )?)
     }
+}
+
+/// Denies other users what the replaced file denies them, because a component cannot set modes.
+fn keep_private(moved: &Path, replaced: &Path) -> Result<(), Errno> {
+    let modes @ [own, old] = [lstat(moved)?.st_mode, lstat(replaced)?.st_mode];
+    if modes.map(FileType::from_raw_mode) != [FileType::RegularFile; 2] {
+        return Ok(());
+    }
+    chmodat(
+        &open_parent(moved)?,
+        last_name(moved),
+        Mode::from_raw_mode(own & (old | 0o700) & 0o777),
+    )
 }
 
 impl Files for View {
@@ -50,7 +66,10 @@ impl Files for View {
     fn check_move(&self, old: Lookup<'_>, new: Lookup<'_>) -> io::Result<()> {
         match (self.target(old)?, self.target(new)?) {
             (Target::File { path: old, .. }, Target::File { path: new, .. }) => {
-                Ok(self.check_rename(&old, &new)?)
+                self.check_rename(&old, &new)?;
+                // Usually nothing is replaced, and some file systems have no modes.
+                let _ = keep_private(&old, &new);
+                Ok(())
             }
             _ => Ok(()),
         }
