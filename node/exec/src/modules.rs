@@ -12,8 +12,8 @@
 //! A large module is first compiled by the baseline compiler. `optimizer.rs` then produces better
 //! code in the background, which is used as soon as it exists.
 //!
-//! Without the secret, an attacker cannot replace the code without being detected. Each process
-//! verifies a file's digest before first use, and again whenever the file changes.
+//! Without the secret, an attacker cannot replace the code without being detected. A file's digest
+//! is verified before its first use, and again whenever the file changes.
 
 pub(crate) mod background;
 
@@ -222,7 +222,12 @@ impl Modules {
     pub fn cached(&self, hash: &blake3::Hash) -> Option<PathBuf> {
         let path = self.path(hash, Tier::Optimized).ok()?;
         self.set_used(&path);
-        is_intact(&self.key().ok()?, &path).then_some(path)
+        self.is_verified(&self.key().ok()?, &path).then_some(path)
+    }
+
+    fn is_verified(&self, key: &[u8; 32], path: &Path) -> bool {
+        local::verified::check(&self.cache, key, path, || is_intact(key, path).then_some(0))
+            .is_some()
     }
 
     /// Evicts the least recently used modules until the rest take up at most `max` bytes.
@@ -265,7 +270,7 @@ impl Modules {
         let key = self.key()?;
         let digest = path.with_extension("b3");
         let found = version(path);
-        if is_intact(&key, path) {
+        if self.is_verified(&key, path) {
             return Ok(found);
         }
         let mut new =

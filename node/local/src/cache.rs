@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! modules/        machine code (`exec/src/modules.rs`)
-//! evaluations/    results of evaluations, and the actions of their roots
+//! evaluations/    results of evaluations, the actions of their roots, and passed checks
 //! answers/        the parts of outputs that evaluations read (`eval/src/contents.rs`)
 //! trees/          the files of package sets and releases (`tree.rs`)
 //! ```

@@ -8,3 +8,4 @@ pub mod ignored;
 pub mod originals;
 pub mod source;
 pub mod tree;
+pub mod verified;

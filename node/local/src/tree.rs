@@ -18,7 +18,7 @@ use tempfile::TempDir;
 
 use crate::{
     cache::{self, Cache},
-    originals,
+    originals, verified,
 };
 
 /// Maximum size of a tree's archive, in bytes.
@@ -48,7 +48,7 @@ impl Tree {
     /// Like [`Tree::find`], for a tree from which no source is taken.
     pub fn find_files(cache: &Cache, nar: &NarHash) -> Option<Self> {
         let path = cache.trees().join(nar.to_hex());
-        let size = size_if_intact(&path, nar)?;
+        let size = verified::check(cache, nar.as_bytes(), &path, || size_if_intact(&path, nar))?;
         cache::set_used(&path);
         Some(Self { path, archive: Output { nar: *nar, size } })
     }

@@ -31,6 +31,15 @@ pub struct ChangeStamp {
     pub time: (i64, i64),
 }
 
+impl ChangeStamp {
+    pub fn to_bytes(&self) -> impl Iterator<Item = u8> + use<> {
+        let Self { identity: (number, size), time: (seconds, rest) } = *self;
+        [number, size, seconds.cast_unsigned(), rest.cast_unsigned()]
+            .into_iter()
+            .flat_map(u64::to_le_bytes)
+    }
+}
+
 /// The user's directories for Assize.
 #[derive(Debug)]
 pub struct Directories {

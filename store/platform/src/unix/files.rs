@@ -155,8 +155,16 @@ pub fn is_named(file: &File, path: &Path) -> io::Result<bool> {
 }
 
 pub fn change_stamp(path: &Path) -> io::Result<ChangeStamp> {
-    let file = path.metadata()?;
-    Ok(ChangeStamp { identity: (file.ino(), file.len()), time: (file.ctime(), file.ctime_nsec()) })
+    path.metadata().map(stamp)
+}
+
+/// Like [`change_stamp`], but needs no search for the path.
+pub fn entry_stamp(entry: &std::fs::DirEntry) -> io::Result<ChangeStamp> {
+    entry.metadata().map(stamp)
+}
+
+fn stamp(file: std::fs::Metadata) -> ChangeStamp {
+    ChangeStamp { identity: (file.ino(), file.len()), time: (file.ctime(), file.ctime_nsec()) }
 }
 
 /// Returns `true` if a message contains the system's words for a full disk.

@@ -252,6 +252,10 @@ pub fn change_stamp(path: &Path) -> io::Result<ChangeStamp> {
     })
 }
 
+pub fn entry_stamp(entry: &std::fs::DirEntry) -> io::Result<ChangeStamp> {
+    change_stamp(&entry.path())
+}
+
 pub fn mentions_full_disk(message: &str) -> bool {
     [base::ERROR_DISK_FULL, base::ERROR_HANDLE_DISK_FULL, base::ERROR_DISK_QUOTA_EXCEEDED]
         .iter()
