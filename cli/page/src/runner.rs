@@ -26,6 +26,7 @@ use crate::{
     archives::{self, Archives},
     engine::Browser,
     host::{self, Channel},
+    inserted,
 };
 
 /// The files are in this module's memory, which has at most 4 GiB.
@@ -84,7 +85,7 @@ impl Runner {
             execution::pack_output(vfs, build, name, &mut archive)?;
             Ok((name.clone(), self.archives.add(archive, None)?))
         };
-        build.recipe.outputs.iter().map(pack).collect()
+        build.recipe.outputs.iter().map(pack).collect::<Result<Vec<_>>>().map(inserted)
     }
 
     /// Executes an action. For a fetch, checks that `candidate` is its output.
@@ -102,7 +103,7 @@ impl Runner {
                 archives::check_fetch(&*archive, fetch)?;
                 let output = protocol::output::Output { nar, size: archive.bytes().len() as u64 };
                 return Ok((
-                    [(Name::out(), output)].into(),
+                    inserted([(Name::out(), output)]),
                     TranscriptHash::from_fetched_archive(archive.bytes()),
                 ));
             }
@@ -135,12 +136,12 @@ impl Runner {
             steps: vec![Step { run: GuestPath::new(run)?, args, stdin: None, stdout: None, cwd }],
             env: BTreeMap::new(),
             stdin: "{}".into(),
-            outputs: [Name::out()].into(),
+            outputs: inserted([Name::out()]),
             executable: [].into(),
         };
         let build = BuildAction {
             recipe,
-            inputs: [(Name::new("package")?, nar)].into(),
+            inputs: inserted([(Name::new("package")?, nar)]),
             sources: [].into(),
         };
         let (world, mut engine) = self.world(&build, &ActionId::from_bytes(seed), None)?;

@@ -26,7 +26,7 @@ use trust::{
     verdict::{Outcome, Verdict},
 };
 
-use crate::{Result, describe, feeds::Feeds};
+use crate::{Result, describe, feeds::Feeds, inserted};
 
 /// Maximum number of engines that are shown for one voter.
 const ENGINES_MAX: usize = 8;
@@ -70,7 +70,7 @@ impl OutputLookup for Lookup<'_> {
 
 impl Trust {
     fn claims(&self, action: &ActionId, own: &Execution) -> Claims {
-        let names = own.outputs.keys().cloned().collect();
+        let names = inserted(own.outputs.keys().cloned());
         self.voters.claims(
             action,
             Some(&names),
@@ -144,15 +144,16 @@ impl Site {
     fn resolve(&mut self, roots: &[DerivationId]) -> Result<Vec<ResolvedNode>> {
         self.graph.decode(roots, &mut self.derivations)?;
         let trust = self.chosen()?;
-        let (roots, lookup) = (roots.iter().copied().collect(), &mut Lookup(trust, &self.own));
+        let (roots, lookup) = (inserted(roots.iter().copied()), &mut Lookup(trust, &self.own));
         Ok(resolve::resolve(&self.derivations, &roots, lookup, &trust.voters, &trust.policy)?.nodes)
     }
 
     /// Returns a summary for each root. It covers all dependencies (SPEC §16).
     pub fn judge(&mut self, roots: &[DerivationId]) -> Result<Value> {
-        let mut nodes = self.resolve(roots)?;
-        nodes.sort_unstable_by_key(|node| node.derivation);
-        let index = |id: &DerivationId| nodes.partition_point(|node| node.derivation < *id);
+        let nodes = self.resolve(roots)?;
+        let indices: BTreeMap<_, usize> =
+            inserted(nodes.iter().map(|node| node.derivation).zip(0..));
+        let index = |id: &DerivationId| indices[id];
         let dependencies = |node: &ResolvedNode| {
             Vec::from_iter(self.derivations[&node.derivation].dependencies().iter().map(index))
         };
