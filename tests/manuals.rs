@@ -97,23 +97,29 @@ fn set_builds_with_sockets() {
     follow("docs/packaging/sockets.md", "set");
 }
 
-/// Runs a class of the tests in `sockets/`, which start servers on this machine.
-fn use_sockets(class: &str, store: &str) {
+/// Runs a class of the Python tests in a directory.
+fn run_class(directory: &str, class: &str, store: &str) {
     let sandbox = Sandbox::new(env!("CARGO_BIN_EXE_assize")).with_home(&cache().join(store));
     sandbox.configure("{ baselineCompiler: false, share: [] }");
-    sandbox.script(&format!("python3 -B {:?} {class}", repository().join("tests/sockets")));
+    sandbox.script(&format!("python3 -B {:?} {class}", repository().join(directory)));
 }
 
 #[test]
 #[ignore = "needs the package set, and openssl"]
 fn set_uses_sockets() {
-    use_sockets("Set", "set");
+    run_class("tests/sockets", "Set", "set");
+}
+
+#[test]
+#[ignore = "needs the package set"]
+fn set_starts_from_saved_states() {
+    run_class("tests/states", "States", "set");
 }
 
 #[test]
 #[ignore = "needs the Rust compiler"]
 fn rust_uses_sockets() {
-    use_sockets("Rust", "rust/home");
+    run_class("tests/sockets", "Rust", "rust/home");
 }
 
 #[test]

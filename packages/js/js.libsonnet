@@ -4,6 +4,7 @@ function(assize, packages) {
   local tools = packages.tools,
   local quickjs = packages.quickjs,
   local npm = import 'npm.libsonnet',
+  local state = (import '../state/state.libsonnet')(assize, packages),
 
   // A directory with the `node_modules` for the packages at `roots`.
   local modules(name, lock, roots, ignoreScripts=[]) =
@@ -18,14 +19,21 @@ function(assize, packages) {
       steps: [{ run: '/in/files', args: ['files', 'mkdir', '/out/node_modules'] }] + std.mapWithIndex(unpack, paths),
     }),
 
-  // The engine, with system calls and hooks for modules. It shares its objects with `qjs`.
+  // The engine, with system calls and hooks for modules. It shares most objects with `qjs`.
   host::
     local cc = packages.cc { posix:: true };
     local src = tools.tree({ name: 'quickjs-patched', src: quickjs.src, patches: quickjs.patches });
-    local files = ['dtoa.c', 'libregexp.c', 'libunicode.c', 'quickjs.c'];
+    local files = ['dtoa.c', 'libregexp.c', 'libunicode.c'];
+    local object(name, headers, flags) = cc.object({
+      name: name,
+      src: tools.select({ name: name, from: assize.source('host'), globs: [name + '.c'] }),
+      file: name + '.c',
+      headers: [src] + headers,
+      flags: flags,
+    });
     cc.program({
       name: 'host',
-      objects: [cc.object({ name: 'host', src: assize.source('host'), file: 'host.c', headers: [src] })] +
+      objects: [object('host', [state.headers], []), object('engine', [], quickjs.flags), state.object] +
                cc.units({ name: 'quickjs', src: src, files: files, flags: quickjs.flags }),
     }),
 
@@ -57,7 +65,9 @@ function(assize, packages) {
     description:: 'The JavaScript application ' + self.package,
     updates:: 'npm:' + self.package,
     mainProgram:: 'bin/' + self.program,
-    build:: tools.wrap({
+    savesState:: true,
+    build:: if this.savesState then state.add(this.name, wrapped, this.mainProgram, 'runtime/state') else wrapped,
+    local wrapped = tools.wrap({
       name: this.name,
       mainProgram: this.mainProgram,
       add: {

@@ -29,7 +29,7 @@ function(assize, packages)
       inputs: {
         f2c: packages.f2c,
         files: tools.files,
-        python: packages.python,
+        python: packages.python.plain,
         runtime: assize.source('src'),
         src: patched,
         to_c: assize.source('to_c.py'),

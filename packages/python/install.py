@@ -17,7 +17,8 @@ PROJECT = Path("/in/src")
 # The locked packages come first, because the interpreter may have other versions of them.
 PRELUDE = f"""import site, sys
 sys.path[0] = "{MOUNT}/lib"
-site.addsitedir(sys.path[0])
+if sys.path[0] not in sys.path_importer_cache:  # A saved state has read the .pth files.
+    site.addsitedir(sys.path[0])
 """
 
 

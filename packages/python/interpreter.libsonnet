@@ -1,15 +1,21 @@
 // The base of the Python packages. docs/packaging/lock-files.md describes `app`.
 function(assize, packages) assize.package {
   local python = self,
+  local series = std.split(python.version, '.')[:2],
   local tools = packages.tools,
+  local state = (import '../state/state.libsonnet')(assize, packages),
 
   // The files of the package by their paths. They include `libexec/python.wasm`.
   files:: error 'python: set `files`',
   // The packages with machine code that are part of the module.
   provides:: [],
+  // Whether the module has the main function of state/.
+  savesState:: false,
+  // Further names of the command, for scripts in builds.
+  aliases:: [],
   // The contents of the directory `sitePackages`.
   site:: assize.source('site'),
-  sitePackages:: '/usr/local/lib/python%s.%s/site-packages' % std.split(self.version, '.')[:2],
+  sitePackages:: '/usr/local/lib/python%s.%s/site-packages' % series,
   wrapper:: {
     module: 'libexec/python.wasm',
     args: [],
@@ -20,11 +26,14 @@ function(assize, packages) assize.package {
 
   homepage:: 'https://www.python.org/',
   mainProgram:: 'bin/' + self.name,
-  build:: tools.wrap({
+  local wrapped = tools.wrap({
     name: python.name,
     add: python.files { site: python.site },
-    programs: { [python.name]: python.wrapper },
+    programs: { [it]: python.wrapper for it in std.set([python.name] + python.aliases) },
   }),
+  build::
+    if !python.savesState then wrapped
+    else state.add(python.name, wrapped, 'bin/' + python.name, 'lib/python%s.%s/python.state' % series),
 
   app(args):: assize.package {
     local this = self,
@@ -55,7 +64,11 @@ function(assize, packages) assize.package {
     prebuilt:: if std.get(self.python, 'prebuilt') != null then
       'Runs on the package `%s`, whose module is prebuilt' % self.python.name,
     mainProgram:: 'bin/' + self.program,
-    build:: assize.derivation({
+    savesState:: self.python.savesState,
+    build::
+      if !this.savesState then installed
+      else state.add(this.name, installed, this.mainProgram, 'app/%s.state' % this.mainProgram, runs=2),
+    local installed = assize.derivation({
       name: this.name,
       mainProgram: this.mainProgram,
       inputs: wheels {

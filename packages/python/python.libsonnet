@@ -38,6 +38,13 @@ function(assize, packages) (import 'interpreter.libsonnet')(assize, packages) {
   extensionCompiler:: cc,
   extensionLibraries:: [],
   ldflags:: [],
+  savesState:: true,
+  aliases:: ['python3'],
+  // The linker optimizes these files together. For all files, each added extension would take minutes.
+  hotFiles:: unix.paths('Objects/%s.c', 'abstract call floatobject longobject object obmalloc tupleobject') +
+             unix.paths('Python/%s.c', 'ceval frame gc pystate'),
+  // Long builds run this interpreter, so that work on speed does not repeat them.
+  plain:: self { savesState:: false, hotFiles:: [], aliases:: [] },
   // A step that runs the input `python`.
   step(args):: { run: '/in/python/bin/python', args: ['python'] + args },
   // A copy of `tree` with bytecode. Tracebacks name its files as if they were in `directory`.
@@ -59,7 +66,7 @@ function(assize, packages) (import 'interpreter.libsonnet')(assize, packages) {
     local combine(paths, out) = llvm('wasm-ld', ['-r', '--strip-all', '--fatal-warnings', '-o', out] + paths);
     assize.derivation({
       name: name,
-      inputs: inputs { clang: cc.clang, python: packages.python, script: assize.source('isolate.py') },
+      inputs: inputs { clang: cc.clang, python: packages.python.plain, script: assize.source('isolate.py') },
       steps: [
         combine(std.map(path, std.objectFields(inputs)), '/build/module.o'),
         this.step(['/in/script', '/build/module.o', '/build/init.c', 'PyInit_' + last(name), init]),
@@ -153,11 +160,12 @@ function(assize, packages) (import 'interpreter.libsonnet')(assize, packages) {
       dependencies: libraries,
     },
   ),
-  local link(name, objects, more=[]) = cc.program({
+  local hot = { [it.object]: it for it in units(this.hotFiles, ['-DPy_BUILD_CORE', '-flto']) },
+  local link(name, objects, more=[], replacements={}) = cc.program({
     name: name,
-    objects: common + objects,
+    objects: [std.get(replacements, it.object, it) for it in common] + objects,
     libraries: more + libraries,
-    ldflags: ['--strip-debug'] + this.ldflags,
+    ldflags: ['--strip-debug'] + this.ldflags + std.flatMap(function(it) std.get(it, 'ldflags', []), objects),
   }),
 
   // The interpreter contains the bytecode of the modules that it starts with. An interpreter without them compiles it.
@@ -200,17 +208,26 @@ function(assize, packages) (import 'interpreter.libsonnet')(assize, packages) {
       else this.extensionCompiler.units({ name: 'python-extension', flags: ['-DNDEBUG'], dependencies: [this] } + it),
     std.objectValues(this.extensions),
   ),
-  local interpreter = link('python', extensions + units(
-    ['Programs/python.c', 'Python/frozen.c', 'Modules/config.c', 'Modules/getpath.c'],
+  local state = (import '../state/state.libsonnet')(assize, packages),
+  local ifSaving(value, otherwise=[]) = if this.savesState then value else otherwise,
+  local main = cc { posix:: true }.object({
+    name: 'python-main',
+    src: assize.source('state', exclude=['lib']),
+    file: 'main.c',
+    headers: [this.headers, state.headers],
+    flags: ['-DNDEBUG', '-DPy_BUILD_CORE', '-I/in/headers0/internal'] + strings({ STDLIB: stdlib }) + this.flags,
+  }) { ldflags:: ['--wrap=Py_Exit', '--wrap=Py_FinalizeEx'] },
+  local interpreter = link('python', ifSaving([main, state.object, state.watcher]) + extensions + units(
+    ifSaving([], otherwise=['Programs/python.c']) + ['Python/frozen.c', 'Modules/config.c', 'Modules/getpath.c'],
     ['-DPy_BUILD_CORE'] +
     strings({ PREFIX: '/usr/local', EXEC_PREFIX: self.PREFIX, PLATLIBDIR: 'lib', VERSION: series, VPATH: '' }),
     withFrozen,
-  ), this.extensionLibraries),
+  ), this.extensionLibraries, hot),
 
   files:: {
     '.': assize.derivation({
       name: 'python-files',
-      inputs: { files: tools.files, src: tree, python: interpreter },
+      inputs: { files: tools.files, src: tree, python: interpreter } + ifSaving({ state: assize.source('state/lib') }, {}),
       env: { PYTHONHOME: '/out', PYTHONDONTWRITEBYTECODE: '1' },
       // The standard library reads these results of `configure`.
       stdin: {
@@ -241,6 +258,7 @@ function(assize, packages) (import 'interpreter.libsonnet')(assize, packages) {
         unix.files(['copy', '/in/src/LICENSE', lib + '/LICENSE.txt']),
         unix.files(['mkdir', lib + '/lib-dynload']),
         unix.files(['copy', '/in/python/bin/python.wasm', '/out/libexec/']),
+      ] + ifSaving([unix.files(['copy', '/in/state/.', lib])]) + [
         unix.step('python', ['-m', 'compileall', '-q', '--invalidation-mode=unchecked-hash', '-d', stdlib, lib]),
       ],
     }),

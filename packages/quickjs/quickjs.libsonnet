@@ -17,7 +17,7 @@ function(assize, packages) assize.package {
     strip: 2,
     only: ['*.c', '*.h', 'gen/*.c', 'tests/*.js'],
   }),
-  flags:: ['-std=c11', '-D_GNU_SOURCE', '-DQUICKJS_NG_BUILD'],
+  flags:: ['-std=c11', '-D_GNU_SOURCE', '-DNDEBUG', '-DQUICKJS_NG_BUILD'],
   build:: cc.program({
     name: this.name,
     objects: cc.units({

@@ -16,13 +16,17 @@
 #include <unistd.h>
 
 #include "quickjs.h"
+#include "state.h"
 
 // The linker reserves 8 MiB. The rest is for C code that does not check the stack.
 #define STACK_BYTES_MAX (7 << 20)
 
 extern char **environ;
 
-// The script adds the hooks `resolve`, `load`, `describe` and `rejected` to this object.
+// These are in engine.c.
+void refresh_context(JSContext *), shelve_module(JSModuleDef *), unshelve_module(JSContext *, JSModuleDef *);
+
+// The script adds the hooks `resolve`, `load`, `describe`, `rejected`, `prepare` and `run` to this object.
 static JSValue host;
 
 #define CALLS(X) \
@@ -199,13 +203,26 @@ static char *resolve(JSContext *ctx, const char *parent, const char *specifier, 
   return copy;
 }
 
+// Compiles an ES module for a later `load`. Takes the source and its name, and returns a number.
+static JSValue shelve(JSContext *ctx, JSValueConst this, int argc, JSValueConst *argv) {
+  JSValue compiled = evaluate(ctx, host, 2, argv, JS_EVAL_TYPE_MODULE | JS_EVAL_FLAG_COMPILE_ONLY);
+  if (JS_IsException(compiled)) return compiled;
+  shelve_module(JS_VALUE_GET_PTR(compiled));
+  return JS_NewInt32(ctx, (intptr_t)JS_VALUE_GET_PTR(compiled));
+}
+
 static JSModuleDef *load(JSContext *ctx, const char *name, void *opaque) {
   JSValue args[] = {hook(ctx, "load", JS_NewString(ctx, name), JS_UNDEFINED, JS_UNDEFINED), JS_NewString(ctx, name)};
   if (JS_IsException(args[0])) return NULL;
-  JSValue compiled = evaluate(ctx, host, 2, args, JS_EVAL_TYPE_MODULE | JS_EVAL_FLAG_COMPILE_ONLY);
-  JS_FreeValue(ctx, args[0]);
-  if (JS_IsException(compiled)) return NULL;
-  JSModuleDef *module = JS_VALUE_GET_PTR(compiled);
+  JSModuleDef *module;
+  if (JS_IsNumber(args[0])) {
+    unshelve_module(ctx, module = (JSModuleDef *)JS_VALUE_GET_INT(args[0]));
+  } else {
+    JSValue compiled = evaluate(ctx, host, 2, args, JS_EVAL_TYPE_MODULE | JS_EVAL_FLAG_COMPILE_ONLY);
+    JS_FreeValue(ctx, args[0]);
+    if (JS_IsException(compiled)) return NULL;
+    module = JS_VALUE_GET_PTR(compiled);
+  }
   return JS_IsException(hook(ctx, "describe", args[1], JS_GetImportMeta(ctx, module), JS_UNDEFINED)) ? NULL : module;
 }
 
@@ -221,6 +238,7 @@ static const JSCFunctionListEntry members[] = {
   JS_CFUNC_DEF("decode", 1, decode),
   JS_CFUNC_DEF("settled", 1, settled),
   JS_CFUNC_DEF("runJobs", 0, run_jobs),
+  JS_CFUNC_DEF("shelve", 2, shelve),
   JS_CFUNC_MAGIC_DEF("script", 2, evaluate, JS_EVAL_TYPE_GLOBAL),
   JS_CFUNC_MAGIC_DEF("module", 2, evaluate, JS_EVAL_TYPE_MODULE),
   CONSTANT(O_RDONLY), CONSTANT(O_WRONLY), CONSTANT(O_RDWR), CONSTANT(O_CREAT), CONSTANT(O_EXCL), CONSTANT(O_TRUNC),
@@ -232,28 +250,50 @@ static const JSCFunctionListEntry members[] = {
   CONSTANT(EINTR), CONSTANT(O_NOFOLLOW), CONSTANT(O_DIRECTORY),
 };
 
-int main(int argc, char **argv) {
+static void check(JSContext *ctx, JSValue result) {
+  if (!JS_IsException(result)) return;
+  JSValue error = JS_GetException(ctx);
+  fprintf(stderr, "%s\n%s\n", JS_ToCString(ctx, error), JS_ToCString(ctx, JS_GetPropertyStr(ctx, error, "stack")));
+  exit(1);
+}
+
+static JSContext *initialize(int argc, char **argv) {
   static char source[1 << 16];
   FILE *file = argc > 1 ? fopen(argv[1], "r") : NULL;
   size_t size = file ? fread(source, 1, sizeof source - 1, file) : 0;
   if (!file || !feof(file)) {
     fprintf(stderr, "cannot read the start script `%s`\n", argc > 1 ? argv[1] : "");
-    return 2;
+    exit(2);
   }
+  fclose(file);
   JSRuntime *runtime = JS_NewRuntime();
   JS_SetMaxStackSize(runtime, STACK_BYTES_MAX);
-  // Most programs end before they need a search for cycles.
-  JS_SetGCThreshold(runtime, 64 << 20);
   JS_SetModuleLoaderFunc(runtime, resolve, load, NULL);
   JS_SetHostPromiseRejectionTracker(runtime, rejected, NULL);
   JSContext *ctx = JS_NewContext(runtime);
+  refresh_context(ctx);
   host = JS_NewObject(ctx);
   JS_SetPropertyFunctionList(ctx, host, members, sizeof members / sizeof *members);
   JSValue start = JS_Eval(ctx, source, size, argv[1], JS_EVAL_TYPE_GLOBAL);
   JSValue args[] = {host, strings(ctx, argv), strings(ctx, environ)};
-  if (!JS_IsException(start)) JS_Call(ctx, start, host, 3, args);
+  check(ctx, start);
+  check(ctx, JS_Call(ctx, start, host, 3, args));
+  return ctx;
+}
+
+int main(int argc, char **argv) {
+  static JSContext *ctx;
+  if (!ctx) {
+    // Modules of the runtime read these variables when they are loaded. prepare.cjs fails for any other.
+    if (!getenv("NODE_DEBUG") && !getenv("READABLE_STREAM")) state_load("/.node/state");
+    ctx = initialize(argc, argv);
+    if (state_output()) {
+      check(ctx, hook(ctx, "prepare", strings(ctx, argv), JS_UNDEFINED, JS_UNDEFINED));
+      state_save();
+    }
+  }
+  refresh_context(ctx);
   // The script ends with `exit`, unless it fails itself.
-  JSValue error = JS_GetException(ctx);
-  fprintf(stderr, "%s\n%s\n", JS_ToCString(ctx, error), JS_ToCString(ctx, JS_GetPropertyStr(ctx, error, "stack")));
+  check(ctx, hook(ctx, "run", strings(ctx, argv), strings(ctx, environ), JS_UNDEFINED));
   return 1;
 }

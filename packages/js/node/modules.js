@@ -3,6 +3,11 @@
 const cache = Object.create(null);
 const manifests = new Map();
 const builtins = new Map();
+// A saved state has code that has not run yet: functions of CommonJS modules, and results of `host.shelve`.
+const precompiled = new Map();
+const take = (file) => [precompiled.get(file), precompiled.delete(file)][0];
+// The files that specifiers in the package's own files stand for.
+const preresolved = new Map();
 // The exports of CommonJS modules on their way into ES modules, and the reverse.
 const exchange = (globalThis[Symbol.for('modules')] = new Map());
 const EXCHANGE = "globalThis[Symbol.for('modules')]";
@@ -76,7 +81,7 @@ function find(specifier, dir, isImport) {
 
 function resolve(specifier, dirs, isImport) {
   for (const dir of dirs) {
-    const file = find(specifier, dir, isImport);
+    const file = preresolved.get(`${isImport}\n${dir}\n${specifier}`) ?? find(specifier, dir, isImport);
     if (!file) continue;
     // These places have no symlinks, and `fs` is made of modules from one of them.
     const isReal = ['node:', '/.app/', `${runtime.directory}/`].some((prefix) => file.startsWith(prefix));
@@ -91,6 +96,7 @@ const declaredType = (file) => typeOf(file) ?? manifest(scopeOf(parentOf(file)) 
 
 // Returns the function that runs a CommonJS module, or nothing for an ES module.
 function compile(file) {
+  if (precompiled.has(file)) return typeof precompiled.get(file) === 'function' ? take(file) : undefined;
   const type = declaredType(file);
   if (type === 'module') return;
   const source = readSource(file).replace(/^#!/, '//');
@@ -167,7 +173,7 @@ host.load = (name) => {
   const file = fileOf(name);
   if (!file.startsWith('node:') && (!cache[file] || declaredType(file) === 'module')) {
     const body = compile(file);
-    if (!body) return readSource(file);
+    if (!body) return take(name) ?? readSource(file);
     execute(new Module(file), body);
   }
   const exports = load(file);
@@ -185,6 +191,27 @@ host.describe = (name, meta) => {
   Object.assign(meta, { filename: file, dirname: parentOf(file), main: file === main?.filename });
   meta.resolve = (specifier) => toUrl(fileOf(host.resolve(specifier, name)));
   lazy(meta, { url: () => toUrl(file) });
+};
+
+const isOwn = (file) => file?.startsWith('/.app/') || file?.startsWith(`${runtime.directory}/`);
+runtime.precompile = {
+  find(specifier, parent, isImport) {
+    const file = find(specifier, parentOf(parent), isImport);
+    if (!isOwn(file)) return;
+    preresolved.set(`${isImport}\n${parentOf(parent)}\n${specifier}`, file);
+    return file;
+  },
+  compile(file) {
+    const { resolve } = host;
+    // Real imports would run CommonJS modules.
+    host.resolve = () => 'node:path';
+    try {
+      precompiled.set(file, compile(file) ?? host.shelve(readSource(file), file));
+    } finally {
+      host.resolve = resolve;
+    }
+  },
+  finish: () => manifests.forEach((_, file) => isOwn(file) || manifests.delete(file)),
 };
 
 require = runtime.require = new Module(`${runtime.directory}/modules.js`).require;

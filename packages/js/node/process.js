@@ -78,7 +78,6 @@ const process = (globalThis.process = Object.assign(new EventEmitter(), {
   platform: 'linux',
   arch: 'wasm32',
   features: {},
-  pid: host.getpid(),
   getuid: () => host.getuid(),
   getgid: () => host.getgid(),
   cpuUsage: (before) => ({ user: host.clock() - (before?.user ?? 0), system: 0 }),
@@ -161,7 +160,7 @@ function step() {
 
 return (name, args, environment) => {
   const env = Object.fromEntries(environment.map((it) => /^([^=]*)=?(.*)$/s.exec(it).slice(1)));
-  Object.assign(process, { argv0: name, execPath: name, title: name, argv: [name, ...args], env });
+  Object.assign(process, { argv0: name, execPath: name, title: name, argv: [name, ...args], env, pid: host.getpid() });
   return (runMain) => {
     let isFinished = false;
     attempt(() => Promise.resolve(runMain(args[0])).finally(() => (isFinished = true)));

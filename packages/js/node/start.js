@@ -1,7 +1,7 @@
 'use strict';
 
 // Loads the files in this directory, and starts the program. host.c calls this function.
-(function (host, [name, start, ...args], environment) {
+(function (host, [, start]) {
   const directory = start.slice(0, start.lastIndexOf('/'));
 
   // Returns the rest of a file, or a negative error number.
@@ -46,7 +46,8 @@
   };
   const runMain = runtime.include('modules');
   runtime.builtins = runtime.include('builtins');
-  const loop = runtime.include('process')(name, args, environment);
+  const enter = runtime.include('process');
   runtime.include('globals');
-  loop(runMain);
+  host.prepare = ([, , script]) => runtime.require('./prepare.cjs')(runtime.precompile, script);
+  host.run = ([name, , ...args], environment) => enter(name, args, environment)(runMain);
 });

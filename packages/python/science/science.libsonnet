@@ -1,5 +1,5 @@
 // CPython with scientific packages. README.md describes how they are built.
-function(assize, packages) packages.python {
+function(assize, packages) packages.python.plain {
   local this = self,
   local tools = packages.tools,
   local unix = packages.unix,
@@ -79,7 +79,7 @@ function(assize, packages) packages.python {
       ],
     },
   }.tree,
-  local compile(tree) = packages.python.withBytecode(tree, this.sitePackages),
+  local compile(tree) = packages.python.plain.withBytecode(tree, this.sitePackages),
   site:: unix.merge('python-science-site', [super.site] + std.map(compile, [pure] + [it.files for it in projects])),
 
   local check(tool, scripts) = tools.expect({

@@ -13,7 +13,7 @@ exit $ENV{STATUS};
 END
 
 cat >python/child <<'END'
-#!/usr/bin/env python
+#!/usr/bin/env python3
 import os, pathlib, sys
 word = os.environ["WORD"]
 sys.stdout.write(sys.stdin.read() + pathlib.Path(sys.argv[1]).resolve().read_text() + word)
