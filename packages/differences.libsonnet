@@ -2,7 +2,7 @@
 {
   awk: '`system` and pipes fail. `rand` gives other numbers than with glibc',
   boolector: '`--time` has no effect. Reads no compressed files. The only SAT solver is CaDiCaL',
-  curl: 'No HTTP/2, HTTP/3, SSH, LDAP, Kerberos, Brotli, Zstandard, international names, Unix sockets or `--manual`. Cookies are not checked against public suffixes. Has its own root certificates. Reads `.curlrc` and `.netrc` only if you name them, and `@FILE` only in the current directory. See also the [limits of sockets](packaging/sockets.md#know-the-limits)',
+  curl: 'No HTTP/2, HTTP/3, SSH, LDAP, Kerberos, Brotli, Zstandard, international names, Unix sockets or `--manual`. Cookies are not checked against public suffixes. Has its own root certificates. A variable can name others only in `/etc/ssl/certs`; otherwise use `--cacert`. Reads `.curlrc` and `.netrc` only if you name them, and `@FILE` only in the current directory. See also the [limits of sockets](packaging/sockets.md#know-the-limits)',
   diff: '`--paginate` fails',
   difft: 'Parses Bash, C, C++, CMake, CSS, Dockerfile, Go, HCL, HTML, Java, JavaScript, JSON, Lua, Make, Nix, PHP, Protobuf, Python, Ruby, Rust, TOML, TypeScript, XML and YAML. Compares other languages as text, unless you add them to its field `parsers`. Ignores `.gitattributes`',
   dot: 'Writes no PNG or PDF; use `resvg`. Estimates the width of text. No `overlap=prism`. `--program bin/neato` selects another engine',

@@ -41,7 +41,11 @@ function(assize, packages) packages.sh.program {
   sockets:: true,
   access:: {
     connect: ['*'],
-    env: unix.words('PWD ALL_PROXY HTTPS_PROXY NO_PROXY all_proxy http_proxy https_proxy no_proxy'),
+    read: ['/etc/ssl/certs'],
+    env: unix.words(|||
+      PWD SSL_CERT_DIR SSL_CERT_FILE ALL_PROXY FTP_PROXY HTTPS_PROXY NO_PROXY all_proxy ftp_proxy http_proxy https_proxy
+      no_proxy
+    |||),
   },
   dependencies:: [packages.mbedtls, packages.zlib],
   inputs:: { certificates: this.certificates },

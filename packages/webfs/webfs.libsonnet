@@ -30,6 +30,8 @@ function(assize, packages) packages.sh.program {
   sockets:: true,
   access:: { listen: ['127.0.0.1:8000'], read: ['/etc/mime.types'], env: ['PWD'] },
   env:: { CFLAGS: '-O2' },
+  // No signal handler can flush the log at the end.
+  preparePhase:: "sed -i 's/^\\(int *flushlog *=\\) 0/\\1 1/' webfsd.c; grep -q '^int *flushlog *= 1' webfsd.c",
 
   check:: packages.wasip2.check(this, ['webfs/' + this.version]),
 }
