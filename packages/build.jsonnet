@@ -28,6 +28,8 @@ local assize = import 'assize.libsonnet';
     commonObjects:: (import 'system/system.libsonnet').c($.cc),
   },
 
+  fast:: (import 'fast/fast.libsonnet')(assize, $),
+
   // In a project, the name `shell` belongs to `assize shell`.
   sh:: (import 'shell/shell.libsonnet')(assize, $),
 

@@ -25,6 +25,7 @@ function(assize, packages)
     generators:: { yacc: packages.yacc, maketab: maketab },
     generate:: [parser, unix.step('maketab', ['/out/awkgram.tab.h'], stdout='/out/proctab.c')],
     setjmp:: true,
+    cc+:: packages.fast.libc + packages.fast.lto,
     files:: ['*.c'],
     exclude:: ['maketab.c'],
     check:: self.test(std.flattenArrays([

@@ -62,6 +62,7 @@ function(assize, packages)
   {
     sed: gnu + regex + {
       name:: 'sed',
+      cc+:: packages.fast.libc,
       version:: '4.9',
       description:: 'Edits streams of text (GNU sed)',
       archive:: {
@@ -90,6 +91,7 @@ function(assize, packages)
     },
     grep: gnu + regex + {
       name:: 'grep',
+      cc+:: packages.fast.libc,
       license+:: ' AND BSD-3-Clause',
       version:: '3.11',
       description:: 'Prints lines that match patterns (GNU grep)',

@@ -4,7 +4,7 @@
 function(assize, packages) assize.package {
   local this = self,
   // Values are processed recursively, and the tests nest them deeply.
-  local cc = packages.cc { posix:: true, stackSize:: 64 * 1024 * 1024 },
+  local cc = packages.cc { posix:: true, stackSize:: 64 * 1024 * 1024 } + packages.fast.libc + packages.fast.lto,
   local tools = packages.tools,
   name:: 'jq',
   version:: '1.8.2',

@@ -3,7 +3,7 @@ function(assize, packages) assize.package {
   local this = self,
   local tools = packages.tools,
   // Lua throws errors with `longjmp`.
-  local cc = packages.cc { setjmp:: true, posix:: true },
+  local cc = packages.cc { setjmp:: true, posix:: true } + packages.fast.libc + packages.fast.lto,
   name:: 'lua',
   version:: '5.4.8',
   description:: 'Runs programs in the Lua language',

@@ -12,6 +12,7 @@ function(assize, packages)
       hash: 'sha256-AWDFNb/ysNxqgwuZROmB40JzgPY+dI2pbO1wcfrrq/Y=',
     },
     files:: ['*.c'],
+    cc+:: packages.fast.libc,
     check:: self.test([
       self.run(['--charset=ascii', '-P', 'tree.*', '/in/src'], stdout='/out/list'),
       unix.contains('/out/list', ['|-- doc\n|   `-- tree.1\n|-- tree.c\n`-- tree.h\n', '3 files']),
