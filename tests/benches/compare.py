@@ -164,15 +164,15 @@ let
     name = "n${{toString n}}"; system = "x86_64-linux"; builder = "/bin/sh";
     inputs = (if n > 0 then [ (builtins.elemAt nodes (n / 2)) ] else [])
       ++ (if n > 2 then [ (builtins.elemAt nodes (n - 3)) ] else []);
-    args = [ "write" "--json-field" "text" "/out/text" ]; text = "n${{toString n}}";
+    args = [ "-c" "echo $text >$out" "write" "text" ]; text = "n${{toString n}}";
   }};
   nodes = builtins.genList node {count};
   group = g: derivation {{
-    name = "g${{toString g}}"; system = "x86_64-linux"; builder = "/bin/sh"; args = [ "list" ];
+    name = "g${{toString g}}"; system = "x86_64-linux"; builder = "/bin/sh"; args = [ "-c" ": >$out" ];
     inputs = builtins.genList (n: builtins.elemAt nodes (g * 1000 + n)) 1000;
   }};
 in derivation {{
-  name = "all"; system = "x86_64-linux"; builder = "/bin/sh"; args = [ "list" ];
+  name = "all"; system = "x86_64-linux"; builder = "/bin/sh"; args = [ "-c" ": >$out" ];
   inputs = builtins.genList group ({count} / 1000);
 }}
 """
@@ -206,12 +206,15 @@ def graph(assize, work):
     home = os.path.join(work, "home")
     write(1000)
     build = f"ASSIZE_HOME={home} {assize} -q build -f graph"
-    print("building 1,000 derivations:", "%.1f s" % run(build)[1], flush=True)
-    compare("nothing to do in 1,000 derivations", build, None, what="wall", goal="under 0.3 s")
     nix = (
         f"NIX_STORE_DIR={work}/nix/store NIX_STATE_DIR={work}/nix/var NIX_LOG_DIR={work}/nix/log "
         f"NIX_CONF_DIR={work}/nix/etc nix-instantiate graph/graph.nix"
     )
+    nix_build = nix.replace("nix-instantiate", "nix-build -j auto --sandbox --no-substitute --build-users-group ''")
+    nix_build += " --sandbox-paths '/bin /lib /lib64? /usr'"
+    edit = "sed -i -E 's/(text(:| =) .)n/\\1nn/' graph/graph."
+    compare("build 1,000 derivations: assize / nix", f"{edit}jsonnet; {build}", f"{edit}nix; {nix_build}", "wall", 1)
+    compare("nothing to do in 1,000 derivations", build, None, what="wall", goal="under 0.3 s")
     for count, runs in ((10000, 7), (40000, 3)):
         write(count)
         compare(

@@ -4,7 +4,7 @@
 usage: rust.py FILES [NAME...]
 
 FILES is the directory in which packages/rust/rebuild has made the compiler. `assize` must be on the PATH. `first`
-switches to an empty store. Without it, the other benchmarks use your store.
+switches to an empty store and cache, and `empty` only to an empty store. Without them, the other benchmarks use your store.
 """
 
 import os
@@ -28,12 +28,22 @@ def project(fields=""):
     run(f"cp -r '{PACKAGES}' packages; cargo -q fetch --target wasm32-wasip1")
 
 
+def imports():
+    return f"for file in '{FILES}'/rust{{c-*.wasm,-std-1*.tar}}; do assize nar dump \"$file\" | assize store import -; done"
+
+
+def empty():
+    os.environ.update(dict.fromkeys(["ASSIZE_HOME", "XDG_CONFIG_HOME"], os.path.abspath("../empty-home")))
+    run("cargo -q init; mkdir -p $ASSIZE_HOME/assize; echo '{ baselineCompiler: false }' >$ASSIZE_HOME/assize/config.jsonnet")
+    project()
+    run(f"{imports()}; assize build")
+
+
 def first():
     os.environ.update(dict.fromkeys(["ASSIZE_HOME", "ASSIZE_CACHE", "XDG_CONFIG_HOME"], os.path.abspath("../home")))
     run("cargo -q init")
     project()
-    imports = f"for file in '{FILES}'/rust{{c-*.wasm,-std-1*.tar}}; do assize nar dump \"$file\" | assize store import -; done"
-    cpu, wall, memory = run(f"{imports}; assize run first")
+    cpu, wall, memory = run(f"{imports()}; assize run first")
     print(f"first program: {wall:.0f} s, {cpu:.0f} s of CPU time, {memory:.0f} MiB", flush=True)
     run('while pgrep -f "[w]orker optimize $ASSIZE_CACHE"; do sleep 1; done')
 
@@ -68,7 +78,8 @@ def ripgrep():
     project()
     for title in ("ripgrep", "ripgrep after a change of its last crate"):
         ours, native = run("assize build"), run(CARGO)
-        print(f"{title}: {ours[0]:.0f} s, {ours[2]:.0f} MiB; Cargo: {native[0]:.0f} s, {native[2]:.0f} MiB", flush=True)
+        print(f"{title}: {ours[0]:.0f} s, {ours[2]:.0f} MiB; Cargo: {native[0]:.0f} s, {native[2]:.0f} MiB;",
+              f"ratio {ours[0] / native[0]:.2f}", flush=True)
         run(f"{EDIT} crates/core/main.rs")
 
 
@@ -78,7 +89,7 @@ if __name__ == "__main__":
     FILES = os.path.abspath(sys.argv[1])
     os.environ.pop("CARGO_TARGET_DIR", None)
     with tempfile.TemporaryDirectory() as work:
-        for bench in (first, hello, macros, ripgrep):
+        for bench in (first, empty, hello, macros, ripgrep):
             if bench.__name__ in (sys.argv[2:] or [bench.__name__]):
                 Path(work, bench.__name__).mkdir()
                 os.chdir(Path(work, bench.__name__))
