@@ -160,7 +160,16 @@ function(assize, packages) (import 'interpreter.libsonnet')(assize, packages) {
       dependencies: libraries,
     },
   ),
-  local hot = { [it.object]: it for it in units(this.hotFiles, ['-DPy_BUILD_CORE', '-flto']) },
+  // Only tools such as tracemalloc replace the allocator, and WebAssembly must check each indirect call.
+  local direct(field, usual, argument) =
+    local call = '_PyObject.%s(_PyObject.ctx, %s);' % [field, argument];
+    [call, '__builtin_expect(_PyObject.%s == %s, 1) ? %s(NULL, %s) : %s' % [field, usual, usual, argument, call]],
+  local hotTree = unix.library {
+    name:: 'python-hot',
+    src:: tree,
+    edits:: { 'Objects/obmalloc.c': [direct('malloc', '_PyObject_Malloc', 'size'), direct('free', '_PyObject_Free', 'ptr')] },
+  }.tree,
+  local hot = { [it.object]: it for it in units(this.hotFiles, ['-DPy_BUILD_CORE', '-flto'], hotTree) },
   local link(name, objects, more=[], replacements={}) = cc.program({
     name: name,
     objects: [std.get(replacements, it.object, it) for it in common] + objects,
