@@ -372,7 +372,7 @@ fn package(
     files.sort_by_key(|file| {
         let name = file["name"].as_str().unwrap_or_default();
         let stem = Path::new(name).file_stem().unwrap_or_default();
-        (stem != root.name.as_str() && stem != "main", !name.contains(root.name.as_str()), name)
+        (!name.contains(root.name.as_str()), stem != root.name.as_str() && stem != "main", name)
     });
     files.truncate(EDITABLE_FILES_MAX);
     Ok(json!({
