@@ -399,6 +399,27 @@ fn set_runs_scripts_in_browsers() {
 
 #[test]
 #[ignore = "needs the package set"]
+fn set_saves_the_same_states_in_browsers() {
+    let sandbox = Sandbox::new(ASSIZE).with_home(&cache().join("set"));
+    sandbox.configure("{ baselineCompiler: false, share: [] }");
+    sandbox.write("build.jsonnet", "local assize = import 'assize.libsonnet', set = import '@packages';
+        local add(name, file) = (import 'state.libsonnet')(assize, set).add(name, assize.source(name), 'bin/' + name, file);
+        { without:: { [it]: set[it] { savesState:: false } for it in ['marked', 'pyflakes'] },
+          marked: add('marked', 'runtime/state'), pyflakes: add('pyflakes', 'app/bin/pyflakes.state') }");
+    let library = repository().join("packages/state/state.libsonnet");
+    sandbox.script(&format!(
+        "cp {library:?} .; assize add packages builtin
+        for it in marked pyflakes; do assize build without.$it -o $it; done
+        assize site site marked pyflakes --hidden --no-traces"
+    ));
+    for browser in ["chromium", "firefox"] {
+        let (failed, builds) = rebuild_in(browser, &sandbox, "900");
+        assert!(failed.is_empty() && builds == 2, "{browser}: {builds} {failed:#?}");
+    }
+}
+
+#[test]
+#[ignore = "needs the package set"]
 fn set_is_accepted_in_a_tab() {
     let sandbox = large_site("set", &["--archives=none"]);
     for scenario in ["catalogue", "speed"] {

@@ -133,5 +133,6 @@ class States(unittest.TestCase):
             self.assertEqual(saved, plain)
 
 
+Path("build.jsonnet").write_text("{}")
 assize("add", "packages", "builtin")
 unittest.main()
