@@ -42,8 +42,8 @@ def install(expression, files):
     assize("install", "--yes", "-f", ".", "--as", "probe", "probe")
 
 
-def install_python(early, prelude=""):
-    install(f"packages.python.app({{ name: 'probe', src: src, lock: {json.dumps(LOCK)} }})", {
+def install_python(early, prelude="", fields=""):
+    install(f"packages.python.app({{ name: 'probe', src: src, lock: {json.dumps(LOCK)}, {fields} }})", {
         "probe.py": (HERE / "probe.py").read_text() + f"{prelude}\nEARLY = {early}\n",
         "once.pth": "import sys; sys.paths = getattr(sys, 'paths', 0) + 1",
         "pyproject.toml": '[project]\nname = "probe"\nscripts.probe = "probe:main"\n',
@@ -92,6 +92,14 @@ class States(unittest.TestCase):
                 self.assertNotEqual(one["early"], other["early"])
         install_python("print('greeting')")
         self.assertTrue(start().stdout.startswith("greeting\n"))
+
+    def test_variable_gives_each_run_its_own_hash_seed(self):
+        install_python("hash('a')", fields="env: { PYTHONHASHSEED: 'random' }")
+        self.assertNotEqual(probe()["early"], probe()["early"])
+
+    def test_log_names_the_obstacle(self):
+        install_python("time.time()")
+        self.assertIn("not saved: probe uses the time", assize("log", "probe"))
 
     def test_effects_of_an_import_are_kept(self):
         late = "sys.paths, sys.pycache_prefix, type(sys.argv), timezone, EARLY"
