@@ -5,6 +5,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
+import group
 from data import unpacked
 
 # Each line has a store and a command. After `~`, only the types of the answer count, not its values.
@@ -71,6 +72,15 @@ alice rollback
 alice ~ key backup saved
 alice ~ key rotate
 """
+# The same for a release with a group.
+GROUP_QUESTIONS = """
+ivan ~ group show
+ivan trust list
+ivan list
+ivan allow tool
+ivan why --builtin two
+ivan fetch --builtin two
+"""
 RULE = {"atLeast": 1, "of": ["self"]}
 SETTINGS: list[dict[str, Any]] = [
     *({"policy": {"rule": RULE, it: "known", "overrides": [{"package": "a*", "rule": RULE, it: "verified"}]}}
@@ -118,6 +128,10 @@ def collect(assize: Path, archive: Path) -> set[str]:
         place.configure({})
         for question in QUESTIONS.strip().splitlines():
             ask(question)
+        if (place.files / "mirror").exists():
+            with group.served(place):
+                for question in GROUP_QUESTIONS.strip().splitlines():
+                    ask(question)
         with place.node("bob"):
             ask("bob ~ node status")
             lines.update(flatten("/v1/status: ", json.loads(place.get("bob", "/v1/status")[1]), False))

@@ -13,6 +13,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
+import group
 from machine import Place, workplace
 
 sys.path.append(str(Path(__file__).parent.parent / "reader"))
@@ -72,6 +73,8 @@ def create(assize: Path, source: Path, archive: Path, interface: set[str], sets:
             lie(place, name, bodies)
         with place.node("alice"):
             place.ok("frank", f"peer add {place.data('alice', 'peer invite')['ticket']}")
+        if "assize join" in interface:
+            group.create(place)
         (place.top / "assize/config.jsonnet").unlink()
         place.ok("gina", "policy use one")
         with tarfile.open(archive, "w:xz") as tar:
@@ -122,6 +125,9 @@ def use(assize: Path, archive: Path) -> None:
         assert not (place.files / "alice/journal/00999999.log").exists(), "the way back is closed"
         if (place.files / "site").exists():
             use_published(place)
+        if (place.files / "mirror").exists():
+            place.configure({})
+            group.use(place, ids["nar"])
 
 
 def use_published(place: Place) -> None:

@@ -9,7 +9,7 @@ import subprocess
 import tempfile
 from collections.abc import Iterator
 from contextlib import contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
@@ -18,6 +18,8 @@ from typing import Any
 class Place:
     assize: Path
     top: Path
+    # The words before each command.
+    prefix: list[str] = field(default_factory=list)
 
     @property
     def files(self) -> Path:
@@ -31,7 +33,8 @@ class Place:
     def execute(self, who: str, *words: str | Path) -> subprocess.CompletedProcess[str]:
         paths = {"ASSIZE_HOME": self.files / who, "ASSIZE_CACHE": self.top / "cache", "XDG_CONFIG_HOME": self.top}
         env = os.environ | {name: str(path) for name, path in paths.items()} | {"NO_COLOR": "1"}
-        return subprocess.run(words, cwd=self.files, env=env, input="", capture_output=True, text=True, timeout=300)
+        line = [*self.prefix, *words]
+        return subprocess.run(line, cwd=self.files, env=env, input="", capture_output=True, text=True, timeout=300)
 
     def run(self, who: str, command: str) -> subprocess.CompletedProcess[str]:
         return self.execute(who, self.assize, *shlex.split(command))
