@@ -49,10 +49,13 @@ fn wrapped_program_finds_its_data_everywhere() {
 
 #[test]
 fn mounts_are_read_only_and_closed() {
-    let sandbox = project(
-        "w: wrap('w', {}),
-         build: assize.run({ name: 'build', tool: $.w, args: ['remove', '/usr/share/a/greeting'] })",
-    );
+    // A faulty mount would let the writes reach this directory. Builds reserve `/tmp`.
+    let covered = tempfile::tempdir_in("/var/tmp").unwrap();
+    let mount = covered.path().to_str().unwrap();
+    let sandbox = project(&format!(
+        "w: wrap('w', {{ mounts: {{ '{mount}': 'data' }} }}),
+         build: assize.run({{ name: 'build', tool: $.w, args: ['remove', '{mount}/a/greeting'] }})",
+    ));
     sandbox.write("secret", "secret");
     let link = |target: &Path, name| {
         std::os::unix::fs::symlink(target, sandbox.project().join("data").join(name)).unwrap();
@@ -63,15 +66,15 @@ fn mounts_are_read_only_and_closed() {
     sandbox.ok(["install", "-f", ".", "w"]);
     // In `/`, the current directory contains the cache.
     for start in ["assize run w --dir . --", "w", "cd /; w"] {
-        let run = |args: &str| sandbox.shell(&format!("{start} {args}")).code;
-        assert_eq!(run("concat /dev/null /usr/share/a/../a/greeting"), 0, "{start}");
+        let run = |args: &str| sandbox.shell(&format!("M={mount}; {start} {args}")).code;
+        assert_eq!(run("concat /dev/null $M/a/../a/greeting"), 0, "{start}");
         for args in [
-            "remove /usr/share/a/greeting",
-            "concat /usr/share/a/greeting /dev/null",
-            "mkdir /usr/share/new",
-            "concat /dev/null /usr/share/absolute",
-            "concat /dev/null /usr/share/relative",
-            "concat /dev/null /usr/share/../files.wasm",
+            "remove $M/a/greeting",
+            "concat $M/a/greeting /dev/null",
+            "mkdir $M/new",
+            "concat /dev/null $M/absolute",
+            "concat /dev/null $M/relative",
+            "concat /dev/null $M/../files.wasm",
         ] {
             assert_eq!(run(args), 1, "{start} {args}");
         }

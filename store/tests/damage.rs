@@ -427,10 +427,12 @@ fn leftover_temporary_files_are_removed() {
     let deep = (0..200).fold(home.path().join("tmp/dir-x"), |path, _| path.join("d"));
     fs::create_dir_all(deep).unwrap();
     fs::write(home.path().join("tmp/file-y"), b"x").unwrap();
-    std::os::unix::fs::symlink("/etc", home.path().join("tmp/link")).unwrap();
+    let outside = tempfile::tempdir().unwrap();
+    fs::write(outside.path().join("kept"), b"x").unwrap();
+    std::os::unix::fs::symlink(outside.path(), home.path().join("tmp/link")).unwrap();
     drop(open(&home));
     assert!(names(&home.path().join("tmp")).is_empty());
-    assert!(Path::new("/etc/passwd").exists());
+    assert_eq!(names(outside.path()), ["kept"]);
 }
 
 /// Checks that all facts in a multi-segment journal can be found, with or without an existing

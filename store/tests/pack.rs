@@ -72,7 +72,7 @@ fn odd_tree(root: &Path) {
         set_mode(&path, mode);
     }
     for (name, target) in [
-        ("absolute", "/etc/passwd"),
+        ("absolute", root.join("empty").to_str().unwrap()),
         ("dangling", "nowhere/at/all"),
         ("up", "../.."),
         ("loop", "loop"),
@@ -221,7 +221,8 @@ fn full_destination_is_a_write_error() {
 #[test]
 fn existing_target_is_refused() {
     let temp = tempfile::tempdir().unwrap();
-    let bytes = packed(Path::new("/dev/null").parent().unwrap().join("../etc/hostname").as_path());
+    fs::write(temp.path().join("file"), b"packed").unwrap();
+    let bytes = packed(&temp.path().join("file"));
     let index = Index::read(&bytes).unwrap();
     let target = temp.path().join("there");
     for make in [

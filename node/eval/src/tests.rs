@@ -456,14 +456,15 @@ fn sources_must_be_in_the_project() {
              local use(x) = assize.derivation({ name: 'a', steps: [{ run: '/build/a' }], inputs: { x: x } });
              { at(p): use(assize.source(p)), here: use(assize.source('./src', exclude=['**/*.o'])),
                up: use(assize.source('..')), out: use(assize.source('../..')), link: use(assize.source('link')),
-               abs: use(assize.source('/etc')), none: use(assize.source('none')), map: std.map(assize.source, ['src'])[0].nar,
+               abs: use(assize.source('/absolute')), none: use(assize.source('none')), map: std.map(assize.source, ['src'])[0].nar,
                bad: use(assize.source('bad')), glob: use(assize.source('src', ['/x'])), file: use(assize.source('src/a.c')) }",
         ),
         ("lib/src/a.c", "a"),
         ("lib/src/a.o", "o"),
         ("lib/bad/unpackable", ""),
     ]);
-    symlink("/etc", project.root.join("lib/link")).unwrap();
+    let outside = tempfile::tempdir().unwrap();
+    symlink(outside.path(), project.root.join("lib/link")).unwrap();
     let path = |attribute: &str| project.build(attribute).sources[0].path.clone();
     assert_eq!(path("top"), Path::new("lib"));
     assert_eq!(path("lib.here"), Path::new("lib/src"));
@@ -495,7 +496,7 @@ fn sources_must_be_in_the_project() {
 fn imports_must_be_regular_files_of_the_project() {
     let project = Project::new(&[
         ("build.jsonnet", "{ good: import 'a/../a/./b.libsonnet', str: importstr 'a/t', bin: importbin 'a/t',
-           abs: import '/etc/passwd',\n up: import '../?', link: import 'link', dir: import 'a', fifo: importstr 'fifo',
+           abs: import '/absolute/a',\n up: import '../?', link: import 'link', dir: import 'a', fifo: importstr 'fifo',
            none: import 'none', big: importstr 'big', utf: importstr 'utf', deep: import 'a/deep', both: [importstr 'a/brackets', import 'a/brackets'],
            self_: (import 'build.jsonnet').good, cycle: import 'a/cycle', null_: importstr 'a\\u0000b' }"),
         ("a/b.libsonnet", "std.thisFile"),
@@ -506,7 +507,8 @@ fn imports_must_be_regular_files_of_the_project() {
         ("big", &"x".repeat((4 << 20) + 1)),
     ]);
     let root = &project.root;
-    symlink("/etc/passwd", root.join("link")).unwrap();
+    let outside = tempfile::NamedTempFile::new().unwrap();
+    symlink(outside.path(), root.join("link")).unwrap();
     fs::write(root.join("utf"), [0xff]).unwrap();
     let fifo = rustix::fs::mknodat(
         rustix::fs::CWD,
@@ -526,7 +528,7 @@ fn imports_must_be_regular_files_of_the_project() {
     };
     fails(
         "abs",
-        "build.jsonnet:2:17: cannot import `/etc/passwd`: the path must be relative to the current file",
+        "build.jsonnet:2:17: cannot import `/absolute/a`: the path must be relative to the current file",
     );
     fails("up", "build.jsonnet:3:6: cannot import `../?`: no such file");
     fails("link", "build.jsonnet:3:27: cannot import `link`: it is outside the project");

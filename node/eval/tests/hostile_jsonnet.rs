@@ -6,7 +6,8 @@
 
 use std::{
     fs,
-    path::Path,
+    os::unix::fs::symlink,
+    path::{Path, PathBuf},
     process::ExitCode,
     time::{Duration, Instant},
 };
@@ -255,11 +256,11 @@ fn cases() -> Vec<Case> {
             endless,
         ),
         // Access to files outside the project.
-        case("absolute import", "{ a: import '/etc/passwd' }", import),
-        case("import of a parent", "{ a: importstr '../../../../../etc/passwd' }", import),
+        case("absolute import", "{ a: import '/outside/secret' }", import),
+        case("import of a parent", "{ a: importstr '../outside/secret' }", import),
         case("import of a device", "{ a: importbin '/dev/zero' }", import),
-        case("import of a symlink", "{ a: importstr 'passwd' }", import),
-        case("import through a symlink", "{ a: importstr 'etc/passwd' }", import),
+        case("import of a symlink", "{ a: importstr 'secret' }", import),
+        case("import through a symlink", "{ a: importstr 'outside/secret' }", import),
         case("import of a FIFO", "{ a: importstr 'fifo' }", import),
         case("import with a NUL", "{ a: importstr 'a\\u0000b' }", import),
         case("long import", format!("{{ a: import '{}' }}", "x/".repeat(10_000)), import),
@@ -314,11 +315,23 @@ fn cases() -> Vec<Case> {
     ]
 }
 
-fn project(text: &str) -> tempfile::TempDir {
-    let root = tempfile::tempdir().expect("a directory for the test");
+/// A project, beside a directory with a secret.
+struct Project(tempfile::TempDir);
+
+impl Project {
+    fn path(&self) -> PathBuf {
+        self.0.path().join("project")
+    }
+}
+
+fn project(text: &str) -> Project {
+    let root = Project(tempfile::tempdir().expect("a directory for the test"));
+    let outside = root.0.path().join("outside");
+    fs::create_dir(root.path()).and_then(|()| fs::create_dir(&outside)).expect("a directory");
+    fs::write(outside.join("secret"), "1").expect("a file");
     fs::write(root.path().join("build.jsonnet"), text).expect("a file");
-    std::os::unix::fs::symlink("/etc/passwd", root.path().join("passwd")).expect("a symlink");
-    std::os::unix::fs::symlink("/etc", root.path().join("etc")).expect("a symlink");
+    symlink(outside.join("secret"), root.path().join("secret")).expect("a symlink");
+    symlink(&outside, root.path().join("outside")).expect("a symlink");
     let fifo = root.path().join("fifo");
     rustix::fs::mknodat(rustix::fs::CWD, fifo, rustix::fs::FileType::Fifo, 0o600.into(), 0)
         .expect("a FIFO");
@@ -349,7 +362,7 @@ fn check(case: &Case) -> Result<String, String> {
     let root = project(&case.text);
     let attribute = case.text.contains("{ a: ").then_some("a");
     let start = Instant::now();
-    let result = run(root.path(), attribute, Mode::Json, |_| {});
+    let result = run(&root.path(), attribute, Mode::Json, |_| {});
     let took = start.elapsed();
     let error = match result {
         Err(error) => error,
@@ -386,19 +399,19 @@ fn valid_project_is_evaluated() {
            outputs: ['x', 'y'], mainProgram: 'm', description: 'd' }}) }}"
     ));
     let evaluation =
-        run(root.path(), Some("a.x"), Mode::Build, |_| {}).expect("the project is valid");
+        run(&root.path(), Some("a.x"), Mode::Build, |_| {}).expect("the project is valid");
     assert_eq!(evaluation.roots[0].attribute, "a.x");
     assert_eq!(evaluation.roots[0].main.as_deref(), Some("m"));
     assert_eq!(evaluation.roots[0].output.as_ref().map(|o| o.as_str()), Some("x"));
     assert_eq!((evaluation.derivations.len(), evaluation.sources.len()), (1, 1));
-    let list = run(root.path(), None, Mode::List, |_| {}).expect("the project is valid");
+    let list = run(&root.path(), None, Mode::List, |_| {}).expect("the project is valid");
     assert_eq!(list.attributes[0].description.as_deref(), Some("d"));
 }
 
 fn trace_output_arrives() {
     let root = project("std.trace('a\\u001b[1mb\\nc', std.trace('d', 1))");
     let mut lines = Vec::new();
-    let evaluation = run(root.path(), None, Mode::Json, |line| lines.push(line.to_owned()));
+    let evaluation = run(&root.path(), None, Mode::Json, |line| lines.push(line.to_owned()));
     assert_eq!(evaluation.expect("the project is valid").json.as_deref(), Some("1"));
     assert_eq!(lines, ["build.jsonnet:1: a[1mb", "c", "build.jsonnet:1: d"]);
 }
@@ -408,7 +421,7 @@ fn missing_worker_is_an_error() {
     let request = Request {
         sets: [].into(),
         outlines: None,
-        root: root.path().into(),
+        root: root.path(),
         file: "build.jsonnet".into(),
         attribute: None,
         mode: Mode::Json,
@@ -440,7 +453,7 @@ fn input_within_limits_is_evaluated() {
         format!("{}{}", "(".repeat(480), ")+1".repeat(480)).replacen(')', "1)", 1),
     ] {
         let root = project(&format!("std.length(std.toString({text})) > 0 || true"));
-        if let Err(error) = run(root.path(), None, Mode::Json, |_| {}) {
+        if let Err(error) = run(&root.path(), None, Mode::Json, |_| {}) {
             assert!(
                 matches!(*error.fault, Fault::CallsTooDeep { .. } | Fault::Runtime { .. }),
                 "{}…: {error}",
@@ -457,7 +470,7 @@ fn long_chain_is_resolved() {
     ));
     let start = Instant::now();
     let evaluation =
-        run(root.path(), Some("a"), Mode::Build, |_| {}).expect("the project is valid");
+        run(&root.path(), Some("a"), Mode::Build, |_| {}).expect("the project is valid");
     let took = start.elapsed();
     assert_eq!(evaluation.derivations.len(), 10_001);
     println!("    10,001 derivations through the worker in {:.2} s", took.as_secs_f64());

@@ -390,7 +390,7 @@ fn extreme_length_of_resumed_download_is_refused() {
 
 #[test]
 fn invalid_location_is_refused() {
-    let error = Fetching::new(&["file:///etc/passwd"]).run().unwrap_err();
+    let error = Fetching::new(&["file:///absent"]).run().unwrap_err();
     assert!(matches!(error, FetchError::Location(_)), "{error:?}");
 }
 

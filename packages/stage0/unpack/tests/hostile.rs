@@ -63,7 +63,8 @@ fn check_name(name: &str, problem: &str) {
 
 #[test]
 fn symlinks_that_lead_out_are_left_out() {
-    check_link("l", "/etc");
+    let outside = tempfile::tempdir().unwrap();
+    check_link("l", outside.path().to_str().unwrap());
     check_link("l", "..");
     check_link("d/l", "../..");
     check_link("d/l", "../../d");
@@ -167,7 +168,9 @@ fn hard_links_to_missing_files_are_refused() {
     refuses(&tar(&[hard_link("l", "l")]), &missing("l"));
     refuses(&tar(&[directory("d"), hard_link("l", "d")]), &missing("d"));
     refuses(&tar(&[file("d/a", ""), symlink("s", "/d"), hard_link("l", "s/a")]), &missing("s/a"));
-    refuses(&tar(&[hard_link("l", "/etc/passwd")]), &missing("etc/passwd"));
+    let outside = tempfile::NamedTempFile::new().unwrap();
+    let outside = outside.path().to_str().unwrap();
+    refuses(&tar(&[hard_link("l", outside)]), &missing(&outside[1..]));
     refuses(&tar(&[hard_link("l", "../x")]), "l: path contains `..`");
     let bench = Bench::new("archive", &tar(&[file("a", ""), hard_link("l", "a")]));
     assert_eq!(bench.unpack(&choice("only=l")), Err(missing("a")));
