@@ -25,7 +25,18 @@ local assize = import 'assize.libsonnet';
     scanner:: stage0.includes,
     posixHeaders:: assize.source('posix'),
     libcxx:: $.libcxx,
-    commonObjects:: (import 'system/system.libsonnet').c($.cc),
+    largeBuffers:: true,
+    commonObjects:: (import 'system/system.libsonnet').c($.cc, self.largeBuffers),
+  },
+
+  // The same packages with a frozen copy of the system layer, for programs that builds run. A change to the layer
+  // therefore repeats none of their work. See system/README.md.
+  frozen:: $ {
+    local set = self,
+    frozen:: self,
+    // The same change for a single compiler.
+    layer:: { commonObjects:: (import 'system/frozen/objects.libsonnet')(set.cc, self.largeBuffers) },
+    cc+:: set.layer,
   },
 
   fast:: (import 'fast/fast.libsonnet')(assize, $),

@@ -104,7 +104,7 @@ function(assize, packages, libiberty)
         std.lines(['extern ld_emulation_xfer_type ld_%s_emulation;' % it for it in emulations]) +
         '#define EMULATION_LIST %s0\n' % std.join('', ['&ld_%s_emulation, ' % it for it in emulations]),
     },
-    generators:: { awk: packages.awk, templates: assize.source('templates.awk') },
+    generators:: { awk: packages.frozen.awk, templates: assize.source('templates.awk') },
     generate:: [
       unix.files(['mkdir', '/out/ld/ldscripts']),
       unix.step('awk', ['-f', '/in/templates', '/out/ld'] + emulations),

@@ -146,7 +146,7 @@ function(assize, packages, this)
         'unsigned int i;\n if (REG_P (dest) && !HARD_REGISTER_P (dest)) emit_clobber (dest);\n for (i = 0; i < words',
       ]],
     },
-    generators:: { awk: packages.awk },
+    generators:: { awk: packages.frozen.awk },
     local definitions = unix.paths('/out/gcc/%s.opt', |||
       lto/lang c-family/c common params analyzer/analyzer config/avr/avr
     |||),
@@ -162,7 +162,7 @@ function(assize, packages, this)
 
   local include = words('gcc include libcpp/include libcody libdecnumber libdecnumber/dpd libbacktrace');
   local flags = cxx + ['-DIN_GCC', '-DHAVE_CONFIG_H', '-DCROSS_DIRECTORY_STRUCTURE', '-D_GNU_SOURCE', '-Wno-narrowing'];
-  local link(name, objects, libraries) = cc.program({
+  local link(name, objects, libraries, layer={}) = (cc + layer).program({
     name: name,
     objects: objects,
     libraries: libraries + [libcpp, libiberty, unix.system],
@@ -185,7 +185,7 @@ function(assize, packages, this)
     assize.derivation({
       name: 'gcc-generated-' + stage,
       inputs: { files: tools.files, tree: tree } + {
-        [name]: link(name, units(name), [helpers])
+        [name]: link(name, units(name), [helpers], packages.frozen.layer)
         for name in std.set([args(it)[0] for it in parsed])
       },
       steps: [unix.files(['copy', '/in/tree/.', '/out'])] + [

@@ -15,14 +15,14 @@ function(assize, packages)
     only:: ['*.c', '*.h', '*.y', 'bugs-fixed/*'],
 
     local parser = unix.step('yacc', ['-d', '-b', '/out/awkgram', '/out/awkgram.y']),
-    local maketab = unix.program {
+    local maketab = packages.frozen.unix.program {
       name:: 'maketab',
       src:: this.src,
-      generators:: { yacc: packages.yacc },
+      generators:: { yacc: packages.frozen.yacc },
       generate:: [parser],
       files:: ['maketab.c'],
     },
-    generators:: { yacc: packages.yacc, maketab: maketab },
+    generators:: { yacc: packages.frozen.yacc, maketab: maketab },
     generate:: [parser, unix.step('maketab', ['/out/awkgram.tab.h'], stdout='/out/proctab.c')],
     setjmp:: true,
     cc+:: packages.fast.libc + packages.fast.lto,

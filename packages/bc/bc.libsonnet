@@ -17,8 +17,8 @@ function(assize, packages)
     updates:: 'debian:bc',
     // A first bc without the math library compiles that library.
     generators:: {
-      fbc: unix.program + release { name:: 'fbc', config+:: { 'bc/libmath.h': '{0}\n' } },
-      awk: packages.awk,
+      fbc: packages.frozen.unix.program + release { name:: 'fbc', config+:: { 'bc/libmath.h': '{0}\n' } },
+      awk: packages.frozen.awk,
     },
     generate:: [
       unix.step('fbc', ['-c'], stdout='/build/libmath') { stdin: '/out/bc/libmath.b' },

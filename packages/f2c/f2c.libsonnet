@@ -16,7 +16,7 @@ function(assize, packages)
     // WASI has no `wait`. The `fork` before it fails, so each run translates one file.
     edits:: { 'src/sysdep.c': [['wait(&status)', '-1']] },
     config:: { 'src/sysdep.hd': '' },
-    generators:: { awk: packages.awk },
+    generators:: { awk: packages.frozen.awk },
     generate:: [unix.step('awk', ['{ print "#define", $1, NR }', '/out/src/tokens'], stdout='/out/src/tokdefs.h')],
     files:: ['src/*.c'],
     exclude:: unix.paths('src/%s.c', 'malloc memset sysdeptest xsum'),

@@ -1,12 +1,8 @@
 // Additions to a C compiler for programs whose users wait for them. ../README.md describes them.
 function(assize, packages) {
-  local object(name, flags=[]) =
-    packages.cc.object({ name: 'fast-' + name, src: assize.source('c'), file: name + '.c', flags: flags }),
-
   libc:: {
     commonObjects+:: [
-      object('strings', ['-msimd128', '-fno-builtin']),
-      object('buffers') { ldflags:: ['--wrap=' + it for it in ['__fdopen', 'fclose', 'fdopen']] },
+      packages.cc.object({ name: 'fast-strings', src: assize.source('c'), file: 'strings.c', flags: ['-msimd128', '-fno-builtin'] }),
     ],
   },
 

@@ -38,7 +38,7 @@ function(assize, packages) {
     name: 'yosys-generated',
     inputs: packages.bison.inputs + packages.flex.inputs {
       files: tools.files,
-      python: packages.python.plain,
+      python: packages.frozen.python.plain,
       script: assize.source('generate.py'),
       flexSource: packages.flex.src,
       src: tools.tree({

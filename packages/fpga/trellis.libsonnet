@@ -62,7 +62,7 @@ function(assize, packages) {
   local library = cc.library({ name: 'trellis', objects: units('trellis.cpp') }),
 
   // An interpreter with the module `pytrellis`, and the scripts that use the module.
-  python:: packages.python.plain {
+  python:: packages.frozen.python.plain {
     extensionCompiler:: cc,
     extensionLibraries+:: [library],
     extensions+:: {

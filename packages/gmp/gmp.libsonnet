@@ -83,7 +83,7 @@ function(assize, packages)
         'trialdivtab.h': 'trialdivtab 32 8000',
       },
       generators:: {
-        [name]: unix.program { name:: name, src:: this.src, files:: ['gen-%s.c' % name], flags:: ['-O0'] }
+        [name]: packages.frozen.unix.program { name:: name, src:: this.src, files:: ['gen-%s.c' % name], flags:: ['-O0'] }
         for name in unix.paths('%s', 'bases fac fib jacobitab psqr sieve trialdivtab')
       },
       generate:: [

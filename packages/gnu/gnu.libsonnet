@@ -282,8 +282,8 @@ function(assize, packages)
 
       // The inputs and steps that translate the file `from` to the file `to`.
       inputs:: {
-        bison: this,
-        m4: packages.m4,
+        bison: this { cc+:: packages.frozen.layer },
+        m4: packages.frozen.m4,
         skeletons: packages.tools.unpack({
           name: 'bison-skeletons',
           archive: assize.fetch(this.archive),

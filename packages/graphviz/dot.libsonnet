@@ -64,8 +64,8 @@ function(assize, packages) packages.unix.program {
   },
 
   generators:: packages.flex.inputs {
-    awk: packages.awk,
-    yacc: packages.yacc,
+    awk: packages.frozen.awk,
+    yacc: packages.frozen.yacc,
     scripts: assize.source('.', exclude=['*.libsonnet']),
   },
   local awk(script, files, to) = unix.step('awk', ['-f', script] + files, stdout=to),

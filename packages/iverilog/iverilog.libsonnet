@@ -84,8 +84,8 @@ function(assize, packages)
       for name in std.objectFields(vpiModules)
     },
 
-    local tables = unix.program { name:: 'draw_tt', src:: this.src, files:: ['vvp/draw_tt.c'] },
-    generators:: packages.bison.inputs + packages.flex.inputs { gperf: packages.gperf, draw_tt: tables },
+    local tables = packages.frozen.unix.program { name:: 'draw_tt', src:: this.src, files:: ['vvp/draw_tt.c'] },
+    generators:: packages.bison.inputs + packages.flex.inputs { gperf: packages.frozen.gperf, draw_tt: tables },
     generate:: std.flattenArrays([
       bison('parse.y', 'parse.cc', ['-p', 'VL', '--defines=/out/parse.h']),
       bison('syn-rules.y', 'syn-rules.cc', ['-p', 'syn_']),

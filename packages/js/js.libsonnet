@@ -21,7 +21,7 @@ function(assize, packages) {
 
   // The engine, with system calls and hooks for modules. It shares most objects with `qjs`.
   host::
-    local cc = packages.cc { posix:: true };
+    local cc = packages.cc { posix:: true, largeBuffers:: false };
     local src = tools.tree({ name: 'quickjs-patched', src: quickjs.src, patches: quickjs.patches });
     local files = ['dtoa.c', 'libregexp.c', 'libunicode.c'];
     local object(name, headers, flags) = cc.object({

@@ -27,9 +27,9 @@ function(assize, packages)
     local translated = assize.derivation({
       name: 'lapack-translated',
       inputs: {
-        f2c: packages.f2c,
+        f2c: packages.frozen.f2c,
         files: tools.files,
-        python: packages.python.plain,
+        python: packages.frozen.python.plain,
         runtime: assize.source('src'),
         src: patched,
         to_c: assize.source('to_c.py'),

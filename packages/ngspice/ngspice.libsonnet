@@ -9,7 +9,7 @@ function(assize, packages)
     ['      /* initialize yylval */\n', ' '],
     ['$$.num', 'yylval.num'],
   ];
-  local generators = packages.flex.inputs { yacc: packages.yacc.btyacc };
+  local generators = packages.flex.inputs { yacc: packages.frozen.yacc.btyacc };
   unix.program {
     local this = self,
     name:: 'ngspice',
@@ -32,7 +32,7 @@ function(assize, packages)
       for path in assize.glob(this.src, [icm + '*/*/' + file])
     ],
     local models = directoriesWith('ifspec.ifs'),
-    local cmpp = unix.program {
+    local cmpp = packages.frozen.unix.program {
       name:: 'cmpp',
       src:: packages.tools.select({ name: 'cmpp-source', from: this.src, globs: ['src/xspice/cmpp/*'] }),
       generators:: generators,

@@ -60,7 +60,7 @@ function(assize, packages) packages.unix.program {
     dependencies: [unix.system, packages.zlib] + dependencies,
     flags: ['-D_GNU_SOURCE', '-include', 'unix.h', '-fwrapv', '-fno-strict-aliasing'] + flags + this.flags,
   }),
-  local link(name, objects) = this.cc.program({
+  local link(name, objects, layer={}) = (this.cc + layer).program({
     name: name,
     objects: objects,
     libraries: [unix.system, packages.zlib],
@@ -90,9 +90,9 @@ function(assize, packages) packages.unix.program {
     ],
   },
   generators:: {
-    awk: packages.awk,
+    awk: packages.frozen.awk,
     script: assize.source('configure.awk'),
-    uudmap: packages.cc.program({
+    uudmap: packages.frozen.cc.program({
       name: 'uudmap',
       objects: packages.cc.units({ name: 'perl', src: this.src, files: ['generate_uudmap.c'] }),
     }),
@@ -110,13 +110,13 @@ function(assize, packages) packages.unix.program {
     name: 'dup',
     src: assize.source('wasi'),
     file: 'dup.c',
-    headers: [packages.cc.commonObjects[0].headers],
+    headers: [packages.frozen.cc.commonObjects[0].headers],
   })],
   local special = ['op.c', 'perl.c', 'universal.c'],
   local main = ['-DPERL_CORE', '-DNO_ENV_ARRAY_IN_MAIN'],
   local miniperl = link('miniperl', common + units(
     this.tree, special + ['miniperlmain.c'], main + ['-DPERL_IS_MINIPERL', '-DPERL_EXTERNAL_GLOB', '-O0']
-  )),
+  ), packages.frozen.layer),
   local mini(directory, args) =
     unix.step('miniperl', ['-I/out/lib'] + args) { cwd: std.rstripChars('/out/' + directory, '/') },
   // A copy of `src` with the changes of `steps`.

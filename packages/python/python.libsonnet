@@ -66,7 +66,7 @@ function(assize, packages) (import 'interpreter.libsonnet')(assize, packages) {
     local combine(paths, out) = llvm('wasm-ld', ['-r', '--strip-all', '--fatal-warnings', '-o', out] + paths);
     assize.derivation({
       name: name,
-      inputs: inputs { clang: cc.clang, python: packages.python.plain, script: assize.source('isolate.py') },
+      inputs: inputs { clang: cc.clang, python: packages.frozen.python.plain, script: assize.source('isolate.py') },
       steps: [
         combine(std.map(path, std.objectFields(inputs)), '/build/module.o'),
         this.step(['/in/script', '/build/module.o', '/build/init.c', 'PyInit_' + last(name), init]),
@@ -170,7 +170,8 @@ function(assize, packages) (import 'interpreter.libsonnet')(assize, packages) {
     edits:: { 'Objects/obmalloc.c': [direct('malloc', '_PyObject_Malloc', 'size'), direct('free', '_PyObject_Free', 'ptr')] },
   }.tree,
   local hot = { [it.object]: it for it in units(this.hotFiles, ['-DPy_BUILD_CORE', '-flto'], hotTree) },
-  local link(name, objects, more=[], replacements={}) = cc.program({
+  // Python has its own buffers.
+  local link(name, objects, more=[], replacements={}, base=cc) = base { largeBuffers:: false }.program({
     name: name,
     objects: [std.get(replacements, it.object, it) for it in common] + objects,
     libraries: more + libraries,
@@ -196,7 +197,11 @@ function(assize, packages) (import 'interpreter.libsonnet')(assize, packages) {
     inputs: {
       files: tools.files,
       src: tree,
-      freeze: link('freeze', units(['Programs/_freeze_module.c', 'Modules/getpath_noop.c', 'Modules/no_modules.c'])),
+      freeze: link(
+        'freeze',
+        units(['Programs/_freeze_module.c', 'Modules/getpath_noop.c', 'Modules/no_modules.c']),
+        base=packages.frozen.cc,
+      ),
     },
     steps: [unix.files(['select', '/in/src', '/out', '**/*.h', '**/*.c'])] +
            [unix.files(['mkdir', '/out/Python/frozen_modules'])] +

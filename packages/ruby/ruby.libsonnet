@@ -148,7 +148,7 @@ function(assize, packages) packages.unix.program {
       }
     |||,
   },
-  generators:: { awk: packages.awk, script: assize.source('encodings.awk') },
+  generators:: { awk: packages.frozen.awk, script: assize.source('encodings.awk') },
   generate:: [unix.step('awk', ['-f', '/in/script'] + [
     '/in/src/' + it
     for it in assize.glob(this.src, ['enc/*.c', 'enc/*.h', 'enc/trans/*.c'])
@@ -190,7 +190,7 @@ function(assize, packages) packages.unix.program {
 
   local asyncify(program) = assize.derivation({
     name: 'ruby-asyncified',
-    inputs: { files: tools.files, program: program, 'wasm-opt': packages['wasm-opt'] },
+    inputs: { files: tools.files, program: program, 'wasm-opt': packages.frozen['wasm-opt'] },
     steps: [
       unix.files(['mkdir', '/out/bin']),
       // With a level, Asyncify optimizes the functions that it changes. clang has already optimized the others.

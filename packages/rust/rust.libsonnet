@@ -16,7 +16,8 @@ function(assize, cc, tools, wasip2=error 'rust: the target wasm32-wasip2 needs `
   assize.rust {
     local rust = self,
 
-    cc:: cc,
+    // The standard library has its own buffers.
+    cc:: cc { largeBuffers:: false },
     commonObjects::
       super.commonObjects + if super.commonObjects == [] then [] else [(import '../system/system.libsonnet').rust(rust)],
     rustc:: pinned('rustc-1.95.0.wasm'),

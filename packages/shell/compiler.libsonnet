@@ -21,7 +21,7 @@ function(assize, packages)
           name: 'missing',
           src: assize.source('compiler', exclude=['*.sh', 'include']),
           files: ['*.c'],
-          dependencies: [{ headers: headers }, unix.system, cc.commonObjects[0]],
+          dependencies: [{ headers: headers }, unix.system, packages.frozen.cc.commonObjects[0]],
           flags: ['-D_GNU_SOURCE', '-Wall', '-Werror'],
         }),
       }),

@@ -60,7 +60,7 @@ function(assize, packages)
         src: if this.patches == [] then this.src else tools.tree({ name: this.name + '-patched', src: this.src, patches: this.patches }),
         phase: assize.source('phases.sh'),
         [if this.dependencies != [] then 'pc']: pkgConfig(this.dependencies),
-        [if this.dependencies != [] then 'pkgconf']: shell.pkgconf,
+        [if this.dependencies != [] then 'pkgconf']: packages.frozen.sh.pkgconf,
       } + this.inputs,
       // All sources keep one time, so that make regenerates none of them.
       steps: [shell.step('cp -a /in/src/. .')] + [
@@ -78,6 +78,8 @@ function(assize, packages)
       local this = self,
       library:: 'lib/%s%s.a' % [if std.startsWith(self.name, 'lib') then '' else 'lib', self.name],
       installed:: self.library,
+      // An archive contains no system layer, so only the tests link it.
+      compiler+:: { cc+:: packages.frozen.layer },
       headers:: shell.run({ name: this.name + '-headers', inputs: { src: this }, script: 'cp -RL /in/src/include/. /out' }),
     },
 

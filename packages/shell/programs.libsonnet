@@ -1,7 +1,7 @@
 // BusyBox and GNU make, which the shell cannot build. Their licenses keep them in separate modules.
 function(assize, packages, missing)
   local unix = packages.unix, words = unix.words;
-  local system = packages.cc.commonObjects;
+  local system = packages.frozen.cc.commonObjects;
   local cc = packages.cc { posix:: true, setjmp:: true };
   local process = { headers: assize.source('process') };
   local headers = [process, missing, unix.system];
@@ -101,7 +101,7 @@ function(assize, packages, missing)
         // make compares nanoseconds.
         'libbb/copy_file.c': [['times[0].tv_usec = 0', 'times[0].tv_usec = source_stat.st_mtim.tv_nsec / 1000']],
       },
-      generators:: { awk: packages.awk },
+      generators:: { awk: packages.frozen.awk },
       generate:: [unix.step(
         'awk',
         ['-f', '/in/src/config.awk', 'chosen=' + std.join(' ', ['/in/src/%s.c' % it for it in utilities])] +

@@ -2,28 +2,7 @@
 local assize = import 'assize.libsonnet';
 
 {
-  // The objects for every program that uses wasi-libc.
-  c(cc)::
-    local src = assize.source('c');
-    local object(name) = cc { posix:: true, setjmp:: false, exceptions:: false }.object({
-      name: 'system-' + name,
-      src: src,
-      file: name + '.c',
-      flags: ['-D_GNU_SOURCE'],
-    });
-    local wrapped = [
-      '__wasilibc_find_relpath_alloc', '__wasilibc_nocwd_faccessat', '__wasilibc_nocwd_fstatat', 'chdir', 'chmod',
-      'clock_nanosleep', 'fchmod', 'fchmodat', 'fcntl', 'fstat', 'iswlower', 'mkdir', 'mkdirat', 'mmap', 'munmap',
-      'open', 'openat', 'setlocale', 'towupper',
-    ];
-    [
-      object('start') { headers:: src, ldflags:: ['--undefined=chdir'] },
-      object('wrapped') { ldflags:: ['--wrap=' + it for it in wrapped] },
-      // As a library, these add no names to a program that uses none of them.
-      cc.library({ name: 'system', objects: std.map(object, ['files', 'signals', 'temporary', 'time']) }) {
-        object:: self.library,
-      },
-    ],
+  c:: import 'c/objects.libsonnet',
 
   // One more object for Rust. The symbols are those of the pinned standard library.
   rust(rust)::

@@ -5,7 +5,7 @@ function(assize, packages) function(name, archive, flags=[], header='config.h')
     name:: name + '-configure',
     archive:: archive,
     // `configure` must find only the functions that a `unix.program` has.
-    compiler+:: { missing:: packages.unix.system, wrapped:: [] },
+    compiler+:: { cc+:: packages.frozen.layer, missing:: packages.unix.system, wrapped:: [] },
     configureFlags:: flags,
     env:: { header: header },
     buildPhase:: |||

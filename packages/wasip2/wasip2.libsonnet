@@ -40,7 +40,8 @@ function(assize, packages)
 
     // The changes to `sh.compiler`.
     compiler:: {
-      cc+:: { target:: 'wasm32-wasip2', sysroot:: this.sysroot },
+      // The host does not answer a component's requests, so it needs no current system layer.
+      cc+:: packages.frozen.layer { target:: 'wasm32-wasip2', sysroot:: this.sysroot },
       settings+:: { link_flags+: ['-fuse-ld=lld'] },
       inputs+:: this.inputs,
     },

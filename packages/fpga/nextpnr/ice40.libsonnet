@@ -18,7 +18,7 @@ function(assize, packages) {
   devices:: std.objectFields(chips),
   chipdb(device):: {
     local chip = chips[device],
-    inputs: { icestorm: icestorm, python: packages.python.plain },
+    inputs: { icestorm: icestorm, python: packages.frozen.python.plain },
     steps: [
       python(['/in/icestorm/icebox/icebox_chipdb.py'] + chip.flags, '/build/chipdb.txt'),
       python(

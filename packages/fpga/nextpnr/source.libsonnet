@@ -82,7 +82,7 @@ function(assize, packages) {
              units(['3rdparty/json11/json11.cpp', '3rdparty/oourafft/*.cc'], defines),
     libraries: [boost],
   }),
-  bbasm:: cc.program({ name: 'bbasm', objects: units(['bba/main.cc'], []), libraries: [boost] }),
+  bbasm:: (cc + packages.frozen.layer).program({ name: 'bbasm', objects: units(['bba/main.cc'], []), libraries: [boost] }),
 
   build:: tools.wrap({
     name: this.name,

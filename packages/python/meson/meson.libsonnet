@@ -21,7 +21,7 @@ function(assize, packages)
     only: ['pybind11/**/*.h'],
   });
   local cython =
-    packages.python.plain.withBytecode(wheel('cython', 'sha256-3ByM67ffW8439fjcHlvwQxMnKllz1QpVwOx2yDgSkRs='), '/out');
+    packages.frozen.python.plain.withBytecode(wheel('cython', 'sha256-3ByM67ffW8439fjcHlvwQxMnKllz1QpVwOx2yDgSkRs='), '/out');
 
   (import '../project.libsonnet')(assize, packages) {
     local this = self,
@@ -44,7 +44,7 @@ function(assize, packages)
         cython: cython,
         files: tools.files,
         meson: meson,
-        python: packages.python.plain,
+        python: packages.frozen.python.plain,
         tree: this.tree,
       },
       env: { PYTHONPATH: '/in/cython:/in/meson', PYTHONDONTWRITEBYTECODE: '1' },
@@ -71,7 +71,7 @@ function(assize, packages)
         inputs: {
           cython: cython,
           files: tools.files,
-          python: packages.python.plain,
+          python: packages.frozen.python.plain,
           // A change of another module does not repeat this build.
           [if !isShared then 'src']:
             select('cython', configured.cython, [job.source] + anywhere('pxd pxi') + ['**/__init__.py']),

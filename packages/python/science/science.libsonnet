@@ -79,7 +79,7 @@ function(assize, packages) packages.python.plain {
       ],
     },
   }.tree,
-  local compile(tree) = packages.python.plain.withBytecode(tree, this.sitePackages),
+  local compile(tree) = packages.frozen.python.plain.withBytecode(tree, this.sitePackages),
   site:: unix.merge('python-science-site', [super.site] + std.map(compile, [pure] + [it.files for it in projects])),
 
   local check(tool, scripts) = tools.expect({

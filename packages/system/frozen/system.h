@@ -1,0 +1,27 @@
+// The requests of the system layer. ../README.md describes them.
+#pragma once
+#include <errno.h>
+#include <stdint.h>
+
+enum request {
+  HELLO, DETAILS, CREATION_MODE, UMASK, CHMOD, CHOWN, ACCESS, IDENTITY, DUPLICATE, LOCK_FILE, LOCK_RECORD, MAP, ZONE,
+  DISPOSITION, KILL, ALARM, DIRECTORY_PATH,
+};
+
+// The arguments of a request, and afterwards its results.
+typedef int64_t words[8];
+#define ADDRESS(pointer) ((int64_t)(uintptr_t)(pointer))
+
+// A program can bring its own version of each POSIX function.
+#define WEAK __attribute__((weak))
+
+// Is 0 in a build, and on a plain WASI engine.
+extern int __assize_has_system;
+
+// Returns 0, or sets `errno` and returns -1. Without the system layer, the error is ENOTSUP.
+int __assize_ask(enum request request, words values);
+
+// Sends CHMOD or CHOWN for `path`, or for `fd` itself if `path` is null.
+int __assize_change(enum request request, int fd, const char *path, int flags, int64_t a, int64_t b);
+
+int __assize_fchdir(int fd);
