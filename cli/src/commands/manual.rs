@@ -54,6 +54,7 @@ ASSIZE_HOME              directory of the store, unless --home is given
 ASSIZE_CACHE             directory of the cache, which all stores share
 ASSIZE_NO_FALLBACK       if set, no public archive is asked for a file that has vanished
 ASSIZE_PASSPHRASE_FILE   file with the passphrase of an encrypted key
+ASSIZE_RELEASE_URL       directory with the files of this release, such as compilers
 SSH_AUTH_SOCK            socket of the ssh-agent that holds the key
 NO_COLOR                 turns colours off
 CLICOLOR_FORCE           turns colours on

@@ -263,6 +263,13 @@ impl FetchError {
             Self::NoFile { .. } | Self::AmbiguousFile { .. } => {
                 Some("name the file: `pypi:NAME@VERSION#FILE`".into())
             }
+            // The file is pinned twice, so another hash in the derivation cannot be the remedy.
+            Self::AllFailed { attempts, .. }
+                if let [.., (_, failed), (_, last @ Self::NoArchive { .. })] = &attempts[..]
+                    && let Self::Hash { .. } | Self::Status { status: 404 | 410, .. } = failed =>
+            {
+                Some(format!("that copy is damaged or missing; {}", last.hint()?))
+            }
             Self::AllFailed { attempts, .. } => {
                 let mismatch = attempts.iter().find(|(_, e)| e.is_mismatch());
                 let first = || attempts.iter().find(|(_, e)| e.hint().is_some());

@@ -49,6 +49,7 @@ mod partial;
 pub mod probe;
 mod proxy;
 mod pypi;
+mod release;
 mod settings;
 
 pub use self::{
@@ -179,6 +180,7 @@ impl Fetching<'_> {
         if self.job.config.offline {
             if let [Location::Archive(archive)] = locations
                 && self.job.config.mirrors.archive.is_none()
+                && release::address().is_none()
             {
                 return Err(FetchError::NoArchive {
                     name: self.fetch.name.to_string(),
@@ -251,6 +253,12 @@ impl Fetching<'_> {
         match location {
             // The caller has already asked the peers.
             Location::Archive(archive) => {
+                let tried = release::address().and_then(|address| {
+                    Some((redacted(&address), self.fetch_released(&address, *archive).transpose()?))
+                });
+                if let Some(path) = record_attempt(tried, attempts)? {
+                    return Ok(path);
+                }
                 Err(FetchError::NoArchive { name: self.fetch.name.to_string(), nar: archive.nar })
             }
             Location::Url(url) => {

@@ -23,7 +23,7 @@ use sha2::Digest;
 use super::error::FetchError;
 
 /// Number of bytes read from a file at a time.
-const CHUNK_BYTES: usize = 256 << 10;
+pub(super) const CHUNK_BYTES: usize = 256 << 10;
 
 /// Interval at which waiting code checks for cancellation.
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(50);
