@@ -113,6 +113,7 @@ fn two_users_get_the_same_hashes() {
             ("LC_ALL", "tr_TR.UTF-8"),
             ("TZ", "Asia/Kathmandu"),
             ("USER", "somebody"),
+            (platform::process::STRICT, "1"),
         ]);
     command.env("HOME", shared_path("home"));
     if can_switch {
@@ -387,8 +388,10 @@ fn bad_input_gives_cause_hint_and_exit_code() {
     };
     assert_build_fails("{ a: ", 3, &["x.jsonnet:2:"]);
     assert_build_fails("local a = b, b = a; a", 3, &["recursion"]);
-    assert_build_fails("import '/etc/passwd'", 3, &["x.jsonnet:2:", "/etc/passwd"]);
-    assert_build_fails("import '../../../../etc/passwd'", 3, &["x.jsonnet:2:"]);
+    let secret = sandbox.write("../secret", "1").project().with_file_name("secret");
+    let secret = secret.to_str().expect("a path");
+    assert_build_fails(&format!("import '{secret}'"), 3, &["x.jsonnet:2:", secret]);
+    assert_build_fails("import '../secret'", 3, &["x.jsonnet:2:", "outside the project"]);
     assert_build_fails("importstr 'nowhere.txt'", 3, &["nowhere.txt"]);
     assert_build_fails("assize.derivation({ name: 'x', stepz: [] })", 3, &["stepz", "steps"]);
     assert_build_fails("assize.derivation({ name: 'x', steps: [] })", 3, &["at least one step"]);

@@ -363,7 +363,7 @@ const ENDLESS: &str = "(memory (export \"memory\") 1) (func (export \"_start\") 
 fn killed_worker_fails_build() {
     let sandbox = sandbox(ENDLESS, "seconds: 60");
     let (child, worker) = endless_build(&sandbox);
-    let killed = Command::new("kill").args(["-9", &worker]).status();
+    let killed = Command::new("sh").args(["-c", "kill -9 $0", &worker]).status();
     assert!(killed.expect("kill runs").success());
     let output = child.wait_with_output().expect("a process");
     let err = String::from_utf8_lossy(&output.stderr);
@@ -383,7 +383,9 @@ fn worker_enters_sandbox_without_environment() {
         std::thread::sleep(std::time::Duration::from_millis(20));
     }
     assert!(read("status").expect("the worker runs").contains("\nNoNewPrivs:\t1\n"));
-    assert_eq!(read("environ").expect("the worker runs"), "");
+    // Users never set this variable, so their workers get none.
+    let strict = format!("{}=1\0", platform::process::STRICT);
+    assert_eq!(read("environ").expect("the worker runs"), strict);
     child.kill().expect("a process");
     child.wait().expect("a process");
 }

@@ -1,4 +1,4 @@
-//! Follows the manuals that need large packages. `.ci/run` builds those packages in the cache, and
+//! Follows the manuals that need large packages. `.ci/prove` builds those packages in the cache, and
 //! then runs these tests.
 
 use std::fs;

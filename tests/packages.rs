@@ -56,7 +56,7 @@ fn store_with_clang() -> &'static Path {
 }
 
 /// Returns a store in which this test run has built the packages that the tests use. Their hashes
-/// must match those in `set.txt`.
+/// must match those in `proved.txt`.
 fn store_with_packages() -> &'static Path {
     static BUILT: OnceLock<PathBuf> = OnceLock::new();
     BUILT.get_or_init(|| {
@@ -69,10 +69,8 @@ fn store_with_packages() -> &'static Path {
         let sandbox = Sandbox::new(env!("CARGO_BIN_EXE_assize")).with_home(&home);
         sandbox.configure("{ baselineCompiler: false }");
         let used = "hello minigzip lua sqlite primes jq jq.check xz quickjs";
-        let hashes = fs::read_to_string(repository().join("tests/set.txt")).expect("the hashes");
-        let find =
-            |name| hashes.lines().filter_map(|it| it.split_once(' ')).find(|it| it.0 == name);
-        let known: Vec<_> = used.split(' ').map(|name| find(name).expect("a hash")).collect();
+        let hashes = tests::proved();
+        let known: Vec<_> = used.split(' ').map(|name| (name, hashes[name].as_str())).collect();
         let mut args =
             vec!["build".to_owned(), "-f".into(), packages(), "--json".into(), "-q".into()];
         args.extend(known.iter().map(|(attribute, _)| (*attribute).to_owned()));
@@ -80,7 +78,7 @@ fn store_with_packages() -> &'static Path {
         let outputs = result["data"].as_array().expect("outputs").iter();
         let found: Vec<_> = outputs.map(|o| (o["attribute"].as_str(), o["nar"].as_str())).collect();
         let known: Vec<_> = known.into_iter().map(|(a, nar)| (Some(a), Some(nar))).collect();
-        assert_eq!(found, known);
+        assert_eq!(found, known, "after a change, run `.ci/prove {used}`");
         home
     })
 }
@@ -288,6 +286,59 @@ fn changed_comment_in_header_recompiles_only_its_readers() {
 }
 
 #[test]
+fn changed_system_layer_repeats_only_links() {
+    let sandbox = sandbox();
+    sandbox.script(&format!(
+        "cp -r {:?}/. .; sed -i 's/errno = 0;/errno = 0, __assize_has_system *= 2;/' system/c/start.c",
+        packages()
+    ));
+    let others = |attribute| {
+        let mut names = sandbox.executed(attribute);
+        names.retain(|it| !it.starts_with("system"));
+        names
+    };
+    // The shell needs awk, which needs yacc and a generator of its own.
+    for tool in ["sh.inputs.shell", "sh.make", "frozen.awk"] {
+        assert_eq!(sandbox.executed(tool), [""; 0], "{tool}");
+    }
+    assert_eq!(others("minigzip"), ["minigzip"]);
+    assert_eq!(others("yacc"), ["yacc"]);
+    assert_ne!(sandbox.build("minigzip"), tests::proved()["minigzip"]);
+
+    // Scripts that link no installed program keep their derivations.
+    let derivation = |file: &str, name| {
+        sandbox.json(&["build", "--dry-run", "-f", file, name])[0]["derivation"].clone()
+    };
+    for name in ["mbedtls", "webfsd"] {
+        assert_eq!(derivation(".", name), derivation(&packages(), name), "{name}");
+    }
+    assert_ne!(derivation(".", "sh.pkgconf"), derivation(&packages(), "sh.pkgconf"));
+}
+
+#[test]
+fn streams_have_large_buffers_by_default() {
+    let sandbox = sandbox();
+    sandbox.ok(["build", "-f", &packages(), "fast.check"]);
+    sandbox
+        .write(
+            "a.c",
+            "#include <stdio.h>
+             #include <stdio_ext.h>
+             int main(void) { printf(\"%zu\", __fbufsize(fopen(\"/tmp/a\", \"w\"))); }",
+        )
+        .write(
+            "build.jsonnet",
+            "local assize = import 'assize.libsonnet', packages = import '@packages';
+             local size(cc) = assize.run({ name: 'size', stdout: 'size', tool: cc.program({
+               name: 'a', objects: cc.units({ name: 'a', src: assize.source('.'), files: ['a.c'] }) }) });
+             { usual: size(packages.cc), small: size(packages.cc { largeBuffers:: false }) }",
+        );
+    sandbox.ok(["add", "packages", "builtin"]);
+    let size = |name| sandbox.cat(&sandbox.build(name), "size");
+    assert_eq!([size("usual"), size("small")], ["32768", "1024"]);
+}
+
+#[test]
 fn pattern_without_match_fails() {
     let sandbox = sandbox();
     write_c_project(&sandbox, "{ a: program(cc, 'a', ['*.c', '*.cc']) }");
@@ -364,12 +415,17 @@ fn catalogue_is_up_to_date() {
     let read = |path| fs::read_to_string(repository().join(path)).expect("a file");
     let catalogue = sandbox.cat(&build(&sandbox, "catalogue"), "catalogue.md");
     assert!(catalogue == read("docs/catalogue.md"), "see packages/README.md for the command");
-    let (pages, hashes) = (catalogue + &read("packages/README.md"), read("tests/set.txt"));
+    let pages = catalogue + &read("packages/README.md");
     for package in sandbox.json(&["eval", "-f", &packages(), "--list"]).as_array().expect("a list")
     {
         let name = package["path"].as_str().expect("a name").trim_matches('"');
         assert!(package["kind"] != "error" && pages.contains(&format!("`{name}`")), "{package}");
-        assert!(hashes.lines().any(|line| line.starts_with(&format!("{name} "))), "{name}");
+    }
+    // `.ci/prove` finds the other packages by itself.
+    let claims = read("tests/proofs.toml");
+    let hidden = sandbox.json(&["eval", "-f", &packages(), "hiddenPackages"]);
+    for name in hidden.as_array().expect("a list") {
+        assert!(claims.contains(&name.to_string()), "tests/proofs.toml lacks {name}");
     }
 }
 
@@ -498,7 +554,7 @@ fn readme_commands_have_documented_output() {
     let mut subcommands = Vec::new();
     for command in commands(&readme, &[""]) {
         // Skip the other command, which would run the whole test suite, including this test.
-        let Some(line) = command.line.strip_prefix("cargo run -q --release -p cli -- ") else {
+        let Some(line) = command.line.strip_prefix("cargo run -q -p cli -- ") else {
             continue;
         };
         let args = words(line);

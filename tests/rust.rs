@@ -15,7 +15,7 @@ const ASSIZE: &str = env!("CARGO_BIN_EXE_assize");
 /// A store with the compiler, and with the dependencies of `rust/`. It persists between runs.
 static STORE: LazyLock<PathBuf> = LazyLock::new(|| {
     let home = cache().join("rust/home");
-    assert!(home.exists(), "the compiler is missing; see docs/contributing/testing.md");
+    assert!(home.exists(), "the compiler is missing; run `.ci/prove rust/compiler`");
     let sandbox = project(Sandbox::new(ASSIZE).with_home(&home), "");
     copy_workspace(&sandbox).ok(["build", "app"]);
     home
@@ -304,9 +304,6 @@ mod large {
         let row = format!("| `{attribute}` | `{}` |", sandbox.build(attribute));
         let page =
             fs::read_to_string(repository().join("docs/packaging/rust.md")).expect("the page");
-        if page.contains(&format!("| `{attribute}` | Not recorded |")) {
-            return tests::skip(&format!("docs/packaging/rust.md lacks the row {row}"));
-        }
         assert!(page.contains(&row), "{row}");
     }
 
@@ -349,7 +346,7 @@ mod large {
     #[test]
     #[ignore = "needs the compiler"]
     fn typst_writes_the_same_pdf() {
-        assert_reproduced(&sandbox(), "typst");
+        assert_eq!(sandbox().build("typst"), tests::proved()["typst"]);
         assert_reproduced(&sandbox(), "typst.check");
     }
 
@@ -357,7 +354,7 @@ mod large {
     #[ignore = "needs the compiler"]
     fn wasm_compiler_reaches_a_fixpoint() {
         let sandbox = sandbox();
-        assert_reproduced(&sandbox, "rust.next.rustc");
+        assert_eq!(sandbox.build("rust.next.rustc"), tests::proved()["rust.next.rustc"]);
         assert_eq!(sandbox.build("rust.next.next.rustc"), sandbox.build("rust.next.rustc"));
     }
 }

@@ -334,7 +334,7 @@ fn engines_agree_on_generated_guests() {
     }
 }
 
-/// Writes a site of the repository's packages with a store that `.ci/run` has filled.
+/// Writes a site of the repository's packages with a store that `.ci/prove` has filled.
 fn large_site(store: &str, arguments: &[&str]) -> Sandbox {
     let sandbox = Sandbox::new(ASSIZE).with_home(&cache().join(store));
     sandbox.configure("{ baselineCompiler: false, share: [] }");
@@ -370,8 +370,9 @@ fn engines_agree(store: &str, attributes: &[&str]) {
 #[ignore = "needs the package set"]
 fn set_gives_the_same_results_in_browsers() {
     let chosen = std::env::var("ASSIZE_BROWSER_PACKAGES").unwrap_or_else(|_| {
-        let hashes = fs::read_to_string(repository().join("tests/set.txt")).unwrap();
-        let names: Vec<_> = hashes.lines().filter_map(|line| line.split(' ').next()).collect();
+        let listed = Sandbox::new(ASSIZE).json(&["eval", "--list"]);
+        let paths = listed.as_array().unwrap().iter().filter_map(|it| it["path"].as_str());
+        let names: Vec<_> = paths.map(|it| it.trim_matches('"')).collect();
         // Each day, other packages follow the two that always fit the time.
         let rest = names.iter().cycle().skip(today() as usize * 3 % names.len()).take(6);
         ["numbers", "hello"].iter().chain(rest).copied().collect::<Vec<_>>().join(" ")

@@ -259,7 +259,7 @@ fn false_attestations_are_detected() {
     assert_eq!(carol.sandbox.ok(["attest", "list", "self"]).lines().count(), 1);
     // Actions with enough votes are not rebuilt.
     let dan = machine(&[("alice", &alice), ("mallory", &mallory)]);
-    dan.sandbox.ok(["watch", "--once", "--votes", "1", "--seconds", "1"]);
+    dan.sandbox.ok(["watch", "--once", "--votes", "1", "--seconds", "20"]);
     assert_eq!(
         dan.sandbox.ok(["attest", "list", "self"]).lines().count(),
         1,

@@ -25,7 +25,7 @@ jobs:
         with: { path: source, persist-credentials: false }
       - name: Install Assize
         working-directory: source
-        run: "cargo install --locked --path cli"
+        run: "cargo install --locked --debug --path cli"
       - uses: actions/checkout@v5
         with: { ref: mirror, path: mirror, persist-credentials: false }
       # The branch has the document too, in case the link's mirror is down.

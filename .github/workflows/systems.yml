@@ -18,7 +18,7 @@ jobs:
         with: { persist-credentials: false }
       - run: rustup default 1.95.0
       - run: cargo test --locked -p platform
-      - run: cargo install --locked --path cli
+      - run: cargo install --locked --debug --path cli
       - name: Build packages
         run: xargs sh tests/systems/results.sh built <tests/systems/packages.txt >results
       - name: Use a checkout, an installed program and several nodes

@@ -1,7 +1,7 @@
 //! Builds a package without the command line, and prints the hashes of its outputs.
 //!
 //! ```sh
-//! cargo run --release -p node --example build -- /tmp/store packages lua
+//! cargo run -p node --example build -- /tmp/store packages lua
 //! ```
 
 use std::{env, error::Error, process::ExitCode, sync::Arc};

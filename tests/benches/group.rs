@@ -1,6 +1,6 @@
 //! Measures a newcomer's first commands, over a link with 50 ms of round-trip time and 100 Mbit/s.
 //! Run it with `cargo bench --workspace --bench group -- STATEMENTS...`. It uses the `assize` on the
-//! `PATH`, and the large stores of `.ci/run`.
+//! `PATH`, and the large stores of `.ci/prove`.
 //!
 //! Three keys sign the real builds of a few packages. Invented actions fill up their feeds.
 

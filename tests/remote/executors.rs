@@ -74,7 +74,7 @@ fn unsafe_settings_are_refused() {
     }
 }
 
-/// Needs the store of `.ci/rust`.
+/// Needs the store of the proof `rust/compiler`.
 #[test]
 #[ignore = "compiles clang and rustc on the cluster"]
 fn rust_and_c_are_compiled_on_the_cluster() {

@@ -35,6 +35,7 @@ use std::{
     process::{Command, Stdio},
 };
 
+use platform::process::STRICT;
 use serde_json::Value;
 pub use skip::skip;
 
@@ -63,7 +64,7 @@ impl Sandbox {
         let home = directory.path().join("home");
         fs::create_dir(directory.path().join("project")).expect("a directory for the project");
         // A fetch that fails on purpose must not turn to public servers.
-        let variables = [("ASSIZE_NO_FALLBACK".into(), "1".into())].into();
+        let variables = ["ASSIZE_NO_FALLBACK", STRICT].map(|it| (it.into(), "1".into())).into();
         let sandbox = Self { executable: executable.into(), directory, home, variables };
         sandbox.configure("{}");
         sandbox
@@ -264,6 +265,15 @@ pub fn cache() -> PathBuf {
     let cache = base.unwrap_or_else(std::env::temp_dir).join("assize-tests");
     fs::create_dir_all(&cache).expect("a cache directory");
     cache
+}
+
+/// Returns the output of each package in `tests/proved.txt`.
+pub fn proved() -> BTreeMap<String, String> {
+    let table = fs::read_to_string(repository().join("tests/proved.txt")).expect("the table");
+    let rows = table.lines().filter_map(|it| Some((it.split(' ').next()?, it.rsplit(' ').next()?)));
+    rows.filter(|it| it.1.starts_with("nar:"))
+        .map(|(name, nar)| (name.into(), nar.into()))
+        .collect()
 }
 
 /// Copies a directory. Archives and compiled code never change, so they are hard-linked if

@@ -7,7 +7,8 @@ use std::{
     thread,
 };
 
-/// Records that the current test lacks a privilege. `.ci/test` lists these records at its end.
+/// Records that the current test lacks a privilege. `.ci/test` lists these records at its end,
+/// and `.ci/prove` fails.
 pub fn skip(reason: &str) {
     let line = format!("{}: {reason}\n", thread::current().name().unwrap_or("a test"));
     let written = match env::var_os("ASSIZE_SKIPS") {

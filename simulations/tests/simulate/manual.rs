@@ -19,7 +19,7 @@ fn manual_commands_give_shown_output() {
         for part in format!("\n{block}").split("\n$ ").skip(1) {
             let (command, expected) = part.split_once('\n').unwrap_or((part, ""));
             let Some(arguments) = command.strip_prefix("simulate ") else {
-                assert!(command.starts_with("cargo build --release -p simulations"), "{command}");
+                assert!(command.starts_with("cargo build -p simulations"), "{command}");
                 continue;
             };
             let output = simulate(&arguments.split(' ').collect::<Vec<_>>());

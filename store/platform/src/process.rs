@@ -14,12 +14,17 @@ use tokio::process::Child;
 pub use crate::family::process::*;
 pub use crate::types::Death;
 
+/// The variable with which tests make the kernel kill a worker at a forbidden system call.
+#[doc(hidden)]
+pub const STRICT: &str = "ASSIZE_TEST_STRICT";
+
 /// Returns the command `assize worker <kind>`. The worker gets only the variables that the system
 /// needs, because others may contain secrets.
 pub fn worker(executable: &Path, kind: &str) -> Command {
     let mut command = Command::new(executable);
     command.args(["worker", kind]).env_clear();
-    command.envs(SYSTEM_VARIABLES.iter().filter_map(|name| Some((name, std::env::var_os(name)?))));
+    let names = SYSTEM_VARIABLES.iter().chain([&STRICT]);
+    command.envs(names.filter_map(|name| Some((name, std::env::var_os(name)?))));
     command
 }
 

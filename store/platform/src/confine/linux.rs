@@ -204,10 +204,11 @@ fn filters(processor: TargetArch) -> Result<[BpfProgram; 2], seccompiler::Error>
             }));
     }
     let absent = json!({ "errno": ENOSYS });
-    // In tests, a call that is missing from the list above must not go unnoticed. In release
-    // builds, a newer C library may try calls that are not listed here, and will fall back if they
-    // are unavailable.
-    let other = if cfg!(debug_assertions) { json!("kill_process") } else { absent.clone() };
+    // In tests, a call that is missing from the list above must not go unnoticed. For users, a
+    // newer C library may try calls that are not listed here, and will fall back if they are
+    // unavailable.
+    let is_strict = std::env::var_os(crate::process::STRICT).is_some();
+    let other = if is_strict { json!("kill_process") } else { absent.clone() };
     let filters = json!({
         "absent": {
             "match_action": absent, "mismatch_action": "allow", "filter": refused,

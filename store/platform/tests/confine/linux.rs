@@ -12,7 +12,7 @@ use std::{
     process::{Command, ExitCode, ExitStatus},
 };
 
-use platform::confine::confine;
+use platform::{confine::confine, process::STRICT};
 use rustix::process::{Pid, Signal, getppid, kill_process};
 
 /// The environment in which a worker runs.
@@ -125,20 +125,27 @@ pub(crate) fn main() -> ExitCode {
         };
     }
     platform::confine::check().expect("this test needs a kernel with Landlock");
-    let test = |attack: &str, is_refused: fn(ExitStatus) -> bool| {
-        let (status, error) = run("", attack);
+    let test = |attack: &str, is_strict: bool, code: Option<i32>| {
+        let (status, error) = run("", attack, is_strict);
         assert!(status.success(), "without a sandbox, a process cannot {attack}: {error}");
         for (worker, ..) in WORKERS {
-            let (status, error) = run(worker, attack);
-            assert!(is_refused(status), "`worker {worker}` tries to {attack}: {status} {error}");
+            let (status, error) = run(worker, attack, is_strict);
+            assert_eq!(status.code(), code, "`worker {worker}` tries to {attack}: {error}");
         }
-        println!("test {attack} ... ok");
     };
     // The process must get an error. If a filter killed it, the attack was never attempted.
-    FILE_ATTACKS.iter().for_each(|(attack, _)| test(attack, |status| status.code() == Some(1)));
-    CALL_ATTACKS.iter().for_each(|(attack, _)| test(attack, |status| !status.success()));
+    for (attack, _) in FILE_ATTACKS {
+        test(attack, true, Some(1));
+        println!("test {attack} ... ok");
+    }
+    // Only tests ask for a forbidden call to be fatal.
+    for (attack, _) in CALL_ATTACKS {
+        test(attack, true, None);
+        test(attack, false, Some(1));
+        println!("test {attack} ... ok");
+    }
     for (worker, ..) in WORKERS {
-        let (status, error) = run(worker, "");
+        let (status, error) = run(worker, "", true);
         assert!(status.success(), "`worker {worker}` cannot do its work: {status} {error}");
         println!("test work of `worker {worker}` ... ok");
     }
@@ -148,7 +155,7 @@ pub(crate) fn main() -> ExitCode {
 /// Runs one attack in a new process, because the first forbidden system call may kill the process.
 /// An empty `worker` disables the sandbox, and an empty `attack` runs the worker's legitimate
 /// operation. Returns the exit status and the error message.
-fn run(worker: &str, attack: &str) -> (ExitStatus, String) {
+fn run(worker: &str, attack: &str, is_strict: bool) -> (ExitStatus, String) {
     let directory = tempfile::tempdir().expect("a temporary directory");
     let directory = directory.path();
     for name in ["project", "scratch"] {
@@ -159,6 +166,10 @@ fn run(worker: &str, attack: &str) -> (ExitStatus, String) {
     let program = std::env::current_exe().expect("this program");
     let mut command = Command::new(program);
     command.arg("attempt").arg(directory).args([worker, attack]);
+    match is_strict {
+        true => command.env(STRICT, "1"),
+        false => command.env_remove(STRICT),
+    };
     let output = command.output().expect("this program starts");
     (output.status, String::from_utf8_lossy(&output.stderr).into_owned())
 }

@@ -1,0 +1,99 @@
+"""Evaluates and builds packages with the `assize` on the PATH, and measures what they cost."""
+
+import hashlib
+import json
+import tempfile
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+
+import process
+from claims import CACHE, ROOT, Failure
+
+# One line for each build. Builds are spread over many runs, and packages share them.
+MEASURED = CACHE / "measured.jsonl"
+COSTS = ROOT / "packages/costs.json"
+
+
+@dataclass
+class Store:
+    home: Path
+    # The directory with the machine code.
+    cache: Path
+    deadline: float | None = None
+
+    def assize(self, *arguments: str) -> Any:
+        """Returns the result of a command, and records the cost of its builds."""
+        with tempfile.TemporaryDirectory() as name:
+            work = Path(name)
+            (work / "assize").mkdir()
+            (work / "assize/config.jsonnet").write_text("{ baselineCompiler: false, share: [], attest: false }")
+            env = {"ASSIZE_HOME": str(self.home), "ASSIZE_CACHE": str(self.cache), "XDG_CONFIG_HOME": name}
+            command = ["assize", "--json", *arguments, "-f", "packages"]
+            try:
+                with (work / "out").open("wb") as out, (work / "err").open("wb") as err:
+                    code = process.run(command, self.deadline, env, stdout=out, stderr=err)
+            finally:
+                lines = (work / "err").read_text(errors="replace").splitlines()
+                measure(lines)
+            if code:
+                raise Failure(f"`{' '.join(command)}` exits with {code}: {''.join(lines[-1:])[-4000:]}")
+            return json.loads((work / "out").read_text())["data"]
+
+    def names(self) -> list[str]:
+        return [it["path"].strip('"') for it in self.assize("eval", "--list")]
+
+    def hash_inputs(self, name: str) -> str:
+        """Builds only what the evaluation reads."""
+        return hash_derivations(self.assize("build", "--all", "--dry-run", name))
+
+    def build(self, name: str) -> tuple[str, str, float]:
+        """Builds a package with its check. Returns the hashes of its inputs and of its output, and the CPU time."""
+        outputs = self.assize("build", "--all", name)
+        own = self.usage(outputs[0]["attribute"])
+        if None not in own.values():
+            save_cost(name, [it for it in own.values() if it], outputs[0]["size"])
+        used = own | {action: it for output in outputs[1:] for action, it in self.usage(output["attribute"]).items()}
+        return hash_derivations(outputs), outputs[0]["nar"], sum(it["cpuSeconds"] for it in used.values() if it)
+
+    def usage(self, attribute: str) -> dict[str, dict[str, Any] | None]:
+        """Returns the measurement, if there is one, of each build that a package needs."""
+        lines = MEASURED.read_text().splitlines() if MEASURED.exists() else []
+        measured = dict(map(json.loads, lines))
+        actions = {it["state"]["accepted"]["action"] for it in self.assize("why", "--all", attribute)["nodes"]}
+        return {it: measured.get(it) for it in actions if it in measured or not self.is_fetch(it)}
+
+    def is_fetch(self, action: str) -> bool:
+        return bool(self.assize("show", action)["what"]["kind"] == "fetch")
+
+
+def hash_derivations(rows: list[dict[str, Any]]) -> str:
+    return hashlib.sha256(" ".join(sorted({it["derivation"] for it in rows})).encode()).hexdigest()[:16]
+
+
+def measure(lines: list[str]) -> None:
+    events = [json.loads(it) for it in lines if it.startswith("{") and it.endswith("}")]
+    progress = [it["data"] for it in events if it["kind"] == "progress"]
+    actions = {it["derivation"]: it["action"] for it in progress if it["event"] == "began"}
+    used = [(actions[it["derivation"]], it) for it in progress if it["event"] == "used"]
+    CACHE.mkdir(parents=True, exist_ok=True)
+    with MEASURED.open("ab", buffering=0) as file:
+        file.write("".join(f"{json.dumps(it)}\n" for it in used).encode())
+
+
+def save_cost(name: str, used: list[dict[str, Any]], size: int) -> None:
+    """Updates the estimate of `assize info`. The file is compiled into Assize, so noise leaves it alone."""
+    costs = json.loads(COSTS.read_text())
+    cpu, memory = sum(it["cpuSeconds"] for it in used), max((it["memory"] for it in used), default=0)
+    old = costs.get(name, {})
+    if "." in name or (old.get("builds") == len(used) and abs(old["cpuSeconds"] - cpu) <= cpu / 4 + 1):
+        return
+    costs[name] = {"builds": len(used), "cpuSeconds": round(cpu, 1), "memoryMiB": memory >> 20,
+                   "sizeMiB": round(size / 2**20, 1)}
+    COSTS.write_text("{\n" + ",\n".join(f'  "{it}": {json.dumps(costs[it])}' for it in sorted(costs)) + "\n}\n")
+
+
+def estimate(name: str) -> float | None:
+    """Returns the CPU time that a package has once needed without its check."""
+    row = json.loads(COSTS.read_text()).get(name)
+    return float(row["cpuSeconds"]) if row else None

@@ -1,0 +1,50 @@
+"""Reads and writes tests/proved.txt, which has the last success of each proof."""
+
+import fcntl
+import os
+from dataclasses import astuple, dataclass
+from pathlib import Path
+
+HEADER = "# `.ci/prove` writes this table. docs/contributing/proofs.md describes it."
+COLUMNS = ("# name", "result", "date", "commit", "seconds", "inputs", "output")
+WIDTHS = (30, 6, 10, 8, 7, 16, 0)
+
+
+@dataclass
+class Row:
+    name: str
+    # `failed` means that a later attempt with the same inputs has failed.
+    result: str
+    date: str
+    commit: str
+    seconds: int
+    inputs: str
+    output: str = "-"
+
+
+def read(path: Path) -> dict[str, Row]:
+    rows = {}
+    for number, line in enumerate(path.read_text().splitlines(), 1):
+        match line.split():
+            case [] | ["#", *_]:
+                pass
+            case [name, result, date, commit, seconds, inputs, output] if seconds.isdigit():
+                rows[name] = Row(name, result, date, commit, int(seconds), inputs, output)
+            case _:
+                raise SystemExit(f"error: {path}:{number} is not a row\nhint: delete the line, and prove it again")
+    return rows
+
+
+def write(path: Path, row: Row) -> None:
+    """Replaces one row. Other runs may write their own rows at the same time."""
+    directory = os.open(path.parent, os.O_RDONLY)
+    try:
+        fcntl.flock(directory, fcntl.LOCK_EX)
+        rows = read(path) | {row.name: row}
+        cells = [COLUMNS, *(astuple(rows[name]) for name in sorted(rows))]
+        lines = [" ".join(str(it).ljust(width) for it, width in zip(line, WIDTHS, strict=True)) for line in cells]
+        new = path.with_suffix(".new")
+        new.write_text("\n".join([HEADER, *lines, ""]))
+        new.replace(path)
+    finally:
+        os.close(directory)
