@@ -67,7 +67,8 @@ fn two_of_three_votes_allow_download() {
 /// and timeouts use the monotonic clock.
 #[test]
 fn wrong_clocks_do_not_prevent_downloads() {
-    let library = libfaketime().expect("this test needs `libfaketime`, which `.ci/setup shell` installs");
+    let library =
+        libfaketime().expect("this test needs `libfaketime`, which `.ci/setup shell` installs");
     let [alice, bob, dave] = ["-1d", "+1d", "+0"].map(|offset| {
         let mut machine = Machine::new(ASSIZE);
         for (name, value) in

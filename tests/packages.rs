@@ -288,6 +288,8 @@ fn changed_comment_in_header_recompiles_only_its_readers() {
 #[test]
 fn changed_system_layer_repeats_only_links() {
     let sandbox = sandbox();
+    // bc runs its `configure`, awk, and a first version of itself.
+    build(&sandbox, "bc");
     sandbox.script(&format!(
         "cp -r {:?}/. .; sed -i 's/errno = 0;/errno = 0, __assize_has_system *= 2;/' system/c/start.c",
         packages()
@@ -301,8 +303,9 @@ fn changed_system_layer_repeats_only_links() {
     for tool in ["sh.inputs.shell", "sh.make", "frozen.awk"] {
         assert_eq!(sandbox.executed(tool), [""; 0], "{tool}");
     }
-    assert_eq!(others("minigzip"), ["minigzip"]);
-    assert_eq!(others("yacc"), ["yacc"]);
+    for program in ["bc", "minigzip", "yacc"] {
+        assert_eq!(others(program), [program]);
+    }
     assert_ne!(sandbox.build("minigzip"), tests::proved()["minigzip"]);
 
     // Scripts that link no installed program keep their derivations.
@@ -329,7 +332,7 @@ fn streams_have_large_buffers_by_default() {
         .write(
             "build.jsonnet",
             "local assize = import 'assize.libsonnet', packages = import '@packages';
-             local size(cc) = assize.run({ name: 'size', stdout: 'size', tool: cc.program({
+             local size(cc) = assize.run({ name: 'size', stdout: '/out/size', tool: cc.program({
                name: 'a', objects: cc.units({ name: 'a', src: assize.source('.'), files: ['a.c'] }) }) });
              { usual: size(packages.cc), small: size(packages.cc { largeBuffers:: false }) }",
         );

@@ -28,7 +28,8 @@ class Tally:
             self.skips += skipped
             if failed := [it.program for it in results if it.failed]:
                 raise Failure(f"tests fail in {', '.join(failed)}")
-            if claim and claim.run and (code := process.run(["bash", "-euo", "pipefail", "-c", claim.run], deadline, env)):
+            bash = ["bash", "-euo", "pipefail", "-c"]
+            if claim and claim.run and (code := process.run([*bash, claim.run], deadline, env)):
                 raise Failure(f"its command exits with {code}")
             return skipped
 

@@ -129,7 +129,7 @@ def print_states(states: dict[str, str]) -> None:
 
 def parse_options() -> argparse.Namespace:
     parser = argparse.ArgumentParser(prog=".ci/prove", description=__doc__)
-    parser.add_argument("names", nargs="*", metavar="NAME", help="a claim, or a pattern such as 'twins/*' [default: all]")
+    parser.add_argument("names", nargs="*", metavar="NAME", help="a claim, or a pattern like 'go/*' [default: all]")
     parser.add_argument("--list", action="store_true", help="only list the claims that are not fresh")
     parser.add_argument("--again", action="store_true", help="also repeat fresh proofs, and packages in an empty store")
     parser.add_argument("--for", dest="budget", type=float, metavar="SECONDS",

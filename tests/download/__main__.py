@@ -166,9 +166,11 @@ class WithAssize(Release):
         (self.top / name).write_bytes(content)
         nar = self.shell(self.assize, "nar", "hash", name).split()[0]
         size = len(subprocess.check_output([self.assize, "nar", "dump", self.top / name], env=self.env))
-        row = {"archive": f"{nar}+{size}", "hash": "sha256-" + base64.b64encode(hashlib.sha256(content).digest()).decode()}
+        digest = base64.b64encode(hashlib.sha256(content).digest()).decode()
+        row = {"archive": f"{nar}+{size}", "hash": f"sha256-{digest}"}
         (self.top / "files.json").write_text(json.dumps({name: row}))
-        (self.top / "build.jsonnet").write_text(f"(import 'assize.libsonnet').fetch({json.dumps(row | {'name': name})})")
+        fetch = json.dumps(row | {"name": name})
+        (self.top / "build.jsonnet").write_text(f"(import 'assize.libsonnet').fetch({fetch})")
         return nar
 
     def publish(self, directory):

@@ -38,7 +38,11 @@ impl Host {
         let end = Instant::now() + STEP_TIMEOUT;
         while TcpStream::connect(address).is_err() {
             let is_running = host.process.try_wait().unwrap().is_none() && Instant::now() < end;
-            assert!(is_running, "{}; `.ci/setup mirrors` installs the servers", host.log("server.log"));
+            assert!(
+                is_running,
+                "{}; `.ci/setup mirrors` installs the servers",
+                host.log("server.log")
+            );
             thread::sleep(Duration::from_millis(20));
         }
         host

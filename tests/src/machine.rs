@@ -192,8 +192,14 @@ impl Machine {
     /// Fetches an attribute that no connected peer has. Finding a node that has the output may take
     /// several attempts.
     pub fn fetch_with_retries(&self, attribute: &str, nar: &str) {
-        let fetched = (0..20).any(|_| self.sandbox.run(["fetch", attribute]).out.starts_with(nar));
-        assert!(fetched, "{}", self.sandbox.run(["fetch", attribute]).err);
+        let start = Instant::now();
+        for attempt in 1.. {
+            let output = self.sandbox.run(["fetch", attribute]);
+            if output.out.starts_with(nar) {
+                return;
+            }
+            assert!(attempt < 20 || start.elapsed() < STEP_TIMEOUT, "{}", output.err);
+        }
     }
 
     pub fn kill(&mut self) {

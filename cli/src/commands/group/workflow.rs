@@ -33,7 +33,11 @@ pub(crate) struct Workflow {
     member: Option<Name>,
 
     /// Shell command that installs Assize; the default suits a fork of Assize
-    #[arg(long, value_name = "COMMAND", default_value = "cargo install --locked --debug --path cli")]
+    #[arg(
+        long,
+        value_name = "COMMAND",
+        default_value = "cargo install --locked --debug --path cli"
+    )]
     install: String,
 
     /// Archives to push; at least one member must push the outputs
