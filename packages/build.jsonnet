@@ -7,7 +7,7 @@ local assize = import 'assize.libsonnet';
   // The tools with which all builds begin. stage0/README.md is their manual.
   stage0:: {
     [name]: assize.source('stage0/seeds/%s.wasm' % name)
-    for name in ['files', 'graft', 'includes', 'unpack', 'wat']
+    for name in ['files', 'graft', 'includes', 'unpack', 'validate', 'wat']
   },
 
   local stage0 = $.stage0,
@@ -40,16 +40,20 @@ local assize = import 'assize.libsonnet';
   },
 
   fast:: (import 'fast/fast.libsonnet')(assize, $),
+  wasm:: (import 'wasm/wasm.libsonnet')(assize, $),
 
   // In a project, the name `shell` belongs to `assize shell`.
   sh:: (import 'shell/shell.libsonnet')(assize, $),
 
   // The packages that need a compiler which no registry has. A group builds these, too.
-  hiddenPackages:: ['gofmt', 'rg', 'fd', 'hexyl', 'tokei', 'difft', 'resvg-source', 'ruff', 'typst'],
+  hiddenPackages:: ['gofmt', 'rg', 'fd', 'hexyl', 'tokei', 'difft', 'resvg-source', 'ruff', 'typst', 'hello-modules'],
 
   catalogue:: (import 'catalogue.libsonnet')($),
   packageIndex:: (import 'index.libsonnet')($),
   'hello-rust':: (import 'hello-rust/hello-rust.libsonnet')(assize, $),
+  local modules = (import 'hello-modules/hello-modules.libsonnet')(assize, $),
+  'hello-modules':: modules.all,
+  'crc64-module':: modules.crc64,
 
   clang: compiler.clang { check:: $.hello.check },
   sysroot: compiler.sysroot { check:: $.hello.check },

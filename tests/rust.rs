@@ -191,13 +191,15 @@ fn generated_code_runs_and_has_debug_information() {
 
 #[test]
 #[ignore = "needs the compiler"]
-fn c_code_of_a_build_script_can_be_declared() {
+fn c_code_of_a_build_script_is_compiled_or_declared() {
     let sandbox = with_compiler("");
     let main = "unsafe extern \"C\" { safe fn f() -> i32; } fn main() { print!(\"{}\", f()) }";
     write_package(&sandbox, "[build-dependencies]\ncc = '1'", main);
     sandbox.write("c/f.c", "int f(void) { return 42; }");
     sandbox.write("build.rs", "fn main() { cc::Build::new().file(\"c/f.c\").compile(\"f\") }");
-    sandbox.fails(&["build"], 100, &["can run only rustc", "'one': { script: false"]);
+    assert_eq!(sandbox.ok(["run", "one"]), "42");
+    sandbox.write("build.rs", "fn main() { std::process::exit(std::process::Command::new(\"cmake\").status().map_or(1, |_| 0)) }");
+    sandbox.fails(&["build"], 100, &["`cmake`, but can run only rustc", "'one': { script: false"]);
     let object = "packages.cc.object({ name: 'f', src: assize.source('c'), file: 'f.c' })";
     let library = format!("packages.cc.library({{ name: 'f', objects: [{object}] }})");
     let sandbox = project(
@@ -223,7 +225,7 @@ fn manual_has_documented_output() {
 
 #[test]
 #[ignore = "needs the compiler"]
-fn git_dependency_takes_its_source_from_an_override() {
+fn git_dependency_is_fetched_or_comes_from_an_override() {
     let sandbox = with_compiler("");
     let origin = sandbox.script(
         "cargo new -q --lib --vcs git ../sum && cp -r ../sum copy && cd ../sum && git add . &&
@@ -234,10 +236,11 @@ fn git_dependency_takes_its_source_from_an_override() {
         &format!("[dependencies]\nsum.git = 'file://{}'", origin.trim()),
         "fn main() { print!(\"{}\", sum::add(1, 2)) } #[test] fn broken() { panic!() }",
     );
-    assert!(sandbox.run(["build"]).err.contains("set `overrides.sum.src`"));
+    assert_eq!(sandbox.ok(["run", "one"]), "3");
+    sandbox.script("sed -i 's/left + right/left * right/' copy/src/lib.rs");
     let fields = "overrides: { sum: { src: assize.source('copy') } }";
     let sandbox = project(sandbox, fields);
-    assert_eq!(sandbox.ok(["run", "one"]), "3");
+    assert_eq!(sandbox.ok(["run", "one"]), "2");
     assert_panics(&sandbox, &["build", "checks"], 100, &["explicit panic"]);
     project(sandbox, &format!("{fields}, testArgs: ['--skip=broken']")).ok(["build", "checks"]);
 }

@@ -448,6 +448,7 @@ fn rust_compiles_in_a_tab() {
 #[test]
 #[ignore = "needs the Rust compiler"]
 fn rust_gives_the_same_results_in_browsers() {
-    let chosen = std::env::var("ASSIZE_BROWSER_PACKAGES").unwrap_or("hello-rust".into());
+    let chosen =
+        std::env::var("ASSIZE_BROWSER_PACKAGES").unwrap_or("crc64-module hello-rust".into());
     engines_agree("rust/home", &Vec::from_iter(chosen.split_whitespace()));
 }

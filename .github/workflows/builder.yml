@@ -37,7 +37,7 @@ jobs:
         continue-on-error: true
         run: |
           assize build --builtin --no-substitute go.toolchain || packages/go/rebuild ~/go-wasm
-          assize build --builtin --no-substitute rust.rustc rust.std ||
+          assize build --builtin --no-substitute rust.rustc rust.libraries ||
             { rustup default 1.95.0 && packages/rust/rebuild ~/rustc-wasm; }
       - name: Build
         run: assize group build --as "$MEMBER" --for 4h

@@ -1,9 +1,11 @@
 //! Pins, unpacks and prints the requested outputs of a build or a download.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
-use node::machine::RequestedOutput;
-use protocol::id::NarHash;
+use node::machine::{
+    RequestedOutput,
+    delivery::{self, DeliveryError},
+};
 use report::{
     Context,
     exit::{CliError, Code},
@@ -14,7 +16,7 @@ use store::Store;
 /// The options that control what happens to the outputs.
 #[derive(clap::Args, Debug)]
 pub(crate) struct OutputArgs {
-    /// Unpack the output into a new directory
+    /// Unpack the output into a new directory, or replace an earlier output that is unchanged
     #[arg(short, long, value_name = "DIR")]
     output: Option<PathBuf>,
 
@@ -24,16 +26,12 @@ pub(crate) struct OutputArgs {
 }
 
 impl OutputArgs {
-    /// Returns an error if the output directory already exists. Called before the build,
-    /// which can take a long time.
-    pub(crate) fn check(&self) -> Result<(), CliError> {
-        match self.output.as_ref().filter(|to| to.symlink_metadata().is_ok()) {
-            None => Ok(()),
-            Some(to) => {
-                let what = format!("`{}` already exists", to.display());
-                Err(CliError::new(Code::Failed, what).hint("choose a new directory with `-o DIR`"))
-            }
-        }
+    /// Fails if the output directory is taken. Called before the build, which can take a long time.
+    pub(crate) fn check(&self, context: &Context) -> Result<(), CliError> {
+        self.output
+            .iter()
+            .try_for_each(|to| delivery::check(context.machine.home(), to))
+            .map_err(explain)
     }
 
     /// Pins and unpacks the outputs as requested, and prints them.
@@ -47,7 +45,9 @@ impl OutputArgs {
             store.pin(name, &outputs.iter().map(|output| output.nar).collect())?;
         }
         if let Some(to) = &self.output {
-            unpack(store, outputs, to)?;
+            // A missing or damaged archive has an exit code of its own.
+            outputs.iter().try_for_each(|it| store.open_nar(&it.nar).map(drop))?;
+            delivery::deliver(store, outputs, to).map_err(explain)?;
         }
         print(context, outputs)
     }
@@ -69,23 +69,9 @@ pub(crate) fn print(context: &Context, outputs: &[RequestedOutput]) -> Result<()
     Ok(())
 }
 
-/// Unpacks a single output into `to`. If there are several outputs, unpacks each into its own
-/// subdirectory of `to`.
-fn unpack(store: &Store, outputs: &[RequestedOutput], to: &Path) -> Result<(), CliError> {
-    let unpack_one = |nar: &NarHash, to: &Path| {
-        store.open_nar(nar)?.unpack(to).map_err(|e| {
-            CliError::from_error(Code::Failed, &e)
-                .hint("choose a new directory, on a disk with free space")
-        })
-    };
-    if let [only] = outputs {
-        unpack_one(&only.nar, to)?;
-        return Ok(());
-    }
-    std::fs::create_dir_all(to)?;
-    for output in outputs {
-        let name = format!("{}.{}", output.attribute, output.output).replace('/', "%2F");
-        unpack_one(&output.nar, &to.join(name))?;
-    }
-    Ok(())
+fn explain(error: DeliveryError) -> CliError {
+    CliError::from_error(Code::Failed, &error).hint(match error {
+        DeliveryError::Io(..) => "choose a new directory, on a disk with free space",
+        _ => "remove it, or choose a new directory with `-o DIR`",
+    })
 }

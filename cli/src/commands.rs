@@ -18,6 +18,7 @@ macro_rules! examples {
 mod allow;
 mod attest;
 mod audit;
+mod bootstrap;
 mod build;
 mod completions;
 mod dashboard;
@@ -51,6 +52,7 @@ mod site;
 mod status;
 mod store;
 mod trust;
+mod verify;
 mod watch;
 mod why;
 
@@ -110,6 +112,7 @@ enum Command {
     Rollback(installed::Rollback),
     Generations(installed::Generations),
     Init(init::Init),
+    Bootstrap(bootstrap::Bootstrap),
     Port(port::Port),
     #[command(hide = true)]
     PortTool(port::PortTool),
@@ -123,7 +126,7 @@ enum Command {
     Publish(publish::Publish),
     Search(releases::Search),
     Release(releases::Release),
-    Verify(releases::Verify),
+    Verify(verify::Verify),
     Site(site::Site),
     Why(why::Why),
     WhoCanFoolMe(fool::WhoCanFoolMe),
@@ -267,6 +270,7 @@ fn dispatch(command: Command, context: &Context) -> Result<ExitCode, CliError> {
         Command::Rollback(command) => command.run(context),
         Command::Generations(command) => command.run(context),
         Command::Init(command) => command.run(context),
+        Command::Bootstrap(command) => command.run(context),
         Command::Port(command) => command.run(context),
         Command::PortTool(command) => command.run(),
         Command::Add(command) => command.run(context),

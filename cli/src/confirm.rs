@@ -14,7 +14,11 @@ pub(crate) fn confirm(
     request: &str,
     details: &[String],
 ) -> Result<(), CliError> {
-    if context.json || !io::stdin().is_terminal() || !io::stderr().is_terminal() {
+    ask(context.json, request, details)
+}
+
+pub(crate) fn ask(json: bool, request: &str, details: &[String]) -> Result<(), CliError> {
+    if json || !io::stdin().is_terminal() || !io::stderr().is_terminal() {
         let error = CliError::new(Code::Failed, request).hint("add `--yes` to agree");
         return Err(details.iter().fold(error, CliError::detail));
     }

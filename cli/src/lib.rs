@@ -10,6 +10,7 @@
 #![forbid(unsafe_code)]
 
 mod args;
+mod artefact;
 mod build_output;
 mod commands;
 mod confirm;
@@ -18,6 +19,7 @@ mod evidence_file;
 mod installation;
 mod launch;
 mod passphrase;
+mod recipe;
 mod shells;
 mod terminal;
 

@@ -10,7 +10,7 @@ use std::{
 use node::{
     driver::NodeEvent,
     eval::BUILD_FILE,
-    machine::{Event, Frontend, Gap},
+    machine::{Event, Frontend, Gap, recipes::Recipe},
     realise::Observer,
     release::Judged,
     shell::quote,
@@ -45,20 +45,20 @@ impl Frontend for Terminal {
             Event::Node(event) => return self.tell_node_event(event),
             Event::HiddenSettings { keys, user, own } => return self.tell_hidden(keys, user, own),
             Event::ReleaseJudged { label, judged } => return self.tell_judged(label, judged),
-            Event::Mirror(fault) => return self.warn(group::fault(fault)),
+            Event::Mirror(fault) => return self.warn_once(group::fault(fault)),
             Event::Standing(standing) => {
-                return group::warnings(standing).into_iter().for_each(|it| self.warn(it));
+                return group::warnings(standing).into_iter().for_each(|it| self.warn_once(it));
             }
             Event::GroupChanged { old, new } => {
                 return group::changes(old, new).iter().for_each(|it| self.tell(it));
             }
             Event::VotesUnavailable { key, name } => {
                 let voter = name.map_or(key.to_string(), ToString::to_string);
-                return self.warn(format!(
+                return self.warn_once(format!(
                     "cannot get some votes of {voter}, so their actions are not accepted"
                 ));
             }
-            Event::PeersDown(names) => return self.warn(report::network::unreachable(names)),
+            Event::PeersDown(names) => return self.warn_once(report::network::unreachable(names)),
             Event::Incomplete(source, gap) => {
                 let command = match gap {
                     Gap::Submodule => "submodule update --init --recursive",
@@ -66,10 +66,10 @@ impl Frontend for Terminal {
                     Gap::Lfs => "lfs pull",
                 };
                 let source = output::plain(&source.to_string_lossy()).to_string();
-                return self.warn(format!("`{source}` lacks files of its commit, so it has another hash; run `git {command}`"));
+                return self.warn_once(format!("`{source}` lacks files of its commit, so it has another hash; run `git {command}`"));
             }
             Event::CompilerMissing(name) => {
-                return self.warn(format!(
+                return self.warn_once(format!(
                     "the compiler `{name}` is not in the store, and no registry has it"
                 ));
             }
@@ -81,11 +81,12 @@ impl Frontend for Terminal {
                 CliError::from_error(Code::Failed, cause).summary().0
             )),
             Event::BuildersNeedNode => {
-                return self
-                    .warn("your builders are not asked; run `assize node start` first".into());
+                return self.warn_once(
+                    "your builders are not asked; run `assize node start` first".into(),
+                );
             }
             Event::ClusterRefuted(name) => {
-                return self.warn(format!(
+                return self.warn_once(format!(
                     "the cluster got other outputs for `{name}`; all its results are now discarded"
                 ));
             }
@@ -128,6 +129,27 @@ impl Frontend for Terminal {
         self.tell(&text);
     }
 
+    fn note(&self, text: &str) {
+        self.tell(&protocol::plain::escape_line(text));
+    }
+
+    fn warn(&self, text: &str) {
+        self.warn_once(protocol::plain::escape_line(text).to_string());
+    }
+
+    fn offer(&self, recipe: &Recipe) {
+        let request = format!(
+            "No release or group provides the compiler for `{}`. Assize can make it now:",
+            recipe.name
+        );
+        let details = [format!("its own recipe runs outside the sandbox, {}", recipe.needs)];
+        if crate::confirm::ask(self.json, &request, &details).is_ok()
+            && let Err(error) = crate::recipe::run(recipe)
+        {
+            error.report(self.json);
+        }
+    }
+
     fn building(&self, packages: &[String]) -> Arc<dyn Observer> {
         Display::start(packages, self.quiet, self.json)
     }
@@ -155,7 +177,7 @@ impl Terminal {
     }
 
     /// Prints each warning once, although a long command asks the mirrors many times.
-    fn warn(&self, text: String) {
+    fn warn_once(&self, text: String) {
         static TOLD: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
         if TOLD.lock().is_ok_and(|mut told| told.insert(text.clone())) {
             self.tell(&format!("{}: {text}", Style::Busy.paint("warning")));

@@ -14,8 +14,14 @@
 //!
 //! `examples/build.rs` is a complete program.
 
+#[doc(hidden)]
+pub mod adopting;
 mod authors;
 mod building;
+mod cargo_settings;
+mod commits;
+#[doc(hidden)]
+pub mod delivery;
 mod drafting;
 mod error;
 mod evaluation;
@@ -30,6 +36,8 @@ mod judging;
 mod mirrors;
 mod network;
 mod opening;
+#[doc(hidden)]
+pub mod origins;
 mod outdated;
 mod outputs;
 mod programs;
@@ -37,6 +45,8 @@ mod project;
 mod publishing;
 mod pushing;
 mod reads;
+#[doc(hidden)]
+pub mod recipes;
 mod releases;
 mod roster;
 mod sets;
@@ -44,6 +54,8 @@ mod settings;
 mod sharing;
 mod signing;
 mod updating;
+#[doc(hidden)]
+pub mod verifying;
 mod worker;
 
 use std::{
@@ -128,6 +140,8 @@ pub struct Machine {
     pub policy: Option<serde_json::Value>,
     /// The publisher of the release that is being evaluated.
     publisher: Option<Name>,
+    /// `true` if a foreign source may name repositories that only this user can read.
+    reads_private_git: bool,
     /// A further voter and mirror, for one package.
     author: Option<AuthorLink>,
     /// `false` if the builds are for a key that is not in the store.
@@ -156,6 +170,7 @@ impl Machine {
             reading: BuildOptions::default(),
             policy: None,
             publisher: None,
+            reads_private_git: false,
             author: None,
             signs: true,
             needs_whole_feeds: false,

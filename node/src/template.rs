@@ -11,9 +11,12 @@ use protocol::name::Name;
 
 use crate::sets::{self, LOCK_FILE, Pin};
 
-const BUILD: &str = "\
+const IMPORTS: &str = "\
 local assize = import 'assize.libsonnet';
 local packages = import '@packages';
+";
+
+const BUILD: &str = "\
 local cc = packages.cc;
 {
   'NAME': cc.program({
@@ -29,14 +32,10 @@ local cc = packages.cc;
 ";
 
 const CARGO_BUILD: &str = "\
-local assize = import 'assize.libsonnet';
-local packages = import '@packages';
 packages.rust.workspace({ src: assize.source('.') })
 ";
 
 const MAKE_BUILD: &str = "\
-local assize = import 'assize.libsonnet';
-local packages = import '@packages';
 {
   // Runs `configure` if there is one, and then `make`, `make check` and `make install`.
   'NAME': packages.sh.program {
@@ -87,12 +86,18 @@ fn has_sources(directory: &Path, extensions: &[&str]) -> bool {
     entries.any(|it| extensions.iter().any(|end| it.path().extension() == Some(end.as_ref())))
 }
 
+/// Returns a file of a project that `directory` already has.
+pub(crate) fn existing(directory: &Path) -> Option<PathBuf> {
+    [BUILD_FILE, LOCK_FILE]
+        .iter()
+        .map(|it| directory.join(it))
+        .find(|it| it.symlink_metadata().is_ok())
+}
+
 /// Creates a project that imports `packages`. Never overwrites an existing file.
 pub fn create(directory: &Path, name: &Name, packages: Pin) -> Result<(), TemplateError> {
-    let build = directory.join(BUILD_FILE);
-    let lock = directory.join(LOCK_FILE);
-    if let Some(path) = [&build, &lock].into_iter().find(|path| path.symlink_metadata().is_ok()) {
-        return Err(TemplateError::Exists(path.clone()));
+    if let Some(path) = existing(directory) {
+        return Err(TemplateError::Exists(path));
     }
     let text = if is_cargo(directory) {
         CARGO_BUILD.into()
@@ -115,7 +120,12 @@ pub fn create(directory: &Path, name: &Name, packages: Pin) -> Result<(), Templa
         };
         BUILD.replace("SOURCES", sources).replace("NAME", name.as_str())
     };
+    Ok(write(directory, &text, packages)?)
+}
+
+/// Writes the lock file, and a build file that has `text` after its imports.
+pub(crate) fn write(directory: &Path, text: &str, packages: Pin) -> io::Result<()> {
     let pins = [(Name::new("packages").expect("the name is valid"), packages)];
     sets::write(directory, pins.into()).map_err(io::Error::other)?;
-    Ok(File::create_new(build)?.write_all(text.as_bytes())?)
+    write!(File::create_new(directory.join(BUILD_FILE))?, "{IMPORTS}{text}")
 }

@@ -22,6 +22,11 @@ function(assize, packages, go)
       'asynctimerchan=1',
       'recovered: <nil>',
     ]),
+    release: go.release({
+      name: 'hello',
+      src: assize.source('samples/hello'),
+      targets: ['linux/amd64', 'darwin/arm64', 'windows/amd64'],
+    }),
 
     // The pinned tools build themselves.
     fixpoint: {

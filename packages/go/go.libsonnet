@@ -38,6 +38,7 @@ function(assize, packages)
     modulePatches: {},
     system: true,
   };
+  local suffixOf(target) = if target.arch == 'wasm' then '.wasm' else if target.os == 'windows' then '.exe' else '';
   local passedOn = ['description', 'version', 'access', 'limits'];
   local only(args, fields) = { [it]: args[it] for it in fields if std.objectHasAll(args, it) };
 
@@ -146,14 +147,31 @@ function(assize, packages)
       assert unknown == [] : 'go.program: unknown field `%s`' % unknown[0];
       assert std.objectHasAll(given, 'name') && std.objectHasAll(given, 'src') : 'go.program: set `name` and `src`';
       local args = defaults + given + { target: self.env { GOOS: args.os, GOARCH: args.arch } };
-      local suffix = if args.arch == 'wasm' then '.wasm' else if args.os == 'windows' then '.exe' else '';
-      local file = 'bin/' + args.name + suffix;
+      local file = 'bin/' + args.name + suffixOf(args);
       local linked = link(args, file);
       assize.derivation(
         { [it]: linked[it] for it in ['env', 'inputs', 'stdin', 'steps'] } + only(args, ['name'] + passedOn) +
         // Go resolves `..` itself, so a program must know its real directory.
         if args.os == 'wasip1' then { mainProgram: file, access+: { env+: ['PWD'] } } else { executable: [file] }
       ),
+
+    // Returns one output with `NAME-OS-ARCH` for each of `targets`.
+    release(given)::
+      local targets = std.get(given, 'targets', ['%s/%s' % [os, arch] for os in ['linux', 'darwin', 'windows'] for arch in ['amd64', 'arm64']]);
+      assert targets != [] && std.all([std.length(std.split(it, '/')) == 2 for it in targets]) && !('os' in given || 'arch' in given) :
+             "go.release: name the systems in `targets`, as in ['linux/amd64']";
+      local all = [{ os: it[0], arch: it[1] } for target in std.set(targets) for it in [std.split(target, '/')]];
+      local input(target) = '%(os)s-%(arch)s' % target;
+      local file(target) = '%s-%s%s' % [given.name, input(target), suffixOf(target)];
+      local common = { [it]: given[it] for it in std.objectFieldsAll(given) if it != 'targets' };
+      assize.derivation(only(given, ['name', 'description', 'version']) {
+        inputs: { [input(it)]: go.program(common + it) for it in all } + { files: tools.files },
+        steps: [files(['copy', '/in/%s/bin/%s%s' % [input(it), given.name, suffixOf(it)], '/out/' + file(it)]) for it in all],
+        executable: std.map(file, all),
+      } + if !std.member(targets, 'wasip1/wasm') then {} else {
+        mainProgram: file({ os: 'wasip1', arch: 'wasm' }),
+        access: std.get(given, 'access', {}) { env+: ['PWD'] },
+      }),
 
     // The same functions, with tools that `toolchain` has built.
     next:: go {

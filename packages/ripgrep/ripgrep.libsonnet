@@ -14,7 +14,7 @@ function(assize, packages) assize.package {
     archive: assize.fetch({ crate: 'ripgrep@15.2.0', hash: 'sha256-owdQttB0O/3SZW67r0VVqieMQxRLhLw4m8v6OZSF7HE=' }),
     strip: 1,
   }),
-  build:: packages.rust { rustflags+:: this.flags }.program({
+  build:: packages.rust { rules:: 1, rustflags+:: this.flags }.program({
     name: 'rg',
     src: tools.tree({ name: 'ripgrep-patched', src: this.src, patches: [assize.source('stdin.patch')] + this.patches }),
     profile: 'release-lto',

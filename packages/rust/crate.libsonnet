@@ -36,7 +36,8 @@ function(assize, packages) assize.package {
            [files(['patch', '/out', '/in/' + patch]) for patch in std.objectFields(patches)] +
            std.map(substitute, std.objectFields(this.substitutions)),
   }),
-  local rust = packages.rust { rustflags+:: this.flags },
+  // The `lto` of a large program would be one long build, which a change of the system layer repeats.
+  local rust = packages.rust { rules:: 1, rustflags+:: this.flags },
   program(name):: rust.program({ name: name, src: patched, profile: 'assize' } + this.cargo),
   build:: this.program(this.name),
 }

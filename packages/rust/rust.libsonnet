@@ -23,7 +23,19 @@ function(assize, cc, tools, wasip2=error 'rust: the target wasm32-wasip2 needs `
     rustc:: pinned('rustc-1.95.0.wasm'),
     std:: tools.unpack({ name: 'rust-std', archive: pinned('rust-std-1.95.0.tar') }),
     stdWasip2:: tools.unpack({ name: 'rust-std-wasip2', archive: pinned('rust-std-wasip2-1.95.0.tar') }),
-    targets+:: { 'wasm32-wasip2': wasip2.rust(rust.stdWasip2) },
+    // The standard library of each target.
+    libraries:: {
+      'wasm32-wasip1': rust.std,
+      'wasm32-wasip2': rust.stdWasip2,
+      'wasm32-unknown-unknown': tools.unpack({ name: 'rust-std-unknown', archive: pinned('rust-std-unknown-1.95.0.tar') }),
+      'wasm32v1-none': tools.unpack({ name: 'rust-std-v1', archive: pinned('rust-std-v1-1.95.0.tar') }),
+    },
+    targets+:: { 'wasm32-wasip2': wasip2.rust(rust.stdWasip2), 'wasm32-unknown-unknown': {}, 'wasm32v1-none': {} },
+    version:: '1.95.0',
+
+    // runtime/programs.rs runs clang with these headers.
+    scriptInputs:: { sysroot: rust.cc.sysroot },
+    scriptSettings:: ['WASI_SYSROOT=/in/sysroot'],
 
     runtime:: assize.derivation({
       name: 'rust-runtime',
@@ -42,7 +54,7 @@ function(assize, cc, tools, wasip2=error 'rust: the target wasm32-wasip2 needs `
 
     // The standard library, compiled by `rustc`. Its build scripts and the C library come from `std`.
     stdFromSource::
-      local top = rust { rustflags:: ['--sysroot=/build', '-Zforce-unstable-if-unmarked'] }.workspace({
+      local top = rust { rules:: 1, rustflags:: ['--sysroot=/build', '-Zforce-unstable-if-unmarked'] }.workspace({
         src: library,
         packages: ['sysroot'],
         features: ['backtrace'],
@@ -63,13 +75,12 @@ function(assize, cc, tools, wasip2=error 'rust: the target wasm32-wasip2 needs `
     // The same tools, with a compiler that `rustc` has built. A correct compiler generates the same
     // IR as its predecessor, so clang has no work after the first stage.
     next::
-      local program = rust { keepIR:: true, rustflags:: ['--cap-lints=allow'] }.program({
+      local program = rust { rules:: 1, keepIR:: true, rustflags:: ['--cap-lints=allow'] }.program({
         name: 'rustc',
         src: compiler,
         profile: 'sandbox',
         env: { [it[0]]: it[1] for it in variables },
         overrides: {
-          synstructure: { patches: [assize.source('synstructure.patch')] },
           rustc_errors: { files: ['compiler/rustc_error_codes/**'] },
           rustc_proc_macro: { files: ['library/**'] },
         },
@@ -77,7 +88,7 @@ function(assize, cc, tools, wasip2=error 'rust: the target wasm32-wasip2 needs `
       rust { rustc:: program, module:: 'bin/rustc.wasm' },
 
     // The test suite of `core`, which exercises most of the code generator.
-    checks:: rust { rustflags:: ['-Cdebuginfo=0', '--cap-lints=allow'] }.workspace({
+    checks:: rust { rules:: 1, rustflags:: ['-Cdebuginfo=0', '--cap-lints=allow'] }.workspace({
       src: library,
       packages: ['coretests'],
       profile: 'test',

@@ -5,7 +5,13 @@ local assize = import 'assize.libsonnet';
   local packages = self,
 
   // Hidden, because no registry has the compiler; see rust/README.md.
-  rust:: (import '../rust/rust.libsonnet')(assize, packages.cc, packages.tools, packages.wasip2),
+  rust:: (import '../rust/rust.libsonnet')(assize, packages.cc, packages.tools, packages.wasip2) +
+         (import '../rust/macros.libsonnet')(assize, packages) +
+         (import '../rust/modules.libsonnet')(assize, packages) + (import '../rust/npm.libsonnet')(assize, packages) + {
+    rules:: 2,
+    compilerFor(plan, args)::
+      (import '../rust/link.libsonnet')(assize, packages, self)(plan, packages.wasm.features(std.get(args, 'instructions'))),
+  },
 
   difft:: (import '../difftastic/difftastic.libsonnet')(assize, packages),
   fd:: (import '../fd/fd.libsonnet')(assize, packages),

@@ -1,7 +1,10 @@
 // The seeds, built from their sources. See REBUILD.md.
 local assize = import 'assize.libsonnet';
 local small = { flags: ['-Clink-arg=--compress-relocations', '-Clink-arg=-zstack-size=1048576'] };
-(import '../build.jsonnet').rust { cc+:: { commonObjects:: [] } }.workspace({
+local seeds(names) = (import '../build.jsonnet').rust { cc+:: { commonObjects:: [] } }.workspace({
   src: assize.source('.', exclude=['seeds']),
-  overrides: { files: small, graft: small, includes: small, unpack: small, assembler: small },
-})
+  packages: names,
+  overrides: { [it]: small for it in names },
+});
+// The validator needs further features of wasmparser, which would enlarge the others.
+seeds(['files', 'graft', 'includes', 'unpack', 'assembler']) + seeds(['validate'])

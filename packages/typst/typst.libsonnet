@@ -21,7 +21,7 @@ function(assize, packages) assize.package {
     strip: 1,
   }),
   patches:: [assize.source('wasi.patch')],
-  build:: packages.rust { rustflags+:: this.flags }.program({
+  build:: packages.rust { rules:: 1, rustflags+:: this.flags }.program({
     name: 'typst',
     src: tools.tree({ name: 'typst-patched', src: this.src, patches: this.patches }),
     noDefaultFeatures: true,

@@ -9,7 +9,22 @@ function(assize, packages)
   });
   // Translates the calls of objects and crates that use WASI preview 1 directly.
   local adapter = { file: 'wasi_snapshot_preview1.reactor.wasm', size: 51632 };
-  local world = importstr 'command.wit';
+  local encoder(world, adapterSize) = tools.command({
+    name: 'component',
+    module: 'wasm-tools.core.wasm',
+    from: npm(
+      'jco-transpile',
+      '0.25.0',
+      'sha512-S+zno0qCmM/7nuMEbLmu7dMimSlv/sZLs/xrmkKgm3ZMISy4ASzoPX7vfxGUSTi3r7DnaNqo4HPhnOFySqst2A==',
+      self.module,
+    ),
+    start: (importstr 'component.wat') %
+           { world: std.escapeStringJson(world), worldSize: std.length(world), adapterSize: adapterSize },
+  });
+  local encode(path) = [
+    files(['concat', '/tmp/component-input', '/in/adapter/' + adapter.file, path]),
+    { run: '/in/component/bin/component.wasm', stdin: '/tmp/component-input', stdout: path },
+  ];
 
   {
     local this = self,
@@ -24,18 +39,7 @@ function(assize, packages)
         'sha512-kQZ+Y4Gcc5XIXP+sKNAya+ZvOQxO0l5QFLlpmx5KUwlpeAaNK0+81mjx24Iq5evQac5MA0U/2YxMaI+xGSDacA==',
         adapter.file,
       ),
-      component: tools.command({
-        name: 'component',
-        module: 'wasm-tools.core.wasm',
-        from: npm(
-          'jco-transpile',
-          '0.25.0',
-          'sha512-S+zno0qCmM/7nuMEbLmu7dMimSlv/sZLs/xrmkKgm3ZMISy4ASzoPX7vfxGUSTi3r7DnaNqo4HPhnOFySqst2A==',
-          self.module,
-        ),
-        start: (importstr 'component.wat') %
-               { world: std.escapeStringJson(world), worldSize: std.length(world), adapterSize: adapter.size },
-      }),
+      component: encoder(importstr 'command.wit', adapter.size),
     },
 
     // The changes to `sh.compiler`.
@@ -79,13 +83,25 @@ function(assize, packages)
       }) { object:: 'system.o', ldflags:: ['--wrap=' + it for it in std.objectValues(symbols)] },
       commonObjects:: if super.commonObjects == [] then [] else rust.cc.commonObjects + [system],
 
-      finish(path):: {
-        inputs: this.inputs { libc: this.sysroot },
-        steps: [
-          files(['concat', '/tmp/component-input', '/in/adapter/' + adapter.file, path]),
-          { run: '/in/component/bin/component.wasm', stdin: '/tmp/component-input', stdout: path },
-        ],
+      finish(path):: { inputs: this.inputs { libc: this.sysroot }, steps: encode(path) },
+    },
+
+    // The `finish` for a library, which brings its own world. The adapter determines the version of some imports, so it
+    // is the one in the official Rust's linker.
+    library(path):: {
+      inputs: {
+        adapter: tools.unpack({
+          name: 'wasi-adapter',
+          archive: assize.fetch({
+            crate: 'wasi-preview1-component-adapter-provider@40.0.1',
+            hash: 'sha256:eb5f1e453418481d19765654239c515f9c6095957d5d7cc0c774f5f33947ab1c',
+          }),
+          strip: 2,
+          only: [adapter.file],
+        }),
+        component: encoder('package assize:empty; world empty {}', 52573),
       },
+      steps: encode(path),
     },
 
     // A check that a package's program is a component that contains `texts`. A build cannot run it.

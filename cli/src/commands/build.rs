@@ -72,7 +72,7 @@ impl Build {
             return Err(CliError::new(Code::NotFound, "found nothing to build")
                 .hint("run `assize eval --list` to list the attributes"));
         }
-        self.to.check()?;
+        self.to.check(context)?;
         let store = context.machine.store()?;
 
         if self.dry_run {

@@ -60,7 +60,7 @@ pub(crate) struct Fetch {
 
 impl Fetch {
     pub(crate) fn run(self, context: &Context) -> Result<ExitCode, CliError> {
-        self.to.check()?;
+        self.to.check(context)?;
         let (actions, mut attributes): (Vec<_>, Vec<_>) =
             self.targets.iter().cloned().partition(|target| target.starts_with("act:"));
         if attributes.is_empty() && actions.is_empty() {

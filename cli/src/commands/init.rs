@@ -2,7 +2,7 @@
 
 use std::{path::PathBuf, process::ExitCode};
 
-use node::{sets::Origin, shell::quote, template};
+use node::{machine::adopting, sets::Origin, shell::quote, template};
 use protocol::name::Name;
 use report::{
     Context,
@@ -15,6 +15,9 @@ use report::{
 /// The project pins the built-in packages in `assize.lock`, so its compiler changes only when you
 /// run `assize update`. Without a Makefile or a `configure` script, the program consists of all C
 /// files in `src`, or else in the directory.
+///
+/// A crate with a `cdylib` becomes a WebAssembly module, and with wasm-bindgen an npm package. If
+/// it has no `Cargo.lock`, Cargo writes one.
 #[derive(clap::Args, Debug)]
 #[command(after_help = examples!("assize init greet"))]
 pub(crate) struct Init {
@@ -32,16 +35,26 @@ impl Init {
         let name =
             Name::new(name.trim_matches('-')).or(Name::new("main")).expect("`main` is a name");
         let packages = context.machine.pin_newest(&name, &Origin::Builtin)?;
-        template::create(&self.directory, &name, packages).map_err(|e| {
-            CliError::from_error(Code::Failed, &e)
-                .hint("choose a new directory with `assize init DIR`")
-        })?;
+        if let Some(outer) = adopting::outer_workspace(&absolute) {
+            let outer = quote(&outer.to_string_lossy());
+            return Err(CliError::new(Code::Failed, "the package is part of a larger workspace")
+                .hint(format!("run `assize init {outer}`, and build there")));
+        }
+        let has_modules =
+            adopting::create_for_modules(&context.machine, &absolute, packages.clone())?;
+        if !has_modules {
+            template::create(&self.directory, &name, packages).map_err(|e| {
+                CliError::from_error(Code::Failed, &e)
+                    .hint("choose a new directory with `assize init DIR`")
+            })?;
+        }
         if context.json {
             let directory = absolute.to_string_lossy();
             output::json("init", &serde_json::json!({ "directory": directory, "name": name }))?;
         } else {
             let directory = output::plain(&quote(&self.directory.to_string_lossy()));
             let command = match template::is_cargo(&self.directory) {
+                true if has_modules => format!("assize build -f {directory} -o pkg"),
                 true => format!("assize build -f {directory}"),
                 false => format!("assize run -f {directory} {name}"),
             };

@@ -38,7 +38,7 @@ const GROUPS: [(&str, &[&str]); 7] = [
             "shell",
         ],
     ),
-    ("Package", &["build", "fetch", "init", "port", "add", "update"]),
+    ("Package", &["build", "fetch", "init", "port", "add", "update", "bootstrap"]),
     ("Inspection", &["eval", "show", "log", "status"]),
     ("Release", &["publish", "release", "verify", "site"]),
     ("Trust", &["why", "who-can-fool-me", "trust", "policy", "attest", "audit", "watch", "key"]),

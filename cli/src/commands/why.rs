@@ -1,15 +1,19 @@
 //! `assize why`: explains a verdict.
 
-use std::{collections::BTreeMap, process::ExitCode, sync::Arc};
+use std::{collections::BTreeMap, path::Path, process::ExitCode, sync::Arc};
 
 use node::{
     control::NodeClient,
     eval::Mode,
     judgement::{TrustState, package_name},
-    machine::{list_sources, ran_without_outputs, single_root},
+    machine::{
+        list_sources,
+        origins::{self, Wanted},
+        ran_without_outputs, single_root,
+    },
     substitute,
 };
-use protocol::id::ActionId;
+use protocol::id::{ActionId, NarHash};
 use report::{
     Context,
     exit::{CliError, Code},
@@ -18,7 +22,7 @@ use report::{
     verdict::{exit_code, explain, mark, next_step},
 };
 use serde_json::{Value, json};
-use store::Store;
+use store::{PrefixMatch, Store};
 use trust::{
     resolve::{NodeState, OutputSource, Resolution},
     verdict::{Outcome, Verdict},
@@ -32,7 +36,8 @@ use crate::args::ProjectArgs;
 /// are accepted, with 10 if votes are missing, and with 11 if builders disagree.
 ///
 /// For an action (`act:…`), also judges everything that it was built from, and lists the sources.
-/// If a node is running, unknown actions are requested from its peers.
+/// If a node is running, unknown actions are requested from its peers. An output or a file
+/// stands for the action that has produced it.
 #[derive(clap::Args, Debug)]
 #[command(after_help = examples!("assize why lua", "assize why lua --all"))]
 pub(crate) struct Why {
@@ -50,8 +55,8 @@ pub(crate) struct Why {
 /// The package or action whose verdict is explained.
 #[derive(clap::Args, Debug)]
 pub(crate) struct Subject {
-    /// Attribute of the project, or action (`act:…`)
-    #[arg(value_name = "ATTR|act:…", default_value = "", hide_default_value = true)]
+    /// Attribute of the project, action (`act:…`), output (`nar:…`), or a file from an output
+    #[arg(value_name = "ATTR|act:…|nar:…|FILE", default_value = "", hide_default_value = true)]
     target: String,
 
     #[command(flatten)]
@@ -83,8 +88,30 @@ impl Subject {
             let action = context.machine.find_action(&store, &self.project.get(), &self.target)?;
             return explain_action(context, &store, &judgement, action, all);
         }
-        let (_, evaluation) =
-            context.machine.evaluate(&self.project.get(), Some(&self.target), Mode::Build)?;
+        if self.target.starts_with("nar:") {
+            return explain_output(
+                context,
+                &store,
+                &Wanted::Output(find_nar(&store, &self.target)?),
+                all,
+            );
+        }
+        let path = Path::new(&self.target);
+        let evaluation =
+            match context.machine.evaluate(&self.project.get(), Some(&self.target), Mode::Build) {
+                Err(error)
+                    if path.is_file()
+                        && (error.is_missing() || self.target.contains(['/', '\\', '.'])) =>
+                {
+                    return explain_output(
+                        context,
+                        &store,
+                        &Wanted::File(&crate::artefact::read(path)?),
+                        all,
+                    );
+                }
+                evaluated => evaluated?.1,
+            };
         let only = single_root(&evaluation, &self.target)?;
         let prebuilt = &only.about.prebuilt;
         if let Some(origin) = prebuilt.as_ref().filter(|_| !context.json) {
@@ -110,6 +137,38 @@ impl Subject {
             print_next_step(context, &store, &action, &verdict)?;
         }
         Ok(exit_code(&verdict.outcome))
+    }
+}
+
+/// Parses the hash of an archive, or completes one that this machine has built.
+fn find_nar(store: &Store, text: &str) -> Result<NarHash, CliError> {
+    match (text.parse(), store.find_prefix(text)?) {
+        (Ok(nar), _) | (_, PrefixMatch::Nar(nar)) => Ok(nar),
+        (Err(error), _) => {
+            Err(CliError::from_error(Code::NotFound, &error).hint("use the whole hash"))
+        }
+    }
+}
+
+/// Explains the action that has produced an output. Fails if another output of it is accepted.
+fn explain_output(
+    context: &Context,
+    store: &Arc<Store>,
+    wanted: &Wanted<'_>,
+    all: bool,
+) -> Result<ExitCode, CliError> {
+    let origin = origins::find(&context.machine, store, wanted)?.ok_or_else(|| {
+        CliError::new(Code::NotFound, "no known build has produced these bytes")
+            .hint("run `assize verify FILE SOURCE` to get the outputs of a file's source")
+    })?;
+    context.tell(&format!("{} is an output of {}", origin.nar, origin.action));
+    let trust = context.machine.judgement(store, None)?;
+    match explain_action(context, store, &trust, origin.action, all)? {
+        code if origin.is_used || code != ExitCode::SUCCESS => Ok(code),
+        _ => {
+            Err(CliError::new(Code::Disputed, format!("{} is not the accepted output", origin.nar))
+                .hint(format!("run `assize audit diff {}` to compare the outputs", origin.action)))
+        }
     }
 }
 

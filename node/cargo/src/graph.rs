@@ -2,18 +2,16 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    path::Path,
     rc::Rc,
 };
-
-use protocol::glob::Glob;
-use serde_json::Value;
 
 use crate::{
     Error, Kind, Locked, Options, Outline, Platform, Result,
     lock::Lock,
     manifest::{Dependency, Manifest, Phase},
-    outline::{MANIFEST_FILE, entries, join, strings},
+    outline::{MANIFEST_FILE, entries, join},
+    platform::Destination,
+    workspace::Workspace,
 };
 
 /// A package has one set of features for code that runs during the build, and one for all other
@@ -38,7 +36,8 @@ pub(crate) struct Graph {
     pub(crate) lock: Lock,
     pub(crate) nodes: BTreeMap<Key, Node>,
     pub(crate) roots: Vec<Key>,
-    target: Platform,
+    pub(crate) target: Destination,
+    host: Destination,
 }
 
 /// The request that enables all dependencies that are not optional.
@@ -46,8 +45,7 @@ const REQUIRED: &str = "";
 
 struct Resolver<'r> {
     graph: Graph,
-    workspace: &'r Outline,
-    root: &'r Value,
+    workspace: &'r Workspace<'r>,
     options: &'r Options,
     fetch: &'r mut dyn FnMut(&Locked) -> Option<Outline>,
     /// `None` for a package that has not been fetched.
@@ -56,14 +54,14 @@ struct Resolver<'r> {
 }
 
 impl Graph {
-    pub(crate) fn platform(&self, is_host: bool) -> Platform {
-        if is_host { Platform::HOST } else { self.target }
+    pub(crate) fn destination(&self, is_host: bool) -> &Destination {
+        if is_host { &self.host } else { &self.target }
     }
 
     /// Returns `true` if a dependency is declared for the platform that would use it.
     fn applies(&self, key: Key, dependency: &Dependency) -> bool {
         let is_host = key.is_host || dependency.phase == Phase::Build;
-        dependency.platforms.contains(&self.platform(is_host))
+        dependency.condition.as_ref().is_none_or(|it| self.destination(is_host).matches(it))
     }
 
     /// Returns `true` if a node has the feature `NAME` or `DEPENDENCY/NAME`.
@@ -78,22 +76,16 @@ impl Graph {
     }
 
     pub(crate) fn resolve(
-        target: Platform,
-        workspace: &Outline,
-        root: &Value,
+        target: Destination,
+        workspace: &Workspace<'_>,
         options: &Options,
         fetch: &mut dyn FnMut(&Locked) -> Option<Outline>,
     ) -> Result<Self> {
-        let graph = Self { lock: Lock::read(workspace)?, nodes: [].into(), roots: vec![], target };
-        let mut resolver = Resolver {
-            graph,
-            workspace,
-            root,
-            options,
-            fetch,
-            manifests: [].into(),
-            queue: vec![],
-        };
+        let host = Destination::new(Platform::HOST, Default::default());
+        let graph =
+            Self { lock: Lock::read(workspace)?, nodes: [].into(), roots: vec![], target, host };
+        let mut resolver =
+            Resolver { graph, workspace, options, fetch, manifests: [].into(), queue: vec![] };
         resolver.add_roots()?;
         while let Some((key, request)) = resolver.queue.pop() {
             if resolver.node(key).requests.insert(request.clone()) {
@@ -105,75 +97,15 @@ impl Graph {
     }
 }
 
-/// Finds a package by its name. Manifests that are invalid may be test data, and are skipped.
-fn find(outline: &Outline, workspace: &Value, name: &str) -> Result<Manifest> {
-    let mut manifests = outline.packages().flat_map(|at| Manifest::read(outline, at, workspace));
-    manifests.find(|manifest| manifest.name() == name).ok_or_else(|| Error::NoPackage(name.into()))
-}
-
 impl Resolver<'_> {
     fn node(&mut self, key: Key) -> &mut Node {
         self.graph.nodes.get_mut(&key).expect("a key is created with its node")
     }
 
-    fn local(&self, directory: &str) -> Result<Manifest> {
-        Manifest::read(self.workspace, directory, &self.root["workspace"])
-    }
-
-    fn selected(&self) -> Result<Vec<Manifest>> {
-        let table = &self.root["workspace"];
-        if !self.options.packages.is_empty() {
-            return self
-                .options
-                .packages
-                .iter()
-                .map(|name| find(self.workspace, table, name))
-                .collect();
-        }
-        let members = match table.get("default-members") {
-            None if self.root["package"].is_object() => return Ok(vec![self.local("")?]),
-            members => members.unwrap_or(&table["members"]),
-        };
-        let is_in = |patterns, at: &str| {
-            let mut patterns = strings(patterns).into_iter().map(|it| join("", &it));
-            patterns.any(|it| {
-                it == at
-                    || !at.is_empty() && Glob::new(it).is_ok_and(|it| it.matches(at.as_bytes()))
-            })
-        };
-        let directories = self
-            .workspace
-            .packages()
-            .filter(|at| is_in(members, at) && !is_in(&table["exclude"], at));
-        let mut selected =
-            directories.map(|directory| self.local(directory)).collect::<Result<Vec<_>>>()?;
-        if table.get("default-members").is_none() {
-            // Path dependencies inside the workspace are members too.
-            let mut pending = Vec::from_iter(selected.iter().flat_map(|it| it.paths.clone()));
-            while let Some(path) = pending.pop() {
-                if self.workspace.has(&join(&path, MANIFEST_FILE))
-                    && !self.is_excluded(&path)
-                    && selected.iter().all(|it| it.directory != path)
-                {
-                    let member = self.local(&path)?;
-                    pending.extend(member.paths.clone());
-                    selected.push(member);
-                }
-            }
-        }
-        Ok(selected)
-    }
-
-    fn is_excluded(&self, directory: &str) -> bool {
-        strings(&self.root["workspace"]["exclude"])
-            .iter()
-            .any(|it| Path::new(directory).starts_with(join("", it)))
-    }
-
     fn add_roots(&mut self) -> Result<()> {
         let mut unused: BTreeSet<_> = self.options.features.iter().collect();
         let mut names = Vec::new();
-        for manifest in self.selected()? {
+        for manifest in self.workspace.selected(&self.options.packages)? {
             let manifest = Rc::new(Manifest { is_member: true, ..manifest });
             let package = self.graph.lock.local(manifest.name(), manifest.version())?;
             let key = self.add(package, &manifest, false);
@@ -283,21 +215,23 @@ impl Resolver<'_> {
         if locked.source.is_some() {
             let Some(outline) = (self.fetch)(locked) else { return Ok(None) };
             return Ok(Some(match locked.hash {
-                Some(_) => Manifest::read(&outline, "", &Value::Null)?,
+                Some(_) => Manifest::read(&outline, "")?,
                 None => {
                     let root = outline.toml(MANIFEST_FILE).unwrap_or_default();
-                    find(&outline, &root["workspace"], &locked.name)?
+                    Workspace { outline: &outline, directory: String::new(), root }
+                        .find(&locked.name)?
                 }
             }));
         }
-        let patches = entries(&self.root["patch"]).flat_map(|(_, table)| entries(table));
-        let patches = patches.filter_map(|(_, patch)| Some(join("", patch["path"].as_str()?)));
+        let Workspace { outline, directory: top, root } = self.workspace;
+        let patches = entries(&root["patch"]).flat_map(|(_, table)| entries(table));
+        let patches = patches.filter_map(|(_, patch)| Some(join(top, patch["path"].as_str()?)));
         for directory in dependency.path.clone().into_iter().chain(patches) {
-            let manifest = self.local(&directory)?;
+            let manifest = Manifest::read(outline, &directory)?;
             if manifest.name() == locked.name && manifest.version() == locked.version {
                 let is_member = dependency.path.is_some()
-                    && self.root["workspace"].is_object()
-                    && !self.is_excluded(&directory);
+                    && root["workspace"].is_object()
+                    && !self.workspace.is_excluded(&directory);
                 return Ok(Some(Manifest { is_member, ..manifest }));
             }
         }

@@ -1,19 +1,27 @@
-//! Computes the compilations of a Cargo workspace, as Cargo would for WASI.
+//! Computes the compilations of a Cargo workspace, as Cargo would for WebAssembly.
 //!
 //! ```text
-//! outline.rs ─▶ manifest.rs, lock.rs ─▶ graph.rs: features ─▶ units.rs: arguments of rustc
+//! outline.rs ─▶ manifest.rs, lock.rs, config.rs ─▶ graph.rs: features ─▶ units.rs: arguments of rustc
 //! ```
 //!
 //! `Cargo.lock` has already chosen all versions. This crate does no I/O.
 #![forbid(unsafe_code)]
 
+mod config;
+mod flags;
 mod graph;
+mod ignored;
 mod lock;
 mod manifest;
+#[doc(hidden)]
+pub mod modules;
 mod outline;
 mod platform;
 mod profile;
+#[doc(hidden)]
+pub mod project;
 mod units;
+mod workspace;
 
 use std::collections::BTreeMap;
 
@@ -114,10 +122,12 @@ pub enum Error {
 impl Error {
     pub fn hint(&self) -> Option<&'static str> {
         match self {
-            Self::NoFile(file) if file == outline::LOCK_FILE => {
+            Self::NoFile(file) if file.ends_with(outline::LOCK_FILE) => {
                 Some("run `cargo generate-lockfile`")
             }
-            Self::NoFile(_) => Some("set `src` to a workspace that contains all path dependencies"),
+            Self::NoFile(_) => Some(
+                "`src` must contain all path dependencies; create the project in a directory that does, and set `directory` to the workspace",
+            ),
             Self::Outdated(_) => Some("run `cargo update --workspace`"),
             _ => None,
         }
@@ -144,8 +154,7 @@ pub fn plan_for(
     options: &Options,
     fetch: &mut dyn FnMut(&Locked) -> Option<Outline>,
 ) -> Result<Plan> {
-    let root = workspace.toml(outline::MANIFEST_FILE)?;
-    let profiles = profile::Profiles::new(&root, options.profile.as_deref().unwrap_or("release"))?;
-    let graph = graph::Graph::resolve(target, workspace, &root, options, fetch)?;
-    units::plan(&graph, &profiles, options.tests)
+    let request =
+        project::Request { target: Some(target), options: options.clone(), ..Default::default() };
+    Ok(project::plan(workspace, &request, fetch)?.plan)
 }

@@ -4,7 +4,12 @@ use data_encoding::{BASE64, HEXLOWER};
 use semver::{Version, VersionReq};
 use serde::{Deserialize, Serialize};
 
-use crate::{Error, Outline, Result, manifest::Dependency, outline::LOCK_FILE};
+use crate::{
+    Error, Result,
+    manifest::Dependency,
+    outline::{LOCK_FILE, join},
+    workspace::Workspace,
+};
 
 /// A package in the lock file.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -32,9 +37,11 @@ impl Locked {
 pub(crate) struct Lock(pub(crate) Vec<Locked>);
 
 impl Lock {
-    pub(crate) fn read(workspace: &Outline) -> Result<Self> {
+    pub(crate) fn read(workspace: &Workspace<'_>) -> Result<Self> {
         let invalid = |why| Error::Invalid { file: LOCK_FILE.into(), why };
-        let packages = Vec::<Locked>::deserialize(&workspace.toml(LOCK_FILE)?["package"]);
+        let packages = Vec::<Locked>::deserialize(
+            &workspace.outline.toml(&join(&workspace.directory, LOCK_FILE))?["package"],
+        );
         let mut packages = packages.map_err(|error| invalid(error.to_string()))?;
         for hash in packages.iter_mut().filter_map(|package| package.hash.as_mut()) {
             let digest = HEXLOWER.decode(hash.as_bytes());

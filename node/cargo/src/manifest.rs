@@ -2,12 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use cargo_platform::Platform as Condition;
 use serde_json::Value;
 
 use crate::{
     Error, Kind, Outline, Result,
-    outline::{MANIFEST_FILE, directory_of, elements, entries, join, strings},
-    platform::Platform,
+    outline::{MANIFEST_FILE, ancestors, directory_of, elements, entries, join, strings},
 };
 
 /// Files next to a manifest that change often, but that no compilation reads.
@@ -19,7 +19,8 @@ pub(crate) struct Manifest {
     pub(crate) is_member: bool,
     /// The `[package]` table.
     pub(crate) package: Value,
-    /// The dependencies for any of our platforms.
+    /// The paths in `readme` and `license-file`, relative to the workspace.
+    pub(crate) documents: BTreeMap<&'static str, String>,
     pub(crate) dependencies: Vec<Dependency>,
     /// The directories of the path dependencies for all platforms.
     pub(crate) paths: Vec<String>,
@@ -43,7 +44,7 @@ pub(crate) struct Dependency {
     pub(crate) name: String,
     pub(crate) package: String,
     pub(crate) phase: Phase,
-    pub(crate) platforms: Vec<Platform>,
+    pub(crate) condition: Option<Condition>,
     pub(crate) requirement: Option<String>,
     /// The directory of a path dependency, relative to the workspace.
     pub(crate) path: Option<String>,
@@ -72,20 +73,32 @@ fn inherit<'v>(own: &'v Value, shared: &'v Value) -> &'v Value {
 }
 
 impl Manifest {
-    /// Reads the manifest in `directory`. `workspace` is the table that it inherits from.
-    pub(crate) fn read(outline: &Outline, directory: &str, workspace: &Value) -> Result<Self> {
+    pub(crate) fn read(outline: &Outline, directory: &str) -> Result<Self> {
         let file = join(directory, MANIFEST_FILE);
         let toml = outline.toml(&file)?;
         let invalid = |why| Error::Invalid { file: file.clone(), why };
         if !toml["package"]["name"].is_string() {
             return Err(invalid("`package.name` is missing".into()));
         }
+        // The source can have several workspaces, such as one in a submodule.
+        let above = ancestors(directory)
+            .skip(1)
+            .filter_map(|at| Some((at, outline.toml(&join(at, MANIFEST_FILE)).ok()?)));
+        let tables = above.map(|(at, manifest)| (at, manifest["workspace"].clone()));
+        let mut tables = [(directory, toml["workspace"].clone())].into_iter().chain(tables);
+        let (top, ref workspace) = tables.find(|(_, table)| table.is_object()).unwrap_or_default();
+        let documents = ["readme", "license-file"].into_iter().filter_map(|key| {
+            let own = &toml["package"][key];
+            let base = if own.is_object() { top } else { directory };
+            Some((key, join(base, inherit(own, &workspace["package"][key]).as_str()?)))
+        });
         let package = entries(&toml["package"])
             .map(|(key, value)| (key.clone(), inherit(value, &workspace["package"][key]).clone()));
         let mut manifest = Self {
             directory: directory.into(),
             is_member: false,
             package: package.collect(),
+            documents: documents.collect(),
             dependencies: Vec::new(),
             paths: Vec::new(),
             features: entries(&toml["features"])
@@ -95,10 +108,11 @@ impl Manifest {
             lints: lints(&inherit(&toml["lints"], &workspace["lints"])["rust"]),
             files: Vec::new(),
         };
-        manifest.add_dependencies(&toml, workspace, &Platform::ALL);
+        manifest.package["version"] = manifest.version().into();
+        manifest.add_dependencies(&toml, (top, workspace), None);
         for (condition, table) in entries(&toml["target"]) {
-            let platforms = Platform::matching(condition).map_err(|e| invalid(e.to_string()))?;
-            manifest.add_dependencies(table, workspace, &platforms);
+            let condition = condition.parse::<Condition>().map_err(|e| invalid(e.to_string()))?;
+            manifest.add_dependencies(table, (top, workspace), Some(&condition));
         }
         manifest.add_targets(outline, &toml);
         manifest.select_files(outline);
@@ -118,7 +132,18 @@ impl Manifest {
         self.targets.iter().position(|target| kinds.contains(&target.kind))
     }
 
-    fn add_dependencies(&mut self, table: &Value, workspace: &Value, platforms: &[Platform]) {
+    pub(crate) fn has_cdylib(&self) -> bool {
+        self.targets
+            .iter()
+            .any(|it| elements(field(&it.table, "crate-type")).any(|it| it == "cdylib"))
+    }
+
+    fn add_dependencies(
+        &mut self,
+        table: &Value,
+        (top, workspace): (&str, &Value),
+        condition: Option<&Condition>,
+    ) {
         for (key, phase) in [
             ("dependencies", Phase::Normal),
             ("build-dependencies", Phase::Build),
@@ -126,7 +151,7 @@ impl Manifest {
         ] {
             for (name, own) in entries(field(table, key)) {
                 let origin = inherit(own, &workspace["dependencies"][name]);
-                let base = if own["workspace"] == true { "" } else { &self.directory };
+                let base = if own["workspace"] == true { top } else { &self.directory };
                 let mut features =
                     [strings(&origin["features"]), strings(&own["features"])].concat();
                 if field(origin, "default-features") != false
@@ -141,17 +166,17 @@ impl Manifest {
                 }
                 let path = origin["path"].as_str().map(|path| join(base, path));
                 self.paths.extend(path.clone());
-                self.dependencies.extend((!platforms.is_empty()).then(|| Dependency {
+                self.dependencies.push(Dependency {
                     name: name.clone(),
                     package: origin["package"].as_str().unwrap_or(name).into(),
                     phase,
-                    platforms: platforms.to_vec(),
+                    condition: condition.cloned(),
                     requirement: origin.as_str().or(origin["version"].as_str()).map(Into::into),
                     path,
                     is_git: origin["git"].is_string(),
                     is_optional,
                     features,
-                }));
+                });
             }
         }
     }

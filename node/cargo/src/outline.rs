@@ -1,6 +1,10 @@
 //! The part of a source tree that a plan depends on.
 
-use std::{collections::BTreeMap, rc::Rc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    path::Path,
+    rc::Rc,
+};
 
 use protocol::nar::{Index, Node, NodeId};
 use serde::{Deserialize, Serialize};
@@ -12,12 +16,20 @@ pub(crate) const MANIFEST_FILE: &str = "Cargo.toml";
 
 pub(crate) const LOCK_FILE: &str = "Cargo.lock";
 
-const CONFIG_FILES: [&str; 2] = [".cargo/config", ".cargo/config.toml"];
+pub(crate) const README_FILES: [&str; 3] = ["README.md", "README.txt", "README"];
+
+pub(crate) const CONFIG_FILES: [&str; 2] = [".cargo/config", ".cargo/config.toml"];
+
+pub(crate) const TOOLCHAIN_FILES: [&str; 2] = ["rust-toolchain", "rust-toolchain.toml"];
+
+/// Maximum length of a string that is taken for a path, in bytes.
+const NAMED_PATH_BYTES_MAX: usize = 256;
 
 /// Maximum total length of the paths and manifests in a tree, in bytes.
 const BYTES_MAX: usize = 32 << 20;
 
-/// The paths of all Rust files, and the paths and texts of Cargo's own files.
+/// The paths and texts of Cargo's own files. The text of a Rust file or a symlink has only the paths
+/// in it that lead upwards, one in each line. That of a README is empty.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Outline(BTreeMap<String, String>);
 
@@ -28,11 +40,17 @@ impl Outline {
         let mut pending = vec![(Rc::from(""), NodeId::ROOT)];
         while let Some((parent, id)) = pending.pop() {
             let path = join(&parent, &String::from_utf8_lossy(index.name(id, archive)));
-            let is_read = path == LOCK_FILE
-                || CONFIG_FILES.contains(&path.as_str())
-                    && matches!(index.node_of(id), Node::File { .. })
-                || directory_of(&path).is_some();
-            let text = index.content(id, archive).filter(|_| is_read);
+            let is_symlink = matches!(index.node_of(id), Node::Symlink { .. });
+            let mut settings = CONFIG_FILES.iter().chain(&TOOLCHAIN_FILES);
+            let is_setting = settings.any(|it| Path::new(&path).ends_with(it));
+            let is_read =
+                path == LOCK_FILE || is_setting && !is_symlink || directory_of(&path).is_some();
+            let content = index.content(id, archive).unwrap_or_default();
+            let named =
+                (path.ends_with(".rs") || is_symlink && !is_setting).then(|| upward_paths(content));
+            let text = if is_read { Some(content) } else { named.as_deref().map(str::as_bytes) };
+            let is_readme = README_FILES.iter().any(|it| Path::new(&path).ends_with(it));
+            let text = text.or(is_readme.then_some(b""));
             total += path.len() + text.map_or(0, <[u8]>::len);
             if total > BYTES_MAX {
                 return Err(Error::TooLarge { limit: BYTES_MAX });
@@ -40,11 +58,8 @@ impl Outline {
             if let Node::Directory(children) = index.node_of(id) {
                 let path = Rc::<str>::from(path);
                 pending.extend(index.children(children).iter().map(|id| (path.clone(), *id)));
-            } else if is_read || path.ends_with(".rs") {
-                files.insert(
-                    path,
-                    protocol::text::decode_lossy(text.unwrap_or_default()).into_owned(),
-                );
+            } else if let Some(text) = text {
+                files.insert(path, protocol::text::decode_lossy(text).into_owned());
             }
         }
         Ok(Self(files))
@@ -71,6 +86,29 @@ impl Outline {
         self.0.contains_key(path)
     }
 
+    pub(crate) fn insert(&mut self, path: &str, text: String) {
+        self.0.insert(path.into(), text);
+    }
+
+    /// Returns the paths outside a package's directory that its files name. Macros resolve a path
+    /// from the file or from the package, so both count.
+    pub(crate) fn named_outside(&self, package: &str) -> BTreeSet<String> {
+        let mut paths = BTreeSet::new();
+        for file in self.below(package).map(|it| join(package, it)) {
+            for named in self.0[&file].lines().filter(|it| it.starts_with("../")) {
+                paths.extend([join(package, named), join(&join(&file, ".."), named)]);
+            }
+        }
+        paths.retain(|it| !Path::new(it).starts_with(package));
+        paths
+    }
+
+    /// Returns the table in a file for rustup. The file may also have only the channel.
+    pub(crate) fn toolchain(&self, path: &str) -> Value {
+        let plain = |_| serde_json::json!({ "channel": self.0.get(path).map(|it| it.trim()) });
+        self.toml(path).map_or_else(plain, |it| it["toolchain"].clone())
+    }
+
     /// Returns the paths below a directory, relative to it.
     pub(crate) fn below(&self, directory: &str) -> impl Iterator<Item = &str> + use<'_> {
         let prefix = if directory.is_empty() { String::new() } else { format!("{directory}/") };
@@ -94,6 +132,24 @@ pub fn parse_toml(text: &str) -> std::result::Result<Value, String> {
         let before = text.bytes().take(error.span().unwrap_or_default().start);
         let line = before.filter(|byte| *byte == b'\n').count() + 1;
         format!("line {line}: {}", error.message())
+    })
+}
+
+/// Returns the strings in a text that contain `../`, from there to the last complete name.
+fn upward_paths(text: &[u8]) -> String {
+    let strings = text.split(|it| *it == b'"').filter(|it| it.len() <= NAMED_PATH_BYTES_MAX);
+    let paths = strings.flat_map(str::from_utf8).filter(|it| !it.contains('\n')).filter_map(|it| {
+        let path = &it[it.find("../")?..];
+        let Some(end) = path.find(['{', '*', '?', ',', '!']) else { return Some(path) };
+        Some(&path[..=path[..end].rfind('/')?])
+    });
+    BTreeSet::from_iter(paths).into_iter().flat_map(|it| [it, "\n"]).collect()
+}
+
+/// Returns a directory and those above it. The last one is the root.
+pub(crate) fn ancestors(directory: &str) -> impl Iterator<Item = &str> {
+    std::iter::successors(Some(directory), |it| {
+        (!it.is_empty()).then(|| it.rsplit_once('/').unwrap_or_default().0)
     })
 }
 

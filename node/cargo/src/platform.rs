@@ -1,12 +1,14 @@
 //! The platforms that code is compiled for.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use cargo_platform::{Cfg, ParseError};
-use serde::Deserialize;
+use cargo_platform::Cfg;
+use serde::{Deserialize, Serialize};
+
+use crate::flags::Flags;
 
 /// The equivalent of Cargo's `--target`.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum Platform {
     #[default]
@@ -14,61 +16,97 @@ pub enum Platform {
     Wasip1,
     #[serde(rename = "wasm32-wasip2")]
     Wasip2,
+    #[serde(rename = "wasm32-unknown-unknown")]
+    Unknown,
+    #[serde(rename = "wasm32v1-none")]
+    V1None,
 }
 
-/// The output of `rustc --print cfg`, without `target_env`. Several values are separated by commas.
-const SETTINGS: [(&str, &str); 10] = [
+/// The common output of `rustc --print cfg`. Several values are separated by commas.
+const SETTINGS: [(&str, &str); 8] = [
     ("panic", "abort"),
     ("target_abi", ""),
     ("target_arch", "wasm32"),
     ("target_endian", "little"),
     ("target_family", "wasm"),
-    (
-        "target_feature",
-        "bulk-memory,crt-static,multivalue,mutable-globals,nontrapping-fptoint,reference-types,sign-ext",
-    ),
     ("target_has_atomic", "16,32,64,8,ptr"),
-    ("target_os", "wasi"),
     ("target_pointer_width", "32"),
     ("target_vendor", "unknown"),
 ];
 
+/// The features of the processor `generic`.
+const GENERIC: &str =
+    "bulk-memory,multivalue,mutable-globals,nontrapping-fptoint,reference-types,sign-ext";
+
 impl Platform {
     /// The platform of build scripts and procedural macros.
     pub(crate) const HOST: Self = Self::Wasip1;
-    pub(crate) const ALL: [Self; 2] = [Self::Wasip1, Self::Wasip2];
 
-    fn environment(self) -> &'static str {
-        match self {
-            Self::Wasip1 => "p1",
-            Self::Wasip2 => "p2",
-        }
+    pub(crate) fn from_triple(triple: &str) -> Option<Self> {
+        // Rust has renamed this target.
+        let triple = if triple == "wasm32-wasi" { "wasm32-wasip1" } else { triple };
+        serde_json::from_value(triple.into()).ok()
     }
 
     pub(crate) fn triple(self) -> String {
-        format!("wasm32-wasi{}", self.environment())
+        serde_json::json!(self).as_str().unwrap_or_default().into()
     }
 
-    fn settings(self) -> impl Iterator<Item = (&'static str, &'static str)> {
-        SETTINGS.into_iter().chain([("target_env", self.environment())])
+    pub(crate) fn has_wasi(self) -> bool {
+        matches!(self, Self::Wasip1 | Self::Wasip2)
+    }
+}
+
+/// A platform with the flags for all its crates.
+pub(crate) struct Destination {
+    pub(crate) platform: Platform,
+    pub(crate) flags: Flags,
+    pub(crate) features: BTreeSet<String>,
+    cfg: Vec<Cfg>,
+}
+
+impl Destination {
+    pub(crate) fn new(platform: Platform, flags: Flags) -> Self {
+        let (os, environment, processor, own) = match platform {
+            Platform::Wasip1 => ("wasi", "p1", "generic", "+crt-static"),
+            Platform::Wasip2 => ("wasi", "p2", "generic", "+crt-static"),
+            Platform::Unknown => ("unknown", "", "generic", ""),
+            Platform::V1None => ("none", "", "mvp", "+mutable-globals"),
+        };
+        let mut features = BTreeSet::new();
+        if flags.codegen("target-cpu").last().unwrap_or(processor) != "mvp" {
+            features.extend(GENERIC.split(',').map(String::from));
+        }
+        let lists = [own].into_iter().chain(flags.codegen("target-feature"));
+        for change in lists.flat_map(|it| it.split(',')) {
+            features.extend(change.strip_prefix('+').map(String::from));
+            features.extend((change == "+relaxed-simd").then(|| "simd128".into()));
+            features.retain(|it| change.strip_prefix('-') != Some(it));
+        }
+        let pairs = (SETTINGS.into_iter().chain([("target_os", os), ("target_env", environment)]))
+            .flat_map(|(name, all)| all.split(',').map(move |it| (name, it)))
+            .chain(features.iter().map(|it| ("target_feature", it.as_str())));
+        let cfg = pairs.flat_map(|(name, value)| format!("{name}={value:?}").parse());
+        let cfg = cfg.chain(flags.values("--cfg").flat_map(str::parse)).collect();
+        Self { platform, flags, features, cfg }
     }
 
-    /// Returns the platforms that meet the condition in `[target.CONDITION]`.
-    pub(crate) fn matching(condition: &str) -> Result<Vec<Self>, ParseError> {
-        let condition: cargo_platform::Platform = condition.parse()?;
-        Ok(Self::ALL.into_iter().filter(|it| condition.matches(&it.triple(), &it.cfg())).collect())
-    }
-
-    fn cfg(self) -> Vec<Cfg> {
-        let pairs =
-            self.settings().flat_map(|(name, all)| all.split(',').map(move |it| (name, it)));
-        pairs.flat_map(|(name, value)| format!("{name}={value:?}").parse::<Cfg>()).collect()
+    /// Returns `true` if the condition in `[target.CONDITION]` holds.
+    pub(crate) fn matches(&self, condition: &cargo_platform::Platform) -> bool {
+        condition.matches(&self.platform.triple(), &self.cfg)
     }
 
     /// Returns the variables that describe the platform to a build script.
-    pub(crate) fn variables(self) -> BTreeMap<String, String> {
-        self.settings()
-            .map(|(name, value)| (format!("CARGO_CFG_{}", name.to_uppercase()), value.into()))
-            .collect()
+    pub(crate) fn variables(&self) -> BTreeMap<String, String> {
+        let mut values = BTreeMap::<_, Vec<_>>::new();
+        for cfg in &self.cfg {
+            let (name, value) = match cfg {
+                Cfg::Name(name) => (name, None),
+                Cfg::KeyPair(name, value) => (name, Some(value.as_str())),
+            };
+            let name = format!("CARGO_CFG_{}", name.as_str().to_uppercase());
+            values.entry(name).or_default().extend(value);
+        }
+        values.into_iter().map(|(name, all)| (name, all.join(","))).collect()
     }
 }

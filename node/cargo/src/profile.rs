@@ -2,14 +2,20 @@
 
 use serde_json::{Value, json};
 
-use crate::{Error, Result, manifest::Manifest, outline::entries};
+use crate::{Error, Result, config::Config, flags::Flags, manifest::Manifest, outline::entries};
 
 /// Maximum length of a chain of `inherits`.
 const INHERITANCE_MAX: usize = 32;
 
+/// The settings that `rustflags` can override, each with the name of its flag.
+const FLAGS: [(&str, &str); 4] =
+    [("opt-level", "opt-level"), ("debug", "debuginfo"), ("strip", "strip"), ("lto", "lto")];
+
 pub(crate) struct Profiles {
     /// The defaults, and then the tables that override them.
     chain: Vec<Value>,
+    /// The settings in `rustflags`.
+    forced: Value,
     /// `debug` or `release`.
     pub(crate) base: &'static str,
 }
@@ -18,11 +24,14 @@ pub(crate) struct Profiles {
 pub(crate) struct Profile(Value);
 
 impl Profiles {
-    pub(crate) fn new(root: &Value, wanted: &str) -> Result<Self> {
+    pub(crate) fn new(root: &Value, config: &Config, wanted: &str, flags: &Flags) -> Result<Self> {
+        let forced = FLAGS.iter().filter_map(|(key, it)| Some((*key, flags.codegen(it).last()?)));
         let mut chain = Vec::new();
         let mut name = wanted;
         while chain.len() < INHERITANCE_MAX {
-            chain.insert(0, root["profile"][name].clone());
+            let files = [root].into_iter().chain(config.tables());
+            let tables = Vec::from_iter(files.map(|it| &it["profile"][name]));
+            chain.splice(..0, tables.iter().copied().cloned());
             name = match name {
                 "dev" | "release" => {
                     let is_dev = name == "dev";
@@ -34,9 +43,14 @@ impl Profiles {
                         "build-override": { "opt-level": 0, "debug": false },
                     });
                     chain.insert(0, defaults);
-                    return Ok(Self { chain, base: if is_dev { "debug" } else { "release" } });
+                    let base = if is_dev { "debug" } else { "release" };
+                    return Ok(Self { chain, forced: forced.collect(), base });
                 }
-                _ if let Some(parent) = root["profile"][name]["inherits"].as_str() => parent,
+                _ if let Some(parent) =
+                    tables.iter().rev().find_map(|it| it["inherits"].as_str()) =>
+                {
+                    parent
+                }
                 "test" => "dev",
                 "bench" => "release",
                 _ => break,
@@ -58,12 +72,40 @@ impl Profiles {
             .iter()
             .flatten()
             .flat_map(|at| self.chain.iter().filter_map(|it| it.pointer(at)));
-        let settings = tables.flat_map(entries).filter(|(_, value)| !value.is_object());
-        Profile(settings.map(|(key, value)| (key.clone(), value.clone())).collect())
+        Profile::merge(tables.chain((!is_host).then_some(&self.forced)))
+    }
+
+    pub(crate) fn has_lto(&self) -> bool {
+        let lto = Profile::merge(self.chain.iter().chain([&self.forced])).get("lto");
+        !["null", "false", "off", "no", "n"].contains(&lto.as_str())
+    }
+
+    /// Returns a warning for each setting that is not followed.
+    pub(crate) fn ignored(&self) -> Vec<String> {
+        let profile = Profile::merge(self.chain.iter());
+        let warnings = entries(&profile.0).filter_map(|(key, value)| {
+            let why = match (key.as_str(), profile.get(key).as_str()) {
+                ("inherits" | "debug-assertions" | "overflow-checks", _)
+                | ("panic", "abort")
+                | ("codegen-units", "1")
+                | (_, "false" | "off") => return None,
+                _ if FLAGS.iter().any(|(it, _)| it == key) => return None,
+                ("panic", _) => "; a panic in WebAssembly always aborts",
+                ("codegen-units", _) => "; each crate is one unit",
+                _ => "",
+            };
+            Some(format!("`{key} = {value}` in the profile is ignored{why}"))
+        });
+        warnings.collect()
     }
 }
 
 impl Profile {
+    fn merge<'t>(tables: impl Iterator<Item = &'t Value>) -> Self {
+        let settings = tables.flat_map(entries).filter(|(_, value)| !value.is_object());
+        Self(settings.map(|(key, value)| (key.clone(), value.clone())).collect())
+    }
+
     pub(crate) fn get(&self, key: &str) -> String {
         self.0[key].as_str().map_or_else(|| self.0[key].to_string(), Into::into)
     }

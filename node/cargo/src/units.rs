@@ -8,13 +8,23 @@ use crate::{
     graph::{Graph, Key},
     manifest::{Phase, Target, variable},
     outline::strings,
-    platform::Platform,
+    platform::{Destination, Platform},
     profile::{Profile, Profiles},
 };
 
 const LIBRARIES: &[Kind] = &[Kind::Library, Kind::Macro];
 
+/// The choices that apply to all units.
+pub(crate) struct Wishes {
+    pub(crate) tests: bool,
+    /// Link a `cdylib` instead of the programs. Its unit has the kind [`Kind::Program`].
+    pub(crate) modules: bool,
+    pub(crate) lto: bool,
+    pub(crate) variables: BTreeMap<String, String>,
+}
+
 struct Planner<'p> {
+    wishes: &'p Wishes,
     graph: &'p Graph,
     profiles: &'p Profiles,
     plan: Plan,
@@ -22,7 +32,8 @@ struct Planner<'p> {
     planned: BTreeMap<(Key, usize, bool), Option<usize>>,
 }
 
-pub(crate) fn plan(graph: &Graph, profiles: &Profiles, tests: bool) -> Result<Plan> {
+pub(crate) fn plan(graph: &Graph, profiles: &Profiles, wishes: &Wishes) -> Result<Plan> {
+    let tests = wishes.tests;
     let mut plan = Plan::default();
     plan.packages
         .extend(graph.lock.0.iter().map(|it| Package { locked: it.clone(), files: vec![] }));
@@ -31,11 +42,16 @@ pub(crate) fn plan(graph: &Graph, profiles: &Profiles, tests: bool) -> Result<Pl
     {
         plan.packages[key.package].files.clone_from(&node.manifest.files);
     }
-    let mut planner = Planner { graph, profiles, plan, planned: BTreeMap::new() };
+    let mut planner = Planner { wishes, graph, profiles, plan, planned: BTreeMap::new() };
     for key in &graph.roots {
         let node = &graph.nodes[key];
         for (position, Target { kind, table, .. }) in node.manifest.targets.iter().enumerate() {
-            let is_wanted = if tests { table["test"] != false } else { *kind != Kind::Test };
+            let is_wanted = match kind {
+                _ if tests => table["test"] != false,
+                _ if planner.is_module(*key) => *kind == Kind::Library,
+                _ if wishes.modules => *kind == Kind::Program && !graph.target.platform.has_wasi(),
+                _ => *kind != Kind::Test,
+            };
             let has_features =
                 strings(&table["required-features"]).iter().all(|it| graph.has_feature(node, it));
             if is_wanted && has_features && *kind != Kind::Script {
@@ -48,6 +64,21 @@ pub(crate) fn plan(graph: &Graph, profiles: &Profiles, tests: bool) -> Result<Pl
 }
 
 impl Planner<'_> {
+    fn is_module(&self, key: Key) -> bool {
+        self.wishes.modules
+            && self.graph.roots.contains(&key)
+            && self.graph.nodes[&key].manifest.has_cdylib()
+    }
+
+    /// Returns the flags for the platform.
+    fn destination_flags(&self, kind: Kind, is_host: bool) -> Vec<String> {
+        let Destination { platform, flags, .. } = self.graph.destination(is_host);
+        let target =
+            (*platform != Platform::HOST).then(|| format!("--target={}", platform.triple()));
+        let lto = (self.wishes.lto && kind == Kind::Program && !is_host).then(|| "-Clto".into());
+        target.into_iter().chain(lto).chain(flags.0.clone()).collect()
+    }
+
     /// Returns the position of the unit for a target, or for the tests in it.
     fn unit(&mut self, key: Key, target: usize, is_test: bool) -> Result<usize> {
         if let Some(known) = self.planned.get(&(key, target, is_test)) {
@@ -98,6 +129,7 @@ impl Planner<'_> {
         let mode = match target.kind {
             _ if is_test && target.table["harness"] == false => "--cfg=test",
             _ if is_test => "--test",
+            Kind::Library if self.is_module(key) => "--crate-type=cdylib",
             Kind::Library => "--crate-type=lib",
             Kind::Macro => "--crate-type=proc-macro",
             Kind::Script | Kind::Program | Kind::Test => "--crate-type=bin",
@@ -126,12 +158,14 @@ impl Planner<'_> {
         let is_host = key.is_host || is_script;
         let profile = self.profiles.of(manifest, is_host);
         let crate_name = target.name.replace('-', "_");
+        let kind = match target.kind {
+            _ if is_test => Kind::Test,
+            Kind::Library if self.is_module(key) => Kind::Program,
+            other => other,
+        };
 
         let mut flags = [self.source_flags(key, target, is_test), profile.flags()].concat();
-        let platform = self.graph.platform(is_host);
-        flags.extend(
-            (platform != Platform::HOST).then(|| format!("--target={}", platform.triple())),
-        );
+        flags.extend(self.destination_flags(kind, is_host));
         let mut needs = BTreeSet::new();
         for (name, position) in self.externs(key, target.kind, is_test)? {
             let Unit { id, kind, needs: further, .. } = &self.plan.units[position];
@@ -148,7 +182,8 @@ impl Planner<'_> {
         flags
             .extend(needs.iter().map(|it| format!("-Ldependency=/in/{}", self.plan.units[*it].id)));
 
-        let mut env = manifest.variables();
+        let mut env = self.wishes.variables.clone();
+        env.extend(manifest.variables());
         env.insert("CARGO_CRATE_NAME".into(), crate_name.clone());
         env.extend(
             (target.kind == Kind::Program).then(|| ("CARGO_BIN_NAME".into(), target.name.clone())),
@@ -156,7 +191,6 @@ impl Planner<'_> {
         env.extend(
             (target.kind == Kind::Test).then(|| ("CARGO_TARGET_TMPDIR".into(), "/tmp".into())),
         );
-        let kind = if is_test { Kind::Test } else { target.kind };
         let script = if is_script { None } else { self.first(key, &[Kind::Script])? };
         let mut script_settings = Vec::new();
         if script.is_some() {
@@ -186,13 +220,13 @@ impl Planner<'_> {
 
     fn script_settings(&mut self, key: Key, profile: &Profile) -> Result<Vec<String>> {
         let node = &self.graph.nodes[&key];
-        let platform = self.graph.platform(key.is_host);
-        let mut variables = platform.variables();
+        let destination = self.graph.destination(key.is_host);
+        let mut variables = destination.variables();
         let mut set = |name: &str, value: &str| variables.insert(name.into(), value.into());
-        set("TARGET", &platform.triple());
+        set("TARGET", &destination.platform.triple());
         set("HOST", &Platform::HOST.triple());
         set("NUM_JOBS", "1");
-        set("CARGO_ENCODED_RUSTFLAGS", "");
+        set("CARGO_ENCODED_RUSTFLAGS", &destination.flags.0.join("\x1f"));
         set("PROFILE", self.profiles.base);
         set("OPT_LEVEL", &profile.get("opt-level"));
         set("DEBUG", &(profile.debuginfo() != "0").to_string());

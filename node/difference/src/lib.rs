@@ -19,6 +19,8 @@
 
 mod archive;
 mod bytes;
+#[doc(hidden)]
+pub mod component;
 mod content;
 mod limits;
 mod render;

@@ -75,8 +75,8 @@ impl Question {
         derivation: &DerivationId,
         output: &Name,
     ) -> PathBuf {
-        // The outlines of release `a195a45` lack Cargo's configuration.
-        let version = if *self == Self::Outline { " 2" } else { "" };
+        // The outlines of earlier releases lack some files.
+        let version = if *self == Self::Outline { " 3" } else { "" };
         let key = format!("{derivation} {output} {self:?}{version}");
         directory.join(blake3::hash(key.as_bytes()).to_hex().as_str())
     }

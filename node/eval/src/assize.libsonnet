@@ -451,6 +451,22 @@ local rust = {
   // The further `inputs` and `steps` that turn the linked module at `path` into a program.
   finish(path):: { inputs: {}, steps: [] },
 
+  // A lock file pins the package set, but not this library or the planner. So that a project keeps its derivations,
+  // new behaviour belongs into the set, through the following fields.
+
+  // The version of the planner's rules, and that of the compiler.
+  rules:: 1,
+  version:: null,
+  // The variant of this object that compiles the code for a plan's target.
+  compilerFor(plan, args):: if std.objectHas(args, 'target') then this + this.targets[args.target] else this,
+  // Further inputs and variables of build scripts.
+  scriptInputs:: {},
+  scriptSettings:: [],
+  // Changes the source of a package that is not in the workspace.
+  adapted(package, src):: src,
+  // The attributes of a workspace without programs.
+  workspaceModules(args):: {},
+
   local tools = this.cc.tools,
   local llvm(tool, args) = { run: below('/in/clang', this.cc.module), args: this.cc.argv(tool) + args },
   local rustc = below('/in/rustc', this.module),
@@ -484,7 +500,7 @@ local rust = {
     '@/build/crate.link',
   ] + flags + ['-L' + this.libc, '-lc', '-o', to]),
 
-  local options = ['packages', 'features', 'noDefaultFeatures', 'profile', 'target'],
+  local options = ['directory', 'packages', 'features', 'noDefaultFeatures', 'profile', 'target'],
   local fields = options + ['env', 'limits', 'overrides', 'access'],
 
   local overrideOf(args, package) =
@@ -504,8 +520,7 @@ local rust = {
       if std.isObject(get(vendored, name, null)) then vendored[name]
       else if std.objectHas(vendored, name)
       then run(at, { name: name + '-source', tool: tools.files, args: copyTo('.', '/in/src/' + vendored[name]), inputs: { src: args.src } })
-      else if package.hash == null
-      then error 'rust: `%(name)s` comes from Git, and has no hash; set `overrides.%(name)s.src`' % package
+      else if package.hash == null then native.checkout(package.source, args.src)
       else tools.unpack({
         name: name + '-source',
         archive: native.fetch({ name: name + '.crate', crate: '%(name)s@%(version)s' % package, hash: package.hash }),
@@ -523,7 +538,7 @@ local rust = {
     local crates = { [u.id]: if isLinked then u.builds.whole else u.builds.metadata for u in needs };
     local program = if unit.kind == 'program' then 'bin/%s.wasm' % unit.name;
     local libraries = [l for u in [unit] + needs if isLinked && u.kind != 'script' for l in u.override.libraries];
-    local compiler = if unit.isHost || !std.objectHas(args, 'target') then this else this + this.targets[args.target];
+    local compiler = if unit.isHost then this else unit.compiler;
     local objects = if isLinked && !unit.isHost then compiler.commonObjects else [];
     local finish = if program == null then { inputs: {}, steps: [] } else compiler.finish('/out/' + program);
     {
@@ -535,7 +550,8 @@ local rust = {
       description: unit.env.CARGO_PKG_DESCRIPTION,
       mainProgram: program,
       env: unit.env + get(args, 'env', {}) + unit.override.env,
-      inputs: compiler.toolchain + finish.inputs + numbered('library', libraries) + numbered('object', objects) + crates + {
+      inputs: compiler.toolchain + finish.inputs + numbered('library', libraries) + numbered('object', objects) + crates +
+              (if script == null then {} else compiler.scriptInputs) + {
         src: unit.src,
         [if unit.isHost then 'runtime']: this.runtime,
         [if script != null then 'script']: script.builds.whole,
@@ -549,7 +565,8 @@ local rust = {
           if isLinked then '/build/crate.o' else stem + '.o',
           unit.optLevel,
           if script == null then []
-          else ['--build-script', '/in/script/lib%s.wasm' % script.id] + unit.scriptSettings + ['RUSTC=' + rustc, '--', rustc],
+          else ['--build-script', '/in/script/lib%s.wasm' % script.id] + unit.scriptSettings +
+               [it for it in compiler.scriptSettings if !std.objectHas(self.env, std.split(it, '=')[0])] + ['RUSTC=' + rustc, '--', rustc],
         ) +
         (if program == null then [] else [filesStep(['mkdir', '/out/bin'])]) +
         if !isLinked then [] else [compiler.link(
@@ -578,7 +595,9 @@ local rust = {
 
   // The units that Cargo would be asked for, each with its derivation and those that it needs.
   local roots(at, args, tests=false) =
-    local planned = native.cargo(args.src, only(args, options) { tests: tests }, function(it, vendored) fetched(at, args, it, vendored), this.rustc);
+    local request = only(args, options + ['modules', 'rustflags']) { tests: tests, rules: this.rules, version: this.version };
+    local planned = native.cargo(args.src, request, function(it, vendored) fetched(at, args, it, vendored), this.rustc);
+    local compiler = this.compilerFor(planned.plan, args);
     local packages = planned.plan.packages;
     // Each package gets only its own files, so that a change does not rebuild the others.
     local parts = split(at, tools.files, {
@@ -586,9 +605,14 @@ local rust = {
       from: planned.src,
       parts: { ['%(name)s-%(version)s' % it]: it.files + overrideOf(args, it).files for it in packages if it.files != [] },
     });
-    local sources = [if it.source == null then parts['%(name)s-%(version)s' % it] else fetched(at, args, it, planned.vendored) for it in packages];
+    local sources = [
+      if it.source == null then parts['%(name)s-%(version)s' % it] else this.adapted(it, fetched(at, args, it, planned.vendored))
+      for it in packages
+    ];
     local units = [
       unit {
+        plan: planned.plan,
+        compiler: compiler,
         from: packages[unit.package],
         src: sources[unit.package],
         override: overrideOf(args, self.from),
@@ -599,6 +623,10 @@ local rust = {
       for unit in planned.plan.units
     ];
     [units[n] for n in planned.plan.roots],
+
+  units:: located('rust.units', roots),
+  // The `name` and the `target` of each package that is to become a module.
+  modulePackages(args):: native.cargoModules(args.src, only(args, options)),
 
   local check(at, args, unit) = native.derivationAt(at, {
     name: '%s-check-%s' % [unit.from.name, unit.name],
@@ -616,13 +644,18 @@ local rust = {
   workspace:: located('rust.workspace', function(at, args)
     assert native.check('rust.workspace', args, fields + ['testArgs'], ['src']);
     local all = roots(at, args);
+    local programs = { [it.name]::: it.builds.whole for it in all if it.kind == 'program' };
+    // Without WASI, a program beside a module is usually a tool for the developer's machine.
+    local modules =
+      if all == [] || std.length(programs) > 0 && std.member(all[0].plan.target, 'wasi') then {}
+      else this.workspaceModules(args { target: all[0].plan.target });
     // Builds cannot run components.
     local tests = roots(at, args { target: 'wasm32-wasip1' }, tests=true);
     {
       lib:: { [it.from.name]: it.builds.whole { dependencies:: it.dependencies } for it in all if it.kind != 'program' },
       // The first flag is the root of the crate.
       checks:: { [it.flags[0][std.length('/in/src/'):]]: check(at, args, it) for it in tests },
-    } + { [it.name]::: it.builds.whole for it in all if it.kind == 'program' }),
+    } + if std.length(modules) > 0 then modules else programs),
 
   // Returns one program of a workspace. Listing it fetches nothing.
   program:: located('rust.program', function(at, args)

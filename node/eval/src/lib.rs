@@ -32,6 +32,8 @@ mod answers;
 mod attribute;
 mod cached;
 mod cargo;
+#[doc(hidden)]
+pub mod checkout;
 mod contents;
 mod error;
 mod files;
@@ -50,6 +52,8 @@ mod run;
 mod session;
 mod standard;
 mod stderr;
+#[doc(hidden)]
+pub mod warning;
 mod wire;
 mod worker;
 

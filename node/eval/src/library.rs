@@ -107,6 +107,8 @@ fn natives(session: &Rc<Session>) -> Val {
     put("source", &["path", "?exclude", "?includeIgnored"], source);
     put("check", &["what", "args", "known", "required"], check);
     put("cargo", &["src", "options", "fetch", "?compiler"], super::cargo::plan);
+    put("cargoModules", &["src", "options"], super::cargo::modules);
+    put("checkout", &["origin", "namedBy"], super::checkout::source);
     put("glob", &["src", "patterns", "?exclude"], contents::glob);
     put("read", &["src", "path"], contents::read);
     put("parseToml", &["text"], contents::parse_toml);

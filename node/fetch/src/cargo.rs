@@ -78,7 +78,7 @@ pub(super) fn newest(
     version.map(Into::into).ok_or(FetchError::MissingResult { client: NAME, missing: "version" })
 }
 
-fn client<'a>(
+pub(super) fn client<'a>(
     location: &'a str,
     scratch: &'a Path,
     config: &Config,

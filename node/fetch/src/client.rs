@@ -1,6 +1,6 @@
 //! Runs package managers: npm, pip and cargo.
 //!
-//! A package manager runs without a shell and without stdin, in its own process group, with limits
+//! A package manager runs without a shell or a terminal, in its own process group, with limits
 //! on its running time and output. It inherits the environment, because proxies and registries are
 //! configured there. The whole process group is killed when the package manager exits, when it
 //! exceeds the time limit, or when the fetch is cancelled.
@@ -9,7 +9,8 @@
 //! downloads.
 
 use std::{
-    io::Read,
+    fs,
+    io::{self, Read},
     path::Path,
     process::{Child, ExitStatus, Stdio},
     sync::{atomic::AtomicBool, mpsc},
@@ -51,23 +52,55 @@ pub(super) struct Client<'a> {
 impl Client<'_> {
     /// Runs the package manager, and returns its stdout if it succeeds.
     pub(super) fn run(&self, args: &[&str], cancel: &AtomicBool) -> Result<String, FetchError> {
-        let mut child = self.spawn(args)?;
+        let mut child = self.spawn(args, || Ok(Stdio::null()))?;
         let outputs = [drain(child.stdout.take()), drain(child.stderr.take())];
         let ended = self.wait(&mut child, cancel);
         let [stdout, stderr] = outputs.map(|o| o.recv_timeout(DRAIN_TIMEOUT).unwrap_or_default());
-        let status = ended?;
-        if !status.success() {
-            let output = if stderr.trim().is_empty() { stdout } else { stderr };
-            return Err(FetchError::ClientFailed {
-                client: self.name,
-                status,
-                output: quote(&output, QUOTED_CHARS_MAX),
-            });
-        }
+        self.check(ended?, if stderr.trim().is_empty() { &stdout } else { &stderr })?;
         Ok(stdout)
     }
 
-    fn spawn(&self, args: &[&str]) -> Result<Child, FetchError> {
+    /// Like [`Client::run`], with an input. Returns `None` if the output exceeds `limit` bytes.
+    pub(super) fn pipe(
+        &self,
+        args: &[&str],
+        input: &str,
+        limit: u64,
+        cancel: &AtomicBool,
+    ) -> Result<Option<Vec<u8>>, FetchError> {
+        let path = self.dir.join("input");
+        let mut child = self
+            .spawn(args, || fs::write(&path, input).and(fs::File::open(&path)).map(Into::into))?;
+        let stderr = drain(child.stderr.take());
+        let stdout = child.stdout.take().expect("spawn() pipes stdout");
+        let mut output = Vec::new();
+        let (ended, read) = std::thread::scope(|scope| {
+            let reader = scope.spawn(|| stdout.take(limit + 1).read_to_end(&mut output));
+            (self.wait(&mut child, cancel), reader.join().expect("reading does not panic"))
+        });
+        if read.map_err(|source| FetchError::Client { client: self.name, source })? as u64 > limit {
+            return Ok(None);
+        }
+        self.check(ended?, &stderr.recv_timeout(DRAIN_TIMEOUT).unwrap_or_default())?;
+        Ok(Some(output))
+    }
+
+    fn check(&self, status: ExitStatus, output: &str) -> Result<(), FetchError> {
+        if status.success() {
+            return Ok(());
+        }
+        Err(FetchError::ClientFailed {
+            client: self.name,
+            status,
+            output: quote(output, QUOTED_CHARS_MAX),
+        })
+    }
+
+    fn spawn(
+        &self,
+        args: &[&str],
+        stdin: impl Fn() -> io::Result<Stdio>,
+    ) -> Result<Child, FetchError> {
         for program in self.programs {
             let mut command = platform::shell::command(program[0]);
             command
@@ -75,10 +108,14 @@ impl Client<'_> {
                 .args(args)
                 .current_dir(self.dir)
                 .envs(self.env.iter().copied());
-            command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
-            match process::spawn_apart(&mut command) {
+            // Git sets these for its hooks, and they would lead into the user's repository.
+            for name in ["DIR", "COMMON_DIR", "WORK_TREE", "OBJECT_DIRECTORY", "QUARANTINE_PATH"] {
+                command.env_remove(format!("GIT_{name}"));
+            }
+            command.stdout(Stdio::piped()).stderr(Stdio::piped());
+            match stdin().and_then(|it| process::spawn_apart(command.stdin(it))) {
                 Ok(child) => return Ok(child),
-                Err(e) if e.kind() == std::io::ErrorKind::NotFound && self.dir.is_dir() => {}
+                Err(e) if e.kind() == io::ErrorKind::NotFound && self.dir.is_dir() => {}
                 Err(source) => return Err(FetchError::Client { client: self.name, source }),
             }
         }

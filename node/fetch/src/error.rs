@@ -8,6 +8,8 @@ use std::{fmt, path::PathBuf, time::Duration};
 
 use protocol::{id::NarHash, location::LocationError, plain::is_plain, sri::Sri};
 
+pub(super) const GIT: &str = "git";
+
 /// The reason for a failed fetch.
 #[derive(Debug, thiserror::Error)]
 pub enum FetchError {
@@ -213,8 +215,8 @@ impl FetchError {
             Self::Offline { .. } => {
                 Some("run again without `--offline`, or unset `fetch.offline` in the configuration".into())
             }
-            Self::NoArchive { name, .. } => Some(format!(
-                "connect to a peer that has it, or make the file as its package describes and run `assize nar dump {name} | assize store import -`"
+            Self::NoArchive { name, nar } => Some(format!(
+                "for Rust or Go, run `assize bootstrap {nar}`; otherwise, connect to a peer that has it, or make the file as its package describes and run `assize nar dump {name} | assize store import -`"
             )),
             Self::Hash { found, .. } => Some(format!(
                 "find out why the file has changed; if the change is intended, use the hash `{found}` in the derivation"
@@ -253,6 +255,8 @@ impl FetchError {
             Self::NoDebianMirror { .. } => {
                 Some("set `fetch.mirrors.debian` to the URL of a Debian mirror".into())
             }
+            Self::MissingClient { client: GIT, .. } => Some("install Git".into()),
+            Self::MissingResult { client: GIT, .. } => Some("check that the commit has been pushed; write a tag that looks like a hash as `tags/NAME`".into()),
             Self::MissingClient { client: GO, .. } => Some("install Go".into()),
             Self::MissingClient { .. } => {
                 Some("install Rust's cargo, or set a URL template in `fetch.mirrors.crate`".into())

@@ -40,6 +40,8 @@ mod debian;
 mod error;
 mod fallback;
 mod forward;
+#[doc(hidden)]
+pub mod git;
 mod go;
 mod http;
 pub mod newest;
@@ -47,6 +49,8 @@ mod npm;
 mod partial;
 #[doc(hidden)]
 pub mod probe;
+#[doc(hidden)]
+pub mod project;
 mod proxy;
 mod pypi;
 mod release;

@@ -100,31 +100,45 @@ pub fn fetch(
     Ok((new != *hash).then_some((location, new)))
 }
 
+pub(super) fn is_commit(text: &str) -> bool {
+    text.len() == 40 && text.bytes().all(|it| it.is_ascii_hexdigit())
+}
+
 /// Returns the commit of a branch or tag, or `None` if the repository does not have it.
 pub fn commit(
     repository: &str,
     reference: &str,
     config: &Config,
 ) -> Result<Option<String>, FetchError> {
-    let is_commit = |text: &&str| text.len() == 40 && text.chars().all(|c| c.is_ascii_hexdigit());
-    if is_commit(&reference) {
+    if is_commit(reference) {
         return Ok(Some(reference.into()));
     }
     check_online(config, repository)?;
-    let url = http::parse(&format!("{repository}.git/info/refs?service=git-upload-pack"))?;
-    let mut job = Job { config, progress: &mut |_| {}, cancel: &NEVER };
-    let (list, ..) =
-        http::document(&http::Client::new(config), &url, "*/*", REFERENCES_BYTES_MAX, &mut job)?;
+    let (list, _) = references(&format!("{repository}.git"), config)?;
     let list = String::from_utf8_lossy(&list);
     // Each line is a length, a commit, a space and a name (gitprotocol-http(5)).
     let find = |wanted: &String| {
         let mut lines = list.lines().filter_map(|line| line.split('\0').next()?.split_once(' '));
         let (start, _) = lines.find(|(_, name)| name == wanted)?;
-        start.get(start.len().checked_sub(40)?..).filter(is_commit)
+        start.get(start.len().checked_sub(40)?..).filter(|it| is_commit(it))
     };
     let tag = format!("refs/tags/{reference}");
     let names = [reference.into(), format!("{tag}^{{}}"), tag, format!("refs/heads/{reference}")];
     Ok(names.iter().find_map(find).map(Into::into))
+}
+
+/// Returns the references of a public repository, and its address after redirects.
+pub(super) fn references(
+    repository: &str,
+    config: &Config,
+) -> Result<(Vec<u8>, String), FetchError> {
+    const PATH: &str = "/info/refs?service=git-upload-pack";
+    let url =
+        http::parse(&format!("{}{PATH}", http::parse(repository)?.as_str().trim_end_matches('/')))?;
+    let mut job = Job { config, progress: &mut |_| {}, cancel: &NEVER };
+    let (list, _, url) =
+        http::document(&http::Client::new(config), &url, "*/*", REFERENCES_BYTES_MAX, &mut job)?;
+    Ok((list, url.as_str().trim_end_matches(PATH).into()))
 }
 
 /// Downloads a file from the first location that has it, into the empty directory `scratch`.
@@ -146,7 +160,7 @@ pub fn hash(path: &Path, algorithm: Algorithm) -> Result<Sri, FetchError> {
     partial::hash_path(algorithm, path, &NEVER)
 }
 
-fn check_online(config: &Config, name: &str) -> Result<(), FetchError> {
+pub(super) fn check_online(config: &Config, name: &str) -> Result<(), FetchError> {
     if config.offline { Err(FetchError::Offline { name: name.into() }) } else { Ok(()) }
 }
 

@@ -241,11 +241,15 @@ impl Machine {
         roots: &BTreeSet<DerivationId>,
     ) -> Result<Realised> {
         let observer = EndOnDrop(self.frontend.building(names));
-        let realiser = Realiser::new(self.builder(store), options, observer.0.clone())
+        let realiser = Realiser::new(self.builder(store), options.clone(), observer.0.clone())
             .with_helpers(helpers.clone());
         let mut realised = self
             .block_on_then(realiser.realise(&evaluation.derivations, roots), helpers.cancel())??;
         drop(observer);
+        if self.offer_recipe(store, evaluation, &realised)? {
+            self.check_cluster(store, &realised.executed)?;
+            return self.realise(store, helpers, options, names, evaluation, roots);
+        }
         realised.failed.iter_mut().for_each(|failed| mention_omitted(failed, evaluation));
         self.check_cluster(store, &realised.executed)?;
         Ok(realised)

@@ -27,7 +27,13 @@ impl Machine {
             ));
         }
         let request = self.request(project, None, attribute, mode)?;
-        self.evaluate_request(&request).map(|evaluation| (request.root, evaluation))
+        let evaluation = self.evaluate_request(&request)?;
+        if self.will_build && crate::template::is_cargo(&request.root) {
+            super::cargo_settings::unseen(&request.root, &evaluation)
+                .iter()
+                .for_each(|it| self.frontend.warn(it));
+        }
+        Ok((request.root, evaluation))
     }
 
     /// Evaluates several attributes of the project for a build. Returns the root directory, and one

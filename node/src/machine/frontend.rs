@@ -24,6 +24,16 @@ use crate::{
 pub trait Frontend: Send + Sync {
     fn notify(&self, _event: Event<'_>) {}
 
+    /// Like [`Frontend::notify`], for an event that has only a text.
+    fn note(&self, _text: &str) {}
+
+    /// Like [`Frontend::note`]. One operation may send the same warning several times.
+    fn warn(&self, _text: &str) {}
+
+    /// Runs the recipe of a missing compiler, if the user agrees.
+    #[doc(hidden)]
+    fn offer(&self, _recipe: &super::recipes::Recipe) {}
+
     /// Returns the observer for one build of these packages. [`Observer::on_end`] is called last.
     fn building(&self, _packages: &[String]) -> Arc<dyn Observer> {
         Arc::new(Unattended)

@@ -92,9 +92,17 @@ impl Machine {
         let archive = store.open_nar(&package.nar)?;
         let programs = || program::executables(&archive);
         let path = chosen.or(package.main.as_deref()).map(str::to_owned);
-        let path =
-            path.or_else(|| program::guess(&archive, package.name.as_str())).ok_or_else(|| {
-                PackageError::NoMainProgram { label: label.clone(), programs: programs() }
+        // If no executable is WebAssembly, that is the error, and choosing one would not help.
+        let is_wasm = |path: &String| {
+            program::resolve(&archive, path).is_ok_and(|it| it.0.starts_with(b"\0asm"))
+        };
+        let native = || programs().pop().filter(|_| !programs().iter().any(is_wasm));
+        let path = path
+            .or_else(|| program::guess(&archive, package.name.as_str()))
+            .or_else(native)
+            .ok_or_else(|| PackageError::NoMainProgram {
+                label: label.clone(),
+                programs: programs(),
             })?;
         let (wasm, wrapper) = program::resolve(&archive, &path).map_err(|error| match error {
             ProgramError::NoFile(_) => {

@@ -71,14 +71,14 @@ impl Machine {
 
     /// Drafts a package with the files that its evaluation uses.
     pub fn draft_package(&self, project: &Project, attribute: &str) -> Result<Draft> {
-        let request = self.request(project, None, Some(attribute), Mode::Build)?;
+        let mut request = self.request(project, None, Some(attribute), Mode::Build)?;
         if request.file != Path::new(BUILD_FILE) {
             return Err(PublishError::NotBuildFile(request.file).into());
         }
         // A release rests on this machine's builds alone.
         let mut local = self.clone();
         local.reading.no_substitute = true;
-        let original = local.evaluate_request(&request)?;
+        let original = local.evaluate_with_commits(&mut request)?;
         let root = single_root(&original, attribute)?;
         let source = release::collect(self.cache(), &request, &original.uses)?;
         let copy =

@@ -22,15 +22,29 @@ pub(super) const ROUNDS_MAX: usize = 256;
 impl Machine {
     /// Evaluates a request. The sources in the result have absolute paths.
     pub fn evaluate_request(&self, request: &Request) -> Result<Evaluation> {
-        let trace = |line: &str| self.notify(Event::Trace(line));
+        self.evaluate_with_commits(&mut request.clone())
+    }
+
+    /// Like [`Machine::evaluate_request`], and leaves the Git dependencies among the request's sets.
+    pub(super) fn evaluate_with_commits(&self, request: &mut Request) -> Result<Evaluation> {
+        let trace = |line: &str| match eval::warning::from_trace(line) {
+            Some(text) => self.frontend.warn(text),
+            None => self.notify(Event::Trace(line)),
+        };
         let answers = self.cache().answers();
-        let request = Request { outlines: Some(answers.clone()), ..request.clone() };
+        request.outlines = Some(answers.clone());
         // Both stay open for the later rounds.
         let mut opened = None;
         let mut nodes = Vec::new();
         for _ in 0..ROUNDS_MAX {
             let mut evaluation =
-                eval::evaluate_cached(&self.paths.executable, self.cache(), &request, trace)?;
+                match eval::evaluate_cached(&self.paths.executable, self.cache(), request, trace) {
+                    Ok(evaluation) => evaluation,
+                    Err(error) => {
+                        self.supply_commit(request, error)?;
+                        continue;
+                    }
+                };
             for source in &mut evaluation.sources {
                 source.path = request.host_path(&source.path);
             }
@@ -46,7 +60,7 @@ impl Machine {
             if !outdated.is_empty() {
                 outdated.iter().try_for_each(|read| read.forget(&answers))?;
             } else if let Some(failure) = evaluation.derivations.reads.failure.take() {
-                return Err((*failure).into());
+                self.supply_commit(request, *failure)?;
             } else if !evaluation.is_incomplete {
                 return Ok(evaluation);
             } else if !self.may_build {

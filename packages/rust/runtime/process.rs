@@ -1,9 +1,11 @@
-//! `std::process` for build scripts, many of which run rustc to detect its features.
+//! `std::process` for build scripts, which run rustc to detect its features, or compile C.
 //!
 //! A child runs to completion when its parent first needs a result. Pipes are temporary files.
 
 #[path = "/in/process"]
 mod host;
+#[path = "programs.rs"]
+mod programs;
 
 pub use std::process::{ExitCode, Termination, abort, exit};
 use std::{
@@ -17,6 +19,8 @@ use std::{
     path::{Path, PathBuf},
     sync::{Arc, LazyLock},
 };
+
+use self::programs::Program;
 
 /// The file from which the compiler learns why a script has failed.
 const MISSING_PROGRAM: &str = "/tmp/missing-program";
@@ -165,13 +169,11 @@ impl Command {
     }
 
     fn prepare(&self, default: &Stdio) -> io::Result<Child> {
-        if Path::new(self.get_program()).file_stem() != Some("rustc".as_ref()) {
+        let directory = env::current_dir()?.join(self.get_current_dir().unwrap_or("".as_ref()));
+        let Some(program) = programs::find(&self.args, &directory) else {
             fs::write(MISSING_PROGRAM, self.get_program().as_encoded_bytes())?;
             return Err(io::ErrorKind::NotFound.into());
-        }
-        let rustc = env::var_os("RUSTC").unwrap_or("/in/rustc".into());
-        let args = [&[rustc], &self.args[1..]].concat();
-        let directory = env::current_dir()?.join(self.get_current_dir().unwrap_or("".as_ref()));
+        };
         let inherited = env::vars_os().chain([("PWD".into(), directory.into())]);
         let env = inherited.map(|(name, value)| (name, Some(value))).chain(self.env.clone());
         let env = BTreeMap::from_iter(env).into_iter().filter_map(|it| Some((it.0, it.1?)));
@@ -181,7 +183,11 @@ impl Command {
         let files = [stdin.0, stdout.0, stderr.0];
         let status: Execution = Arc::new(LazyLock::new(Box::new(move || {
             let descriptor = |n: usize| files[n].as_ref().map_or(n as i32, |it| it.as_raw_fd());
-            ExitStatus(host::run(&args, env, [0, 1, 2].map(descriptor)))
+            ExitStatus(match (program, files[1].as_deref()) {
+                (Program::Module(args), _) => host::run(&args, env, [0, 1, 2].map(descriptor)),
+                (Program::Answer(line), Some(mut to)) => writeln!(to, "{line}").is_err().into(),
+                (Program::Answer(line), None) => writeln!(io::stdout(), "{line}").is_err().into(),
+            })
         })));
         Ok(Child {
             stdin: stdin.1.map(ChildStdin),

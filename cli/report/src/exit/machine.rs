@@ -1,6 +1,7 @@
 //! The exit codes and hints for the errors of [`node::Machine`].
 
 use node::{
+    build::{ModuleError, Refused},
     eval::BUILD_FILE,
     machine::{
         Error, InstallError, PackageError, ProjectError, PublishError, ReleaseError, SetError,
@@ -162,6 +163,11 @@ impl From<PackageError> for CliError {
                     true => "choose a package that contains a program".into(),
                     false => format!("choose one with `--program`: {}", choices(&programs)),
                 })
+            }
+            PackageError::Module { source: ModuleError::Refused(Refused::NotWasm { .. }), .. } => {
+                with(Code::Failed)
+                    .detail("Assize runs only WebAssembly: native code has no sandbox, and could read your files and keys")
+                    .hint("if you trust the program, get its files with `assize build -o DIR`")
             }
             PackageError::Program { .. } | PackageError::Module { .. } => with(Code::Failed),
         }

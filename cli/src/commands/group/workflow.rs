@@ -18,7 +18,7 @@ const COMPILERS: &str = r#"
         continue-on-error: true
         run: |
           assize build --builtin --no-substitute go.toolchain || packages/go/rebuild ~/go-wasm
-          assize build --builtin --no-substitute rust.rustc rust.std ||
+          assize build --builtin --no-substitute rust.rustc rust.libraries ||
             { rustup default 1.95.0 && packages/rust/rebuild ~/rustc-wasm; }"#;
 
 /// Print a workflow that makes a GitHub repository a builder

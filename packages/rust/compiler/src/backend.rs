@@ -1,7 +1,6 @@
 //! A code generator that lets `rustc_codegen_llvm` build IR, and then writes that IR as text.
 //!
-//! `--emit=llvm-ir=NAME.ll` also writes `NAME.link`, with the arguments for wasm-ld. The object
-//! file of a library is expected next to its metadata.
+//! `--emit=llvm-ir=NAME.ll` also writes `NAME.link`, with the arguments for wasm-ld.
 
 use std::{
     any::Any,
@@ -25,9 +24,11 @@ use rustc_middle::{
 };
 use rustc_session::{
     Session,
-    config::{OutputFilenames, OutputType},
+    config::{CrateType, OutputFilenames, OutputType},
 };
-use rustc_span::{Symbol, sym};
+use rustc_span::Symbol;
+
+use crate::link;
 
 const LLVM: LlvmCodegenBackend = LlvmCodegenBackend(());
 
@@ -91,19 +92,10 @@ impl CodegenBackend for Backend {
 
 fn write(tcx: TyCtxt<'_>, info: &CrateInfo, path: &Path) -> io::Result<()> {
     llvm_text::write(BufWriter::with_capacity(1 << 20, File::create(path)?))?;
-    let quoted = link_arguments(tcx, info).into_iter().map(|argument| format!("{argument:?}\n"));
-    fs::write(path.with_extension("link"), quoted.collect::<String>())
-}
-
-fn link_arguments(tcx: TyCtxt<'_>, info: &CrateInfo) -> Vec<String> {
-    let mut arguments = Vec::new();
-    // The standard library depends on both panic runtimes.
-    for number in info.used_crates.iter().filter(|it| info.crate_name[*it] != sym::panic_unwind) {
-        let metadata = info.used_crate_source[number].paths().next().expect("a crate has a file");
-        let archive = metadata.with_extension("rlib");
-        let code = if archive.exists() { archive } else { metadata.with_extension("o") };
-        arguments.push(code.display().to_string());
+    if info.crate_types == [CrateType::Rlib] {
+        return link::bundle_libraries(tcx, info);
     }
-    arguments.extend(tcx.sess.opts.cg.link_args.iter().cloned());
-    arguments
+    let arguments = link::arguments(tcx, info);
+    let quoted = |it: &String| format!("\"{}\"\n", it.replace('\\', "\\\\").replace('"', "\\\""));
+    fs::write(path.with_extension("link"), String::from_iter(arguments.iter().map(quoted)))
 }

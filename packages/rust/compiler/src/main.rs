@@ -6,6 +6,7 @@
 mod allocator;
 mod backend;
 mod bridge;
+mod link;
 mod macros;
 mod process;
 mod script;

@@ -12,6 +12,7 @@ use std::{
     fs::{self, File},
     io,
     os::fd::AsRawFd as _,
+    path::Path,
 };
 
 use crate::process;
@@ -79,12 +80,19 @@ fn run(script: &String, variables: &Variables) -> io::Result<String> {
     let package = env::var("CARGO_PKG_NAME").unwrap_or_default();
     Err(io::Error::other(match fs::read_to_string(MISSING_PROGRAM) {
         Ok(program) => format!(
-            "the build script of `{package}` needs `{program}`, but can run only rustc\n\
-             help: compile its C code with `cc.library`, and replace the script:\n      \
+            "the build script of `{package}` exited with code {code}\n\
+             note: it has tried to start `{program}`, but can run only rustc, clang and ar\n\
+             help: if it builds a library, use `cc.library`, and replace the script:\n      \
              overrides: {{ '{package}': {{ script: false, libraries: [LIBRARY] }} }}"
         ),
         Err(_) => format!("the build script of `{package}` exited with code {code}"),
     }))
+}
+
+/// Makes the path in `[KIND=]PATH` absolute. Cargo runs the compiler in the root of the source.
+fn search_path(value: &str) -> String {
+    let (kind, path) = value.split_once('=').unwrap_or(("all", value));
+    format!("{kind}={}", Path::new("/in/src").join(path).display())
 }
 
 struct Compiler {
@@ -111,13 +119,18 @@ impl Compiler {
                 program.and_then(|name| value.strip_prefix(&format!("{name}=")))
             }
             "rustc-link-arg-tests" => self.has("--test").then_some(value),
+            "rustc-link-arg-cdylib" | "rustc-cdylib-link-arg" => {
+                self.has("--crate-type=cdylib").then_some(value)
+            }
             _ => None,
         };
         self.args.extend(for_linker.map(|value| format!("-Clink-arg={value}")));
         match key {
             "rustc-cfg" => self.args.push(format!("--cfg={value}")),
             "rustc-env" => assign(&mut self.env, value),
-            "rustc-link-lib" => eprintln!("warning: to link `{value}`, add it to `libraries`"),
+            "rustc-link-lib" => self.args.push(format!("-l{value}")),
+            "rustc-link-search" => self.args.push(format!("-L{}", search_path(value))),
+            "rustc-flags" => self.args.extend(value.split_whitespace().map(Into::into)),
             "warning" => eprintln!("warning: {value}"),
             "error" => return Err(io::Error::other(value)),
             "metadata" => return Ok(value.split_once('=')),

@@ -1,0 +1,52 @@
+//! `assize bootstrap`: makes a compiler from its sources.
+
+use std::process::ExitCode;
+
+use node::machine::recipes;
+use report::{
+    Context,
+    exit::{CliError, Code},
+    output,
+};
+
+/// Make the compiler for Rust or Go, if no release and no group provides it
+///
+/// Runs Assize's own recipe outside the sandbox, on x86-64 Linux. The recipe for Rust needs rustup,
+/// and adds components to it. It fails unless the files have their pinned hashes. If it is
+/// interrupted, run the command again to continue.
+#[derive(clap::Args, Debug)]
+#[command(after_help = examples!("assize bootstrap rust --dry-run"))]
+pub(crate) struct Bootstrap {
+    /// Language, or the hash of a missing file, which may be from an earlier release
+    #[arg(value_name = "rust|go|nar:…")]
+    compiler: String,
+
+    /// Only print the path of the recipe
+    #[arg(long)]
+    dry_run: bool,
+}
+
+impl Bootstrap {
+    pub(crate) fn run(self, context: &Context) -> Result<ExitCode, CliError> {
+        let recipe = recipes::find(&context.machine, &self.compiler)?.ok_or_else(|| {
+            CliError::new(Code::NotFound, format!("no recipe makes `{}`", self.compiler))
+                .hint("name `rust` or `go`; a compiler of a newer release needs that release")
+        })?;
+        context.tell(&format!("the recipe {}", recipe.needs));
+        if !self.dry_run {
+            crate::recipe::run(&recipe)?;
+        }
+        let script = recipe.script.to_string_lossy();
+        if context.json {
+            output::json(
+                "bootstrap",
+                &serde_json::json!({ "name": recipe.name, "recipe": script }),
+            )?;
+        } else if self.dry_run {
+            output::say(&script)?;
+        } else {
+            context.tell("the compiler is in the store");
+        }
+        Ok(ExitCode::SUCCESS)
+    }
+}

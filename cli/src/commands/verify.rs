@@ -1,0 +1,142 @@
+//! `assize verify`: checks a release, or a file against its source.
+
+mod file;
+
+use std::{collections::BTreeSet, io::Read as _, path::Path, process::ExitCode};
+
+use node::{
+    eval::Mode,
+    machine::{Found, is_release_file},
+    release::{Judged, Reference, ReleaseFile},
+};
+use protocol::evidence::Evidence;
+use report::{
+    Context,
+    exit::{CliError, Code},
+    output::{self, Style, hint},
+    policy::read_policy,
+    releases,
+};
+use serde_json::json;
+use trust::{date::Day, verdict::Outcome};
+
+/// The first bytes of a release file, which is an archive.
+const RELEASE_START: [u8; 19] = *b"\x0d\0\0\0\0\0\0\0nix-archive";
+
+/// Check a file against its source, or a release against its votes
+///
+/// For a file such as a WebAssembly module, gets the outputs of its source from votes, or else
+/// builds them. Nothing in the source runs outside the sandbox. Exits with 0 if the bytes are equal.
+/// Otherwise, shows the differences, and exits with 102.
+///
+/// For a release, evaluates its sources, and applies your policy to every step of the build. Builds
+/// nothing. A release file is checked without network access. Exits with 0 if the release is
+/// accepted, with 10 if votes are missing, and with 11 if builders disagree.
+#[derive(clap::Args, Debug)]
+#[command(after_help = examples!("assize verify lua.assize", "assize verify self/lua"))]
+pub(crate) struct Verify {
+    /// Built file, release file, or the name of a release
+    #[arg(value_name = "FILE|PUBLISHER/NAME")]
+    release: String,
+
+    #[command(flatten)]
+    file: file::FileArgs,
+
+    /// Use another policy: a preset such as `one`, a rule such as `2 of alice,bob`, or a JSON file
+    #[arg(long, value_name = "POLICY")]
+    policy: Option<String>,
+
+    /// Run without network access
+    #[arg(long)]
+    offline: bool,
+}
+
+impl Verify {
+    /// Returns `true` if the argument is a built file. No file can pose as a known publisher's release.
+    fn is_built_file(&self, context: &Context) -> bool {
+        let path = Path::new(&self.release);
+        let is_known = |it: Reference| context.machine.find_attester(&it.publisher).is_ok();
+        let is_archive = || {
+            let mut start = [0; RELEASE_START.len()];
+            std::fs::File::open(path).and_then(|mut it| it.read_exact(&mut start)).is_ok()
+                && start == RELEASE_START
+        };
+        let is_path = self.release.ends_with(".wasm")
+            || path.is_dir()
+            || !path.exists() && path.parent().is_some_and(Path::is_dir);
+        self.file != Default::default()
+            || (if path.is_file() { !is_archive() } else { is_path })
+                && !is_release_file(&self.release)
+                && !self.release.parse().is_ok_and(is_known)
+    }
+
+    pub(crate) fn run(self, context: &Context) -> Result<ExitCode, CliError> {
+        let policy = self.policy.as_deref().map(read_policy).transpose()?;
+        if self.is_built_file(context) {
+            let mut context = context.clone();
+            context.machine.policy = policy;
+            return self.file.run(&context, self.release.as_ref());
+        }
+        let author = node::mirror::Address::is_meant(&self.release).then(|| self.release.parse());
+        let author: Option<node::machine::AuthorLink> =
+            author.transpose().map_err(node::machine::Error::from)?;
+        let machine = author
+            .as_ref()
+            .map_or(Ok(context.machine.clone()), |it| context.machine.trusting(it))?;
+        if author.is_some() && policy.is_none() {
+            context.tell("note: with a link, the vote of its author suffices");
+        }
+        let found = match author.map_or_else(|| self.release.parse(), |it| Ok(it.reference())) {
+            Ok(reference) if !is_release_file(&self.release) => machine.find_release(&reference)?,
+            _ => machine.open_release_file(self.release.as_ref())?,
+        };
+        let evaluation = machine.evaluate_release(&found, Mode::Build)?;
+        let judged = machine.judge_release(&found, &machine.store()?, &evaluation, policy)?;
+        print_verification(context, &found, &judged)?;
+        if judged.resolution.is_complete() {
+            return Ok(ExitCode::SUCCESS);
+        }
+        let release = node::shell::quote(&self.release);
+        context.tell(&hint(&format!(
+            "`assize install {release}` builds the missing steps on this machine"
+        )));
+        let mut open = judged.resolution.executable_nodes().filter_map(|node| node.state.verdict());
+        Ok(if open.any(|it| it.outcome == Outcome::Disputed) {
+            Code::Disputed
+        } else {
+            Code::Pending
+        }
+        .into())
+    }
+}
+
+fn print_verification(context: &Context, found: &Found, judged: &Judged) -> Result<(), CliError> {
+    let statement = found.published.signed.statement();
+    let accepted = judged.resolution.is_complete();
+    let sums = found.file.as_ref().map(ReleaseFile::sums);
+    let keys: BTreeSet<_> =
+        found.file.iter().flat_map(|file| &file.evidence).map(Evidence::attester).collect();
+    if context.json {
+        let data = json!({
+            "publisher": found.publisher, "key": statement.attester, "time": statement.time,
+            "release": found.release(), "accepted": accepted, "sha256sums": sums, "keys": keys,
+            "reproducedBy": judged.reproducers.keys().collect::<Vec<_>>(),
+        });
+        return Ok(output::json("release", &data)?);
+    }
+    let mut lines = vec![
+        format!("{}, published on {}", found.label(), Day::from_time(statement.time)),
+        format!("key     {}", statement.attester),
+        format!("source  {}", found.release().source.nar),
+        format!("output  {}", found.package()?.output.nar),
+    ];
+    lines.extend(sums.iter().flat_map(|sums| sums.lines()).map(|line| format!("sha256  {line}")));
+    lines.push(releases::reproduced_by(judged));
+    lines.extend(releases::objections(judged));
+    lines.push(if accepted {
+        Style::Good.paint("✔ accepted")
+    } else {
+        Style::Busy.paint("not accepted")
+    });
+    Ok(lines.iter().try_for_each(|line| output::say(line))?)
+}

@@ -1,0 +1,68 @@
+// The changes to `assize.rust` for one plan: optimization across crates, and modules as Cargo links them.
+function(assize, packages, rust)
+  local when(condition, list) = if condition then list else [];
+
+  local converter = assize.derivation({
+    name: 'rust-bitcode',
+    inputs: rust.toolchain { src: assize.source('tools/bitcode.rs'), process: assize.source('compiler/src/process.rs') },
+    steps: rust.compile(['/in/src', '--edition=2024', '-Copt-level=1'], '/build/crate.o', '1') +
+           [rust.link(['--strip-all'], '/out/bitcode.wasm')],
+  });
+
+  function(plan, instructions)
+    local hasWasi = std.member(plan.target, 'wasi');
+    local isModule = plan.modules || !hasWasi;
+    local triple = if hasWasi then plan.target else 'wasm32-unknown-unknown';
+    local directory = 'lib/rustlib/%s/lib' % plan.target;
+    local isNarrowed = packages.wasm.narrows(plan.target, instructions);
+    local official = rust.libraries[plan.target];
+    // In a program, the system layer replaces functions of the library, whose bitcode says that they never return.
+    local library = if !isModule || !plan.lto && !isNarrowed then official else assize.run({
+      name: 'rust-std-bitcode',
+      tool: converter,
+      program: 'bitcode.wasm',
+      inputs: { std: official, clang: rust.cc.clang },
+      args: ['/in/std/' + directory, '/out/' + directory, triple] +
+            [if isNarrowed then 'mvp' else 'generic', if plan.debug then 'debug' else 'strip'],
+    });
+    // Build scripts may run rustc for either target.
+    local libraries = if plan.target == 'wasm32-wasip1' then library else packages.unix.merge('rust-std', [rust.std, library]);
+    local plain = rust + rust.targets[plan.target];
+
+    // Each function names its own features. With another processor, LLVM would add that one's to them.
+    local bitcode = {
+      std:: libraries,
+      commonObjects:: plain.commonObjects,
+      compile(flags, object, optLevel, before=[])::
+        local steps = super.compile(flags, object, optLevel, before);
+        [steps[0], steps[1] { args+: ['--target=' + triple, '-mcpu=mvp'] + when(plan.lto, ['-flto']) }],
+      link(flags, to):: super.link(self.generatorFlags + flags, to),
+      generatorFlags:: ['-mllvm=-mcpu=mvp', '--lto-O' + std.get({ s: '2', z: '2' }, plan.optLevel, plan.optLevel)],
+    };
+
+    local module = {
+      local this = self,
+      commonObjects:: [],
+      // Cargo's default gives shorter names.
+      compile(flags, object, optLevel, before=[])::
+        local steps = super.compile(flags, object, optLevel, before);
+        [steps[0] { args: std.remove(super.args, '-Csymbol-mangling-version=v0') }, steps[1]],
+      scriptSettings+:: when(isNarrowed, [
+        '%s=%s' % [name, std.join(' ', packages.wasm.cflags(instructions))]
+        for name in ['CFLAGS', 'CXXFLAGS']
+      ]),
+      link(flags, to):: super.link(flags, to) {
+        args: this.cc.argv('wasm-ld') + this.generatorFlags +
+              ['-zstack-size=1048576', '--stack-first', '--allow-undefined', '--no-demangle', '--no-entry', '-O2'] +
+              ['/build/crate.o', '@/build/crate.link'] + flags +
+              // A build script may also name the `libraries` of an override.
+              ['-L%s/lib' % std.split(it, '/lib/')[0] for it in flags if std.endsWith(it, '.a')] +
+              (if hasWasi then ['-L/in/std/%s/self-contained' % directory, '-lc'] else ['--export=__heap_base', '--export=__data_end']) +
+              ['-o', to],
+      },
+      [if plan.target == 'wasm32-wasip2' then 'finish']:: packages.wasip2.library,
+    };
+
+    if isModule then plain + bitcode + module
+    else if plan.lto || plan.rustflags != [] then plain + bitcode
+    else plain

@@ -1,0 +1,3 @@
+fn main() {
+    cc::Build::new().file("../c/scale.c").file("../c/step.cpp").compile("scale");
+}
