@@ -3,7 +3,7 @@
 //! Several clones may share one target directory, so neither the generated code nor the
 //! instructions for Cargo contain this clone's path.
 
-use std::{env, fs, io, path::Path};
+use std::{env, fs, io, path::Path, process::Command};
 
 /// The packages directory, relative to this crate.
 const PACKAGES: &str = "../packages";
@@ -24,7 +24,30 @@ fn main() -> io::Result<()> {
         list += &format!("({file:?}, include_bytes!(\"{n}\")),\n");
     }
     fs::write(out.join("packages.rs"), format!("&[{list}]"))?;
+    pack_relocations(out)?;
     embed_sets(out)
+}
+
+/// Each start reads all relocations, of which unoptimized crates have many. Only a newer linker and
+/// C library know their packed form, so a small program tries it first.
+fn pack_relocations(out: &Path) -> io::Result<()> {
+    const FLAG: &str = "-Wl,-z,pack-relative-relocs";
+    let variable = |name| env::var(name).unwrap_or_default();
+    let succeeds =
+        |it: &mut Command| it.current_dir(out).output().is_ok_and(|it| it.status.success());
+    fs::write(out.join("probe.rs"), "fn main() {}")?;
+    // A released executable runs on other machines, so `dist/make` decides for it.
+    if variable("PROFILE") == "debug"
+        && variable("TARGET") == variable("HOST")
+        && variable("CARGO_CFG_TARGET_OS") == "linux"
+        && succeeds(
+            Command::new(variable("RUSTC")).args(["probe.rs", &format!("-Clink-arg={FLAG}")]),
+        )
+        && succeeds(&mut Command::new(out.join("probe")))
+    {
+        println!("cargo::rustc-link-arg-bins={FLAG}");
+    }
+    Ok(())
 }
 
 fn embed_sets(out: &Path) -> io::Result<()> {

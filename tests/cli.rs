@@ -175,13 +175,15 @@ fn collected_output_is_rebuilt_when_needed() {
 }
 
 #[test]
-fn existing_output_directory_is_not_overwritten() {
+fn changed_output_directory_is_not_overwritten() {
     let sandbox = sandbox("a: write('a', 'hello\\n')");
     sandbox.ok(["build", "a", "-o", "result"]);
     assert_eq!(
         fs::read_to_string(sandbox.project().join("result/text")).expect("a file"),
         "hello\n"
     );
+    sandbox.ok(["build", "a", "-o", "result"]);
+    sandbox.write("result/notes", "mine");
     sandbox.fails(&["build", "a", "-o", "result"], 1, &["hint: "]);
 }
 
@@ -434,6 +436,24 @@ fn serve(content: &'static [u8]) -> u16 {
         }
     });
     port
+}
+
+#[test]
+fn fetch_with_new_address_and_old_hash_is_checked_again() {
+    let sandbox = Sandbox::new(env!("CARGO_BIN_EXE_assize"));
+    sandbox.configure("{ fetch: { privateHosts: ['127.0.0.1'] } }");
+    let move_to = |content| {
+        sandbox.write("build.jsonnet", format!(
+            "(import 'assize.libsonnet').fetch({{ url: 'http://127.0.0.1:{}/a', hash: 'sha256-ungWv48Bz+pBQUDeXa4iI7ADYaOWF3qctBD/YfIAFa0=' }})",
+            serve(content)
+        ))
+    };
+    move_to(b"abc").ok(["build"]);
+    move_to(b"new").fails(&["build"], 102, &["hash"]);
+    assert!(sandbox.run(["-q", "build", "--offline"]).err.contains("the old file is used"));
+    sandbox.fails(&["fetch"], 102, &["hash"]);
+    move_to(b"abc").ok(["build"]);
+    assert!(!sandbox.run(["build", "--offline"]).err.contains("warning"));
 }
 
 #[test]

@@ -2,6 +2,8 @@
 
 #[path = "install/access.rs"]
 mod access;
+#[path = "install/refusals.rs"]
+mod refusals;
 
 use std::{env, fs, path::Path, thread, time::Instant};
 

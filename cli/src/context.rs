@@ -22,6 +22,16 @@ const BUILTIN: Builtin = Builtin {
 };
 
 pub(crate) fn create(home: Option<PathBuf>, json: bool, quiet: bool) -> Result<Context, CliError> {
+    with_cache(home, None, json, quiet)
+}
+
+/// `preferred` replaces the cache in the user's home directory.
+pub(crate) fn with_cache(
+    home: Option<PathBuf>,
+    preferred: Option<PathBuf>,
+    json: bool,
+    quiet: bool,
+) -> Result<Context, CliError> {
     // The user may have no home directory, in which case the store path must be given
     // explicitly.
     let directories = platform::host::directories();
@@ -42,7 +52,7 @@ pub(crate) fn create(home: Option<PathBuf>, json: bool, quiet: bool) -> Result<C
     let cache = std::env::var_os("ASSIZE_CACHE").map(PathBuf::from).filter(|it| it.is_absolute());
     let paths = Paths {
         home,
-        cache: cache.or_else(|| Some(directories.as_ref()?.cache.clone())),
+        cache: cache.or(preferred).or_else(|| Some(directories.as_ref()?.cache.clone())),
         user_config: directories.map(|it| it.config.join("config.jsonnet")),
         executable: std::env::current_exe()?,
     };

@@ -12,16 +12,15 @@ use std::{
 use platform::paths::Real as _;
 
 use node::{
-    profile::{LAUNCH, LaunchError, ProfileError},
-    run::{Event, Refusal, RunError},
-    shell::quote,
+    profile::{LAUNCH, LaunchError, Profile, ProfileError},
+    run::{Event, RunError},
 };
-use protocol::{name::Name, plain::escape_line};
+use protocol::name::Name;
 use report::{
     Context,
     exit::{CliError, Code},
     output::{self, Colour},
-    program,
+    program, refusals,
 };
 
 /// Acts as a launcher, if this executable is one. Otherwise returns `None`.
@@ -58,7 +57,9 @@ fn run(
         CliError::unreadable(&home, &e)
             .hint("if the store has moved, run `assize upgrade --home DIR` with its new place")
     })?;
-    let context = crate::context::create(Some(home), false, false)?;
+    // Test suites start programs with a new `HOME` each time.
+    let cache = Profile::new(&home, Path::new("")).last_cache();
+    let context = crate::context::with_cache(Some(home), cache, false, false)?;
     let profile = context.machine.profile()?;
     let program = profile.read(generation)?.programs.remove(name);
     let mut program = program.ok_or_else(|| ProfileError::NotInstalled(name.clone()))?;
@@ -75,9 +76,9 @@ fn run(
     let launch = profile
         .launch(context.machine.cache(), &program, args, &own_files(&context))
         .map_err(cannot_start)?;
-    for variable in &launch.withheld {
-        context.tell(&output::hint(&format!("`{name}` does not get the variable {variable}; run `assize allow {name} --env {variable}`")));
-    }
+    let hint = |text: String| context.tell(&output::hint(&text));
+    let told = launch.withheld.clone();
+    told.iter().for_each(|it| hint(refusals::variable(name, it)));
     let view = launch.view.clone();
     let compiling = |percent| {
         if percent == 0 && io::stderr().is_terminal() {
@@ -86,10 +87,15 @@ fn run(
     };
     // Unlike `Machine::block_on`, this lets Ctrl-C kill the process. A shell breaks out of a loop
     // only if the process was killed by the signal.
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    let code = runtime
-        .block_on(profile.code(context.machine.cache(), &program, compiling))
-        .map_err(cannot_start)?;
+    let mut builder = tokio::runtime::Builder::new_current_thread();
+    let runtime = builder.build()?;
+    let cache = context.machine.cache();
+    // Only a compilation needs Tokio's drivers, whose sockets the caller's sandbox can forbid.
+    let code = match profile.cached_code(cache, &program) {
+        Some(code) => Ok(code),
+        None => builder.enable_all().build()?.block_on(profile.code(cache, &program, compiling)),
+    };
+    let code = code.map_err(cannot_start)?;
     let teller = context.clone();
     let on_event = move |event| match event {
         Event::Refused(Some(rule)) => {
@@ -99,16 +105,7 @@ fn run(
         Event::Listening { .. } | Event::Refused(None) => {}
     };
     let ended = runtime.block_on(launch.run(&code, on_event));
-    for refusal in view.refusals(program::has_failed(&ended)) {
-        context.tell(&output::hint(&explain(name, &refusal)));
-    }
-    for path in view.disguised() {
-        let text = format!(
-            "`{name}` may not choose the name of a new file there, so it is `{}`",
-            path.display()
-        );
-        context.tell(&output::hint(&escape_line(&text)));
-    }
+    refusals::after_run(name, &view, program::has_failed(&ended), &told).into_iter().for_each(hint);
     let reached_limit = matches!(ended, Err(RunError::Abort(_)));
     let code = program::exit_code(name.as_str(), ended, false);
     if reached_limit {
@@ -117,27 +114,18 @@ fn run(
     code
 }
 
-fn explain(name: &Name, refusal: &Refusal) -> String {
-    let path = refusal.path.to_string_lossy();
-    let option = if refusal.writes { "--write" } else { "--read" };
-    let advice = match refusal.can_be_granted {
-        true => format!(
-            "name it in an argument by this path, or run `assize allow {name} {option} {}`",
-            quote(&path)
-        ),
-        false => "it belongs to Assize".into(),
-    };
-    escape_line(&format!("`{name}` has no access to `{path}`; {advice}"))
-}
-
 /// Returns the paths that a program could use to steal the key or take control of Assize.
 fn own_files(context: &Context) -> Vec<PathBuf> {
     let mut paths = vec![
         context.machine.home().to_owned(),
+        // These can have second names that the whole store lacks.
+        context.machine.keys().path().with_file_name(""),
+        context.machine.keys().path(),
         context.machine.config_file().into(),
         context.machine.cache().directory().into(),
     ];
     paths.extend(env::current_exe());
+    paths.extend(context.machine.profile().ok().and_then(|it| it.last_cache()));
     let variables =
         ["ASSIZE_HOME", "ASSIZE_CACHE", crate::passphrase::PASSPHRASE_FILE].map(env::var_os);
     paths.extend(variables.into_iter().flatten().flat_map(std::path::absolute));

@@ -15,6 +15,7 @@ use node::{
     release::Judged,
     shell::quote,
 };
+use protocol::id::ActionId;
 use report::{
     exit::{CliError, Code},
     group,
@@ -135,6 +136,14 @@ impl Frontend for Terminal {
 
     fn warn(&self, text: &str) {
         self.warn_once(protocol::plain::escape_line(text).to_string());
+    }
+
+    /// Even `--quiet` does not hide this.
+    fn doubt(&self, action: &ActionId, text: &str) {
+        static TOLD: Mutex<BTreeSet<ActionId>> = Mutex::new(BTreeSet::new());
+        if TOLD.lock().is_ok_and(|mut told| told.insert(*action)) {
+            Self { quiet: false, ..*self }.warn(text);
+        }
     }
 
     fn offer(&self, recipe: &Recipe) {

@@ -14,6 +14,7 @@
 //!
 //! `examples/build.rs` is a complete program.
 
+mod addresses;
 #[doc(hidden)]
 pub mod adopting;
 mod authors;
@@ -22,6 +23,7 @@ mod cargo_settings;
 mod commits;
 #[doc(hidden)]
 pub mod delivery;
+mod dissent;
 mod drafting;
 mod error;
 mod evaluation;

@@ -702,8 +702,20 @@ fn obtain(
     let io = |what| move |source| RealiseError::Io { what, source };
     let work = store.home().join("fetch");
     fs::create_dir_all(&work).map_err(io("create the directory for fetched files"))?;
-    let mut progress = |progress| observer.on_event(id, Event::Fetching(progress));
+    let mut is_by_hash = false;
+    let mut progress = |progress| {
+        if let fetch::Progress::Trying { location } = &progress {
+            is_by_hash = fetch::origin::is_by_hash(location);
+        }
+        observer.on_event(id, Event::Fetching(progress));
+    };
     let path = fetch::fetch(fetch, config, &work, &mut progress, cancel)?;
+    if is_by_hash {
+        observer.on_warning(
+            id,
+            "only a public archive has a file with this hash; a new version needs a new hash",
+        );
+    }
     let mut file = fs::File::open(&path).map_err(io("open the fetched file"))?;
     let len = file.metadata().map_err(io("open the fetched file"))?.len();
     let mut archive = store.temp().map_err(io("create a temporary file"))?;

@@ -97,7 +97,7 @@ function(assize, packages) {
   } + args + {
     // Programs resolve `..` themselves, so they must know their real directory.
     local declared = if 'access' in super then super.access else {},
-    access:: declared { env+: ['PWD'] },
+    access:: declared { env+: ['HOME', 'PWD'] },
   },
 
   // Fails if a lock file is misread, or if the runtime differs from Node.js.

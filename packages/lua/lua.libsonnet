@@ -39,14 +39,17 @@ function(assize, packages) assize.package {
     add:: { '.': this.interpreter },
     edits:: {
       ['lua-%s/liolib.c' % this.version]: [['#if !defined(__wasi__)', '#if 1']],
+      // In WebAssembly, an address is the same in each run.
+      ['lua-%s/lmathlib.c' % this.version]: [['(lua_Unsigned)(size_t)L;', 'arc4random();']],
       ['lua-%s/loslib.c' % this.version]: [
+        ['#if defined(LUA_USE_IOS) || defined(__wasi__)', '#if 0'],
         ['#if !defined(__wasi__)', '#define LUA_USE_POSIX\n#if 1'],
         ['LUA_TMPNAMBUFSIZE\t32', 'LUA_TMPNAMBUFSIZE PATH_MAX'],
         ['strcpy(b, LUA_TMPNAMTEMPLATE)', 'snprintf(b, PATH_MAX, "%s/lua_XXXXXX", getenv("TMPDIR") ?: "/tmp")'],
       ],
     },
   }.tree,
-  flags:: ['-Dl_fseek=fseeko', '-Dl_ftell=ftello', '-Dl_seeknum=off_t', '-Wno-deprecated-declarations'],
+  flags:: ['-Dl_fseek=fseeko', '-Dl_ftell=ftello', '-Dl_seeknum=off_t', '-D_BSD_SOURCE', '-Wno-deprecated-declarations'],
 
   // With a pattern, installing a finished Lua would need the sources.
   local library = [
@@ -56,6 +59,7 @@ function(assize, packages) assize.package {
   ],
   build:: cc.program({
     name: this.name,
+    libraries: [packages.unix.system],
     objects: cc.units({
       name: 'lua',
       src: tree,

@@ -8,6 +8,7 @@ function(assize, packages) packages.unix.program {
 
   name:: 'perl',
   version:: '5.40.1',
+  access:: { env: ['HOME'] },
   description:: 'Runs Perl scripts, with the standard library',
   license:: 'Artistic-1.0-Perl OR GPL-1.0-or-later',
   homepage:: 'https://www.perl.org/',
@@ -79,6 +80,8 @@ function(assize, packages) packages.unix.program {
     'ppport.h': '',
   },
   edits:: {
+    // Backquotes give up at the pipe, before `fork` could report the refusal.
+    'iperlsys.h': [['pipe((fd))', 'fork()']],
     // Perl expects the byte order functions to come with sockets.
     'pp_pack.c': [['#include "perl.h"', '#include "perl.h"\n#include <arpa/inet.h>']],
     // The script cannot start the preprocessor, so it reads the header itself.

@@ -19,11 +19,12 @@ function(assize, packages) assize.package {
   wrapper:: {
     module: 'libexec/python.wasm',
     args: [],
-    // A home directory must exist. It is read-only, so that no cache ends up among the user's files.
-    env: { HOME: python.sitePackages },
+    // A home directory must exist, also in a build. Caches are read-only, so that none ends up among the user's files.
+    env: { HOME: python.sitePackages, XDG_CACHE_HOME: python.sitePackages + '/.cache', MPLCONFIGDIR: self.XDG_CACHE_HOME },
     mounts: { [python.sitePackages]: 'site' },
   },
 
+  access:: { env: ['HOME'] },
   homepage:: 'https://www.python.org/',
   mainProgram:: 'bin/' + self.name,
   local wrapped = tools.wrap({
@@ -97,6 +98,6 @@ function(assize, packages) assize.package {
   } + args + {
     // Programs resolve `..` themselves, so they must know their real directory.
     local declared = if 'access' in super then super.access else {},
-    access:: declared { env+: ['PWD'] },
+    access:: declared { env+: ['HOME', 'PWD'] },
   },
 }

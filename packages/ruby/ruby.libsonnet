@@ -244,7 +244,7 @@ function(assize, packages) packages.unix.program {
     programs: { ruby: { module: 'bin/ruby.wasm', env: { MT_CPU: '0' }, mounts: { [mount]: 'lib/ruby' } } },
   }),
   // Ruby resolves `..` itself, so it must know its real directory.
-  access:: { env: ['PWD'] },
+  access:: { env: ['HOME', 'PWD'] },
 
   check:: this.test([
     this.run(['-rdigest', '-rjson', '-ryaml', '-lane', |||

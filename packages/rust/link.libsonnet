@@ -57,7 +57,7 @@ function(assize, packages, rust)
               ['/build/crate.o', '@/build/crate.link'] + flags +
               // A build script may also name the `libraries` of an override.
               ['-L%s/lib' % std.split(it, '/lib/')[0] for it in flags if std.endsWith(it, '.a')] +
-              (if hasWasi then ['-L/in/std/%s/self-contained' % directory, '-lc'] else ['--export=__heap_base', '--export=__data_end']) +
+              (if hasWasi then ['-L/in/std/%s/self-contained' % directory] else ['--export=__heap_base', '--export=__data_end']) +
               ['-o', to],
       },
       [if plan.target == 'wasm32-wasip2' then 'finish']:: packages.wasip2.library,

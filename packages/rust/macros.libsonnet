@@ -4,13 +4,13 @@ function(assize, packages) {
 
   // Older versions leave out their support for macros on WASI.
   local support = {
-    witness: 'src/lib.rs',
+    sample: 'src/lib.rs',
     files: 'src/**/*.rs',
     edits: [['any(target_os = "unknown", target_os = "wasi")', 'target_os = "unknown"']],
   },
   // The name of each import has a hash, which depends on the width of `usize`.
   local importNames(file) = {
-    witness: file,
+    sample: file,
     files: file,
     edits: [
       ['use std::collections::hash_map::DefaultHasher;', importstr 'tools/hasher.rs'],
@@ -25,12 +25,12 @@ function(assize, packages) {
     'wasm-bindgen-macro-support': importNames('src/hash.rs'),
   },
 
-  // A version needs its change if its `witness` has all the old texts.
+  // A version needs its change if its `sample` has all the old texts.
   adapted(package, src)::
     local change = std.get(changes, package.name);
     local affected(pattern) =
       [file for file in assize.glob(src, [pattern]) if std.all([std.member(assize.read(src, file), it[0]) for it in change.edits])];
-    if change == null || affected(change.witness) == [] then src else assize.derivation({
+    if change == null || affected(change.sample) == [] then src else assize.derivation({
       name: '%(name)s-%(version)s-patched' % package,
       inputs: { files: packages.tools.files, src: src },
       steps: [files(['copy', '/in/src/.', '/out'])] + [

@@ -64,7 +64,7 @@ function(assize, packages)
         },
         steps: [unix.files(['copy', '/in/driver', '/out/']), unix.files(['write', '--json-field', 'settings', '/out/settings'])] + [
           unix.files(['link', '../driver', '/out/bin/' + it])
-          for it in unix.words('ar c++ cc clang clang++ cpp g++ gcc ld nm objdump ranlib size strip')
+          for it in unix.words('ar c++ c99 cc clang clang++ cpp g++ gcc ld nm objdump ranlib size strip')
         ],
       }),
     },

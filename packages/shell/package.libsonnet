@@ -58,12 +58,13 @@ function(assize, packages)
       executable: ['bin/*'],
       inputs: shell.inputs + this.compiler.inputs + {
         src: if this.patches == [] then this.src else tools.tree({ name: this.name + '-patched', src: this.src, patches: this.patches }),
+        [if this.patches != [] then 'unpatched']: this.src,
         phase: assize.source('phases.sh'),
         [if this.dependencies != [] then 'pc']: pkgConfig(this.dependencies),
         [if this.dependencies != [] then 'pkgconf']: packages.frozen.sh.pkgconf,
       } + this.inputs,
-      // All sources keep one time, so that make regenerates none of them.
-      steps: [shell.step('cp -a /in/src/. .')] + [
+      // The sources keep one time, so that make regenerates only what depends on a patch.
+      steps: [shell.step('cp -a /in/src/. .' + if this.patches == [] then '' else '; /in/phase touch_patched')] + [
         shell.step(this[it], it)
         for it in if mistakes(this) == [] then [it + 'Phase' for it in phases] else error mistakes(this)[0]
         if this[it] != ''

@@ -1,13 +1,35 @@
 #!/bin/sh
 # shellcheck shell=bash
 # The default phases of a package.
-# usage: phase configure|check|install|finish [ARGUMENT]...
+# usage: phase touch_patched|configure|check|install|finish [ARGUMENT]...
 set -eu
+
+# Makes the patched files newer than the others, so that make regenerates what depends on them.
+touch_patched() {
+  touch /tmp/.patched
+  (cd /in/unpatched && find . -type f -exec sha256sum {} +) >/tmp/.unpatched
+  sha256sum -c /tmp/.unpatched 2>/dev/null | sed -n 's/: FAILED$//p' | while IFS= read -r file; do
+    case $file in
+      */Makefile.am) generated=${file%am}in ;;
+      */configure.ac | */configure.in) generated=${file%.*} ;;
+      ./aclocal.m4 | ./acinclude.m4 | ./m4/*.m4) generated=configure ;;
+      *) touch -c -r /tmp/.patched "$file" && continue ;;
+    esac
+    if cmp -s "$generated" "/in/unpatched/$generated"; then
+      echo "a patch changes $file, but not $generated; patch both, because builds have no autoreconf" >&2
+      exit 1
+    fi
+  done
+}
 
 configure() {
   if [ ! -f configure ]; then
     [[ ! -f configure.ac || -f Makefile ]] && return
     echo 'there is a configure.ac, but no configure; use a release archive, or run autoreconf first' >&2
+    exit 1
+  fi
+  if head -n 1 configure | grep -q $'\r'; then
+    echo 'configure has the line ends of Windows; convert it with dos2unix' >&2
     exit 1
   fi
   # No release can recognize this system, and older ones refuse its name.

@@ -52,7 +52,7 @@ function(assize, packages)
     },
     tar: unix.program + release {
       name:: 'tar',
-      description:: 'Creates and extracts tar, zip, 7z and other archives (bsdtar)',
+      description:: 'Creates and extracts tar, zip, 7z and other archives (bsdtar, not GNU tar)',
       files:: ['tar/*.c', 'libarchive_fe/*.c'],
       exclude:: ['**/*_windows.c'],
       include:: ['libarchive_fe'],

@@ -82,7 +82,13 @@ pub(crate) fn sync_content(file: &File) -> io::Result<()> {
 pub(crate) fn create_dir(path: &Path) -> Result<(), DiskError> {
     let new: Vec<_> =
         path.ancestors().take_while(|at| !at.as_os_str().is_empty() && !at.is_dir()).collect();
-    platform::files::private_directory().recursive(true).create(path).context("create", path)?;
+    // The sandbox of man forbids the call, even for a directory that exists.
+    if !new.is_empty() {
+        platform::files::private_directory()
+            .recursive(true)
+            .create(path)
+            .context("create", path)?;
+    }
     let parent = |at: &&Path| match at.parent() {
         Some(parent) if parent.as_os_str().is_empty() => Path::new(".").to_owned(),
         Some(parent) => parent.to_owned(),

@@ -222,3 +222,13 @@ fn converted_file_is_limited() {
     };
     assert_eq!([256 << 20, (256 << 20) + 1].map(packs), [true, false]);
 }
+
+#[test]
+fn file_that_git_knows_in_another_case_stays() {
+    let sandbox = project(FIELDS);
+    sandbox.script(
+        "mkdir -p src/Lib; touch src/{a,Notes,Lib/b}; git init -q; git config core.ignorecase true; git add .
+         mv src/{N,n}otes; mv src/{L,l}ib",
+    );
+    assert_eq!(sandbox.json(&["eval", "files"]), json!(["a", "lib/b", "notes"]));
+}

@@ -31,7 +31,7 @@ fn files_and_pipes_in_arguments_can_be_used() {
 /// the resulting error number. The letter selects the call: `r` opens the file, `w` creates it, `m`
 /// renames it, `l` links it, and `d` opens it from a second descriptor. `s` makes a symlink to it, `o` replaces it
 /// with a new file, and `k` creates a directory. With `e`, the exit code is the number of variables.
-fn intruder() -> Vec<u8> {
+pub(super) fn intruder() -> Vec<u8> {
     let import = |name: &str, types: &str| {
         format!(
             r#"(import "wasi_snapshot_preview1" "{name}" (func ${name} (param {types}) (result i32)))"#
@@ -88,10 +88,10 @@ fn intruder() -> Vec<u8> {
 }
 
 /// WASI error numbers.
-const ACCESS: i32 = 2;
+pub(super) const ACCESS: i32 = 2;
 const LOOP: i32 = 32;
-const NOENT: i32 = 44;
-const PERM: i32 = 63;
+pub(super) const NOENT: i32 = 44;
+pub(super) const PERM: i32 = 63;
 
 /// Removes the variables that every program gets. It still has `LANG` and `TMPDIR`.
 const BARE: &str = r#"env -i PATH="$PATH" HOME="$HOME" ASSIZE_CACHE="$ASSIZE_CACHE""#;
@@ -109,66 +109,67 @@ fn other_files_cannot_be_reached() {
         ("work", "", "ra", 0),
         ("work", "", "da", 0),
         ("work", "--in=../other/named", "w../other/named", 0),
-        ("work", "../other/named", "r../other/secret", NOENT),
-        ("work", "../other/named", "d../other/secret", NOENT),
-        ("work", "../other/named", "r$HOME/other/secret", NOENT),
-        ("work", "../other/named", "r../other/sub/../named", NOENT),
+        ("work", "../other/named", "r../other/secret", ACCESS),
+        ("work", "../other/named", "d../other/secret", ACCESS),
+        ("work", "../other/named", "r$HOME/other/secret", ACCESS),
+        ("work", "../other/named", "r../other/sub/../named", ACCESS),
         ("work", "../other/named", "w../other/new", 0),
-        ("work", "../other/named", "r../other/new", NOENT),
+        ("work", "../other/named", "r../other/new", 0),
+        ("work", "../other/named", "r../other/absent", NOENT),
         ("work", "../other/named", "w../other/secret", ACCESS),
         ("work", "../other/named", "m../other/secret", ACCESS),
         ("work", "../other/named", "o../other/secret", ACCESS),
-        ("work", "../other/named", "w../other/sub/new", NOENT),
-        ("work", "../other/named", "w../new", NOENT),
+        ("work", "../other/named", "w../other/sub/new", ACCESS),
+        ("work", "../other/named", "w../new", ACCESS),
         ("work", "../other/named", "k../other/.git", PERM),
         ("work", "../other/named", "r../other/named-wal", 0),
-        ("work", "../other/named", "r../other/named.bak", NOENT),
-        ("work", "../other/sub", "r../other/sub-wal", NOENT),
-        ("work", "../other/sub", "w../other/newer", NOENT),
+        ("work", "../other/named", "r../other/named.bak", ACCESS),
+        ("work", "../other/sub", "r../other/sub-wal", ACCESS),
+        ("work", "../other/sub", "w../other/newer", ACCESS),
         ("work", "-o../other/named", "r../other/named", 0),
         ("work", r"../$'\xff'", r#"w../"$'\xff'""#, 0),
-        ("work", r"../$'\xfe'", r#"r../"$'\xff'""#, NOENT),
+        ("work", r"../$'\xfe'", r#"r../"$'\xff'""#, ACCESS),
         ("work", "../build/a/b", "k../build", 0),
         ("work", "../other/named", "r../other", PERM),
         ("work", "../other/named", "m../other", PERM),
         ("work", "../other/named", "l../other/named", PERM),
         ("work", "../other", "r../other/secret", 0),
-        ("work", ".. / ''", "r../other/secret", NOENT),
-        ("work", "", "rlink", NOENT),
+        ("work", ".. / ''", "r../other/secret", ACCESS),
+        ("work", "", "rlink", ACCESS),
         ("work", "link", "rlink", 0),
         ("work", "link", "wlink", PERM),
-        ("work", "", "rout/secret", NOENT),
+        ("work", "", "rout/secret", ACCESS),
         ("work", "out", "wout/secret", 0),
-        ("work", "out", "rout/../store/key", NOENT),
-        ("work", "out", "rout/cache/key", NOENT),
-        ("work", "out/named", "rout/secret", NOENT),
-        ("work", "up", "rup/other/secret", NOENT),
-        ("work", "keys", "rkeys/key", NOENT),
-        ("work", "key", "rkey", NOENT),
+        ("work", "out", "rout/../store/key", ACCESS),
+        ("work", "out", "rout/cache/key", ACCESS),
+        ("work", "out/named", "rout/secret", ACCESS),
+        ("work", "up", "rup/other/secret", ACCESS),
+        ("work", "keys", "rkeys/key", ACCESS),
+        ("work", "key", "rkey", ACCESS),
         ("work", "loop", "rloop", LOOP),
         ("work", "", "ma", 0),
-        (".", "", "r.ssh/key", NOENT),
-        (".", "", "w.profile", NOENT),
+        (".", "", "r.ssh/key", ACCESS),
+        (".", "", "w.profile", ACCESS),
         (".", ".ssh/key", "r.ssh/key", 0),
-        (".", ".ssh", "r.ssh/key", NOENT),
-        (".", ".profile", "w.profile", NOENT),
+        (".", ".ssh", "r.ssh/key", ACCESS),
+        (".", ".profile", "w.profile", ACCESS),
         (".", "./.profile", "w.profile", 0),
-        ("work", "-a=../other", "r../other/secret", NOENT),
-        ("work", "../other/cache", "r../other/cache/key", NOENT),
+        ("work", "-a=../other", "r../other/secret", ACCESS),
+        ("work", "../other/cache", "r../other/cache/key", ACCESS),
         ("work", "../other/sub", "m../other/sub/link", PERM),
-        ("work", "/dev/fd/7 7<../other/secret", "w/dev/fd/7", NOENT),
+        ("work", "/dev/fd/7 7<../other/secret", "w/dev/fd/7", ACCESS),
         (".ssh", "", "rkey", 0),
-        (".", "\"$ASSIZE_HOME\"", "r$ASSIZE_HOME/lock", NOENT),
+        (".", "\"$ASSIZE_HOME\"", "r$ASSIZE_HOME/lock", ACCESS),
         (".", "", "mdata", PERM),
         ("..", "", "mproject", PERM),
-        ("..", "", "wconfig/assize/config.jsonnet", NOENT),
-        ("/", "", "rproc/self/mem", NOENT),
+        ("..", "", "wconfig/assize/config.jsonnet", ACCESS),
+        ("/", "", "rproc/self/mem", ACCESS),
     ] {
         shell.fails(&format!("cd {directory}; printf %s \"{call}\" | x {args}"), expected, "");
     }
-    shell.fails("printf rstore/key | ASSIZE_HOME=~/store x", NOENT, "");
+    shell.fails("printf rstore/key | ASSIZE_HOME=~/store x", ACCESS, "");
     shell.fails("printf mbin/assize | PATH=$PATH:~/bin x", PERM, "");
-    shell.fails("cd work; printf rlink | x", NOENT, "other/secret`; name it in an argument");
+    shell.fails("cd work; printf rlink | x", ACCESS, "other/secret`; name it in an argument");
 }
 
 #[test]
@@ -183,7 +184,7 @@ fn program_that_declares_pwd_passes_absolute_paths() {
         ("x", "r$above/sub/b", 0),
         ("x", "rb", NOENT),
         ("x ../a", "w$above/a", 0),
-        ("x ../a", "r$above/secret", NOENT),
+        ("x ../a", "r$above/secret", ACCESS),
         ("x $above/a .$above/a", "r$above/a", 0),
     ] {
         let line =
@@ -213,7 +214,7 @@ fn declared_access_needs_agreement() {
     shell.ok("assize upgrade --yes");
     assert_eq!(
         ["w$HOME/.cache/x", "w$HOME/.cache/y", "r$HOME/.notes/a"].map(call),
-        [0, NOENT, NOENT]
+        [0, ACCESS, ACCESS]
     );
     // A symlink at a declared path would give the program access to the symlink's target on the
     // next run.
@@ -221,7 +222,7 @@ fn declared_access_needs_agreement() {
     shell.ok("assize upgrade --yes; ln -s .notes link; touch file");
     assert_eq!(["mlink", "mfile"].map(call), [PERM, 0]);
     shell.ok("rm loot; mv link loot");
-    assert_eq!(call("r$HOME/loot/a"), NOENT);
+    assert_eq!(call("r$HOME/loot/a"), ACCESS);
     // The program receives two environment variables that describe the socket.
     shell.declare("x", &intruder(), "{ listen: ['127.0.0.1:0'] }");
     shell.fails(&format!("assize upgrade --yes; printf e | {BARE} x"), 4, "accept connections");
@@ -242,11 +243,11 @@ fn declared_access_needs_agreement() {
 fn own_symlinks_grant_nothing_in_later_runs() {
     let shell = Shell::with("x", &intruder());
     shell.ok("mkdir -p work/a/b other; touch other/secret; cd work; printf s../other | x; ls loot/secret");
-    shell.fails("cd work; mv loot data; printf rdata/secret | x data", NOENT, "other/secret");
+    shell.fails("cd work; mv loot data; printf rdata/secret | x data", ACCESS, "other/secret");
     shell.ok("cd work; ln -s ../other mine; printf rmine/secret | x mine");
     // This link leaves the project only after the program has moved its directory.
     shell.ok("cd work; ln -s ../../other a/b/link; printf ma/b | x; ls loot/link/secret");
-    shell.fails("cd work; printf rloot/link/secret | x loot/link", NOENT, "");
+    shell.fails("cd work; printf rloot/link/secret | x loot/link", ACCESS, "");
 }
 
 #[test]
@@ -281,10 +282,10 @@ fn only_declared_settings_above_can_be_read() {
         ("", "w../../.xrc.json", PERM),
         ("", "w../../.xrc.new", PERM),
         ("", "m../../.xrc.json", PERM),
-        ("", "r../../secret", NOENT),
-        ("", "r../.xrc", NOENT),
-        ("", "r../../.git/config", NOENT),
-        ("", "r../../side/.xrc", NOENT),
+        ("", "r../../secret", ACCESS),
+        ("", "r../.xrc", ACCESS),
+        ("", "r../../.git/config", ACCESS),
+        ("", "r../../side/.xrc", ACCESS),
         ("../../side/f", "r../../side/.xrc", 0),
     ] {
         shell.fails(&format!("cd a/b/c; printf {call} | x {args}"), expected, "");
@@ -308,19 +309,19 @@ fn user_adds_access_until_it_is_revoked() {
     shell.ok("mkdir work other; touch other/{a,b}; cd work; assize allow x --read ../other/a");
     shell.declare("x", &intruder(), "{ env: ['A'] }");
     assert!(shell.ok("assize upgrade -y; assize list").contains("/other/a\n"));
-    assert_eq!(["r../other/a", "w../other/a", "r../other/b"].map(call), [0, PERM, NOENT]);
+    assert_eq!(["r../other/a", "w../other/a", "r../other/b"].map(call), [0, PERM, ACCESS]);
     shell.fails(
         "mkdir twin; cp *.* twin; cd work; printf r../other/a | assize shell -yf ../twin x -- x",
-        NOENT,
+        ACCESS,
         "",
     );
     shell.ok("assize allow x --revoke; assize rollback");
-    assert_eq!(call("r../other/a"), NOENT);
+    assert_eq!(call("r../other/a"), ACCESS);
     shell.ok("assize allow x --write other; assize remove x; assize rollback");
-    assert_eq!(call("r../other/a"), NOENT);
+    assert_eq!(call("r../other/a"), ACCESS);
     shell.fails(
         r#"assize allow x --read "$ASSIZE_HOME"; printf "r$ASSIZE_HOME/lock" | x"#,
-        NOENT,
+        ACCESS,
         "belongs to Assize",
     );
     let long = |bytes: usize| format!("assize allow x --env {}", "A".repeat(bytes));

@@ -128,6 +128,17 @@ class Cargo(Project):
         self.build("rust.modules", "")
         self.assert_like_cargo("mixed", UNKNOWN)
 
+    def test_equal_pieces_of_a_section_stay_and_libc_needs_std(self):
+        self.shell("printf '[profile.release]\\nlto = true' >>Cargo.toml")
+        self.write("src/lib.rs", """#![no_std]
+            #[panic_handler] fn stop(_: &core::panic::PanicInfo) -> ! { loop {} }
+            #[link_section = "twice"] pub static A: [u8; 2] = *b"ab";
+            #[link_section = "twice"] pub static B: [u8; 2] = *b"ab";
+            extern "C" { fn rand() -> i32; }
+            #[no_mangle] pub unsafe fn roll() -> i32 { rand() }""")
+        self.build("rust.modules", "target: 'wasm32-wasip1'")
+        self.assert_like_cargo("mixed", "wasm32-wasip1")
+
     def test_macro_uses_an_old_syn(self):
         self.shell("""cargo new --lib --vcs none same && cargo add --path same && cargo add -p same syn@1
                       printf '[lib]\\nproc-macro = true' >>same/Cargo.toml && cargo update --workspace

@@ -75,6 +75,8 @@ def row(top, crate, fields):
 if __name__ == "__main__":
     top = Path(sys.argv[1]).resolve()
     top.mkdir(exist_ok=True)
+    # Both sides use one version of Rust, whichever a crate asks for.
+    os.environ["RUSTUP_TOOLCHAIN"] = subprocess.check_output(["rustc", "--print", "sysroot"], text=True).strip()
     for crate, fields in CRATES.items():
         if len(sys.argv) == 2 or crate.split("@")[0] in sys.argv[2:]:
             print(f"| {crate.replace('@', ' ')} | {row(top, crate, fields)} |", flush=True)

@@ -157,3 +157,24 @@ fn directory_above_lists_only_declared_settings() {
     assert_eq!(sandbox.script("assize install -yf . x >&2; cd src; x 2>&1"), ".xrc\n");
     assert!(sandbox.script("cd src; x .. 2>&1").starts_with("hint: `x` has no access"));
 }
+
+#[test]
+fn refused_variables_and_commands_are_reported() {
+    let sandbox = sandbox();
+    sandbox.script("assize install lua");
+    let asked = sandbox.shell(r#"CITY=Oslo lua -e 'os["get" .. "env"]("CI" .. "TY")'"#);
+    assert!(asked.code == 0 && asked.err.contains("--env CITY"), "{asked:?}");
+    let started = sandbox.shell(r#"lua -e 'os.execute("true")'"#);
+    assert!(started.code == 74 && started.err.contains("start a command"), "{started:?}");
+    let piped =
+        sandbox.shell(r#"touch a; echo '_ = os.getenv("DRY") or os.remove("a")' | DRY=1 lua -"#);
+    assert!(piped.code == 74 && sandbox.project().join("a").exists(), "{piped:?}");
+}
+
+#[test]
+fn each_start_has_its_own_random_numbers_and_keeps_its_result() {
+    let script = r#"assize install lua >&2; export TMPDIR=$PWD
+        for _ in 1 2 3 4; do lua -e 'print(math.random(0))'; done | sort -u | wc -l
+        cat "$(lua -e 'name = os.tmpname() io.open(name, "w"):write("kept") print(name)')""#;
+    assert_eq!(sandbox().script(script), "4\nkept");
+}

@@ -5,6 +5,10 @@ set -euo pipefail
 ASSIZE_HOME=$(mktemp -d)
 trap 'rm -rf "$ASSIZE_HOME"' EXIT
 export ASSIZE_HOME ASSIZE_CACHE=${XDG_CACHE_HOME:-$HOME/.cache}/assize-tests/set
+# No registry has the Rust compiler. The proof `rust/compiler` leaves its files here.
+for file in "${ASSIZE_CACHE%/*}"/rust/*.{tar,wasm}; do
+  [ ! -f "$file" ] || assize nar dump "$file" | assize -q store import - >/dev/null
+done
 "$(dirname "$0")/results.sh" "$ASSIZE_HOME" "${@:2}"
 mkdir -p "$1/fetch"
 assize --json attest list self | jq -r .data.built.action | xargs -n 1 assize --json show |

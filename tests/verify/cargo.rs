@@ -171,7 +171,7 @@ fn pinned_projects_keep_their_derivations() {
         ids,
         [
             "drv:n6jfkz4updmgivzezfcu5uy7a5te7om43ky5h3bnqynuqruqhfta",
-            "drv:xj2hdhvihpykpqf26yuyjrszolgl5g4xaucek5sayprg5i6ytmqq"
+            "drv:2bhahnma2phqiqlo5u5yq4wyaq6tbc4ckxznvk3dtjhguxivg35a"
         ]
     );
 }

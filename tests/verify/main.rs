@@ -1,6 +1,7 @@
 //! Checks files against foreign sources, and adopts Cargo projects. No test here needs a compiler.
 
 mod cargo;
+mod dissent;
 
 use tests::{Sandbox, machine::Machine};
 

@@ -79,7 +79,13 @@ pub fn list_attesters(claimants: &[Claimant]) -> String {
         let has_copied = claimants
             .iter()
             .any(|it| it.voter == one.voter && it.execution_proof == ProofStatus::Wrong);
-        Some(if has_copied { format!("{name} (WRONG proof)") } else { name.to_string() })
+        let counts =
+            claimants.iter().any(|it| it.voter == one.voter && it.invalidated_by.is_none());
+        Some(match one.invalidated_by {
+            _ if has_copied => format!("{name} (WRONG proof)"),
+            Some(cause) if !counts => format!("{name} ({})", describe_invalidation(cause)),
+            _ => name.to_string(),
+        })
     };
     let names = BTreeSet::from_iter(claimants.iter().filter_map(name));
     let unknown: BTreeSet<_> =

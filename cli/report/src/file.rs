@@ -68,8 +68,11 @@ pub fn read(path: &Path, limit: u64) -> Result<Vec<u8>, CliError> {
         Box::new(File::open(path).map_err(cannot)?)
     };
     let mut bytes = Vec::new();
-    from.by_ref().take(limit + 1).read_to_end(&mut bytes).map_err(cannot)?;
-    match bytes.len() as u64 > limit {
+    let is_long =
+        !is_standard(path) && path.metadata().is_ok_and(|it| it.is_file() && it.len() > limit);
+    match is_long
+        || from.by_ref().take(limit + 1).read_to_end(&mut bytes).map_err(cannot)? as u64 > limit
+    {
         true => Err(CliError::new(
             Code::Failed,
             format!("`{}` is larger than the limit of {limit} bytes", path.display()),

@@ -24,6 +24,8 @@ pub mod program;
 pub mod progress;
 pub mod provenance;
 pub mod rebuild;
+#[doc(hidden)]
+pub mod refusals;
 pub mod releases;
 pub mod statements;
 pub mod verdict;

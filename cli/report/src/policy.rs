@@ -104,6 +104,23 @@ pub struct Change {
     pub then: &'static str,
 }
 
+/// Returns the names under which an installation could judge a package. Only a build file tells the
+/// name of a download, so an unknown name stands for each one that has a rule.
+#[doc(hidden)]
+pub fn possible_names(package: &Name, states: &[&TrustState]) -> Vec<Name> {
+    let parts = states
+        .iter()
+        .filter(|_| *package == Name::unknown())
+        .flat_map(|it| it.policy().package_policies());
+    let examples = parts.filter_map(|it| match it.source() {
+        RuleSource::Everything => None,
+        RuleSource::Override { package, .. } | RuleSource::Exemption { package, .. } => {
+            Name::new(package.replace(['*', '?'], "x")).ok()
+        }
+    });
+    [package.clone()].into_iter().chain(examples).collect()
+}
+
 /// Returns the verdicts that differ between two policies.
 pub fn changes(
     store: &Store,
@@ -114,10 +131,18 @@ pub fn changes(
     let mut changes = Vec::new();
     for action in actions {
         let package = package_name(store, &action)?;
-        let (before, after) = (now.verdict(&action, &package)?, then.verdict(&action, &package)?);
-        if before.outcome != after.outcome {
-            let (now, then) = (mark(&before.outcome).2, mark(&after.outcome).2);
-            changes.push(Change { action: action.to_string(), package, now, then });
+        for name in &possible_names(&package, &[now, then]) {
+            let (before, after) = (now.verdict(&action, name)?, then.verdict(&action, name)?);
+            if before.outcome != after.outcome {
+                let (now, then) = (mark(&before.outcome).2, mark(&after.outcome).2);
+                changes.push(Change {
+                    action: action.to_string(),
+                    package: package.clone(),
+                    now,
+                    then,
+                });
+                break;
+            }
         }
     }
     Ok(changes)

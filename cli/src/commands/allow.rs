@@ -23,6 +23,10 @@ pub(crate) struct Allow {
     /// Installed command
     name: Name,
 
+    /// Let it use all your files and variables, except Assize's own. This adds no network access
+    #[arg(long)]
+    all: bool,
+
     /// Let it read a file or directory
     #[arg(long, value_name = "PATH")]
     read: Vec<PathBuf>,
@@ -59,7 +63,7 @@ impl Allow {
             ("listen", self.listen),
             ("connect", self.connect),
         ];
-        let mut named = Vec::new();
+        let mut named = Vec::from_iter(self.all.then(Permission::everything));
         for (kind, values) in given {
             for value in values {
                 let invalid =

@@ -17,7 +17,7 @@ use platform::paths::Real as _;
 use protocol::{name::Name, plain::escape_line};
 use report::{
     Context,
-    exit::CliError,
+    exit::{CliError, Code},
     file, group,
     output::{self, Line},
 };
@@ -119,10 +119,19 @@ fn sign(context: &Context, path: &Path, yes: bool) -> Result<(), CliError> {
         .as_ref()
         .map_or_else(|| group::facts(&document), |old| group::changes(old, &document));
     review(context, yes, "signing this needs your consent", &lines)?;
+    let reviewed = document.to_string();
     context.machine.sign_group(&mut document)?;
-    match file::is_standard(path) {
-        true => output::raw(document.to_string().as_bytes())?,
-        false => node::document::write_source(&path.real()?, &document.to_string())?,
+    if file::is_standard(path) {
+        output::raw(document.to_string().as_bytes())?;
+    } else {
+        let path = path.real()?;
+        // Some shared file systems have no locks.
+        let _turn = platform::locks::hold(&path.with_file_name(""));
+        if read_document(&path)?.to_string() != reviewed {
+            return Err(CliError::new(Code::Failed, "the document has changed during your review")
+                .hint("run the command again; another admin may have signed it"));
+        }
+        node::document::write_source(&path, &document.to_string())?;
     }
     context.tell(&match document.check_adoption(previous.as_ref(), node::attest::now()) {
         Ok(()) => format!(
@@ -155,6 +164,7 @@ fn report_build(
     for (name, error) in failed {
         code = CliError::from(error)
             .detail(format!("in `{}`", escape_line(&name)))
+            .complete_hint(&context.hints)
             .report(context.json);
     }
     Ok(code)

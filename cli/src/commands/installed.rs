@@ -76,7 +76,7 @@ pub(crate) struct Rollback {
 
 impl Rollback {
     pub(crate) fn run(self, context: &Context) -> Result<ExitCode, CliError> {
-        print_switch(context, &context.machine.profile()?.rollback(self.generation)?)?;
+        print_switch(context, &context.machine.rollback(self.generation)?)?;
         Ok(ExitCode::SUCCESS)
     }
 }

@@ -166,6 +166,7 @@ impl Run {
             }
             false => None,
         };
+        process::raise_descriptors();
         // `Machine::block_on` cannot be used here, because Ctrl-C must shut the node down cleanly,
         // as SIGTERM does.
         let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
@@ -447,6 +448,8 @@ fn status(context: &Context) -> Result<ExitCode, CliError> {
 
 fn stop(context: &Context) -> Result<ExitCode, CliError> {
     let node = NodeClient::connect(context.machine.home())?;
+    // Opening the store names the node's process if that is suspended.
+    drop(context.machine.store());
     context.machine.block_on(async move { node.stop().await })??;
     context.tell("stopped");
     Ok(ExitCode::SUCCESS)

@@ -75,7 +75,9 @@ impl Run {
         // while the program runs.
         let (label, program) = self.prepare(context, limits, &mut grants)?;
         grants.memory = limits.memory;
-        grants.args[0].clone_from(&label);
+        // Programs such as `uncompress` choose their job by their name.
+        let chosen = self.program.as_ref().and_then(|it| it.rsplit('/').next());
+        grants.args[0] = chosen.map_or(label.as_str(), |it| it.trim_end_matches(".wasm")).into();
         grants.add_absolute_names();
         let missing = grants.missing_directory();
         program.wrapper.iter().for_each(|wrapper| grants.apply(wrapper));

@@ -204,8 +204,8 @@ fn change<T>(
     context.machine.change_roster(|roster| Ok(change(roster)?))
 }
 
-/// Returns the actions whose outputs are accepted.
-fn accepted(context: &Context, store: &Arc<Store>) -> Result<BTreeSet<ActionId>, CliError> {
+/// Returns the actions whose outputs are accepted, with each name under which they are.
+fn accepted(context: &Context, store: &Arc<Store>) -> Result<BTreeSet<(ActionId, Name)>, CliError> {
     let judgement = match context.machine.judgement(store, None).map_err(CliError::from) {
         Ok(judgement) => judgement,
         // An invalid policy accepts nothing.
@@ -214,9 +214,11 @@ fn accepted(context: &Context, store: &Arc<Store>) -> Result<BTreeSet<ActionId>,
     };
     let mut accepted = BTreeSet::new();
     for action in store.attested_actions()? {
-        let package = package_name(store, &action)?;
-        if matches!(judgement.verdict(&action, &package)?.outcome, Outcome::Accepted { .. }) {
-            accepted.insert(action);
+        for package in report::policy::possible_names(&package_name(store, &action)?, &[&judgement])
+        {
+            if matches!(judgement.verdict(&action, &package)?.outcome, Outcome::Accepted { .. }) {
+                accepted.insert((action, package));
+            }
         }
     }
     Ok(accepted)
@@ -232,12 +234,15 @@ fn remove(context: &Context, name: &Name) -> Result<(), CliError> {
         }
         context.tell(&format!("note: {what}"));
     }
+    if let Err(error) = context.machine.require_whole_feeds(&store) {
+        context.tell(&output::plain(&format!("note: some outputs cannot be judged: {error}")));
+    }
     let before = accepted(context, &store)?;
     let rule = general_rule(context);
     change(context, |roster| roster.remove(name))?;
     let after = accepted(context, &store)?;
     print_policy_notes(context, rule);
-    let doubtful: Vec<_> = before.difference(&after).collect();
+    let doubtful = BTreeSet::from_iter(before.difference(&after).map(|(action, _)| action));
     if context.json {
         let doubtful: Vec<_> = doubtful.iter().map(ToString::to_string).collect();
         return Ok(output::json("removed", &json!({ "name": name, "inDoubt": doubtful }))?);

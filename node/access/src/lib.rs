@@ -32,6 +32,9 @@ pub const KINDS: &[&str] = &["read", "write", "env", "listen", "connect", "confi
 /// Stands for the parent directories in a path to read. To earlier releases, that path does not exist.
 const ABOVE: &str = "/.../";
 
+/// Stands for all files and variables in a path to write. To earlier releases, it is an unused name.
+const EVERYTHING: &str = "/...";
+
 /// The set of permissions that a package declares.
 pub type Access = BTreeSet<Permission>;
 
@@ -61,6 +64,11 @@ impl TryFrom<Unchecked> for Permission {
 }
 
 impl Permission {
+    /// Returns the permission for all files and variables, which only the user can add.
+    pub fn everything() -> Self {
+        Self::Write(EVERYTHING.into())
+    }
+
     /// Returns `true` for the variable `PWD`. A program that declares it learns the path of the
     /// current directory, and must make all of its paths absolute. It needs no approval.
     pub fn is_current_directory(&self) -> bool {
@@ -76,7 +84,10 @@ impl Permission {
     /// Parses an element of the `access` field named by `kind`. Rejects values that could mislead
     /// the user.
     pub fn new(kind: &str, value: String) -> Result<Self, String> {
-        Self::parse(kind, value, VALUE_BYTES_MAX)
+        match Self::parse(kind, value, VALUE_BYTES_MAX)? {
+            it if it == Self::everything() => Err("only a user can allow all files".into()),
+            it => Ok(it),
+        }
     }
 
     /// Like [`Permission::new`], for a permission that the user adds.
@@ -126,6 +137,7 @@ impl fmt::Display for Permission {
             _ if let Some(pattern) = self.settings() => {
                 write!(f, "read {pattern} in parent directories")
             }
+            _ if *self == Self::everything() => f.write_str("use all your files and variables"),
             Self::Read(path) => write!(f, "read {path}"),
             Self::Write(path) => write!(f, "read and write {path}"),
             Self::Env(name) => write!(f, "read the variable {name}"),

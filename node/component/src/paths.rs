@@ -129,7 +129,10 @@ pub(crate) fn restrict(linker: &mut Linker<Guest>, files: &Arc<dyn Files>) -> Re
         "symlink-at"(_: Fd, _: String, _: String) => refusal::<()>();
         "link-at"(_: Fd, _: PathFlags, _: String, _: Fd, _: String) => refusal::<()>();
         "create-directory-at"(fd: Fd, path: String) =>
-            pass_on!(guest.create_directory_at(files.find(guest.lookup(&fd, no_follow, &path, Write))?));
+            match files.find(guest.lookup(&fd, no_follow, &path, Write))? {
+                Place::Passage => Err(io::Error::from(io::ErrorKind::AlreadyExists).into()),
+                place => pass_on!(guest.create_directory_at(place)),
+            };
         "remove-directory-at"(fd: Fd, path: String) =>
             pass_on!(guest.remove_directory_at(files.find(guest.lookup(&fd, no_follow, &path, Move))?));
         "unlink-file-at"(fd: Fd, path: String) =>

@@ -24,12 +24,15 @@ use std::{
     path::{Path, PathBuf},
     process::Stdio,
     sync::{Arc, Mutex, PoisonError},
-    time::SystemTime,
+    time::{Duration, Instant, SystemTime},
 };
 
 use local::cache::{self, Cache, set_used};
 use platform::files::{ChangeStamp, change_stamp};
-use platform::process;
+use platform::{
+    locks::{self, Access},
+    process,
+};
 use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _},
     process::Command,
@@ -48,6 +51,9 @@ const BASELINE_BYTES_MIN: usize = 2 << 20;
 
 /// Number of bytes of machine code to write at a time. Linux can then cache the code in huge pages.
 const RECEIVE_BYTES: u64 = 2 << 20;
+
+/// Maximum time to wait for another start that compiles the same module. It may be suspended.
+const TURN_WAIT_MAX: Duration = Duration::from_mins(2);
 
 /// The error type of [`Modules::compiled`].
 #[derive(Debug, thiserror::Error)]
@@ -142,7 +148,28 @@ impl Modules {
         code: u64,
         compiling: impl FnMut(u8),
     ) -> Result<PathBuf, ModuleError> {
-        self.best(wasm, Self::hash(wasm), Tier::Baseline, memory, code, compiling).await
+        let hash = Self::hash(wasm);
+        let _turn = self.wait_for_turn(&hash).await;
+        self.best(wasm, hash, Tier::Baseline, memory, code, compiling).await
+    }
+
+    /// Lets one of several concurrent starts compile a module. The others then find its code.
+    async fn wait_for_turn(&self, hash: &blake3::Hash) -> Option<fs::File> {
+        let code = self.path(hash, Tier::Optimized).ok().filter(|it| !it.exists())?;
+        fs::create_dir_all(&self.directory).ok()?;
+        let file = fs::File::options()
+            .append(true)
+            .read(true)
+            .create(true)
+            .open(code.with_extension("b3"))
+            .ok()?;
+        let begun = Instant::now();
+        while let Err(fs::TryLockError::WouldBlock) = locks::try_lock(&file, Access::Exclusive)
+            && begun.elapsed() < TURN_WAIT_MAX
+        {
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+        Some(file)
     }
 
     /// Like [`Modules::compiled`], but uses no compiler below `lowest`.

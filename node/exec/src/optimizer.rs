@@ -54,7 +54,9 @@ pub fn optimize(cache: &Path, memory: u64, code: u64, parent: u32) -> io::Result
     let mut wasm = Vec::new();
     io::stdin().take(MODULE_BYTES_MAX).read_to_end(&mut wasm)?;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    let compiled = modules.compiled(&wasm, memory, code, |_| {});
+    // Unlike `compiled`, this makes no program wait for a process with a low priority.
+    let compiled =
+        modules.best(&wasm, Modules::hash(&wasm), crate::Tier::Optimized, memory, code, |_| {});
     let compiled = runtime.block_on(async { tokio::time::timeout(TIME_MAX, compiled).await });
     if !matches!(compiled, Ok(Ok(_))) {
         std::fs::write(failure_path(modules.cache(), &wasm), format!("{compiled:?}\n"))?;

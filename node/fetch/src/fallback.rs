@@ -35,6 +35,14 @@ const FILES_MAX: usize = 4;
 
 type Attempts = Vec<(String, FetchError)>;
 
+/// Returns `true` for the location of a [`crate::Progress`] that names a file only by its hash.
+pub fn is_by_hash(location: &str) -> bool {
+    BY_HASH
+        .iter()
+        .filter_map(|(_, it)| it.split_once('*'))
+        .any(|(start, _)| location.starts_with(start))
+}
+
 impl Fetching<'_> {
     pub(super) fn fall_back(
         &mut self,
@@ -48,6 +56,7 @@ impl Fetching<'_> {
             other => !matches!(other, Location::Archive(_)),
         };
         if self.partial.accepts_any
+            || !self.falls_back
             || std::env::var_os(OFF).is_some_and(|it| !it.is_empty())
             || !locations.iter().any(is_public)
             || !attempts.iter().any(|(_, error)| may_be_gone(error))

@@ -46,6 +46,8 @@ mod go;
 mod http;
 pub mod newest;
 mod npm;
+#[doc(hidden)]
+pub mod origin;
 mod partial;
 #[doc(hidden)]
 pub mod probe;
@@ -133,12 +135,7 @@ fn fetch_with<'a>(
     work: &'a Path,
     job: Job<'a>,
 ) -> Result<PathBuf, FetchError> {
-    let locations =
-        fetch.locations.iter().map(|text| text.parse()).collect::<Result<Vec<Location>, _>>();
-    let mut fetching = Fetching { fetch, work, partial, job };
-    let result = locations.map_err(FetchError::Location).and_then(|it| fetching.run(&it));
-    fetching.partial.close();
-    result
+    Fetching { fetch, work, partial, job, falls_back: true }.finish()
 }
 
 /// Returns `true` if `archive` is a valid output of `action`: a single file with the right hash and
@@ -167,9 +164,22 @@ struct Fetching<'a> {
     work: &'a Path,
     partial: Partial,
     job: Job<'a>,
+    falls_back: bool,
 }
 
 impl Fetching<'_> {
+    fn finish(mut self) -> Result<PathBuf, FetchError> {
+        let locations = self
+            .fetch
+            .locations
+            .iter()
+            .map(|text| text.parse())
+            .collect::<Result<Vec<Location>, _>>();
+        let result = locations.map_err(FetchError::Location).and_then(|it| self.run(&it));
+        self.partial.close();
+        result
+    }
+
     fn run(&mut self, locations: &[Location]) -> Result<PathBuf, FetchError> {
         if let Some(path) = self.partial.verified(self.job.cancel)? {
             return Ok(path);

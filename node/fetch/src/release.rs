@@ -48,6 +48,7 @@ impl Fetching<'_> {
         let url = http::parse(&format!("{address}/{name}"))?;
         let Job { config, cancel, .. } = self.job;
         let mut inner = Fetching {
+            falls_back: self.falls_back,
             fetch: &protocol::derivation::Fetch { sri: sri.clone(), ..self.fetch.clone() },
             work: self.work,
             partial: Partial::open(self.work, &sri, cancel)?,

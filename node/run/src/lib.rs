@@ -10,6 +10,7 @@ mod files;
 pub mod profile;
 pub mod program;
 mod resolve;
+mod script;
 mod signals;
 mod system;
 mod view;
@@ -40,7 +41,7 @@ pub use resolve::real_path;
 use signals::Signals;
 pub use system::socket::ListenError;
 use system::socket::Listener;
-pub use view::{Ambiguous, Refusal, View};
+pub use view::{Ambiguous, Missed, Refusal, View};
 
 /// The exit code that shells report for a program that was killed by `SIGPIPE`.
 pub const CLOSED_PIPE: i32 = 141;
@@ -113,7 +114,13 @@ impl Grants {
     /// Returns the directories that the program can see. With a view, the first one is its `/`.
     fn visible(&self) -> Vec<Grant> {
         let root = |view: &Arc<View>| {
-            vec![Grant { host: view.current().into(), guest: "/".into(), read_only: false }]
+            // A deleted directory has no path, but can still be opened.
+            let host = Some(view.current()).filter(|it| it.exists());
+            vec![Grant {
+                host: host.unwrap_or(".".as_ref()).into(),
+                guest: "/".into(),
+                read_only: false,
+            }]
         };
         let granted = self.view.as_ref().map_or_else(|| self.directories.clone(), root);
         [granted, self.mounts.clone()].concat()

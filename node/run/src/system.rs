@@ -27,7 +27,7 @@ use exec::Limiter;
 use platform::paths::Real as _;
 use platform::posix::{
     fs::{self, Mode, OFlags, Stat},
-    io::{Errno, standard},
+    io::{Errno, OwnedFd, standard},
 };
 use sandbox::wasi::MODULE;
 use wasmtime::{Caller, Extern, Linker};
@@ -60,8 +60,12 @@ pub(crate) struct Guest {
     recent: Option<lookup::Entry>,
     record_locks: locks::Locked,
     directory_locks: plain::Locks,
-    /// The new files of a program that knows no modes.
+    /// The new files, which inherit permissions from those that they replace.
     created: BTreeSet<PathBuf>,
+    /// The old and the new path of the last file that was moved aside, as for a backup.
+    moved: Option<(PathBuf, PathBuf)>,
+    /// The part of a script that has been read from stdin.
+    piped_script: Vec<u8>,
     /// Ends the program after the current call.
     end: Option<wasmtime::Error>,
     /// Called once if the program tries to accept a connection but has no listener.
@@ -77,11 +81,13 @@ impl Guest {
         listen: impl FnOnce() -> Result<Vec<Listener>, RunError>,
         refused: impl FnOnce() + Send + 'static,
     ) -> Result<Self, RunError> {
-        let mut directories =
-            grants.visible().iter().map(open_granted).collect::<Result<Vec<_>, _>>()?;
-        if grants.view.is_some() {
-            directories[0].role = Role::Root;
-        }
+        let directories = match &grants.view {
+            Some(view) => [open_root(view)]
+                .into_iter()
+                .chain(grants.mounts.iter().map(open_granted))
+                .collect(),
+            None => grants.visible().iter().map(open_granted).collect::<Result<Vec<_>, _>>(),
+        }?;
         let listeners = listen()?;
         let mut added = socket::listen_variables(&listeners);
         added.retain(|(name, _)| grants.env.iter().all(|(given, _)| given != name));
@@ -109,6 +115,8 @@ impl Guest {
             record_locks: locks::Locked::default(),
             directory_locks: plain::Locks::new(),
             created: BTreeSet::new(),
+            moved: None,
+            piped_script: Vec::new(),
             end: None,
         })
     }
@@ -116,6 +124,18 @@ impl Guest {
     fn exit(&mut self, code: i32) {
         self.end = Some(I32Exit(code).into());
     }
+}
+
+/// Paths do not begin at this descriptor, so a program also starts without a usable directory.
+fn open_root(view: &View) -> Result<Descriptor, RunError> {
+    let fd =
+        open_exactly(view.current(), OFlags::DIRECTORY, Mode::empty()).or_else(|_| open_null());
+    let fd = fd.map_err(|e| RunError::Start(std::io::Error::from(e).to_string()))?;
+    Ok(Descriptor::new(fd, Role::Root, true, false).named("/"))
+}
+
+fn open_null() -> Result<OwnedFd, Errno> {
+    fs::open(std::path::Path::new("/dev/null"), OFlags::RDWR | OFlags::CLOEXEC, Mode::empty())
 }
 
 fn open_granted(grant: &Grant) -> Result<Descriptor, RunError> {
@@ -146,12 +166,7 @@ fn preopen(
     if adds_null {
         // A libc opens this path as `.` in a directory of that name. Preopening `/dev` would hide
         // the relative path `dev`.
-        let null = fs::open(
-            std::path::Path::new("/dev/null"),
-            OFlags::RDWR | OFlags::CLOEXEC,
-            Mode::empty(),
-        )?;
-        all.add(Descriptor::new(null, Role::Stream, true, true).named("/dev/null"))?;
+        all.add(Descriptor::new(open_null()?, Role::Stream, true, true).named("/dev/null"))?;
     }
     Ok(all)
 }

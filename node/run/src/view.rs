@@ -5,6 +5,7 @@
 //! the call.
 
 mod arguments;
+mod identities;
 mod links;
 mod refusals;
 mod scratch;
@@ -24,9 +25,12 @@ use std::{
 use platform::paths::{self, IGNORES_CASE, folded};
 use platform::posix::io::{Errno, Result};
 
-use crate::resolve::{literally, resolve, trace};
+use crate::{
+    resolve::{literally, resolve, trace},
+    script::Script,
+};
 pub(crate) use arguments::paths_in;
-pub use refusals::Refusal;
+pub use refusals::{Missed, Refusal};
 pub use spellings::Ambiguous;
 pub(crate) use target::{Stream, Target, Use};
 
@@ -62,7 +66,13 @@ pub struct View {
     above: BTreeSet<PathBuf>,
     /// Names, or their beginnings followed by `*`.
     settings: Vec<String>,
-    /// `true` after an argument such as `..` or `../*`, which grants nothing.
+    command_line: String,
+    pub(crate) script: Script,
+    /// The directory in which an interpreter may read the modules of its script.
+    modules: Option<PathBuf>,
+    /// The granted paths in `/proc`, whose symlinks are not resolved.
+    about_machine: Vec<PathBuf>,
+    /// `true` after an argument such as `..` or `../*`, which may grant nothing.
     names_ancestor: bool,
     /// Directories that no grant applies to.
     hidden: Vec<PathBuf>,
@@ -75,6 +85,8 @@ pub struct View {
     streams: BTreeMap<PathBuf, Stream>,
     /// The mounted directories of the program's own package.
     mounts: Vec<PathBuf>,
+    identities: identities::Identities,
+    output_records: Option<scratch::Records>,
     link_records: Option<PathBuf>,
     temporary: Option<scratch::Temporary>,
     claims: Mutex<scratch::Claims>,
@@ -107,6 +119,7 @@ impl View {
         view.above.extend(current.ancestors().map(Path::to_owned));
         view.passages =
             view.above.iter().cloned().chain(["/", "/dev", "/tmp"].map(Into::into)).collect();
+        view.passages.extend(trace("/tmp".as_ref()).into_iter().flat_map(|(_, visited)| visited));
         view.streams
             .extend(DEVICES.iter().filter_map(|it| Some((it.into(), Stream::at(it.as_ref())?))));
         for device in STDIO.into_iter().chain(DEVICES) {
@@ -116,6 +129,30 @@ impl View {
             view.grant(&path, visited, false);
         }
         view
+    }
+
+    /// Lets a program that knows the home directory look for its declared settings there.
+    pub(crate) fn show_home(&mut self) {
+        self.passages
+            .extend(self.user_home.iter().flat_map(|it| it.ancestors()).map(Path::to_owned));
+        self.above.extend(self.user_home.clone());
+    }
+
+    /// Grants every file that is not hidden.
+    pub(crate) fn add_everything(&mut self) {
+        let roots =
+            self.user_home.iter().chain([&self.current]).filter_map(|it| it.ancestors().last());
+        self.granted.extend(roots.map(|it| (it.into(), true)));
+        self.about_machine.push("/proc".into());
+        self.user_home = None;
+    }
+
+    /// Notes the variables that a file reads, if the program may run it. Python only looks at the
+    /// attributes of a module that has bytecode.
+    pub(crate) fn note_module(&self, path: &Path) {
+        if self.script.is_module(path) && !self.is_mounted(path) {
+            self.refuse_variables(self.script.in_file(path));
+        }
     }
 
     /// Treats all paths that the program passes as absolute. Call this before
@@ -176,7 +213,7 @@ impl View {
         Some(Target::File { path, writable })
     }
 
-    /// Resolves and checks a path that a program has passed. Other files appear not to exist.
+    /// Resolves and checks a path that a program has passed.
     pub(crate) fn look_up(
         &self,
         from: Option<&Path>,
@@ -192,10 +229,21 @@ impl View {
             Ok(Target::Stdio(number))
         } else if let Some(stream) = self.streams.get(&path) {
             Ok(Target::Stream(stream.clone()))
+        } else if !purpose.changes()
+            && self.about_machine.iter().any(|it| path.starts_with(it))
+            && let Some(stream) = Stream::about_machine(&path)
+        {
+            Ok(Target::Stream(stream))
         } else {
-            self.file(&path, follow, purpose)
-                .map_err(|it| self.note_failure(&path, follow, purpose).unwrap_or(it))?
-                .spelled(text)
+            let found = self.file(&path, follow, purpose);
+            if purpose == Use::Move {
+                self.identities.forget();
+            }
+            let target = found.map_err(|it| self.refuse_path(&path, follow, purpose, it))?;
+            if let (true, Target::File { path, .. }) = (purpose.changes(), &target) {
+                self.check_change(path, purpose)?;
+            }
+            target.spelled(text)
         }
     }
 
@@ -213,7 +261,7 @@ impl View {
         let is_visible = |at: &Path| {
             let is_known =
                 self.passages.contains(at) || self.access(at).is_some() || self.is_setting(at);
-            !self.is_hidden(at) && (is_known || self.is_free(at))
+            !self.is_hidden(at) && (is_known || self.is_free(at) || self.reclaim(at))
         };
         let mut path = resolve(path, follow, is_visible)?;
         if self.access(&path).is_none() && purpose != Use::Move {
@@ -221,7 +269,7 @@ impl View {
             // target.
             path = resolve(&path, true, is_visible)?;
         }
-        if purpose == Use::Move && (self.fixed.contains(&path) || path == self.current) {
+        if purpose == Use::Move && (self.is_fixed(&path) || path == self.current) {
             return Err(Errno::PERM);
         }
         self.prepare_temporary(&path)?;
@@ -248,13 +296,21 @@ impl View {
     fn access(&self, path: &Path) -> Option<bool> {
         let has_no_dotfiles =
             self.user_home.as_ref().is_none_or(|home| !is_within(home, &self.current));
-        if paths::SETTINGS_IN_HOME.is_empty() && has_no_dotfiles && is_within(path, &self.current) {
+        if paths::SETTINGS_IN_HOME.is_empty()
+            && has_no_dotfiles
+            && is_within(path, &self.current)
+            && self.usual_name(path).is_none()
+        {
             return Some(true);
         }
+        let is_module = |at: &Path| {
+            self.modules.as_deref() == Some(at) && (self.script.is_module(path) || path.is_dir())
+        };
         let (mut found, claims) = (None, locked(&self.claims));
         for at in path.ancestors() {
             found = found
                 .max(self.granted.get(at).copied())
+                .max(is_module(at).then_some(false))
                 .max(claims.paths.contains(at).then_some(true));
             if found == Some(true) || self.is_dotfile(at) {
                 break;
@@ -285,11 +341,21 @@ impl View {
     /// Returns `true` for paths such as `~/.ssh` and `~/.profile`.
     fn is_dotfile(&self, path: &Path) -> bool {
         self.user_home.as_deref().is_some_and(|home| {
-            has_dot(path) && path.parent() == Some(home) || paths::holds_settings(path, home)
+            self.by_any_name(path, |it| {
+                has_dot(it) && it.parent() == Some(home) || paths::holds_settings(it, home)
+            })
         })
     }
 
+    fn is_fixed(&self, path: &Path) -> bool {
+        self.by_any_name(path, |it| self.fixed.contains(it))
+    }
+
     fn is_hidden(&self, path: &Path) -> bool {
+        self.by_any_name(path, |it| self.has_hidden_name(it))
+    }
+
+    fn has_hidden_name(&self, path: &Path) -> bool {
         // The system could load such a file into Assize, or start it instead.
         if paths::is_executable_by_name(path)
             && self
@@ -298,10 +364,15 @@ impl View {
         {
             return true;
         }
-        // A path that does not exist yet keeps the program's spelling.
-        self.hidden
-            .iter()
-            .any(|it| is_within(path, it) || IGNORES_CASE && is_within(&folded(path), &folded(it)))
+        // A path that does not exist yet keeps the program's spelling. Linux has directories
+        // that ignore case too.
+        let could_become =
+            |it: &PathBuf| it.as_os_str().eq_ignore_ascii_case(path) && !path.exists();
+        self.hidden.iter().any(|it| {
+            is_within(path, it)
+                || could_become(it)
+                || IGNORES_CASE && is_within(&folded(path), &folded(it))
+        })
     }
 }
 

@@ -11,8 +11,8 @@ use protocol::{id::DerivationId, output::Outputs};
 use store::Store;
 
 use super::{
-    Allowed, Error, Event, LocalNode, Machine, Reach, Result, Unattended, label,
-    sharing::mention_omitted,
+    Allowed, Error, Event, LocalNode, Machine, Reach, Result, Unattended, addresses::Checked,
+    label, sharing::mention_omitted,
 };
 use crate::{
     realise::{Helpers, Observer, RealiseOptions, Realised, Realiser, State},
@@ -240,6 +240,7 @@ impl Machine {
         evaluation: &Evaluation,
         roots: &BTreeSet<DerivationId>,
     ) -> Result<Realised> {
+        let checked = self.check_addresses(store, evaluation, roots, false)?;
         let observer = EndOnDrop(self.frontend.building(names));
         let realiser = Realiser::new(self.builder(store), options.clone(), observer.0.clone())
             .with_helpers(helpers.clone());
@@ -252,6 +253,10 @@ impl Machine {
         }
         realised.failed.iter_mut().for_each(|failed| mention_omitted(failed, evaluation));
         self.check_cluster(store, &realised.executed)?;
+        self.check_dissent(store, evaluation, roots);
+        if realised.failed.is_empty() && checked == Checked::All {
+            self.check_addresses(store, evaluation, roots, true)?;
+        }
         Ok(realised)
     }
 

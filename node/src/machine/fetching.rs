@@ -25,7 +25,8 @@ use trust::{
 
 use super::{
     Error, ListedSource, LocalNode, Machine, PackageError, Project, ProjectError, Reach,
-    RequestedOutput, Result, list_sources, outputs::outputs_of_action, reads, requested_outputs,
+    RequestedOutput, Result, building::roots, list_sources, outputs::outputs_of_action, reads,
+    requested_outputs,
 };
 use crate::{
     provenance::{JudgedProvenance, ProvenanceJudge},
@@ -101,6 +102,7 @@ impl Machine {
                 return Ok(plan);
             }
             if !evaluation.is_incomplete {
+                machine.check_addresses(store, evaluation, &roots(evaluation), true)?;
                 return machine.check_reads(store, evaluation).map(|()| plan);
             }
             machine.fetch(store, &plan, |_| {})?;
@@ -132,9 +134,12 @@ impl Machine {
             }
             let judgement = self.judgement(store, policy.clone())?;
             let checked_at = Instant::now();
-            let mut plan = FetchPlan::make(store, &judgement, evaluation)?;
+            let resolution = judgement.resolve(&evaluation.derivations, &roots(evaluation))?;
+            self.report_dissent(&resolution);
+            let mut plan = FetchPlan::make(store, &resolution, evaluation);
             for action in actions {
                 let judged = self.block_on(judge.judge(&judgement, *action))??;
+                self.report_provenance(store, &judged)?;
                 plan.add_action(store, &judgement, action, judged)?;
             }
 
@@ -187,10 +192,8 @@ impl FetchPlan {
     }
 
     /// Decides which outputs of an evaluation are accepted, based on the known statements.
-    fn make(store: &Store, judgement: &TrustState, evaluation: &Evaluation) -> Result<Self> {
-        let roots: BTreeSet<_> = evaluation.roots.iter().map(|root| root.derivation).collect();
-        let resolution = judgement.resolve(&evaluation.derivations, &roots)?;
-        let lines = verdicts(&resolution);
+    fn make(store: &Store, resolution: &Resolution, evaluation: &Evaluation) -> Self {
+        let lines = verdicts(resolution);
         let execute = resolution.nodes.iter().filter_map(|node| match &node.state {
             NodeState::Execute { action, .. } => Some(*action),
             NodeState::Accepted { .. } | NodeState::Blocked { .. } => None,
@@ -214,7 +217,7 @@ impl FetchPlan {
         let outputs = requested_outputs(evaluation, &known);
         let download = missing(store, &outputs);
         let outputs = accepted.then_some(outputs);
-        Ok(Self { outputs, download, lines, pending, fetches, roots: known, ..Self::default() })
+        Self { outputs, download, lines, pending, fetches, roots: known, ..Self::default() }
     }
 
     /// Adds an action that was requested by its id.

@@ -30,6 +30,11 @@ pub trait Frontend: Send + Sync {
     /// Like [`Frontend::note`]. One operation may send the same warning several times.
     fn warn(&self, _text: &str) {}
 
+    /// Like [`Frontend::warn`], for an output that may be the wrong one.
+    fn doubt(&self, _action: &ActionId, text: &str) {
+        self.warn(text);
+    }
+
     /// Runs the recipe of a missing compiler, if the user agrees.
     #[doc(hidden)]
     fn offer(&self, _recipe: &super::recipes::Recipe) {}

@@ -57,8 +57,11 @@ impl InstallPlan {
         self.candidates.iter().map(|(name, candidate)| {
             let old = self.installed.get(name);
 
-            let is_implied =
-                |it: &Permission| it.is_current_directory() || candidate.implied.contains(it);
+            let is_implied = |it: &Permission| {
+                it.is_current_directory()
+                    || *it == Permission::Env("HOME".into())
+                    || candidate.implied.contains(it)
+            };
             let is_new = |it: &&Permission| {
                 !is_implied(it) && old.is_none_or(|old| !old.access.contains(it))
             };
@@ -91,7 +94,21 @@ impl Machine {
         for attribute in &request.attributes {
             let candidate = self.requested_candidate(request, attribute)?;
             let name = request.command_name(&candidate, &installed, self.group()?.is_some())?;
-            candidate.add_to(&mut candidates, name)?;
+            candidate.add_to(&mut candidates, name.clone())?;
+            if let Some(other) =
+                find_command(name.as_str()).filter(|_| !installed.contains_key(&name))
+            {
+                let about = candidates[&name]
+                    .root()
+                    .description
+                    .iter()
+                    .flat_map(|it| ": ".chars().chain(it.chars()));
+                self.frontend.warn(&format!(
+                    "`{name}` can hide `{}` from you and from other programs, unless you add `--as`. The package is `{attribute}`{}",
+                    other.display(),
+                    String::from_iter(about.take(DESCRIPTION_CHARS_MAX)),
+                ));
+            }
         }
         Ok(InstallPlan { installed, candidates })
     }
@@ -144,7 +161,10 @@ impl Machine {
     /// Switches to a new generation with the programs of a plan, and grants all their permissions.
     pub fn install(&self, plan: InstallPlan, options: &BuildOptions) -> Result<Switch> {
         let (_store, programs) = self.build_programs(plan.candidates, options)?;
-        Ok(self.profile()?.install(&plan.installed, programs)?)
+        let profile = self.profile()?;
+        let switch = profile.install(&plan.installed, programs)?;
+        profile.remember_cache(self.cache().directory());
+        Ok(switch)
     }
 
     /// Like [`Machine::install`], but returns a directory of commands that lasts while the file is

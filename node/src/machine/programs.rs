@@ -67,6 +67,7 @@ impl Machine {
         {
             self.notify(Event::Alarm { action, verdict });
         }
+        self.report_provenance(store, &judged)?;
         let Some(outputs) = &judged.outputs else {
             let is_disputed =
                 judged.open_verdicts().values().any(|v| matches!(v.outcome, Outcome::Disputed));

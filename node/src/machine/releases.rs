@@ -174,6 +174,7 @@ impl Machine {
         {
             found.check_output(choose_output(outputs, root.output.as_ref())?)?;
         }
+        self.report_dissent(&resolution);
         let reproducers = release::reproducers(&trust, evaluation, root, &found.package()?.output)?;
         Ok(Judged { resolution, reproducers })
     }

@@ -34,7 +34,7 @@ link() {
     case "$previous $argument" in
       '-z stack-size='* | '-z muldefs') set -- "$@" -z "$argument" ;;
       -z\ * | -rpath\ * | -rpath-link\ * | *\ -z | *\ -rpath* | *\ --*as-needed | *\ --start-group | *\ --end-group | *\ -E) ;;
-      *\ --no-undefined | *\ --hash-style=*) ;;
+      *\ --no-undefined | *\ --hash-style=* | *\ -B[sd]* | *\ --sort-common* | *\ --*able-new-dtags | *\ --eh-frame-hdr) ;;
       *\ -l*)
         for directory in $directories; do
           [ ! -f "$directory/lib${argument#-l}.so" ] || argument=$directory/lib${argument#-l}.so
@@ -79,6 +79,7 @@ strip() {
 
 case ${0##*/} in
   cc | gcc | clang) flags=$c_flags ;;
+  c99) flags=$c_flags && set -- -std=c99 "$@" ;;
   cpp) flags=$c_flags && set -- -E -xc "${@:--}" ;;
   *++) flags=$cxx_flags && set -- --driver-mode=g++ -nostdlib++ "$@" ;;
   ld) link "$@"; exit ;;
@@ -90,7 +91,8 @@ last=link sources=0 has_input=
 for argument; do
   shift
   case $argument in
-    -f[pP][iI][cCeE] | -pie | -pthread | -march=native | -mtune=*) continue ;;
+    -f[pP][iI][cCeE] | -pie | -pthread | -march=* | -mtune=* | -m32 | -m64 | -fcf-protection* | -fcommon) continue ;;
+    -mfpmath=* | -mbranch-protection=* | -m*omit-leaf-frame-pointer) continue ;;
     -I/usr/local/*) argument=-I/out${argument#-I/usr/local} ;;
     /usr/local/*) argument=/out${argument#/usr/local} ;;
   esac

@@ -9,9 +9,13 @@
 #define WEAK __attribute__((weak))
 #define FAIL(error) { return errno = error, -1; }
 
-WEAK int vfork(void) FAIL(ENOSYS)
-WEAK int execlp(const char *file, const char *argument, ...) FAIL(ENOSYS)
-WEAK int execve(const char *path, char *const *arguments, char *const *variables) FAIL(ENOSYS)
+// The frozen layer lacks this function.
+WEAK void __assize_miss_command(void);
+#define REFUSE { if (__assize_miss_command) __assize_miss_command(); FAIL(ENOSYS) }
+
+WEAK int vfork(void) REFUSE
+WEAK int execlp(const char *file, const char *argument, ...) REFUSE
+WEAK int execve(const char *path, char *const *arguments, char *const *variables) REFUSE
 WEAK int waitpid(int process, int *status, int options) FAIL(ECHILD)
 WEAK int wait(int *status) { return waitpid(-1, status, 0); }
 WEAK int getppid(void) { return 1; }

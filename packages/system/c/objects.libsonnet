@@ -21,4 +21,5 @@ function(cc, largeBuffers=true)
     cc.library({ name: 'system', objects: std.map(object, ['files', 'signals', 'temporary', 'time']) }) {
       object:: self.library,
     },
+    wrapping('refused', ['getenv']),
   ] + if largeBuffers then [wrapping('buffers', ['__fdopen', 'fclose', 'fdopen'])] else []

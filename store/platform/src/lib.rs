@@ -3,6 +3,8 @@
 //! The modules name operations by their purpose. `unix` and `windows` implement the same functions,
 //! and `unix` documents them.
 
+#[doc(hidden)]
+pub mod acl;
 pub mod confine;
 pub mod files;
 pub mod host;

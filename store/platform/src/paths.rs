@@ -17,6 +17,9 @@ pub const SETTINGS_IN_HOME: &[&str] = cfg_select! { windows => &["AppData", "Doc
 /// The directories in which shells name open files.
 pub const DESCRIPTORS: [&str; 2] = ["/dev/fd", "/proc/self/fd"];
 
+/// The directory that describes the calling process on Linux.
+pub const OWN_PROCESS: &str = "/proc/self";
+
 /// The extensions that make a file executable, whatever its mode is.
 const EXECUTABLE: &[&str] = cfg_select! { windows => &["bat", "cmd", "com", "dll", "exe", "js", "jse", "lnk", "msc", "ps1", "vbe", "vbs", "wsf", "wsh"], _ => &[] };
 

@@ -7,7 +7,7 @@ use std::{
     process::{Command, Output},
 };
 
-use platform::paths::Real as _;
+use platform::paths::{Real as _, folded};
 use platform::{host::USES_CRLF, trees::HAS_MODES};
 use store::Conversion;
 
@@ -33,6 +33,8 @@ impl Gap {
 #[derive(Default)]
 pub(super) struct Listing {
     tracked: BTreeSet<PathBuf>,
+    /// The tracked files again, if Git ignores letter case. It then lists a file by its old name.
+    folded: BTreeSet<PathBuf>,
     untracked: BTreeSet<PathBuf>,
     /// The inner repositories that Git cannot read. All their files count as untracked.
     unreadable: Vec<PathBuf>,
@@ -66,11 +68,13 @@ impl Listing {
             }
             if *tag == b'?' { &mut listing.untracked } else { &mut listing.tracked }
                 .insert(path.clone());
+            listing.folded.extend((settings.ignores_case && *tag != b'?').then(|| folded(&path)));
             let is_inner = |it: PathBuf| it == path && it != directory;
             if path.join(".git").exists() && path.real().is_ok_and(is_inner) {
                 let mut submodule =
                     Self::of(&path).unwrap_or(Self { unreadable: vec![path], ..Self::default() });
                 listing.unreadable.append(&mut submodule.unreadable);
+                listing.folded.append(&mut submodule.folded);
                 listing.tracked.append(&mut submodule.tracked);
                 listing.conversions.append(&mut submodule.conversions);
                 listing.absent.append(&mut submodule.absent);
@@ -86,7 +90,7 @@ impl Listing {
     }
 
     pub(super) fn tracks(&self, path: &Path) -> bool {
-        has_below(&self.tracked, path)
+        has_below(&self.tracked, path) || has_below(&self.folded, &folded(path))
     }
 
     pub(super) fn has_untracked(&self, path: &Path) -> bool {
@@ -97,6 +101,7 @@ impl Listing {
 /// The settings with which a clean checkout differs from its index.
 #[derive(Default)]
 struct Settings {
+    ignores_case: bool,
     lacks_modes: bool,
     lacks_symlinks: bool,
     all_crlf: bool,
@@ -105,7 +110,7 @@ struct Settings {
 
 impl Settings {
     fn of(directory: &Path) -> Self {
-        let names = r"^core\.(filemode|symlinks|autocrlf|eol)$";
+        let names = r"^core\.(ignorecase|filemode|symlinks|autocrlf|eol)$";
         let found = git(directory, &["config", "--get-regexp", names])
             .map(|it| it.stdout)
             .unwrap_or_default();
@@ -114,6 +119,7 @@ impl Settings {
             let (name, value) = line.split_once(' ').unwrap_or((line, "true"));
             let is_off = ["false", "no", "off", "0", ""].contains(&value);
             match name {
+                "core.ignorecase" => settings.ignores_case = !is_off,
                 "core.filemode" => settings.lacks_modes = is_off,
                 "core.symlinks" => settings.lacks_symlinks = is_off,
                 "core.autocrlf" => settings.all_crlf = !is_off,
@@ -174,7 +180,8 @@ fn git(directory: &Path, args: &[&str]) -> Option<Output> {
     // A foreign repository could name any command as its monitor. Without one, listing is safe
     // even if another user owns the files, as in a container.
     git.args(["-c", "core.fsmonitor=", "-c", "safe.directory=*", "-c", "protocol.allow=never"]);
-    git.args(args);
+    // On macOS, Git would list another Unicode form of a name than the disk has.
+    git.args(["-c", "core.precomposeunicode=false"]).args(args);
     // Git sets these for its hooks.
     for name in ["GIT_DIR", "GIT_WORK_TREE", "GIT_INDEX_FILE"] {
         git.env_remove(name);

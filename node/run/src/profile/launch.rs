@@ -11,7 +11,7 @@ use std::{
 use access::{Permission, expand};
 use exec::{Limits, ModuleError, Modules, Tier};
 use local::cache::Cache;
-use platform::paths::{Real as _, from_program, is_local, respell_argument, to_program};
+use platform::paths::{NOWHERE, Real as _, from_program, is_local, respell_argument, to_program};
 
 use protocol::id::NarHash;
 use store::{Archive, roots};
@@ -20,7 +20,9 @@ use super::{
     Installed, Profile,
     variables::{self, Variables},
 };
-use crate::{Ambiguous, Event, Grants, Rule, RunError, View, program, signals::Signals};
+use crate::{
+    Ambiguous, Event, Grants, Rule, RunError, View, program, script::Script, signals::Signals,
+};
 
 /// The reason why an installed program cannot start.
 #[derive(Debug, thiserror::Error)]
@@ -49,6 +51,7 @@ pub struct Launch {
 
 impl Launch {
     /// Like [`crate::run`], but the program also gets the signals of this process, and can die of one.
+    /// The exit code 0 becomes 74 if a refusal may have cost data.
     pub async fn run(
         self,
         compiled: &Path,
@@ -58,12 +61,18 @@ impl Launch {
         signals.watch(move || view.clean_up()).map_err(|e| RunError::Start(e.to_string()))?;
         let ended =
             crate::run_with(compiled, self.grants, self.args, signals, Box::new(on_event)).await;
+        ended.iter().for_each(|_| self.view.finish());
         self.view.clean_up();
-        ended
+        ended.map(|code| self.view.exit_code(code))
     }
 }
 
 impl Profile {
+    /// Like [`Profile::code`], but never compiles.
+    pub fn cached_code(&self, cache: &Cache, program: &Installed) -> Option<PathBuf> {
+        Modules::new(cache, &self.executable).cached(&program.module)
+    }
+
     /// Returns the path to a program's machine code. Recompiles the program if the code is missing
     /// or was built by a different engine version. `compiling` receives the progress as a
     /// percentage.
@@ -116,7 +125,8 @@ impl Profile {
         mut args: Vec<OsString>,
         hidden: &[PathBuf],
     ) -> Result<Launch, LaunchError> {
-        let current = env::current_dir().map_err(LaunchError::Directory)?;
+        // A filter needs no directory, and a deleted one has no path.
+        let current = env::current_dir().unwrap_or_else(|_| Path::new(NOWHERE).join("deleted"));
         let current = current.real().unwrap_or(current);
         if !is_local(&current) {
             return Err(LaunchError::Directory(io::Error::other(
@@ -130,35 +140,24 @@ impl Profile {
             &[hidden, &[self.executable_link()]].concat(),
         );
         view.record_links_in(self.directory.join("links"));
+        view.record_outputs_in((cache.clone(), program.module.to_string()));
+        let is_trusted = program.access.contains(&Permission::everything());
         let all: Variables = env::vars_os()
             .filter_map(|(name, value)| name.into_string().ok().zip(value.into_string().ok()))
             .collect();
         let preset = program.wrapper.as_ref().map(|it| it.env.clone()).unwrap_or_default();
-        let mut chosen = variables::select(&all, &preset, &args);
-        chosen.extend(
-            view.add_temporary()
-                .map(|it| ("TMPDIR".into(), to_program(&it).to_string_lossy().into())),
-        );
+        let mut chosen = variables::select(&all, &preset, &args, is_trusted);
+        if is_trusted {
+            view.add_everything();
+        } else if let Some(directory) = view.add_temporary() {
+            chosen.insert("TMPDIR".into(), to_program(&directory).to_string_lossy().into());
+        }
         let mut grants = Grants { memory: program.memory, ..Grants::default() };
         for permission in &program.access {
             match permission {
                 _ if let Some(pattern) = permission.settings() => view.add_settings(pattern),
-                Permission::Read(path) | Permission::Write(path) => {
-                    // Another separator could hide a `..` from the checks of a permission.
-                    let plain = from_program(path.as_bytes())
-                        .filter(|it| to_program(it).as_os_str() == path.as_str());
-                    let Some(path) =
-                        plain.and_then(|it| expand(it.to_str()?, user_home.as_deref()))
-                    else {
-                        continue;
-                    };
-                    let writable = matches!(permission, Permission::Write(_));
-                    if let Some(parent) = path.parent().filter(|_| writable) {
-                        // If this fails, the program gets an error when it uses the path.
-                        let _ = fs::create_dir_all(parent);
-                    }
-                    view.add_path(&path, writable);
-                }
+                Permission::Read(path) => grant(&mut view, path, false, user_home.as_deref()),
+                Permission::Write(path) => grant(&mut view, path, true, user_home.as_deref()),
                 // The caller's own `PWD` may be missing, or out of date.
                 Permission::Env(name) if permission.is_current_directory() => {
                     chosen.insert(name.clone(), to_program(&current).to_string_lossy().into());
@@ -171,9 +170,17 @@ impl Profile {
                 Permission::Connect(to) => grants.network.push(Rule::Connect(to.clone())),
             }
         }
+        if chosen.contains_key("HOME") {
+            view.show_home();
+        }
         view.add_any_arguments(&args);
-        let is_withheld = |name: &String| all.contains_key(name) && !chosen.contains_key(name);
-        let withheld = variables::in_script(&args).into_iter().filter(is_withheld).collect();
+        let withheld =
+            all.into_keys().filter(|it| !chosen.contains_key(it) && variables::can_be_granted(it));
+        view.add_script(Script::new(&args, withheld.collect()));
+        for code in args.iter().skip(1).filter(|it| view.script.takes_as_code(it)) {
+            view.refuse_variables(view.script.in_code(code.as_encoded_bytes(), true));
+        }
+        let withheld = view.missed().variables.into_iter().collect();
         grants.env = chosen.into_iter().collect();
         args.iter_mut().skip(1).for_each(respell_argument);
         grants.args = args.iter().map(|it| it.to_string_lossy().into()).collect();
@@ -189,4 +196,16 @@ impl Profile {
         grants.view = Some(view.clone());
         Ok(Launch { view, withheld, grants, args })
     }
+}
+
+/// Grants the path of a permission.
+fn grant(view: &mut View, path: &str, writable: bool, user_home: Option<&Path>) {
+    // Another separator could hide a `..` from the checks of a permission.
+    let plain = from_program(path.as_bytes()).filter(|it| to_program(it).as_os_str() == path);
+    let Some(path) = plain.and_then(|it| expand(it.to_str()?, user_home)) else { return };
+    if let Some(parent) = path.parent().filter(|_| writable) {
+        // If this fails, the program gets an error when it uses the path.
+        let _ = fs::create_dir_all(parent);
+    }
+    view.add_path(&path, writable);
 }

@@ -10,12 +10,26 @@ use platform::shell::{HAS_SCRIPTS, executable_name, quote, search_path};
 use protocol::name::Name;
 
 use super::{CURRENT, LAUNCH, MANIFEST, Profile, ProfileError, TEMPORARY, create, failed, sync};
-use crate::resolve::trace;
+use crate::resolve::{PATH_BYTES_MAX, trace};
+
+const CACHE: &str = "cache";
 
 impl Profile {
     /// Returns the symlink through which all launchers start Assize.
     pub(super) fn executable_link(&self) -> PathBuf {
         self.directory.join("assize")
+    }
+
+    /// Returns the cache that has the machine code of the last installation.
+    pub fn last_cache(&self) -> Option<PathBuf> {
+        let text =
+            local::document::read(&self.directory.join(CACHE), PATH_BYTES_MAX as u64).ok()??;
+        Some(PathBuf::from(text)).filter(|it| it.is_absolute() && it.is_dir())
+    }
+
+    /// Sets [`Profile::last_cache`], if possible.
+    pub fn remember_cache(&self, cache: &Path) {
+        let _ = fs::write(self.directory.join(CACHE), cache.as_os_str().as_encoded_bytes());
     }
 
     /// Returns `true` if the launcher of an installed command would start Assize.

@@ -3,10 +3,10 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     ffi::OsString,
-    fs::File,
-    io::Read as _,
     path::Path,
 };
+
+use crate::script::mentions;
 
 pub(super) type Variables = BTreeMap<String, String>;
 
@@ -34,16 +34,14 @@ const SECRET: [&str; 12] = [
     "URL",
 ];
 
-/// Interpreters, with the extensions of their scripts.
-const SCRIPTS: [(&str, &str); 5] =
-    [("lua", "lua"), ("perl", "pl"), ("python", "py"), ("qjs", "js"), ("ruby", "rb")];
-
-/// Maximum number of bytes of a script that are searched for variables.
-const SCRIPT_BYTES_MAX: u64 = 1 << 20;
-
 /// `args` begins with the name of the command. The package's own variables, in `preset`, are
 /// replaced only if an argument names them.
-pub(super) fn select(all: &Variables, preset: &Variables, args: &[OsString]) -> Variables {
+pub(super) fn select(
+    all: &Variables,
+    preset: &Variables,
+    args: &[OsString],
+    is_trusted: bool,
+) -> Variables {
     let command = args.first().map(|it| it.to_string_lossy().to_uppercase().replace('-', "_"));
     let is_own = |name: &str| {
         let rest = command.as_ref().and_then(|it| name.strip_prefix(it));
@@ -60,7 +58,8 @@ pub(super) fn select(all: &Variables, preset: &Variables, args: &[OsString]) -> 
     }
     let mut chosen = all.clone();
     chosen.retain(|name, _| {
-        COMMON.contains(&name.as_str())
+        is_trusted && can_be_granted(name)
+            || COMMON.contains(&name.as_str())
             || name.starts_with("LC_")
             || is_own(name)
             || named.contains(name.as_str())
@@ -79,41 +78,9 @@ pub(super) fn select(all: &Variables, preset: &Variables, args: &[OsString]) -> 
     chosen
 }
 
-/// Returns the variables that the script in the arguments reads. They are not granted, because the
-/// program may have written the script.
-pub(super) fn in_script(args: &[OsString]) -> BTreeSet<String> {
-    let extension =
-        SCRIPTS.iter().find(|(name, _)| args.first().is_some_and(|it| it == name)).map(|it| it.1);
-    let is_script = |pair: &&[OsString]| {
-        let own = Path::new(&pair[1]).extension();
-        pair[0] == "-f"
-            || pair[0] == "--from-file"
-            || own.is_some_and(|it| it == args[0] || it.to_str() == extension)
-    };
-    let path =
-        args.windows(2).find(is_script).map(|pair| Path::new(&pair[1])).filter(|it| it.is_file());
-    let mut text = String::new();
-    // The program reports a script that cannot be read.
-    let _ = path.map(|it| File::open(it)?.take(SCRIPT_BYTES_MAX).read_to_string(&mut text));
-    mentions(&text).map(Into::into).collect()
-}
-
-/// Returns the names in forms such as `env.A`, `$ENV{A}`, `ENVIRON["A"]` and `os.getenv('A')`.
-fn mentions(code: &str) -> impl Iterator<Item = &str> {
-    let is_word = |c: char| c.is_ascii_alphanumeric() || c == '_';
-    let places = ["env", "ENV", "environ", "ENVIRON", "getenv"]
-        .into_iter()
-        .flat_map(|it| code.match_indices(it));
-    places.filter_map(move |(at, word)| {
-        let (before, after) = (&code[..at], &code[at + word.len()..]);
-        // `.env.A` is a field of jq's input, or the name of a file.
-        let is_field = word.len() == 3 && before.ends_with('.') && !before.ends_with("process.");
-        let after = [".get(", ".fetch(", ".", "|.", " | .", "[", "{", "(", "\"", "'"]
-            .iter()
-            .find_map(|it| after.strip_prefix(it))?;
-        let name = after.trim_start_matches([' ', '"', '\'']).split(|c| !is_word(c)).next();
-        name.filter(|_| !is_field && !before.ends_with(is_word))
-    })
+/// `PWD` is a package's choice, because it changes the paths that a program passes.
+pub(super) fn can_be_granted(name: &str) -> bool {
+    !name.starts_with("ASSIZE_") && name != "PWD"
 }
 
 #[cfg(test)]
@@ -123,7 +90,7 @@ mod tests {
     fn selected(set: &[(&str, &str)], args: &[&str]) -> String {
         let all = set.iter().map(|(name, value)| (name.to_string(), value.to_string())).collect();
         let args: Vec<_> = args.iter().map(Into::into).collect();
-        select(&all, &[("X_OWN".into(), String::new())].into(), &args)
+        select(&all, &[("X_OWN".into(), String::new())].into(), &args, false)
             .iter()
             .map(|(name, value)| format!("{name}={value} "))
             .collect()

@@ -21,8 +21,19 @@ impl Call<'_> {
             return self.receive(fd, vectors, count, 0, to);
         }
         self.guest.wait_for(it, PollFlags::IN)?;
+        let view = self.guest.view.as_ref().filter(|view| fd == 0 && view.script.is_piped);
+        let code = &mut self.guest.piped_script;
         self.memory.fill(vectors, count, to, |all: &mut [IoSliceMut<'_>]| {
-            retry_on_intr(|| io::readv(&it.fd, all))
+            let len = retry_on_intr(|| io::readv(&it.fd, all))?;
+            if let Some(view) = view {
+                let room = crate::script::BYTES_MAX - code.len();
+                code.extend(all.iter().flat_map(|it| it.iter()).take(len.min(room)));
+                // An interpreter reads its whole script before it runs any of it.
+                if len == 0 {
+                    view.refuse_variables(view.script.in_code(&std::mem::take(code), true));
+                }
+            }
+            Ok(len)
         })
     }
 

@@ -20,6 +20,10 @@ impl Call<'_> {
     ) -> Result<()> {
         let directory = self.guest.descriptors.get_mut(fd)?;
         let passage = match (&directory.role, &self.guest.view) {
+            (Role::File { path, .. }, Some(view)) => {
+                view.note_listing(path);
+                None
+            }
             (Role::File { .. } | Role::Root, _) => None,
             (Role::Passage(path), Some(view)) if view.lists_settings(path) => Some((path, view)),
             (Role::Passage(path), Some(view)) => return Err(view.refuse_listing(path)),

@@ -99,6 +99,12 @@ impl Guest {
         purpose: Use,
         action: impl Fn(&mut Self, Target) -> Result<T>,
     ) -> Result<T> {
+        let action = |guest: &mut Self, target: Target| {
+            if let (Some(view), Target::File { path, .. }) = (&guest.view, &target) {
+                view.note_module(path);
+            }
+            action(guest, target)
+        };
         let guess = match (&self.descriptors.get(name.fd)?.role, &self.view) {
             _ if purpose.changes() => None,
             (Role::Root, Some(view)) => view.shortcut(None, &name.text),

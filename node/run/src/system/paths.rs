@@ -94,9 +94,7 @@ impl Call<'_> {
         let new = self.guest.entry(&names[1], Use::Move)?;
         names.iter().try_for_each(|name| check_slash(name, &old))?;
         self.guest.view.iter().try_for_each(|it| it.check_rename(&old.path, &new.path))?;
-        if self.guest.created.remove(&old.path) {
-            plain::inherit_mode(&old, &new);
-        }
+        self.guest.keep_permissions(&old, &new);
         // A name that differs only in case resolves to the old one.
         let respelled = names[1].text.file_name().filter(|it| {
             old.path == new.path && folded(it.as_ref()) == folded(new.name().as_ref())
@@ -183,6 +181,19 @@ fn check_slash(name: &Name, entry: &Entry) -> Result<()> {
 }
 
 impl Guest {
+    /// Gives a new file the permissions that its program cannot copy from the one that it replaces.
+    fn keep_permissions(&mut self, old: &Entry, new: &Entry) {
+        if !self.created.remove(&old.path) {
+            self.moved = Some((old.path.clone(), new.path.clone()));
+            return;
+        }
+        if !self.is_greeted {
+            plain::inherit_mode(old, new);
+        }
+        let backup = self.moved.take().filter(|(from, _)| *from == new.path);
+        plain::inherit_acl(&old.path, backup.as_ref().map_or(&new.path, |(_, to)| to));
+    }
+
     /// Many programs pass `/tmp` to `mkstemp`, whatever `TMPDIR` is.
     fn allow_private(&self, name: &Name) {
         let is_private = self.creation_mode.is_some_and(|it| Mode::RWXU.contains(it));
@@ -203,7 +214,7 @@ impl Guest {
                 if !self.is_greeted && access == OFlags::RDWR {
                     plain::check_unlocked(&path, &self.directory_locks)?;
                 }
-                let is_new = !self.is_greeted && flags.contains(OFlags::CREATE) && !path.exists();
+                let is_new = flags.contains(OFlags::CREATE) && !path.exists();
                 let fd = open_exactly(
                     &path,
                     flags | access,

@@ -77,6 +77,16 @@ pub(super) fn inherit_mode(new: &Entry, replaced: &Entry) {
     }
 }
 
+/// Does the same for the ACL, unless the program has chosen another mode.
+pub(super) fn inherit_acl(new: &Path, replaced: &Path) {
+    let mode = |path: &Path| lstat(path).map(|it| it.st_mode);
+    if mode(new) == mode(replaced)
+        && let [Ok(from), Ok(to)] = [replaced, new].map(|it| open(it, false))
+    {
+        platform::acl::copy(&from, &to);
+    }
+}
+
 fn open(path: &Path, writes: bool) -> Result<File, Errno> {
     open_exactly(path, access(true, writes) | OFlags::NONBLOCK, Mode::empty()).and_then(into_file)
 }

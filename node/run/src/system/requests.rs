@@ -43,6 +43,8 @@ impl Call<'_> {
             Self::alarm,
             Self::directory_path,
             Self::next_signal,
+            Self::miss_variable,
+            Self::miss_command,
         ];
         let mut words = self.memory.words(at)?.map(u64::cast_signed);
         handlers.get(number as usize).ok_or(Errno::NOTSUP)?(self, &mut words)?;
@@ -55,6 +57,20 @@ impl Call<'_> {
             view.know_directory();
         }
         (self.guest.is_greeted, *version) = (true, VERSION);
+        Ok(())
+    }
+
+    fn miss_variable(&mut self, &mut [at, len, ..]: &mut Words) -> Result<()> {
+        let name = self.memory.path(at as u32, len as u32)?;
+        self.guest
+            .view
+            .iter()
+            .for_each(|it| it.refuse_variables(it.script.asked(&name.to_string_lossy())));
+        Ok(())
+    }
+
+    fn miss_command(&mut self, _: &mut Words) -> Result<()> {
+        self.guest.view.iter().for_each(|it| it.refuse_command());
         Ok(())
     }
 

@@ -9,7 +9,10 @@ use std::{
 use platform::paths;
 
 use super::{Ambiguous, Stream, View, scratch::stem, stdio_number};
-use crate::resolve::trace;
+use crate::{
+    resolve::{resolve, trace},
+    script::Script,
+};
 
 /// Returns the arguments that may be paths, including those in `--name=PATH` and `-oPATH`. Skips the
 /// program name and arguments such as `/` and `..`, which are often separators or filters.
@@ -28,6 +31,19 @@ pub(crate) fn paths_in(args: &[impl AsRef<OsStr>]) -> impl Iterator<Item = &Path
         .filter_map(paths::from_argument)
 }
 
+/// Returns the operands of arguments such as `.backup ../copy.db`, which database shells take.
+fn paths_in_commands(args: &[impl AsRef<OsStr>]) -> impl Iterator<Item = &Path> {
+    let operands = args.iter().skip(1).filter_map(|arg| {
+        let (command, rest) = arg.as_ref().to_str()?.strip_prefix('.')?.split_once(' ')?;
+        // A program could create a file with such a name, and wait for a glob to match it.
+        (command.bytes().all(|it| it.is_ascii_lowercase())
+            && fs::symlink_metadata(arg.as_ref()).is_err())
+        .then_some(rest)
+    });
+    let words = operands.flat_map(str::split_whitespace).map(|it| it.trim_matches(['"', '\'']));
+    words.filter_map(|it| paths::from_argument(it.as_bytes())).filter(|it| !it.is_dir())
+}
+
 fn is_separator(byte: &u8) -> bool {
     std::path::is_separator(char::from(*byte))
 }
@@ -37,6 +53,7 @@ impl View {
     /// on every run.
     pub fn add_path(&mut self, path: &Path, writable: bool) {
         self.spellings.add(path);
+        self.about_machine.extend(path.starts_with("/proc").then(|| path.into()));
         if let Some((resolved, visited)) = trace(path) {
             self.lasting.extend(visited.iter().cloned());
             // The user agreed to the path, not to the target of a symlink in some checkout.
@@ -64,16 +81,50 @@ impl View {
                 || it.starts_with("..") && it.as_os_str().as_encoded_bytes().contains(&b'*')
         };
         self.names_ancestor = args.iter().any(|it| is_ancestor(it.as_ref().as_ref()));
-        for argument in paths_in(args) {
+        self.command_line =
+            Vec::from_iter(args.iter().map(|it| it.as_ref().to_string_lossy())).join(" ");
+        let resolves = |it: &Path, test: &dyn Fn(&Path) -> bool| {
+            trace(&self.current.join(it)).is_some_and(|(end, _)| test(&end))
+        };
+        let parents = args.iter().map(|it| Path::new(it.as_ref())).filter(|it| {
+            it.iter().all(|name| name == "..")
+                && it.ends_with("..")
+                && resolves(it, &|end| self.may_be_project(end))
+        });
+        let words = paths_in_commands(args)
+            .filter(|it| resolves(it, &|end| !end.ancestors().any(|at| self.is_dotfile(at))));
+        for argument in Vec::from_iter(paths_in(args).chain(parents).chain(words)) {
             self.spellings.add_argument(argument, &self.current);
             let path = self.current.join(argument);
-            // A bare word such as `.config` is more likely to be a filter expression than a request
-            // to grant `~/.config`.
+            // A bare word such as `.profile` or `..` may be a filter expression, so it grants little.
             let is_word = !argument.as_os_str().as_encoded_bytes().iter().any(is_separator);
-            if !(is_word && self.is_dotfile(&path)) {
+            let is_parent = argument == "..";
+            if !(is_word && (is_parent || self.is_dotfile(&path))) {
                 self.add_argument(path);
+            } else if (is_parent || path.is_file())
+                && let Some((end, visited)) = trace(&path)
+                && !self.misleads(&visited)
+            {
+                self.grant(&end, visited, false);
             }
         }
+    }
+
+    /// Returns `false` for a directory that has the files of many projects.
+    fn may_be_project(&self, directory: &Path) -> bool {
+        let temporary = trace("/tmp".as_ref()).map(|(it, _)| it);
+        let mut shared = self.user_home.iter().chain(&temporary);
+        directory.parent().is_some()
+            && !shared.any(|it| self.by_any_name(directory, |top| it.starts_with(top)))
+    }
+
+    /// Lets an interpreter read the modules of its script. Call this after the arguments are added.
+    pub(crate) fn add_script(&mut self, script: Script) {
+        let is_granted = script.path.as_ref().is_some_and(|it| self.access(it).is_some());
+        self.modules =
+            script.directory().filter(|it| is_granted && self.may_be_project(it)).map(Into::into);
+        script.path.iter().for_each(|it| self.refuse_variables(script.in_file(it)));
+        self.script = script;
     }
 
     fn add_argument(&mut self, path: PathBuf) {
@@ -84,15 +135,14 @@ impl View {
         let Some((resolved, visited)) = trace(&path) else { return };
         let is_descriptor =
             paths::DESCRIPTORS.map(|it| Some(Path::new(it))).contains(&path.parent());
-        // An attacker may have put a harmless-looking symlink into a checkout.
-        let is_local =
-            |at: &&PathBuf| !is_descriptor && at.starts_with(&self.current) && at.is_symlink();
-        let local: Vec<_> = visited.iter().filter(is_local).collect();
+        self.about_machine.extend(path.starts_with("/proc").then(|| path.clone()));
+        let is_suspect = |at: &&PathBuf| !is_descriptor && self.is_suspect_link(at, &resolved);
+        let suspects: Vec<_> = visited.iter().filter(is_suspect).collect();
         if !is_descriptor && self.misleads(&visited) {
             return;
         }
-        if !local.is_empty() {
-            let writable = local.iter().all(|link| link.is_dir());
+        if !suspects.is_empty() {
+            let writable = suspects.iter().all(|link| link.is_dir());
             let is_too_wide =
                 self.user_home.iter().chain([&self.current]).any(|it| it.starts_with(&resolved));
             let is_ordinary =
@@ -105,6 +155,13 @@ impl View {
             self.streams.insert(path, stream);
         } else if !is_descriptor {
             self.grant_named(&resolved, visited, true);
+            // An editor reads the symlink, or replaces it.
+            if path.is_symlink()
+                && resolved.is_file()
+                && let Ok(link) = resolve(&path, false, |_| true)
+            {
+                self.grant_named(&link, Vec::new(), true);
+            }
         }
     }
 

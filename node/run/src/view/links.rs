@@ -12,6 +12,7 @@ use std::{
 use platform::posix::io::{Errno, Result};
 
 use super::View;
+use crate::resolve::trace;
 
 impl View {
     /// Lets the program create symlinks, and records them in `directory`.
@@ -35,18 +36,19 @@ impl View {
         Some(self.link_records.as_ref()?.join(blake3::hash(&identity.concat()).to_hex().as_str()))
     }
 
+    fn record_link(&self, link: &Path) -> io::Result<()> {
+        self.link_records.iter().try_for_each(fs::create_dir_all)?;
+        fs::write(self.record_of(link).ok_or(Errno::PERM)?, "")
+    }
+
     /// Records a symlink, or all symlinks in a directory.
     pub(crate) fn record_links(&self, top: &Path) -> Result<()> {
         let mut pending = vec![top.to_owned()];
         let mut walk = || -> io::Result<()> {
             while let Some(path) = pending.pop() {
                 match fs::read_link(&path) {
-                    // A link to a neighbour stays in its area.
-                    Ok(target) if target.file_name() == Some(target.as_os_str()) => {}
-                    Ok(_) => {
-                        self.link_records.iter().try_for_each(fs::create_dir_all)?;
-                        fs::write(self.record_of(&path).ok_or(Errno::PERM)?, "")?;
-                    }
+                    Ok(target) if is_neighbour(&path, &target) => {}
+                    Ok(_) => self.record_link(&path)?,
                     Err(_) => {
                         for entry in fs::read_dir(path)? {
                             let entry = entry?;
@@ -65,6 +67,22 @@ impl View {
     /// Returns `true` for a symlink that someone other than the user may have created.
     pub(super) fn is_untrusted_link(&self, path: &Path) -> bool {
         !self.fixed.contains(path) && !self.is_dotfile(path) && path.is_symlink()
+    }
+
+    /// Returns `true` for a symlink that an attacker may have put into a checkout, so that a
+    /// harmless name leads to `end`.
+    pub(super) fn is_suspect_link(&self, link: &Path, end: &Path) -> bool {
+        if !link.is_symlink() || self.is_dotfile(link) {
+            return false;
+        }
+        let has_home = self.user_home.as_ref().is_some_and(|it| it.starts_with(end));
+        let is_own = self.is_fixed(link)
+            || link.starts_with("/dev")
+            || link.ancestors().any(|at| {
+                self.is_dotfile(at) && (at.ends_with(".config") || link.parent() == Some(at))
+            });
+        let leaves = link.parent().is_some_and(|it| !end.starts_with(it));
+        link.starts_with(&self.current) || leaves && !is_own && (has_home || !link.is_dir())
     }
 
     /// Returns `true` if a path leads through a program's symlink, or enters a dotfile only because
@@ -87,7 +105,7 @@ impl View {
 
     pub(crate) fn check_symlink(&self, link: &Path) -> Result<()> {
         let is_refused =
-            self.area(link).is_none() || self.lasting.contains(link) || self.fixed.contains(link);
+            self.area(link).is_none() || self.lasting.contains(link) || self.is_fixed(link);
         if is_refused { Err(Errno::PERM) } else { Ok(()) }
     }
 
@@ -106,13 +124,24 @@ impl View {
         let stays = old.parent() == new.parent()
             || self.area(old).is_some_and(|it| Some(it) == self.area(new));
         match fs::read_link(old) {
-            Ok(_) if stays => self.check_symlink(new)?,
-            Err(_) if !old.is_dir() => return Ok(()),
+            Ok(target) if stays && is_neighbour(new, &target) => self.check_symlink(new),
+            Ok(_) if stays => {
+                self.check_symlink(new)?;
+                self.record_link(old).map_err(|_| Errno::PERM)
+            }
+            Err(_) if !old.is_dir() => Ok(()),
             // After this error, programs copy instead.
-            Err(_) if !stays => return Err(Errno::XDEV),
-            Err(_) if !self.lasting.contains(new) => self.check_new_directory(new)?,
-            _ => return Err(Errno::PERM),
+            Err(_) if !stays => Err(Errno::XDEV),
+            Err(_) if !self.lasting.contains(new) => {
+                self.check_new_directory(new).and_then(|()| self.record_links(old))
+            }
+            _ => Err(Errno::PERM),
         }
-        if old.parent() == new.parent() { Ok(()) } else { self.record_links(old) }
     }
+}
+
+/// Returns `true` if a symlink with this target would stay in its directory.
+fn is_neighbour(link: &Path, target: &Path) -> bool {
+    target.file_name() == Some(target.as_os_str())
+        && trace(&link.with_file_name(target)).is_some_and(|(end, _)| end.parent() == link.parent())
 }

@@ -1,20 +1,32 @@
-//! Remembers the files that a program has missed, for hints to its user.
+//! The rule for all that a program asks for and does not get (docs/guides/access.md).
+//!
+//! The program gets an error that differs from absence, and its user gets a hint. If the result may
+//! lack data, the run does not end with 0.
 
-use std::path::{Path, PathBuf};
+use std::{
+    collections::BTreeSet,
+    path::{Path, PathBuf},
+};
 
-use platform::posix::io::Errno;
+use platform::{paths::OWN_PROCESS, posix::io::Errno};
 
 use super::{Use, View, locked};
-use crate::resolve::resolve;
+use crate::{resolve::resolve, script::Variables};
 
-/// Maximum number of refusals that are remembered.
+/// The exit code that replaces 0 after a loss. It is `EX_IOERR` of sysexits.h.
+const INCOMPLETE: i32 = 74;
+
+/// Maximum number of refused files that are remembered.
 const REFUSALS_MAX: usize = 3;
 
-/// Programs look for optional files in these directories as a matter of course.
-const SYSTEM: [&str; 8] = ["/bin", "/dev", "/etc", "/lib", "/sbin", "/sys", "/usr", "/var"];
+/// These directories describe the machine, and hold none of the user's data.
+const MACHINE: [&str; 7] = ["/bin", "/dev", "/lib", "/proc", "/sbin", "/sys", "/usr"];
+
+/// Programs look for optional files in these directories too.
+const SETTINGS: [&str; 2] = ["/etc", "/var"];
 
 /// Common libraries try these at every start, and do well without them.
-const UNREPORTED: [&str; 3] = ["/etc/gitconfig", "/etc/xml/catalog", "/proc"];
+const UNREPORTED: [&str; 3] = ["/etc/gitconfig", "/etc/xml/catalog", OWN_PROCESS];
 
 /// A file that a program could not use, although a native one could.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -26,10 +38,40 @@ pub struct Refusal {
     pub can_be_granted: bool,
 }
 
+/// The refusals of a run, other than those of files.
+#[derive(Debug, Clone, Default)]
+#[non_exhaustive]
+pub struct Missed {
+    /// The variables that are set, and that the program has asked for.
+    pub variables: BTreeSet<String>,
+    /// `true` if its code lists the variables, or computes a name.
+    pub unknown_variables: bool,
+    /// `true` if it has tried to start a command.
+    pub command: bool,
+    /// A file that it could not change, because its script lacks a variable.
+    pub protected: Option<PathBuf>,
+    /// `true` if the result may be incomplete, for any of these reasons or because of a file.
+    pub data: bool,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Weight {
+    /// Reported only if the program fails.
+    Routine,
+    Reported,
+    Loss,
+}
+
 #[derive(Debug, Default)]
 pub(super) struct Refusals {
-    serious: Vec<Refusal>,
+    /// The heaviest and latest ones come last.
+    files: Vec<(Weight, Refusal)>,
     last: Option<Refusal>,
+    missed: Missed,
+    /// The paths that the run has created, if it may change no other files.
+    own_files: Option<BTreeSet<PathBuf>>,
+    /// The directories with guarded entries that the program has listed.
+    listed: BTreeSet<PathBuf>,
 }
 
 impl View {
@@ -42,48 +84,139 @@ impl View {
     /// Returns the latest refusals. A mere look for an optional file counts only after a failure.
     pub fn refusals(&self, has_failed: bool) -> Vec<Refusal> {
         let all = locked(&self.refusals);
-        let last = all.last.iter().filter(|_| has_failed && all.serious.is_empty());
-        all.serious.iter().chain(last).cloned().collect()
+        let last = all.last.iter().filter(|_| has_failed && all.files.is_empty());
+        all.files.iter().map(|(_, it)| it).chain(last).cloned().collect()
     }
 
-    /// Returns a better error for a name that would be free if no hidden file had it.
-    pub(super) fn note_failure(&self, passed: &Path, follow: bool, purpose: Use) -> Option<Errno> {
-        let path = resolve(passed, follow, |_| true).ok()?;
-        let is_beside =
-            purpose.changes() && path.parent().is_some_and(|it| self.takes_new_files(it));
-        let exists = path.symlink_metadata().is_ok();
-        let creates = purpose.changes() && path.parent().is_some_and(Path::is_dir);
-        let is_granted = !self.is_hidden(&path) && self.access(&path) >= Some(purpose.changes());
-        if (exists || creates) && !is_granted && !UNREPORTED.iter().any(|it| path.starts_with(it)) {
-            // A project can be in such a directory too.
-            let is_routine =
-                SYSTEM.iter().any(|it| passed.starts_with(it) && !self.current.starts_with(it));
-            if purpose != Use::Inspect || !is_routine || path.is_file() {
-                self.refuse(path, purpose.changes(), purpose != Use::Inspect || !is_routine);
-            }
-            return (exists && is_beside).then_some(Errno::ACCESS);
+    pub fn missed(&self) -> Missed {
+        locked(&self.refusals).missed.clone()
+    }
+
+    pub(crate) fn exit_code(&self, own: i32) -> i32 {
+        if own == 0 && self.missed().data { INCOMPLETE } else { own }
+    }
+
+    pub(crate) fn refuse_command(&self) {
+        let missed = &mut locked(&self.refusals).missed;
+        missed.command = true;
+        missed.data = true;
+    }
+
+    /// A variable has no error, so its refusal does look like absence. A script could then
+    /// destroy what a variable such as `DRY_RUN` was meant to keep.
+    pub(crate) fn refuse_variables(&self, asked: Variables) {
+        let mut all = locked(&self.refusals);
+        if asked.steer_script {
+            all.own_files.get_or_insert_default();
         }
-        None
+        all.missed.variables.extend(asked.named);
+        all.missed.unknown_variables |= asked.unknown;
+    }
+
+    /// Fails for a file that is older than the run, if the script lacks a variable.
+    pub(super) fn check_change(&self, path: &Path, purpose: Use) -> Result<(), Errno> {
+        let mut all = locked(&self.refusals);
+        let Some(own) = all.own_files.as_mut() else { return Ok(()) };
+        match path.symlink_metadata() {
+            _ if path.ancestors().any(|it| own.contains(it)) => {}
+            Err(_) => _ = own.insert(path.into()),
+            Ok(it) if it.is_dir() && purpose == Use::Write => {}
+            Ok(_) if is_cache(path) => return Err(Errno::ACCESS),
+            Ok(_) => {
+                all.missed.protected = Some(path.into());
+                all.missed.data = true;
+                return Err(Errno::ACCESS);
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the error for a failed lookup. Only a missing file keeps [`Errno::NOENT`].
+    pub(super) fn refuse_path(
+        &self,
+        passed: &Path,
+        follow: bool,
+        purpose: Use,
+        error: Errno,
+    ) -> Errno {
+        let Ok(path) = resolve(passed, follow, |_| true) else { return error };
+        let creates = purpose.changes() && path.parent().is_some_and(Path::is_dir);
+        // Like a directory without permissions, a hidden one does not tell which names it has.
+        let is_closed = path.ancestors().any(|it| self.is_hidden(it) && it.exists());
+        let is_granted = !self.is_hidden(&path) && self.access(&path) >= Some(purpose.changes());
+        if !(path.symlink_metadata().is_ok() || creates || is_closed)
+            || is_granted && error != Errno::NOENT
+        {
+            return error;
+        }
+        if let Some(weight) = self.weigh(passed, &path, purpose) {
+            self.refuse(if is_granted { passed.into() } else { path }, purpose.changes(), weight);
+        }
+        if error == Errno::NOENT { Errno::ACCESS } else { error }
+    }
+
+    pub(crate) fn note_listing(&self, directory: &Path) {
+        if self.is_fixed(directory) {
+            locked(&self.refusals).listed.insert(directory.into());
+        }
     }
 
     pub(crate) fn refuse_listing(&self, directory: &Path) -> Errno {
-        // Interpreters list the directory of every script.
-        self.refuse(directory.into(), false, !self.takes_new_files(directory));
+        if let Some(weight) = self.weigh(directory, directory, Use::Read) {
+            // Python lists the directory of every script.
+            let weight =
+                if self.script.directory() == Some(directory) { Weight::Routine } else { weight };
+            self.refuse(directory.into(), false, weight);
+        }
         Errno::PERM
     }
 
-    fn refuse(&self, path: PathBuf, writes: bool, is_serious: bool) {
+    fn weigh(&self, passed: &Path, path: &Path, purpose: Use) -> Option<Weight> {
+        // A project can be in such a directory too.
+        let is_in = |all: &[&str]| {
+            all.iter().any(|it| passed.starts_with(it) && !self.current.starts_with(it))
+        };
+        let is_typed = self.command_line.contains(&*passed.to_string_lossy());
+        // Archivers skip an entry of a directory if they cannot read its attributes.
+        let is_entry = path.parent().is_some_and(|it| locked(&self.refusals).listed.contains(it));
+        Some(match purpose {
+            _ if is_entry || is_typed && purpose != Use::Inspect => Weight::Loss,
+            _ if is_typed => Weight::Reported,
+            _ if is_in(&UNREPORTED) => return None,
+            _ if is_cache(path) => Weight::Routine,
+            Use::Inspect if is_in(&MACHINE) || is_in(&SETTINGS) => {
+                path.is_file().then_some(Weight::Routine)?
+            }
+            Use::Inspect => Weight::Reported,
+            // Programs fall back to stdin without the terminal.
+            _ if path == "/dev/tty" => Weight::Reported,
+            Use::Read if is_in(&MACHINE) || path.ancestors().any(|it| self.is_setting(it)) => {
+                Weight::Reported
+            }
+            _ => Weight::Loss,
+        })
+    }
+
+    fn refuse(&self, path: PathBuf, writes: bool, weight: Weight) {
         let refusal = Refusal { can_be_granted: !self.is_hidden(&path), path, writes };
         let mut all = locked(&self.refusals);
-        if is_serious {
-            all.serious.retain(|it| it.path != refusal.path);
-            if all.serious.len() == REFUSALS_MAX {
-                all.serious.remove(0);
+        all.missed.data |= weight == Weight::Loss;
+        if weight > Weight::Routine {
+            let earlier = all.files.extract_if(.., |(_, it)| it.path == refusal.path).last();
+            all.files.push((earlier.map_or(weight, |it| it.0.max(weight)), refusal.clone()));
+            all.files.sort_by_key(|(weight, _)| *weight);
+            if all.files.len() > REFUSALS_MAX {
+                all.files.remove(0);
             }
-            all.serious.push(refusal.clone());
         }
         if refusal.can_be_granted {
             all.last = Some(refusal);
         }
     }
+}
+
+/// Programs do as well without a directory such as `__pycache__` or `.ruff_cache`.
+fn is_cache(path: &Path) -> bool {
+    let mut names = path.iter().filter_map(|it| it.to_str());
+    names.any(|it| it == "__pycache__" || it.starts_with('.') && it.ends_with("_cache"))
 }

@@ -9,11 +9,12 @@ use std::{
     sync::OnceLock,
 };
 
+use local::cache::Cache;
 use platform::paths::Real as _;
 use platform::posix::io::{Errno, Result};
 
 use super::{View, has_dot, locked};
-use crate::resolve::last_name;
+use crate::resolve::{last_name, resolve};
 
 const DISGUISE: &str = ".assize-";
 
@@ -22,6 +23,7 @@ const DISGUISE: &str = ".assize-";
 pub(super) struct Temporary {
     pub(super) path: PathBuf,
     is_created: OnceLock<bool>,
+    is_kept: OnceLock<bool>,
 }
 
 /// The new files of this run, in directories whose other files are hidden.
@@ -32,7 +34,44 @@ pub(super) struct Claims {
     unsettled: BTreeSet<PathBuf>,
 }
 
+/// The cache that remembers a command's new files, and the name of that command.
+pub(super) type Records = (Cache, String);
+
 impl View {
+    /// Lets the program use the files that its earlier runs have left beside a named one.
+    pub(crate) fn record_outputs_in(&mut self, records: Records) {
+        self.output_records = Some(records);
+    }
+
+    /// Returns the key of a file's record. Any change to the file gives it another key.
+    fn output_record(&self, path: &Path) -> Option<(&Cache, Vec<u8>)> {
+        let (cache, command) = self.output_records.as_ref()?;
+        let is_output =
+            self.takes_new_files(path.parent()?) && path.symlink_metadata().ok()?.is_file();
+        let stamp = is_output.then(|| platform::files::change_stamp(path))?.ok()?;
+        Some((cache, format!("output {command} {path:?} {stamp:?}").into()))
+    }
+
+    /// Grants a file and returns `true` if it is an unchanged output of an earlier run.
+    pub(super) fn reclaim(&self, path: &Path) -> bool {
+        let is_own = self.output_record(path).is_some_and(|(cache, key)| cache.get(&key).is_some());
+        self.claim(path, is_own);
+        is_own
+    }
+
+    /// Ends a run in which the program has exited. Temporary files with data stay, because they may
+    /// be meant for its caller.
+    pub(crate) fn finish(&self) {
+        for path in &locked(&self.claims).paths {
+            self.output_record(path).iter().for_each(|(cache, key)| cache.put(key, &[]));
+        }
+        if let Some(it) = &self.temporary {
+            let mut left =
+                it.path.read_dir().into_iter().flatten().flatten().flat_map(|it| it.metadata());
+            it.is_kept.get_or_init(|| left.any(|it| it.is_dir() || it.len() > 0));
+        }
+    }
+
     /// Grants a directory for temporary files, and returns its path.
     pub(crate) fn add_temporary(&mut self) -> Option<PathBuf> {
         let mut places = [env::temp_dir(), "/tmp".into()].into_iter().flat_map(|it| it.real());
@@ -41,7 +80,11 @@ impl View {
         self.spellings.add_exactly(&path);
         self.grant(&path, parent.ancestors().map(Path::to_owned).collect(), true);
         self.fixed.insert(path.clone());
-        self.temporary = Some(Temporary { path: path.clone(), is_created: OnceLock::new() });
+        self.temporary = Some(Temporary {
+            path: path.clone(),
+            is_created: OnceLock::new(),
+            is_kept: OnceLock::new(),
+        });
         Some(path)
     }
 
@@ -56,6 +99,7 @@ impl View {
     /// Removes the directory for temporary files.
     pub(crate) fn clean_up(&self) {
         if let Some(it) = self.temporary.as_ref().filter(|it| *it.is_created.get_or_init(|| false))
+            && it.is_kept.get() != Some(&true)
         {
             // The program may still be creating files, which it cannot do under another name.
             let doomed = it.path.with_extension("old");
@@ -74,7 +118,7 @@ impl View {
     }
 
     fn is_unused(&self, path: &Path) -> bool {
-        !self.fixed.contains(path) && path.symlink_metadata().is_err()
+        !self.is_fixed(path) && path.symlink_metadata().is_err()
     }
 
     /// Notes that the current call creates or removes `path`.
@@ -87,8 +131,11 @@ impl View {
     }
 
     pub(crate) fn claim_in_tmp(&self, passed: &Path) {
-        let path = Path::new("/").join(passed);
-        if path.parent() == Some("/tmp".as_ref()) && self.is_unused(&path) {
+        // On macOS, `/tmp` is a symlink.
+        if let Ok(path) = resolve(&Path::new("/").join(passed), false, |_| true)
+            && Path::new("/tmp").real().is_ok_and(|it| path.parent() == Some(&it))
+            && self.is_unused(&path)
+        {
             self.claim(&path, true);
         }
     }

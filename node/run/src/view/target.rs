@@ -60,7 +60,7 @@ impl Target {
     }
 }
 
-/// A pipe or a device, as it was when it was granted. Its path may contain symlinks.
+/// A pipe, a device or a file in `/proc`, as it was when it was granted. Its path may contain symlinks.
 #[derive(Debug, Clone)]
 pub(crate) struct Stream {
     path: PathBuf,
@@ -75,6 +75,16 @@ impl Stream {
             FileType::Fifo | FileType::CharacterDevice
         );
         is_stream.then(|| Self { path: path.into(), stat })
+    }
+
+    /// Returns a file in `/proc` that all users may read, and that belongs to no process.
+    pub(super) fn about_machine(path: &Path) -> Option<Self> {
+        let top = path.strip_prefix("/proc").ok()?.iter().next()?.to_str()?;
+        let is_of_process =
+            top.ends_with("self") || top.starts_with(|it: char| it.is_ascii_digit());
+        let stat = fs::stat(path).ok().filter(|it| it.st_mode & 0o004 != 0 && path.is_file())?;
+        (!is_of_process && path.iter().all(|it| it != ".."))
+            .then(|| Self { path: path.into(), stat })
     }
 
     /// Fails if the stream has been replaced.

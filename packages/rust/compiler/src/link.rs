@@ -34,8 +34,10 @@ pub(crate) fn arguments(tcx: TyCtxt<'_>, info: &CrateInfo) -> Vec<String> {
         let archive = metadata.with_extension("rlib");
         let object = text(&metadata.with_extension("o"));
         if archive.exists() {
-            // An rlib contains its C libraries.
+            // An rlib contains its C libraries, except for libc. Without `std`, a module imports it.
             arguments.push(text(&archive));
+            let needs_libc = info.native_libraries[number].iter().any(|it| it.name.as_str() == "c");
+            arguments.extend((is_module && needs_libc).then(|| "-lc".into()));
             continue;
         }
         // As in an rlib, an unused object adds no custom sections and no constructors.

@@ -1,12 +1,19 @@
 //! The signals of this process, by their numbers in WebAssembly programs.
+//!
+//! This module uses pipes, because man and others start their filters without the right to sockets.
 
 use std::{
-    io,
-    os::{fd::OwnedFd, unix::net::UnixStream},
+    io::{self, Read as _},
+    os::fd::OwnedFd,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering::SeqCst},
+    },
     thread,
 };
 
 use nix::unistd::alarm;
+use rustix::fs::{OFlags, fcntl_setfl};
 use signal_hook::consts::{SIGUSR1, SIGUSR2};
 
 /// The signals whose numbers in a program can differ from those on the host.
@@ -29,9 +36,18 @@ pub fn watch(
     signals: impl Iterator<Item = i32>,
     arrived: impl Fn(i32) + Send + Sync + 'static,
 ) -> io::Result<()> {
-    let mut arrivals = signal_hook::iterator::Signals::new(signals.map(on_host))?;
-    let thread = thread::Builder::new().name("signals".into());
-    thread.spawn(move || arrivals.forever().map(in_program).for_each(arrived)).map(drop)
+    let (mut bell, ringer) = io::pipe()?;
+    let pending = Vec::from_iter(signals.map(|signal| (signal, Arc::<AtomicBool>::default())));
+    for (signal, flag) in &pending {
+        signal_hook::flag::register(on_host(*signal), flag.clone())?;
+        signal_hook::low_level::pipe::register(on_host(*signal), ringer.try_clone()?)?;
+    }
+    let deliver = move || {
+        while bell.read_exact(&mut [0]).is_ok() {
+            pending.iter().filter(|it| it.1.swap(false, SeqCst)).for_each(|it| arrived(it.0));
+        }
+    };
+    thread::Builder::new().name("signals".into()).spawn(deliver).map(drop)
 }
 
 pub fn die_of(signal: i32) {
@@ -47,7 +63,7 @@ pub fn alarm(seconds: u32) -> Option<u32> {
 /// Returns a descriptor, and another that makes it readable. Returns `None` if a `poll` needs no
 /// such help, because it ends often.
 pub fn bell() -> io::Result<Option<[OwnedFd; 2]>> {
-    let (bell, ringer) = UnixStream::pair()?;
-    bell.set_nonblocking(true).and(ringer.set_nonblocking(true))?;
+    let (bell, ringer) = io::pipe()?;
+    fcntl_setfl(&bell, OFlags::NONBLOCK).and(fcntl_setfl(&ringer, OFlags::NONBLOCK))?;
     Ok(Some([bell.into(), ringer.into()]))
 }

@@ -177,7 +177,12 @@ api! {
     }
 
     fn LLVMAddNamedMetadataOperand(_: Unused, name: Text, node: Value) {
-        add_named(name.until_nul(), from_value(node))
+        let mut node = from_value(node);
+        // Equal nodes would be merged, but a section needs each of its pieces.
+        if name.until_nul() == "wasm.custom_sections" {
+            node = unique(&format!("distinct {}", node.text.get()));
+        }
+        add_named(name.until_nul(), node)
     }
 
     fn LLVMRustAddModuleFlagU32(_: Unused, merging: u32, name: Text, len: usize, value: u32) {

@@ -1,0 +1,67 @@
+//! Tells the user what an installed program has asked for and has not got.
+
+use node::{
+    run::{Refusal, View},
+    shell::quote,
+};
+use protocol::{name::Name, plain::escape_line};
+
+pub fn variable(name: &Name, variable: &str) -> String {
+    escape_line(&format!(
+        "`{name}` does not get the variable {variable}; run `assize allow {name} --env {}`",
+        quote(variable)
+    ))
+}
+
+fn file(name: &Name, refusal: &Refusal) -> String {
+    let path = refusal.path.to_string_lossy();
+    let option = if refusal.writes { "--write" } else { "--read" };
+    let advice = match refusal.can_be_granted {
+        true => format!(
+            "name it in an argument by this path, or run `assize allow {name} {option} {}`",
+            quote(&path)
+        ),
+        false if refusal.path.starts_with("/proc") => {
+            "an argument can name a file there that belongs to no process".into()
+        }
+        false => "it belongs to Assize".into(),
+    };
+    format!("`{name}` has no access to `{path}`; {advice}")
+}
+
+/// Returns the hints for a run. `told` has the variables that were reported before it.
+pub fn after_run(name: &Name, view: &View, has_failed: bool, told: &[String]) -> Vec<String> {
+    let missed = view.missed();
+    let files = view.refusals(has_failed);
+    let mut hints = Vec::from_iter(files.iter().map(|it| file(name, it)));
+    hints.extend(
+        missed.variables.iter().filter(|it| !told.contains(it)).map(|it| variable(name, it)),
+    );
+    if missed.unknown_variables {
+        hints.push(format!(
+            "the code searches the variables, but `{name}` gets only a few of yours"
+        ));
+    }
+    hints.extend(missed.protected.map(|it| {
+        format!("`{name}` may not change `{}`, because its script lacks a variable", it.display())
+    }));
+    hints.extend(view.disguised().iter().map(|it| {
+        format!("`{name}` may not choose the name of a new file there, so it is `{}`", it.display())
+    }));
+    if missed.command {
+        hints
+            .push(format!("`{name}` has tried to start a command, which no installed program can"));
+    }
+    if missed.data {
+        hints.push("the result may be incomplete, so the exit code is not 0".into());
+    }
+    if files.iter().any(|it| it.can_be_granted)
+        || missed.unknown_variables
+        || !missed.variables.is_empty()
+    {
+        hints.push(format!(
+            "if you trust it with all your files and variables, run `assize allow {name} --all`"
+        ));
+    }
+    hints.iter().map(|it| escape_line(it)).collect()
+}

@@ -1,0 +1,206 @@
+//! Finds the variables that a program's code reads.
+//!
+//! Most interpreters copy all variables when they start, so the host never sees their questions.
+
+use std::{
+    collections::BTreeSet,
+    ffi::OsString,
+    fs::File,
+    io::Read as _,
+    path::{Path, PathBuf},
+    sync::Mutex,
+};
+
+use platform::paths::Real as _;
+
+/// Maximum number of bytes of a script that are searched for variables.
+pub(crate) const BYTES_MAX: usize = 1 << 20;
+
+#[derive(Debug)]
+struct Language {
+    commands: &'static [&'static str],
+    /// The extensions of its modules.
+    extensions: &'static [&'static str],
+    /// The words with which code gets variables.
+    accessors: &'static [&'static str],
+}
+
+const LANGUAGES: [Language; 7] = [
+    Language { commands: &["awk"], extensions: &["awk"], accessors: &["ENVIRON"] },
+    Language { commands: &["jq"], extensions: &["jq"], accessors: &["env", "ENV"] },
+    Language { commands: &["lua"], extensions: &["lua"], accessors: &["getenv"] },
+    Language { commands: &["perl"], extensions: &["pl", "pm"], accessors: &["ENV"] },
+    Language {
+        commands: &["python", "python-science"],
+        extensions: &["py"],
+        accessors: &["environ", "getenv"],
+    },
+    Language {
+        commands: &["qjs", "quickjs"],
+        extensions: &["js", "mjs"],
+        accessors: &["getenv", "getenviron"],
+    },
+    Language { commands: &["ruby"], extensions: &["rb"], accessors: &["ENV"] },
+];
+
+/// Every session has these variables, so nobody has set them for one run. `_` ends a prefix.
+const AMBIENT: &str = "CI DBUS_ DISPLAY EDITOR HOME HOSTNAME LOGNAME OLDPWD PAGER PATH RUST_ SHELL SHLVL \
+    SSH_ TEMP TERM_ TMP USER VIRTUAL_ENV VISUAL XDG_";
+
+/// The withheld variables that some code asks for.
+#[derive(Default)]
+pub(crate) struct Variables {
+    pub(crate) named: BTreeSet<String>,
+    /// `true` if the code lists the variables, or computes a name.
+    pub(crate) unknown: bool,
+    /// `true` if the user's code reads one that the user has probably set for it.
+    pub(crate) steer_script: bool,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Script {
+    language: Option<&'static Language>,
+    /// The real path of the main script.
+    pub(crate) path: Option<PathBuf>,
+    /// `true` if the main script comes from stdin.
+    pub(crate) is_piped: bool,
+    withheld: BTreeSet<String>,
+    searched: Mutex<BTreeSet<PathBuf>>,
+}
+
+impl Script {
+    /// `args` begins with the name of the command.
+    pub(crate) fn new(args: &[OsString], withheld: BTreeSet<String>) -> Self {
+        let [command, rest @ ..] = args else { return Self::default() };
+        let command = command.to_string_lossy();
+        let name = command.trim_end_matches(|it: char| it.is_ascii_digit() || it == '.');
+        let language = LANGUAGES.iter().find(|it| it.commands.contains(&name));
+        let mut script = Self { language, withheld, ..Self::default() };
+        let is_option = |it: &OsString| matches!(it.as_encoded_bytes(), [b'-', _, ..]);
+        let first = rest.iter().find(|it| !is_option(it));
+        script.is_piped = language.is_some()
+            && name != "jq"
+            && first.is_none_or(|it| it == "-" || it == "/dev/stdin");
+        let flagged = rest.windows(2).find(|it| it[0] == "-f" || it[0] == "--from-file");
+        // After code or the name of a module, files are data.
+        let has_no_code = |it: &&OsString| !["-c", "-e", "-m"].iter().any(|flag| it == flag);
+        let typed = rest.iter().take_while(has_no_code).find(|it| script.is_module(it.as_ref()));
+        let typed = typed.filter(|_| name != "awk" && name != "jq");
+        let candidates = [first.filter(|_| language.is_some()), flagged.map(|it| &it[1]), typed];
+        let paths = candidates.into_iter().flatten().flat_map(|it| Path::new(it).real());
+        script.path = paths.into_iter().find(|it| it.is_file());
+        script
+    }
+
+    pub(crate) fn takes_as_code(&self, argument: &OsString) -> bool {
+        self.language.is_some() && self.path.is_none() && !Path::new(argument).exists()
+    }
+
+    pub(crate) fn is_module(&self, path: &Path) -> bool {
+        let mut extensions = self.language.iter().flat_map(|it| it.extensions);
+        extensions.any(|it| path.extension() == Some(it.as_ref()))
+    }
+
+    /// Returns the directory in which an interpreter looks for the script's modules.
+    pub(crate) fn directory(&self) -> Option<&Path> {
+        self.language.and(self.path.as_ref())?.parent()
+    }
+
+    /// Checks a name that the program has passed to `getenv`.
+    pub(crate) fn asked(&self, name: &str) -> Variables {
+        let named = self.withheld.get(name).filter(|it| !is_ambient(it)).cloned();
+        // Other programs, and the libraries of other interpreters, ask for many variables by habit.
+        let steer_script =
+            named.is_some() && self.language.is_some_and(|it| it.accessors.contains(&"getenv"));
+        Variables { named: named.into_iter().collect(), unknown: false, steer_script }
+    }
+
+    pub(crate) fn in_file(&self, path: &Path) -> Variables {
+        let mut text = Vec::new();
+        let is_library = path.iter().any(|it| it == "site-packages" || it == "node_modules");
+        if !is_library
+            && path.is_file()
+            && self.searched.lock().is_ok_and(|mut it| it.insert(path.into()))
+        {
+            // The program reports a script that cannot be read.
+            let _ =
+                File::open(path).and_then(|it| it.take(BYTES_MAX as u64).read_to_end(&mut text));
+        }
+        self.in_code(&text, self.path.as_deref() == Some(path))
+    }
+
+    pub(crate) fn in_code(&self, code: &[u8], is_main: bool) -> Variables {
+        let text = String::from_utf8_lossy(code);
+        let lines = text
+            .lines()
+            .filter(|it| !["#", "-- ", "// "].iter().any(|sign| it.trim_start().starts_with(sign)));
+        let code = Vec::from_iter(lines).join("\n");
+        let mut names = BTreeSet::from_iter(mentions(&code));
+        let is_literal =
+            |it: &str| it.ends_with(char::is_alphanumeric) && !it.contains(char::is_lowercase);
+        let accessors = self.language.map_or(&[][..], |it| it.accessors);
+        let quoted = BTreeSet::from_iter(
+            code.split(['"', '\'']).filter(|it| it.ends_with(char::is_alphanumeric)),
+        );
+        let is_indirect = uses(&code, accessors)
+            .any(|it| !it.is_some_and(|it| is_literal(it) || quoted.contains(it)));
+        // As in `"A" in os.environ`, or in a call of a function of the script.
+        names.extend(quoted.into_iter().filter(|it| is_indirect && is_literal(it)));
+        let is_missed = |it: &&String| names.contains(it.as_str()) && (is_main || !is_ambient(it));
+        let named = BTreeSet::from_iter(self.withheld.iter().filter(is_missed).cloned());
+        Variables {
+            unknown: is_main && is_indirect && !self.withheld.iter().all(|it| is_ambient(it)),
+            steer_script: self.language.is_some() && !named.iter().all(|it| is_ambient(it)),
+            named,
+        }
+    }
+}
+
+fn is_ambient(name: &str) -> bool {
+    AMBIENT.split(' ').any(|it| it == name || it.ends_with('_') && name.starts_with(it))
+}
+
+/// Returns the names in forms such as `env.A`, `$ENV{A}`, `ENVIRON["A"]` and `os.getenv('A')`.
+pub(crate) fn mentions(code: &str) -> impl Iterator<Item = &str> {
+    uses(code, &["env", "ENV", "environ", "ENVIRON", "getenv"]).flatten()
+}
+
+/// Returns each use of an accessor, with the name that follows it.
+fn uses<'c>(code: &'c str, accessors: &'c [&str]) -> impl Iterator<Item = Option<&'c str>> {
+    let is_word = |c: char| c.is_ascii_alphanumeric() || c == '_';
+    accessors.iter().flat_map(|it| code.match_indices(it)).filter_map(move |(at, word)| {
+        let (before, after) = (&code[..at], &code[at + word.len()..]);
+        // `.env.A` is a field of jq's input, or the name of a file.
+        let is_field = word.len() == 3 && before.ends_with('.') && !before.ends_with("process.");
+        let name = [".get(", ".fetch(", ".", "|.", " | .", "[", "{", "(", "\"", "'"]
+            .iter()
+            .find_map(|it| after.strip_prefix(it))
+            .and_then(|it| it.trim_start_matches([' ', '"', '\'']).split(|c| !is_word(c)).next());
+        (!is_field && !before.ends_with(is_word) && !after.starts_with(is_word)).then_some(name)
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn direct_and_indirect_uses_are_found() {
+        for (command, code, expected) in [
+            ("python3", "os.environ.get('DRY')", ("DRY", false, true)),
+            ("python", "'DRY' in os.environ", ("DRY", true, true)),
+            ("python", "os.environ['USER'], os.getenv('UNSET'), 'DRY'", ("USER", false, false)),
+            ("python", "# os.environ['DRY']\nenvironment = 1", ("", false, false)),
+            ("lua", "os.getenv('APP_' .. name)", ("", true, false)),
+            ("perl", "keys %ENV", ("", true, false)),
+            ("jq", "env | keys", ("", true, false)),
+            ("jq", ".env | keys", ("", false, false)),
+            ("grep", "env", ("", false, false)),
+        ] {
+            let script = Script::new(&[command.into()], ["DRY", "USER"].map(Into::into).into());
+            let found = script.in_code(code.as_bytes(), true);
+            let named = String::from_iter(found.named);
+            assert_eq!((named.as_str(), found.unknown, found.steer_script), expected, "{code}");
+        }
+    }
+}

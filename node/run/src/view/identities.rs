@@ -1,0 +1,75 @@
+//! Recognizes a guarded file under another name: in a second mount, as a hard link, in another
+//! letter case or in another Unicode form.
+
+use std::{
+    collections::HashMap,
+    ffi::OsString,
+    path::{Path, PathBuf},
+    sync::{Mutex, OnceLock},
+};
+
+use platform::posix::fs::lstat;
+
+use super::{View, has_dot, locked};
+
+/// Maximum number of paths whose result is remembered.
+const PATHS_MAX: usize = 4096;
+
+type Identity = (u64, u64);
+
+#[derive(Debug, Default)]
+pub(super) struct Identities {
+    guarded: OnceLock<HashMap<Identity, PathBuf>>,
+    seen: Mutex<HashMap<OsString, Option<PathBuf>>>,
+}
+
+impl Identities {
+    /// After a move, a name can stand for another file.
+    pub(super) fn forget(&self) {
+        locked(&self.seen).clear();
+    }
+}
+
+fn identity(path: &Path) -> Option<Identity> {
+    // Some file systems give all their files the number 0.
+    lstat(path).ok().filter(|it| it.st_ino != 0).map(|it| (it.st_dev as _, it.st_ino))
+}
+
+impl View {
+    /// Returns the path by which the guards know a resolved path, if that is another one.
+    pub(super) fn usual_name(&self, path: &Path) -> Option<PathBuf> {
+        if let Some(known) = locked(&self.identities.seen).get(path.as_os_str()) {
+            return known.clone();
+        }
+        let own = identity(path).and_then(|it| match it {
+            // Each mount of `/proc` is another device.
+            (_, 1) if path.join("self").is_symlink() => Some("/proc".into()),
+            _ => self.identities.guarded.get_or_init(|| self.guarded()).get(&it).cloned(),
+        });
+        let inherited = || Some(self.usual_name(path.parent()?)?.join(path.file_name()?));
+        let found = own.or_else(inherited).filter(|it| it != path);
+        let mut seen = locked(&self.identities.seen);
+        if seen.len() == PATHS_MAX {
+            seen.clear();
+        }
+        seen.insert(path.into(), found.clone());
+        found
+    }
+
+    /// Returns `true` if a test holds for either name of a path.
+    pub(super) fn by_any_name(&self, path: &Path, test: impl Fn(&Path) -> bool) -> bool {
+        test(path) || self.usual_name(path).is_some_and(|it| test(&it))
+    }
+
+    /// Of two names for one file, the later one has the stricter guard.
+    fn guarded(&self) -> HashMap<Identity, PathBuf> {
+        let in_home = self.user_home.iter().flat_map(|it| it.read_dir()).flatten().flatten();
+        // People keep single dotfiles as hard links in a checkout, where they edit them.
+        let directories = in_home.filter(|it| it.file_type().is_ok_and(|it| it.is_dir()));
+        (self.fixed.iter().chain(&self.user_home).cloned())
+            .chain(directories.map(|it| it.path()).filter(|it| has_dot(it)))
+            .chain(self.hidden.iter().cloned())
+            .filter_map(|it| Some((identity(&it)?, it)))
+            .collect()
+    }
+}

@@ -1,0 +1,138 @@
+//! Reports the voters that have got other outputs than those that a command uses (SPEC §16).
+
+use std::{collections::BTreeSet, sync::Arc};
+
+use eval::Evaluation;
+use protocol::{
+    id::{ActionId, DerivationId},
+    name::Name,
+    output::Outputs,
+};
+use run::profile::Switch;
+use store::Store;
+use trust::{
+    resolve::{NodeState, OutputSource, Resolution},
+    verdict::{Outcome, Verdict},
+};
+
+use super::{
+    Machine, Result, Unattended,
+    origins::{self, Wanted},
+};
+use crate::provenance::JudgedProvenance;
+
+impl Machine {
+    /// Reports the known dissent about a finished build and its dependencies. Asks nobody.
+    pub(super) fn check_dissent(
+        &self,
+        store: &Arc<Store>,
+        evaluation: &Evaluation,
+        roots: &BTreeSet<DerivationId>,
+    ) {
+        if self.attesters().is_ok_and(|it| it.is_empty()) {
+            return;
+        }
+        let resolve = || -> Result<_> {
+            Ok(self.silent().judgement(store, None)?.resolve(&evaluation.derivations, roots)?)
+        };
+        match resolve() {
+            Ok(resolution) => self.report_dissent(&resolution),
+            // A local build stands without a valid policy.
+            Err(error) => self.frontend.warn(&format!("cannot look for dissent: {error}")),
+        }
+    }
+
+    /// Without a mirror, a light client would warn about each vote that it has never needed.
+    fn silent(&self) -> Self {
+        Self { frontend: Arc::new(Unattended), ..self.clone() }
+    }
+
+    pub(super) fn report_dissent(&self, resolution: &Resolution) {
+        for node in &resolution.nodes {
+            match &node.state {
+                NodeState::Accepted { by, action, outputs, verdict }
+                    if *by == OutputSource::Local || verdict.reasoning.alarm =>
+                {
+                    self.report_verdict(&node.name, action, Some(outputs), verdict);
+                }
+                NodeState::Execute { action, verdict } => {
+                    self.report_verdict(&node.name, action, None, verdict)
+                }
+                NodeState::Accepted { .. } | NodeState::Blocked { .. } => {}
+            }
+        }
+    }
+
+    /// Like [`Machine::report_dissent`], for an action that was requested by its id.
+    pub(super) fn report_provenance(&self, store: &Store, judged: &JudgedProvenance) -> Result<()> {
+        for (action, verdict) in &judged.verdicts {
+            if let Some(built) = store.realisation(action)? {
+                self.report_verdict(&built.name, action, Some(&built.outputs), verdict);
+            } else if verdict.reasoning.alarm || verdict.accepted().is_none() {
+                self.report_verdict(&Name::unknown(), action, verdict.accepted(), verdict);
+            }
+        }
+        Ok(())
+    }
+
+    fn report_verdict(
+        &self,
+        name: &Name,
+        action: &ActionId,
+        used: Option<&Outputs>,
+        verdict: &Verdict,
+    ) {
+        let others = verdict
+            .reasoning
+            .sides
+            .iter()
+            .filter(|it| used.is_some_and(|used| *used != it.outputs));
+        let voters = Vec::from_iter(others.flat_map(|it| &it.votes).map(|it| it.voter.as_str()));
+        let fact = match &voters[..] {
+            [] if verdict.outcome == Outcome::Disputed => verdict.to_string(),
+            [] => return,
+            _ => format!(
+                "disputed: {} got other outputs than those that are used here",
+                voters.join(", ")
+            ),
+        };
+        self.frontend
+            .doubt(action, &format!("`{name}` is {fact}; run `assize audit show {action}`"));
+    }
+
+    /// Switches to an earlier generation. Dissent may have arrived since its programs were installed.
+    pub fn rollback(&self, generation: Option<u32>) -> Result<Switch> {
+        let switch = self.profile()?.rollback(generation)?;
+        let check = || -> Result<()> {
+            let restored =
+                switch.after.iter().filter(|(name, it)| switch.before.get(*name) != Some(it));
+            for (name, program) in
+                restored.filter(|_| self.attesters().is_ok_and(|it| !it.is_empty()))
+            {
+                let store = self.store()?;
+                let Some(origin) = origins::find(self, &store, &Wanted::Output(program.nar))?
+                else {
+                    continue;
+                };
+                let trust = self.judgement(&store, None)?;
+                let (known, verdict) = trust.outputs(&origin.action, None, name)?;
+                let mut all = known
+                    .iter()
+                    .map(|it| &it.0)
+                    .chain(verdict.reasoning.sides.iter().map(|it| &it.outputs));
+                let used = all.find(|it| it.values().any(|it| it.nar == program.nar));
+                self.report_verdict(name, &origin.action, used, &verdict);
+                self.report_provenance(
+                    &store,
+                    &self.judge_provenance(&store, None, &trust, origin.action)?,
+                )?;
+            }
+            Ok(())
+        };
+        // A rollback must also work when nothing else does.
+        check().unwrap_or_else(|error| {
+            self.frontend.warn(&format!("cannot look for dissent: {error}"))
+        });
+        Ok(switch)
+    }
+}
