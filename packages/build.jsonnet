@@ -34,6 +34,7 @@ local assize = import 'assize.libsonnet';
   frozen:: $ {
     local set = self,
     frozen:: self,
+    hasExtras:: false,
     // The same change for a single compiler.
     layer:: { commonObjects:: (import 'system/frozen/objects.libsonnet')(set.cc, self.largeBuffers) },
     cc+:: set.layer,
@@ -70,5 +71,6 @@ local assize = import 'assize.libsonnet';
 + (import 'sets/network.libsonnet')
 + (import 'sets/go.libsonnet')
 + (import 'sets/rust.libsonnet')
++ (import 'extras/extras.libsonnet')
 // The names that other package managers use.
 + (local aliases = import 'aliases.json'; { [it]:: self[aliases[it]] for it in std.objectFields(aliases) })

@@ -51,12 +51,13 @@ function(assize, packages)
     license:: 'MIT',
     homepage:: 'https://boolector.github.io/',
     updates:: 'crate:boolector-sys',
+    archive:: {
+      crate: 'boolector-sys@0.7.2',
+      hash: 'sha256:17f0c2f69c37174fb92110f2949c79ad87f6ab48bf45e2e3220b669c10698093',
+    },
     src:: packages.tools.unpack({
       name: 'boolector-source',
-      archive: assize.fetch({
-        crate: 'boolector-sys@0.7.2',
-        hash: 'sha256:17f0c2f69c37174fb92110f2949c79ad87f6ab48bf45e2e3220b669c10698093',
-      }),
+      archive: assize.fetch(this.archive),
       strip: 2,
     }),
     config:: {

@@ -13,13 +13,14 @@ function(assize, packages) assize.package {
   license:: 'MIT AND Apache-2.0 AND BSD-2-Clause AND BSD-3-Clause AND BSL-1.0 AND PostgreSQL AND Zlib',
   homepage:: 'https://duckdb.org/',
   updates:: 'pypi:duckdb',
+  archive:: {
+    pypi: 'duckdb@1.4.5',
+    file: 'duckdb-1.4.5.tar.gz',
+    hash: 'sha256:783779bde612172b06c250b5f34f7fc29471833545f2894aadedbffbbcc49013',
+  },
   src:: tools.unpack({
     name: 'duckdb-source',
-    archive: assize.fetch({
-      pypi: 'duckdb@1.4.5',
-      file: 'duckdb-1.4.5.tar.gz',
-      hash: 'sha256:783779bde612172b06c250b5f34f7fc29471833545f2894aadedbffbbcc49013',
-    }),
+    archive: assize.fetch(this.archive),
     strip: 3,
     only: ['src/**', 'third_party/**', 'extension/core_functions/**', 'extension/json/**', 'extension/parquet/**'],
   }),

@@ -10,12 +10,13 @@ function(assize, packages) {
   license:: 'ISC AND 0BSD AND Apache-2.0 AND BSD-2-Clause AND BSD-3-Clause AND MIT AND MIT-Modern-Variant AND Zlib ' +
             'AND bzip2-1.0.6 AND LicenseRef-Saucy',
   updates:: 'debian:yosys',
+  archive:: {
+    debian: 'yosys/yosys_0.66.orig.tar.gz',
+    hash: 'sha256:096981d3cfd09a48cdd7cd52dd6135323477f9fb6b3bdcb09d4c7d8f1f324c99',
+  },
   src:: tools.unpack({
     name: 'yosys-source',
-    archive: assize.fetch({
-      debian: 'yosys/yosys_0.66.orig.tar.gz',
-      hash: 'sha256:096981d3cfd09a48cdd7cd52dd6135323477f9fb6b3bdcb09d4c7d8f1f324c99',
-    }),
+    archive: assize.fetch(this.archive),
     strip: 1,
     only: unix.paths('%s/**', 'backends frontends kernel libs passes techlibs'),
   }),

@@ -10,12 +10,13 @@ function(assize, packages) {
   version:: '1.4',
   license:: 'ISC AND BSL-1.0 AND CC0-1.0',
   updates:: 'debian:prjtrellis',
+  archive:: {
+    debian: 'prjtrellis/prjtrellis_1.4.orig.tar.xz',
+    hash: 'sha256:67eff0c5e64f63f3a0a3c643bb666085ddfea22f9a901f6171358148cbfcda3a',
+  },
   src:: tools.unpack({
     name: 'trellis-source',
-    archive: assize.fetch({
-      debian: 'prjtrellis/prjtrellis_1.4.orig.tar.xz',
-      hash: 'sha256:67eff0c5e64f63f3a0a3c643bb666085ddfea22f9a901f6171358148cbfcda3a',
-    }),
+    archive: assize.fetch(this.archive),
     strip: 1,
     only: ['libtrellis/**', 'timing/util/*.py', 'util/common/*.py'],
   }),

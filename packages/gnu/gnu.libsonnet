@@ -145,11 +145,27 @@ function(assize, packages)
         mbscasecmp mbuiter nstrftime offtostr progname quotearg rawmemchr sh-quote stat-time stripslash strnlen1
         system-quote time_rz timespec version-etc version-etc-fsf xalloc-die xmalloca xreadlink
       |||,
+      local diff = self,
+      local cmp = diff {
+        name:: 'cmp',
+        src:: diff.src,
+        files:: ['src/cmp.c'] + unix.paths('lib/%s.c', |||
+          basename-lgpl binary-io cmpbuf error exitfail hard-locale ialloc offtostr progname rawmemchr version-etc
+          version-etc-fsf xalloc-die xmalloc xstrtoimax
+        |||),
+      },
+      extraPrograms:: [cmp.executable],
       // A step must exit with 0, but diff exits with 1 if the files differ.
-      local inverted = self { edits+:: { 'src/diff.c': [['return exit_status;', 'return exit_status != 1;']] } },
+      local inverted = self {
+        edits+:: { 'src/diff.c': [['return exit_status;', 'return exit_status != 1;']] },
+        extraPrograms:: diff.extraPrograms,
+      },
       check:: inverted.test([
         self.run(['-u', '-I', '^#', 'a', 'b'], stdout='/out/change'),
         unix.contains('/out/change', ['@@ -1,3 +1,4 @@\n one\n-two\n+2\n three\n+four\n']),
+      ] + if !self.hasExtras then [] else [
+        // Only the line `three` is compared.
+        { run: '/in/package/bin/cmp.wasm', args: ['cmp', '-i', '8:6', '-n', '6', 'a', 'b'], cwd: '/build' },
       ], { a: 'one\ntwo\nthree\n', b: 'one\n2\nthree\nfour\n' }),
     },
     patch: gnu + {
@@ -319,6 +335,10 @@ function(assize, packages)
         unix.equal('/out/a', '/in/src/gzip.c'),
         self.run(['-d', 'a.gz']),
         unix.equal('/build/a', '/in/src/gzip.c'),
+      ] + if !self.hasExtras then [] else [
+        self.run(['-c', 'a'], stdout='/build/b.gz'),
+        { run: '/in/package/bin/gunzip', args: ['gunzip', '/build/b.gz'] },
+        unix.equal('/build/b', '/in/src/gzip.c'),
       ], inputs={ unpack: packages.stage0.unpack }),
     },
   }

@@ -6,10 +6,11 @@ function(assize, packages)
   local outputsMax = 1024;
   local toolNames = ['asm', 'compile', 'link', 'pack', 'plan'];
 
-  local release = assize.fetch({
+  local archive = {
     debian: 'golang-1.24/golang-1.24_%s.orig.tar.gz' % version,
     hash: 'sha256:5a86a83a31f9fa81490b8c5420ac384fd3d95a3e71fba665c7b3f95d1dfef2b4',
-  });
+  };
+  local release = assize.fetch(archive);
   local upstream(name, only) =
     tools.unpack({ name: name, archive: release, strip: 1, only: only + ['!**/testdata/**', '!**/*_test.go'] });
 
@@ -46,6 +47,7 @@ function(assize, packages)
     local go = self,
 
     version:: version,
+    archive:: archive,
 
     // Each tool is a module, or the file `module` of a derivation.
     toolchain:: {

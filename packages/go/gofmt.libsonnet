@@ -6,6 +6,8 @@ function(assize, packages) assize.package {
   license:: 'BSD-3-Clause',
   homepage:: 'https://go.dev/cmd/gofmt',
   updates:: 'debian:golang-1.24',
+  access:: { env: ['PWD'] },
+  archive:: packages.go.archive,
   src:: packages.go.cmd,
   // Arguments for the linker.
   flags:: [],

@@ -13,15 +13,16 @@ function(assize, packages) assize.package {
   homepage:: 'https://jqlang.org/',
   updates:: 'pypi:jq',
   local release = 'jq-%s.tar.gz' % this.version,
+  archive:: {
+    pypi: 'jq@1.13.0',
+    file: 'jq-1.13.0.tar.gz',
+    hash: 'sha256-5ivd3qs7igpARYGnu28ejEzGCCKAhwAx90YHT0ysUsA=',
+  },
   src:: tools.unpack({
     name: 'jq-release',
     archive: tools.unpack({
       name: 'jq-archive',
-      archive: assize.fetch({
-        pypi: 'jq@1.13.0',
-        file: 'jq-1.13.0.tar.gz',
-        hash: 'sha256-5ivd3qs7igpARYGnu28ejEzGCCKAhwAx90YHT0ysUsA=',
-      }),
+      archive: assize.fetch(this.archive),
       strip: 2,
       only: [release],
     }),

@@ -63,6 +63,7 @@ function(assize, packages) {
 
     version:: std.get(lock.entry(root), 'version', '0'),
     description:: 'The JavaScript application ' + self.package,
+    archive:: if this.src == null then lock.tarball(root, this.ignoreScripts),
     updates:: 'npm:' + self.package,
     mainProgram:: 'bin/' + self.program,
     savesState:: true,

@@ -61,6 +61,7 @@ function(assize, packages) assize.package {
 
     version:: std.get(root, 'version', '0'),
     description:: 'The Python application ' + self.package,
+    archive:: if !isProject then uv.wheel(root, this.pure),
     updates:: 'pypi:' + self.package,
     prebuilt:: if std.get(self.python, 'prebuilt') != null then
       'Runs on the package `%s`, whose module is prebuilt' % self.python.name,
@@ -75,7 +76,7 @@ function(assize, packages) assize.package {
       inputs: wheels {
         files: tools.files,
         unpack: packages.stage0.unpack,
-        python: this.python,
+        python: std.get(this.python, 'bare', this.python),
         install: assize.source('install.py'),
         [if isProject then 'src']: this.src,
       } + { ['patch%d' % i]: this.patches[i] for i in std.range(0, std.length(this.patches) - 1) },

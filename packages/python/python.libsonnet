@@ -14,12 +14,13 @@ function(assize, packages) (import 'interpreter.libsonnet')(assize, packages) {
   description:: 'Runs Python programs with CPython and its standard library',
   license:: 'PSF-2.0',
   updates:: 'debian:python3.13',
+  archive:: {
+    debian: 'python3.13/python3.13_3.13.5.orig.tar.xz',
+    hash: 'sha256:93e583f243454e6e9e4588ca2c2662206ad961659863277afcdb96801647d640',
+  },
   local release = tools.unpack({
     name: 'python-source',
-    archive: assize.fetch({
-      debian: 'python3.13/python3.13_3.13.5.orig.tar.xz',
-      hash: 'sha256:93e583f243454e6e9e4588ca2c2662206ad961659863277afcdb96801647d640',
-    }),
+    archive: assize.fetch(this.archive),
     strip: 1,
     only: ['LICENSE', 'Tools/freeze/flag.py'] +
           unix.paths('%s/**', 'Doc Include Lib Misc Modules Objects Parser Programs Python'),
@@ -44,13 +45,13 @@ function(assize, packages) (import 'interpreter.libsonnet')(assize, packages) {
   hotFiles:: unix.paths('Objects/%s.c', 'abstract call floatobject longobject object obmalloc tupleobject') +
              unix.paths('Python/%s.c', 'ceval frame gc pystate'),
   // Long builds run this interpreter, so that work on speed does not repeat them.
-  plain:: self { savesState:: false, hotFiles:: [], aliases:: [] },
+  plain:: self { savesState:: false, hotFiles:: [], aliases:: [], hasExtras:: false },
   // A step that runs the input `python`.
   step(args):: { run: '/in/python/bin/python', args: ['python'] + args },
   // A copy of `tree` with bytecode. Tracebacks name its files as if they were in `directory`.
   withBytecode(tree, directory):: assize.derivation({
     name: 'python-bytecode',
-    inputs: { files: tools.files, python: this, tree: tree },
+    inputs: { files: tools.files, python: this.bare, tree: tree },
     steps: [
       unix.files(['copy', '/in/tree/.', '/out']),
       this.step(['-m', 'compileall', '-q', '--invalidation-mode=unchecked-hash', '-d', directory, '/out']),

@@ -8,12 +8,13 @@ function(assize, packages) assize.package {
   license:: 'MIT AND Unicode-3.0',
   homepage:: 'https://quickjs-ng.github.io/quickjs/',
   updates:: 'crate:rquickjs-sys',
+  archive:: {
+    crate: 'rquickjs-sys@0.15.0',
+    hash: 'sha256-oCBNjYV2TD5SxYdkqRz82WLU8+63y6bzf1cOhtTDqUA=',
+  },
   src:: packages.tools.unpack({
     name: 'quickjs-source',
-    archive: assize.fetch({
-      crate: 'rquickjs-sys@0.15.0',
-      hash: 'sha256-oCBNjYV2TD5SxYdkqRz82WLU8+63y6bzf1cOhtTDqUA=',
-    }),
+    archive: assize.fetch(this.archive),
     strip: 2,
     only: ['*.c', '*.h', 'gen/*.c', 'tests/*.js'],
   }),

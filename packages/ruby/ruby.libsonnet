@@ -14,12 +14,13 @@ function(assize, packages) packages.unix.program {
   license:: '(Ruby OR BSD-2-Clause) AND BSD-3-Clause AND MIT AND Zlib',
   homepage:: 'https://www.ruby-lang.org/',
   updates:: 'debian:ruby3.3',
+  archive:: {
+    debian: 'ruby3.3/ruby3.3_3.3.8.orig.tar.xz',
+    hash: 'sha256:e2e1233ad275b7623a05edf23a01192626d1da454bdfe353a28a87acd8ef015c',
+  },
   local release = tools.unpack({
     name: 'ruby-source',
-    archive: assize.fetch({
-      debian: 'ruby3.3/ruby3.3_3.3.8.orig.tar.xz',
-      hash: 'sha256:e2e1233ad275b7623a05edf23a01192626d1da454bdfe353a28a87acd8ef015c',
-    }),
+    archive: assize.fetch(this.archive),
     strip: 1,
   }),
   src:: unix.withFixes('ruby', release, {

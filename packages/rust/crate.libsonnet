@@ -19,9 +19,10 @@ function(assize, packages) assize.package {
   // Otherwise, an installed program that makes paths absolute would take `../a` for `a`.
   access:: { env: ['PWD'] },
   updates:: 'crate:' + this.crate,
+  archive:: { crate: '%s@%s' % [this.crate, this.version], hash: this.hash },
   src:: tools.unpack({
     name: this.crate + '-source',
-    archive: assize.fetch({ crate: '%s@%s' % [this.crate, this.version], hash: this.hash }),
+    archive: assize.fetch(this.archive),
     strip: 1,
   }),
   local patches = { ['patch%02d' % i]: this.patches[i] for i in std.range(0, std.length(this.patches) - 1) },

@@ -46,7 +46,7 @@ function(assize, packages) {
     assert flags == null || std.isArray(flags) : "`wasmOpt` must be true, false, or a list of arguments such as ['-Oz']";
     {
       inputs+: {
-        [if flags != null then 'wasm-opt']: packages['wasm-opt'],
+        [if flags != null then 'wasm-opt']: std.get(packages['wasm-opt'], 'bare', packages['wasm-opt']),
         [if allowed != null then 'validate']: packages.stage0.validate,
       },
       steps+: when(flags != null, [{

@@ -9,9 +9,10 @@ function(assize, packages) assize.package {
   license:: '0BSD',
   homepage:: 'https://tukaani.org/xz/',
   updates:: 'crate:liblzma-sys',
+  archive:: { crate: 'liblzma-sys@0.4.11', hash: 'sha256-6l5Sas7fweybcXK2cFvJ1kNOHxtR6XCObNbzNw80Q0I=' },
   src:: tools.unpack({
     name: 'xz-source',
-    archive: assize.fetch({ crate: 'liblzma-sys@0.4.11', hash: 'sha256-6l5Sas7fweybcXK2cFvJ1kNOHxtR6XCObNbzNw80Q0I=' }),
+    archive: assize.fetch(this.archive),
     strip: 2,
     only: ['src/**', 'tests/*.c', 'tests/*.h'],
   }),

@@ -9,6 +9,7 @@ function(assize, packages) assize.package {
   license:: '0BSD',
   homepage:: liblzma.homepage,
   updates:: liblzma.updates,
+  archive:: liblzma.archive,
   src:: liblzma.src,
   patches:: [assize.source('wasi.patch')],
   build:: cc.program({
@@ -43,6 +44,10 @@ function(assize, packages) assize.package {
       { run: '/in/unpack', args: ['unpack', '/out/text.xz', '/build'] },
       files(['test-equal', text, '/build/again']),
       files(['test-equal', text, '/build/text']),
+    ] + if !this.hasExtras then [] else [
+      files(['copy', '/out/text.xz', '/build/second.xz']),
+      { run: '/in/xz/bin/unxz', args: ['unxz', '/build/second.xz'] },
+      files(['test-equal', text, '/build/second']),
     ],
   }),
 }
