@@ -36,7 +36,7 @@ const LAST: [&str; 8] = [
 ];
 
 /// Commands whose examples run in this order, in a store without network access.
-const IN_GROUP: [&str; 9] = [
+const IN_GROUP: [&str; 10] = [
     "group draft",
     "group sign",
     "join",
@@ -46,6 +46,7 @@ const IN_GROUP: [&str; 9] = [
     "group workflow",
     "push",
     "group leave",
+    "group start",
 ];
 
 /// Commands that refuse to replace a key or a configuration, and therefore each need an empty home

@@ -2,6 +2,8 @@
 
 #[path = "install/access.rs"]
 mod access;
+#[path = "install/complete.rs"]
+mod complete;
 #[path = "install/refusals.rs"]
 mod refusals;
 

@@ -592,6 +592,34 @@ def spawning():
     program.write("spawning")
 
 
+def descriptors():
+    """Flags of copies, empty writes, and buffers that leave the memory (SPEC §7.7, §7.11)."""
+    program = Shell()
+    result = program.put(bytes(64))
+    hello = program.put(pack("<II", program.put(b"hello"), 5))
+    empty = program.put(pack("<II", result, 0))
+    appending = [descriptor(FILE, 1, ALL_RIGHTS, ALL_RIGHTS)]
+    program.path("path_open", (3, 0), "build/f", 1, ALL_RIGHTS, ALL_RIGHTS, 1, result, regions=[number(4)])
+    program.call("fd_pwrite", 4, hello, 1, 0, result, regions=[b"hello", number(5)])
+    program.call("fd_renumber", 4, 4)
+    program.call("fd_renumber", 9, 9, errno=EBADF)
+    # The file would fit into the part of the buffer that is inside the memory. That part stays zero.
+    program.call("fd_read", 4, program.put(pack("<II", 65528, 9)), 1, result, errno=EFAULT)
+    program.call("fd_write", 1, program.put(pack("<II", 65528, 8)), 1, result, regions=[bytes(8), number(8)])
+    program.call("fd_tell", 4, result, regions=[pack("<Q", 0)])
+    program.call("clock_time_get", 0, 0, result, regions=[pack("<Q", CLOCK + 1000)])
+    program.call("fd_write", 4, empty, 1, result, regions=[b"", number(0)])
+    program.call("fd_tell", 4, result, regions=[pack("<Q", 5)])
+    program.call("fd_pwrite", 4, empty, 1, 1 << 63, result, regions=[b"", number(0)])
+    program.call("fd_filestat_get", 4, result, regions=[status(12, FILE, 5, times=(CLOCK,) * 3)])
+    with program.child(0, [(0, 4), (1, 4)]):
+        program.call("fd_fdstat_set_flags", 0, 0)
+        program.call("fd_fdstat_set_rights", 0, 2, 2)
+        program.call("fd_fdstat_get", 1, result, regions=appending)
+    program.call("fd_fdstat_get", 4, result, regions=appending)
+    program.write("descriptors")
+
+
 def pipes():
     """A full pipe stops its writer, and a filter passes the cut on (SPEC §7.12)."""
     program = Shell()
@@ -621,5 +649,5 @@ def pipes():
     program.write("pipes")
 
 
-for make in (spawning, pipes, family, beginning, changes, errors, files, names, waiting, directories, clocks, working_directory, null):
+for make in (spawning, descriptors, pipes, family, beginning, changes, errors, files, names, waiting, directories, clocks, working_directory, null):
     make()

@@ -24,7 +24,7 @@ jobs:
         run: grep -qxF "version = \"${GITHUB_REF_NAME#v}\"" Cargo.toml
       - run: rustup default 1.95.0 && .ci/setup cross
       - run: cli/dist/make dist --target ${{ matrix.target }} --address "$ADDRESS"
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v6
         with: { name: '${{ matrix.target }}', path: 'dist/assize*' }
   compilers:
     runs-on: ubuntu-24.04
@@ -35,7 +35,7 @@ jobs:
       # Each recipe fails unless its files have the pinned hashes.
       - run: packages/rust/rebuild ~/rust && packages/go/rebuild ~/go-wasm
       - run: cli/dist/compilers dist ~/rust ~/go-wasm
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v6
         with: { name: compilers, path: dist }
   publish:
     needs: [executables, compilers]
@@ -47,7 +47,7 @@ jobs:
     steps:
       - uses: actions/checkout@v5
         with: { persist-credentials: false }
-      - uses: actions/download-artifact@v5
+      - uses: actions/download-artifact@v7
         with: { path: dist, merge-multiple: true }
       - run: cli/dist/finish dist "$ADDRESS"
       - uses: actions/attest-build-provenance@v3

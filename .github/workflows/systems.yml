@@ -32,11 +32,11 @@ jobs:
           grep right a
           assize doctor
           assize demo
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v6
         with: { name: '${{ matrix.os }}', path: results }
   compare:
     needs: test
     runs-on: ubuntu-24.04
     steps:
-      - uses: actions/download-artifact@v5
+      - uses: actions/download-artifact@v7
       - run: diff --from-file ./*/results

@@ -28,6 +28,7 @@ mod eval;
 mod fetch;
 mod fool;
 mod group;
+mod hook;
 mod info;
 mod init;
 mod install;
@@ -51,6 +52,7 @@ mod show;
 mod site;
 mod status;
 mod store;
+mod tools;
 mod trust;
 mod verify;
 mod watch;
@@ -118,6 +120,8 @@ enum Command {
     PortTool(port::PortTool),
     Add(sets::Add),
     Update(sets::Update),
+    Use(tools::Use),
+    Hook(hook::Hook),
     Shell(shell::Shell),
     Eval(eval::Eval),
     Show(show::Show),
@@ -174,6 +178,7 @@ impl Cli {
 
     fn run(self, hints: &Hints, matches: &clap::ArgMatches) -> ExitCode {
         self.color.decide();
+        crate::confirm::HAS_AGREED.get_or_init(|| has_flag(matches, "yes"));
 
         let json = self.json;
         let context = crate::context::create(self.home, json, self.quiet);
@@ -190,6 +195,7 @@ impl Cli {
                         | Command::Install(_)
                         | Command::Upgrade(_)
                         | Command::Shell(_)
+                        | Command::Use(_)
                 );
             check_layout(&self.command, &context)?;
             if let Command::Audit(_) | Command::Node(_) | Command::Watch(_) = self.command {
@@ -275,6 +281,8 @@ fn dispatch(command: Command, context: &Context) -> Result<ExitCode, CliError> {
         Command::PortTool(command) => command.run(),
         Command::Add(command) => command.run(context),
         Command::Update(command) => command.run(context),
+        Command::Use(command) => command.run(context),
+        Command::Hook(command) => command.run(context),
         Command::Shell(command) => command.run(context),
         Command::Eval(command) => command.run(context),
         Command::Show(command) => command.run(context),

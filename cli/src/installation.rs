@@ -6,6 +6,7 @@ use node::{
     machine::{BuildOptions, InstallPlan},
     profile::Switch,
 };
+use platform::paths::Real as _;
 use protocol::name::Name;
 use report::{Context, exit::CliError, installed::short, output};
 use serde_json::json;
@@ -15,12 +16,12 @@ use crate::{args::BuildArgs, confirm::confirm};
 /// Options for commands that install programs.
 #[derive(clap::Args, Debug)]
 pub(crate) struct InstallArgs {
-    /// Grant all access that the packages declare, without asking
+    /// Agree to everything that the command would ask, such as the access that packages declare
     #[arg(short, long)]
-    yes: bool,
+    pub(crate) yes: bool,
 
     #[command(flatten)]
-    building: BuildArgs,
+    pub(crate) building: BuildArgs,
 }
 
 impl InstallArgs {
@@ -36,6 +37,35 @@ impl InstallArgs {
             let authors =
                 authors.map(|(_, it)| format!("rely on the build of its author alone, {}", it.key));
             self.ask(context, name, authors.chain(new.iter().map(ToString::to_string)).collect())?;
+        }
+        Ok(self.building.options())
+    }
+
+    /// Like [`InstallArgs::approve`], but remembers the answers for each project.
+    pub(crate) fn approve_once(
+        &self,
+        context: &Context,
+        plan: &InstallPlan,
+    ) -> Result<BuildOptions, CliError> {
+        let profile = context.machine.profile()?;
+        for ((name, new), from) in
+            plan.commands().zip(plan.selections()).filter(|it| !it.0.1.is_empty())
+        {
+            // The directory of a set changes with each of its versions.
+            let own = from.file.as_deref().filter(|it| !context.machine.cache().has_tree_with(it));
+            let project = own.unwrap_or(context.machine.home()).real()?;
+            let approved = profile.approved(&project)?;
+            let record =
+                |it: &dyn std::fmt::Display| format!("in a shell, {:?} may {it}", from.attribute);
+            self.ask(
+                context,
+                name,
+                new.iter()
+                    .filter(|it| !approved.contains(&record(it)))
+                    .map(ToString::to_string)
+                    .collect(),
+            )?;
+            profile.approve(&project, new.iter().map(|it| record(it)).collect())?;
         }
         Ok(self.building.options())
     }

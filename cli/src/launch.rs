@@ -12,7 +12,7 @@ use std::{
 use platform::paths::Real as _;
 
 use node::{
-    profile::{LAUNCH, LaunchError, Profile, ProfileError},
+    profile::{LAUNCH, LaunchError, Profile},
     run::{Event, RunError},
 };
 use protocol::name::Name;
@@ -60,9 +60,8 @@ fn run(
     // Test suites start programs with a new `HOME` each time.
     let cache = Profile::new(&home, Path::new("")).last_cache();
     let context = crate::context::with_cache(Some(home), cache, false, false)?;
-    let profile = context.machine.profile()?;
-    let program = profile.read(generation)?.programs.remove(name);
-    let mut program = program.ok_or_else(|| ProfileError::NotInstalled(name.clone()))?;
+    let profile = context.machine.profile()?.within(generation);
+    let (ref name, mut program) = profile.command(generation, name)?;
     program.access.extend(profile.allowed(name, &program)?);
     let cannot_start = |error: LaunchError| {
         let described =

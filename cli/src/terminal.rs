@@ -19,6 +19,7 @@ use protocol::id::ActionId;
 use report::{
     exit::{CliError, Code},
     group,
+    installed::FIRST_USE,
     network::Log,
     output::{self, Style},
     progress::{Display, Meter},
@@ -26,7 +27,7 @@ use report::{
 };
 use store::{Notice, StoreEvent};
 
-use crate::passphrase;
+use crate::{confirm, passphrase};
 
 pub(crate) struct Terminal {
     pub(crate) json: bool,
@@ -55,9 +56,8 @@ impl Frontend for Terminal {
             }
             Event::VotesUnavailable { key, name } => {
                 let voter = name.map_or(key.to_string(), ToString::to_string);
-                return self.warn_once(format!(
-                    "cannot get some votes of {voter}, so their actions are not accepted"
-                ));
+                return self
+                    .warn_once(format!("cannot get some votes of {voter}, which may be dissents"));
             }
             Event::PeersDown(names) => return self.warn_once(report::network::unreachable(names)),
             Event::Incomplete(source, gap) => {
@@ -75,7 +75,10 @@ impl Frontend for Terminal {
                 ));
             }
             Event::WillBuild { name, cost } => {
-                format!("`{name}` is built here, which takes {}", report::installed::cost(cost))
+                format!(
+                    "`{name}` is built here, which takes {}; {FIRST_USE}",
+                    report::installed::cost(cost)
+                )
             }
             Event::NotChecked { name, cause } => output::plain(&format!(
                 "cannot check `{name}`: {}",
@@ -152,11 +155,24 @@ impl Frontend for Terminal {
             recipe.name
         );
         let details = [format!("its own recipe runs outside the sandbox, {}", recipe.needs)];
-        if crate::confirm::ask(self.json, &request, &details).is_ok()
+        if confirm::ask(self.json, &request, &details).is_ok()
             && let Err(error) = crate::recipe::run(recipe)
         {
             error.report(self.json);
         }
+    }
+
+    fn accepts_build(&self, seconds: f64, reasons: &[String]) -> bool {
+        let time =
+            output::duration(std::time::Duration::try_from_secs_f64(seconds).unwrap_or_default());
+        let request =
+            format!("building takes up to {time} of CPU time in all, and is needed because");
+        let reasons = Vec::from_iter(reasons.iter().map(|it| protocol::plain::escape_line(it)));
+        if confirm::can_ask(self.json) && confirm::HAS_AGREED.get() != Some(&true) {
+            return confirm::ask(self.json, &request, &reasons).is_ok();
+        }
+        self.tell(&format!("{request} {}", reasons.join(", and ")));
+        true
     }
 
     fn building(&self, packages: &[String]) -> Arc<dyn Observer> {

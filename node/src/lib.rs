@@ -27,6 +27,8 @@ pub mod sets;
 pub mod substitute;
 pub mod supplier;
 pub mod template;
+#[doc(hidden)]
+pub mod tools;
 pub mod watch;
 
 #[doc(inline)]

@@ -24,17 +24,25 @@ mod commits;
 #[doc(hidden)]
 pub mod delivery;
 mod dissent;
-mod drafting;
+#[doc(hidden)]
+pub mod drafting;
 mod error;
 mod evaluation;
 mod fetching;
-mod finding;
+#[doc(hidden)]
+pub mod finding;
 mod frontend;
+#[doc(hidden)]
+pub mod further;
 mod group_building;
 mod helpers;
 mod installing;
 mod joining;
 mod judging;
+#[doc(hidden)]
+pub mod logins;
+#[doc(hidden)]
+pub mod long_builds;
 mod mirrors;
 mod network;
 mod opening;
@@ -42,10 +50,13 @@ mod opening;
 pub mod origins;
 mod outdated;
 mod outputs;
+#[doc(hidden)]
+pub mod pinning;
 mod programs;
 mod project;
 mod publishing;
-mod pushing;
+#[doc(hidden)]
+pub mod pushing;
 mod reads;
 #[doc(hidden)]
 pub mod recipes;
@@ -55,6 +66,9 @@ mod sets;
 mod settings;
 mod sharing;
 mod signing;
+mod space;
+#[doc(hidden)]
+pub mod splits;
 mod updating;
 #[doc(hidden)]
 pub mod verifying;
@@ -140,6 +154,13 @@ pub struct Machine {
     pub reading: BuildOptions,
     /// Replaces the configured policy and that of the group.
     pub policy: Option<serde_json::Value>,
+    /// The absolute path of a directory that serves as a further mirror.
+    #[doc(hidden)]
+    pub mirror_copy: Option<PathBuf>,
+    /// `true` if a build must not replace the download of a requested package.
+    keeps_to_downloads: bool,
+    /// `true` if missing votes are no reason to wait for a mirror.
+    only_describes: bool,
     /// The publisher of the release that is being evaluated.
     publisher: Option<Name>,
     /// `true` if a foreign source may name repositories that only this user can read.
@@ -171,6 +192,9 @@ impl Machine {
             will_build: false,
             reading: BuildOptions::default(),
             policy: None,
+            mirror_copy: None,
+            keeps_to_downloads: false,
+            only_describes: false,
             publisher: None,
             reads_private_git: false,
             author: None,

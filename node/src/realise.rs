@@ -351,11 +351,15 @@ impl Realiser {
                     schedule.finished(task.node, outputs, &known)?;
                 }
                 Err(RealiseError::Substitute(_))
-                    if known.substituter.is_some_and(Substituter::has_mirrors) =>
+                    if known.substituter.is_none_or(|it| !it.has_mirrors()) =>
+                {
+                    schedule.download_failed(task.node, &known)?
+                }
+                Err(RealiseError::Substitute(_))
+                    if known.substituter.is_some_and(|it| it.may_execute_instead(&task)) =>
                 {
                     schedule.execute_instead(task.node, &known)?
                 }
-                Err(RealiseError::Substitute(_)) => schedule.download_failed(task.node, &known)?,
                 Err(error) => realised.failed.push(Failed {
                     derivation: task.derivation,
                     name: derivations[&task.derivation].name().clone(),
@@ -592,6 +596,7 @@ async fn download(
     let downloaded = substituter.download_outputs(store, &task.action, outputs, progress).await;
     match &downloaded {
         Ok(()) => observer.on_event(id, Event::Substituted(begun.elapsed())),
+        Err(_) if !substituter.may_execute_instead(task) => {}
         Err(error) => observer.on_event(id, Event::NotSubstituted(error)),
     }
     downloaded

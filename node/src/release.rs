@@ -119,8 +119,12 @@ pub fn collect(cache: &Cache, request: &Request, uses: &[FileUse]) -> io::Result
 
 /// Returns the request that evaluates the package in a source tree.
 pub fn request(source: &Tree, attribute: &str, mode: Mode) -> io::Result<Request> {
+    request_at(&source.path, attribute, mode)
+}
+
+pub(crate) fn request_at(source: &Path, attribute: &str, mode: Mode) -> io::Result<Request> {
     let mut sets = BTreeMap::new();
-    for entry in fs::read_dir(&source.path)? {
+    for entry in fs::read_dir(source)? {
         let entry = entry?;
         let name = entry.file_name().to_string_lossy().into_owned();
         // A symlink would let the evaluation read any directory on this machine.

@@ -23,9 +23,9 @@ use local::{
 };
 use protocol::{format::Format, id::NarHash, location::Location, name::Name};
 use serde::{Deserialize, Serialize};
-use trust::release::Version;
+use trust::{group::Document, release::Version};
 
-use crate::release::Reference;
+use crate::release::{self, Reference};
 
 /// The name of the lock file in a project's root directory.
 pub const LOCK_FILE: &str = "assize.lock";
@@ -54,6 +54,27 @@ pub enum Origin {
     Archive(Location),
     /// The newest version of a registry package. The location has the lowest possible version.
     Registry(Location),
+}
+
+impl Origin {
+    /// Returns the origin of a group's set, which the members publish as a release (SPEC §24.3).
+    pub fn of_group(group: &Document) -> Self {
+        Self::Release(Reference {
+            publisher: group.terms().name.to_string(),
+            name: group.release_name(),
+            version: None,
+        })
+    }
+
+    pub(crate) fn is_of(&self, group: &Document) -> bool {
+        matches!(self, Self::Release(it) if it.name == group.release_name())
+    }
+}
+
+/// Returns `true` for the files of a group's set, which has its library and its own sets with it.
+pub(crate) fn is_source_tree(path: &Path) -> bool {
+    let is_directory = |name| path.join(name).symlink_metadata().is_ok_and(|it| it.is_dir());
+    is_directory("@") && is_directory(release::PROJECT)
 }
 
 const LOWEST_VERSION: &str = "@0.0.0-0";
@@ -192,7 +213,7 @@ pub fn directories<E: From<LockError>>(
         for (name, pin) in pins {
             let Tree { path, archive } = obtain(&name, &pin)?;
             bytes += archive.size;
-            if found.len() == SETS_MAX || bytes > tree::BYTES_MAX {
+            if found.len() >= SETS_MAX || bytes > tree::BYTES_MAX {
                 let error = io::Error::other(format!(
                     "it leads to more than {SETS_MAX} sets or {} bytes",
                     tree::BYTES_MAX
@@ -200,6 +221,15 @@ pub fn directories<E: From<LockError>>(
                 return Err(LockError(root.into(), error).into());
             }
             let key = format!("{parent}@{name}");
+            if is_source_tree(&path) {
+                let mut inner = release::request_at(&path, "", eval::Mode::List)
+                    .map_err(|e| LockError(root.into(), e))?;
+                // Only with its own library does the set give the derivations that have votes.
+                found.extend(inner.sets.remove_entry("@").filter(|_| parent.is_empty()));
+                found.extend(inner.sets.into_iter().map(|(name, it)| (key.clone() + &name, it)));
+                found.insert(key, inner.root);
+                continue;
+            }
             pending.push((key.clone(), read(&path)?));
             found.insert(key, path);
         }

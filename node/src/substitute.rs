@@ -13,7 +13,7 @@ use attest::judgement::TrustState;
 use net::control::NodeClient;
 use protocol::{
     action::{Action, FetchAction},
-    id::NarHash,
+    id::{DerivationId, NarHash},
     name::Name,
     output::Outputs,
 };
@@ -49,6 +49,8 @@ pub struct Substituter {
     accepts: Accepts,
     /// `true` if a vote must not name a private archive. The voter's build file could read it.
     pub(crate) hides_private: bool,
+    /// Returns `true` if no build may replace the failed download of a derivation.
+    pub(crate) needs_download: Arc<dyn Fn(&DerivationId) -> bool + Send + Sync>,
 }
 
 /// The actions for which votes replace an execution.
@@ -75,6 +77,7 @@ impl Substituter {
             node,
             accepts: Accepts::All,
             hides_private: false,
+            needs_download: Arc::new(|_| false),
         }
     }
 
@@ -92,6 +95,10 @@ impl Substituter {
     pub(crate) fn accepts(&self, action: &Action) -> bool {
         self.accepts == Accepts::All
             || self.accepts == Accepts::Fetches && matches!(action, Action::Fetch(_))
+    }
+
+    pub(crate) fn may_execute_instead(&self, task: &crate::schedule::Task) -> bool {
+        matches!(task.action, Action::Fetch(_)) || !(self.needs_download)(&task.derivation)
     }
 
     /// Returns `true` if a supplier may lack one output, and still have the next.

@@ -80,7 +80,10 @@ fn bucket_without_conditions_gets_no_key() {
     club.exits(13, &format!("alice {SIGN} --new")).has("ignores conditional writes");
     club.ok("[ ! -e ci.key ]");
     club.exits(2, "AWS_ACCESS_KEY_ID= alice push $DEST").has("AWS_ACCESS_KEY_ID");
-    club.exits(1, "AWS_SECRET_ACCESS_KEY=wrong alice push $DEST").has("403").lacks("Signature");
+    club.exits(1, "AWS_SECRET_ACCESS_KEY=wrong alice push $DEST")
+        .has("403")
+        .has("SignatureDoesNotMatch")
+        .lacks("X-Amz");
 }
 
 #[test]

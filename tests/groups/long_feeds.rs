@@ -2,6 +2,9 @@
 
 use std::ops::Range;
 
+use node::mirror::index;
+use protocol::{id::NarHash, statement::Body};
+
 use crate::{club::Club, servers::Host};
 
 crate::on_each_host!(light_client_misses_no_dissent);
@@ -90,4 +93,36 @@ fn fork_before_a_later_checkpoint_is_proved() {
     ));
     grow(&club, 9000..17_500);
     club.ok("carol attest publish --force; push carol; dave group show").has("carol: ineligible");
+}
+
+#[test]
+fn false_index_or_withheld_block_does_not_block_the_others() {
+    let club = Club::new(Host::nginx(""));
+    club.found().ok(
+        r#"echo '{"dissent": "alarm"}' >alarm.json; change --policy alarm.json; push alice carol"#,
+    );
+    grow(&club, 0..9000);
+    club.lie("carol");
+    {
+        let carol = club.machine("carol");
+        let store = carol.store();
+        let key = node::key::Keys::new(carol.sandbox.home()).load().unwrap().unwrap();
+        let feed = Vec::from_iter(store.statements(&key.attester(), 0).map(Result::unwrap));
+        let mut file = index::write(&feed);
+        // The label, the count, all earlier blocks and a length come before the hash of the last block.
+        file[15 + 4 + feed.len() / 256 * 36 + 4] ^= 1;
+        let Some(Body::Release(mut checkpoint)) = index::checkpoint(&feed) else {
+            panic!("none is due")
+        };
+        checkpoint.source.nar = NarHash::from_archive(&file);
+        store.append_signed(&key, node::attest::now(), [Body::Release(checkpoint)]).unwrap();
+        club.sandbox.write("index", file);
+    }
+    club.ok("push carol; put carol/indexes/$(basename $(feed carol)) index; join dave; join erin");
+    club.ok("dave fetch b")
+        .has("carol has signed a false index")
+        .has("ALARM: carol")
+        .lacks("the mirror");
+    club.ok("dave fetch b; [ $(dave attest list carol | wc -l) -gt 9000 ]");
+    club.ok("delete carol/$(feed carol); erin fetch b").has("cannot get some votes of carol");
 }

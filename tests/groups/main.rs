@@ -9,6 +9,9 @@ mod long_feeds;
 mod nodes;
 mod servers;
 mod threats;
+mod tools;
+mod upkeep;
+mod web;
 
 /// Makes two tests of each function: one with nginx, and one with MinIO.
 #[macro_export]

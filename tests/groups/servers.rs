@@ -64,6 +64,18 @@ impl Host {
         )
     }
 
+    /// A proxy for the loopback interface. Started by root, it writes its log as another user.
+    pub(crate) fn squid() -> Self {
+        Self::start(
+            r#"chmod 711 .; install -m 666 /dev/null access.log
+            printf '%s\n' "http_port $AT" 'http_access allow to_localhost' 'cache deny all' 'pid_filename none' 'cache_log /dev/null' \
+              'pinger_enable off' 'netdb_filename none' 'visible_hostname proxy' 'dns_nameservers 127.0.0.1' \
+              'logformat short %rm %>Hs' "access_log stdio:$ROOT/access.log short" >squid.conf
+            exec squid -N -d 1 -n "test$$" -f "$ROOT/squid.conf""#,
+            "",
+        )
+    }
+
     fn bucket(script: &str) -> Self {
         Self::start(
             script,

@@ -3,6 +3,8 @@
 use std::fmt;
 
 use node::{
+    attest::news::Obstacle,
+    fetch::FetchError,
     machine::Standing,
     mirror::{Fault, Link, Problem},
 };
@@ -10,10 +12,10 @@ use protocol::{key::AttesterKey, name::Name, plain::escape_line};
 use serde::Serialize;
 use serde_json::{Value, json};
 use trust::{
-    coalition::who_can_fool,
+    coalition::{Exposure, who_can_fool},
     date::Day,
-    group::Document,
-    policy::{PackagePolicy, Policy},
+    group::{Document, PackageSet},
+    policy::{Dissent, PackagePolicy, Policy, ProofRule, Rule, RuleSource},
 };
 
 use crate::{
@@ -45,8 +47,72 @@ impl fmt::Display for Admins {
     }
 }
 
+fn rule_in_words(rule: &Rule) -> String {
+    let Rule::AtLeast(rule) = rule else { return rule.to_string() };
+    let part = |it: &Rule| match it {
+        Rule::Voter(_) => rule_in_words(it),
+        Rule::AtLeast(_) => format!("({})", rule_in_words(it)),
+    };
+    let mut text = format!("{} of {}", rule.need(), list(rule.elements().iter().map(part)));
+    text.extend(rule.distinct().iter().map(|it| format!(", each with another {it}")));
+    text
+}
+
+/// Describes the policy of a document in words, with one line for each part.
+#[doc(hidden)]
+pub fn rules(document: &Document) -> Vec<String> {
+    let policy = Policy::compile(&document.terms().policy, document.members(), 0)
+        .expect("parsing a document checks this");
+    let line = |part: PackagePolicy<'_>| {
+        let until = match part.source() {
+            RuleSource::Exemption { until, .. } => format!(" until {until}"),
+            RuleSource::Everything | RuleSource::Override { .. } => String::new(),
+        };
+        let proof = match part.execution_proof() {
+            ProofRule::Any => "",
+            ProofRule::Present => " with an execution proof",
+            ProofRule::Known => " with an execution proof, after you have verified one of theirs",
+            ProofRule::Verified => " with an execution proof that you have verified",
+        };
+        let dissent = match part.dissent() {
+            Dissent::Hold => "stops the package",
+            Dissent::Alarm => "only raises an alarm",
+            Dissent::Ignore => "is ignored",
+        };
+        escape_line(&format!(
+            "for {}{until}, {} must agree{proof}, and a dissent {dissent}",
+            policy::packages(&part),
+            rule_in_words(part.rule())
+        ))
+    };
+    let hours =
+        policy.package_policies().find_map(|it| it.fresh()).unwrap_or_default().as_secs() / 3600;
+    let time = if hours % 24 == 0 { count(hours / 24, "day") } else { count(hours, "hour") };
+    let fresh = format!(
+        "votes count for {time} after a member's last news, and mirrors can hide news for that long"
+    );
+    policy.package_policies().map(line).chain([fresh]).collect()
+}
+
 /// Returns one line for each fact in a document.
 pub fn facts(document: &Document) -> Vec<String> {
+    let mut lines = settings(document);
+    lines.extend(
+        document.terms().packages.iter().flat_map(|set| [set_line(set), builds(&set.attributes)]),
+    );
+    lines
+}
+
+fn set_line(set: &PackageSet) -> String {
+    format!("packages  {} of {}, from {}", set.attributes.len(), set.nar, output::time(set.from))
+}
+
+fn builds(attributes: impl IntoIterator<Item = impl ToString>) -> String {
+    escape_line(&format!("builds    {}", list(attributes)))
+}
+
+/// Returns the facts that do not concern packages.
+fn settings(document: &Document) -> Vec<String> {
     let terms = document.terms();
     let mut lines = vec![
         format!(
@@ -64,26 +130,39 @@ pub fn facts(document: &Document) -> Vec<String> {
             .iter()
             .map(|(name, it)| format!("member    {}", policy::attester(name, it))),
     );
-    lines.push(format!("policy    {}", escape_line(&terms.policy.to_string())));
+    lines.extend(rules(document).iter().map(|it| format!("policy    {it}")));
     lines.extend(terms.mirrors.iter().map(|url| format!("mirror    {url}")));
     lines.extend(terms.peers.iter().map(|ticket| format!("peer      {ticket}")));
-    lines.extend(terms.packages.iter().map(|set| {
-        format!(
-            "packages  {} of {}, from {}",
-            set.attributes.len(),
-            set.nar,
-            output::time(set.from)
-        )
-    }));
     lines.push(format!("assize    {}", terms.assize));
     lines
 }
 
 /// Returns the facts that only one version has, each with `-` or `+`.
 pub fn changes(old: &Document, new: &Document) -> Vec<String> {
-    let [old, new] = [old, new].map(facts);
-    let removed = old.iter().filter(|it| !new.contains(it)).map(|it| format!("- {it}"));
-    removed.chain(new.iter().filter(|it| !old.contains(it)).map(|it| format!("+ {it}"))).collect()
+    let only_in = |sign: char, this: &Document, other: &Document| {
+        let [mut lines, known] = [this, other].map(settings);
+        // The order of a policy's parts decides which one applies.
+        let is_same_policy = rules(this) == rules(other);
+        lines.retain(|it| !known.contains(it) || !is_same_policy && it.starts_with("policy"));
+        let sets = this.terms().packages.iter().filter(|it| !other.terms().packages.contains(it));
+        lines.extend(sets.map(set_line));
+        Vec::from_iter(lines.iter().map(|it| format!("{sign} {it}")))
+    };
+    let mut lines = [only_in('-', old, new), only_in('+', new, old)].concat();
+    for set in &new.terms().packages {
+        let before = old
+            .terms()
+            .packages
+            .iter()
+            .rfind(|it| it.nar == set.nar)
+            .unwrap_or(old.packages(u64::MAX));
+        for (sign, this, other) in [('-', before, set), ('+', set, before)] {
+            let names =
+                Vec::from_iter(this.attributes.iter().filter(|it| !other.attributes.contains(it)));
+            lines.extend((!names.is_empty()).then(|| format!("{sign} {}", builds(names))));
+        }
+    }
+    lines
 }
 
 /// Lists the parties that could deceive a user of the group.
@@ -92,7 +171,10 @@ pub fn exposure(document: &Document, policy: &Policy) -> Vec<String> {
         format!(
             "  {}: {}",
             policy::packages(&part),
-            policy::exposure(&who_can_fool(&part, &[].into()))
+            match who_can_fool(&part, &[].into()) {
+                found @ Exposure::Coalition { .. } => policy::exposure(&found),
+                _ => "no other member, because your own build must agree".into(),
+            }
         )
     };
     let first = ["These could deceive you:".into(), format!("  {}", Admins::new(document))];
@@ -105,12 +187,19 @@ pub fn exposure(document: &Document, policy: &Policy) -> Vec<String> {
 
 pub fn fault(fault: &Fault) -> String {
     let (mut text, _) = CliError::from_error(Code::Failed, fault).summary();
-    if let Problem::Silent(error) = &fault.problem
-        && matches!(**error, node::fetch::FetchError::PrivateHost { .. })
-    {
-        text += "; to allow that, add the host to the setting `fetch.privateHosts`";
-    }
+    text.extend(remedy(fault).map(|it| format!("; {it}")));
     escape_line(&text)
+}
+
+pub(crate) fn remedy(fault: &Fault) -> Option<String> {
+    let login =
+        format!("run `assize group login {}`", node::shell::quote(&fault.mirror.to_string()));
+    match &fault.problem {
+        Problem::Login => Some(login),
+        Problem::Forbidden(_) => Some(format!("if it is private, {login}")),
+        Problem::Silent(error) => FetchError::hint(error),
+        _ => None,
+    }
 }
 
 /// Returns the state of each member, with the time of its last news.
@@ -124,6 +213,17 @@ fn members(Standing { document, trust, .. }: &Standing) -> Vec<(&Name, &'static 
         () => "fresh",
     };
     document.members().iter().map(|(name, _)| (name, state(name), voters.as_of(name))).collect()
+}
+
+fn obstacle(standing: &Standing, member: &Name) -> Option<String> {
+    Some(match standing.trust.obstacles.get(member)? {
+        Obstacle::Version(number) => {
+            format!("knows a version {number} of the group that no mirror has supplied")
+        }
+        Obstacle::Future => {
+            "has news from the future, so your clock is slow, or theirs was fast".into()
+        }
+    })
 }
 
 /// Returns the warnings that every command shows.
@@ -141,6 +241,12 @@ pub fn warnings(standing: &Standing) -> Vec<String> {
         let names = list(members(standing).iter().filter(|it| it.1 == state).map(|it| it.0));
         lines.extend((!names.is_empty()).then(|| format!("{text}: {names}")));
     }
+    lines.extend(
+        members(standing)
+            .iter()
+            .filter(|it| it.1 == "stale")
+            .filter_map(|it| Some(format!("{} {}", it.0, obstacle(standing, it.0)?))),
+    );
     if now + EXPIRY_WARNING > terms.expires {
         lines.push(format!("the group's document expires on {}", Day::from_time(terms.expires)));
     }
@@ -169,7 +275,9 @@ pub fn describe(standing: &Standing, policy: &Policy) -> Vec<Line> {
         if is_good { Line::styled(Style::Good, "✔ ") } else { Line::styled(Style::Error, "✘ ") }
     };
     for (name, state, as_of) in members(standing) {
-        let news = as_of.map(|time| format!(", as of {}", output::time(time))).unwrap_or_default();
+        let mut news =
+            as_of.map(|time| format!(", as of {}", output::time(time))).unwrap_or_default();
+        news.extend(obstacle(standing, name).map(|it| format!(", and {it}")));
         lines.push(mark(matches!(state, "fresh" | "self")).and(format!("{name}: {state}{news}")));
     }
     for (url, fault) in mirrors(standing) {

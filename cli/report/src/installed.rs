@@ -17,6 +17,10 @@ pub fn describe(from: &Selection) -> String {
     })
 }
 
+/// The part of a first build that no package's cost includes.
+pub const FIRST_USE: &str =
+    "the first use of a compiler also downloads it, and takes some minutes more";
+
 pub fn cost(cost: &node::machine::Cost) -> String {
     let time = std::time::Duration::try_from_secs_f64(cost.cpu_seconds).unwrap_or_default();
     format!(

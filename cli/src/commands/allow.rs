@@ -20,7 +20,7 @@ use report::{
 #[derive(clap::Args, Debug)]
 #[command(after_help = examples!("assize allow numbers --env EDITOR --read /usr/share", "assize allow numbers --revoke --env EDITOR"))]
 pub(crate) struct Allow {
-    /// Installed command
+    /// Installed command, or one that the current project pins
     name: Name,
 
     /// Let it use all your files and variables, except Assize's own. This adds no network access
@@ -71,7 +71,16 @@ impl Allow {
                 named.push(Permission::from_user(kind, value).map_err(invalid)?);
             }
         }
-        let allowed = context.machine.profile()?.allow(&self.name, |all| match self.revoke {
+        let mut profile = context.machine.profile()?;
+        if let Ok(Some(tools)) = node::tools::Tools::find()
+            && profile
+                .read(&tools.generation())
+                .is_ok_and(|it| it.programs.contains_key(&self.name))
+        {
+            context.tell(&format!("this applies to the `{}` that the project pins", self.name));
+            profile = profile.within(&tools.generation());
+        }
+        let allowed = profile.allow(&self.name, |all| match self.revoke {
             true => all.retain(|it| !named.is_empty() && !named.contains(it)),
             false => all.extend(named),
         })?;

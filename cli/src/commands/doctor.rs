@@ -69,6 +69,12 @@ impl Doctor {
         checks.extend(files::checks(context));
         // The checks above have reported any broken file.
         checks.extend(network(&context.machine).unwrap_or_default());
+        if let Some(stale) = stale_group(&context.machine)
+            && let Some(check) =
+                checks.iter_mut().find(|it| it.name == "group" && it.state == State::Good)
+        {
+            *check = stale;
+        }
         checks.extend(address_space());
         checks.extend(
             report::network::shared(&context.machine)
@@ -95,6 +101,13 @@ impl Doctor {
         }
         Ok(if bad { ExitCode::FAILURE } else { ExitCode::SUCCESS })
     }
+}
+
+fn stale_group(machine: &node::Machine) -> Option<Check> {
+    let trust = machine.standing(&machine.store().ok()?).ok()??.trust;
+    let found = "too few members have recent news, so nothing is accepted";
+    (!trust.policy().has_quorum(trust.voters()))
+        .then(|| Check::problem(State::Warning, "group", found, "run `assize group show`"))
 }
 
 fn network(machine: &node::Machine) -> Result<Vec<Check>, node::machine::Error> {

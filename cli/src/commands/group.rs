@@ -1,6 +1,8 @@
 //! `assize group`: shows, changes and leaves a group, and builds its packages.
 
 mod draft;
+mod login;
+mod start;
 mod workflow;
 
 use std::{
@@ -10,7 +12,7 @@ use std::{
 };
 
 use node::{
-    machine::{GroupBuild, MemberError},
+    machine::{GroupBuild, MemberError, splits},
     shell::quote,
 };
 use platform::paths::Real as _;
@@ -23,7 +25,10 @@ use report::{
 };
 use serde_json::json;
 
-use super::join::{read_document, review};
+use super::{
+    join::{read_document, review},
+    push::Push,
+};
 use crate::args::parse_duration;
 
 /// Show or leave your group, build for it, or start one
@@ -43,6 +48,8 @@ pub(crate) enum GroupCommand {
     /// Leave the group; installed programs stay
     #[command(after_help = examples!("assize group leave"))]
     Leave,
+    Login(login::Login),
+    Start(Box<start::Start>),
     Draft(Box<draft::Draft>),
     /// Review a draft, and add your signature as an admin
     #[command(after_help = examples!("assize group sign club.group --yes"))]
@@ -55,8 +62,8 @@ pub(crate) enum GroupCommand {
     },
     /// Build the group's packages that a member has not voted for
     ///
-    /// Never uses the result of another member, and continues after a failure. Afterwards, run
-    /// `assize push`.
+    /// Never uses the result of another member, and continues after a failure. If the disk gets full,
+    /// removes the results of this run's steps. Afterwards, run `assize push`, or add `--push`.
     #[command(after_help = examples!("assize group build", "assize group build --as alice --for 5h"))]
     Build {
         /// Packages to build [default: those that the document lists]
@@ -71,6 +78,12 @@ pub(crate) enum GroupCommand {
         /// Number of parallel builds [default: number of processors]
         #[arg(short, long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..))]
         jobs: Option<u16>,
+        /// Then push to this directory or s3://BUCKET/PREFIX, also after a failure
+        #[arg(long, value_name = "DESTINATION", conflicts_with = "member")]
+        push: Option<PathBuf>,
+        /// Also read from this copy of a mirror, such as a job's checkout
+        #[arg(long, value_name = "DIR")]
+        from: Option<PathBuf>,
     },
     Workflow(workflow::Workflow),
 }
@@ -83,16 +96,26 @@ impl GroupCommand {
                 context.machine.leave()?;
                 context.tell("left the group; installed programs stay");
             }
+            Self::Login(login) => login.run(context)?,
+            Self::Start(start) => start.run(context)?,
             Self::Draft(draft) => draft.run(context)?,
             Self::Sign { file, yes } => sign(context, &file, yes)?,
-            Self::Build { attributes, member, time, jobs } => {
-                let built = context.machine.build_group(
-                    member.as_ref(),
-                    &attributes,
-                    time,
-                    jobs.map(usize::from),
-                )?;
-                return report_build(context, built);
+            Self::Build { attributes, member, time, jobs, push, from } => {
+                let mut machine = context.machine.clone();
+                machine.mirror_copy = from.map(std::path::absolute).transpose()?;
+                let built =
+                    machine.build_group(member.as_ref(), &attributes, time, jobs.map(usize::from));
+                let code = built.map_err(CliError::from).and_then(|it| report_build(context, it));
+                match push {
+                    Some(place) if machine.group()?.is_some() => {
+                        _ = Push::to(place).run(context)?
+                    }
+                    _ if code.is_ok() => {
+                        context.tell("run `assize push DESTINATION` to publish the votes")
+                    }
+                    _ => {}
+                }
+                return code;
             }
             Self::Workflow(workflow) => workflow.run(context)?,
         }
@@ -102,7 +125,14 @@ impl GroupCommand {
 
 fn show(context: &Context) -> Result<(), CliError> {
     let store = context.machine.store()?;
-    context.machine.ask_mirrors(&store)?;
+    if let Err(error) = context.machine.ask_mirrors(&store) {
+        let lines = splits::find(&context.machine)?.into_iter().flat_map(|[one, other]| {
+            [format!("- document  {}", one.id()), format!("+ document  {}", other.id())]
+                .into_iter()
+                .chain(group::changes(&one, &other))
+        });
+        return Err(lines.fold(error.into(), CliError::detail));
+    }
     let standing = context.machine.standing(&store)?.ok_or(MemberError::NoGroup)?;
     Ok(match context.json {
         true => output::json("group", &group::to_json(&standing)),
@@ -118,6 +148,17 @@ fn sign(context: &Context, path: &Path, yes: bool) -> Result<(), CliError> {
     let lines = previous
         .as_ref()
         .map_or_else(|| group::facts(&document), |old| group::changes(old, &document));
+    if splits::has_signed_rival(&context.machine, &document)? {
+        // Even `--quiet` does not hide this.
+        output::tell(
+            false,
+            context.json,
+            &format!(
+                "warning: you have already signed another version {}; if both reach a mirror, the group splits for ever",
+                document.terms().number
+            ),
+        );
+    }
     review(context, yes, "signing this needs your consent", &lines)?;
     let reviewed = document.to_string();
     context.machine.sign_group(&mut document)?;
@@ -159,7 +200,6 @@ fn report_build(
             left.len()
         ))?,
     }
-    context.tell("run `assize push DESTINATION` to publish the votes");
     let mut code = ExitCode::SUCCESS;
     for (name, error) in failed {
         code = CliError::from(error)

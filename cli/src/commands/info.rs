@@ -2,7 +2,7 @@
 
 use std::process::ExitCode;
 
-use node::machine::{Entry, Supply};
+use node::machine::{Entry, Error, Supply, finding, pinning};
 use protocol::{name::Name, plain::escape_line};
 use report::{
     Context,
@@ -18,7 +18,7 @@ use crate::args::ProjectArgs;
 #[derive(clap::Args, Debug)]
 #[command(after_help = examples!("assize info lua", "assize info ripgrep --json"))]
 pub(crate) struct Info {
-    /// Package, or release such as `alice/tally` or its link
+    /// Package, installed command, or release such as `alice/tally` or its link
     #[arg(value_name = "ATTR")]
     attribute: String,
 
@@ -31,16 +31,48 @@ pub(crate) struct Info {
 }
 
 impl Info {
-    pub(crate) fn run(self, context: &Context) -> Result<ExitCode, CliError> {
-        let project = match node::mirror::Address::is_meant(&self.attribute) {
-            true => self.project.get(),
-            false => context.machine.project_for_program(&self.project.get(), &self.attribute)?,
+    fn describe(&self, context: &Context) -> Result<(Entry, Supply), CliError> {
+        let Self { attribute, project, .. } = self;
+        let machine = &context.machine;
+        let project = project.get();
+        let describe = || match node::mirror::Address::is_meant(attribute) {
+            true => machine.describe(&project, attribute),
+            false => {
+                machine.describe(&machine.project_for_program(&project, attribute)?, attribute)
+            }
         };
-        let (entry, supply) =
-            context.machine.describe(&project, &self.attribute).map_err(search_hint)?;
+        let program = match pinning::pinned(machine, &project, attribute)? {
+            Some(pinned) => pinned,
+            None => match describe() {
+                Err(error)
+                    if error.is_missing()
+                        && !project.is_named()
+                        && let Some(it) = finding::installed(machine, attribute) =>
+                {
+                    it
+                }
+                described => return described.map_err(search_hint),
+            },
+        };
+        // The package may have changed or vanished since the installation.
+        let package = machine.describe(&(&program.from).into(), &program.from.attribute);
+        let entry = Entry {
+            name: attribute.clone(),
+            version: program.version.map(|it| it.to_string()),
+            description: program.description,
+            access: program.access,
+            ..package.map(|it| it.0).unwrap_or_default()
+        };
+        Ok((entry, Supply::Store { nar: program.nar }))
+    }
+
+    pub(crate) fn run(self, context: &Context) -> Result<ExitCode, CliError> {
+        let (entry, supply) = self.describe(context)?;
         let mut programs = context.machine.profile()?.programs()?;
-        programs.retain(|_, it| {
-            it.from.attribute == entry.name || entry.aliases.contains(&it.from.attribute)
+        programs.retain(|name, it| {
+            name.as_str() == self.attribute
+                || it.from.attribute == entry.name
+                || entry.aliases.contains(&it.from.attribute)
         });
         if context.json {
             let mut data = json!(entry);
@@ -66,8 +98,8 @@ impl Info {
 }
 
 /// Adds `assize search` to the hint for a package that does not exist.
-pub(super) fn search_hint(error: node::machine::Error) -> CliError {
-    let is_missing = error.is_missing();
+pub(super) fn search_hint(error: Error) -> CliError {
+    let is_missing = error.is_missing() && !matches!(error, Error::Io(_));
     let error = CliError::from(error);
     let similar = error
         .summary()
@@ -132,6 +164,7 @@ fn rows(entry: Entry, supply: &Supply) -> Vec<(&'static str, String)> {
                     )
                 }),
             ));
+            rows.push(("", installed::FIRST_USE.into()));
             rows.extend(missing.iter().map(|it| {
                 (
                     "missing",
@@ -177,8 +210,15 @@ impl Outdated {
             output::say(&format!("{}  {}", it.name, escape_line(&change)))?;
         }
         if !is_complete {
-            return Err(CliError::new(Code::Failed, "some programs could not be checked")
-                .hint("fix their projects, or remove them with `assize remove NAME`"));
+            let hint = match context.machine.group()? {
+                Some(_) => {
+                    "run `assize group show` to check your group, or fix the programs' projects"
+                }
+                None => "fix their projects, or remove them with `assize remove NAME`",
+            };
+            return Err(
+                CliError::new(Code::Failed, "some programs could not be checked").hint(hint)
+            );
         }
         Ok(ExitCode::SUCCESS)
     }

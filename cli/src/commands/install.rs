@@ -62,7 +62,13 @@ impl Install {
         let names: Vec<_> = plan.commands().map(|(name, _)| name.clone()).collect();
         let options = installing.approve(context, &plan)?;
         print_switch(context, &context.machine.install(plan, &options)?)?;
-        check_path(context, &context.machine.profile()?.bin(), &names);
+        let profile = context.machine.profile()?;
+        let mut seconds = profile.owners(node::profile::CURRENT)?;
+        seconds.retain(|_, owner| names.contains(owner));
+        if !seconds.is_empty() {
+            context.tell(&format!("further commands: {}", report::output::list(seconds.keys())));
+        }
+        check_path(context, &profile.bin(), &names);
         Ok(ExitCode::SUCCESS)
     }
 }

@@ -3,7 +3,7 @@
 use std::{path::Path, process::ExitCode};
 
 use node::{
-    machine::Error,
+    machine::{Error, JoinPlan},
     mirror::{Address, Link},
 };
 use report::{Context, exit::CliError, file, group, output};
@@ -39,26 +39,12 @@ impl Join {
                 )
                 .hint("pass it to `assize info` or `assize install`"));
             }
-            let link: Link = self.group.parse().map_err(Error::Link)?;
-            machine.plan_join(machine.open_link(link.clone())?, Some(link.address))?
+            plan_link(context, self.group.parse().map_err(Error::Link)?)?
         } else {
             machine.plan_join(read_document(self.group.as_ref())?, None)?
         };
         let terms = plan.document().terms().clone();
-        if plan.is_new() {
-            let mut lines = group::facts(plan.document());
-            lines.extend(
-                plan.has_own_policy.then(|| "Your own policy replaces that of the group.".into()),
-            );
-            lines.extend(group::exposure(plan.document(), &plan.policy));
-            review(
-                context,
-                self.yes,
-                &format!("joining `{}` needs your consent", terms.name),
-                &lines,
-            )?;
-        }
-        machine.join(plan)?;
+        apply(context, plan, self.yes)?;
         match context.json {
             true => output::json(
                 "group",
@@ -68,6 +54,29 @@ impl Join {
         }
         Ok(ExitCode::SUCCESS)
     }
+}
+
+pub(super) fn plan_link(context: &Context, link: Link) -> Result<JoinPlan, Error> {
+    context.machine.plan_join(context.machine.open_link(link.clone())?, Some(link.address))
+}
+
+pub(super) fn apply(context: &Context, plan: JoinPlan, yes: bool) -> Result<(), CliError> {
+    if plan.is_new() {
+        consent(context, &plan, yes)?;
+    }
+    Ok(context.machine.join(plan)?)
+}
+
+pub(super) fn consent(context: &Context, plan: &JoinPlan, yes: bool) -> Result<(), CliError> {
+    let mut lines = group::facts(plan.document());
+    lines.extend(plan.has_own_policy.then(|| "Your own policy replaces that of the group.".into()));
+    lines.extend(group::exposure(plan.document(), &plan.policy));
+    review(
+        context,
+        yes,
+        &format!("joining `{}` needs your consent", plan.document().terms().name),
+        &lines,
+    )
 }
 
 pub(super) fn review(

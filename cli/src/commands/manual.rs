@@ -35,6 +35,8 @@ const GROUPS: [(&str, &[&str]); 7] = [
             "remove",
             "rollback",
             "generations",
+            "use",
+            "hook",
             "shell",
         ],
     ),
@@ -52,6 +54,7 @@ const GLOBAL_OPTIONS: &str =
 const ENVIRONMENT: &str = "\
 ASSIZE_HOME              directory of the store, unless --home is given
 ASSIZE_CACHE             directory of the cache, which all stores share
+ASSIZE_LOGINS            logins of private mirrors, as lines of the form `URL SECRET`
 ASSIZE_NO_FALLBACK       if set, no public archive is asked for a file that has vanished
 ASSIZE_PASSPHRASE_FILE   file with the passphrase of an encrypted key
 ASSIZE_RELEASE_URL       directory with the files of this release, such as compilers

@@ -3,7 +3,7 @@
 use std::{path::PathBuf, process::ExitCode};
 
 use node::{
-    machine::{self, Error, Pushed},
+    machine::{self, Error, Pushed, finding, pushing},
     mirror::{Address, Link},
     shell::quote,
 };
@@ -14,8 +14,9 @@ use super::key::read_key;
 
 /// Write your votes and shared archives to a mirror
 ///
-/// Any web server can serve the files. The mirror also gets your group's documents, and the votes of
-/// the other members. Nothing is deleted. Prints the commands for your users.
+/// Any web server can serve the files. The mirror also gets your group's documents and its page, and the
+/// votes of the other members.
+/// Nothing is deleted. Prints the commands for your users.
 ///
 /// A bucket needs AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY. AWS_ENDPOINT_URL, AWS_REGION and
 /// AWS_SESSION_TOKEN are optional.
@@ -34,6 +35,10 @@ pub(crate) struct Push {
     /// Archives to write [default: outputs]
     #[arg(long, value_enum, value_name = "KIND")]
     archives: Option<Archives>,
+
+    /// Write archives over 24 MiB in parts, for hosts that limit the size of files
+    #[arg(long)]
+    split: bool,
 
     /// Sign the shared builds with this key, whose feed is kept at the destination; `-` is stdin
     #[arg(long, value_name = "FILE")]
@@ -55,6 +60,31 @@ pub(super) enum Archives {
 }
 
 impl Push {
+    pub(super) fn to(place: PathBuf) -> Self {
+        Self { place, url: None, archives: None, split: true, key_file: None, new: false }
+    }
+
+    pub(super) fn write(&self, context: &Context) -> Result<(Pushed, Option<Link>), CliError> {
+        let machine = &context.machine.with_whole_feeds();
+        let kind = self.archives.map(|it| match it {
+            Archives::Outputs => machine::Archives::Outputs,
+            Archives::All => machine::Archives::All,
+            Archives::None => machine::Archives::None,
+        });
+        let builder = self.key_file.as_deref().map(read_key).transpose()?;
+        let pushed = pushing::push(machine, &self.place, kind, builder, self.split)?;
+        let Some(group) = &pushed.group else { return Ok((pushed, None)) };
+        let link = Link::new(group, self.url.clone()).map_err(Error::Link)?;
+        let page =
+            finding::group_packages(machine).map(|it| web::group_page::render(group, &link, &it));
+        // A job must still commit its votes.
+        if let Err(error) = page.and_then(|it| pushing::write_page(machine, &self.place, it)) {
+            context
+                .tell(&output::plain(&format!("warning: cannot write the group's page: {error}")));
+        }
+        Ok((pushed, Some(link)))
+    }
+
     pub(crate) fn run(self, context: &Context) -> Result<ExitCode, CliError> {
         if let Some(file) = self.key_file.as_ref().filter(|_| self.new) {
             let key = context.machine.create_builder(&self.place, file)?;
@@ -64,16 +94,7 @@ impl Push {
             }
             return Ok(ExitCode::SUCCESS);
         }
-        let kind = self.archives.map(|it| match it {
-            Archives::Outputs => machine::Archives::Outputs,
-            Archives::All => machine::Archives::All,
-            Archives::None => machine::Archives::None,
-        });
-        let builder = self.key_file.as_deref().map(read_key).transpose()?;
-        let Pushed { archives, signed, group, releases } =
-            context.machine.push(&self.place, kind, builder)?;
-        let link =
-            group.map(|it| Link::new(&it, self.url.clone())).transpose().map_err(Error::Link)?;
+        let (Pushed { archives, signed, releases, .. }, link) = self.write(context)?;
         let address = link.as_ref().map(|it| it.address.clone()).or(self.url);
         let link = link.map(|it| it.to_string());
         let url = address.as_ref().map_or("URL/".into(), ToString::to_string);

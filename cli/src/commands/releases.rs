@@ -9,7 +9,7 @@ use report::{
     exit::{CliError, Code},
     file, output, releases,
 };
-use trust::roster::SELF;
+use trust::{group::Document, roster::SELF};
 
 /// Find packages by name or description
 ///
@@ -37,20 +37,42 @@ impl Search {
             )
             .hint("run `assize search` to list all packages"));
         }
-        print_matches(context, &found)?;
+        print_matches(context, &found, context.machine.group()?)?;
         Ok(ExitCode::SUCCESS)
     }
 }
 
-fn print_matches(context: &Context, found: &[Match]) -> std::io::Result<()> {
+fn print_matches(
+    context: &Context,
+    found: &[Match],
+    group: Option<Document>,
+) -> std::io::Result<()> {
+    let is_built = |it: &Match| {
+        let set = group.as_ref().filter(|_| !it.name.contains('/'))?.packages(node::attest::now());
+        Some(
+            set.attributes
+                .iter()
+                .any(|name| name.trim_matches('"') == it.name || it.aliases.contains(name)),
+        )
+    };
     if context.json {
-        return output::json("search", &found);
+        let entry = |it| {
+            let mut entry = serde_json::json!(it);
+            is_built(it).inspect(|it| entry["builtByGroup"] = (*it).into());
+            entry
+        };
+        return output::json("search", &Vec::from_iter(found.iter().map(entry)));
     }
     let title =
         |it: &Match| it.version.as_ref().map_or(it.name.clone(), |v| format!("{} {v}", it.name));
     let width = found.iter().map(|it| title(it).len()).max().unwrap_or(0);
     found.iter().try_for_each(|it| {
-        let kind = if it.set { "(package set) " } else { "" };
+        let kind = match is_built(it) {
+            Some(true) => "(group builds it) ",
+            Some(false) => "(you build it)    ",
+            None if it.set => "(package set) ",
+            None => "",
+        };
         output::say(
             format!("{:width$}  {kind}{}", title(it), escape_line(&it.description)).trim_end(),
         )

@@ -6,7 +6,7 @@ use node::{
     access::Permission,
     build::Limits,
     eval::Mode,
-    machine::{Compiled, single_root},
+    machine::{Compiled, Package, long_builds, pinning, single_root},
     run::{Event, Grant, Grants, Rule},
     shell::quote,
 };
@@ -67,6 +67,20 @@ pub(crate) struct Run {
     args: Vec<String>,
 }
 
+fn check_arguments<'p>(
+    access: impl IntoIterator<Item = &'p Permission>,
+    grants: &Grants,
+) -> Result<(), CliError> {
+    if access.into_iter().any(Permission::is_current_directory)
+        && let Some(path) = grants.upward_argument()
+    {
+        let what = format!("the program cannot use `{path}`, because it runs in `/`");
+        return Err(CliError::new(Code::Usage, what)
+            .hint("use an absolute path, and grant its directory with `--dir`"));
+    }
+    Ok(())
+}
+
 impl Run {
     pub(crate) fn run(self, context: &Context) -> Result<ExitCode, CliError> {
         let mut grants = self.grants()?;
@@ -114,21 +128,33 @@ impl Run {
         let package = if self.attribute.starts_with("act:") {
             store = context.machine.store()?;
             context.machine.accepted_package(&store, &self.attribute)?
+        } else if let Some(pinned) =
+            pinning::pinned(&context.machine, &self.project.get(), &self.attribute)?
+        {
+            store = context.machine.store()?;
+            pinning::check_dissent(&context.machine, [&pinned]);
+            check_arguments(&pinned.access, grants)?;
+            Package {
+                label: self.attribute.clone(),
+                name: protocol::name::Name::unknown(),
+                nar: pinned.nar,
+                main: Some(pinned.path),
+            }
         } else {
             let project =
                 context.machine.project_for_program(&self.project.get(), &self.attribute)?;
             let (root, evaluation) =
                 context.machine.evaluate(&project, Some(&self.attribute), Mode::Build)?;
-            let access = &single_root(&evaluation, &self.attribute)?.access;
-            if access.iter().any(Permission::is_current_directory)
-                && let Some(path) = grants.upward_argument()
-            {
-                let what = format!("the program cannot use `{path}`, because it runs in `/`");
-                return Err(CliError::new(Code::Usage, what)
-                    .hint("use an absolute path, and grant its directory with `--dir`"));
-            }
+            check_arguments(&single_root(&evaluation, &self.attribute)?.access, grants)?;
             store = context.machine.store()?;
-            context.machine.build_package(&store, &root, &evaluation, &self.building.options())?
+            let options = self.building.options();
+            let _node = long_builds::announce(
+                &context.machine,
+                &store,
+                [(root.as_path(), &evaluation)],
+                &options,
+            )?;
+            context.machine.build_package(&store, &root, &evaluation, &options)?
         };
         let program = context.machine.compile(&package, &store, self.program.as_deref(), limits)?;
         if let Some(wrapper) = &program.wrapper {

@@ -3,7 +3,7 @@
 use std::process::ExitCode;
 
 use node::{
-    machine::{Change, Pinned},
+    machine::{Change, MemberError, Pinned},
     sets::Origin,
 };
 use protocol::{name::Name, plain::escape_line};
@@ -14,6 +14,7 @@ use crate::args::ProjectArgs;
 /// Add a package set to the project, and pin it in `assize.lock`
 ///
 /// Build files can then use `import '@NAME'`. An existing set with the same name is replaced.
+/// To pin a tool such as jq, see `assize use`.
 #[derive(clap::Args, Debug)]
 #[command(after_help = examples!("assize add packages builtin"))]
 pub(crate) struct Add {
@@ -21,18 +22,36 @@ pub(crate) struct Add {
     #[arg(value_name = "NAME")]
     name: Name,
 
-    /// Origin of the set: builtin, PUBLISHER/NAME, the URL of an archive, git+URL[#BRANCH],
+    /// Origin of the set: builtin, group, PUBLISHER/NAME, the URL of an archive, git+URL[#BRANCH],
     /// npm:NAME, pypi:NAME or crate:NAME; add @VERSION to a name to stay at that version
-    #[arg(value_name = "ORIGIN")]
-    origin: Origin,
+    #[arg(value_name = "ORIGIN", value_parser = source)]
+    origin: Source,
 
     #[command(flatten)]
     project: ProjectArgs,
 }
 
+#[derive(Clone, Debug)]
+enum Source {
+    Group,
+    Other(Origin),
+}
+
+fn source(text: &str) -> Result<Source, String> {
+    if text == "group" { Ok(Source::Group) } else { text.parse().map(Source::Other) }
+}
+
 impl Add {
     pub(crate) fn run(self, context: &Context) -> Result<ExitCode, CliError> {
-        let change = context.machine.add_set(&self.project.get(), &self.name, &self.origin)?;
+        let origin = match (self.origin, context.machine.group()?) {
+            (Source::Group, group) => Origin::of_group(&group.ok_or(MemberError::NoGroup)?),
+            (Source::Other(Origin::Builtin), Some(_)) => {
+                context.tell("note: these are the packages of this Assize; the origin `group` has those of your group");
+                Origin::Builtin
+            }
+            (Source::Other(origin), _) => origin,
+        };
+        let change = context.machine.add_set(&self.project.get(), &self.name, &origin)?;
         report(context, &[change])?;
         context.tell(&format!("use the set with `import '@{}'`", self.name));
         Ok(ExitCode::SUCCESS)

@@ -9,7 +9,15 @@ use std::{
     process::{Command, ExitCode},
 };
 
-use node::{machine::InstallPlan, shell::search_path};
+use node::{
+    eval::Mode,
+    machine::{
+        InstallPlan,
+        pinning::{self, Changes},
+    },
+    shell::search_path,
+    tools::Tools,
+};
 use report::{
     Context,
     exit::{CliError, Code},
@@ -23,8 +31,9 @@ use crate::{args::ProjectArgs, installation::InstallArgs};
 #[derive(clap::Args, Debug)]
 #[command(after_help = examples!("assize shell lua", "assize shell lua -- lua -v"))]
 pub(crate) struct Shell {
-    /// Packages, or objects that contain packages
-    #[arg(value_name = "ATTR", default_value = "shell")]
+    /// Packages, or objects that contain packages [default: the project's pinned tools, and its
+    /// attribute `shell`]
+    #[arg(value_name = "ATTR")]
     attributes: Vec<String>,
 
     #[command(flatten)]
@@ -39,19 +48,52 @@ pub(crate) struct Shell {
 }
 
 impl Shell {
-    pub(crate) fn run(self, context: &Context) -> Result<ExitCode, CliError> {
-        let (bin, held) = self.prepare(context)?;
-        let path = env::join_paths([bin.clone()].into_iter().chain(search_path()))
-            .map_err(io::Error::other)?;
+    pub(crate) fn run(mut self, context: &Context) -> Result<ExitCode, CliError> {
+        let pinned = self.take_pinned(context)?;
+        let (lent, held) =
+            (!self.attributes.is_empty()).then(|| self.prepare(context)).transpose()?.unzip();
+        let bins = Vec::from_iter(lent.into_iter().chain(pinned));
+        let path =
+            env::join_paths(bins.iter().cloned().chain(search_path())).map_err(io::Error::other)?;
         let mut words = self.command.into_iter();
         let program = words.next().unwrap_or_else(platform::shell::preferred);
-        let other =
-            program.to_str().filter(|it| !bin.join(platform::shell::executable_name(it)).exists());
+        let other = program.to_str().filter(|it| {
+            !bins.iter().any(|bin| bin.join(platform::shell::executable_name(it)).exists())
+        });
         let mut command = other.map_or_else(|| Command::new(&program), platform::shell::command);
-        let error =
-            platform::process::run_in_place(command.args(words).env("PATH", path), Some(held));
+        let error = platform::process::run_in_place(command.args(words).env("PATH", path), held);
         Err(CliError::new(Code::Failed, format!("cannot run `{}`: {error}", program.display()))
             .hint("name an existing command after `--`"))
+    }
+
+    /// Returns the directory of the pinned tools if any is meant, and leaves the other attributes.
+    fn take_pinned(&mut self, context: &Context) -> Result<Option<PathBuf>, CliError> {
+        let machine = &context.machine;
+        let project = self.project.get();
+        let is_default = self.attributes.is_empty();
+        let tools = if project.is_named() { None } else { Tools::find()? };
+        let tools = tools.filter(|it| {
+            is_default || self.attributes.iter().any(|name| it.tools.contains_key(name))
+        });
+        let has_shell = |tools: &Tools| {
+            let own = node::machine::Project::at(&tools.directory);
+            !machine.evaluate(&own, Some("shell"), Mode::List).is_err_and(|it| it.is_missing())
+        };
+        if is_default && tools.as_ref().is_none_or(has_shell) {
+            self.attributes.push("shell".into());
+        }
+        let Some(tools) = tools else { return Ok(None) };
+        self.attributes.retain(|it| !tools.tools.contains_key(it));
+        let Some(bin) = pinning::active(machine, &tools) else {
+            return Ok(Some(
+                super::tools::get(context, Some(tools), &Changes::default(), &self.installing)?.1,
+            ));
+        };
+        pinning::check_dissent(
+            machine,
+            machine.profile()?.read(&tools.generation())?.programs.values(),
+        );
+        Ok(Some(bin))
     }
 
     /// Creates the commands. Closes the store before returning.
@@ -67,7 +109,7 @@ impl Shell {
             })?;
         }
         let names: Vec<_> = plan.commands().map(|(name, _)| name.to_string()).collect();
-        let options = self.installing.approve(context, &plan)?;
+        let options = self.installing.approve_once(context, &plan)?;
         let lent = context.machine.lend(plan, &options)?;
         context.tell(&format!("added to the PATH: {}", names.join(", ")));
         Ok(lent)

@@ -4,13 +4,14 @@ use std::{collections::BTreeMap, path::Path, process::ExitCode, sync::Arc};
 
 use node::{
     control::NodeClient,
-    eval::Mode,
+    eval::{Evaluation, Mode},
     judgement::{TrustState, package_name},
     machine::{
-        list_sources,
+        finding, list_sources,
         origins::{self, Wanted},
-        ran_without_outputs, single_root,
+        pinning, ran_without_outputs, single_root,
     },
+    profile::Installed,
     substitute,
 };
 use protocol::id::{ActionId, NarHash};
@@ -55,7 +56,7 @@ pub(crate) struct Why {
 /// The package or action whose verdict is explained.
 #[derive(clap::Args, Debug)]
 pub(crate) struct Subject {
-    /// Attribute of the project, action (`act:…`), output (`nar:…`), or a file from an output
+    /// Attribute of the project, installed command, action (`act:…`), output (`nar:…`), or a file from an output
     #[arg(value_name = "ATTR|act:…|nar:…|FILE", default_value = "", hide_default_value = true)]
     target: String,
 
@@ -96,6 +97,10 @@ impl Subject {
                 all,
             );
         }
+        if let Some(pinned) = pinning::pinned(&context.machine, &self.project.get(), &self.target)?
+        {
+            return explain_installed(context, &store, &pinned, all);
+        }
         let path = Path::new(&self.target);
         let evaluation =
             match context.machine.evaluate(&self.project.get(), Some(&self.target), Mode::Build) {
@@ -110,34 +115,79 @@ impl Subject {
                         all,
                     );
                 }
+                Err(error)
+                    if error.is_missing()
+                        && let Some(it) = finding::installed(&context.machine, &self.target) =>
+                {
+                    return explain_installed(context, &store, &it, all);
+                }
                 evaluated => evaluated?.1,
             };
-        let only = single_root(&evaluation, &self.target)?;
-        let prebuilt = &only.about.prebuilt;
-        if let Some(origin) = prebuilt.as_ref().filter(|_| !context.json) {
-            let note = format!("prebuilt: {origin}. Votes do not prove that it matches its source");
-            output::say(&output::plain(&note))?;
-        }
-        let remote = context.machine.cluster_results(&store, &evaluation)?;
-        let action = match all {
-            true => None,
-            false => judgement.resolve_action(&evaluation.derivations, only.derivation)?,
-        };
-        let Some(action) = action else {
-            return print_all(context, &context.machine.resolve(&judgement, &evaluation)?, &remote);
-        };
-        let package = only.name.clone();
-        let verdict = judgement.judge(&action, &package)?;
-        let action = action.id();
-        if context.json {
-            let data = json!({ "action": action.to_string(), "package": package, "prebuilt": prebuilt, "verdict": verdict });
-            print_json(context, &store, &action, data)?;
-        } else {
-            explain(&action, &package, &verdict).iter().try_for_each(Line::print_data)?;
-            print_next_step(context, &store, &action, &verdict)?;
-        }
-        Ok(exit_code(&verdict.outcome))
+        explain_package(context, &store, &judgement, &evaluation, &self.target, all)
     }
+}
+
+/// Explains the installed bytes, which the package may no longer give.
+fn explain_installed(
+    context: &Context,
+    store: &Arc<Store>,
+    program: &Installed,
+    all: bool,
+) -> Result<ExitCode, CliError> {
+    let mut context = context.clone();
+    let mut attribute = program.from.attribute.clone();
+    if let Ok(author) = attribute.parse() {
+        context.machine = context.machine.trusting(&author)?;
+        attribute = author.reference().to_string();
+    }
+    let machine = &context.machine;
+    let trust = machine.judgement(store, None)?;
+    if let Ok((_, evaluation)) =
+        machine.evaluate(&(&program.from).into(), Some(&attribute), Mode::Build)
+    {
+        let resolution = machine.resolve(&trust, &evaluation)?;
+        let mut outputs =
+            resolution.nodes.iter().filter(|it| it.root).filter_map(|it| it.state.outputs());
+        if outputs.any(|it| it.values().any(|it| it.nar == program.nar)) {
+            return explain_package(&context, store, &trust, &evaluation, &attribute, all);
+        }
+    }
+    explain_output(&context, store, &Wanted::Output(program.nar), all)
+}
+
+fn explain_package(
+    context: &Context,
+    store: &Arc<Store>,
+    judgement: &TrustState,
+    evaluation: &Evaluation,
+    attribute: &str,
+    all: bool,
+) -> Result<ExitCode, CliError> {
+    let only = single_root(evaluation, attribute)?;
+    let prebuilt = &only.about.prebuilt;
+    if let Some(origin) = prebuilt.as_ref().filter(|_| !context.json) {
+        let note = format!("prebuilt: {origin}. Votes do not prove that it matches its source");
+        output::say(&output::plain(&note))?;
+    }
+    let remote = context.machine.cluster_results(store, evaluation)?;
+    let action = match all {
+        true => None,
+        false => judgement.resolve_action(&evaluation.derivations, only.derivation)?,
+    };
+    let Some(action) = action else {
+        return print_all(context, &context.machine.resolve(judgement, evaluation)?, &remote);
+    };
+    let package = only.name.clone();
+    let verdict = judgement.judge(&action, &package)?;
+    let action = action.id();
+    if context.json {
+        let data = json!({ "action": action.to_string(), "package": package, "prebuilt": prebuilt, "verdict": verdict });
+        print_json(context, store, &action, data)?;
+    } else {
+        explain(&action, &package, &verdict).iter().try_for_each(Line::print_data)?;
+        print_next_step(context, store, &action, &verdict)?;
+    }
+    Ok(exit_code(&verdict.outcome))
 }
 
 /// Parses the hash of an archive, or completes one that this machine has built.

@@ -292,7 +292,11 @@ async fn show_overview(State(shown): SharedState) -> Response {
         Err(error) => return failed(&error),
     };
     let make = move |shown: &DashboardState, survey: &Survey| {
-        let problems = shown.monitor.problems();
+        let mut problems = shown.monitor.problems();
+        if let Ok(Some(standing)) = shown.machine.standing(&shown.store) {
+            problems.extend(standing.faults.iter().flatten().map(|it| report::group::fault(it)));
+            problems.extend(report::group::warnings(&standing));
+        }
         let seen = shown.monitor.live.activity();
         let body = overview::overview(survey, shown.machine.home(), &status, &seen, &problems);
         Ok(Page { title: "Overview".into(), section: "/", live: true, body })

@@ -2,5 +2,7 @@
 #![forbid(unsafe_code)]
 
 pub mod dashboard;
+#[doc(hidden)]
+pub mod group_page;
 mod listener;
 pub mod site;

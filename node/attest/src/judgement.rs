@@ -25,14 +25,18 @@ use trust::{
     group::Chain,
     key_status::KeyStatuses,
     ledger::{ActionClaim, CheckedProofs, Claims, Execution, Voters},
-    policy::{Policy, PolicyError},
+    policy::{Dissent, Policy, PolicyError},
     release::Releases,
     resolve::{self, KnownOutputs, NodeState, OutputLookup, Resolution, ResolveError},
     roster::{Roster, RosterError},
     verdict::{Verdict, judge},
 };
 
-use crate::{Retractions, summary::Summary};
+use crate::{
+    Retractions,
+    news::{self, Obstacle},
+    summary::Summary,
+};
 
 /// Maximum number of bytes that are read from `trust.json`. [`Roster::parse`] has a lower limit, so
 /// it rejects any file that was truncated here.
@@ -125,6 +129,8 @@ pub struct TrustState {
     /// Claims from a release file that are not in the store.
     detached: Detached,
     excerpts: Option<Arc<dyn Excerpts>>,
+    #[doc(hidden)]
+    pub obstacles: BTreeMap<Name, Obstacle>,
 }
 
 /// Feeds that are not in the store, and whose claims are downloaded on demand (SPEC §25.5).
@@ -134,6 +140,24 @@ pub trait Excerpts: Send + Sync {
 
     /// Returns all claims about an action, or `None` if some are unavailable.
     fn claims(&self, action: &ActionId) -> Option<Vec<Signed>>;
+
+    /// Like [`Excerpts::claims`], but may leave out each feed that has an unavailable claim.
+    fn available_claims(&self, action: &ActionId) -> Option<Vec<Signed>> {
+        self.claims(action)
+    }
+}
+
+/// The excerpts for a policy under which no dissent stops an output. Neither may a withheld claim.
+struct Available(Arc<dyn Excerpts>);
+
+impl Excerpts for Available {
+    fn feeds(&self) -> Vec<(Head, &[Signed])> {
+        self.0.feeds()
+    }
+
+    fn claims(&self, action: &ActionId) -> Option<Vec<Signed>> {
+        self.0.available_claims(action)
+    }
 }
 
 type Detached = BTreeMap<ActionId, Vec<ActionClaim>>;
@@ -191,8 +215,16 @@ impl TrustState {
         // The age of a feed says nothing about statements that are not in it.
         let undated: BTreeSet<_> =
             detached.values().flatten().map(|claim| claim.attester).collect();
-        let heads = heads.into_iter().filter(|head| !undated.contains(&head.attester()));
-        let mut voters = Voters::new(&roster, own, &key_statuses, now).with_heads(heads, now);
+        heads.retain(|head| !undated.contains(&head.attester()));
+        let mut voters =
+            Voters::new(&roster, own, &key_statuses, now).with_heads(heads.clone(), now);
+        heads.retain(|it| {
+            news::is_ahead(key_statuses.get(&it.attester()).unwrap_or(&Default::default()), it)
+        });
+        let ahead = heads.iter().filter_map(|it| voters.name_of(&it.attester()));
+        let obstacles = ahead.map(|name| (name.clone(), Obstacle::Future)).collect();
+        let holds = policy.package_policies().any(|it| it.dissent() == Dissent::Hold);
+        let excerpts = excerpts.map(|it| if holds { it } else { Arc::new(Available(it)) });
         let retractions = Retractions::load(&store, own.as_ref())?;
         if policy.needs_checked_proofs() {
             let checked = checked(
@@ -211,6 +243,7 @@ impl TrustState {
             retractions,
             detached,
             excerpts,
+            obstacles,
         })
     }
 
@@ -221,7 +254,10 @@ impl TrustState {
             let light = self
                 .excerpted(key)
                 .filter_map(|it| chain.current().acknowledged_by(&it.statement().body));
-            if light.max().max(summary.acknowledged).is_some_and(|version| chain.lacks(&version)) {
+            if let Some(version) =
+                light.max().max(summary.acknowledged).filter(|it| chain.lacks(it))
+            {
+                self.obstacles.insert(name.clone(), Obstacle::Version(version.number));
                 self.voters.set_stale(name);
             }
         }

@@ -9,6 +9,8 @@ pub mod group;
 pub mod intoto;
 pub mod judgement;
 pub mod key;
+#[doc(hidden)]
+pub mod news;
 pub mod sharing;
 pub mod summary;
 

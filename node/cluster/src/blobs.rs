@@ -23,7 +23,7 @@ use tonic::Status;
 
 use crate::{
     lock, random,
-    server::{CALL_TIMEOUT, Server, check, silent, timely},
+    server::{CALL_TIMEOUT, SHA256, Server, check, silent, timely},
 };
 
 /// Maximum size of a piece of a stream, and of an encoded batch, in bytes.
@@ -125,9 +125,9 @@ impl Blobs {
 
     pub(crate) async fn missing(&self, blob_digests: Vec<Digest>) -> Result<Vec<Digest>, Status> {
         let request = api::FindMissingBlobsRequest {
+            digest_function: SHA256,
             instance_name: self.server.instance(),
             blob_digests,
-            ..Default::default()
         };
         Ok(timely(Storage::new(self.server.connection()).find_missing_blobs(request))
             .await?
@@ -141,6 +141,7 @@ impl Blobs {
         for blobs in blobs.chunks(DIGESTS_MAX) {
             let mut blobs = BTreeMap::from_iter(blobs.iter().map(|it| (&it.digest.hash, it)));
             let mut batch = api::BatchUpdateBlobsRequest {
+                digest_function: SHA256,
                 instance_name: self.server.instance(),
                 ..Default::default()
             };
@@ -171,6 +172,7 @@ impl Blobs {
             return Ok(());
         }
         let request = api::BatchUpdateBlobsRequest {
+            digest_function: SHA256,
             requests: std::mem::take(&mut batch.requests),
             ..batch.clone()
         };

@@ -23,7 +23,10 @@ use tonic::{Code, Status};
 use crate::{
     Cluster,
     blobs::{Blob, Content},
-    describe, lock, random,
+    describe, lock,
+    operations::TIMED_OUT,
+    random,
+    server::requested_pause,
     task::{Request, output},
 };
 
@@ -69,16 +72,24 @@ impl Executor for Cluster {
                 let Some(pause) = pauses.next().filter(|_| !is_final) else {
                     let cause = std::error::Error::source(&error)
                         .map_or_else(|| error.message().into(), describe);
+                    let kind = if cause == TIMED_OUT {
+                        io::ErrorKind::TimedOut
+                    } else {
+                        io::ErrorKind::Other
+                    };
                     return Err(BuildError::Io {
                         operation: "use the cluster",
-                        source: io::Error::other(format!("{cause:.500}")),
+                        source: io::Error::new(kind, format!("{cause:.500}")),
                     });
                 };
                 is_lost |= matches!(
                     error.code(),
                     Code::NotFound | Code::DataLoss | Code::Internal | Code::FailedPrecondition
                 );
-                tokio::time::sleep(Duration::from_secs(pause)).await;
+                tokio::time::sleep(
+                    requested_pause(&error).unwrap_or_default().max(Duration::from_secs(pause)),
+                )
+                .await;
             }
         })
     }

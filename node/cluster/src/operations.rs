@@ -22,7 +22,7 @@ use tonic::{Code, Status, Streaming};
 
 use crate::{
     lock,
-    server::{Server, check, timely},
+    server::{Connection, SHA256, Server, check, timely},
 };
 
 /// The time without a worker after which the user is warned.
@@ -30,6 +30,8 @@ const QUEUE_WARNING: Duration = Duration::from_secs(60);
 
 /// The time beyond its limit that an action may need for its transfers.
 const TRANSFER_TIME: Duration = Duration::from_secs(600);
+
+pub(crate) const TIMED_OUT: &str = "the action has reached the cluster's time limit";
 
 const CANCEL_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -56,6 +58,7 @@ impl Operations {
         let request = api::GetActionResultRequest {
             instance_name: self.server.instance(),
             action_digest: Some(action.clone()),
+            digest_function: SHA256,
             ..Default::default()
         };
         match timely(ActionCacheClient::new(self.server.connection()).get_action_result(request))
@@ -132,10 +135,12 @@ impl Operations {
         let request = api::ExecuteRequest {
             instance_name: self.server.instance(),
             action_digest: Some(action.clone()),
+            digest_function: SHA256,
             ..Default::default()
         };
-        let mut stream =
-            ExecutionClient::new(self.server.connection()).execute(request).await?.into_inner();
+        let connection = self.server.connection_for_stream();
+        let mut client = ExecutionClient::new(Connection::clone(&connection));
+        let mut stream = client.execute(request).await?.into_inner();
         let mut name = None;
         loop {
             let update = match (stream.message().await, name.take()) {
@@ -143,7 +148,7 @@ impl Operations {
                 (Err(error), _) if !is_broken_stream(&error) => return Err(error),
                 // Proxies close streams while the action continues.
                 (_, Some(name)) => {
-                    stream = self.resume(name).await?;
+                    stream = Self::resume(&mut client, name).await?;
                     continue;
                 }
                 (end, None) => {
@@ -166,9 +171,11 @@ impl Operations {
         }
     }
 
-    async fn resume(&self, name: String) -> Result<Streaming<Operation>, Status> {
+    async fn resume(
+        client: &mut ExecutionClient<Connection>,
+        name: String,
+    ) -> Result<Streaming<Operation>, Status> {
         sleep(Duration::from_secs(1)).await;
-        let mut client = ExecutionClient::new(self.server.connection());
         let stream = client.wait_execution(api::WaitExecutionRequest { name }).await;
         // Servers disagree about the code for a forgotten operation.
         stream.map(tonic::Response::into_inner).map_err(|it| Status::unavailable(it.message()))
@@ -202,6 +209,34 @@ fn result(operation: Operation) -> Result<ActionResult, Status> {
         }
         None => Default::default(),
     };
-    check(response.status)?;
+    // Another attempt would take just as long.
+    check(response.status).map_err(|error| match error.code() {
+        Code::DeadlineExceeded => Status::out_of_range(TIMED_OUT),
+        _ => error,
+    })?;
     response.result.ok_or_else(|| Status::data_loss("the server has sent no result"))
+}
+
+#[cfg(test)]
+mod tests {
+    use bazel_remote_apis::google::{protobuf::Any, rpc};
+
+    use super::*;
+    use crate::server::requested_pause;
+
+    fn failure(code: Code, details: Vec<Any>) -> Status {
+        let status = rpc::Status { code: code.into(), message: String::new(), details };
+        result(Operation { result: Some(operation::Result::Error(status)), ..Default::default() })
+            .unwrap_err()
+    }
+
+    #[test]
+    fn timeout_is_final_and_a_pause_is_understood() {
+        assert_eq!(failure(Code::DeadlineExceeded, vec![]).code(), Code::OutOfRange);
+        let info = Any { type_url: "types/google.rpc.RetryInfo".into(), value: vec![10, 2, 8, 3] };
+        assert_eq!(
+            requested_pause(&failure(Code::ResourceExhausted, vec![info])),
+            Some(Duration::from_secs(3))
+        );
+    }
 }

@@ -1,7 +1,13 @@
 //! The connection to a server, with its certificates and headers.
 
-use std::{path::Path, sync::OnceLock, time::Duration};
+use std::{
+    path::Path,
+    sync::{Arc, Mutex, OnceLock},
+    time::Duration,
+};
 
+use bazel_remote_apis::{build::bazel::remote::execution::v2::digest_function, google::rpc};
+use prost::Message as _;
 use tonic::{
     Request, Status,
     metadata::{AsciiMetadataKey, AsciiMetadataValue},
@@ -9,13 +15,23 @@ use tonic::{
     transport::{Certificate, Channel, ClientTlsConfig, Endpoint, Identity},
 };
 
-use crate::{describe, settings::Settings};
+use crate::{describe, lock, settings::Settings};
 
 /// Maximum size of a file with certificates or headers, in bytes.
 const FILE_BYTES_MAX: u64 = 4 << 20;
 
 /// Maximum time for a short call, and for each message of a transfer.
 pub(crate) const CALL_TIMEOUT: Duration = Duration::from_secs(120);
+
+/// Some servers assume another function unless a request names it.
+pub(crate) const SHA256: i32 = digest_function::Value::Sha256 as i32;
+
+/// Maximum number of running actions on one connection. A server limits the streams of each, and
+/// further calls wait without a sign.
+const STREAMS_MAX: usize = 8;
+
+/// Maximum pause that a server can ask for.
+const PAUSE_MAX: Duration = Duration::from_mins(5);
 
 pub(crate) type Connection = InterceptedService<Channel, Headers>;
 
@@ -65,6 +81,7 @@ pub(crate) struct Server {
     endpoint: Endpoint,
     headers: Headers,
     connection: OnceLock<Connection>,
+    pool: Mutex<Vec<Arc<Connection>>>,
 }
 
 impl Server {
@@ -92,16 +109,29 @@ impl Server {
         }
         let headers =
             settings.headers_file.as_deref().map(Headers::read).transpose()?.unwrap_or_default();
-        Ok(Self { settings, endpoint, headers, connection: OnceLock::new() })
+        Ok(Self {
+            settings,
+            endpoint,
+            headers,
+            connection: OnceLock::new(),
+            pool: Mutex::default(),
+        })
     }
 
     /// Returns the connection, which belongs to the first caller's runtime, and reconnects by itself.
     pub(crate) fn connection(&self) -> Connection {
-        self.connection
-            .get_or_init(|| {
-                InterceptedService::new(self.endpoint.connect_lazy(), self.headers.clone())
-            })
-            .clone()
+        self.connection.get_or_init(|| self.connect()).clone()
+    }
+
+    /// Returns a connection with room for one more stream, which counts until the result is dropped.
+    pub(crate) fn connection_for_stream(&self) -> Arc<Connection> {
+        let mut pool = lock(&self.pool);
+        let free = pool.iter().find(|it| Arc::strong_count(it) <= STREAMS_MAX).cloned();
+        free.unwrap_or_else(|| pool.push_mut(self.connect().into()).clone())
+    }
+
+    fn connect(&self) -> Connection {
+        InterceptedService::new(self.endpoint.connect_lazy(), self.headers.clone())
     }
 
     pub(crate) fn instance(&self) -> String {
@@ -119,8 +149,23 @@ pub(crate) fn silent() -> Status {
 }
 
 /// Converts a status inside a response.
-pub(crate) fn check(status: Option<bazel_remote_apis::google::rpc::Status>) -> Result<(), Status> {
-    status
-        .filter(|it| it.code != 0)
-        .map_or(Ok(()), |it| Err(Status::new(it.code.into(), it.message)))
+pub(crate) fn check(status: Option<rpc::Status>) -> Result<(), Status> {
+    status.filter(|it| it.code != 0).map_or(Ok(()), |it| {
+        Err(Status::with_details(it.code.into(), &it.message, it.encode_to_vec().into()))
+    })
+}
+
+/// The message `google.rpc.RetryInfo`, which the generated types lack.
+#[derive(prost::Message)]
+struct RetryInfo {
+    #[prost(message, optional, tag = "1")]
+    delay: Option<bazel_remote_apis::google::protobuf::Duration>,
+}
+
+/// Returns the pause that the server has asked for with an error.
+pub(crate) fn requested_pause(error: &Status) -> Option<Duration> {
+    let details = rpc::Status::decode(error.details()).ok()?.details;
+    let info = details.iter().find(|it| it.type_url.ends_with("/google.rpc.RetryInfo"))?;
+    let delay = RetryInfo::decode(&info.value[..]).ok()?.delay?;
+    Some(Duration::new(delay.seconds.try_into().ok()?, delay.nanos.try_into().ok()?).min(PAUSE_MAX))
 }

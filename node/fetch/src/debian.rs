@@ -28,7 +28,8 @@ const INDEX_BYTES_MAX: u64 = 256 << 20;
 /// Returns the path of a file on a mirror.
 pub(super) fn path(source: &str, file: &str) -> String {
     let initials = source.get(..if source.starts_with("lib") { 4 } else { 1 }).unwrap_or(source);
-    format!("pool/main/{initials}/{source}/{file}")
+    // A bucket would take `+` for a space.
+    format!("pool/main/{initials}/{source}/{file}").replace('+', "%2B")
 }
 
 /// Maximum number of apt's mirrors that are asked for a file.

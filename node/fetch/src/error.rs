@@ -115,7 +115,7 @@ pub enum FetchError {
         variable: String,
     },
 
-    /// A package manager's configuration refers to an unusable CA certificate file.
+    /// A setting or a variable refers to an unusable CA certificate file.
     #[error("no valid certificates in `{path}`")]
     Certificates { path: PathBuf },
 
@@ -228,18 +228,14 @@ impl FetchError {
             Self::Status { retry_after: Some(pause), .. } if !pause.is_zero() => {
                 Some(format!("the server asks for a pause of {} seconds; run the same command again after that", pause.as_secs().max(1)))
             }
-            Self::Status { status: 401 | 403 | 407, .. } => Some(
+            Self::Status { status: 407, .. } => Some(PROXY_LOGIN.into()),
+            Self::Transport { source, .. } if let Some(hint) = transport_hint(source) => Some(hint.into()),
+            Self::Status { status: 401 | 403, .. } => Some(
                 "the server or a proxy requires credentials; set a mirror that requires none in `fetch.mirrors`".into(),
             ),
             Self::Status { status: 404 | 410, .. } => {
                 Some("add another location to the derivation, and keep its hash".into())
             }
-            Self::Transport { source, .. } if is_certificate(source) => {
-                Some("if your network has its own CA, set SSL_CERT_FILE to the file that contains its certificate".into())
-            }
-            Self::Transport { source, .. } if is_offline(source) => Some(
-                "there is no network, or the host is unknown; check the connection, or add `--offline` to use only files on this machine".into(),
-            ),
             Self::NoFileWithHash { .. } => {
                 Some("check the hash; to see the hash of one of these files, name it in the field `file`".into())
             }
@@ -318,6 +314,32 @@ impl FetchError {
     pub(super) fn is_final(&self) -> bool {
         matches!(self, Self::Cancelled | Self::Disk { .. })
     }
+}
+
+const PROXY_LOGIN: &str =
+    "the proxy needs a login; set its variable to `http://USER:PASSWORD@HOST:PORT`";
+
+fn transport_hint(error: &ureq::Error) -> Option<&'static str> {
+    let says = |word| format!("{error:?}").contains(word);
+    Some(match error {
+        ureq::Error::ConnectProxyFailed(why) if why.contains("407") => PROXY_LOGIN,
+        _ if is_offline(error) => {
+            "there is no network, or the host is unknown; check the connection, or add `--offline` to use only files on this machine"
+        }
+        _ if !is_certificate(error) => return None,
+        _ if says("CaUsedAsEndEntity") => {
+            "a self-signed certificate must not be that of an authority; let the server's owner make it with `-addext basicConstraints=CA:FALSE`"
+        }
+        _ if says("Expired") || says("NotValidYet") => {
+            "check your clock; if it is right, the server needs a new certificate"
+        }
+        _ if says("NotValidForName") => {
+            "use a name that the server's certificate has in its `subjectAltName`"
+        }
+        _ => {
+            "if your network has its own CA, set SSL_CERT_FILE to the file that contains its certificate"
+        }
+    })
 }
 
 fn is_certificate(error: &ureq::Error) -> bool {

@@ -4,6 +4,7 @@
 use std::{
     path::PathBuf,
     sync::{Mutex, PoisonError},
+    time::{Duration, Instant},
 };
 
 use data_encoding::HEXLOWER;
@@ -33,6 +34,13 @@ const VERSIONS_MAX: usize = 16;
 /// Maximum number of different files with the wanted name that are tried.
 const FILES_MAX: usize = 4;
 
+/// Time for which a silent archive is not asked again.
+const SILENCE: Duration = Duration::from_mins(30);
+
+/// The address of each silent archive, with the time of its fault. A fetch holds the lock during
+/// its turn.
+static SILENT: Mutex<Vec<(url::Url, Instant)>> = Mutex::new(Vec::new());
+
 type Attempts = Vec<(String, FetchError)>;
 
 /// Returns `true` for the location of a [`crate::Progress`] that names a file only by its hash.
@@ -49,7 +57,6 @@ impl Fetching<'_> {
         locations: &[Location],
         attempts: &mut Attempts,
     ) -> Result<Option<PathBuf>, FetchError> {
-        static TURN: Mutex<()> = Mutex::new(());
         let client = http::Client::new(self.job.config);
         let is_public = |location: &Location| match location {
             Location::Url(url) => http::parse(url.as_str()).is_ok_and(|it| client.is_public(&it)),
@@ -63,10 +70,30 @@ impl Fetching<'_> {
         {
             return Ok(None);
         }
-        let _turn = TURN.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut silent = SILENT.lock().unwrap_or_else(PoisonError::into_inner);
+        silent.retain(|(_, since)| since.elapsed() < SILENCE);
+        let mut ask =
+            |this: &mut Self,
+             archive: &str,
+             fetch: &dyn Fn(&mut Self) -> Result<PathBuf, FetchError>| {
+                let (_, url) = this.archive_client(archive)?;
+                if silent.iter().any(|(it, _)| *it == url) {
+                    return Err(FetchError::MissingResult {
+                        client: "the archive",
+                        missing: "answer",
+                    });
+                }
+                fetch(this).inspect_err(|error| {
+                    if let FetchError::Transport { .. } | FetchError::Stalled { .. } = error {
+                        silent.push((url, Instant::now()));
+                    }
+                })
+            };
         for location in locations {
             if let Location::Debian { source, file } = location {
-                let found = self.fetch_snapshot(source.as_str(), file.as_str());
+                let found = ask(self, &format!("{SNAPSHOTS}/"), &|it| {
+                    it.fetch_snapshot(source.as_str(), file.as_str())
+                });
                 if let Some(path) = record_attempt(Some((SNAPSHOTS.into(), found)), attempts)? {
                     return Ok(Some(path));
                 }
@@ -74,7 +101,8 @@ impl Fetching<'_> {
         }
         let sri = &self.fetch.sri;
         for (_, template) in BY_HASH.iter().filter(|(algorithm, _)| *algorithm == sri.algorithm()) {
-            match self.fetch_archived(&template.replace('*', &HEXLOWER.encode(sri.digest()))) {
+            let url = template.replace('*', &HEXLOWER.encode(sri.digest()));
+            match ask(self, template, &|it| it.fetch_archived(&url)) {
                 // These lack most files, so their errors would only hide that of the origin.
                 Err(error) if !error.is_final() => {}
                 found => return found.map(Some),

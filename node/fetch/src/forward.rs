@@ -20,8 +20,9 @@ pub(super) struct Forward {
 #[derive(Debug)]
 pub(super) struct Forwarded<T> {
     inner: T,
-    /// The origin to insert. `None` once the first line has been sent.
-    origin: Option<String>,
+    origin: String,
+    /// `true` from the first line of a request until its response.
+    is_sending: bool,
 }
 
 impl<In: Transport> Connector<In> for Forward {
@@ -32,7 +33,7 @@ impl<In: Transport> Connector<In> for Forward {
         _: &ConnectionDetails,
         chained: Option<In>,
     ) -> Result<Option<Self::Out>, Error> {
-        Ok(chained.map(|inner| Forwarded { inner, origin: Some(self.origin.clone()) }))
+        Ok(chained.map(|inner| Forwarded { inner, origin: self.origin.clone(), is_sending: false }))
     }
 }
 
@@ -42,14 +43,15 @@ impl<T: Transport> Transport for Forwarded<T> {
     }
 
     fn transmit_output(&mut self, amount: usize, timeout: NextTimeout) -> Result<(), Error> {
-        let amount = match self.origin.take() {
-            Some(origin) => insert_origin(self.inner.buffers().output(), amount, &origin)?,
-            None => amount,
+        let amount = match std::mem::replace(&mut self.is_sending, true) {
+            false => insert_origin(self.inner.buffers().output(), amount, &self.origin)?,
+            true => amount,
         };
         self.inner.transmit_output(amount, timeout)
     }
 
     fn await_input(&mut self, timeout: NextTimeout) -> Result<bool, Error> {
+        self.is_sending = false;
         self.inner.await_input(timeout)
     }
 
@@ -62,16 +64,16 @@ impl<T: Transport> Transport for Forwarded<T> {
     }
 }
 
-/// Inserts `origin` between `GET ` and the request path. The request occupies the first `length`
+/// Inserts `origin` between the method and the path. The request occupies the first `length`
 /// bytes of `buffer`. Returns the new length.
 fn insert_origin(buffer: &mut [u8], length: usize, origin: &str) -> Result<usize, Error> {
-    const METHOD: usize = "GET ".len();
+    let path = buffer[..length].iter().position(|it| *it == b'/');
     let new_length = length + origin.len();
-    if !buffer[..length].starts_with(b"GET /") || new_length > buffer.len() {
+    let Some(path) = path.filter(|_| new_length <= buffer.len()) else {
         return Err(Error::Other("the request cannot be sent through a proxy".into()));
-    }
-    buffer.copy_within(METHOD..length, METHOD + origin.len());
-    buffer[METHOD..METHOD + origin.len()].copy_from_slice(origin.as_bytes());
+    };
+    buffer.copy_within(path..length, path + origin.len());
+    buffer[path..path + origin.len()].copy_from_slice(origin.as_bytes());
     Ok(new_length)
 }
 
@@ -85,6 +87,8 @@ mod tests {
         let length = insert_origin(&mut buffer, 19, "http://a").unwrap();
         assert_eq!(&buffer[..length], b"GET http://a/b HTTP/1.1\r\n\r\n");
         assert!(insert_origin(&mut buffer, 27, "http://a").is_err());
-        assert!(insert_origin(&mut { *b"HEAD / HTTP/1.1        " }, 10, "http://a").is_err());
+        let mut buffer = *b"HEAD / --------";
+        insert_origin(&mut buffer, 7, "http://a").unwrap();
+        assert_eq!(&buffer, b"HEAD http://a/ ");
     }
 }

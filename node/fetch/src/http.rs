@@ -12,10 +12,11 @@
 //! is requested and none is decoded.
 
 mod retry;
+mod roots;
 mod web;
 
 use std::{
-    collections::HashMap,
+    collections::{HashMap, hash_map::Entry},
     sync::{
         Arc, Mutex,
         atomic::AtomicBool,
@@ -28,7 +29,7 @@ use access::address::private_network;
 use ureq::{
     Agent, Body, ProxyProtocol,
     http::{HeaderMap, Method, Request, Response, StatusCode, Uri, header},
-    tls::{PemItem, RootCerts, TlsConfig, parse_pem},
+    tls::{RootCerts, TlsConfig},
     unversioned::{
         resolver::{DefaultResolver, ResolvedSocketAddrs, Resolver},
         transport::{Connector, DefaultConnector, NextTimeout},
@@ -42,6 +43,7 @@ use super::{
     Config, Progress, STALL_BYTES_MIN,
     error::{FetchError, quote},
     forward::Forward,
+    logins::Logins,
     partial::{POLL_INTERVAL, Partial, check_cancelled},
     proxy::Proxies,
 };
@@ -66,12 +68,14 @@ const VALIDATOR_BYTES_MAX: usize = 512;
 #[derive(Debug, Clone)]
 pub(super) struct Client {
     pub(super) proxies: Proxies,
-    roots: RootCerts,
+    /// `None` stands for [`roots::usual`].
+    roots: Option<RootCerts>,
     /// Hosts whose certificates are not checked, as `host` or `host:port`. They come from pip's
     /// `trusted-host` setting. Files from these hosts are still checked against their hashes.
     pub(super) unverified_hosts: Vec<String>,
     /// An `Authorization` header, and the only server that gets it.
     pub(super) login: Option<(url::Origin, String)>,
+    logins: Logins,
     /// Hosts that are allowed to be on this machine or on a private network, as `host` or
     /// `host:port`.
     private_hosts: Vec<String>,
@@ -156,9 +160,10 @@ impl Client {
     pub(super) fn new(config: &Config) -> Self {
         Self {
             proxies: Proxies::from_env(),
-            roots: RootCerts::PlatformVerifier,
+            roots: None,
             unverified_hosts: Vec::new(),
             login: None,
+            logins: Logins::default(),
             agents: None,
             pause_timeout: retry::WAIT_MAX,
             private_hosts: config.private_hosts.clone(),
@@ -182,18 +187,7 @@ impl Client {
 
     /// Replaces the system's root certificates with those in a PEM file.
     pub(super) fn trust_only(&mut self, path: &std::path::Path) -> Result<(), FetchError> {
-        let refused = || FetchError::Certificates { path: path.into() };
-        let pem = std::fs::read(path).map_err(|_| refused())?;
-        let pem = protocol::text::decode_lossy(&pem);
-        let certificates = parse_pem(pem.as_bytes()).filter_map(|item| match item {
-            Ok(PemItem::Certificate(certificate)) => Some(certificate),
-            _ => None,
-        });
-        let certificates: Vec<_> = certificates.collect();
-        if certificates.is_empty() {
-            return Err(refused());
-        }
-        self.roots = RootCerts::Specific(certificates.into());
+        self.roots = Some(roots::read(path, Vec::new())?);
         Ok(())
     }
 
@@ -241,10 +235,15 @@ impl Client {
             Some(proxy) if tunnel(&proxy) => (Some(proxy), None),
             other => (None, other),
         };
+        // A proxy can read a request without TLS.
+        let is_exposed = url.scheme() == "http" && (through.is_some() || forwarder.is_some());
         let create = || self.agent(url, through, forwarder.as_ref());
         let agent = match self.agents.as_ref().and_then(|agents| agents.lock().ok()) {
-            Some(mut agents) => agents.entry(url.origin()).or_insert_with(create).clone(),
-            None => create(),
+            Some(mut agents) => match agents.entry(url.origin()) {
+                Entry::Occupied(known) => known.get().clone(),
+                Entry::Vacant(new) => new.insert(create()?).clone(),
+            },
+            None => create()?,
         };
         let mut request = Request::get(target(url, forwarder.as_ref()).map_err(failed)?)
             .method(&call.method)
@@ -263,6 +262,8 @@ impl Client {
             request = request.header(header::AUTHORIZATION, login);
         } else if let Some((_, login)) = self.login.as_ref().filter(|(to, _)| *to == url.origin()) {
             request = request.header(header::AUTHORIZATION, login);
+        } else if let Some(login) = self.logins.header(url).filter(|_| !is_exposed) {
+            request = request.header(header::AUTHORIZATION, login);
         }
         for (name, value) in &call.headers {
             request = request.header(*name, value);
@@ -279,11 +280,14 @@ impl Client {
         url: &Url,
         through: Option<ureq::Proxy>,
         forwarder: Option<&ureq::Proxy>,
-    ) -> Agent {
+    ) -> Result<Agent, FetchError> {
+        let is_unverified = is_listed(&self.unverified_hosts, url);
+        let roots = match &self.roots {
+            None if url.scheme() == "https" && !is_unverified => roots::usual()?,
+            roots => roots.clone().unwrap_or(RootCerts::PlatformVerifier),
+        };
         let timeout = Some(self.stall_timeout);
-        let tls = TlsConfig::builder()
-            .root_certs(self.roots.clone())
-            .disable_verification(is_listed(&self.unverified_hosts, url));
+        let tls = TlsConfig::builder().root_certs(roots).disable_verification(is_unverified);
         let config = Agent::config_builder()
             .http_status_as_error(false)
             .max_redirects(0)
@@ -298,7 +302,7 @@ impl Client {
             .timeout_per_write(timeout)
             .user_agent(concat!("assize/", env!("CARGO_PKG_VERSION")))
             .build();
-        match forwarder {
+        Ok(match forwarder {
             Some(_) => {
                 let forward = Forward { origin: format!("http://{}", authority(url)) };
                 Agent::with_parts(
@@ -312,7 +316,7 @@ impl Client {
                 config.new_agent()
             }
             None => Agent::with_parts(config, DefaultConnector::new(), PublicResolver::default()),
-        }
+        })
     }
 
     /// Sends the response head and body to the fetching thread.
@@ -640,7 +644,7 @@ fn redirect(url: &Url, response: &Response<Body>) -> Result<Option<Url>, FetchEr
     }
     let to =
         response.headers().get(header::LOCATION).map(|v| String::from_utf8_lossy(v.as_bytes()));
-    let to = to.unwrap_or_default();
+    let Some(to) = to else { return Ok(None) };
     let mut next = url.join(&to).map_err(|_| not_url(&to))?;
     match (url.scheme(), next.scheme()) {
         ("https", "http") => {

@@ -44,6 +44,8 @@ mod forward;
 pub mod git;
 mod go;
 mod http;
+#[doc(hidden)]
+pub mod logins;
 pub mod newest;
 mod npm;
 #[doc(hidden)]
@@ -55,7 +57,8 @@ pub mod probe;
 pub mod project;
 mod proxy;
 mod pypi;
-mod release;
+#[doc(hidden)]
+pub mod release;
 mod settings;
 
 pub use self::{

@@ -21,11 +21,13 @@ use super::{
 /// Maximum length of `SHA256SUMS`, in bytes.
 const LIST_BYTES_MAX: u64 = 1 << 20;
 
-/// Returns the directory with the release's files, without a final slash. Only the executables of
-/// `cli/dist/make --address` have a default.
+/// The address of this release. Only the executables of `cli/dist/make --address` have one.
+pub const PUBLIC: Option<&str> = option_env!("ASSIZE_DEFAULT_RELEASE_URL");
+
+/// Returns the directory with the release's files, without a final slash.
 pub(super) fn address() -> Option<String> {
     let own = std::env::var("ASSIZE_RELEASE_URL").ok();
-    let address = own.as_deref().or(option_env!("ASSIZE_DEFAULT_RELEASE_URL"))?;
+    let address = own.as_deref().or(PUBLIC)?;
     (!address.is_empty()).then(|| address.trim_end_matches('/').to_owned())
 }
 

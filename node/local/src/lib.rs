@@ -6,6 +6,8 @@ pub mod cache;
 pub mod document;
 pub mod ignored;
 pub mod originals;
+#[doc(hidden)]
+pub mod records;
 pub mod source;
 pub mod tree;
 pub mod verified;

@@ -1,40 +1,30 @@
-//! Downloads documents and archives from mirrors. A mirror that fails is reported, and the next one
-//! is asked.
+//! Reads from mirrors. A mirror that fails is reported, and the next one is asked.
 
+mod archives;
 mod excerpts;
 mod feeds;
+mod requests;
 
 use std::{
-    collections::VecDeque,
+    collections::BTreeSet,
     error::Error,
-    io::{self, Read},
-    ops::Range,
+    path::Path,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
-    time::{Duration, Instant},
+    time::Duration,
 };
 
-use fetch::{FetchError, Reply, Web};
-use protocol::output::Output;
-use store::{AddArchiveError, DiskError, Store};
+use fetch::{FetchError, Web, logins::Logins};
 use trust::{
     group::{Chain, Document, GroupError},
     limits::GROUP_BYTES_MAX,
 };
 
+use self::requests::Pace;
 pub use self::{excerpts::LightFeeds, feeds::Wanted};
-use crate::{Address, Link, archive_path, document_path, in_parallel, read_limited};
+use crate::{Address, Link, document_path, in_parallel};
 
-/// Maximum time that a silent mirror delays a request.
+/// Maximum time that a silent mirror delays a command that may not need it.
 const TIMEOUT: Duration = Duration::from_secs(5);
-
-/// The rate below which a download moves on to the other mirrors, in bytes per second.
-const BRISK_BYTES_PER_SECOND_MIN: u64 = 128 << 10;
-
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Pace {
-    Brisk,
-    Patient,
-}
 
 /// A failure of one mirror.
 #[derive(Debug, thiserror::Error)]
@@ -54,20 +44,83 @@ pub enum Problem {
     Missing(String),
     #[error("sent an invalid `{0}`")]
     Invalid(String, #[source] Box<dyn Error + Send + Sync>),
+    #[error("has not sent all of `{0}`")]
+    Broken(String, #[source] Box<dyn Error + Send + Sync>),
+    #[error("has an older `{0}` than it announces, probably in a cache")]
+    Lagging(String),
+    #[error("needs a login (status 401)")]
+    Login,
+    #[error("lacks `{0}`, or refuses it (status 403)")]
+    Forbidden(String),
 }
 
 impl Problem {
     fn invalid<E: Into<Box<dyn Error + Send + Sync>>>(path: &str) -> impl Fn(E) -> Self {
-        move |error| Self::Invalid(path.into(), error.into())
+        move |error| match error.into() {
+            error if requests::is_of_transfer(&*error) => Self::Broken(path.into(), error),
+            error => Self::Invalid(path.into(), error),
+        }
+    }
+
+    /// Returns `true` if the mirror may have what it has not sent.
+    fn may_pass(&self) -> bool {
+        match self {
+            Self::Silent(error) => !matches!(**error, FetchError::PrivateHost { .. }),
+            Self::Broken(..) | Self::Lagging(_) | Self::Login => true,
+            Self::Missing(_) | Self::Invalid(..) | Self::Forbidden(_) => false,
+        }
     }
 }
 
 /// A list of mirrors, with open connections.
 pub struct Mirrors {
-    web: Web,
+    brisk: Web,
+    patient: Web,
+    /// `true` if the command cannot go on without news.
+    is_patient: bool,
     /// The mirrors that have answered every request, fastest first.
     answering: Mutex<Vec<Address>>,
+    /// The mirrors with a fault that may pass.
+    unreached: Mutex<BTreeSet<Address>>,
+    /// The mirrors whose fault has outlasted all retries.
+    abandoned: Mutex<BTreeSet<Address>>,
+    /// The mirrors that have answered with status 403.
+    forbidding: Mutex<BTreeSet<Address>>,
+    split: Mutex<Option<[Document; 2]>>,
     report: Arc<dyn Fn(Fault) + Send + Sync>,
+}
+
+fn lock<T>(value: &Mutex<T>) -> MutexGuard<'_, T> {
+    value.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+#[doc(hidden)]
+impl Mirrors {
+    /// `copy` is the absolute path of a directory that serves as a further mirror.
+    #[must_use]
+    pub fn with(mut self, logins: &Logins, copy: Option<&Path>, is_patient: bool) -> Self {
+        self.brisk.log_in(logins);
+        self.patient.log_in(logins);
+        lock(&self.answering)
+            .extend(copy.and_then(|it| url::Url::from_directory_path(it).ok()).map(Address));
+        Self { is_patient, ..self }
+    }
+
+    /// Returns a mirror that may have votes or archives which it has not sent.
+    pub fn unreached(&self) -> Option<Address> {
+        lock(&self.unreached).first().cloned()
+    }
+
+    /// Returns `true` if no mirror works.
+    pub fn is_cut_off(&self) -> bool {
+        let unreached = lock(&self.unreached).clone();
+        !unreached.is_empty() && lock(&self.answering).iter().all(|it| unreached.contains(it))
+    }
+
+    /// Returns the two versions for which [`Mirrors::advance`] has failed.
+    pub fn split(&self) -> Option<[Document; 2]> {
+        lock(&self.split).clone()
+    }
 }
 
 impl Mirrors {
@@ -79,92 +132,32 @@ impl Mirrors {
         listed: &[String],
         report: Arc<dyn Fn(Fault) + Send + Sync>,
     ) -> Self {
-        let config = fetch::Config {
+        let brisk = fetch::Config {
             connect_timeout: config.connect_timeout.min(TIMEOUT),
             stall_timeout: config.stall_timeout.min(TIMEOUT),
+            retries: 0,
             ..config.clone()
         };
-        let web = Web::new(&config, typed.iter().map(|it| &it.0));
+        let [brisk, patient] =
+            [&brisk, config].map(|it| Web::new(it, typed.iter().map(|it| &it.0)));
         let mut all = Vec::from_iter(listed.iter().flat_map(|it| it.parse()));
         all.extend(typed.filter(|typed| !all.contains(typed)));
-        Self { web, answering: all.into(), report }
-    }
-
-    fn answering(&self) -> MutexGuard<'_, Vec<Address>> {
-        self.answering.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    fn blame(&self, mirror: &Address, problem: Problem) {
-        let is_gone = matches!(&problem, Problem::Silent(error) if !matches!(**error, FetchError::Status { .. }));
-        if is_gone && self.answering().extract_if(.., |it| it == mirror).count() == 0 {
-            return;
+        Self {
+            brisk,
+            patient,
+            is_patient: false,
+            answering: all.into(),
+            unreached: Mutex::default(),
+            abandoned: Mutex::default(),
+            forbidding: Mutex::default(),
+            split: Mutex::default(),
+            report,
         }
-        (self.report)(Fault { mirror: mirror.clone(), problem });
     }
 
-    fn open(
-        &self,
-        mirror: &Address,
-        path: &str,
-        part: Range<u64>,
-        pace: Pace,
-    ) -> Result<Reply, Problem> {
-        let mut reply = self.web.get(&mirror.join(path), part).map_err(|error| match error {
-            // A public bucket answers 403 for a missing file.
-            FetchError::Status { status: 403 | 404 | 410 | 416, .. } => {
-                Problem::Missing(path.into())
-            }
-            error => Problem::Silent(error.into()),
-        })?;
-        if pace == Pace::Brisk {
-            reply.bytes_per_second_min = BRISK_BYTES_PER_SECOND_MIN;
-        }
-        Ok(reply)
-    }
-
-    /// Tries the mirrors until an attempt returns `true`. A slow one gets a second attempt after all
-    /// others, because the user's own connection may be the cause.
-    fn each<E>(
-        &self,
-        mut attempt: impl FnMut(&Address, Pace) -> Result<Result<bool, Problem>, E>,
-    ) -> Result<bool, E> {
-        let mirrors = self.answering().clone();
-        let pace = if mirrors.len() == 1 { Pace::Patient } else { Pace::Brisk };
-        let mut queue = VecDeque::from_iter(mirrors.iter().map(|it| (it, pace)));
-        while let Some((mirror, pace)) = queue.pop_front() {
-            if !self.answering().contains(mirror) {
-                continue;
-            }
-            let begun = Instant::now();
-            match attempt(mirror, pace)? {
-                Ok(true) => return Ok(true),
-                Ok(false) => {}
-                Err(problem) => {
-                    self.answering().sort_by_key(|it| it == mirror);
-                    match problem {
-                        Problem::Invalid(..)
-                            if pace == Pace::Brisk && begun.elapsed() >= TIMEOUT =>
-                        {
-                            queue.push_back((mirror, Pace::Patient))
-                        }
-                        problem => self.blame(mirror, problem),
-                    }
-                }
-            }
-        }
-        Ok(false)
-    }
-
-    fn read(&self, mirror: &Address, path: &str, limit: u64) -> Result<Vec<u8>, Problem> {
-        let mut reply = self.open(mirror, path, 0..u64::MAX, Pace::Brisk)?;
-        // Every command waits for these files, so their length earns no time.
-        reply.bytes_per_second_min = u64::MAX;
-        read_limited(reply, limit).map_err(Problem::invalid(path))
-    }
-
-    fn document(&self, mirror: &Address, number: u64) -> Result<Document, Problem> {
+    fn document(&self, mirror: &Address, number: u64, pace: Pace) -> Result<Document, Problem> {
         let path = document_path(number);
-        let document = Document::parse(&self.read(mirror, &path, GROUP_BYTES_MAX as u64)?)
+        let document = Document::parse(&self.read(mirror, &path, GROUP_BYTES_MAX as u64, pace)?)
             .map_err(Problem::invalid(&path))?;
         // An old fork must not stop the group.
         Some(document)
@@ -174,10 +167,14 @@ impl Mirrors {
 
     /// Returns the version that a link pins.
     pub fn pinned(&self, Link { address, version }: &Link) -> Result<Document, Box<Fault>> {
-        let checked = self.document(address, version.number).and_then(|document| {
+        let checked = self.document(address, version.number, Pace::Patient).and_then(|document| {
             let other =
                 || Problem::invalid(&document_path(version.number))("the link has another hash");
             Some(document).filter(|it| it.acknowledgement() == *version).ok_or_else(other)
+        });
+        let checked = checked.map_err(|problem| match problem {
+            Problem::Missing(path) => self.lacking(address, path),
+            problem => problem,
         });
         checked.map_err(|problem| Fault { mirror: address.clone(), problem }.into())
     }
@@ -185,72 +182,22 @@ impl Mirrors {
     /// Asks every mirror for the next version. Returns `true` if the chain has grown.
     pub fn advance(&self, chain: &mut Chain) -> Result<bool, GroupError> {
         let number = chain.current().terms().number + 1;
-        let mirrors = self.answering().clone();
-        for (mirror, offer) in
-            in_parallel(&mirrors, usize::MAX, |it| (it.clone(), self.document(it, number)))
-        {
-            match offer.map(|offer| chain.adopt(offer, attest::now())) {
-                Ok(Ok(())) | Err(Problem::Missing(_)) => {}
-                Ok(Err(fork @ GroupError::Fork(_))) => return Err(fork),
-                Ok(Err(error)) => {
+        let mirrors = lock(&self.answering).clone();
+        for (mirror, offer) in in_parallel(&mirrors, usize::MAX, |it| {
+            (it.clone(), self.document(it, number, Pace::News))
+        }) {
+            match offer.map(|offer| (chain.adopt(offer.clone(), attest::now()), offer)) {
+                Ok((Ok(()), _)) | Err(Problem::Missing(_)) => {}
+                Ok((Err(fork @ GroupError::Fork(_)), offer)) => {
+                    *lock(&self.split) = Some([chain.current().clone(), offer]);
+                    return Err(fork);
+                }
+                Ok((Err(error), _)) => {
                     self.blame(&mirror, Problem::invalid(&document_path(number))(error))
                 }
                 Err(problem) => self.blame(&mirror, problem),
             }
         }
         Ok(chain.current().terms().number >= number)
-    }
-
-    /// Adds an archive to the store. Returns `false` if no mirror has it. `progress` receives the
-    /// number of uncompressed bytes.
-    pub fn archive(
-        &self,
-        store: &Store,
-        archive: Output,
-        progress: &dyn Fn(u64),
-    ) -> Result<bool, DiskError> {
-        for suffix in [".zst", ""] {
-            let path = archive_path(&archive.nar) + suffix;
-
-            let add = |reply: Reply| {
-                // A stream can have any number of frames without content.
-                let reply = reply.take(archive.size.saturating_add(archive.size / 128 + 1024));
-                let from: Box<dyn Read> = match suffix {
-                    "" => Box::new(reply),
-                    _ => Box::new(zstd::Decoder::new(reply).map_err(AddArchiveError::Source)?),
-                };
-                store.add_archive(
-                    Counted { from, bytes: 0, progress },
-                    Some(archive.nar),
-                    archive.size,
-                )
-            };
-            let attempt =
-                |mirror: &_, pace| match self.open(mirror, &path, 0..u64::MAX, pace).map(add) {
-                    Ok(Err(AddArchiveError::Disk(error))) => Err(error),
-                    Ok(added) => Ok(added.map(|_| true).map_err(Problem::invalid(&path))),
-                    Err(Problem::Missing(_)) => Ok(Ok(false)),
-                    Err(problem) => Ok(Err(problem)),
-                };
-            if self.each(attempt)? {
-                return store.share(None, [&archive.nar]).map(|()| true);
-            }
-        }
-        Ok(false)
-    }
-}
-
-struct Counted<'p> {
-    from: Box<dyn Read>,
-    bytes: u64,
-    progress: &'p dyn Fn(u64),
-}
-
-impl Read for Counted<'_> {
-    fn read(&mut self, to: &mut [u8]) -> io::Result<usize> {
-        let len = self.from.read(to)?;
-        self.bytes += len as u64;
-        (self.progress)(self.bytes);
-        Ok(len)
     }
 }

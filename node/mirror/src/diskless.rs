@@ -28,6 +28,7 @@ pub fn create(to: &Destination, key: AttesterKey) -> Result<(), PushError> {
     to.check_conditional()?;
     to.create(&feed_path(&key), &FeedFile::empty(key).to_bytes())?;
     to.create(&home_path(&key), b"assize home 1\n")?;
+    crate::hosting::protect_from_git(to)?;
     crate::push::heads(to, &[])
 }
 
@@ -64,7 +65,10 @@ pub fn sign(
 
         let claims = file.statements.iter().filter_map(ActionClaim::from_statement);
         let mut claimed = BTreeSet::from_iter(claims.map(|claim| claim.action));
-        let is_new = |body: &Body| file.statements.iter().all(|it| it.statement().body != *body);
+        let is_ahead =
+            statuses.get(&key).is_some_and(|it| attest::news::is_ahead(it, &file.head()));
+        let is_new =
+            |body: &Body| is_ahead || file.statements.iter().all(|it| it.statement().body != *body);
         let mut bodies = Vec::from_iter(group.map(Document::acknowledge).filter(is_new));
         let unsigned = builds.iter().filter(|built| claimed.insert(built.action));
         bodies.extend(unsigned.map(|built| Body::Built(attest::attestation(built, &key))));

@@ -12,6 +12,8 @@ mod destination;
 pub mod diskless;
 mod excerpt;
 mod feed_file;
+#[doc(hidden)]
+pub mod hosting;
 pub mod index;
 mod link;
 pub mod push;
@@ -37,6 +39,9 @@ const HEADS: &str = "heads";
 
 /// Maximum size of the file `heads`, in bytes.
 const HEADS_BYTES_MAX: u64 = 16 << 20;
+
+/// The size of a full part of an archive. Some static hosts refuse files over 25 MiB.
+const PART_BYTES: u64 = 24 << 20;
 
 /// Returns the path of the file that distinguishes the home from mirrors with a copy of the feed.
 fn home_path(key: &AttesterKey) -> String {

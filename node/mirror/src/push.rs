@@ -12,7 +12,7 @@ use store::Store;
 use trust::group::{Chain, Document};
 
 use crate::{
-    Destination, HEADS, PushError, archive_path, document_path,
+    Destination, HEADS, PART_BYTES, PushError, archive_path, document_path,
     feed_file::{FeedFile, encode, essential},
     feed_path, in_parallel, index, index_path,
 };
@@ -25,15 +25,39 @@ const THREADS_MAX: usize = 4;
 
 /// Writes the archives that are shared, in the store, and new. Returns their compressed sizes.
 pub fn archives(to: &Destination, store: &Store, nars: &[NarHash]) -> Result<Vec<u64>, PushError> {
+    archives_or_parts(to, store, nars, false)
+}
+
+/// Like [`archives`]. With `splits`, a large archive becomes several files.
+#[doc(hidden)]
+pub fn archives_or_parts(
+    to: &Destination,
+    store: &Store,
+    nars: &[NarHash],
+    splits: bool,
+) -> Result<Vec<u64>, PushError> {
     let write = |nar: &NarHash| {
         let path = archive_path(nar) + ".zst";
-        if !store.is_shared_nar(nar) || !store.contains(nar) || to.exists(&path)? {
+        if !store.is_shared_nar(nar)
+            || !store.contains(nar)
+            || to.exists(&path)?
+            || to.exists(&format!("{path}.0"))?
+        {
             return Ok(None);
         }
         store.check_nar(nar)?;
         let content = zstd::bulk::compress(store.open_nar(nar)?.bytes(), ZSTD_LEVEL);
         let content = content.map_err(|error| PushError::Io(path.clone(), error))?;
-        to.create(&path, &content).map(|()| Some(content.len() as u64))
+        let size = PART_BYTES as usize;
+        if !splits || content.len() <= size {
+            return to.create(&path, &content).map(|()| Some(content.len() as u64));
+        }
+        // The first part stands for all. A killed writer may have left others, compressed differently.
+        for number in (0..=content.len() / size).rev() {
+            let part = &content[number * size..content.len().min((number + 1) * size)];
+            to.change(&format!("{path}.{number}"), |_| Ok((part.into(), ())))?;
+        }
+        Ok(Some(content.len() as u64))
     };
     in_parallel(nars, THREADS_MAX, write).into_iter().filter_map(Result::transpose).collect()
 }

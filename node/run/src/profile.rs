@@ -2,6 +2,7 @@
 //!
 //! ```text
 //! bin                          symlink to profile/current/bin; this directory is on the PATH
+//! share                        symlink to profile/current/share (`extras.rs`)
 //! profile/assize               symlink to the program that made the last change
 //! profile/allowed.json         the access that the user has added
 //! profile/links/…              an empty file for each symlink that a program has made or moved
@@ -11,6 +12,7 @@
 //! profile/7/nar-…              protects an archive (`store::roots`)
 //! profile/tmp-…                a generation that is being created or deleted
 //! profile/shell-…              the programs of a shell, which holds a lock on the directory
+//! profile/project-…            the pinned tools of a project (`projects.rs`)
 //! ```
 //!
 //! On Windows, symlinks are text files, and `copies.rs` makes `bin`.
@@ -20,8 +22,11 @@
 
 mod allowed;
 mod copies;
+mod extras;
 mod launch;
 mod launcher;
+#[doc(hidden)]
+pub mod projects;
 mod variables;
 
 use std::{
@@ -56,7 +61,7 @@ pub use launch::{Launch, LaunchError};
 pub const LAUNCH: &str = "--launch";
 
 /// The name of the symlink to the current generation.
-const CURRENT: &str = "current";
+pub const CURRENT: &str = "current";
 
 /// The name of the file that describes a generation.
 const MANIFEST: &str = "generation.json";
@@ -160,13 +165,24 @@ pub struct Profile {
     home: PathBuf,
     directory: PathBuf,
     executable: PathBuf,
+    /// The generation of the project whose added access applies.
+    project: Option<String>,
+    /// A JSON object with the second commands of each command that may hide others on the `PATH`.
+    #[doc(hidden)]
+    pub usual_commands: &'static [u8],
 }
 
 impl Profile {
     /// Returns the profile for the store in `home`. `executable` is the path to the `assize`
     /// binary.
     pub fn new(home: &Path, executable: &Path) -> Self {
-        Self { home: home.into(), directory: roots::directory(home), executable: executable.into() }
+        Self {
+            home: home.into(),
+            directory: roots::directory(home),
+            executable: executable.into(),
+            project: None,
+            usual_commands: &[],
+        }
     }
 
     /// Returns the directory that contains the launchers.
@@ -201,11 +217,14 @@ impl Profile {
         Ok(self.read_manifest(name)?.0)
     }
 
+    fn path_of(&self, name: &str) -> Result<PathBuf, ProfileError> {
+        let number = if name == CURRENT && !HAS_SCRIPTS { self.current()? } else { None };
+        Ok(self.directory.join(number.map_or(name.into(), |it| it.to_string())))
+    }
+
     /// Returns a generation, and the JSON from which it was read.
     fn read_manifest(&self, name: &str) -> Result<(Generation, Value), ProfileError> {
-        let number = if name == CURRENT && !HAS_SCRIPTS { self.current()? } else { None };
-        let path =
-            self.directory.join(number.map_or(name.into(), |it| it.to_string())).join(MANIFEST);
+        let path = self.path_of(name)?.join(MANIFEST);
         let read = || -> io::Result<Value> {
             let text = document::read(&path, MANIFEST_BYTES_MAX)?.ok_or(io::ErrorKind::NotFound)?;
             Ok(serde_json::from_str(&text)?)
@@ -272,21 +291,27 @@ impl Profile {
     }
 
     /// Deletes old generations, retaining the current one plus the `keep` most recent of the rest.
-    /// Returns the number of generations deleted.
+    /// Returns the number of generations deleted. Also forgets the projects that no longer exist.
     pub fn prune(&self, keep: usize) -> Result<usize, ProfileError> {
+        self.forget_projects(|it| !it.exists())?;
         let _lock = self.lock()?;
         let current = self.current()?;
         let mut old = self.numbers()?;
         old.retain(|number| Some(*number) != current);
         old.truncate(old.len().saturating_sub(keep));
-        for number in &old {
-            let path = self.directory.join(number.to_string());
-            let doomed = self.directory.join(format!("{TEMPORARY}{number}"));
-            files::rename(&path, doomed).map_err(failed(&path))?;
-        }
-        sync(&self.directory).map_err(failed(&self.directory))?;
+        self.doom(|name| name.parse().is_ok_and(|it| old.contains(&it)))?;
         self.remove_temporary()?;
         Ok(old.len())
+    }
+
+    /// Turns entries of the profile into temporary ones, so that none is ever half deleted.
+    fn doom(&self, is_meant: impl Fn(&str) -> bool) -> Result<(), ProfileError> {
+        for name in self.names()?.iter().filter(|it| is_meant(it)) {
+            let path = self.directory.join(name);
+            files::rename(&path, self.directory.join(format!("{TEMPORARY}{name}")))
+                .map_err(failed(&path))?;
+        }
+        sync(&self.directory).map_err(failed(&self.directory))
     }
 
     /// Creates temporary launchers without installing the programs. Returns the launchers'
@@ -345,7 +370,9 @@ impl Profile {
         if manifest.len() as u64 > MANIFEST_BYTES_MAX {
             return Err(io::ErrorKind::FileTooLarge.into());
         }
-        self.write_launchers(directory, name, generation.programs.keys())?;
+        self.write_extras(directory, &generation.programs)?;
+        let seconds = extras::second_commands(directory);
+        self.write_launchers(directory, name, generation.programs.keys().chain(&seconds))?;
         create(&directory.join(MANIFEST), false, &manifest)?;
         for program in generation.programs.values() {
             roots::protect(directory, &program.nar)?;
@@ -358,13 +385,19 @@ impl Profile {
         // so a full disk need not stop a rollback.
         let programs = self.read(&number.to_string())?.programs;
         let directory = self.directory.join(number.to_string());
-        let _ = self.write_launchers(&directory, CURRENT, programs.keys());
+        let commands =
+            Vec::from_iter(programs.into_keys().chain(extras::second_commands(&directory)));
+        let _ = self.write_launchers(&directory, CURRENT, commands.iter());
         let current = self.directory.join(CURRENT);
         let relative = current.strip_prefix(&self.home).unwrap_or(&current);
         if HAS_SCRIPTS {
             self.link(&self.bin(), &relative.join("bin"))?;
+            let share = self.home.join("share");
+            if directory.join("share").exists() && share.symlink_metadata().is_err() {
+                self.link(&share, &relative.join("share"))?;
+            }
         } else {
-            self.write_copies(&self.bin(), CURRENT, programs.keys())
+            self.write_copies(&self.bin(), CURRENT, commands.iter())
                 .map_err(failed(&self.bin()))?;
         }
         // This also syncs the generation's directory entry to disk before `current` points to it.

@@ -307,6 +307,9 @@ impl Machine {
             return Ok((None, None));
         }
         let (node, local) = self.node(store, Reach::Peers)?;
+        if !options.no_substitute {
+            self.check_supply(store, root, evaluation)?;
+        }
         let suppliers = self.suppliers(store, node.as_ref())?;
         let mut substituter =
             Substituter::new(self.judgement(store, None)?, node).with_suppliers(suppliers);
@@ -314,8 +317,14 @@ impl Machine {
         if options.no_substitute {
             return Ok((Some(substituter.without_votes()), local));
         }
-        if self.policy.is_none() && self.group_tree(root)?.is_some() {
-            self.check_quorum(store)?;
+        // Mirrors have packages, but rarely their steps. A builder expects to build.
+        if let Some(mirrors) = self.mirrors().filter(|_| !options.share) {
+            let packages = roots(evaluation);
+            let is_careful = self.keeps_to_downloads;
+            substituter.needs_download = Arc::new(move |id| {
+                mirrors.is_cut_off()
+                    || packages.contains(id) && (is_careful || mirrors.unreached().is_some())
+            });
         }
         Ok((Some(substituter), local))
     }

@@ -13,7 +13,7 @@ use trust::{
     roster::{Attester, Roster},
 };
 
-use super::{Allowed, Error, Machine, MemberError, Project, Result, publishing::add_tree};
+use super::{Allowed, Error, Machine, MemberError, Project, Result, publishing::add_tree, splits};
 use crate::release::{self, PROJECT};
 
 /// Time after which a new version expires.
@@ -46,19 +46,27 @@ pub struct Changes {
     /// The fields of the policy to replace.
     pub policy: Option<Value>,
     pub packages: Option<Project>,
-    /// The packages to build, if not all.
+    /// The packages to build. `.` stands for all, and an empty list keeps the selection.
     pub only: Vec<String>,
     /// The time until users take a new set.
     pub delay: Duration,
     pub allowed: Allowed,
 }
 
+/// Like [`Machine::draft_group`], but the delay also applies to a set that is already waiting.
+pub fn with_new_delay(machine: &Machine, changes: &Changes) -> Result<Document> {
+    machine.draft(changes, true)
+}
+
 impl Machine {
     /// Returns the next version of the store's group, or else version 1 of a new group. Shares a
     /// new package set.
     pub fn draft_group(&self, changes: &Changes) -> Result<Document> {
-        let current = self.latest_group()?;
+        self.draft(changes, false)
+    }
 
+    fn draft(&self, changes: &Changes, is_delay_new: bool) -> Result<Document> {
+        let current = self.latest_group()?;
         let (mut terms, mut members) = match &current {
             Some(current) => (current.next_terms(), current.members().clone()),
             None => (self.first_terms(changes)?, Roster::default()),
@@ -98,6 +106,14 @@ impl Machine {
         terms.name = changes.name.clone().unwrap_or(terms.name);
         terms.expires = attest::now() + LIFE.as_secs();
         self.change_packages(&mut terms, current.as_ref(), changes)?;
+        match &mut terms.packages[..] {
+            _ if !is_delay_new => {}
+            [_, waiting] => waiting.from = attest::now().saturating_add(changes.delay.as_secs()),
+            _ if changes.delay.is_zero() => {}
+            _ => {
+                self.frontend.warn("the delay has no effect, because no new package set is waiting")
+            }
+        }
         let document = Document::new(&terms)?;
         if changes.packages.is_some() || current.is_none() {
             let store = self.store()?;
@@ -127,6 +143,7 @@ impl Machine {
     pub fn sign_group(&self, draft: &mut Document) -> Result<()> {
         self.predecessor(draft)?;
         let key = self.unlocked_key()?;
+        splits::remember_signature(self, draft)?;
         Ok(draft.add_signature(key.attester(), key.sign_message(&draft.message())?)?)
     }
 
@@ -197,10 +214,31 @@ impl Machine {
         let first_use =
             if used.is_some() { now.saturating_add(changes.delay.as_secs()) } else { now };
         let from = known.map_or(first_use, |set| set.from);
-        let attributes = self.attributes(&tree, &changes.only)?;
+        let attributes = match (&changes.only[..], terms.packages.last()) {
+            ([], Some(last)) => self.kept_attributes(last, &tree)?,
+            ([all], _) if all == "." => self.attributes(&tree, &[])?,
+            (only, _) => self.attributes(&tree, only)?,
+        };
         let new = PackageSet { nar: tree.archive.nar, size: tree.archive.size, from, attributes };
         terms.packages = used.filter(|_| from > now).into_iter().chain([new]).collect();
         Ok(())
+    }
+
+    /// Returns the packages of `new` that the members have built so far, or all if they built all.
+    fn kept_attributes(&self, last: &PackageSet, new: &Tree) -> Result<Vec<String>> {
+        // A set that is lost or broken must still be replaceable.
+        let all = self.tree_from_peers(last.archive()).and_then(|it| self.attributes(&it, &[]));
+        if all.is_ok_and(|it| it == last.attributes) {
+            return self.attributes(new, &[]);
+        }
+        let mut kept = Vec::new();
+        for attribute in last.attributes.chunks(1) {
+            match self.attributes(new, attribute) {
+                Err(error) if error.is_missing() => {}
+                found => kept.extend(found?),
+            }
+        }
+        Ok(kept)
     }
 
     /// Adds a source tree to the store, with a project, its sets and this version's library.

@@ -18,6 +18,7 @@ use run::{
 };
 use store::{LookupError, OpenError};
 
+use super::further::Further;
 use crate::{
     config::ConfigError,
     realise::Failed,
@@ -128,6 +129,7 @@ impl Error {
     pub fn is_missing(&self) -> bool {
         match self {
             Self::Eval(error) => error.is_missing(),
+            Self::Io(error) => Further::inside(error).is_some_and(Further::is_missing),
             Self::Unreadable { source, .. }
             | Self::Project(ProjectError::Unreadable { source, .. }) => {
                 source.kind() == io::ErrorKind::NotFound

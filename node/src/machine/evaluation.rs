@@ -27,7 +27,14 @@ impl Machine {
             ));
         }
         let request = self.request(project, None, attribute, mode)?;
-        let evaluation = self.evaluate_request(&request)?;
+        let evaluation = self.evaluate_request(&request).map_err(|error| match attribute {
+            Some(name)
+                if mode == Mode::Build && error.is_missing() && self.is_set(&request.root) =>
+            {
+                self.unknown_package(&request.root, name, error)
+            }
+            _ => error,
+        })?;
         if self.will_build && crate::template::is_cargo(&request.root) {
             super::cargo_settings::unseen(&request.root, &evaluation)
                 .iter()

@@ -143,6 +143,9 @@ impl Machine {
                 plan.add_action(store, &judgement, action, judged)?;
             }
 
+            if !self.only_describes && plan.outputs.is_none() && self.insist(store)? {
+                continue;
+            }
             if plan.outputs.is_some() || begun.elapsed() >= *wait {
                 requester.cancel(self);
                 return Ok(FetchPlan { connection: (node, local), ..plan });

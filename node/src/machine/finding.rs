@@ -2,6 +2,7 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
+    path::Path,
     time::Duration,
 };
 
@@ -12,11 +13,13 @@ use protocol::{
     id::{GroupId, NarHash},
     name::Name,
 };
+use run::profile::{CURRENT, Installed};
 use serde::{Deserialize, Serialize};
 
 use super::{
     Cost, Error, FetchRequest, Machine, PackageError, Project, ProjectError, Reach, Result,
-    single_root,
+    further::{Further, Instead},
+    pinning, single_root,
 };
 use crate::schedule::peer_archive;
 
@@ -78,7 +81,77 @@ fn declared<'d, D: serde::Deserializer<'d>>(from: D) -> Result<Access, D::Error>
     all.collect::<Result<_, _>>().map_err(serde::de::Error::custom)
 }
 
+/// Returns the program that a command starts: a pinned one, or else an installed one.
+pub fn installed(machine: &Machine, command: &str) -> Option<Installed> {
+    let tools = crate::tools::Tools::find()
+        .ok()
+        .flatten()
+        .filter(|it| pinning::active(machine, it).is_some());
+    let mut generations = tools.map(|it| it.generation()).into_iter().chain([CURRENT.into()]);
+    generations
+        .find_map(|it| Some(machine.profile().ok()?.command(&it, &command.parse().ok()?).ok()?.1))
+}
+
+/// Returns the packages that the members of the group build.
+pub fn group_packages(machine: &Machine) -> Result<Vec<Match>> {
+    let Some(group) = machine.group()? else { return Ok(Vec::new()) };
+    let mut all = machine.builtin_matches()?;
+    let describe = |attribute: &String| {
+        let name = attribute.trim_matches('"').to_owned();
+        let known = all.extract_if(.., |it| it.name == name || it.aliases.contains(&name)).next();
+        known.unwrap_or(Match {
+            name,
+            version: None,
+            set: false,
+            aliases: vec![],
+            description: String::new(),
+        })
+    };
+    Ok(group.packages(attest::now()).attributes.iter().map(describe).collect())
+}
+
 impl Machine {
+    fn version(&self, project: &Project, attribute: &str) -> Option<String> {
+        let reader = Self { may_build: false, ..self.clone() };
+        let (_, found) =
+            reader.evaluate(project, Some(&format!("{attribute}.version")), Mode::Json).ok()?;
+        serde_json::from_str(&found.json?).ok()
+    }
+
+    /// Explains a missing attribute without the files of the set in `root`.
+    pub(super) fn unknown_package(&self, root: &Path, attribute: &str, error: Error) -> Error {
+        let name = attribute.split(['@', '=']).next().unwrap_or_default();
+        let has = |root: &Path| {
+            self.evaluate(&Project::at(root), name.split('.').next(), Mode::List).is_ok()
+        };
+        let sets =
+            self.group().ok().flatten().map(|it| it.terms().packages.clone()).unwrap_or_default();
+        let current = sets.iter().rposition(|it| it.from <= attest::now()).unwrap_or(0);
+        let other = || {
+            sets[current..]
+                .iter()
+                .find(|it| self.set_directory(it).is_ok_and(|it| it != root && has(&it)))
+        };
+        let instead = match &error {
+            _ if name != attribute
+                && let Some(version) = self.version(&Project::at(root), name) =>
+            {
+                Instead::Version { name: name.into(), version }
+            }
+            _ if name == attribute && has(root) => return error,
+            _ if let Some(set) = other() => {
+                if set.from > attest::now() {
+                    Instead::Later(set.from)
+                } else {
+                    Instead::Newer
+                }
+            }
+            Error::Eval(error) => Instead::Spelling(error.hint().filter(|it| it.ends_with('?'))),
+            _ => return error,
+        };
+        Further::NoPackage { name: attribute.into(), instead }.into()
+    }
+
     /// Returns the entries of a set, or nothing if it has no valid index.
     pub(super) fn index(&self, project: &Project) -> Result<BTreeMap<String, Entry>> {
         match (Self { may_build: false, ..self.clone() }).evaluate(project, Some(INDEX), Mode::Json)
@@ -106,7 +179,12 @@ impl Machine {
             && (self.attesters()?.is_empty()
                 || PeersFile::new(self.home()).read()?.peers.is_empty()
                     && NodeClient::connect(self.home()).is_err());
-        let machine = Self { may_build: false, offline: self.offline || is_alone, ..self.clone() };
+        let machine = Self {
+            may_build: false,
+            only_describes: true,
+            offline: self.offline || is_alone,
+            ..self.clone()
+        };
         let store = self.store()?;
         let mut entry = self
             .indexed(project, attribute)?
@@ -140,7 +218,7 @@ impl Machine {
         let was_built_here = plan.lines.iter().any(|(_, verdict)| verdict.is_none());
         let is_of_group = self.policy.is_none()
             && attribute.parse::<crate::release::Reference>().is_err()
-            && self.group_tree(&machine.project_path(project, false)?)?.is_some();
+            && self.group_tree(&machine.project_path(project, false)?).is_some();
         if let Some(Err(error)) = is_of_group.then(|| self.check_quorum(&store)) {
             return Ok((entry, Supply::Refused { reason: error.to_string() }));
         }
@@ -164,8 +242,16 @@ impl Machine {
         let mut all = self.index(&Project::builtin())?;
         for listed in self.evaluate(&Project::builtin(), None, Mode::List)?.1.attributes {
             if listed.description.is_some() || listed.kind == "derivation" {
-                all.entry(listed.path.trim_matches('"').into()).or_default().description =
-                    listed.description;
+                let version = || {
+                    listed
+                        .description
+                        .as_ref()
+                        .and_then(|_| self.version(&Project::builtin(), &listed.path))
+                };
+                let entry = all.entry(listed.path.trim_matches('"').into());
+                entry
+                    .or_insert_with(|| Entry { version: version(), ..Entry::default() })
+                    .description = listed.description.clone();
             }
         }
         let found = all.into_iter().map(|(name, entry)| Match {

@@ -1,7 +1,7 @@
 //! Builds a group's packages for one member. Only that member's own votes replace an execution, so
 //! a job can continue in an empty store, and never copies another member's result.
 
-use std::{path::PathBuf, sync::Arc, time::Duration};
+use std::{collections::BTreeSet, path::PathBuf, sync::Arc, time::Duration};
 
 use eval::Mode;
 use protocol::name::Name;
@@ -10,14 +10,16 @@ use store::Store;
 use tokio::time::Instant;
 use trust::resolve::{NodeState, OutputSource};
 
-use super::{BuildOptions, Error, Machine, MemberError, Project, Result};
+use super::{
+    BuildOptions, Error, Machine, MemberError, Project, Result, further::Further, space::Space,
+};
 
 /// The attributes of the group's sets, by their result.
 #[derive(Default)]
 pub struct GroupBuild {
     pub done: Vec<String>,
     pub failed: Vec<(String, Error)>,
-    /// The attributes for which there was no time.
+    /// The attributes for which there was no time, or no space on the disk.
     pub left: Vec<String>,
 }
 
@@ -42,6 +44,14 @@ impl Machine {
         if group.members().get(member).is_none() {
             return Err(MemberError::Unknown { kind: "member", name: member.to_string() }.into());
         }
+        // Without its feed, a job would build everything again.
+        if Some(member) != own
+            && self.insist(&store)?
+            && let Some(mirror) =
+                self.mirrors().filter(|it| it.is_cut_off()).and_then(|it| it.unreached())
+        {
+            return Err(Further::Unreached(mirror).into());
+        }
         let mut work = Vec::new();
         for set in
             group.terms().packages.iter().skip_while(|set| *set != group.packages(attest::now()))
@@ -62,24 +72,65 @@ impl Machine {
             deadline,
             ..self.clone()
         };
-        let collector = Self { may_build: false, deadline: None, ..builder.clone() };
+        let key = format!("group build {:?} {member}", self.home());
+        if self.cache().get(key.as_bytes()) == Some(builder.progress(&store, &work)?) {
+            return Ok(GroupBuild {
+                done: work.into_iter().map(|it| it.1).collect(),
+                ..GroupBuild::default()
+            });
+        }
+        let result = builder.build_each(&store, work.clone())?;
+        if result.done.len() == work.len() {
+            self.cache().put(key.as_bytes(), &builder.progress(&store, &work)?);
+        }
+        Ok(result)
+    }
+
+    /// Returns everything whose change can make finished work unfinished.
+    fn progress(&self, store: &Arc<Store>, work: &[(PathBuf, String)]) -> Result<Vec<u8>> {
+        let trust = self.judgement(store, None)?;
+        let feeds: Vec<_> = trust
+            .voters()
+            .keys()
+            .map(|(key, _)| store.head(key).map(|it| (key, it.last())))
+            .collect::<Result<_, _>>()?;
+        let present = BTreeSet::from_iter(self.offered().filter(|it| store.contains(it)));
+        let may_sign = (self.config()?.attests(), self.keys().doubt()?);
+        let all =
+            (BTreeSet::from_iter(work), feeds, trust.voters().ineligible(), present, may_sign);
+        Ok(format!("{all:?}").into())
+    }
+
+    fn build_each(&self, store: &Arc<Store>, work: Vec<(PathBuf, String)>) -> Result<GroupBuild> {
+        let collector = Self { may_build: false, deadline: None, ..self.clone() };
+        let mut space = Space::new(store);
         let mut result = GroupBuild::default();
         for (root, attribute) in work {
-            let built = match deadline.is_some_and(|end| end <= Instant::now()) {
+            let build = |space: &Space| match space.is_used_up
+                || self.deadline.is_some_and(|end| end <= Instant::now())
+            {
                 true => Err(Error::TimeUp),
-                false => builder.build_attribute(&store, root.clone(), &attribute),
+                false => self.build_attribute(store, root.clone(), &attribute),
             };
+            let mut built = build(&space);
+            if built.as_ref().is_err_and(is_full_disk) && space.reclaim(self, store, true)? {
+                built = build(&space);
+            }
             if built.is_err() {
                 // Another package may have needed this one. The next job will take it as finished,
                 // so its archives must be pushed now. Without a complete evaluation, there are none.
-                let _ = collector.build_attribute(&store, root, &attribute);
+                let _ = collector.build_attribute(store, root, &attribute);
             }
+            space.reclaim(self, store, built.as_ref().is_err_and(is_full_disk))?;
             match built {
                 Ok(()) => result.done.push(attribute),
                 Err(Error::TimeUp) => result.left.push(attribute),
                 Err(Error::Interrupted) => return Err(Error::Interrupted),
                 Err(error) => result.failed.push((attribute, error)),
             }
+        }
+        if space.is_used_up && !result.left.is_empty() {
+            self.frontend.warn("stopped early, because the push needs the rest of the disk");
         }
         Ok(result)
     }
@@ -101,4 +152,12 @@ impl Machine {
         }
         Ok(())
     }
+}
+
+fn is_full_disk(error: &Error) -> bool {
+    let first: &dyn std::error::Error =
+        if let Error::Failed(it) = error { &it.error } else { error };
+    // Errors from other processes arrive as text.
+    std::iter::successors(Some(first), |it| it.source())
+        .any(|it| platform::files::mentions_full_disk(&it.to_string()))
 }

@@ -17,8 +17,8 @@ use run::profile::{Installed, ProfileError, Programs, Selection, Switch};
 use store::Store;
 
 use super::{
-    AuthorLink, BuildOptions, Error, Event, Found, InstallError, LocalNode, Machine, Package,
-    Project, Reach, Result, is_release_file, single_root,
+    AuthorLink, BuildOptions, Error, Event, Found, InstallError, Machine, Package, Project, Result,
+    is_release_file, long_builds, single_root,
 };
 
 /// Maximum length of an installed program's description, in characters.
@@ -46,6 +46,11 @@ pub struct InstallPlan {
 }
 
 impl InstallPlan {
+    /// Returns the package of each command, in the order of [`InstallPlan::commands`].
+    pub fn selections(&self) -> impl Iterator<Item = &Selection> {
+        self.candidates.values().map(|it| &it.from)
+    }
+
     /// Returns the commands for which the user would begin to accept the build of a single author.
     pub fn authors(&self) -> impl Iterator<Item = (&Name, &AuthorLink)> {
         let new = self.candidates.iter().filter(|(name, _)| !self.installed.contains_key(*name));
@@ -158,11 +163,42 @@ impl Machine {
         Ok(())
     }
 
+    /// Plans packages of a pinned set, which are to join the programs in `kept`.
+    pub(super) fn plan_tools<'a>(
+        &self,
+        set: &Path,
+        attributes: impl IntoIterator<Item = &'a String>,
+        is_trusted: bool,
+        kept: &Programs,
+    ) -> Result<InstallPlan> {
+        let mut plan = InstallPlan::default();
+        for attribute in attributes.into_iter().cloned() {
+            let mut candidate = self.candidate(Selection {
+                file: Some(set.into()),
+                root: None,
+                attribute,
+                program: None,
+            })?;
+            if is_trusted {
+                candidate.implied = self.implied(candidate.root())?;
+            }
+            let name = candidate.name();
+            if kept.contains_key(&name) {
+                return Err(
+                    InstallError::NameTaken { name, attribute: candidate.from.attribute }.into()
+                );
+            }
+            candidate.add_to(&mut plan.candidates, name)?;
+        }
+        Ok(plan)
+    }
+
     /// Switches to a new generation with the programs of a plan, and grants all their permissions.
     pub fn install(&self, plan: InstallPlan, options: &BuildOptions) -> Result<Switch> {
-        let (_store, programs) = self.build_programs(plan.candidates, options)?;
+        let seen = plan.installed.clone();
+        let (_store, programs) = self.build_programs(plan, options)?;
         let profile = self.profile()?;
-        let switch = profile.install(&plan.installed, programs)?;
+        let switch = profile.install(&seen, programs)?;
         profile.remember_cache(self.cache().directory());
         Ok(switch)
     }
@@ -170,7 +206,7 @@ impl Machine {
     /// Like [`Machine::install`], but returns a directory of commands that lasts while the file is
     /// open.
     pub fn lend(&self, plan: InstallPlan, options: &BuildOptions) -> Result<(PathBuf, File)> {
-        let (_store, programs) = self.build_programs(plan.candidates, options)?;
+        let (_store, programs) = self.build_programs(plan, options)?;
         Ok(self.profile()?.lend(programs)?)
     }
 
@@ -215,7 +251,7 @@ impl Machine {
             return self.release_candidate(from, self.find_release(&reference)?);
         }
         let builtin = from.file.is_none();
-        let project = Project { file: from.file.clone(), root: from.root.clone(), builtin };
+        let project = Project::from(&from);
         let (directory, evaluation) =
             self.evaluate(&project, Some(&from.attribute), Mode::Build)?;
         single_root(&evaluation, &from.attribute).map_err(|error| {
@@ -289,50 +325,17 @@ impl Machine {
         found.check_output(package.nar).map(|()| package)
     }
 
-    /// Reports the cost of each built-in package that must be built. Returns the temporary node, which
-    /// the builds use again.
-    fn announce_costs(
-        &self,
-        store: &Arc<Store>,
-        candidates: &Candidates,
-    ) -> Result<Option<LocalNode>> {
-        let mut node = None;
-        for (name, candidate) in
-            candidates.iter().filter(|(_, it)| it.from.file.is_none() && it.release.is_none())
-        {
-            // If the policy is invalid, the build says so.
-            let is_open = || {
-                self.judgement(store, None)
-                    .and_then(|it| self.resolve(&it, &candidate.evaluation))
-                    .is_ok_and(|it| !it.is_complete())
-            };
-            if !is_open() {
-                continue;
-            }
-            if node.is_none() && !self.attesters()?.is_empty() {
-                node = Some(self.node(store, Reach::Peers)?.1);
-            }
-            if is_open()
-                && let Some(cost) = self
-                    .indexed(&Project::builtin(), &candidate.from.attribute)?
-                    .and_then(|it| it.cost)
-            {
-                self.notify(Event::WillBuild { name, cost: &cost });
-            }
-        }
-        Ok(node.flatten())
-    }
-
     /// Builds and compiles programs. Garbage collection keeps their archives while the returned
     /// store is open.
-    fn build_programs(
+    pub(super) fn build_programs(
         &self,
-        candidates: Candidates,
+        InstallPlan { candidates, .. }: InstallPlan,
         options: &BuildOptions,
     ) -> Result<(Arc<Store>, Programs)> {
         let limits = self.config()?.limits;
         let store = self.store()?;
-        let _node = self.announce_costs(&store, &candidates)?;
+        let packages = candidates.values().map(|it| (it.directory.as_path(), &it.evaluation));
+        let _node = long_builds::announce(self, &store, packages, options)?;
         let mut programs = Programs::new();
         for (name, candidate) in candidates {
             let Root { access, description, version, .. } = candidate.root().clone();

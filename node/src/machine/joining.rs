@@ -10,7 +10,7 @@ use trust::{
     policy::Policy,
 };
 
-use super::{Error, Machine, MemberError, Result, mirrors::advance};
+use super::{Error, Machine, MemberError, Result, mirrors::advance, splits};
 use crate::release;
 
 pub struct JoinPlan {
@@ -45,14 +45,24 @@ impl Machine {
     pub fn plan_join(&self, chosen: Document, address: Option<Address>) -> Result<JoinPlan> {
         let now = attest::now();
         let before = self.group_file().read()?;
-        let address = address.or_else(|| before.as_ref()?.address.as_ref()?.parse().ok());
+        splits::check(self)?;
+        // A file stands for the link that `push` would print.
+        let implied =
+            before.as_ref().map_or(chosen.terms().mirrors.first(), |it| it.address.as_ref());
+        let implied: Option<Address> = implied.and_then(|it| it.parse().ok());
+        // Until the user has agreed, a file must not direct requests into a private network.
+        let address = address.or(implied.clone().filter(|_| before.is_some()));
+        let asker = if address.is_some() { self.clone() } else { self.unattended() };
         let mut chain =
             before.clone().map_or_else(|| Chain::new(chosen.clone(), now), |it| Ok(it.chain))?;
-        while let Some(mirrors) = self.mirrors_of(address.clone(), Some(&chain))? {
+        while let Some(mirrors) = asker.mirrors_of(address.clone(), Some(&chain))? {
             let known = chain.clone();
-            let Some(longer) = self.block_on_thread(move || advance(&mirrors, known))?? else {
-                break;
-            };
+            let (longer, split) =
+                self.block_on_thread(move || (advance(&mirrors, known), mirrors.split()))?;
+            if let Some(both) = split.filter(|_| before.is_some()) {
+                splits::remember(self, both)?;
+            }
+            let Some(longer) = longer? else { break };
             chain = longer;
         }
         if chosen.follows(chain.current()) {
@@ -76,7 +86,7 @@ impl Machine {
                 None => TrustStateError::Policy(error).into(),
             })?,
             has_own_policy: own.is_some(),
-            after: Membership { chain, address: address.map(|it| it.to_string()) },
+            after: Membership { chain, address: address.or(implied).map(|it| it.to_string()) },
         })
     }
 
@@ -104,6 +114,7 @@ impl Machine {
             self.keep_policy_valid(config.policy, &roster)?;
         }
         self.forget_mirrors();
+        local::cache::remove(&splits::proofs(self).0)?;
         match std::fs::remove_file(self.group_file().path()) {
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => {
                 Err(MemberError::NoGroup.into())
@@ -127,13 +138,11 @@ impl Machine {
         Ok(release::request(&tree, "", eval::Mode::List)?.root)
     }
 
-    /// Returns the source tree if `root` is a result of [`Machine::set_directory`].
-    pub(super) fn group_tree(&self, root: &Path) -> Result<Option<Tree>> {
-        let sets = self.group()?.map(|it| it.terms().packages.clone()).unwrap_or_default();
-        let tree = |set: &PackageSet| Tree {
-            path: self.cache().trees().join(set.nar.to_hex()),
-            archive: set.archive(),
-        };
-        Ok(sets.iter().map(tree).find(|tree| root.parent() == Some(&tree.path)))
+    /// Returns the source tree if `root` is the project of a group's set, which may be an earlier one.
+    pub(super) fn group_tree<'r>(&self, root: &'r Path) -> Option<&'r Path> {
+        let is_cached = |tree: &&Path| tree.parent() == Some(&self.cache().trees());
+        root.parent()
+            .filter(is_cached)
+            .filter(|it| self.publisher.is_none() && crate::sets::is_source_tree(it))
     }
 }

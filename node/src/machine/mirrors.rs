@@ -11,7 +11,7 @@ use net::control::NodeClient;
 use store::Store;
 use trust::group::{Chain, Document};
 
-use super::{Error, Event, Machine, MemberError, Result, Standing};
+use super::{Error, Event, Machine, MemberError, Result, Standing, logins, splits};
 use crate::supplier::{Mirrored, Supplier as _, Suppliers, on_thread};
 
 /// Minimum interval between two rounds of requests for news.
@@ -25,6 +25,8 @@ pub(super) struct Contact {
     at: Instant,
     /// `None` if the machine is offline.
     mirrors: Option<Arc<Mirrors>>,
+    /// `true` if the requests had the timeouts and retries of fetches.
+    is_patient: bool,
     faults: Faults,
     light: Option<Arc<LightFeeds>>,
 }
@@ -60,7 +62,7 @@ impl Machine {
     /// Returns the mirrors, followed by the peers of `node`.
     pub fn suppliers(&self, store: &Arc<Store>, node: Option<&NodeClient>) -> Result<Suppliers> {
         let mut suppliers = Suppliers::from(node);
-        if let Some(mirrors) = lock(&self.contact).clone().and_then(|it| it.mirrors) {
+        if let Some(mirrors) = self.mirrors() {
             suppliers.0.insert(0, Arc::new(self.mirrored(store, mirrors)?));
         }
         Ok(suppliers)
@@ -71,6 +73,27 @@ impl Machine {
         if lock(&self.contact).as_ref().is_some_and(|it| it.at.elapsed() < CONTACT_INTERVAL) {
             return Ok(());
         }
+        self.get_news(store, false)
+    }
+
+    /// Returns the mirrors of the last round of requests.
+    pub(super) fn mirrors(&self) -> Option<Arc<Mirrors>> {
+        lock(&self.contact).as_ref()?.mirrors.clone()
+    }
+
+    /// Asks again with the patience of a fetch, if a mirror's fault may have passed. Returns `true`
+    /// if it has asked. Only an operation that lacks votes waits so long.
+    pub(super) fn insist(&self, store: &Arc<Store>) -> Result<bool> {
+        let has_insisted = lock(&self.contact).as_ref().is_some_and(|it| it.is_patient);
+        let Some(mirror) = self.mirrors().and_then(|it| it.unreached()).filter(|_| !has_insisted)
+        else {
+            return Ok(false);
+        };
+        self.frontend.note(&format!("waiting for the mirror {mirror}"));
+        self.get_news(store, true).map(|()| true)
+    }
+
+    fn get_news(&self, store: &Arc<Store>, is_patient: bool) -> Result<()> {
         let contact = loop {
             let group = self.group_file().read()?;
             let typed = match (&self.author, &group) {
@@ -79,12 +102,16 @@ impl Machine {
                 (None, None) => return Ok(()),
             };
             let chain = group.map(|it| it.chain);
-            let contact = self.contact(typed, chain.as_ref())?;
+            let contact = self.contact(typed, chain.as_ref(), is_patient)?;
             let Some(mirrors) = contact.mirrors.clone() else { break contact };
+            splits::check(self)?;
             let supplier = self.mirrored(store, mirrors.clone())?;
             let versions = on_thread(move || chain.map_or(Ok(None), |it| advance(&mirrors, it)));
             let (versions, votes) =
                 self.block_on(futures::future::join(versions, supplier.statements()))?;
+            if let Some(both) = supplier.mirrors.split() {
+                splits::remember(self, both)?;
+            }
             votes?;
             // A new version may have other members and mirrors.
             let Some(chain) = versions? else { break contact };
@@ -129,14 +156,20 @@ impl Machine {
         store: &Store,
         mirrors: Option<Arc<Mirrors>>,
     ) -> Result<Arc<LightFeeds>> {
-        let frontend = self.frontend.clone();
         let roster = self.attesters()?;
         let voters = roster.iter().map(|(_, it)| it.key).collect();
+        let teller = (self.frontend.clone(), roster);
+        let (frontend, roster) = teller.clone();
         let report = move |key: &_| {
             frontend.notify(Event::VotesUnavailable { key, name: roster.name_of(key) })
         };
-
-        Ok(LightFeeds::load(store, self.cache(), voters, mirrors, Box::new(report))?.into())
+        let mut feeds = LightFeeds::load(store, self.cache(), voters, mirrors, Box::new(report))?;
+        let (frontend, roster) = teller;
+        feeds.on_false_index = Box::new(move |key| {
+            let name = roster.name_of(key).map_or(key.to_string(), ToString::to_string);
+            frontend.warn(&format!("{name} has signed a false index, so their whole feed is used"));
+        });
+        Ok(feeds.into())
     }
 
     /// Makes the next operation ask the mirrors again.
@@ -150,10 +183,15 @@ impl Machine {
         typed: Option<Address>,
         chain: Option<&Chain>,
     ) -> Result<Option<Arc<Mirrors>>> {
-        Ok(self.contact(typed, chain)?.mirrors)
+        Ok(self.contact(typed, chain, false)?.mirrors)
     }
 
-    fn contact(&self, typed: Option<Address>, chain: Option<&Chain>) -> Result<Contact> {
+    fn contact(
+        &self,
+        typed: Option<Address>,
+        chain: Option<&Chain>,
+        is_patient: bool,
+    ) -> Result<Contact> {
         let config = self.config()?.fetch;
         let faults = Faults::default();
         let seen = faults.clone();
@@ -167,8 +205,13 @@ impl Machine {
         });
         let listed = chain.map_or(&[][..], |it| &it.current().terms().mirrors);
         let is_online = !self.offline && !config.offline;
-        let mirrors = is_online.then(|| Mirrors::new(&config, typed, listed, report).into());
-        Ok(Contact { at: Instant::now(), mirrors, faults, light: None })
+        let logins = is_online.then(|| logins::read(self)).transpose()?;
+        let mirrors = logins.map(|it| {
+            Mirrors::new(&config, typed, listed, report)
+                .with(&it, self.mirror_copy.as_deref(), is_patient)
+                .into()
+        });
+        Ok(Contact { at: Instant::now(), mirrors, is_patient, faults, light: None })
     }
 
     fn mirrored(&self, store: &Arc<Store>, mirrors: Arc<Mirrors>) -> Result<Mirrored> {

@@ -96,6 +96,9 @@ impl Machine {
     /// Returns the installed programs, after checking that no other user can change them.
     pub fn profile(&self) -> Result<Profile> {
         self.create_home()?;
-        Ok(Profile::new(self.home(), &self.paths.executable))
+        let mut profile = Profile::new(self.home(), &self.paths.executable);
+        let table = self.builtin.files.0.iter().find(|it| it.0 == "commands.json");
+        profile.usual_commands = table.map_or(&[], |it| it.1);
+        Ok(profile)
     }
 }

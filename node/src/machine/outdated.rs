@@ -5,7 +5,7 @@ use protocol::name::Name;
 use run::profile::{Installed, ProfileError};
 use serde::Serialize;
 
-use super::{AuthorLink, Error, Event, Machine, Project, Result, Supply};
+use super::{AuthorLink, Error, Event, Machine, Result, Supply};
 use crate::release::Reference;
 
 /// An installed program whose package has changed. The versions are equal if only its build has.
@@ -58,12 +58,7 @@ impl Machine {
         let (version, output) = if let Some(found) = found {
             (Some(found.release().version.to_string()), Some(found.package()?.output.nar))
         } else {
-            let project = Project {
-                file: from.file.clone(),
-                root: from.root.clone(),
-                builtin: from.file.is_none(),
-            };
-            match self.describe(&project, &from.attribute)? {
+            match self.describe(&from.into(), &from.attribute)? {
                 (entry, Supply::Store { nar } | Supply::Download { nar, .. }) => {
                     (entry.version, Some(nar))
                 }

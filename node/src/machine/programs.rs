@@ -50,7 +50,7 @@ impl Machine {
     ) -> Result<Package> {
         let root = single_root(evaluation, "")?;
         let label = label(root);
-        let realised = self.build(store, directory, evaluation, options)?;
+        let realised = self.download_or_build(store, directory, evaluation, options)?;
         let outputs = realised.roots.get(&root.derivation).map(|(_, outputs)| outputs);
         let nar = choose_output(outputs.unwrap_or(&Outputs::new()), root.output.as_ref())?;
         Ok(Package { label, name: root.name.clone(), nar, main: root.main.clone() })

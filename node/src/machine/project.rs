@@ -5,8 +5,9 @@ use std::path::{Path, PathBuf};
 
 use eval::{BUILD_FILE, Mode, Request};
 use platform::paths::Real as _;
+use run::profile::Selection;
 
-use super::{Error, Event, Machine, ProjectError, Result};
+use super::{Error, Event, Machine, ProjectError, Result, further::Further};
 use crate::{release, sets};
 
 /// The project to evaluate. The default is the current directory if it has a build file, and
@@ -29,9 +30,45 @@ impl Project {
     pub fn at(path: impl Into<PathBuf>) -> Self {
         Self { file: Some(path.into()), ..Self::default() }
     }
+
+    /// Returns `false` if the current directory decides.
+    pub fn is_named(&self) -> bool {
+        self.file.is_some() || self.root.is_some() || self.builtin
+    }
+}
+
+impl From<&Selection> for Project {
+    fn from(from: &Selection) -> Self {
+        Self { file: from.file.clone(), root: from.root.clone(), builtin: from.file.is_none() }
+    }
 }
 
 impl Machine {
+    /// Returns `true` for the root of a package set, whose files the user does not see.
+    pub(super) fn is_set(&self, root: &Path) -> bool {
+        self.cache().has_tree_with(root)
+    }
+
+    /// Returns the project in a directory above the current one, if it has this attribute.
+    fn project_above(&self, attribute: &str) -> Result<Option<Project>> {
+        let file = crate::tools::nearest(BUILD_FILE).map(|it| it.join(BUILD_FILE));
+        let is_own =
+            |it: &PathBuf| it.symlink_metadata().is_ok_and(|it| !platform::files::is_foreign(&it));
+        let Some(file) = file.filter(is_own) else { return Ok(None) };
+        let project = Project::at(file.with_file_name(""));
+        let file = file.display();
+        match self.evaluate(&project, Some(attribute), Mode::List) {
+            Ok(_) => {
+                self.frontend.note(&format!("using `{attribute}` from `{file}`"));
+                return Ok(Some(project));
+            }
+            Err(Error::Interrupted) => return Err(Error::Interrupted),
+            Err(error) if error.is_missing() => {}
+            Err(error) => self.frontend.warn(&format!("ignoring `{file}`: {error}")),
+        }
+        Ok(None)
+    }
+
     /// Returns the file or directory to evaluate. `is_everything` is `true` for a request to build
     /// all packages. Such a request never falls back to the built-in packages.
     pub(super) fn project_path(&self, project: &Project, is_everything: bool) -> Result<PathBuf> {
@@ -72,6 +109,9 @@ impl Machine {
         if project.builtin {
             return Err(ProjectError::NotOwn.into());
         }
+        if !project.is_named() && !has_build_file()? {
+            return Err(Further::NoProject.into());
+        }
         Ok(self.locate(project, true)?.0)
     }
 
@@ -87,8 +127,8 @@ impl Machine {
         // An empty attribute and `.` both mean the top-level value of the file.
         let attribute = attribute.filter(|a| !matches!(*a, "" | ".")).map(str::to_owned);
         let (root, file) = self.locate(project, attribute.is_none() && mode == Mode::Build)?;
-        if let Some(tree) = self.group_tree(&root)? {
-            return Ok(Request { attribute, ..release::request(&tree, "", mode)? });
+        if let Some(tree) = self.group_tree(&root) {
+            return Ok(Request { attribute, ..release::request_at(tree, "", mode)? });
         }
         let pins = pins.map_or_else(|| sets::read(&root), Ok)?;
         let sets = sets::directories(&root, pins, |name, pin| self.pinned_set(name, pin))?;
@@ -110,11 +150,14 @@ impl Machine {
     /// Returns the project for running `attribute`. Built-in programs remain available inside a
     /// project directory, and the project cannot shadow them without a warning.
     pub fn project_for_program(&self, project: &Project, attribute: &str) -> Result<Project> {
-        if project.file.is_some() || project.root.is_some() || project.builtin || !has_build_file()?
-        {
+        if project.is_named() {
             return Ok(project.clone());
         }
         let first = attribute.split('.').next().unwrap_or_default();
+        if !has_build_file()? {
+            let above = if first.contains('/') { None } else { self.project_above(first)? };
+            return Ok(above.unwrap_or_default());
+        }
         let (_, builtin) = self.evaluate(&Project::builtin(), None, Mode::List)?;
         if builtin.attributes.iter().all(|attribute| attribute.path != first) {
             // The list omits hidden packages, such as those that need the Rust compiler.

@@ -10,7 +10,7 @@ use std::{
 
 use attest::{key::KeyFile, summary::Summary};
 use eval::Evaluation;
-use mirror::{Destination, PushError, diskless, push};
+use mirror::{Destination, PushError, diskless, hosting, push};
 use platform::paths::Real as _;
 use protocol::{
     derivation::Kind,
@@ -53,6 +53,26 @@ pub struct Pushed {
     pub releases: Vec<(AttesterKey, Name)>,
 }
 
+/// Like [`Machine::push`]. With `splits`, a large archive becomes several files.
+pub fn push(
+    machine: &Machine,
+    place: &Path,
+    archives: Option<Archives>,
+    builder: Option<KeyFile>,
+    splits: bool,
+) -> Result<Pushed> {
+    match machine.needs_whole_feeds {
+        true => machine.write_mirror(place, archives, builder, splits),
+        false => machine.with_whole_feeds().write_mirror(place, archives, builder, splits),
+    }
+}
+
+pub fn write_page(machine: &Machine, place: &Path, page: String) -> Result<()> {
+    let store = machine.store()?;
+    let to = machine.destination(&store, place)?;
+    Ok(machine.block_on_thread(move || hosting::write_page(&to, &page))??)
+}
+
 impl Machine {
     /// Creates the key of a builder without a disk, and makes `place` its home.
     pub fn create_builder(&self, place: &Path, key_file: &Path) -> Result<AttesterKey> {
@@ -81,9 +101,16 @@ impl Machine {
         archives: Option<Archives>,
         builder: Option<KeyFile>,
     ) -> Result<Pushed> {
-        if !self.needs_whole_feeds {
-            return self.with_whole_feeds().push(place, archives, builder);
-        }
+        push(self, place, archives, builder, false)
+    }
+
+    fn write_mirror(
+        &self,
+        place: &Path,
+        archives: Option<Archives>,
+        builder: Option<KeyFile>,
+        splits: bool,
+    ) -> Result<Pushed> {
         let default = (!self.config()?.network.peers_only).then_some(Archives::Outputs);
         let archives = archives.or(default).ok_or(MemberError::PeersOnly)?;
         let store = self.store()?;
@@ -121,7 +148,8 @@ impl Machine {
         let bytes_max = if builder.is_some() { COPIED_BYTES_MAX } else { usize::MAX };
         let membership = self.group_file().read()?;
         let write = move || -> Result<Pushed, PushError> {
-            let archives = push::archives(&to, &store, &Vec::from_iter(nars))?;
+            let archives = push::archives_or_parts(&to, &store, &Vec::from_iter(nars), splits)?;
+            hosting::protect_from_git(&to)?;
             membership.iter().try_for_each(|it| push::documents(&to, &it.chain))?;
             let signed = builder.map(|key| diskless::sign(&to, &store, &key, group.as_ref()));
             let (signed, ends) = signed.transpose()?.unwrap_or_default();
@@ -136,13 +164,17 @@ impl Machine {
     }
 
     /// Returns the group's version if this machine is a member, and has not acknowledged it yet.
+    /// After a clock was ahead, another acknowledgement makes the feed fresh again.
     pub fn unacknowledged(&self, store: &Store) -> Result<Option<Document>> {
         let Some((group, key)) = self.group()?.zip(self.keys().attester()?) else {
             return Ok(None);
         };
         let last = Summary::read(store, self.cache(), &key, Some(&group))?.acknowledged;
         let is_member = group.member(&self.keys().attesters()?).is_some();
-        Ok((is_member && last.is_none_or(|it| it.number < group.terms().number)).then_some(group))
+        let is_ahead =
+            attest::news::is_ahead(&attest::key_status(store, &key)?, &store.head(&key)?);
+        let is_due = is_ahead || last.is_none_or(|it| it.number < group.terms().number);
+        Ok((is_member && is_due).then_some(group))
     }
 
     /// Records that users of a package need these outputs, and that its builders need its `nar:`
@@ -168,6 +200,11 @@ impl Machine {
             File::options().append(true).create(true).open(directory.join(bare(nar)))?;
         }
         Ok(())
+    }
+
+    pub(super) fn offered(&self) -> impl Iterator<Item = NarHash> {
+        let marks = fs::read_dir(self.home().join(OFFERED)).into_iter().flatten().flatten();
+        marks.flat_map(|it| format!("nar:{}", it.file_name().display()).parse())
     }
 
     /// Adds the feeds of all voters to the site in `directory`.
@@ -229,10 +266,7 @@ impl Machine {
                 .map_err(|it| MemberError::Set(it.into()))?;
             nars.insert(set.nar);
         }
-        let marks = fs::read_dir(self.home().join(OFFERED)).into_iter().flatten().flatten();
-        nars.extend(
-            marks.flat_map(|it| format!("nar:{}", it.file_name().display()).parse::<NarHash>()),
-        );
+        nars.extend(self.offered());
         let releases = store.pins()?.into_iter().filter(|(name, _)| name.starts_with("release/"));
         nars.extend(releases.flat_map(|(_, nars)| nars));
         if kind == Archives::All {

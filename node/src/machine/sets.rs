@@ -66,6 +66,13 @@ impl Machine {
                 let version = Some(env!("CARGO_PKG_VERSION").into());
                 return Ok(Pin::new(Origin::Builtin, version, vec![], &self.builtin_set()?));
             }
+            Origin::Release(_)
+                if let Some(group) = self.latest_group()?.filter(|it| origin.is_of(it)) =>
+            {
+                self.check_quorum(&self.store()?)?;
+                let tree = self.tree_from_peers(group.packages(attest::now()).archive())?;
+                return Ok(Pin::new(origin.clone(), None, vec![], &tree));
+            }
             Origin::Release(reference) => return self.pin_release(reference),
             Origin::Archive(location) => of_archive(location),
             Origin::Registry(any) => of_archive(

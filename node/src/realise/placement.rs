@@ -204,6 +204,10 @@ impl Placement<'_> {
             result = self.run(&own.cluster) => result,
         };
         let remote = match result {
+            Err(BuildError::Io { source, .. }) if source.kind() == std::io::ErrorKind::TimedOut => {
+                self.warn(&format!("building `{package}` here, because {source}"));
+                return Ok(self.here().await?);
+            }
             Err(BuildError::Io { source, .. }) => {
                 if own.stopped.set(()).is_ok() {
                     self.warn(&format!("building here, because the cluster has failed: {source}"));

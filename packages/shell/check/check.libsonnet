@@ -22,8 +22,24 @@ function(assize, packages)
     // A release that finds a library of the set, and installs data.
     package: shell.run({
       name: 'shell-package',
-      inputs: { sum: shell.program { name:: 'sum', src:: assize.source('sum'), dependencies:: [packages.zlib] } },
-      script: '[ "$(sum)" = 352441c2 ] && [ "$(crc)" = 352441c2 ]',
+      inputs: {
+        sum: shell.program { name:: 'sum', src:: assize.source('sum'), dependencies:: [packages.zlib] },
+        // The patch changes only the input of a generated file.
+        word: shell.program {
+          name:: 'word',
+          src:: shell.run({
+            name: 'word-source',
+            script: |||
+              cd /out
+              echo '"old"' | tee word.txt >word.h
+              printf '%s\n' '#include <stdio.h>' 'int main(void) { puts(' '#include "word.h"' '); }' >word.c
+              printf 'word: word.c word.h\n\t$(CC) $< -o $@\nword.h: word.txt\n\tcp $< $@\n' >Makefile
+            |||,
+          }),
+          patches:: [assize.source('word.patch')],
+        },
+      },
+      script: '[ "$(sum)" = 352441c2 ] && [ "$(crc)" = 352441c2 ] && [ "$(word)" = new ]',
     }),
 
     generators: shell.run({

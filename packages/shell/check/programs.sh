@@ -29,3 +29,7 @@ printf 'b: a\n\tcp a b' >Makefile
 echo 1 >a && make
 echo 2 >a && make && make -q
 [ "$(cat b)" = 2 ]
+
+printf '#include <err.h>\nint main(void) { warnx("%%d left", 2); errx(3, "none"); }' >tally.c
+c99 -m64 -fcommon -fcf-protection -Wl,-Bdynamic,--sort-common tally.c -o tally
+[[ $(./tally 2>&1 || echo $?) =~ 2.left.*none.3 ]]

@@ -15,6 +15,15 @@ const LOG_LINE_CHARS_MAX: usize = 240;
 
 /// Converts a build or fetch failure into a `CliError`.
 pub fn execution_error(failed: &node::realise::Failed) -> CliError {
+    if let RealiseError::Substitute(error) = &failed.error {
+        let what = format!(
+            "`{}` was not built, because a mirror may have it, and cannot be read now",
+            failed.name
+        );
+        return CliError::new(Code::Unreachable, what)
+            .caused_by(Some(error))
+            .hint(crate::exit::further::TRY_LATER);
+    }
     let verb = if matches!(failed.error, RealiseError::Fetch(_)) { "fetch" } else { "build" };
     let code = match &failed.error {
         RealiseError::Build(BuildError::TimedOut { .. }) => Code::TimedOut,

@@ -15,7 +15,7 @@ pub(super) fn mirror_error(fault: &Fault) -> CliError {
         Problem::Invalid(..) => Code::HashMismatch,
         _ => Code::Unreachable,
     };
-    CliError::from_error(code, fault).hint("check the link, or ask for a link to another mirror")
+    CliError::from_error(code, fault).hint(crate::group::remedy(fault).unwrap_or("check the link, or ask for a link to another mirror; a private one needs `assize group login URL`".into()))
 }
 
 impl From<&GroupError> for CliError {
@@ -29,7 +29,10 @@ impl From<&GroupError> for CliError {
             }
             GroupError::Fork(_) => with(Code::Disputed)
                 .hint("ask the admins for a new link, and run `assize group leave` first"),
-            GroupError::Expired(_) => with(Code::Pending).hint("ask the admins for a new version"),
+            GroupError::Expired(_) => with(Code::Pending)
+                .hint("check your clock; if it is right, ask the admins for a new version"),
+            GroupError::Field { field: "expires", .. } => with(Code::Policy)
+                .hint("check your clock, and that of the admin who has drafted the document"),
             GroupError::Clash { .. } | GroupError::Pool(_) => with(Code::Policy).hint(
                 "change your entry with `assize trust remove NAME` or `assize trust group NAME`",
             ),
@@ -61,12 +64,12 @@ impl From<MemberError> for CliError {
                 .hint("if the document removes you as an admin, join the group first"),
             MemberError::Unknown { .. } => with(Code::NotFound).hint("run `assize group show`"),
             MemberError::NoQuorum(_) => with(Code::Pending)
-                .hint(format!("check your clock, and run `assize group show`; {BUILD_ANYWAY}")),
+                .hint(format!("run `assize group show` to see each member's last news, and compare that with your clock; {BUILD_ANYWAY}")),
             MemberError::PartialFeed(_) => {
                 with(Code::Unreachable).hint("run `assize group show` to check the mirrors")
             }
             MemberError::Set(_) => {
-                with(Code::Unreachable).hint("the admin who drafted the set must run `assize push`")
+                with(Code::Unreachable).hint("if the mirrors answer, the admin who drafted the set must run `assize push`")
             }
             MemberError::PeersOnly => with(Code::Usage)
                 .hint("to publish everything that is shared, add `--archives outputs`"),
@@ -98,6 +101,7 @@ impl From<PushError> for CliError {
             PushError::NotHome(_) => with(Code::Key).hint("push to the place that `--new` has prepared, or create another key"),
             PushError::RolledBack(_) => with(Code::Key).hint("update your checkout; if the entries are lost, replace the builder's key"),
             PushError::Behind(_) => with(Code::Key).hint("stop using other copies of the key, and import the feed with `assize attest import FILE`"),
+            PushError::Io(_, ref cause) if let Some(cause) = cause.get_ref().and_then(|it| it.downcast_ref::<node::fetch::FetchError>()) => Self { hint: cause.hint(), ..with(Code::Failed) },
             _ => with(Code::Failed),
         }
     }

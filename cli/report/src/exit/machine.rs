@@ -5,6 +5,7 @@ use node::{
     eval::BUILD_FILE,
     machine::{
         Error, InstallError, PackageError, ProjectError, PublishError, ReleaseError, SetError,
+        further::Further,
     },
     release::ReleaseFileError,
     sets::LOCK_FILE,
@@ -62,10 +63,12 @@ impl From<Error> for CliError {
             Error::Member(error) => error.into(),
             Error::Group(error) => (&error).into(),
             Error::Push(error) => error.into(),
+            Error::Link(node::mirror::LinkError::Address) => with(Code::Usage).hint("copy the whole link, and put it in single quotes; give a login to `assize group login URL` instead"),
             Error::Link(_) => {
                 with(Code::Usage).hint("copy the whole link, and put it in single quotes")
             }
             Error::Mirror(fault) => super::group::mirror_error(&fault),
+            Error::Io(ref error) if let Some(further) = Further::inside(error) => further.into(),
             Error::Io(error) => error.into(),
             Error::Lookup(error) => error.into(),
             Error::Record(error) => error.into(),

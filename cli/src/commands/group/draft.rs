@@ -3,16 +3,20 @@
 use std::{path::PathBuf, time::Duration};
 
 use node::{
-    machine::{Changes, Member, Project},
+    machine::{Changes, Member, Project, drafting},
     mirror::Address,
 };
 use protocol::{key::AttesterKey, name::Name};
 use report::{Context, exit::CliError, output, policy::read_policy};
+use serde_json::{Value, json};
+use trust::group::Document;
 
 use crate::{
     args::{Ignored, parse_duration},
     commands::trust::key_or_ticket,
 };
+
+const DELAY: Duration = Duration::from_hours(3 * 24);
 
 /// Print an unsigned document: the next version of your group, or a new group
 ///
@@ -24,15 +28,15 @@ use crate::{
 #[command(after_help = examples!("assize group draft club --as alice --packages . --mirror https://example.org > club.group"))]
 pub(crate) struct Draft {
     /// Name of the group [default: unchanged]
-    name: Option<Name>,
+    pub(super) name: Option<Name>,
 
     /// Add this machine as a member
     #[arg(long = "as", value_name = "NAME")]
-    own_name: Option<Name>,
+    pub(super) own_name: Option<Name>,
 
     /// Add members by key, by ticket, or from your roster
     #[arg(long, value_name = "NAME[=KEY|TICKET]", num_args = 1.., value_parser = member)]
-    member: Vec<Member>,
+    pub(super) member: Vec<Member>,
 
     /// Person or service that holds the keys of these members
     #[arg(long, value_name = "NAME", requires = "member")]
@@ -40,11 +44,11 @@ pub(crate) struct Draft {
 
     /// Add admins; more than half of them must sign each version
     #[arg(long, value_name = "KEY", num_args = 1.., value_parser = key_or_ticket)]
-    admin: Vec<AttesterKey>,
+    pub(super) admin: Vec<AttesterKey>,
 
     /// Add mirrors
     #[arg(long, value_name = "URL", num_args = 1..)]
-    mirror: Vec<Address>,
+    pub(super) mirror: Vec<Address>,
 
     /// Remove members, admins or mirrors
     #[arg(long, value_name = "NAME|KEY|URL", num_args = 1..)]
@@ -54,23 +58,27 @@ pub(crate) struct Draft {
     #[arg(long, value_name = "POLICY")]
     policy: Option<String>,
 
+    /// Time for which votes count after a member's last push, unless the policy's file sets it
+    #[arg(long, value_name = "TIME", value_parser = parse_duration)]
+    pub(super) fresh: Option<Duration>,
+
     /// Pin a package set: `builtin`, or a project without the names that begin with a dot
     #[arg(long, value_name = "DIR")]
-    packages: Option<PathBuf>,
+    pub(super) packages: Option<PathBuf>,
 
-    /// Let the members build only these packages
+    /// Let the members build only these packages, or `.` for all [default: unchanged, or all]
     #[arg(long, value_name = "ATTR", num_args = 1..)]
-    only: Vec<String>,
+    pub(super) only: Vec<String>,
 
-    /// Time until users take a changed set, in which the members build it
-    #[arg(long, value_name = "TIME", default_value = "3d", value_parser = parse_duration)]
-    delay: Duration,
+    /// Time until users take a changed set, in which the members build it [default: 3d]
+    #[arg(long, value_name = "TIME", value_parser = parse_duration)]
+    delay: Option<Duration>,
 
     #[command(flatten)]
     ignored: Ignored,
 }
 
-fn member(text: &str) -> Result<Member, String> {
+pub(super) fn member(text: &str) -> Result<Member, String> {
     let (name, key) =
         text.split_once('=').map_or((text, None), |(name, key)| (name, Some(key.trim())));
     Ok(Member {
@@ -82,26 +90,41 @@ fn member(text: &str) -> Result<Member, String> {
 
 impl Draft {
     pub(super) fn run(self, context: &Context) -> Result<(), CliError> {
+        output::raw(self.document(context)?.to_string().as_bytes())?;
+        context.tell("save the draft, and let the admins run `assize group sign FILE`");
+        Ok(())
+    }
+
+    pub(super) fn document(self, context: &Context) -> Result<Document, CliError> {
         let Self { name, own_name, operator, remove, only, delay, .. } = self;
         let project = |path: PathBuf| {
             if path.as_os_str() == "builtin" { Project::builtin() } else { Project::at(path) }
         };
-        let document = context.machine.draft_group(&Changes {
+        let mut policy = self.policy.as_deref().map(read_policy).transpose()?;
+        if let Some(fresh) = self.fresh
+            && let Value::Object(fields) = policy.get_or_insert(json!({}))
+        {
+            fields
+                .entry("fresh")
+                .or_insert(output::count(fresh.as_secs().div_ceil(3600), "hour").into());
+        }
+        let changes = Changes {
             name,
             own_name,
             operator,
             remove,
             only,
-            delay,
+            policy,
+            delay: delay.unwrap_or(DELAY),
             members: self.member,
             admins: self.admin,
             mirrors: self.mirror,
-            policy: self.policy.as_deref().map(read_policy).transpose()?,
             packages: self.packages.map(project),
             allowed: self.ignored.allowed(false),
-        })?;
-        output::raw(document.to_string().as_bytes())?;
-        context.tell("save the draft, and let the admins run `assize group sign FILE`");
-        Ok(())
+        };
+        Ok(match delay {
+            Some(_) => drafting::with_new_delay(&context.machine, &changes)?,
+            None => context.machine.draft_group(&changes)?,
+        })
     }
 }

@@ -16,10 +16,14 @@ const COMPILERS: &str = r#"
       - name: Get the compilers
         working-directory: source
         continue-on-error: true
+        timeout-minutes: 50
+        env: { ASSIZE_LOGINS: '${{ secrets.ASSIZE_LOGINS }}' }
         run: |
-          assize build --builtin --no-substitute go.toolchain || packages/go/rebuild ~/go-wasm
+          assize build --builtin --no-substitute go.toolchain || packages/go/rebuild ~/go-wasm || failed=1
           assize build --builtin --no-substitute rust.rustc rust.libraries ||
-            { rustup default 1.95.0 && packages/rust/rebuild ~/rustc-wasm; }"#;
+            { rustup default 1.95.0 && packages/rust/rebuild ~/rustc-wasm; } || failed=1
+          rm -rf ~/rustc-wasm
+          exit "${failed-0}""#;
 
 /// Print a workflow that makes a GitHub repository a builder
 ///
@@ -47,10 +51,28 @@ pub(crate) struct Workflow {
     /// Make the compilers for Rust and Go if no mirror has them; needs a fork of Assize
     #[arg(long)]
     compilers: bool,
+
+    /// `true` if the mirror is the only branch of the repository.
+    #[arg(skip)]
+    is_standalone: bool,
 }
 
 impl Workflow {
+    pub(super) fn standalone(member: Name, install: String) -> Self {
+        Self {
+            member: Some(member),
+            install,
+            archives: Archives::Outputs,
+            compilers: false,
+            is_standalone: true,
+        }
+    }
+
     pub(super) fn run(self, context: &Context) -> Result<(), CliError> {
+        Ok(output::raw(self.text(context)?.as_bytes())?)
+    }
+
+    pub(super) fn text(self, context: &Context) -> Result<String, CliError> {
         let (link, member, condition) = match self.member {
             Some(name) => {
                 let group = context.machine.latest_group()?.ok_or(MemberError::NoGroup)?;
@@ -73,10 +95,22 @@ impl Workflow {
         let text = include_str!("workflow.yml")
             .replace("@condition@", condition)
             .replace("@compilers@", if self.compilers { COMPILERS } else { "" })
+            .replace(
+                "@sparse@",
+                if self.is_standalone { "\n          sparse-checkout: .github" } else { "" },
+            )
+            .replace(
+                "@sources@",
+                if self.is_standalone {
+                    "'source/.github/**'"
+                } else {
+                    "'source/**', '!source/.git/**'"
+                },
+            )
             .replace("@archives@", archives.get_name())
             .replace("@member@", &json!(member).to_string())
             .replace("@install@", &json!(self.install).to_string())
             .replace("@link@", &json!(link).to_string());
-        Ok(output::raw(text.as_bytes())?)
+        Ok(text)
     }
 }

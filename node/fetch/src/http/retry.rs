@@ -64,6 +64,7 @@ pub(super) fn await_pause(url: &Url, timeout: Duration) -> Result<(), FetchError
 }
 
 /// Number of retries left, and the delay before the next one.
+#[derive(Debug, Clone)]
 pub(super) struct Retry {
     retries_left: u32,
     retries: u32,
@@ -92,7 +93,7 @@ impl Retry {
         if !error.is_transient() {
             return Err(error);
         }
-        if length >= self.length_at_reset + RETRY_RESET_BYTES {
+        if length.saturating_sub(self.length_at_reset) >= RETRY_RESET_BYTES {
             (self.retries_left, self.delay, self.length_at_reset) =
                 (self.retries, self.first_delay, length);
         }

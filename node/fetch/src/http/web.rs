@@ -1,7 +1,7 @@
 //! Single requests with the rules of fetches, for mirrors and buckets. Connections stay open.
 
 use std::{
-    io::{self, Cursor, Read},
+    io::{self, BufRead, Cursor, Read},
     ops::Range,
     sync::{Arc, atomic::AtomicBool},
     time::{Duration, Instant},
@@ -10,56 +10,79 @@ use std::{
 use ureq::http::{Method, header};
 use url::Url;
 
-use super::{Call, Client, Head, Transfer};
-use crate::{Config, FetchError};
+use super::{Call, Client, Head, Transfer, retry::Retry};
+use crate::{Config, FetchError, logins::Logins};
 
 /// Maximum number of idle connections to one server.
 pub(super) const CONNECTIONS_MAX: usize = 10;
 
-/// Maximum duration of a failed request that is repeated. A server may close an idle connection.
+/// Maximum duration of a failed request that is repeated at once. A server may close an idle
+/// connection.
 const REPEATED_TIME_MAX: Duration = Duration::from_secs(1);
 
 /// Default of [`Reply::bytes_per_second_min`].
 const BYTES_PER_SECOND_MIN: u64 = 4 << 10;
 
-#[derive(Debug, Clone)]
-pub struct Web(Client);
+static NOT_CANCELLED: AtomicBool = AtomicBool::new(false);
 
-/// A response, whose body arrives while it is read.
+#[derive(Debug, Clone)]
+pub struct Web {
+    client: Client,
+    retry: Retry,
+}
+
+/// A response, whose body arrives while it is read. A broken download continues by itself.
 pub struct Reply {
+    web: Web,
+    call: Call,
+    /// The end of the requested part.
+    end: u64,
     head: Head,
     transfer: Option<Transfer>,
     chunk: Cursor<Vec<u8>>,
+    /// The offset in the file at which `chunk` ends.
+    offset: u64,
+    /// The number of known bytes that the server is about to send again.
+    repeated: u64,
     /// The time for which reads may still wait. Each byte adds to it.
     allowance: Duration,
     /// The rate below which reads fail, after the stall timeout.
     pub bytes_per_second_min: u64,
 }
 
+fn range(part: Range<u64>) -> Vec<(&'static str, String)> {
+    match (part.start, part.end) {
+        (0, u64::MAX) => Vec::new(),
+        (from, u64::MAX) => vec![("range", format!("bytes={from}-"))],
+        (from, end) => vec![("range", format!("bytes={from}-{}", end.saturating_sub(1)))],
+    }
+}
+
 impl Web {
     /// `typed` has the servers that the user has named, which may be in a private network.
     pub fn new<'u>(config: &Config, typed: impl IntoIterator<Item = &'u Url>) -> Self {
-        let mut client = Client {
-            agents: Some(Arc::default()),
-            pause_timeout: REPEATED_TIME_MAX,
-            ..Client::new(config)
-        };
+        let mut client = Client { agents: Some(Arc::default()), ..Client::new(config) };
+        if config.retries == 0 {
+            client.pause_timeout = REPEATED_TIME_MAX;
+        }
         typed.into_iter().for_each(|url| client.allow_private_host(url));
-        Self(client)
+        Self { client, retry: Retry::new(config) }
+    }
+
+    #[doc(hidden)]
+    pub fn log_in(&mut self, logins: &Logins) {
+        logins.addresses().for_each(|url| self.client.allow_private_host(url));
+        self.client.logins = logins.clone();
     }
 
     /// Asks for a part of a file. `u64::MAX` stands for its end. A server may send all of it.
     pub fn get(&self, url: &Url, part: Range<u64>) -> Result<Reply, FetchError> {
-        let headers = match (part.start, part.end) {
-            (0, u64::MAX) => Vec::new(),
-            (from, u64::MAX) => vec![("range", format!("bytes={from}-"))],
-            (from, end) => vec![("range", format!("bytes={from}-{}", end.saturating_sub(1)))],
-        };
-        self.send(&Call { headers, ..Call::get(url) })
+        let reply = self.send(Call { headers: range(part.clone()), ..Call::get(url) })?;
+        Reply { end: part.end, ..reply }.successful()
     }
 
     pub fn head(&self, url: &Url) -> Result<Reply, FetchError> {
-        self.send(&Call { method: Method::HEAD, ..Call::get(url) })
+        self.send(Call { method: Method::HEAD, ..Call::get(url) })?.successful()
     }
 
     pub fn put(
@@ -68,29 +91,54 @@ impl Web {
         headers: Vec<(&'static str, String)>,
         body: &[u8],
     ) -> Result<Reply, FetchError> {
-        self.send(&Call { method: Method::PUT, headers, body: Some(body.into()), ..Call::get(url) })
+        self.ask(url, headers, Some(body))?.successful()
     }
 
-    /// Fails with [`FetchError::Status`] unless the status means success.
-    fn send(&self, call: &Call) -> Result<Reply, FetchError> {
-        let begun = Instant::now();
-        let attempt = || {
-            let mut transfer = self.0.send(call.clone());
-            let head = transfer.head(&AtomicBool::new(false))?;
-            if !head.status.is_success() {
-                return Err(head.status_error());
+    /// Puts `body`, or else gets the file. A refusal is returned too, because it names its cause.
+    #[doc(hidden)]
+    pub fn ask(
+        &self,
+        url: &Url,
+        headers: Vec<(&'static str, String)>,
+        body: Option<&[u8]>,
+    ) -> Result<Reply, FetchError> {
+        let method = if body.is_some() { Method::PUT } else { Method::GET };
+        self.send(Call { method, headers, body: body.map(Into::into), ..Call::get(url) })
+    }
+
+    fn send(&self, call: Call) -> Result<Reply, FetchError> {
+        let mut web = self.clone();
+        let (transfer, head) = web.begin(&call, 0)?;
+        Ok(Reply {
+            web,
+            call,
+            end: u64::MAX,
+            offset: head.range_start().unwrap_or(0),
+            head,
+            transfer: Some(transfer),
+            chunk: Cursor::default(),
+            repeated: 0,
+            allowance: self.client.stall_timeout,
+            bytes_per_second_min: BYTES_PER_SECOND_MIN,
+        })
+    }
+
+    /// Repeats a request while its fault may pass. `offset` measures the progress of a download.
+    fn begin(&mut self, call: &Call, offset: u64) -> Result<(Transfer, Head), FetchError> {
+        let mut begun = Some(Instant::now());
+        loop {
+            let mut transfer = self.client.send(call.clone());
+            let error = match transfer.head(&NOT_CANCELLED) {
+                Ok(head) if head.status.is_success() || !head.status_error().is_transient() => {
+                    return Ok((transfer, head));
+                }
+                Ok(head) => head.status_error(),
+                Err(error) => error,
+            };
+            let is_early = begun.take().is_some_and(|it| it.elapsed() < REPEATED_TIME_MAX);
+            if !is_early || !error.is_transient() {
+                self.retry.pause(error, offset, &NOT_CANCELLED)?;
             }
-            Ok(Reply {
-                head,
-                transfer: Some(transfer),
-                chunk: Cursor::default(),
-                allowance: self.0.stall_timeout,
-                bytes_per_second_min: BYTES_PER_SECOND_MIN,
-            })
-        };
-        match attempt() {
-            Err(error) if error.is_transient() && begun.elapsed() < REPEATED_TIME_MAX => attempt(),
-            result => result,
         }
     }
 }
@@ -105,28 +153,79 @@ impl Reply {
     pub fn tag(&self) -> Option<&str> {
         self.head.text(header::ETAG)
     }
+
+    pub fn header(&self, name: &str) -> Option<&str> {
+        self.head.text(name.parse().ok()?)
+    }
+
+    pub fn status(&self) -> u16 {
+        self.head.status.as_u16()
+    }
+
+    fn successful(self) -> Result<Self, FetchError> {
+        if self.head.status.is_success() { Ok(self) } else { Err(self.head.status_error()) }
+    }
+
+    fn receive(&mut self) -> Result<(), FetchError> {
+        let Some(transfer) = &mut self.transfer else { return Ok(()) };
+        let begun = Instant::now();
+        // The time between two reads is not the server's fault.
+        transfer.window = (begun, 0);
+        let Some(chunk) = transfer.chunk(&NOT_CANCELLED)? else {
+            self.transfer = None;
+            return Ok(());
+        };
+        let length = chunk.len() as u64;
+        let timeout = transfer.stall_timeout;
+        let earned = Duration::from_millis(length * 1000 / self.bytes_per_second_min.max(1));
+        let left = (self.allowance + earned).checked_sub(begun.elapsed());
+        let stalled = || FetchError::Stalled { url: transfer.url.clone(), timeout };
+        self.allowance = left.ok_or_else(stalled)?.min(timeout);
+        let known = self.repeated.min(length);
+        self.repeated -= known;
+        self.offset = self.offset.saturating_add(length - known);
+        self.chunk = Cursor::new(chunk);
+        self.chunk.set_position(known);
+        Ok(())
+    }
+
+    /// Asks for the rest of the file. The caller has used its start, so it must be the same file.
+    fn resume(&mut self, error: FetchError) -> Result<(), FetchError> {
+        if self.call.method != Method::GET {
+            return Err(error);
+        }
+        self.web.retry.pause(error, self.offset, &NOT_CANCELLED)?;
+        let call = Call { headers: range(self.offset..self.end), ..self.call.clone() };
+        let (transfer, head) = self.web.begin(&call, self.offset)?;
+        let is_same = head.status.is_success() && head.validator() == self.head.validator();
+        let repeated = self.offset.checked_sub(head.range_start().unwrap_or(0)).filter(|_| is_same);
+        self.repeated = repeated.ok_or_else(|| FetchError::Truncated {
+            url: transfer.url.clone(),
+            expected: self.head.length().unwrap_or_default(),
+            found: self.offset,
+        })?;
+        self.allowance = transfer.stall_timeout;
+        self.transfer = Some(transfer);
+        Ok(())
+    }
+}
+
+impl BufRead for Reply {
+    fn fill_buf(&mut self) -> io::Result<&[u8]> {
+        while self.chunk.fill_buf()?.is_empty() && self.transfer.is_some() {
+            self.receive().or_else(|error| self.resume(error)).map_err(io::Error::other)?;
+        }
+        self.chunk.fill_buf()
+    }
+
+    fn consume(&mut self, amount: usize) {
+        self.chunk.consume(amount);
+    }
 }
 
 impl Read for Reply {
     fn read(&mut self, to: &mut [u8]) -> io::Result<usize> {
-        if self.chunk.position() == self.chunk.get_ref().len() as u64
-            && let Some(transfer) = &mut self.transfer
-        {
-            let begun = Instant::now();
-            // The time between two reads is not the server's fault.
-            transfer.window = (begun, 0);
-            let Some(chunk) = transfer.chunk(&AtomicBool::new(false)).map_err(io::Error::other)?
-            else {
-                self.transfer = None;
-                return Ok(0);
-            };
-            let earned =
-                Duration::from_millis(chunk.len() as u64 * 1000 / self.bytes_per_second_min.max(1));
-            let left = (self.allowance + earned).checked_sub(begun.elapsed());
-            let left = left.ok_or_else(|| io::Error::other("the server is too slow"))?;
-            self.allowance = left.min(transfer.stall_timeout);
-            self.chunk = Cursor::new(chunk);
-        }
+        self.fill_buf()?;
         self.chunk.read(to)
     }
 }

@@ -3,14 +3,15 @@
 use std::{
     collections::BTreeMap,
     convert::Infallible,
+    io::Read as _,
     ops::Range,
-    sync::{Arc, Mutex, PoisonError},
+    sync::{Arc, Mutex},
 };
 
 use attest::judgement::Excerpts;
 use local::cache::Cache;
 use protocol::{
-    evidence::KeyProofs,
+    evidence::{KeyProofs, MAGIC},
     feed::Head,
     id::{ActionId, StatementId},
     key::AttesterKey,
@@ -19,7 +20,7 @@ use protocol::{
 use store::{LookupError, Store};
 use trust::limits::SUCCESSIONS_MAX;
 
-use super::{Mirrors, Pace, Problem};
+use super::{Mirrors, Pace, Problem, lock};
 use crate::{
     Address,
     excerpt::{Excerpt, is_sound, statements, successor},
@@ -45,8 +46,8 @@ impl Mirrors {
         let path = feed_path(key);
         let limit = RANGE_BYTES_MAX.min(part.end - part.start);
         match self.open(mirror, &path, part, pace)? {
-            reply if reply.is_partial() => {
-                read_limited(reply, limit).map_err(Problem::invalid(&path))
+            reply if reply.is_partial => {
+                read_limited(reply.body, limit).map_err(Problem::invalid(&path))
             }
             _ => Err(Problem::Missing(path)),
         }
@@ -64,13 +65,7 @@ impl Mirrors {
         let wrong = || Problem::invalid(&path)("it does not match the feed");
         let (index, mut range) = match known {
             Some(known) => (known.index_file.clone(), known.range()),
-            None => {
-                let reply = self.open(mirror, &path, 0..u64::MAX, pace)?;
-                (
-                    read_limited(reply, index::BYTES_MAX).map_err(Problem::invalid(&path))?,
-                    Vec::new(),
-                )
-            }
+            None => (self.read(mirror, &path, index::BYTES_MAX, pace)?, Vec::new()),
         };
         let from = Index::parse(&index).ok_or_else(wrong)?.end + range.len() as u64;
         range.extend(self.range(mirror, key, from..u64::MAX, pace)?);
@@ -97,22 +92,58 @@ impl Mirrors {
 
     fn block(&self, key: &AttesterKey, block: &Block) -> Option<Vec<u8>> {
         let mut found = None;
-        let Ok(_) = self.each::<Infallible>(|mirror, pace| {
-            Ok(match self.range(mirror, key, block.bytes.clone(), pace) {
-                Ok(bytes) if blake3::hash(&bytes) == block.hash => {
-                    found = Some(bytes);
-                    Ok(true)
-                }
+        let mut suspects = Vec::new();
+        let Ok(_) = self.each::<Infallible>(Pace::Slow, |mirror, pace| {
+            match self.range(mirror, key, block.bytes.clone(), pace) {
+                Ok(bytes) if blake3::hash(&bytes) == block.hash => found = Some(bytes),
                 Ok(bytes) if block.bytes.start + bytes.len() as u64 == block.bytes.end => {
-                    Err(Problem::invalid(&feed_path(key))("a block has another hash"))
+                    suspects.push(mirror.clone())
                 }
                 // The mirror's copy ends earlier.
-                Ok(_) | Err(Problem::Missing(_)) => Ok(false),
-                Err(problem) => Err(problem),
+                Ok(_) | Err(Problem::Missing(_)) => {}
+                Err(problem) => return Ok(Err(problem)),
+            }
+            Ok(Ok(found.is_some()))
+        });
+        // Unless a mirror has the block, the index may be false.
+        found.inspect(|_| suspects.iter().for_each(|it| self.blame(it, other_hash(key))))
+    }
+
+    /// Returns the entries before an excerpt. Its checkpoint covers them, so the index plays no part.
+    fn start(&self, key: &AttesterKey, excerpt: &Excerpt) -> Loaded {
+        let path = feed_path(key);
+        let read = |mirror: &Address, pace| {
+            let mut file = Vec::new();
+            let body = self.open(mirror, &path, 0..u64::MAX, pace)?.body;
+            body.take(excerpt.index.end).read_to_end(&mut file).map_err(Problem::invalid(&path))?;
+            if (file.len() as u64) < excerpt.index.end {
+                return Err(Problem::Missing(path.clone()));
+            }
+            let entries = statements(key, &file[MAGIC.len()..]);
+            let end = entries
+                .iter()
+                .chain(&excerpt.tail)
+                .try_fold(Head::empty(*key), |head, next| head.follow(next).ok());
+            end.map(|_| entries.into()).ok_or_else(|| other_hash(key))
+        };
+        let mut found = None;
+        let Ok(_) = self.each::<Infallible>(Pace::Slow, |mirror, pace| {
+            Ok(match read(mirror, pace).map(|it| found = Some(it)) {
+                Err(Problem::Missing(_)) => Ok(false),
+                result => result.map(|()| true),
             })
         });
         found
     }
+}
+
+fn other_hash(key: &AttesterKey) -> Problem {
+    Problem::invalid(&feed_path(key))("a block has another hash")
+}
+
+/// Returns the entry of the cache that marks a key whose index was false.
+pub(super) fn distrust_key(key: &AttesterKey) -> Vec<u8> {
+    format!("false index {key}").into()
 }
 
 /// The statements of a block, or `None` if no mirror has supplied it.
@@ -133,7 +164,12 @@ pub struct LightFeeds {
     mirrors: Option<Arc<Mirrors>>,
     cache: Cache,
     blocks: Mutex<BTreeMap<(AttesterKey, [u8; 32]), Loaded>>,
+    /// The entries before the checkpoint, of each feed with an unavailable block.
+    starts: Mutex<BTreeMap<AttesterKey, Loaded>>,
     on_missing: OnMissing,
+    /// Receives a key that has signed a false index.
+    #[doc(hidden)]
+    pub on_false_index: OnMissing,
 }
 
 impl LightFeeds {
@@ -158,7 +194,53 @@ impl LightFeeds {
                 key = next;
             }
         }
-        Ok(Self { excerpts, mirrors, cache: cache.clone(), blocks: Mutex::default(), on_missing })
+        Ok(Self {
+            excerpts,
+            mirrors,
+            cache: cache.clone(),
+            blocks: Mutex::default(),
+            starts: Mutex::default(),
+            on_missing,
+            on_false_index: Box::new(|_| {}),
+        })
+    }
+
+    fn start(&self, key: &AttesterKey) -> Loaded {
+        let excerpt = &self.excerpts[key];
+        let download = || {
+            let entries = self.mirrors.as_ref()?.start(key, excerpt)?;
+            if index::write(&entries) != excerpt.index_file {
+                self.cache.put(&distrust_key(key), &[]);
+                (self.on_false_index)(key);
+            }
+            Some(entries)
+        };
+        lock(&self.starts).entry(*key).or_insert_with(download).clone()
+    }
+
+    /// Returns the claims of each feed, or `None` for a feed that has an unavailable one.
+    fn claims_by_feed(&self, action: &ActionId) -> Vec<Option<Vec<Signed>>> {
+        let mut loaded = lock(&self.blocks);
+        let all = self
+            .excerpts
+            .iter()
+            .flat_map(|(key, it)| it.index.blocks(action).map(move |it| (*key, it)));
+        let new =
+            Vec::from_iter(all.filter(|(key, block)| !loaded.contains_key(&(*key, block.hash))));
+        loaded.extend(in_parallel(&new, THREADS_MAX, |(key, block)| {
+            ((*key, block.hash), load(self.mirrors.as_deref(), &self.cache, key, block))
+        }));
+        let claims = |(key, excerpt): (&AttesterKey, &Excerpt)| {
+            let blocks: Option<Vec<_>> =
+                excerpt.index.blocks(action).map(|it| loaded[&(*key, it.hash)].clone()).collect();
+            let Some(parts) = blocks.or_else(|| Some(vec![self.start(key)?])) else {
+                (self.on_missing)(key);
+                return None;
+            };
+            let statements = parts.iter().flat_map(|it| it.iter()).chain(&excerpt.tail);
+            Some(statements.filter(|it| index::action(it) == Some(action)).cloned().collect())
+        };
+        self.excerpts.iter().map(claims).collect()
     }
 }
 
@@ -168,28 +250,10 @@ impl Excerpts for LightFeeds {
     }
 
     fn claims(&self, action: &ActionId) -> Option<Vec<Signed>> {
-        let mut claims = Vec::new();
-        let mut loaded = self.blocks.lock().unwrap_or_else(PoisonError::into_inner);
-        let wanted = Vec::from_iter(
-            self.excerpts.iter().map(|(key, it)| (*key, Vec::from_iter(it.index.blocks(action)))),
-        );
-        let all = wanted.iter().flat_map(|(key, blocks)| blocks.iter().map(move |it| (*key, *it)));
-        let new =
-            Vec::from_iter(all.filter(|(key, block)| !loaded.contains_key(&(*key, block.hash))));
-        loaded.extend(in_parallel(&new, THREADS_MAX, |(key, block)| {
-            ((*key, block.hash), load(self.mirrors.as_deref(), &self.cache, key, block))
-        }));
-        for (key, blocks) in wanted {
-            let found = Vec::from_iter(
-                blocks.iter().filter_map(|it| loaded.get(&(key, it.hash))?.as_deref()),
-            );
-            if found.len() < blocks.len() {
-                (self.on_missing)(&key);
-                return None;
-            }
-            let statements = found.into_iter().flatten().chain(&self.excerpts[&key].tail);
-            claims.extend(statements.filter(|it| index::action(it) == Some(action)).cloned());
-        }
-        Some(claims)
+        Some(self.claims_by_feed(action).into_iter().collect::<Option<Vec<_>>>()?.concat())
+    }
+
+    fn available_claims(&self, action: &ActionId) -> Option<Vec<Signed>> {
+        Some(self.claims_by_feed(action).into_iter().flatten().flatten().collect())
     }
 }

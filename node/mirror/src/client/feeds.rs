@@ -20,7 +20,7 @@ use protocol::{
 use store::{IngestError, Kept, Store};
 use trust::{group::Document, limits::SUCCESSIONS_MAX};
 
-use super::{Mirrors, Pace, Problem};
+use super::{Mirrors, Pace, Problem, excerpts::distrust_key, lock};
 use crate::{
     Address, HEADS, HEADS_BYTES_MAX,
     excerpt::{Excerpt, TAIL_ENTRIES_MAX, is_sound, successor},
@@ -33,6 +33,10 @@ const THREADS_MAX: usize = 8;
 
 /// Number of bytes that are verified and stored together. An item is shorter.
 const BATCH_BYTES: usize = 3 * STATEMENT_BYTES_MAX;
+
+/// Maximum number of items about one key that are verified in a file `heads`. A writer puts the
+/// decisive ones last.
+const ANNOUNCED_ITEMS_MAX: usize = 16;
 
 /// A mirror, with the content of its file `heads` if there is a valid one.
 type Offer = (Address, Option<Vec<UnverifiedEvidence>>);
@@ -57,9 +61,9 @@ impl Mirrors {
         cache: &Cache,
         Wanted { mut keys, group, is_light }: Wanted,
     ) -> Result<(), IngestError> {
-        let mirrors = self.answering().clone();
+        let mirrors = lock(&self.answering).clone();
         let offers = in_parallel(&mirrors, usize::MAX, |it| (it.clone(), self.heads(it)));
-        self.answering().sort_by_key(|it| offers.iter().position(|(mirror, _)| mirror == it));
+        lock(&self.answering).sort_by_key(|it| offers.iter().position(|(mirror, _)| mirror == it));
         let mut seen = BTreeSet::new();
         let mut useful = BTreeSet::new();
         for _ in 0..=SUCCESSIONS_MAX {
@@ -86,8 +90,9 @@ impl Mirrors {
             }
         }
         for (mirror, heads) in &offers {
-            if heads.is_none() && !useful.contains(mirror) && self.answering().contains(mirror) {
-                self.blame(mirror, Problem::Missing(HEADS.into()));
+            if heads.is_none() && !useful.contains(mirror) && lock(&self.answering).contains(mirror)
+            {
+                self.blame(mirror, self.lacking(mirror, HEADS.into()));
             }
         }
         Ok(())
@@ -97,7 +102,7 @@ impl Mirrors {
         let parse = |file: Vec<u8>| {
             evidence::read(&file).and_then(Iterator::collect).map_err(Problem::invalid(HEADS))
         };
-        match self.read(mirror, HEADS, HEADS_BYTES_MAX).and_then(parse) {
+        match self.read(mirror, HEADS, HEADS_BYTES_MAX, Pace::News).and_then(parse) {
             Ok(items) => return Some(items),
             Err(Problem::Missing(_)) => {}
             Err(problem) => self.blame(mirror, problem),
@@ -129,14 +134,17 @@ impl Feed<'_> {
         let proofs = KeyProofs::from_iter(&store.key_evidence(key)?);
         let len = proofs.head.map_or(0, |it| it.entries());
         let stored = store.head(key)?;
-        if !is_sound(&proofs) || len < stored.len() + TAIL_ENTRIES_MAX {
+        if !is_sound(&proofs)
+            || len < stored.len() + TAIL_ENTRIES_MAX
+            || cache.get(&distrust_key(key)).is_some()
+        {
             return Ok(None);
         }
         let mut best = Excerpt::load(store, key);
         let covers = |best: &Option<Excerpt>, end: &_| {
             best.as_ref().is_some_and(|it| mirrors.covers(cache, it, *end))
         };
-        mirrors.each(|mirror, pace| -> Attempt<bool> {
+        mirrors.each(Pace::Slow, |mirror, pace| -> Attempt<bool> {
             let Some(end) = tips.get(mirror).filter(|end| !covers(&best, end)) else {
                 return Ok(Ok(false));
             };
@@ -162,8 +170,9 @@ impl Feed<'_> {
 
     /// Stores the items about this key in a file `heads`, and returns the end of the feed that they prove.
     fn announced(&self, heads: &[UnverifiedEvidence]) -> Attempt<Option<(u64, StatementId)>> {
-        let own = heads.iter().filter(|item| item.attester() == self.key).cloned();
-        let items: Vec<_> = match own.map(attest::verifier()).collect() {
+        let own = heads.iter().rev().filter(|item| item.attester() == self.key);
+        let own = Vec::from_iter(own.take(ANNOUNCED_ITEMS_MAX).cloned());
+        let items: Vec<_> = match own.into_iter().rev().map(attest::verifier()).collect() {
             Ok(items) => items,
             Err(error) => return Ok(Err(Problem::invalid(HEADS)(error))),
         };
@@ -174,11 +183,11 @@ impl Feed<'_> {
     /// Returns the mirrors that have not failed.
     fn update(&self, offers: &[Offer]) -> Result<Vec<Address>, IngestError> {
         let mut useful = Vec::new();
-        self.mirrors.each(|mirror, pace| -> Attempt<bool> {
+        self.mirrors.each(Pace::Slow, |mirror, pace| -> Attempt<bool> {
             let attempt = match offers.iter().find(|(it, _)| it == mirror) {
                 Some((_, Some(heads))) => self.catch_up(mirror, pace, heads)?,
                 // Nothing proves that this mirror has news.
-                _ if pace == Pace::Patient && !useful.is_empty() => return Ok(Ok(false)),
+                _ if pace == Pace::Slow && !useful.is_empty() => return Ok(Ok(false)),
                 _ => match self.download(mirror, pace, false)? {
                     Err(Problem::Missing(_)) => return Ok(Ok(false)),
                     attempt => attempt,
@@ -216,9 +225,7 @@ impl Feed<'_> {
             return Ok(Ok(()));
         }
         Ok(match self.download(mirror, pace, false)? {
-            Ok(()) if !is_done()? => {
-                Err(Problem::invalid(&feed_path(key))("it lacks entries that `heads` announces"))
-            }
+            Ok(()) if !is_done()? => Err(Problem::Lagging(feed_path(key))),
             result => result,
         })
     }
@@ -229,16 +236,16 @@ impl Feed<'_> {
         let offset = Summary::read(self.store, self.cache, &self.key, self.group)?.offset;
         let mut room = EVIDENCE_BYTES_MAX.saturating_sub(offset);
         // Only new entries raise the limit, so a mirror cannot keep this machine busy with others.
-        let mut reply = match self.mirrors.open(
+        let (mut reply, is_partial) = match self.mirrors.open(
             mirror,
             &path,
             if is_range { offset } else { 0 }..u64::MAX,
             pace,
         ) {
-            Ok(reply) => reply.take(offset + 3 * BATCH_BYTES as u64),
+            Ok(it) => (it.body.take(offset + 3 * BATCH_BYTES as u64), it.is_partial),
             Err(problem) => return Ok(Err(problem)),
         };
-        let mut buffer = if reply.get_ref().is_partial() { MAGIC.to_vec() } else { Vec::new() };
+        let mut buffer = if is_partial { MAGIC.to_vec() } else { Vec::new() };
         loop {
             let read = reply.by_ref().take(BATCH_BYTES as u64).read_to_end(&mut buffer);
             let has_more = matches!(read, Ok(BATCH_BYTES));

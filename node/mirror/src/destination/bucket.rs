@@ -1,9 +1,13 @@
 //! A mirror in an S3 bucket. The credentials come only from the environment.
 
-use std::{io, time::Duration};
+use std::{
+    io,
+    sync::atomic::{AtomicBool, Ordering::SeqCst},
+    time::Duration,
+};
 
 use fetch::{FetchError, Reply, Web};
-use protocol::limits::EVIDENCE_BYTES_MAX;
+use protocol::{limits::EVIDENCE_BYTES_MAX, name::Name};
 use rusty_s3::{Credentials, S3Action as _, UrlStyle};
 use url::Url;
 
@@ -11,6 +15,9 @@ use super::{PushError, Storage};
 
 /// Time for which a signed request is valid.
 const SIGNATURE_LIFE: Duration = Duration::from_mins(15);
+
+/// Maximum size of the explanation of a refusal, in bytes.
+const REFUSAL_BYTES_MAX: u64 = 64 << 10;
 
 /// The object on which conditional writes are tried.
 const PROBE: &str = ".assize-probe";
@@ -20,6 +27,8 @@ pub(super) struct Bucket {
     prefix: String,
     credentials: Credentials,
     web: Web,
+    /// `true` once a key relies on conditions. Until then, a service without them is good enough.
+    needs_conditions: AtomicBool,
 }
 
 impl Bucket {
@@ -52,20 +61,65 @@ impl Bucket {
             .and_then(open)
             .ok_or(PushError::Variable("AWS_ENDPOINT_URL"))?;
         let web = Web::new(config, [bucket.base_url()]);
-        Ok(Self { bucket, prefix: parts.flat_map(|part| [part, "/"]).collect(), credentials, web })
+        Ok(Self {
+            bucket,
+            prefix: parts.flat_map(|part| [part, "/"]).collect(),
+            credentials,
+            web,
+            needs_conditions: false.into(),
+        })
     }
 
     fn object(&self, path: &str) -> String {
         format!("{}{path}", self.prefix)
     }
+
+    fn put(
+        &self,
+        path: &str,
+        condition: Option<(&'static str, &str)>,
+        content: &[u8],
+    ) -> io::Result<Reply> {
+        let is_final = path.starts_with("archives/");
+        let caching = if is_final { "public, max-age=31536000, immutable" } else { "no-cache" };
+        let mut headers = Vec::from_iter(condition);
+        headers.push(("cache-control", caching));
+        headers.extend(path.ends_with(".html").then_some(("content-type", "text/html")));
+        let object = self.object(path);
+        let mut request = self.bucket.put_object(Some(&self.credentials), &object);
+        for (name, value) in &headers {
+            request.headers_mut().insert(*name, *value);
+        }
+        let headers = headers.iter().map(|(name, value)| (*name, (*value).into())).collect();
+        self.web
+            .ask(&request.sign(SIGNATURE_LIFE), headers, Some(content))
+            .map_err(io::Error::other)
+    }
 }
 
-/// Returns `None` if the request has failed with one of these statuses.
-fn unless(statuses: &[u16], reply: Result<Reply, FetchError>) -> io::Result<Option<Reply>> {
-    match reply {
-        Err(FetchError::Status { status, .. }) if statuses.contains(&status) => Ok(None),
-        reply => reply.map(Some).map_err(io::Error::other),
+/// Returns `None` for one of these statuses. Any other refusal becomes an error with S3's code.
+fn unless(statuses: &[u16], reply: Reply) -> io::Result<Option<Reply>> {
+    let status = match reply.status() {
+        200..300 => return Ok(Some(reply)),
+        status if statuses.contains(&status) => return Ok(None),
+        status => status,
+    };
+    let region = reply.header("x-amz-bucket-region").filter(|_| status <= 400).map(str::to_owned);
+    let body = crate::read_limited(reply, REFUSAL_BYTES_MAX).unwrap_or_default();
+    let body = String::from_utf8_lossy(&body);
+    // The rest of the body can repeat the request with its token.
+    let field = |tag| Some(body.split_once(tag)?.1.split_once('<')?.0);
+    let word = |text: Option<&str>| Name::new(text?).ok();
+    let mut text = format!("the bucket answers with status {status}");
+    text.extend(word(field("<Code>")).map(|it| format!(", {it}")));
+    text.extend(
+        word(region.as_deref().or(field("<Region>")))
+            .map(|it| format!("; it needs AWS_REGION={it}")),
+    );
+    if ["TimeTooSkewed", "has expired", "not valid yet"].iter().any(|it| body.contains(it)) {
+        text += "; the credentials are too old, or your clock is wrong";
     }
+    Err(io::Error::other(text))
 }
 
 impl Storage for Bucket {
@@ -74,7 +128,12 @@ impl Storage for Bucket {
             .bucket
             .head_object(Some(&self.credentials), &self.object(path))
             .sign(SIGNATURE_LIFE);
-        Ok(unless(&[404], self.web.head(&url))?.is_some())
+        match self.web.head(&url) {
+            Err(FetchError::Status { status: 404, .. }) => Ok(false),
+            // Only the answer to a `GET` names the cause.
+            Err(FetchError::Status { status: ..=403, .. }) => Ok(self.read(path)?.is_some()),
+            reply => reply.map(|_| true).map_err(io::Error::other),
+        }
     }
 
     fn read(&self, path: &str) -> io::Result<Option<(Vec<u8>, String)>> {
@@ -82,29 +141,39 @@ impl Storage for Bucket {
             .bucket
             .get_object(Some(&self.credentials), &self.object(path))
             .sign(SIGNATURE_LIFE);
-        let Some(reply) = unless(&[404], self.web.get(&url, 0..u64::MAX))? else { return Ok(None) };
+        let reply = self.web.ask(&url, Vec::new(), None).map_err(io::Error::other)?;
+        let Some(reply) = unless(&[404], reply)? else { return Ok(None) };
         let tag = reply.tag().ok_or_else(|| io::Error::other("the response has no `ETag`"))?.into();
         Ok(Some((crate::read_limited(reply, EVIDENCE_BYTES_MAX)?, tag)))
     }
 
     fn replace(&self, path: &str, old: Option<&str>, content: &[u8]) -> io::Result<bool> {
-        let is_final = path.starts_with("archives/") || path.starts_with("group/");
-        let caching = if is_final { "public, max-age=31536000, immutable" } else { "no-cache" };
-        let condition = old.map_or(("if-none-match", "*"), |tag| ("if-match", tag));
-        let headers = [("cache-control", caching), condition];
-        let object = self.object(path);
-        let mut request = self.bucket.put_object(Some(&self.credentials), &object);
-        for (name, value) in headers {
-            request.headers_mut().insert(name, value);
-        }
-        let headers = headers.map(|(name, value)| (name, value.into())).into();
-        Ok(unless(&[409, 412], self.web.put(&request.sign(SIGNATURE_LIFE), headers, content))?
-            .is_some())
+        let put = |condition| self.put(path, condition, content);
+        let reply = put(Some(old.map_or(("if-none-match", "*"), |tag| ("if-match", tag))))?;
+        let written = match (reply.status(), old) {
+            // Ceph accepts a tag only without its quotes, which other services may call malformed.
+            (412, Some(tag)) => {
+                unless(&[400, 409, 412], put(Some(("if-match", tag.trim_matches('"'))))?)
+            }
+            (501, _) if !self.needs_conditions.load(SeqCst) => unless(&[], put(None)?),
+            _ => unless(&[409, 412], reply),
+        };
+        Ok(written?.is_some())
     }
 
     fn is_conditional(&self) -> io::Result<bool> {
         self.replace(PROBE, None, b"probe")?;
-        Ok(!self.replace(PROBE, Some(&format!("\"{:032}\"", 0)), b"probe")?)
+        if self.replace(PROBE, Some(&format!("\"{:032}\"", 0)), b"probe")? {
+            return Ok(false);
+        }
+        self.needs_conditions.store(true, SeqCst);
+        // Another job may be writing the same object.
+        for _ in 0..3 {
+            if self.replace(PROBE, self.read(PROBE)?.map(|it| it.1).as_deref(), b"probe")? {
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 }
 

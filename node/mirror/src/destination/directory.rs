@@ -58,18 +58,20 @@ impl Storage for Directory {
         let parent = target.parent().unwrap_or(&self.root);
         fs::create_dir_all(parent)?;
         let write_through = |directory: &Path| {
-            let mut file = tempfile::Builder::new()
-                .rand_bytes(24)
-                .make_in(directory, |it| File::create_new(it))?;
+            // A file gets its group and its ACL from the directory in which it is created.
+            let (mut file, empty) =
+                tempfile::Builder::new().make_in(parent, |it| File::create_new(it))?.into_parts();
+            let hidden = directory.join("new");
+            platform::files::rename(&empty, &hidden)?;
             file.write_all(content)?;
-            file.as_file().sync_all()?;
-            platform::files::replace(file, &target).map(drop)
+            file.sync_all()?;
+            platform::files::rename(&hidden, &target)
         };
         match write_through(self.scratch.path()) {
             Err(error) if error.kind() == io::ErrorKind::CrossesDevices => {
                 let staging = self.root.join(STAGING);
                 platform::files::private_directory().create(&staging)?;
-                write_through(&staging).and(fs::remove_dir(&staging))?;
+                write_through(&staging).and(local::cache::remove(&staging))?;
             }
             result => result?,
         }

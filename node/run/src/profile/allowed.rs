@@ -25,15 +25,22 @@ struct Allowed {
 
 type All = BTreeMap<Name, Allowed>;
 
-fn package(program: &Installed) -> (Option<PathBuf>, String) {
-    let without_version = program.from.attribute.split('@').next().unwrap_or_default();
-    (program.from.file.clone(), without_version.into())
-}
-
 impl Profile {
+    /// The tools of a project keep their access when it moves to another set.
+    fn package(&self, program: &Installed) -> (Option<PathBuf>, String) {
+        let without_version = program.from.attribute.split('@').next().unwrap_or_default();
+        (program.from.file.clone().filter(|_| self.project.is_none()), without_version.into())
+    }
+
+    fn allowed_file(&self) -> PathBuf {
+        let project = self.project.as_deref().and_then(super::projects::owner);
+        self.directory.join(project.map_or(FILE.into(), |it| format!("{it}.{FILE}")))
+    }
+
     /// Returns the permissions that the user has added to a program.
     pub fn allowed(&self, name: &Name, program: &Installed) -> Result<Access, ProfileError> {
-        let found = self.read_allowed()?.remove(name).filter(|it| it.package == package(program));
+        let found =
+            self.read_allowed()?.remove(name).filter(|it| it.package == self.package(program));
         Ok(found.map(|it| it.access).unwrap_or_default())
     }
 
@@ -45,12 +52,17 @@ impl Profile {
     ) -> Result<Access, ProfileError> {
         let _lock = self.lock()?;
         let program = self
-            .programs()?
+            .project
+            .as_ref()
+            .map_or_else(|| self.programs(), |it| Ok(self.read(it)?.programs))?
             .remove(name)
             .ok_or_else(|| ProfileError::NotInstalled(name.clone()))?;
         let (mut all, mut access) = (self.read_allowed()?, self.allowed(name, &program)?);
         change(&mut access);
-        all.insert(name.clone(), Allowed { package: package(&program), access: access.clone() });
+        all.insert(
+            name.clone(),
+            Allowed { package: self.package(&program), access: access.clone() },
+        );
         self.write_allowed(&all).map(|()| access)
     }
 
@@ -62,7 +74,7 @@ impl Profile {
     }
 
     fn read_allowed(&self) -> Result<All, ProfileError> {
-        let path = self.directory.join(FILE);
+        let path = self.allowed_file();
         let read = || -> io::Result<All> {
             let Some(text) = document::read(&path, MANIFEST_BYTES_MAX)? else {
                 return Ok(All::new());
@@ -75,7 +87,7 @@ impl Profile {
     }
 
     fn write_allowed(&self, all: &All) -> Result<(), ProfileError> {
-        let path = self.directory.join(FILE);
+        let path = self.allowed_file();
         let text = format!("{:#}\n", json!({ "version": FORMAT.version, "programs": all }));
         document::write(&path, text.as_bytes()).map_err(failed(&path))
     }

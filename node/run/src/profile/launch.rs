@@ -99,7 +99,7 @@ impl Profile {
         Ok(modules.compiled(wasm, limits.process_memory(), limits.code(), compiling).await?)
     }
 
-    fn archive(&self, program: &Installed) -> io::Result<Archive> {
+    pub(super) fn archive(&self, program: &Installed) -> io::Result<Archive> {
         Archive::open(&roots::archive_path(&self.home, &program.nar)).map_err(io::Error::other)
     }
 

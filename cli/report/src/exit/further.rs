@@ -1,0 +1,39 @@
+//! The exit codes and hints for [`Further`].
+
+use node::{
+    machine::further::{Further, Instead},
+    shell::quote,
+    tools::FILE,
+};
+use protocol::plain::escape_line;
+
+use super::{CliError, Code};
+use crate::output;
+
+pub(super) const TRY_LATER: &str =
+    "run the command again later, or add `--no-substitute` to build everything here";
+
+impl From<&Further> for CliError {
+    fn from(error: &Further) -> Self {
+        let with = |code| Self::new(code, error);
+        match error {
+            Further::NoPackage { instead, .. } => with(Code::NotFound).hint(escape_line(&match instead {
+                Instead::Spelling(Some(similar)) => format!("{similar} Otherwise, run `assize search WORD` to find a package"),
+                Instead::Spelling(None) => "run `assize search WORD` to find a package".into(),
+                Instead::Version { name, version } => format!("a set has one version of each package; write `{}` to get {version}", quote(name)),
+                Instead::Later(time) => format!("your group's next set has it; run the command again after {}", output::time(*time)),
+                Instead::Newer => "your group's current set has it; run `assize use --update` first".into(),
+            })),
+            Further::NoProject => with(Code::NotFound).hint(
+                "run `assize init`, or name a project with `-f PATH`; `assize upgrade` renews installed programs, and `assize use --update` pinned tools",
+            ),
+            Further::Unreached(_) => with(Code::Unreachable).hint(TRY_LATER),
+            Further::Declined => with(Code::Failed),
+            Further::NotPinned(_) => with(Code::NotFound).hint("run `assize use` to list the tools"),
+            Further::OtherTool { .. } => with(Code::HashMismatch).hint(format!(
+                "if `{FILE}` was edited or merged, restore it or run `assize use --update`; otherwise, run `assize audit list`"
+            )),
+            Further::OtherGroup => with(Code::Failed).hint("a store joins one group; set ASSIZE_HOME to another directory for this project"),
+        }
+    }
+}

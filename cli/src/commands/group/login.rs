@@ -1,0 +1,60 @@
+//! `assize group login`: stores the secret of a private mirror.
+
+use std::io::{self, IsTerminal as _};
+
+use node::{
+    fetch::logins::SECRET_BYTES_MAX,
+    machine::{Error, logins},
+    mirror::Address,
+};
+use report::{
+    Context,
+    exit::{CliError, Code},
+    file,
+};
+
+/// Store the login or the token of a private mirror
+///
+/// Reads `USER:PASSWORD` or a token from the terminal or from stdin. Only addresses that begin with
+/// URL get it. In CI, set ASSIZE_LOGINS to lines of the form `URL SECRET` instead.
+#[derive(clap::Args, Debug)]
+#[command(after_help = examples!("assize group login https://example.org/team/ --remove"))]
+pub(crate) struct Login {
+    /// Address of the mirror, of a directory above several mirrors, or a link
+    // Clap would repeat an invalid value, which may have a password.
+    #[arg(value_name = "URL")]
+    address: String,
+
+    /// Forget the secret instead
+    #[arg(long)]
+    remove: bool,
+}
+
+impl Login {
+    pub(super) fn run(self, context: &Context) -> Result<(), CliError> {
+        let (address, _) = Address::with_fragment(&self.address).map_err(Error::Link)?;
+        if self.remove {
+            let verb = if logins::set(&context.machine, &address, None)? {
+                "removed the"
+            } else {
+                "there is no"
+            };
+            context.tell(&format!("{verb} login for {address}"));
+            return Ok(());
+        }
+        let secret = match io::stdin().is_terminal() {
+            true => {
+                platform::terminal::ask_secret("USER:PASSWORD, or a token: ", SECRET_BYTES_MAX)?
+            }
+            false => file::read("-".as_ref(), SECRET_BYTES_MAX as u64)?,
+        };
+        let secret = protocol::text::decode(&secret)
+            .map_err(|_| CliError::new(Code::Usage, "the secret is not UTF-8"))?;
+        logins::set(&context.machine, &address, Some(secret.trim()))?;
+        context.tell(&format!("stored the login for {address}"));
+        if address.to_string().starts_with("http:") {
+            context.tell("warning: without https, the network can read it, and it is not sent through a proxy");
+        }
+        Ok(())
+    }
+}

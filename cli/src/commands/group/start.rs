@@ -1,0 +1,223 @@
+//! `assize group start`: drafts, signs, joins and publishes a new group.
+
+use std::{
+    fmt::Display,
+    fs,
+    path::{Path, PathBuf},
+    str::FromStr,
+    time::Duration,
+};
+
+use node::{
+    machine::{Error, Member},
+    mirror::Link,
+};
+use platform::shell::{quote, quote_path};
+use protocol::name::Name;
+use report::{
+    Context,
+    exit::{CliError, Code},
+    output,
+};
+
+use super::{
+    draft::{self, Draft},
+    workflow::Workflow,
+};
+use crate::{
+    commands::{join, push::Push},
+    confirm,
+};
+
+/// The time for which votes count without news. It outlasts a holiday.
+const FRESH: Duration = Duration::from_hours(30 * 24);
+
+/// The name of the member that `--ci` adds.
+const JOB: &str = "ci";
+
+const KEY_FILE: &str = "ci.key";
+
+/// Found a group: draft its document, sign it, join it, and publish it
+///
+/// On a terminal, asks for what the options omit. You become the admin, and a majority of the members
+/// must agree on each package. Votes count for 30 days after a member's last push. Prints the link,
+/// and what each member does next.
+#[derive(clap::Args, Debug)]
+#[command(after_help = examples!("assize group start club --as alice --packages . --mirror https://example.org --push www --yes"))]
+#[command(mut_arg("name", |it| it.help("Name of the group")), mut_arg("remove", |it| it.hide(true)), mut_arg("delay", |it| it.hide(true)), mut_arg("admin", |it| it.hide(true)))]
+pub(crate) struct Start {
+    #[command(flatten)]
+    draft: Draft,
+
+    /// Directory or s3://BUCKET/PREFIX that the first mirror serves
+    #[arg(long, value_name = "DESTINATION")]
+    push: Option<PathBuf>,
+
+    /// Add a job on GitHub as the member `ci`: write its repository to DIR, and its key to `ci.key`
+    #[arg(long, value_name = "DIR")]
+    ci: Option<PathBuf>,
+
+    /// Shell command with which the job installs Assize [default: the installer of this release]
+    #[arg(long, value_name = "COMMAND", requires = "ci")]
+    install: Option<String>,
+
+    /// Sign without being asked
+    #[arg(short, long)]
+    yes: bool,
+}
+
+impl Start {
+    pub(super) fn run(mut self, context: &Context) -> Result<(), CliError> {
+        let machine = &context.machine;
+        if let Some(group) = machine.group()? {
+            return Err(CliError::new(Code::Failed, format!("this store has already joined `{}`", group.terms().name))
+                .hint("run `assize group draft` to change that group, or use another store with `--home DIR`"));
+        }
+        let place = self.complete(context)?;
+        let job =
+            self.ci.as_ref().map(|it| self.installer().map(|install| (it, install))).transpose()?;
+        self.draft.fresh.get_or_insert(FRESH);
+        if let Some((directory, _)) = &job {
+            let key = machine.create_builder(directory, KEY_FILE.as_ref())?;
+            self.draft.member.push(Member { name: job_name(), key: Some(key), node: None });
+        }
+        // The mirrors and the other members have nothing yet, which is worth no warning.
+        let mut calm = Context {
+            machine: crate::context::create(Some(machine.home().into()), context.json, true)?
+                .machine,
+            ..context.clone()
+        };
+        calm.machine.offline = true;
+        // The signature stays in memory unless the user agrees.
+        let joined = self.draft.document(context).and_then(|mut document| {
+            machine.sign_group(&mut document)?;
+            let plan = calm.machine.plan_join(document, None)?;
+            join::consent(context, &plan, self.yes)?;
+            let link = Link::new(plan.document(), None).map_err(Error::Link)?;
+            Ok(calm.machine.join(plan).map(|()| link)?)
+        });
+        let link =
+            joined.inspect_err(|_| job.iter().for_each(|_| _ = fs::remove_file(KEY_FILE)))?;
+        if let Some((directory, install)) = job {
+            let workflows = directory.join(".github/workflows");
+            fs::create_dir_all(&workflows)?;
+            fs::write(
+                workflows.join("builder.yml"),
+                Workflow::standalone(job_name(), install).text(&calm)?,
+            )?;
+            Push::to(directory.clone()).write(&calm)?;
+        }
+        Push::to(place.clone()).run(&calm).map_err(|it| {
+            it.detail("the group exists; run `assize push DESTINATION` to publish it")
+        })?;
+        next_steps(&link, &place, self.ci.as_deref()).iter().for_each(|it| context.tell(it));
+        Ok(())
+    }
+
+    fn installer(&self) -> Result<String, CliError> {
+        let released = node::fetch::release::PUBLIC.filter(|it| !it.is_empty());
+        let released =
+            released.map(|it| format!("curl -fsSL {} | sh", quote(&format!("{it}/install.sh"))));
+        self.install.clone().or(released).ok_or_else(|| {
+            CliError::new(
+                Code::Usage,
+                "this Assize is not from a release, so the job cannot download it",
+            )
+            .hint("add `--install COMMAND`, such as `cargo install --locked --debug --git URL cli`")
+        })
+    }
+
+    /// Asks for the missing options. Returns the destination.
+    fn complete(&mut self, context: &Context) -> Result<PathBuf, CliError> {
+        let asks = !self.yes && confirm::can_ask(context.json);
+        let draft = &mut self.draft;
+        if !draft.admin.is_empty() {
+            return Err(CliError::new(Code::Usage, "further admins would have to sign too")
+                .hint("add them afterwards, with `assize group draft --admin KEY`"));
+        }
+        if asks && draft.name.is_none() {
+            draft.name = ask("Name of the group:", Name::from_str)?;
+        }
+        if asks && draft.own_name.is_none() {
+            draft.own_name =
+                ask("Your name in it (empty if this machine does not build):", Name::from_str)?;
+        }
+        if asks && draft.member.is_empty() {
+            while let Some(member) = ask(
+                "Another member as NAME=KEY, with the key from their `assize key show` (empty to go on):",
+                draft::member,
+            )? {
+                draft.member.push(member);
+            }
+        }
+        if asks && draft.mirror.is_empty() {
+            while let Some(mirror) =
+                ask("Web address of a member's mirror, yours first (empty to go on):", str::parse)?
+            {
+                draft.mirror.push(mirror);
+            }
+        }
+        if asks && self.push.is_none() {
+            self.push =
+                ask("Directory or s3://BUCKET/PREFIX that your mirror serves:", PathBuf::from_str)?;
+        }
+        if asks && draft.only.is_empty() && draft.packages.is_none() {
+            let names = ask(
+                "Packages to build, such as `jq xz` (empty for all, which takes hours):",
+                String::from_str,
+            )?;
+            draft.only = names
+                .iter()
+                .flat_map(|it| it.split([' ', ',']))
+                .filter(|it| !it.is_empty())
+                .map(Into::into)
+                .collect();
+        }
+        self.push
+            .clone()
+            .or(self.ci.clone())
+            .filter(|_| draft.name.is_some() && !draft.mirror.is_empty())
+            .ok_or_else(|| {
+                CliError::new(
+                    Code::Usage,
+                    "a group needs a name, a mirror, and the place of that mirror's files",
+                )
+                .hint("run `assize group start NAME --as YOU --mirror URL --push DESTINATION`")
+            })
+    }
+}
+
+fn job_name() -> Name {
+    Name::new(JOB).expect("the name is valid")
+}
+
+/// Repeats a question until the answer is valid or empty.
+fn ask<T, E: Display>(
+    question: &str,
+    parse: impl Fn(&str) -> Result<T, E>,
+) -> Result<Option<T>, CliError> {
+    loop {
+        let answer = confirm::answer(question)?;
+        match Some(&answer).filter(|it| !it.is_empty()).map(|it| parse(it)).transpose() {
+            Ok(value) => return Ok(value),
+            Err(error) => output::print_error(&error.to_string()),
+        }
+    }
+}
+
+fn next_steps(link: &Link, place: &Path, job: Option<&Path>) -> Vec<String> {
+    let mut lines = vec![
+        "Next, each other member joins:".into(),
+        format!("  assize join {}", quote(&link.to_string())),
+        "Each member builds, with the place of their own mirror. Let cron repeat this daily or weekly:".into(),
+        format!("  assize group build --push {}", quote_path(place)),
+    ];
+    if let Some(job) = job.map(quote_path) {
+        lines.extend([
+            "Publish the job's repository, and hand its key over:".into(),
+            format!("  (cd {job} && git init -b mirror && git add . && git commit -m start && gh repo create --public --source . --push)"),
+            format!("  (cd {job} && gh secret set ASSIZE_KEY) < {KEY_FILE} && rm {KEY_FILE}"),
+        ]);
+    }
+    lines
+}

@@ -1,0 +1,81 @@
+//! The page that a group's link opens. It is one file without scripts, so any host can serve it.
+
+use maud::{DOCTYPE, Markup, PreEscaped, html};
+use node::{
+    fetch::release,
+    machine::Match,
+    mirror::{Link, hosting::GENERATOR},
+    shell::quote,
+};
+use report::{group, output::count};
+use trust::{date::Day, group::Document};
+
+pub fn render(document: &Document, link: &Link, packages: &[Match]) -> String {
+    let terms = document.terms();
+    let example = packages.first().map_or("NAME".into(), |it| quote(&it.name));
+    let page = html! {
+        (DOCTYPE)
+        html lang="en" {
+            meta charset="utf-8";
+            meta name="generator" content=(GENERATOR);
+            meta name="viewport" content="width=device-width, initial-scale=1";
+            meta http-equiv="Content-Security-Policy" content="default-src 'none'; style-src 'unsafe-inline'";
+            title { (terms.name) " · an Assize group" }
+            style { (PreEscaped(include_str!("group_page.css"))) }
+            main {
+                p.dim { "An Assize group" }
+                h1 { (terms.name) }
+                p.lead {
+                    "This group builds " (count(packages.len(), "package")) " from source, with " (count(document.members().len(), "builder"))
+                    ". You get a program only if enough of them got the same bytes, and it runs in a sandbox."
+                }
+                h2 { "Use its packages" }
+                ol {
+                    li { (installation()) }
+                    li {
+                        "Join the group. Assize shows who could deceive you, and asks first."
+                        pre { "assize join " (quote(&link.to_string())) }
+                        p.dim { "The host of this page can change it. If a member has sent you a link, use that one." }
+                    }
+                    li {
+                        "Install a program, or pin it for a project."
+                        pre { "assize install " (example) "\nassize use " (example) }
+                    }
+                }
+                h2 { "Who builds" }
+                dl {
+                    @for (name, member) in document.members().iter() {
+                        dt { (name) @if let Some(operator) = &member.operator { span.dim { " run by " (operator) } } }
+                        dd { code.dim { (member.key) } }
+                    }
+                }
+                ul {
+                    @for rule in group::rules(document) { li.rule { (rule.replace('`', "")) "." } }
+                    li { "A change needs " (group::Admins::new(document)) "." }
+                }
+                h2 { "Packages" }
+                dl {
+                    @for it in packages {
+                        dt { (it.name) @if let Some(version) = &it.version { span.dim { " " (version) } } }
+                        dd { (it.description) }
+                    }
+                }
+                p.dim { "This is version " (terms.number) " of the group. It is valid until " (Day::from_time(terms.expires)) "." }
+            }
+        }
+    };
+    page.into_string()
+}
+
+fn installation() -> Markup {
+    html! {
+        @if let Some(address) = release::PUBLIC.filter(|it| !it.is_empty()) {
+            "Get Assize for Linux or macOS, or else in PowerShell."
+            pre { "curl -fsSL " (address) "/install.sh | sh" }
+            pre { "irm " (address) "/install.ps1 | iex" }
+        } @else {
+            "Get Assize: ask a member for the executable, or compile it in a clone of its source."
+            pre { "cargo install --locked --debug --path cli" }
+        }
+    }
+}

@@ -1,0 +1,67 @@
+//! The secrets of private mirrors. Each is sent only to the addresses below its own.
+
+use std::{collections::BTreeMap, fmt};
+
+use url::Url;
+
+/// Maximum length of a secret, in bytes.
+pub const SECRET_BYTES_MAX: usize = 4096;
+
+#[derive(Clone, Default)]
+pub struct Logins(BTreeMap<Url, String>);
+
+impl fmt::Debug for Logins {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_list().entries(self.addresses()).finish()
+    }
+}
+
+impl Logins {
+    /// Adds `USER:PASSWORD` or a token, for an address that ends with `/`. Returns `None` if either
+    /// is malformed.
+    pub fn add(&mut self, address: &str, secret: &str) -> Option<()> {
+        let header = match secret.split_once(':') {
+            _ if !(1..=SECRET_BYTES_MAX).contains(&secret.len()) => return None,
+            _ if secret.contains(char::is_control) => return None,
+            Some((user, password)) => crate::http::basic_auth(user, password),
+            None if secret.bytes().all(|it| it.is_ascii_graphic()) => format!("Bearer {secret}"),
+            None => return None,
+        };
+        self.0.insert(address.parse().ok()?, header);
+        Some(())
+    }
+
+    pub(crate) fn addresses(&self) -> impl Iterator<Item = &Url> {
+        self.0.keys()
+    }
+
+    /// Returns the value of `Authorization`. The longest address applies.
+    pub(crate) fn header(&self, url: &Url) -> Option<&String> {
+        self.0.iter().rfind(|(it, _)| url.as_str().starts_with(it.as_str())).map(|it| it.1)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn secret_stays_below_its_address() {
+        let mut logins = Logins::default();
+        logins.add("https://a.example/team/", "token").unwrap();
+        logins.add("https://a.example/team/b/", "b:c").unwrap();
+        let header = |url: &str| logins.header(&url.parse().unwrap()).map(String::as_str);
+        assert_eq!(header("https://a.example/team/heads"), Some("Bearer token"));
+        assert_eq!(header("https://a.example/team/b/heads"), Some("Basic Yjpj"));
+        for other in [
+            "https://a.example/teams/",
+            "https://a.example/team/../x",
+            "http://a.example/team/",
+            "https://a.example:1/team/",
+        ] {
+            assert_eq!(header(other), None, "{other}");
+        }
+        assert!(!format!("{logins:?}").contains("token"));
+        assert_eq!(logins.add("https://a.example/", "a\r\nb: c"), None);
+    }
+}

@@ -1,0 +1,165 @@
+//! Requests single files, and decides how long each mirror may take.
+
+use std::{
+    collections::VecDeque,
+    fs::File,
+    io::{self, BufRead as _, Read},
+    ops::Range,
+    time::Instant,
+};
+
+use fetch::FetchError;
+
+use super::{Fault, Mirrors, Problem, TIMEOUT, lock};
+use crate::{Address, read_limited};
+
+/// The rate below which a download moves on to the other mirrors, in bytes per second.
+const BRISK_BYTES_PER_SECOND_MIN: u64 = 128 << 10;
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Pace {
+    /// Every command waits for these files, so their length earns no time.
+    News,
+    Brisk,
+    /// Any rate will do, but no pause.
+    Slow,
+    /// The timeouts and retries of a fetch apply.
+    Patient,
+}
+
+pub(super) struct Opened {
+    pub(super) body: Box<dyn Read>,
+    /// `true` if the body is a range of the file.
+    pub(super) is_partial: bool,
+}
+
+impl Mirrors {
+    pub(super) fn blame(&self, mirror: &Address, problem: Problem) {
+        if problem.may_pass() {
+            lock(&self.unreached).insert(mirror.clone());
+        }
+        if matches!(&problem, Problem::Silent(error) if !matches!(**error, FetchError::Status { .. }))
+        {
+            lock(&self.answering).retain(|it| it != mirror);
+        }
+        (self.report)(Fault { mirror: mirror.clone(), problem });
+    }
+
+    /// Returns the problem of a mirror that lacks a file which it should have.
+    pub(super) fn lacking(&self, mirror: &Address, path: String) -> Problem {
+        if lock(&self.forbidding).contains(mirror) {
+            Problem::Forbidden(path)
+        } else {
+            Problem::Missing(path)
+        }
+    }
+
+    pub(super) fn open(
+        &self,
+        mirror: &Address,
+        path: &str,
+        part: Range<u64>,
+        pace: Pace,
+    ) -> Result<Opened, Problem> {
+        let url = mirror.join(path);
+        let missing = || Problem::Missing(path.into());
+        if let Some(copy) = url.to_file_path().ok().filter(|_| url.scheme() == "file") {
+            return Ok(Opened {
+                body: Box::new(File::open(copy).map_err(|_| missing())?),
+                is_partial: false,
+            });
+        }
+        let pace = if self.is_patient && pace != Pace::Brisk { Pace::Patient } else { pace };
+        let web = if pace == Pace::Patient { &self.patient } else { &self.brisk };
+        let mut reply = web.get(&url, part).map_err(|error| match error {
+            FetchError::Status { status: 401, .. } => Problem::Login,
+            // A public bucket answers 403 for a missing file.
+            FetchError::Status { status: status @ (403 | 404 | 410 | 416), .. } => {
+                lock(&self.forbidding).extend((status == 403).then(|| mirror.clone()));
+                missing()
+            }
+            error => Problem::Silent(error.into()),
+        })?;
+        match pace {
+            Pace::News => reply.bytes_per_second_min = u64::MAX,
+            Pace::Brisk => reply.bytes_per_second_min = BRISK_BYTES_PER_SECOND_MIN,
+            Pace::Slow | Pace::Patient => {}
+        }
+        let is_partial = reply.is_partial();
+        match is_page(reply.fill_buf().map_err(Problem::invalid(path))?) {
+            true => Err(missing()),
+            false => Ok(Opened { body: Box::new(reply), is_partial }),
+        }
+    }
+
+    pub(super) fn read(
+        &self,
+        mirror: &Address,
+        path: &str,
+        limit: u64,
+        pace: Pace,
+    ) -> Result<Vec<u8>, Problem> {
+        read_limited(self.open(mirror, path, 0..u64::MAX, pace)?.body, limit)
+            .map_err(Problem::invalid(path))
+    }
+
+    /// Tries the mirrors until an attempt returns `true`. One whose fault may pass gets a second
+    /// attempt after all others, at the pace `last`.
+    pub(super) fn each<E>(
+        &self,
+        last: Pace,
+        mut attempt: impl FnMut(&Address, Pace) -> Result<Result<bool, Problem>, E>,
+    ) -> Result<bool, E> {
+        let is_patient = self.is_patient || last == Pace::Patient;
+        let mirrors = lock(&self.answering).clone();
+        let first = if mirrors.len() == 1 { last } else { Pace::Brisk };
+        let mut queue = VecDeque::from_iter(mirrors.iter().map(|it| (it.clone(), first)));
+        queue.extend(
+            lock(&self.unreached)
+                .iter()
+                .filter(|it| !mirrors.contains(it))
+                .map(|it| (it.clone(), last)),
+        );
+        while let Some((mirror, pace)) = queue.pop_front() {
+            let is_gone = pace != Pace::Patient && !lock(&self.answering).contains(&mirror);
+            if is_gone || lock(&self.abandoned).contains(&mirror) {
+                continue;
+            }
+            let begun = Instant::now();
+            let problem = match attempt(&mirror, pace)? {
+                Ok(true) => return Ok(true),
+                Ok(false) => continue,
+                Err(problem) => problem,
+            };
+            lock(&self.answering).sort_by_key(|it| *it == mirror);
+            // The user's own connection may be the slow one.
+            let is_slow = matches!(problem, Problem::Broken(..)) && begun.elapsed() >= TIMEOUT;
+            if pace != last && problem.may_pass() && (is_patient || is_slow) {
+                queue.push_back((mirror, last));
+                continue;
+            }
+            if pace == Pace::Patient && problem.may_pass() {
+                lock(&self.abandoned).insert(mirror.clone());
+            }
+            self.blame(&mirror, problem);
+        }
+        Ok(false)
+    }
+}
+
+/// Some hosts send their front page instead of a missing file. Others label every file as HTML, so
+/// only the content tells.
+fn is_page(start: &[u8]) -> bool {
+    let start = start.strip_prefix(b"\xef\xbb\xbf").unwrap_or(start).trim_ascii_start();
+    let is_text =
+        |it: &[u8; 12]| it.iter().all(|it| it.is_ascii_graphic() || it.is_ascii_whitespace());
+    start.starts_with(b"<") && start.first_chunk().is_some_and(is_text)
+}
+
+/// Returns `true` if the connection has caused an error, and not the content.
+pub(super) fn is_of_transfer(error: &(dyn std::error::Error + 'static)) -> bool {
+    let inner = error.downcast_ref::<io::Error>().and_then(|it| Some(it.get_ref()? as _));
+    error.is::<FetchError>()
+        || error.downcast_ref().is_some_and(Problem::may_pass)
+        || inner.or(error.source()).is_some_and(is_of_transfer)
+}

@@ -1,0 +1,166 @@
+//! The parts of a package that come with its program: second commands, manual pages, licence texts
+//! and completions. They follow from the archive, so the manifest does not list them.
+//!
+//! ```text
+//! 7/commands/gunzip        has the name of the installed command that it belongs to
+//! 7/share/man/man1/…       `man` looks beside each directory on the PATH
+//! ```
+
+use std::{collections::BTreeMap, fs, io, path::Path};
+
+use exec::Modules;
+use platform::shell::{executable_name, search_path};
+use protocol::{name::Name, nar::Node};
+use serde_json::Value;
+use store::Archive;
+
+use super::{Installed, Profile, ProfileError, Programs, create, sync};
+use crate::program::{read, resolve};
+
+const COMMANDS: &str = "commands";
+
+/// Maximum number of files that are taken from one directory of a package.
+const FILES_MAX: usize = 256;
+
+/// Maximum size of the copies from one package, in bytes.
+const BYTES_MAX: usize = 32 << 20;
+
+/// The place of each shell's completions in a package, and in a generation. A shell runs them outside
+/// the sandbox, so they must not be where it looks by itself.
+const COMPLETIONS: [(&str, &str); 3] = [
+    ("share/bash-completion/completions", "share/completions/bash"),
+    ("share/zsh/site-functions", "share/completions/zsh"),
+    ("share/fish/vendor_completions.d", "share/completions/fish"),
+];
+
+/// Returns the plain names in a directory, each with its path. A symlink stands for a file beside it.
+fn entries(archive: &Archive, directory: &str) -> Vec<(Name, String)> {
+    let index = archive.index();
+    let bytes = archive.bytes();
+    let found = index.lookup(directory.as_bytes(), bytes).map(|it| index.node_of(it));
+    let Some(Node::Directory(children)) = found else { return Vec::new() };
+    let plain = |it| {
+        Name::new(str::from_utf8(it).ok()?).ok().filter(|_| platform::trees::host_name(it).is_ok())
+    };
+    let entry = |id: &_| {
+        let name = plain(index.name(*id, bytes))?;
+        let target = match index.node_of(*id) {
+            Node::Symlink { .. } => plain(index.content(*id, bytes)?)?,
+            _ => name.clone(),
+        };
+        Some((name, format!("{directory}/{target}")))
+    };
+    index.children(children).iter().filter_map(entry).take(FILES_MAX).collect()
+}
+
+/// Returns the other programs in `bin`, by command. The interpreter behind a wrapper is none.
+fn other_programs(archive: &Archive, main: &Installed) -> BTreeMap<Name, String> {
+    let mut all = entries(archive, "bin");
+    let mut taken = vec![main.path.clone()];
+    all.retain(|(_, path)| {
+        resolve(archive, path).is_ok_and(|(module, wrapper)| {
+            taken.extend(wrapper.map(|it| it.module));
+            module.starts_with(b"\0asm")
+        })
+    });
+    all.retain(|(file, _)| main.from.program.is_none() && !taken.contains(&format!("bin/{file}")));
+    let command = |(file, path): (Name, _)| {
+        Some((Name::new(file.as_str().trim_end_matches(".wasm")).ok()?, path))
+    };
+    all.into_iter().filter_map(command).collect()
+}
+
+fn copy_documents(archive: &Archive, command: &Name, generation: &Path) -> io::Result<()> {
+    let mut places = Vec::from_iter(COMPLETIONS.map(|(from, to)| (from.to_owned(), to.to_owned())));
+    places.extend(entries(archive, "share/man").into_iter().map(|(_, it)| (it.clone(), it)));
+    let licences = entries(archive, "share/licenses").into_iter();
+    places.extend(licences.map(|(name, from)| {
+        (
+            from,
+            format!(
+                "share/licenses/{command}/{}",
+                if name == *command { "" } else { name.as_str() }
+            ),
+        )
+    }));
+    let mut room = BYTES_MAX;
+    for (from, to) in places {
+        for (name, path) in entries(archive, &from) {
+            let Some(content) = read(archive, &path) else { continue };
+            // A small file still takes a block.
+            let Some(left) = room.checked_sub(content.len().max(4096)) else { continue };
+            room = left;
+            fs::create_dir_all(generation.join(&to))?;
+            fs::write(generation.join(&to).join(name.as_str()), content)?;
+        }
+    }
+    Ok(())
+}
+
+pub(super) fn second_commands(generation: &Path) -> Vec<Name> {
+    let files = fs::read_dir(generation.join(COMMANDS)).into_iter().flatten().flatten();
+    files.filter_map(|it| Name::new(it.file_name().to_str()?).ok()).collect()
+}
+
+impl Profile {
+    pub(super) fn write_extras(&self, generation: &Path, programs: &Programs) -> io::Result<()> {
+        let usual: Value = serde_json::from_slice(self.usual_commands).unwrap_or_default();
+        let mut path = search_path();
+        path.retain(|it| !it.starts_with(&self.home));
+        let mut taken =
+            Vec::from_iter(programs.keys().map(Name::to_string).chain(["assize".into()]));
+        let directory = generation.join(COMMANDS);
+        for (owner, program) in programs {
+            // A damaged archive must not keep the user from changing other programs.
+            let Ok(archive) = self.archive(program) else { continue };
+            copy_documents(&archive, owner, generation)?;
+            for name in other_programs(&archive, program).keys().map(Name::as_str) {
+                // The user has not typed this name, so it must not hide `sudo`.
+                let hides = || path.iter().any(|it| it.join(executable_name(name)).exists());
+                if !taken.iter().any(|it| it.eq_ignore_ascii_case(name))
+                    && (usual[owner.as_str()].get(name).is_some() || !hides())
+                {
+                    taken.push(name.into());
+                    fs::create_dir_all(&directory)?;
+                    create(&directory.join(name), false, owner.as_str())?;
+                    sync(&directory)?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the second commands of a generation, each with its installed command.
+    #[doc(hidden)]
+    pub fn owners(&self, generation: &str) -> Result<BTreeMap<Name, Name>, ProfileError> {
+        let directory = self.path_of(generation)?;
+        let owner = |it: &Name| {
+            Name::new(fs::read_to_string(directory.join(COMMANDS).join(it.as_str())).ok()?).ok()
+        };
+        Ok(second_commands(&directory)
+            .into_iter()
+            .filter_map(|it| owner(&it).map(|owner| (it, owner)))
+            .collect())
+    }
+
+    /// Returns the program of any command, and the installed command whose access it has.
+    #[doc(hidden)]
+    pub fn command(
+        &self,
+        generation: &str,
+        name: &Name,
+    ) -> Result<(Name, Installed), ProfileError> {
+        let mut programs = self.read(generation)?.programs;
+        if let Some(found) = programs.remove_entry(name) {
+            return Ok(found);
+        }
+        let second = self.owners(generation)?.get(name).and_then(|owner| {
+            let (owner, main) = programs.remove_entry(owner)?;
+            let archive = self.archive(&main).ok()?;
+            let path = other_programs(&archive, &main).remove(name)?;
+            let (module, wrapper) = resolve(&archive, &path).ok()?;
+            Some((owner, Installed { module: Modules::hash(module), path, wrapper, ..main }))
+        });
+        second.ok_or_else(|| ProfileError::NotInstalled(name.clone()))
+    }
+}

@@ -1,0 +1,110 @@
+//! The generations with the pinned tools of projects, and what the user has approved for each project.
+
+use std::{
+    collections::BTreeSet,
+    path::{Path, PathBuf},
+};
+
+use local::records::Records;
+use platform::files;
+
+use super::{Generation, Profile, ProfileError, Programs, TEMPORARY, failed, sync};
+
+const PREFIX: &str = "project-";
+
+/// Maximum number of generations of one project, which serve its branches.
+const GENERATIONS_MAX: usize = 4;
+
+fn id(project: &Path) -> String {
+    format!("{PREFIX}{:.24}", blake3::hash(project.as_os_str().as_encoded_bytes()).to_hex())
+}
+
+pub fn generation_name(project: &Path, pins: &str) -> String {
+    format!("{}-{:.32}", id(project), blake3::hash(pins.as_bytes()).to_hex())
+}
+
+/// Returns the part of a generation's name that stands for its project, if it has one.
+pub(super) fn owner(generation: &str) -> Option<&str> {
+    Some(generation.rsplit_once('-')?.0).filter(|it| it.starts_with(PREFIX))
+}
+
+/// Returns `true` for a directory with the commands of a project, in any store.
+pub fn is_bin(path: &Path) -> bool {
+    let parts = Vec::from_iter(path.iter().rev().take(3).map_while(|it| it.to_str()));
+    matches!(parts[..], ["bin", generation, "profile"] if owner(generation).is_some())
+}
+
+#[doc(hidden)]
+impl Profile {
+    /// Makes [`Profile::allow`] and [`Profile::allowed`] apply to the project of this generation.
+    #[must_use]
+    pub fn within(self, generation: &str) -> Self {
+        Self { project: owner(generation).map(|_| generation.into()), ..self }
+    }
+
+    fn approvals(&self) -> Records {
+        Records(self.directory.join("approved.json"))
+    }
+
+    pub fn approved(&self, project: &Path) -> Result<BTreeSet<String>, ProfileError> {
+        let mut all = self.approvals().read().map_err(failed(&self.directory))?;
+        Ok(all.remove(&*project.to_string_lossy()).unwrap_or_default())
+    }
+
+    pub fn approve(&self, project: &Path, requests: BTreeSet<String>) -> Result<(), ProfileError> {
+        let key = project.to_string_lossy().into();
+        let changed = self
+            .approvals()
+            .change::<BTreeSet<_>, _>(|all| all.entry(key).or_default().extend(requests));
+        changed.map_err(failed(&self.directory))
+    }
+
+    /// Returns the readable generations of a project with their names, oldest first.
+    fn generations_of(&self, project: &Path) -> Result<Vec<(Generation, String)>, ProfileError> {
+        let names = self.names()?.into_iter().filter(|it| owner(it) == Some(&id(project)));
+        let mut all = Vec::from_iter(names.filter_map(|it| Some((self.read(&it).ok()?, it))));
+        all.sort_by_key(|it| it.0.created);
+        Ok(all)
+    }
+
+    /// Returns the programs that a project has got from the package set in this directory.
+    pub fn earlier_programs(&self, project: &Path, set: &Path) -> Result<Programs, ProfileError> {
+        let all = self.generations_of(project)?.into_iter().flat_map(|it| it.0.programs);
+        Ok(all
+            .filter(|(_, it)| it.from.file.as_deref() == Some(set) && self.archive(it).is_ok())
+            .collect())
+    }
+
+    /// Creates a generation of a project. The caller must have the store open.
+    pub fn keep(&self, project: &Path, name: &str, programs: Programs) -> Result<(), ProfileError> {
+        let _lock = self.lock()?;
+        self.link_executable()?;
+        if self.read(name).is_ok_and(|it| it.programs == programs) {
+            return Ok(());
+        }
+        let staged = self.directory.join(format!("{TEMPORARY}project"));
+        let generation = Generation { parent: None, created: platform::now(), programs };
+        self.write(&staged, name, &generation).map_err(failed(&staged))?;
+        let old = self.generations_of(project)?;
+        let old =
+            Vec::from_iter(old.iter().rev().skip(GENERATIONS_MAX - 1).map(|it| it.1.as_str()));
+        self.doom(|it| it == name || old.contains(&it))?;
+        files::rename(&staged, self.directory.join(name))
+            .and_then(|()| sync(&self.directory))
+            .map_err(failed(&staged))?;
+        self.remove_temporary()
+    }
+
+    /// Removes the generations, the approvals and the added access of some projects.
+    pub fn forget_projects(&self, is_meant: impl Fn(&Path) -> bool) -> Result<(), ProfileError> {
+        let _lock = self.lock()?;
+        let all = self.approvals().read::<BTreeSet<String>>().map_err(failed(&self.directory))?;
+        for project in all.keys().filter(|it| is_meant(&PathBuf::from(it))) {
+            self.doom(|it| it.starts_with(&id(project.as_ref())))?;
+            self.approvals()
+                .change::<BTreeSet<String>, _>(|all| all.remove(project))
+                .map_err(failed(&self.directory))?;
+        }
+        self.remove_temporary()
+    }
+}

@@ -1,0 +1,59 @@
+//! Errors for which the released enums have no variant. They travel inside [`Error::Io`].
+
+use std::io;
+
+use mirror::Address;
+use protocol::plain::escape_line;
+
+use super::Error;
+
+#[derive(Debug, thiserror::Error)]
+pub enum Further {
+    #[error("there is no package `{}`", escape_line(.name))]
+    NoPackage { name: String, instead: Instead },
+    #[error("this command changes a project, and the current directory has none")]
+    NoProject,
+    #[error(
+        "nothing was built, because the mirror {0} may have the result, and cannot be read now"
+    )]
+    Unreached(Address),
+    #[error("you did not agree; nothing was built")]
+    Declined,
+    #[error("the project does not pin `{}`", escape_line(.0))]
+    NotPinned(String),
+    #[error("the project pins `{name}` as {pinned}, but its package set gives {found}")]
+    OtherTool { name: String, pinned: String, found: String },
+    #[error("the project's tools come from a group that this store has not joined")]
+    OtherGroup,
+}
+
+/// The nearest thing to a package that does not exist.
+#[derive(Debug)]
+pub enum Instead {
+    /// A question about similar names.
+    Spelling(Option<String>),
+    Version {
+        name: String,
+        version: String,
+    },
+    /// The group's next set has the package, and applies from this time on.
+    Later(u64),
+    /// The group's current set has the package, unlike the pinned one.
+    Newer,
+}
+
+impl Further {
+    pub fn inside(error: &io::Error) -> Option<&Self> {
+        error.get_ref()?.downcast_ref()
+    }
+
+    pub(super) fn is_missing(&self) -> bool {
+        matches!(self, Self::NoPackage { .. } | Self::NoProject)
+    }
+}
+
+impl From<Further> for Error {
+    fn from(error: Further) -> Self {
+        Self::Io(io::Error::other(error))
+    }
+}

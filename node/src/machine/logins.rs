@@ -1,0 +1,51 @@
+//! Keeps the secrets of private mirrors. No error shows one.
+
+use std::io;
+
+use fetch::logins::Logins;
+use local::records::Records;
+use mirror::Address;
+
+use super::{Machine, Result};
+
+/// The variable with further logins. Each line has an address, a space and a secret.
+const VARIABLE: &str = "ASSIZE_LOGINS";
+
+fn file(machine: &Machine) -> Records {
+    Records(machine.home().join("logins.json"))
+}
+
+/// Stores or removes the secret of an address. Returns `true` if it had one.
+pub fn set(machine: &Machine, address: &Address, secret: Option<&str>) -> Result<bool> {
+    let address = address.to_string();
+    if secret.is_some_and(|it| Logins::default().add(&address, it).is_none()) {
+        return Err(io::Error::other("expected one line with `USER:PASSWORD` or a token").into());
+    }
+    machine.create_home()?;
+    let old = file(machine).change(|all| match secret {
+        Some(secret) => all.insert(address, secret.to_owned()),
+        None => all.remove(&address),
+    })?;
+    Ok(old.is_some())
+}
+
+pub(super) fn read(machine: &Machine) -> Result<Logins> {
+    let mut logins = Logins::default();
+    let mut add = |(address, secret): (&str, &str)| {
+        logins.add(&Address::with_fragment(address).ok()?.0.to_string(), secret.trim())
+    };
+    for (address, secret) in file(machine).read::<String>()? {
+        add((&address, &secret))
+            .ok_or_else(|| io::Error::other("the store's `logins.json` is damaged"))?;
+    }
+    let lines = std::env::var_os(VARIABLE).unwrap_or_default();
+    for (line, number) in lines.to_string_lossy().lines().map(str::trim).zip(1..) {
+        if !line.is_empty() && line.split_once([' ', '\t']).and_then(&mut add).is_none() {
+            return Err(io::Error::other(format!(
+                "line {number} of {VARIABLE} is not `URL SECRET`"
+            ))
+            .into());
+        }
+    }
+    Ok(logins)
+}
