@@ -3,6 +3,8 @@
 //!
 //! With `ASSIZE_BLESS=1`, the test writes missing `.expect` files. Review these files before you
 //! commit them.
+mod mirror_vectors;
+
 use std::{error::Error, fs, path::Path, str::FromStr};
 
 use node::net::blob::Body;
@@ -89,6 +91,7 @@ fn decode(path: &Path, kind: &str, bytes: Vec<u8>) -> Option<String> {
             let feed = Vec::from_iter(protocol::evidence::read(&bytes).unwrap().map(statement));
             return Some(format!("ok\n{}", blake3::hash(&node::mirror::index::write(&feed))));
         }
+        "mirror" | "home" | "excerpt" => return Some(mirror_vectors::result(kind, &bytes)),
         "id" => parse::<NarHash>(&bytes),
         "key" => parse::<AttesterKey>(&bytes),
         "location" => parse::<Location>(&bytes),

@@ -17,6 +17,7 @@ from pathlib import Path
 import builds
 import curve
 import groups
+import mirrors
 import misreadings
 import statements
 from encoding import Rejected, id_text, parse_id, parse_key
@@ -75,6 +76,9 @@ READERS = {
     "wrapper": builds.wrapper,
     "graph": builds.graph,
     "feed": lambda data: ["ok", blake3(groups.index(data)).hex()],
+    "mirror": lambda data: mirrors.Client(data).result(),
+    "home": mirrors.home,
+    "excerpt": mirrors.excerpt,
     "roster": roster,
     "policy": lambda data: policy_case(json.loads(data)),
     "verdict": lambda data: verdict(json.loads(data)),

@@ -98,6 +98,9 @@ MISREADINGS = {
     "`self` outside the general rule": "24.1",
     "signatures of any key count": "24.2",
     "only the new admins sign": "24.2",
+    "retracted acknowledgements": "24.3",
+    "ids ordered as text": "24.3",
+    "versions of checkpoints": "25.5",
 }
 
 active = None
