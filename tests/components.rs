@@ -176,7 +176,7 @@ fn installed_component_has_declared_access_only() {
         assert_prints(&tool, &format!("--dir . -- {kind} a {kind}"), "");
     }
     for theft in ["cd ..; p copy home/keys/attester b", "cd ../home/keys; p copy attester b"] {
-        assert!(shell(theft).err.contains("NotFound"), "{theft}");
+        assert!(shell(theft).err.contains("PermissionDenied"), "{theft}");
     }
 }
 
@@ -199,7 +199,7 @@ fn installed_component_gets_only_the_files_in_its_arguments() {
         let line = format!(
             "ln -sf ../other/secret link; printf {path} > ../other/name; p indirect ../other/name"
         );
-        assert!(shell(&line).err.contains("NotFound"), "{path}");
+        assert!(shell(&line).err.contains("PermissionDenied"), "{path}");
     }
     assert!(shell("p copy sub/c link").err.contains("PermissionDenied"));
 }

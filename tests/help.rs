@@ -36,7 +36,7 @@ const LAST: [&str; 8] = [
 ];
 
 /// Commands whose examples run in this order, in a store without network access.
-const IN_GROUP: [&str; 10] = [
+const IN_GROUP: [&str; 11] = [
     "group draft",
     "group sign",
     "join",
@@ -47,6 +47,7 @@ const IN_GROUP: [&str; 10] = [
     "push",
     "group leave",
     "group start",
+    "group change",
 ];
 
 /// Commands that refuse to replace a key or a configuration, and therefore each need an empty home

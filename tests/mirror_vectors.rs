@@ -12,7 +12,7 @@ use node::{
     cache::Cache,
     fetch::{Config, logins::Logins},
     judgement::TrustState,
-    mirror::{Destination, Fault, Mirrors, Wanted, diskless, index},
+    mirror::{Destination, Fault, Mirrors, Wanted, diskless, is_valid_index},
 };
 use protocol::{
     evidence,
@@ -44,7 +44,7 @@ pub(crate) fn result(kind: &str, list: &[u8]) -> String {
     }
     let read = |path| fs::read(root.join(path)).unwrap();
     if kind == "excerpt" {
-        let is_valid = index::is_valid(&member(), read("index"), &read("tail"));
+        let is_valid = is_valid_index(&member(), read("index"), &read("tail"));
         return if is_valid { "ok" } else { "the index does not match the feed" }.into();
     }
     let store = Arc::new(Store::open(&root.join("store"), |_| false).unwrap());

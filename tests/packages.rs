@@ -290,6 +290,7 @@ fn changed_system_layer_repeats_only_links() {
     let sandbox = sandbox();
     // bc runs its `configure`, awk, and a first version of itself.
     build(&sandbox, "bc");
+    build(&sandbox, "yacc");
     sandbox.script(&format!(
         "cp -r {:?}/. .; sed -i 's/errno = 0;/errno = 0, __assize_has_system *= 2;/' system/c/start.c",
         packages()
@@ -303,8 +304,9 @@ fn changed_system_layer_repeats_only_links() {
     for tool in ["sh.inputs.shell", "sh.make", "frozen.awk"] {
         assert_eq!(sandbox.executed(tool), [""; 0], "{tool}");
     }
-    for program in ["bc", "minigzip", "yacc"] {
-        assert_eq!(others(program), [program]);
+    // A second build adds the extras.
+    for (program, builds) in [("bc", 2), ("minigzip", 1), ("yacc", 2)] {
+        assert_eq!(others(program), vec![program; builds]);
     }
     assert_ne!(sandbox.build("minigzip"), tests::proved()["minigzip"]);
 

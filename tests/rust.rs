@@ -107,13 +107,32 @@ fn workspace_with_macros_and_scripts_is_reproducible() {
     let output = copy_workspace(&sandbox).ok(["run", "app", "--", "--size", "3"]);
     assert_eq!(output, "{\"size\":3}\nno size 3 4 patched\nrc.1\n");
     // Every machine must get this hash.
-    assert_eq!(sandbox.build("app"), "nar:ovpbb6zmcj6qr653vud3f36i56pg5k5ppc2tgyhsin2trb4hooqa");
+    assert_eq!(sandbox.build("app"), "nar:rvqiasnso55xlih27kebdndx6t4ebq7kvgvzspteyhw6fxhamsqq");
     sandbox.ok(["build", "--rebuild", "app", "lib.shout"]);
     assert!(
         sandbox
             .script("assize build checks; assize log 'checks.\"crates/shapes/src/lib.rs\"'")
             .contains("2 passed")
     );
+}
+
+#[test]
+#[ignore = "needs the compiler"]
+fn macros_and_build_dependencies_are_tools_in_the_bill() {
+    let sandbox = with_compiler("");
+    let bill: serde_json::Value =
+        serde_json::from_str(&copy_workspace(&sandbox).ok(["sbom", "app"])).unwrap();
+    let find = |list: &serde_json::Value, name| {
+        list.as_array().unwrap().iter().find(|it| it["name"] == name).cloned()
+    };
+    assert_eq!(
+        find(&bill["components"], "fnv").unwrap()["licenses"][0]["expression"],
+        "Apache-2.0 OR MIT"
+    );
+    for tool in ["autocfg", "clang", "rustc", "serde_derive", "syn"] {
+        assert!(find(&bill["components"], tool).is_none(), "{tool}");
+        assert!(find(&bill["formulation"][0]["components"], tool).is_some(), "{tool}");
+    }
 }
 
 #[test]

@@ -20,7 +20,9 @@ fn project(build: &str) -> Sandbox {
         for mut stream in listener.incoming().flatten() {
             let lines = BufReader::new(&stream).lines().map_while(Result::ok);
             let head: String = lines.take_while(|line| !line.is_empty()).collect();
-            let file = fs::read(root.join(&head.split([' ', '?']).nth(1).unwrap()[1..]));
+            let file = fs::read(
+                root.join(head.split([' ', '?']).nth(1).unwrap()[1..].replace("%2B", "+")),
+            );
             let (status, body) = file.map_or((404, vec![]), |body| (200, body));
             let head = format!("HTTP/1.1 {status} \r\ncontent-length: {}\r\n\r\n", body.len());
             let _ = stream.write_all(&[head.into_bytes(), body].concat());

@@ -15,6 +15,7 @@ macro_rules! examples {
     ($($command:literal),+) => { concat!("Examples:", $("\n  ", $command),+) };
 }
 
+mod advisories;
 mod allow;
 mod attest;
 mod audit;
@@ -46,6 +47,7 @@ mod publish;
 mod push;
 mod releases;
 mod run;
+mod sbom;
 mod sets;
 mod shell;
 mod show;
@@ -108,6 +110,8 @@ enum Command {
     Info(info::Info),
     List(installed::List),
     Outdated(info::Outdated),
+    Advisories(advisories::Advisories),
+    Sbom(sbom::Sbom),
     Upgrade(install::Upgrade),
     Allow(allow::Allow),
     Remove(installed::Remove),
@@ -270,6 +274,8 @@ fn dispatch(command: Command, context: &Context) -> Result<ExitCode, CliError> {
         Command::Info(command) => command.run(context),
         Command::List(command) => command.run(context),
         Command::Outdated(command) => command.run(context),
+        Command::Advisories(command) => command.run(context),
+        Command::Sbom(command) => command.run(context),
         Command::Upgrade(command) => command.run(context),
         Command::Allow(command) => command.run(context),
         Command::Remove(command) => command.run(context),

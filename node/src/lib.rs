@@ -31,6 +31,8 @@ pub mod template;
 pub mod tools;
 pub mod watch;
 
+#[doc(hidden)]
+pub use bom;
 #[doc(inline)]
 pub use machine::Machine;
 #[doc(inline)]

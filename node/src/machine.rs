@@ -17,7 +17,11 @@
 mod addresses;
 #[doc(hidden)]
 pub mod adopting;
+#[doc(hidden)]
+pub mod advisories;
 mod authors;
+#[doc(hidden)]
+pub mod bills;
 mod building;
 mod cargo_settings;
 mod commits;
@@ -62,6 +66,7 @@ mod reads;
 pub mod recipes;
 mod releases;
 mod roster;
+mod saved_bills;
 mod sets;
 mod settings;
 mod sharing;

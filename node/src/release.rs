@@ -154,7 +154,9 @@ pub fn qualify(evaluation: &mut Evaluation, publisher: &Name) -> Result<(), Deri
     };
     let renamed: Result<BTreeMap<_, _>, _> = evaluation.derivations.iter().map(rename).collect();
     let reads = std::mem::take(&mut evaluation.derivations.reads);
+    let notes = std::mem::take(&mut evaluation.derivations.notes);
     evaluation.derivations = renamed?.into();
+    evaluation.derivations.notes = notes;
     evaluation.derivations.reads = reads;
     Ok(())
 }

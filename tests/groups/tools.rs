@@ -83,7 +83,8 @@ fn hooks_activate_only_what_was_approved() {
 #[test]
 fn pinned_tool_reports_later_dissent() {
     let club = team();
-    let action = club.ok("change --member erin=$(erin key show); push alice; join erin; alice -q build app --json | jq -j .data[0].action");
+    club.ok("change --member erin=$(erin key show); push alice; join erin");
+    let action = club.ok("alice -q build app --json | jq -j .data[0].action");
     let other =
         protocol::output::Output { nar: protocol::id::NarHash::from_bytes([7; 32]), size: 200 };
     club.machine("erin").attest(

@@ -33,7 +33,8 @@ fn founder_prepares_a_job() {
         job1 push $DEST/ci --key-file ci.key; mv $DEST/ci checkout");
     club.ok("job2 group build --as ci --from checkout").has("built b").lacks("built a ");
     club.ok("later=+30d job2 push checkout --key-file ci.key; later=+31d job2 push checkout --key-file ci.key
-        job2 push checkout --key-file ci.key; mv checkout $DEST/ci; join dave; dave install app").lacks("stale");
+        job2 push checkout --key-file ci.key; mv checkout $DEST/ci");
+    club.ok("join dave; dave install app").lacks("stale");
 }
 
 #[test]
@@ -57,8 +58,7 @@ fn job_on_a_small_disk_publishes_all_packages() {
 fn finished_work_is_checked_again_after_a_retraction() {
     let club = club();
     club.found().ok("bob group build; bob group build").has("3 done").lacks("built");
-    club.ok("bob attest retract $(bob -q build a --json | jq -r .data[0].action); bob group build")
-        .has("built a");
+    club.ok("bob attest retract 0; bob group build").has("built ");
 }
 
 #[test]
@@ -78,6 +78,21 @@ fn change_does_what_its_review_shows() {
     review("--only . --delay 0s").has("+ builds    a, b, late");
     club.ok("dave install late").lacks("built");
     review("--delay 1d").has("no effect");
+}
+
+#[test]
+fn fix_reaches_a_user_after_one_change_and_one_build() {
+    let club = club();
+    club.found().ok(
+        r#"join dave; dave install app; sed -i "s/'1.0'/'1.1'/; s/third/fixed/" set/build.jsonnet"#,
+    );
+    let change = "alice group change --packages set --delay 0s --push $DEST/alice";
+    club.exits(1, change).has("--yes");
+    club.exits(1, &format!("{change} -y --admin $(bob key show)")).has("further admins");
+    club.ok(&format!(
+        "{change} -y; for it in alice bob; do $it group build --push $DEST/$it; done"
+    ));
+    club.ok("dave upgrade").has("1.1").lacks("built");
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! Mirrors behind proxies and logins, with passing faults, and on hosts with their own habits.
+//! Mirrors with proxies and logins, with passing faults, and on hosts with their own habits.
 
 use std::{
     io::{self, Read as _},
@@ -99,7 +99,7 @@ fn long_build_needs_consent_on_a_terminal() {
         join dave; join erin");
     club.exits(1, "echo n | script -qec 'assize --home dave run app' /dev/null")
         .has("10 min")
-        .has("is pending")
+        .has("no vote yet from alice")
         .lacks("built app");
     club.ok("dave install app").has("10 min").has("built app");
     club.ok("alice group build app; alice push $DEST/alice --archives none");

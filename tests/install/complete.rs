@@ -69,7 +69,7 @@ fn pins_apply_below_their_file_however_it_is_saved() {
         )),
         "1 8 27 64\n"
     );
-    assert!(sandbox.ok(["allow", "numbers", "--env", "A"]).contains("`A`"));
+    assert!(sandbox.ok(["allow", "numbers", "--env", "A"]).contains("read the variable A"));
     assert_eq!(
         sandbox.script("cd ..; assize install numbers.numbers >&2; assize allow numbers"),
         ""

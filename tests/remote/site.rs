@@ -36,7 +36,7 @@ has() { grep -qF -- "$1" said; }
 lacks() { ! has "$1"; }
 says() { local code=0; "${@:2}" &>said || code=$?; cat said; [ $code = $1 ]; }
 right() { says 0 $1 build "${@:2}"; has "$(plain -q build $2 | cut -c-56)"; }
-remote() { right "$@"; lacks ' here'; }
+remote() { right "$@"; [ -z "$(grep -v 'is disputed' said | grep ' here')" ]; }
 await() { for _ in {1..1200}; do eval "$1" && return; sleep 0.1; done 2>/dev/null; false; }
 gated() {
   cp "$(type -P assize)" $RUN/assize

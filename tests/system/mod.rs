@@ -98,8 +98,8 @@ fn requests_change_nothing_that_is_only_readable() {
     write_c_project(&sandbox, "{ x: program(cc { posix:: true }, 'x', ['x.c']) }");
     let script = "{ assize install -f . x; assize allow x --read shown; } >&2; umask 022
         echo a | tee shown >hidden; mkdir work; cd work; ln -s ../shown link
-        x <>../hidden >>../hidden; stat -c %a ../shown ../hidden own; cat ../shown ../hidden";
-    assert_eq!(sandbox.write("src/x.c", program).script(script), "644\n644\n750\na\na\n");
+        x <>../hidden >>../hidden || echo $?; stat -c %a ../shown ../hidden own; cat ../shown ../hidden";
+    assert_eq!(sandbox.write("src/x.c", program).script(script), "74\n644\n644\n750\na\na\n");
 }
 
 #[test]
@@ -155,7 +155,10 @@ fn directory_above_lists_only_declared_settings() {
     );
     sandbox.write("src/x.c", program).write(".xrc", "");
     assert_eq!(sandbox.script("assize install -yf . x >&2; cd src; x 2>&1"), ".xrc\n");
-    assert!(sandbox.script("cd src; x .. 2>&1").starts_with("hint: `x` has no access"));
+    assert!(
+        sandbox.script("cd src; x .. 2>&1").contains("build.jsonnet"),
+        "an argument grants the directory"
+    );
 }
 
 #[test]

@@ -28,8 +28,8 @@ const USES: [&str; 17] = [
 
 /// A new command belongs here only if it uses no output, or shows the votes itself. `use` and
 /// `hook` need a package set, so `groups/tools.rs` tests them.
-const OTHERS: &str = "add allow attest audit bootstrap completions dashboard demo doctor eval generations group hook init
-    join key list log man nar node peer policy port push search show status trust update use watch who-can-fool-me why";
+const OTHERS: &str = "add advisories allow attest audit bootstrap completions dashboard demo doctor eval generations group hook init
+    join key list log man nar node peer policy port push sbom search show status trust update use watch who-can-fool-me why";
 
 fn send_votes(name: &str, from: &Machine, to: &Machine) {
     let file = from.sandbox.project().join("votes");

@@ -13,6 +13,7 @@ use crate::{
     output::{self, Style},
 };
 
+pub(crate) use self::group::remedy;
 pub use self::{
     execution::execution_error,
     parts::{UNLOCK_HINT, signing_hint},
@@ -32,6 +33,7 @@ Exit codes:
    13  unusable key, or invalid signature
    20  no node is running, or no peer has the archive
    21  damaged store
+   30  an advisory applies
    70  internal error in assize
   100  build failed
   101  build timed out

@@ -4,9 +4,8 @@ use std::fmt;
 
 use node::{
     attest::news::Obstacle,
-    fetch::FetchError,
     machine::Standing,
-    mirror::{Fault, Link, Problem},
+    mirror::{Fault, Link},
 };
 use protocol::{key::AttesterKey, name::Name, plain::escape_line};
 use serde::Serialize;
@@ -19,7 +18,7 @@ use trust::{
 };
 
 use crate::{
-    exit::{CliError, Code},
+    exit::{CliError, Code, remedy},
     output::{self, Line, Style, count, list},
     policy,
 };
@@ -189,17 +188,6 @@ pub fn fault(fault: &Fault) -> String {
     let (mut text, _) = CliError::from_error(Code::Failed, fault).summary();
     text.extend(remedy(fault).map(|it| format!("; {it}")));
     escape_line(&text)
-}
-
-pub(crate) fn remedy(fault: &Fault) -> Option<String> {
-    let login =
-        format!("run `assize group login {}`", node::shell::quote(&fault.mirror.to_string()));
-    match &fault.problem {
-        Problem::Login => Some(login),
-        Problem::Forbidden(_) => Some(format!("if it is private, {login}")),
-        Problem::Silent(error) => FetchError::hint(error),
-        _ => None,
-    }
 }
 
 /// Returns the state of each member, with the time of its last news.

@@ -1,5 +1,6 @@
 //! `assize group`: shows, changes and leaves a group, and builds its packages.
 
+mod change;
 mod draft;
 mod login;
 mod start;
@@ -24,6 +25,7 @@ use report::{
     output::{self, Line},
 };
 use serde_json::json;
+use trust::group::Document;
 
 use super::{
     join::{read_document, review},
@@ -50,6 +52,7 @@ pub(crate) enum GroupCommand {
     Leave,
     Login(login::Login),
     Start(Box<start::Start>),
+    Change(Box<change::Change>),
     Draft(Box<draft::Draft>),
     /// Review a draft, and add your signature as an admin
     #[command(after_help = examples!("assize group sign club.group --yes"))]
@@ -98,6 +101,7 @@ impl GroupCommand {
             }
             Self::Login(login) => login.run(context)?,
             Self::Start(start) => start.run(context)?,
+            Self::Change(change) => change.run(context)?,
             Self::Draft(draft) => draft.run(context)?,
             Self::Sign { file, yes } => sign(context, &file, yes)?,
             Self::Build { attributes, member, time, jobs, push, from } => {
@@ -142,13 +146,15 @@ fn show(context: &Context) -> Result<(), CliError> {
     }?)
 }
 
-fn sign(context: &Context, path: &Path, yes: bool) -> Result<(), CliError> {
-    let mut document = read_document(path)?;
-    let previous = context.machine.predecessor(&document)?;
-    let lines = previous
-        .as_ref()
-        .map_or_else(|| group::facts(&document), |old| group::changes(old, &document));
-    if splits::has_signed_rival(&context.machine, &document)? {
+fn review_draft(
+    context: &Context,
+    previous: Option<&Document>,
+    document: &Document,
+    yes: bool,
+) -> Result<(), CliError> {
+    let lines =
+        previous.map_or_else(|| group::facts(document), |old| group::changes(old, document));
+    if splits::has_signed_rival(&context.machine, document)? {
         // Even `--quiet` does not hide this.
         output::tell(
             false,
@@ -159,7 +165,13 @@ fn sign(context: &Context, path: &Path, yes: bool) -> Result<(), CliError> {
             ),
         );
     }
-    review(context, yes, "signing this needs your consent", &lines)?;
+    review(context, yes, "signing this needs your consent", &lines)
+}
+
+fn sign(context: &Context, path: &Path, yes: bool) -> Result<(), CliError> {
+    let mut document = read_document(path)?;
+    let previous = context.machine.predecessor(&document)?;
+    review_draft(context, previous.as_ref(), &document, yes)?;
     let reviewed = document.to_string();
     context.machine.sign_group(&mut document)?;
     if file::is_standard(path) {

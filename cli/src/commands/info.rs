@@ -2,7 +2,10 @@
 
 use std::process::ExitCode;
 
-use node::machine::{Entry, Error, Supply, finding, pinning};
+use node::{
+    bom::bill::Contents,
+    machine::{Entry, Error, Supply, bills, finding, pinning},
+};
 use protocol::{name::Name, plain::escape_line};
 use report::{
     Context,
@@ -14,7 +17,7 @@ use serde_json::json;
 
 use crate::args::ProjectArgs;
 
-/// Show a package's version, licence, permissions and cost, without building it
+/// Show a package's version, contents, licences, permissions and cost, without building it
 #[derive(clap::Args, Debug)]
 #[command(after_help = examples!("assize info lua", "assize info ripgrep --json"))]
 pub(crate) struct Info {
@@ -31,15 +34,17 @@ pub(crate) struct Info {
 }
 
 impl Info {
-    fn describe(&self, context: &Context) -> Result<(Entry, Supply), CliError> {
+    fn describe(&self, context: &Context) -> Result<(Entry, Supply, Option<Contents>), CliError> {
         let Self { attribute, project, .. } = self;
         let machine = &context.machine;
         let project = project.get();
-        let describe = || match node::mirror::Address::is_meant(attribute) {
-            true => machine.describe(&project, attribute),
-            false => {
-                machine.describe(&machine.project_for_program(&project, attribute)?, attribute)
-            }
+        let describe = || -> Result<_, Error> {
+            let project = match node::mirror::Address::is_meant(attribute) {
+                true => project.clone(),
+                false => machine.project_for_program(&project, attribute)?,
+            };
+            let (entry, supply) = machine.describe(&project, attribute)?;
+            Ok((entry, supply, bills::contents(machine, &project, attribute, None)))
         };
         let program = match pinning::pinned(machine, &project, attribute)? {
             Some(pinned) => pinned,
@@ -56,6 +61,7 @@ impl Info {
         };
         // The package may have changed or vanished since the installation.
         let package = machine.describe(&(&program.from).into(), &program.from.attribute);
+        let contents = bills::contents(machine, &project, attribute, Some(program.clone()));
         let entry = Entry {
             name: attribute.clone(),
             version: program.version.map(|it| it.to_string()),
@@ -63,11 +69,11 @@ impl Info {
             access: program.access,
             ..package.map(|it| it.0).unwrap_or_default()
         };
-        Ok((entry, Supply::Store { nar: program.nar }))
+        Ok((entry, Supply::Store { nar: program.nar }, contents))
     }
 
     pub(crate) fn run(self, context: &Context) -> Result<ExitCode, CliError> {
-        let (entry, supply) = self.describe(context)?;
+        let (entry, supply, contents) = self.describe(context)?;
         let mut programs = context.machine.profile()?.programs()?;
         programs.retain(|name, it| {
             name.as_str() == self.attribute
@@ -77,6 +83,7 @@ impl Info {
         if context.json {
             let mut data = json!(entry);
             data["supply"] = json!(supply);
+            data["contents"] = json!(contents);
             data["installed"] = json!(programs);
             output::json("info", &data)?;
             return Ok(ExitCode::SUCCESS);
@@ -90,7 +97,9 @@ impl Info {
                 format!("{} as `{name}` ({})", installed::short(it), installed::describe(&it.from)),
             )
         });
-        for (label, text) in rows(entry, &supply).into_iter().chain(installed) {
+        for (label, text) in
+            rows(entry, &supply).into_iter().chain(content_rows(contents)).chain(installed)
+        {
             output::say(&format!("  {label:<12} {}", escape_line(&text)))?;
         }
         Ok(ExitCode::SUCCESS)
@@ -120,6 +129,27 @@ fn without_links(text: &str) -> String {
     let first = parts.next().into_iter();
     String::from_iter(first.chain(parts.map(|it| it.split_once(')').map_or(it, |it| it.1))))
         .replace('[', "")
+}
+
+fn content_rows(contents: Option<Contents>) -> Vec<(&'static str, String)> {
+    let Some(Contents { components, licenses, unlicensed, gaps }) = contents else {
+        return vec![("contains", "not known yet; run `assize sbom` for this package".into())];
+    };
+    let components = components.iter().map(|(name, versions)| {
+        format!("{name} {}", Vec::from_iter(versions.iter().cloned()).join(" and "))
+            .trim_end()
+            .to_owned()
+    });
+    let unknown = (!unlicensed.is_empty())
+        .then(|| format!("none is declared for {}", output::list(unlicensed)));
+    let rows = [
+        ("contains", output::list(components)),
+        ("licensed as", output::list(licenses.into_iter().chain(unknown))),
+    ];
+    rows.into_iter()
+        .filter(|it| !it.1.is_empty())
+        .chain(gaps.into_iter().map(|it| ("security gap", it)))
+        .collect()
 }
 
 fn rows(entry: Entry, supply: &Supply) -> Vec<(&'static str, String)> {

@@ -30,6 +30,8 @@ const GROUPS: [(&str, &[&str]); 7] = [
             "info",
             "list",
             "outdated",
+            "advisories",
+            "sbom",
             "upgrade",
             "allow",
             "remove",

@@ -50,6 +50,14 @@ local split(at, files, args) =
 // Numbered inputs: `prefix0`, `prefix1`, …
 local numbered(prefix, handles) = { [prefix + i]: handles[i] for i in std.range(0, std.length(handles) - 1) };
 
+// Marks an input that leaves nothing in the output.
+local asTool(handle) = handle { billOfMaterials+:: { isTool: true } };
+
+// The entry `patches` of a component, for these handles.
+local describePatches(patches) =
+  local name(it) = basename(std.filter(std.isString, [get(it, 'path', null), get(it, 'name', null), 'unnamed'])[0]);
+  std.foldl(function(all, it) all { [name(it)]+: get(it, 'advisories', []) }, patches, {});
+
 // A step that runs the input `files`.
 local filesStep(args) = { run: '/in/files', args: ['files'] + args };
 
@@ -481,7 +489,7 @@ local rust = {
   },
 
   // The inputs and the steps that compile one crate to `object`.
-  toolchain:: { rustc: this.rustc, std: this.std, clang: this.cc.clang },
+  toolchain:: { rustc: asTool(this.rustc), std: this.std, clang: asTool(this.cc.clang) },
   compile(flags, object, optLevel, before=[]):: [
     {
       run: rustc,
@@ -552,7 +560,16 @@ local rust = {
       env: unit.env + get(args, 'env', {}) + unit.override.env,
       inputs: compiler.toolchain + finish.inputs + numbered('library', libraries) + numbered('object', objects) + crates +
               (if script == null then {} else compiler.scriptInputs) + {
-        src: unit.src,
+        src: if unit.from.source == null then unit.src else unit.src {
+          billOfMaterials:: {
+            isComplete: !('src' in unit.override),
+            components: [{
+              purl: 'pkg:cargo/%(name)s@%(version)s' % unit.from,
+              license: get(unit.env, 'CARGO_PKG_LICENSE', null),
+              patches: describePatches(unit.override.patches),
+            }],
+          },
+        },
         [if unit.isHost then 'runtime']: this.runtime,
         [if script != null then 'script']: script.builds.whole,
         [if program != null then 'files']: tools.files,
@@ -581,7 +598,9 @@ local rust = {
   // The derivation of a unit, and the one that is enough to compile dependent libraries.
   local builds(at, unit) =
     local recipe = unit.recipe;
-    local part(suffix, fields) = native.derivationAt(at, only(recipe, ['abi', 'limits']) + fields { name: recipe.name + suffix });
+    local part(suffix, fields) = native.derivationAt(at, only(recipe, ['abi', 'limits']) + fields { name: recipe.name + suffix }) {
+      billOfMaterials:: { isTool: unit.isHost },
+    };
     local step(n, ir) = recipe.steps[n] { args: [std.strReplace(it, '/build/crate.ll', ir) for it in super.args] };
     local front = part('-ir', recipe { outputs: ['out', 'ir'], steps: [step(0, '/out-ir/crate.ll')] });
     local back = part('-object', { inputs: { clang: this.cc.clang, ir: front.ir }, steps: [step(1, '/in/ir/crate.ll')] });
@@ -681,16 +700,19 @@ local package = {
   // A library can be used in place of its `build`.
   library:: this.build.library,
   headers:: this.build.headers,
+  billOfMaterials:: get(this.build, 'billOfMaterials', {}),
 
   '$assize':: native.package(this.build, this),
   '$text': this.build['$text'],
   drv:: (this.build { '$assize':: this['$assize'] }).drv,
   outputs:: this.build.outputs,
-  out:: this.build.out,
+  out:: this.build.out { billOfMaterials:: this.billOfMaterials },
 };
 
 {
   package:: package,
+  asTool:: asTool,
+  describePatches:: describePatches,
   glob:: native.glob,
   read:: native.read,
   parseToml:: native.parseToml,

@@ -21,6 +21,8 @@ pub struct Derivations {
     encoded: Vec<u8>,
     decoded: OnceLock<Map>,
     pub reads: super::Reads,
+    #[doc(hidden)]
+    pub notes: super::notes::Notes,
 }
 
 impl Derivations {
@@ -28,6 +30,8 @@ impl Derivations {
     pub fn merge(&mut self, mut other: Self) {
         let mut reads = std::mem::take(&mut self.reads);
         reads.outputs.append(&mut other.reads.outputs);
+        let mut notes = std::mem::take(&mut self.notes);
+        notes.append(&mut other.notes);
         if self.decoded.get().is_none() && other.decoded.get().is_none() {
             self.encoded.append(&mut other.encoded);
         } else {
@@ -36,6 +40,7 @@ impl Derivations {
             *self = all.into();
         }
         self.reads = reads;
+        self.notes = notes;
     }
 
     fn into_map(self) -> Map {
@@ -114,9 +119,10 @@ pub fn evaluate_cached(
 
 fn read(mut entry: &[u8], identity: &str) -> Option<Evaluation> {
     next_part(&mut entry).filter(|part| *part == identity.as_bytes())?;
-    let (mut evaluation, reads): (Evaluation, _) =
+    let (mut evaluation, reads, notes): (Evaluation, _, _) =
         serde_json::from_slice(next_part(&mut entry)?).ok()?;
     evaluation.derivations.reads = reads;
+    evaluation.derivations.notes = notes;
     evaluation.derivations.encoded = entry.to_vec();
     Some(evaluation)
 }
@@ -124,7 +130,12 @@ fn read(mut entry: &[u8], identity: &str) -> Option<Evaluation> {
 fn write(evaluation: &Evaluation, identity: String) -> Option<Vec<u8>> {
     let head = [
         identity.into_bytes(),
-        serde_json::to_vec(&(evaluation, &evaluation.derivations.reads)).ok()?,
+        serde_json::to_vec(&(
+            evaluation,
+            &evaluation.derivations.reads,
+            &evaluation.derivations.notes,
+        ))
+        .ok()?,
     ];
     let mut entry = Vec::new();
     for part in head.into_iter().chain(evaluation.derivations.values().map(Derivation::to_bytes)) {

@@ -15,6 +15,8 @@
 //! derivations does not overflow the call stack. Shared inputs are resolved only once. If there is
 //! a cycle, the error lists the derivations involved.
 
+pub(super) mod declarations;
+
 use std::{
     cell::Cell,
     collections::{BTreeMap, BTreeSet},
@@ -389,7 +391,9 @@ impl Unbound for Derived {
     fn bind(&self, _: Option<ObjValue>, this: Option<ObjValue>) -> Result<Val> {
         let this = this.map_or(Val::Null, Val::Obj);
         match token(&this)? {
-            Some(Token::Derivation(node)) => (self.make)(&self.session, node),
+            Some(Token::Derivation(node)) => {
+                Ok(declarations::inherit((self.make)(&self.session, node)?, &this))
+            }
             // Jsonnet code has replaced the token with another value.
             Some(Token::Output(..) | Token::Source(_)) | None => {
                 let (attribute, found) = (TOKEN.into(), describe(&this));
@@ -590,9 +594,13 @@ fn begin(session: &Session, node: &Rc<LazyDerivation>) -> Result<Begun> {
         let name = Name::new(&*field).map_err(|e| fields.rule_error(&path(), e))?;
         let token = fields.handle(path, &val)?;
         match token.output().map_err(|why| fields.rule_error(&path(), why))? {
-            Some((node, output)) => inputs.push((name, node.clone(), output)),
+            Some((input, output)) => {
+                declarations::read(session, &val, Some(input), Some((node, &name)))?;
+                inputs.push((name, input.clone(), output));
+            }
             None => {
                 if let Token::Source(source) = &token {
+                    declarations::read(session, &val, None, Some((node, &name)))?;
                     build.inputs.insert(name, Input::Nar(pack(session, source)?));
                 }
             }

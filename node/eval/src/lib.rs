@@ -43,6 +43,8 @@ mod json;
 mod library;
 mod native;
 mod nesting;
+#[doc(hidden)]
+pub mod notes;
 mod omitted;
 mod parent;
 #[doc(hidden)]
@@ -142,7 +144,8 @@ pub struct Evaluation {
     pub derivations: Derivations,
     /// The sources that these derivations need.
     pub sources: Vec<SourceUse>,
-    /// In [`Mode::Json`], the value as JSON, indented by two spaces.
+    /// In [`Mode::Json`], the value as JSON, indented by two spaces. In [`Mode::List`], an object
+    /// with the known versions of the fields.
     pub json: Option<String>,
     /// In [`Mode::List`], the fields.
     pub attributes: Vec<Attribute>,

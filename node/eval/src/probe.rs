@@ -13,6 +13,7 @@ pub fn answer(bytes: &[u8]) -> Result<Vec<u8>, super::EvalError> {
     derivations.values().for_each(|derivation| answer.derivation(&derivation.to_bytes()));
     let wanted = derivations.keys().copied().collect();
     let outcome = wire::Outcome {
+        notes: Default::default(),
         reads: derivations.reads.clone(),
         roots,
         wanted,

@@ -149,18 +149,21 @@ impl Run {
             }));
         }
         let mut roots = Vec::new();
-        for (path, token) in handles {
+        for (path, token, val) in handles {
             self.at = path.clone();
             let (node, output) = match token {
                 Token::Derivation(node) => (node, None),
                 Token::Output(node, output) => (node, Some(output)),
                 Token::Source(_) => continue,
             };
-            let derivation = match handle::resolve(&self.session, &node) {
-                // The result is incomplete. The other roots can ask their questions in this round.
-                Err(_) if !self.session.unbuilt.borrow().is_empty() => continue,
-                result => result?,
-            };
+            let derivation =
+                match handle::declarations::read(&self.session, &val, Some(&node), None)
+                    .and_then(|()| handle::resolve(&self.session, &node))
+                {
+                    // The result is incomplete. The other roots can ask their questions in this round.
+                    Err(_) if !self.session.unbuilt.borrow().is_empty() => continue,
+                    result => result?,
+                };
             let text = |field| node.metadata(&self.session, field);
             roots.push(Root {
                 attribute: path.to_string(),
@@ -180,17 +183,22 @@ impl Run {
                 question: None,
             });
         }
-        Ok(Outcome { roots, ..Outcome::default() })
+        Ok(Outcome { roots, notes: self.session.notes.borrow().resolved(), ..Outcome::default() })
     }
 
     /// Collects the derivations in a value, along with their paths. Unless the value is itself a
     /// derivation, searches its visible fields.
-    fn collect(&mut self, val: &Val, path: &Path, into: &mut Vec<(Path, Token)>) -> Result<()> {
+    fn collect(
+        &mut self,
+        val: &Val,
+        path: &Path,
+        into: &mut Vec<(Path, Token, Val)>,
+    ) -> Result<()> {
         self.at = path.clone();
         match (handle::token(val)?, val) {
             (Some(Token::Source(_)), _) => Ok(()),
             (Some(token), _) => {
-                into.push((path.clone(), token));
+                into.push((path.clone(), token, val.clone()));
                 if let (Mode::All, Val::Obj(package)) = (self.session.request.mode, val)
                     && path.0.len() < SEARCH_DEPTH_MAX
                     && let Some(check) = package.get("check".into())?
@@ -250,12 +258,32 @@ impl Run {
     /// kind is `error`.
     fn list(&mut self, selected: &Val, path: &Path) -> Result<Outcome> {
         let mut attributes = Vec::new();
+        let mut versions = serde_json::Map::new();
         if let (None, Val::Obj(object)) = (handle::token(selected)?, selected) {
             for name in object.fields() {
                 attributes.push(self.attribute_of(object, &name, path));
+                versions.extend(
+                    self.version_of(object, &name)
+                        .map(|it| (path.join(&name).to_string(), it.into())),
+                );
             }
         }
-        Ok(Outcome { attributes, ..Outcome::default() })
+        Ok(Outcome {
+            attributes,
+            json: Some(serde_json::Value::from(versions).to_string()),
+            ..Outcome::default()
+        })
+    }
+
+    /// A version is not worth a build.
+    fn version_of(&self, object: &ObjValue, name: &IStr) -> Option<String> {
+        let Token::Derivation(node) = handle::token(&object.get(name.clone()).ok()??).ok()?? else {
+            return None;
+        };
+        let unbuilt = self.session.unbuilt.take();
+        let version = node.metadata(&self.session, "version");
+        self.session.unbuilt.replace(unbuilt);
+        version.ok()?
     }
 
     fn attribute_of(&self, object: &ObjValue, name: &IStr, path: &Path) -> Attribute {

@@ -54,6 +54,8 @@ pub(super) struct Outcome {
     pub(super) is_incomplete: bool,
     #[serde(default)]
     pub(super) reads: super::Reads,
+    #[serde(default)]
+    pub(super) notes: super::notes::Notes,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -183,6 +185,7 @@ fn read_all(from: &mut impl Read) -> Result<Result<Evaluation, EvalError>, Strin
             mut roots,
             mut wanted,
             reads,
+            notes,
             mut sources,
             json,
             attributes,
@@ -208,6 +211,7 @@ fn read_all(from: &mut impl Read) -> Result<Result<Evaluation, EvalError>, Strin
                 is_incomplete,
             };
             evaluation.derivations.reads = reads;
+            evaluation.derivations.notes = notes;
             Ok(Ok(evaluation))
         }
     }

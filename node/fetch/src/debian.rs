@@ -1,42 +1,62 @@
 //! Finds `debian:` locations on the Debian mirror that apt uses.
 
 use std::{
-    io::Read as _,
-    path::Path,
+    io::Read,
+    path::{Path, PathBuf},
     sync::{Mutex, PoisonError, atomic::AtomicBool},
 };
 
 use protocol::{location::Location, sri::Sri};
 
 use super::{
-    Config,
+    Config, Fetching,
     client::Client,
+    debian_version,
     error::FetchError,
     http::{self, Job},
-    settings,
+    record_attempt, redacted, settings,
 };
 
 /// Name of the program, also used in error messages.
 pub(super) const NAME: &str = "apt-get";
 
-/// The index of the sources in the stable release.
-const INDEX: &str = "dists/stable/main/source/Sources.gz";
+/// The addresses in one of Debian's archives.
+pub(super) struct Archive {
+    public: &'static str,
+    /// The index of the sources in the stable release.
+    index: &'static str,
+    pool: &'static str,
+}
+
+pub(super) const MAIN: Archive = Archive {
+    public: settings::apt::PUBLIC_MIRROR,
+    index: "dists/stable/main/source/Sources.gz",
+    pool: "pool",
+};
+
+/// A fix reaches the main archive only with the next point release.
+const SECURITY: Archive = Archive {
+    public: "https://deb.debian.org/debian-security/",
+    index: "dists/stable-security/main/source/Sources.xz",
+    pool: "pool/updates",
+};
 
 /// Maximum length of the index, compressed or not, in bytes. The index of Debian 13 has 57 MB.
 const INDEX_BYTES_MAX: u64 = 256 << 20;
 
 /// Returns the path of a file on a mirror.
-pub(super) fn path(source: &str, file: &str) -> String {
+pub(super) fn path(archive: &Archive, source: &str, file: &str) -> String {
     let initials = source.get(..if source.starts_with("lib") { 4 } else { 1 }).unwrap_or(source);
     // A bucket would take `+` for a space.
-    format!("pool/main/{initials}/{source}/{file}").replace('+', "%2B")
+    format!("{}/main/{initials}/{source}/{file}", archive.pool).replace('+', "%2B")
 }
 
 /// Maximum number of apt's mirrors that are asked for a file.
 const MIRRORS_MAX: usize = 3;
 
-/// Returns the Debian mirrors in apt's sources, except for the public one. Each ends with `/`.
-pub(super) fn mirrors(
+/// Returns the mirrors of an archive in apt's sources, except for the public one. Each ends with `/`.
+fn mirrors(
+    archive: &Archive,
     location: &str,
     scratch: &Path,
     config: &Config,
@@ -55,7 +75,9 @@ pub(super) fn mirrors(
     // Private mirrors have names such as `debian-remote`.
     let is_mirror = |url: &String| {
         let name = url.rsplit('/').nth(1).unwrap_or_default();
-        url.starts_with("http") && name.contains("debian") && !name.contains("security")
+        url.starts_with("http")
+            && name.contains("debian")
+            && name.contains("security") == archive.public.contains("security")
     };
     let mut found = Vec::new();
     for source in sources {
@@ -67,17 +89,17 @@ pub(super) fn mirrors(
     }
     // Vendors have addresses such as `/linux/debian/` for their own packages.
     found.sort_by_key(|url| (!url.ends_with("/debian/"), url.matches('/').count() > 4));
-    Ok(found
-        .into_iter()
-        .take_while(|url| url != settings::apt::PUBLIC_MIRROR)
-        .take(MIRRORS_MAX)
-        .collect())
+    Ok(found.into_iter().take_while(|url| url != archive.public).take(MIRRORS_MAX).collect())
 }
 
 /// Returns the version and the kind of a source archive. The kind is `orig`, `orig-COMPONENT` or
 /// `debian`.
 pub(super) fn split<'f>(source: &str, file: &'f str) -> Option<(&'f str, &'f str)> {
-    let (stem, extension) = file.strip_prefix(source)?.strip_prefix('_')?.rsplit_once(".tar.")?;
+    let rest = file.strip_prefix(source)?.strip_prefix('_')?;
+    if let Some(version) = rest.strip_suffix(".diff.gz") {
+        return Some((version, "debian"));
+    }
+    let (stem, extension) = rest.rsplit_once(".tar.")?;
     let (version, kind) = stem.rsplit_once('.')?;
     // Signatures end with `.tar.gz.asc`.
     let is_archive = !extension.contains('.') && (kind == "debian" || kind.starts_with("orig"));
@@ -92,24 +114,95 @@ pub(super) fn newest(
     job: &mut Job,
 ) -> Result<Option<(Location, Sri)>, FetchError> {
     // An update asks for many packages, and the index is long.
-    static LAST: Mutex<(String, Vec<u8>)> = Mutex::new((String::new(), Vec::new()));
-    let url = match &job.config.mirrors.debian {
-        Some(mirror) => mirror.join(&INDEX),
-        // apt checks a signature instead of using HTTPS.
-        None => {
-            mirrors(&format!("debian:{source}/{file}"), scratch, job.config, job.cancel)?
-                .first()
-                .map_or(settings::apt::PUBLIC_MIRROR, String::as_str)
-                .replacen("http://", "https://", 1)
-                + INDEX
-        }
-    };
-    let mut last = LAST.lock().unwrap_or_else(PoisonError::into_inner);
-    if last.0 != url {
-        let index = download(&url, job)?;
-        *last = (url, index);
+    static LAST: Mutex<(Vec<String>, String)> = Mutex::new((Vec::new(), String::new()));
+    let mut urls = Vec::new();
+    for archive in
+        [Some(MAIN), reads_security_archive(job.config).then_some(SECURITY)].iter().flatten()
+    {
+        let settings = &job.config.mirrors;
+        let own = settings
+            .debian
+            .as_ref()
+            .filter(|_| archive.public == MAIN.public)
+            .map(|it| it.join(&""));
+        let base = match own.or_else(|| settings.rewrite(archive.public)) {
+            Some(mirror) => mirror,
+            // apt checks a signature instead of using HTTPS.
+            None => mirrors(
+                archive,
+                &format!("debian:{source}/{file}"),
+                scratch,
+                job.config,
+                job.cancel,
+            )?
+            .first()
+            .map_or(archive.public, String::as_str)
+            .replacen("http://", "https://", 1),
+        };
+        urls.push(base + archive.index);
     }
-    Ok(choose(source, file, &String::from_utf8_lossy(&last.1)))
+    let mut last = LAST.lock().unwrap_or_else(PoisonError::into_inner);
+    if last.0 != urls {
+        let mut files = String::new();
+        for url in &urls {
+            let index = download(url, job)?;
+            let is_file =
+                |line: &&str| line.starts_with(' ') && line.as_bytes().get(65) == Some(&b' ');
+            files.extend(
+                String::from_utf8_lossy(&index).lines().filter(is_file).flat_map(|it| [it, "\n"]),
+            );
+        }
+        *last = (urls, files);
+    }
+    Ok(choose(source, file, &last.1))
+}
+
+/// A machine with its own mirror may reach no other server.
+#[doc(hidden)]
+pub fn reads_security_archive(config: &Config) -> bool {
+    config.mirrors.debian.is_none() || config.mirrors.rewrite(SECURITY.public).is_some()
+}
+
+impl Fetching<'_> {
+    /// Asks apt's mirrors before the public servers.
+    pub(super) fn fetch_debian(
+        &mut self,
+        location: &Location,
+        [source, file]: [&str; 2],
+        attempts: &mut Vec<(String, FetchError)>,
+    ) -> Result<PathBuf, FetchError> {
+        let scratch = self.prepare_client(NAME, location)?;
+        let Job { config, cancel, .. } = self.job;
+        let is_absent =
+            |error: &FetchError| matches!(error, FetchError::Status { status: 404 | 410, .. });
+        for archive in [MAIN, SECURITY] {
+            let mut bases =
+                mirrors(&archive, &location.to_string(), scratch.path(), config, cancel)?;
+            bases.extend(
+                config.mirrors.rewrite(archive.public).filter(|_| archive.public != MAIN.public),
+            );
+            for base in bases {
+                let tried = Some((
+                    redacted(&base),
+                    self.fetch_mirror(&(base + &path(&archive, source, file))),
+                ));
+                if let Some(path) = record_attempt(tried, attempts)? {
+                    return Ok(path);
+                }
+            }
+        }
+        let mut ask = |archive: Archive| {
+            self.fetch_archived(&format!("{}{}", archive.public, path(&archive, source, file)))
+        };
+        match ask(MAIN) {
+            Err(error)
+                if is_absent(&error) && config.mirrors.rewrite(SECURITY.public).is_none() =>
+            {
+                ask(SECURITY).map_err(|second| if is_absent(&second) { error } else { second })
+            }
+            result => result,
+        }
+    }
 }
 
 fn download(url: &str, job: &mut Job) -> Result<Vec<u8>, FetchError> {
@@ -117,7 +210,15 @@ fn download(url: &str, job: &mut Job) -> Result<Vec<u8>, FetchError> {
     let mut client = http::Client::new(job.config);
     client.allow_private_host(&url);
     let (compressed, ..) = http::document(&client, &url, "*/*", INDEX_BYTES_MAX, job)?;
-    let mut decoder = flate2::read::GzDecoder::new(&compressed[..]).take(INDEX_BYTES_MAX + 1);
+    let decoder: Box<dyn Read> = match url.path().ends_with(".xz") {
+        true => Box::new(lzma_rust2::XzReader::new_mem_limit(
+            &compressed[..],
+            true,
+            (INDEX_BYTES_MAX >> 10) as u32,
+        )),
+        false => Box::new(flate2::read::GzDecoder::new(&compressed[..])),
+    };
+    let mut decoder = decoder.take(INDEX_BYTES_MAX + 1);
     let (url, mut index) = (http::redacted(&url), Vec::new());
     match decoder.read_to_end(&mut index) {
         Err(_) => Err(FetchError::Index { url, source: None }),
@@ -130,11 +231,8 @@ fn download(url: &str, job: &mut Job) -> Result<Vec<u8>, FetchError> {
 
 fn choose(source: &str, old: &str, index: &str) -> Option<(Location, Sri)> {
     let (_, wanted) = split(source, old)?;
-    let key = |version: &str| {
-        let revised = version.rsplit_once('-').filter(|_| wanted == "debian");
-        let (upstream, revision) = revised.unwrap_or((version, ""));
-        (order(upstream), order(revision))
-    };
+    let revision = if wanted == "debian" { "" } else { "-0" };
+    let key = |version: &str| debian_version::key(&format!("{version}{revision}"));
     // The lines under `Checksums-Sha256` have a hash, a size and a name.
     let archive = |line: &str| {
         let (hash, rest) = line.strip_prefix(' ')?.split_once(' ')?;
@@ -149,36 +247,9 @@ fn choose(source: &str, old: &str, index: &str) -> Option<(Location, Sri)> {
     (newest > key(split(source, old)?.0)).then_some((location, hash))
 }
 
-/// Returns a key that sorts like a part of a version (deb-version(7)).
-fn order(mut text: &str) -> Vec<(Vec<i16>, u128)> {
-    let weight = |byte: u8| match byte {
-        b'~' => -1,
-        _ => i16::from(byte) + if byte.is_ascii_alphabetic() { 0 } else { 256 },
-    };
-    let mut key = Vec::new();
-    loop {
-        let (letters, rest) =
-            text.split_at(text.find(|c: char| c.is_ascii_digit()).unwrap_or(text.len()));
-        let (digits, rest) =
-            rest.split_at(rest.find(|c: char| !c.is_ascii_digit()).unwrap_or(rest.len()));
-        // The final zero makes `1.0` greater than `1.0~rc1`.
-        key.push((letters.bytes().map(weight).chain([0]).collect(), digits.parse().unwrap_or(0)));
-        if text.is_empty() {
-            return key;
-        }
-        text = rest;
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn versions_have_the_order_of_dpkg() {
-        let versions = "0.9 1.0~rc1 1.0 1.0a 1.0+ds 1.0+ds1 1.0.1 1.2 1.10 2025-01-16";
-        assert!(versions.split(' ').map(order).is_sorted_by(|one, other| one < other));
-    }
 
     #[test]
     fn newest_archive_of_the_same_kind_is_chosen() {
@@ -193,6 +264,7 @@ mod tests {
             ("a_1.10.orig.tar.gz", None),
             ("a_1.11.orig.tar.gz", None),
             ("a_1.10-1.debian.tar.xz", Some("debian:a/a_1.10-1+deb13u1.debian.tar.xz")),
+            ("a_1.10-1.diff.gz", Some("debian:a/a_1.10-1+deb13u1.debian.tar.xz")),
             ("a_1.0-1_all.deb", None),
         ] {
             assert_eq!(choose("a", old, &index).map(|it| it.0.to_string()).as_deref(), new);

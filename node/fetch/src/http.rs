@@ -44,6 +44,7 @@ use super::{
     error::{FetchError, quote},
     forward::Forward,
     logins::Logins,
+    logins::basic_auth,
     partial::{POLL_INTERVAL, Partial, check_cancelled},
     proxy::Proxies,
 };
@@ -691,10 +692,6 @@ fn host_and_port(url: &Url) -> String {
 fn is_listed(hosts: &[String], url: &Url) -> bool {
     let names = [url.host_str().unwrap_or_default(), &host_and_port(url)];
     hosts.iter().any(|host| names.iter().any(|name| name.eq_ignore_ascii_case(host)))
-}
-
-pub(super) fn basic_auth(name: &str, password: &str) -> String {
-    format!("Basic {}", data_encoding::BASE64.encode(format!("{name}:{password}").as_bytes()))
 }
 
 fn percent_decode(text: &str) -> String {

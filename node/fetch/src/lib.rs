@@ -37,6 +37,8 @@ mod cargo;
 mod client;
 mod config;
 mod debian;
+#[doc(hidden)]
+pub mod debian_version;
 mod error;
 mod fallback;
 mod forward;
@@ -59,6 +61,8 @@ mod proxy;
 mod pypi;
 #[doc(hidden)]
 pub mod release;
+#[doc(hidden)]
+pub mod service;
 mod settings;
 
 pub use self::{
@@ -238,9 +242,11 @@ impl Fetching<'_> {
             Location::Url(url) => return mirrors.rewrite(url.as_str()),
             Location::Archive(_) => return Some(mirrors.archive.as_ref()?.join(&self.fetch.name)),
             Location::Debian { source, file } => {
-                return Some(
-                    mirrors.debian.as_ref()?.join(&debian::path(source.as_str(), file.as_str())),
-                );
+                return Some(mirrors.debian.as_ref()?.join(&debian::path(
+                    &debian::MAIN,
+                    source.as_str(),
+                    file.as_str(),
+                )));
             }
             Location::Go { .. } => return None,
             Location::Npm { name, version } => (
@@ -293,18 +299,7 @@ impl Fetching<'_> {
                 self.fetch_crate(name.as_str(), version.as_str(), location)
             }
             Location::Debian { source, file } => {
-                let scratch = self.prepare_client(debian::NAME, location)?;
-                let Job { config, cancel, .. } = self.job;
-                let path = debian::path(source.as_str(), file.as_str());
-                for mirror in
-                    debian::mirrors(&location.to_string(), scratch.path(), config, cancel)?
-                {
-                    let tried = Some((redacted(&mirror), self.fetch_mirror(&(mirror + &path))));
-                    if let Some(path) = record_attempt(tried, attempts)? {
-                        return Ok(path);
-                    }
-                }
-                self.fetch_archived(&format!("{}{path}", settings::apt::PUBLIC_MIRROR))
+                self.fetch_debian(location, [source.as_str(), file.as_str()], attempts)
             }
             Location::Go { name, version } => {
                 self.fetch_module(&format!("{name}@{version}"), location)

@@ -23,7 +23,7 @@ impl Logins {
         let header = match secret.split_once(':') {
             _ if !(1..=SECRET_BYTES_MAX).contains(&secret.len()) => return None,
             _ if secret.contains(char::is_control) => return None,
-            Some((user, password)) => crate::http::basic_auth(user, password),
+            Some((user, password)) => basic_auth(user, password),
             None if secret.bytes().all(|it| it.is_ascii_graphic()) => format!("Bearer {secret}"),
             None => return None,
         };
@@ -39,6 +39,10 @@ impl Logins {
     pub(crate) fn header(&self, url: &Url) -> Option<&String> {
         self.0.iter().rfind(|(it, _)| url.as_str().starts_with(it.as_str())).map(|it| it.1)
     }
+}
+
+pub(super) fn basic_auth(name: &str, password: &str) -> String {
+    format!("Basic {}", data_encoding::BASE64.encode(format!("{name}:{password}").as_bytes()))
 }
 
 #[cfg(test)]

@@ -141,3 +141,9 @@ impl Excerpt {
         self.index.extends(&old.index, &old.tail) && shown.all(|it| others.any(|id| id == it.id()))
     }
 }
+
+/// Returns `true` if an index matches `tail`, the range of a feed's file from its checkpoint on.
+#[doc(hidden)]
+pub fn is_valid_index(key: &AttesterKey, index: Vec<u8>, tail: &[u8]) -> bool {
+    Excerpt::verify(key, index, tail).is_some()
+}

@@ -125,6 +125,11 @@ pub(crate) fn essential(items: impl IntoIterator<Item = Evidence>) -> Vec<Eviden
     let (statements, mut kept): (Vec<_>, Vec<_>) =
         items.into_iter().partition(|it| matches!(it, Evidence::Statement(_)));
     kept.retain(|item| proofs.add(item) && !matches!(item, Evidence::Head(_)));
+    // Clients read only the last items, so superseded revocations must not displace other proofs.
+    let lacks_anchor =
+        |it: &Evidence| matches!(it, Evidence::Revocation(it) if it.anchor().is_none());
+    let widest = kept.iter().rfind(|it| lacks_anchor(it)).cloned();
+    kept.retain(|it| !lacks_anchor(it) || Some(it) == widest.as_ref());
     let head = proofs.head.map(Evidence::Head);
     let last =
         statements.into_iter().max_by_key(tip).filter(|it| tip(it) > head.as_ref().and_then(tip));

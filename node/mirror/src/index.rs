@@ -6,7 +6,6 @@ use std::ops::Range;
 use protocol::{
     evidence::{self, Evidence, MAGIC},
     id::{ActionId, NarHash},
-    key::AttesterKey,
     limits::EVIDENCE_BYTES_MAX,
     name::Name,
     output::Output,
@@ -14,7 +13,7 @@ use protocol::{
     statement::{Body, Signed},
 };
 
-use crate::{excerpt::Excerpt, feed_file::encode};
+use crate::feed_file::encode;
 
 const LABEL: &[u8] = b"assize index 1\n";
 
@@ -83,12 +82,6 @@ pub(crate) fn latest(feed: &[Signed]) -> Option<Vec<u8>> {
     let seq = feed.iter().rposition(|it| signed_hash(it).is_some())?;
     Some(write(&feed[..seq]))
         .filter(|it| Some(NarHash::from_archive(it)) == signed_hash(&feed[seq]))
-}
-
-/// Returns `true` if an index matches `tail`, the range of a feed's file from its checkpoint on.
-#[doc(hidden)]
-pub fn is_valid(key: &AttesterKey, index: Vec<u8>, tail: &[u8]) -> bool {
-    Excerpt::verify(key, index, tail).is_some()
 }
 
 /// A part of a feed's file.

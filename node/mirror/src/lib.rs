@@ -29,6 +29,8 @@ use protocol::{
     key::AttesterKey,
 };
 
+#[doc(hidden)]
+pub use self::excerpt::is_valid_index;
 pub use self::{
     client::{Fault, LightFeeds, Mirrors, Problem, Wanted},
     destination::{Destination, PushError},
@@ -42,6 +44,7 @@ const HEADS_BYTES_MAX: u64 = 16 << 20;
 
 /// The size of a full part of an archive. Some static hosts refuse files over 25 MiB.
 const PART_BYTES: u64 = 24 << 20;
+const FIRST_PART: &str = ".zst.0";
 
 /// Returns the path of the file that distinguishes the home from mirrors with a copy of the feed.
 fn home_path(key: &AttesterKey) -> String {

@@ -337,3 +337,9 @@ pub enum MemberError {
     #[error("cannot create the key file `{0}`")]
     KeyFile(PathBuf, #[source] io::Error),
 }
+
+impl From<Further> for Error {
+    fn from(error: Further) -> Self {
+        Self::Io(io::Error::other(error))
+    }
+}

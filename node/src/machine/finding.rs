@@ -2,7 +2,7 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    path::Path,
+    path::{Path, PathBuf},
     time::Duration,
 };
 
@@ -19,7 +19,7 @@ use serde::{Deserialize, Serialize};
 use super::{
     Cost, Error, FetchRequest, Machine, PackageError, Project, ProjectError, Reach, Result,
     further::{Further, Instead},
-    pinning, single_root,
+    single_root,
 };
 use crate::schedule::peer_archive;
 
@@ -83,10 +83,8 @@ fn declared<'d, D: serde::Deserializer<'d>>(from: D) -> Result<Access, D::Error>
 
 /// Returns the program that a command starts: a pinned one, or else an installed one.
 pub fn installed(machine: &Machine, command: &str) -> Option<Installed> {
-    let tools = crate::tools::Tools::find()
-        .ok()
-        .flatten()
-        .filter(|it| pinning::active(machine, it).is_some());
+    let tools =
+        crate::tools::Tools::find().ok().flatten().filter(|it| active(machine, it).is_some());
     let mut generations = tools.map(|it| it.generation()).into_iter().chain([CURRENT.into()]);
     generations
         .find_map(|it| Some(machine.profile().ok()?.command(&it, &command.parse().ok()?).ok()?.1))
@@ -240,17 +238,17 @@ impl Machine {
 
     fn builtin_matches(&self) -> Result<Vec<Match>> {
         let mut all = self.index(&Project::builtin())?;
-        for listed in self.evaluate(&Project::builtin(), None, Mode::List)?.1.attributes {
+        let (_, list) = self.evaluate(&Project::builtin(), None, Mode::List)?;
+        let mut versions: BTreeMap<String, String> =
+            serde_json::from_str(&list.json.unwrap_or_default()).unwrap_or_default();
+        for listed in list.attributes {
             if listed.description.is_some() || listed.kind == "derivation" {
-                let version = || {
-                    listed
-                        .description
-                        .as_ref()
-                        .and_then(|_| self.version(&Project::builtin(), &listed.path))
-                };
                 let entry = all.entry(listed.path.trim_matches('"').into());
                 entry
-                    .or_insert_with(|| Entry { version: version(), ..Entry::default() })
+                    .or_insert_with(|| Entry {
+                        version: versions.remove(&listed.path),
+                        ..Entry::default()
+                    })
                     .description = listed.description.clone();
             }
         }
@@ -300,4 +298,10 @@ impl Machine {
         });
         Ok(found)
     }
+}
+
+/// Returns the directory of the commands, if the user has approved these tools and has them.
+pub fn active(machine: &Machine, tools: &crate::tools::Tools) -> Option<PathBuf> {
+    let bin = store::roots::directory(machine.home()).join(tools.generation()).join("bin");
+    Some(bin).filter(|it| it.is_dir() && machine.create_home().is_ok())
 }

@@ -1,11 +1,9 @@
-//! Errors for which the released enums have no variant. They travel inside [`Error::Io`].
+//! Errors for which the released enums have no variant. They travel inside [`super::Error::Io`].
 
 use std::io;
 
 use mirror::Address;
 use protocol::plain::escape_line;
-
-use super::Error;
 
 #[derive(Debug, thiserror::Error)]
 pub enum Further {
@@ -25,6 +23,14 @@ pub enum Further {
     OtherTool { name: String, pinned: String, found: String },
     #[error("the project's tools come from a group that this store has not joined")]
     OtherGroup,
+    #[error("the contents of `{}` are unknown: its installation has not saved them, and its package has changed since; run `assize upgrade`", escape_line(.0))]
+    NoBill(String),
+    #[error("there is nothing to check, because no program is installed or pinned")]
+    NothingInstalled,
+    #[error("the project's pinned tools are unknown until you run `assize use`")]
+    InactiveTools,
+    #[error(transparent)]
+    Advisories(#[from] bom::osv::DataError),
 }
 
 /// The nearest thing to a package that does not exist.
@@ -49,11 +55,5 @@ impl Further {
 
     pub(super) fn is_missing(&self) -> bool {
         matches!(self, Self::NoPackage { .. } | Self::NoProject)
-    }
-}
-
-impl From<Further> for Error {
-    fn from(error: Further) -> Self {
-        Self::Io(io::Error::other(error))
     }
 }

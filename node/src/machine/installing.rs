@@ -18,7 +18,7 @@ use store::Store;
 
 use super::{
     AuthorLink, BuildOptions, Error, Event, Found, InstallError, Machine, Package, Project, Result,
-    is_release_file, long_builds, single_root,
+    is_release_file, long_builds, saved_bills, single_root,
 };
 
 /// Maximum length of an installed program's description, in characters.
@@ -108,11 +108,19 @@ impl Machine {
                     .description
                     .iter()
                     .flat_map(|it| ": ".chars().chain(it.chars()));
-                self.frontend.warn(&format!(
+                let text = format!(
                     "`{name}` can hide `{}` from you and from other programs, unless you add `--as`. The package is `{attribute}`{}",
                     other.display(),
                     String::from_iter(about.take(DESCRIPTION_CHARS_MAX)),
-                ));
+                );
+                // Nothing is hidden until the commands are on the PATH.
+                let bin = self.profile()?.bin();
+                match std::env::split_paths(&std::env::var_os("PATH").unwrap_or_default())
+                    .any(|it| it == bin)
+                {
+                    true => self.frontend.warn(&text),
+                    false => self.frontend.note(&text),
+                }
             }
         }
         Ok(InstallPlan { installed, candidates })
@@ -339,6 +347,10 @@ impl Machine {
         let mut programs = Programs::new();
         for (name, candidate) in candidates {
             let Root { access, description, version, .. } = candidate.root().clone();
+            let bill = saved_bills::of_package(&candidate.evaluation, candidate.release.as_ref());
+            for gap in bill.contents().gaps {
+                self.frontend.warn(&format!("`{name}` may lack security fixes for {gap}"));
+            }
             let package =
                 candidate.trusting.as_ref().unwrap_or(self).obtain(&candidate, &store, options)?;
             let Candidate { from, release, .. } = candidate;
@@ -357,6 +369,7 @@ impl Machine {
                 access,
                 memory: limits.memory,
             };
+            saved_bills::save(self, &program, &bill)?;
             programs.insert(name, program);
         }
         Ok((store, programs))

@@ -8,6 +8,7 @@ use mirror::Link;
 use platform::{paths::Real as _, shell::find_command};
 use run::profile::{Installed, Programs};
 
+pub use super::finding::active;
 use super::{
     BuildOptions, InstallPlan, Machine, Project, Result, building::roots, further::Further,
 };
@@ -46,12 +47,6 @@ fn own_checkout() -> Option<PathBuf> {
 pub fn find(changes: &Changes) -> io::Result<Option<Tools>> {
     let checkout = own_checkout().filter(|_| !changes.add.is_empty());
     Ok(Tools::find()?.filter(|it| checkout.is_none_or(|top| it.directory.starts_with(top))))
-}
-
-/// Returns the directory of the commands, if the user has approved these tools and has them.
-pub fn active(machine: &Machine, tools: &Tools) -> Option<PathBuf> {
-    let bin = store::roots::directory(machine.home()).join(tools.generation()).join("bin");
-    Some(bin).filter(|it| it.is_dir() && machine.create_home().is_ok())
 }
 
 pub fn plan(machine: &Machine, old: Option<Tools>, changes: &Changes) -> Result<Plan> {

@@ -89,6 +89,13 @@ impl Machine {
         pins.extend(changed.clone());
         let mut edits = Vec::new();
         for fetch in self.own_fetches(project, names, pins)? {
+            if matches!(fetch.location, Location::Debian { .. })
+                && !newest::reads_security_archive(&self.config()?.fetch)
+            {
+                self.frontend.warn(
+                    "Debian's security archive is left out, because `fetch.mirrors.debian` is set; add a mirror of `https://deb.debian.org/debian-security/` to `fetch.mirrors.url`",
+                );
+            }
             let old = fetch.clone();
             if let Some((location, hash)) =
                 self.fetching(move |config, dir| old.newest(config, dir))?.0

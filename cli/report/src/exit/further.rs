@@ -28,6 +28,9 @@ impl From<&Further> for CliError {
                 "run `assize init`, or name a project with `-f PATH`; `assize upgrade` renews installed programs, and `assize use --update` pinned tools",
             ),
             Further::Unreached(_) => with(Code::Unreachable).hint(TRY_LATER),
+            Further::NoBill(_) | Further::InactiveTools => with(Code::Failed),
+            Further::NothingInstalled => with(Code::NotFound).hint("name a package or a release, or a project with `-f PATH`"),
+            Further::Advisories(_) => Self::from_error(Code::Failed, error).hint("nothing was checked; try again, or get a copy with `--data DIRECTORY --download`"),
             Further::Declined => with(Code::Failed),
             Further::NotPinned(_) => with(Code::NotFound).hint("run `assize use` to list the tools"),
             Further::OtherTool { .. } => with(Code::HashMismatch).hint(format!(

@@ -15,7 +15,7 @@ pub(super) fn mirror_error(fault: &Fault) -> CliError {
         Problem::Invalid(..) => Code::HashMismatch,
         _ => Code::Unreachable,
     };
-    CliError::from_error(code, fault).hint(crate::group::remedy(fault).unwrap_or("check the link, or ask for a link to another mirror; a private one needs `assize group login URL`".into()))
+    CliError::from_error(code, fault).hint(remedy(fault).unwrap_or("check the link, or ask for a link to another mirror; a private one needs `assize group login URL`".into()))
 }
 
 impl From<&GroupError> for CliError {
@@ -104,5 +104,16 @@ impl From<PushError> for CliError {
             PushError::Io(_, ref cause) if let Some(cause) = cause.get_ref().and_then(|it| it.downcast_ref::<node::fetch::FetchError>()) => Self { hint: cause.hint(), ..with(Code::Failed) },
             _ => with(Code::Failed),
         }
+    }
+}
+
+pub(crate) fn remedy(fault: &Fault) -> Option<String> {
+    let login =
+        format!("run `assize group login {}`", node::shell::quote(&fault.mirror.to_string()));
+    match &fault.problem {
+        Problem::Login => Some(login),
+        Problem::Forbidden(_) => Some(format!("if it is private, {login}")),
+        Problem::Silent(error) => error.hint(),
+        _ => None,
     }
 }

@@ -206,6 +206,8 @@ fn ask<T, E: Display>(
 }
 
 fn next_steps(link: &Link, place: &Path, job: Option<&Path>) -> Vec<String> {
+    // cron starts in another directory.
+    let place = &std::path::absolute(place).ok().filter(|it| it.exists()).unwrap_or(place.into());
     let mut lines = vec![
         "Next, each other member joins:".into(),
         format!("  assize join {}", quote(&link.to_string())),

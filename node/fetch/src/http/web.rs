@@ -94,6 +94,12 @@ impl Web {
         self.ask(url, headers, Some(body))?.successful()
     }
 
+    pub(crate) fn post(&self, url: &Url, body: &serde_json::Value) -> Result<Reply, FetchError> {
+        let headers = vec![("content-type", "application/json".into())];
+        let body = Some(body.to_string().as_bytes().into());
+        self.send(Call { method: Method::POST, headers, body, ..Call::get(url) })?.successful()
+    }
+
     /// Puts `body`, or else gets the file. A refusal is returned too, because it names its cause.
     #[doc(hidden)]
     pub fn ask(

@@ -81,7 +81,7 @@ impl Settings {
             let token = get("_authToken").map(|token| format!("Bearer {token}"));
             token.or_else(|| Some(format!("Basic {}", get("_auth")?))).or_else(|| {
                 let password = BASE64.decode(get("_password")?.as_bytes()).ok()?;
-                Some(http::basic_auth(get("username")?, str::from_utf8(&password).ok()?))
+                Some(crate::logins::basic_auth(get("username")?, str::from_utf8(&password).ok()?))
             })
         })
     }

@@ -6,9 +6,7 @@ use protocol::output::Output;
 use store::{AddArchiveError, DiskError, Store};
 
 use super::{Mirrors, Pace, Problem};
-use crate::{Address, PART_BYTES, archive_path};
-
-const FIRST_PART: &str = ".zst.0";
+use crate::{Address, FIRST_PART, PART_BYTES, archive_path};
 
 impl Mirrors {
     /// Adds an archive to the store. Returns `false` if no mirror has it. `progress` receives the

@@ -71,6 +71,7 @@ impl Mirrors {
         }
         let pace = if self.is_patient && pace != Pace::Brisk { Pace::Patient } else { pace };
         let web = if pace == Pace::Patient { &self.patient } else { &self.brisk };
+        let offset = part.start;
         let mut reply = web.get(&url, part).map_err(|error| match error {
             FetchError::Status { status: 401, .. } => Problem::Login,
             // A public bucket answers 403 for a missing file.
@@ -86,7 +87,9 @@ impl Mirrors {
             Pace::Slow | Pace::Patient => {}
         }
         let is_partial = reply.is_partial();
-        match is_page(reply.fill_buf().map_err(Problem::invalid(path))?) {
+        // The middle of a file can look like anything.
+        let is_middle = is_partial && offset > 0 || is_later_part(path);
+        match !is_middle && is_page(reply.fill_buf().map_err(Problem::invalid(path))?) {
             true => Err(missing()),
             false => Ok(Opened { body: Box::new(reply), is_partial }),
         }
@@ -162,4 +165,8 @@ pub(super) fn is_of_transfer(error: &(dyn std::error::Error + 'static)) -> bool 
     error.is::<FetchError>()
         || error.downcast_ref().is_some_and(Problem::may_pass)
         || inner.or(error.source()).is_some_and(is_of_transfer)
+}
+
+fn is_later_part(path: &str) -> bool {
+    path.contains(".zst.") && !path.ends_with(crate::FIRST_PART)
 }

@@ -53,7 +53,7 @@ fn entries(archive: &Archive, directory: &str) -> Vec<(Name, String)> {
     index.children(children).iter().filter_map(entry).take(FILES_MAX).collect()
 }
 
-/// Returns the other programs in `bin`, by command. The interpreter behind a wrapper is none.
+/// Returns the other programs in `bin`, by command. The interpreter that a wrapper starts is left out.
 fn other_programs(archive: &Archive, main: &Installed) -> BTreeMap<Name, String> {
     let mut all = entries(archive, "bin");
     let mut taken = vec![main.path.clone()];

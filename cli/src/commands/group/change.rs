@@ -1,0 +1,51 @@
+//! `assize group change`: drafts, signs, adopts and publishes the next version of a group.
+
+use std::path::PathBuf;
+
+use node::machine::MemberError;
+use report::{
+    Context,
+    exit::{CliError, Code},
+};
+
+use super::{draft::Draft, review_draft};
+use crate::commands::push::Push;
+
+/// Change your group in one step, if your signature is enough
+///
+/// Does the work of `group draft`, `group sign`, `join` and `push`. With `--delay 0s`, users take a
+/// new package set at once, as you may want for a security fix.
+#[derive(clap::Args, Debug)]
+#[command(after_help = examples!("assize group change --packages . --delay 0s --push www --yes"))]
+pub(crate) struct Change {
+    #[command(flatten)]
+    draft: Draft,
+
+    /// Directory or s3://BUCKET/PREFIX that one of the mirrors serves
+    #[arg(long, value_name = "DESTINATION")]
+    push: PathBuf,
+
+    /// Sign without being asked
+    #[arg(short, long)]
+    yes: bool,
+}
+
+impl Change {
+    pub(super) fn run(self, context: &Context) -> Result<(), CliError> {
+        let machine = &context.machine;
+        machine.group()?.ok_or(MemberError::NoGroup)?;
+        let mut document = self.draft.document(context)?;
+        let previous = machine.predecessor(&document)?;
+        if previous.iter().chain([&document]).any(|it| it.terms().threshold > 1) {
+            return Err(CliError::new(Code::Failed, "further admins must sign this change")
+                .hint("pass the options to `assize group draft`, and let the admins run `assize group sign`"));
+        }
+        review_draft(context, previous.as_ref(), &document, self.yes)?;
+        machine.sign_group(&mut document)?;
+        machine.join(machine.plan_join(document, None)?)?;
+        let pushed = Push::to(self.push).run(context).map(drop);
+        pushed.map_err(|it| {
+            it.detail("the version exists; run `assize push DESTINATION` to publish it")
+        })
+    }
+}

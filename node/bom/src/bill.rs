@@ -1,0 +1,104 @@
+//! The components of one package. All texts may come from other people.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use data_encoding::HEXLOWER;
+use protocol::sri::{Algorithm, Sri};
+use serde::{Deserialize, Serialize};
+
+use crate::licenses;
+
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct Bill {
+    pub derivation: String,
+    pub package: Component,
+    /// The code and data in the output, sorted by package URL.
+    pub contains: Vec<Component>,
+    /// The components that have only taken part in the build.
+    pub tools: Vec<Component>,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+pub struct Component {
+    pub name: String,
+    pub version: Option<String>,
+    pub purl: String,
+    /// Expressions that all apply.
+    pub licenses: BTreeSet<String>,
+    /// The advisories that each applied patch fixes.
+    pub patches: BTreeMap<String, BTreeSet<String>>,
+    /// The reasons why fixes may be missing.
+    pub gaps: BTreeSet<String>,
+    /// The hash of each download, by its location.
+    pub downloads: BTreeMap<String, String>,
+}
+
+/// The part of a bill that `assize info` shows.
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Contents {
+    /// The versions of each component, by its name.
+    pub components: BTreeMap<String, BTreeSet<String>>,
+    pub licenses: BTreeSet<String>,
+    /// The names of the components without a known licence.
+    pub unlicensed: BTreeSet<String>,
+    pub gaps: BTreeSet<String>,
+}
+
+impl Bill {
+    pub fn contents(&self) -> Contents {
+        let mut contents = Contents::default();
+        for it in &self.contains {
+            contents.components.entry(it.name.clone()).or_default().extend(it.version.clone());
+            contents.unlicensed.extend(it.licenses.is_empty().then(|| it.name.clone()));
+        }
+        for it in self.contains.iter().chain([&self.package]) {
+            contents.licenses.extend(it.licenses.iter().cloned());
+            contents.gaps.extend(it.gaps.iter().map(|gap| format!("{}: {gap}", it.name)));
+        }
+        contents
+    }
+
+    /// Returns a UUID of version 8, which depends only on the bill.
+    pub(crate) fn urn(&self) -> String {
+        let hash = blake3::hash(serde_json::json!(self).to_string().as_bytes()).to_hex();
+        format!(
+            "urn:uuid:{}-{}-8{}-8{}-{}",
+            &hash[..8],
+            &hash[8..12],
+            &hash[12..15],
+            &hash[15..18],
+            &hash[18..30]
+        )
+    }
+}
+
+impl Component {
+    /// Returns one valid SPDX expression.
+    pub(crate) fn license(&self) -> Option<String> {
+        let terms = self.licenses.iter().map(|it| match licenses::reference(it) {
+            Some(id) => id,
+            None if it.contains(" OR ") && self.licenses.len() > 1 => format!("({it})"),
+            None => it.clone(),
+        });
+        terms.reduce(|all, it| format!("{all} AND {it}"))
+    }
+}
+
+/// Returns the number of bits and the digits of a SHA-2 hash. That of a Go module is of no file.
+pub(crate) fn checksum(hash: &str) -> Option<(usize, String)> {
+    let hash = hash
+        .parse::<Sri>()
+        .ok()
+        .filter(|it| matches!(it.algorithm(), Algorithm::Sha256 | Algorithm::Sha512))?;
+    Some((hash.digest().len() * 8, HEXLOWER.encode(hash.digest())))
+}
+
+/// Removes the fields that are `null` or empty, which the formats' schemas refuse.
+pub(crate) fn pruned(mut object: serde_json::Value) -> serde_json::Value {
+    if let Some(fields) = object.as_object_mut() {
+        fields
+            .retain(|_, it| !it.is_null() && it != "" && !it.as_array().is_some_and(Vec::is_empty));
+    }
+    object
+}
