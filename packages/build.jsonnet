@@ -40,6 +40,7 @@ local assize = import 'assize.libsonnet';
     cc+:: set.layer,
   },
 
+  sources:: (import 'sources/sources.libsonnet')(assize, $),
   fast:: (import 'fast/fast.libsonnet')(assize, $),
   wasm:: (import 'wasm/wasm.libsonnet')(assize, $),
 
@@ -51,6 +52,8 @@ local assize = import 'assize.libsonnet';
 
   catalogue:: (import 'catalogue.libsonnet')($),
   packageIndex:: (import 'index.libsonnet')($),
+  // For `assize info`, if the evaluation of a package needs builds. `.ci/prove` records them.
+  packageContents:: import 'contents.json',
   'hello-rust':: (import 'hello-rust/hello-rust.libsonnet')(assize, $),
   local modules = (import 'hello-modules/hello-modules.libsonnet')(assize, $),
   'hello-modules':: modules.all,

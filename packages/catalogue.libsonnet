@@ -38,6 +38,7 @@ function(packages)
       "The licence covers a project's own code and the files that it bundles. It omits public-domain files,",
       'and LGPL files in GPL programs. **Dependencies have their own licences:** other packages, the C',
       'library, interpreters, the entries of lock files, and libraries inside prebuilt modules.',
+      '`assize info NAME` lists those that are known.',
       '',
       '## Built from source',
       '',

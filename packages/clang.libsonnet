@@ -12,10 +12,13 @@ function(assize, stage0, tools)
     updates:: 'npm:@yowasp/clang',
     prebuilt:: 'The code is compiled by YoWASP',
   };
+  local llvm(name) =
+    { name: name, version: release.version, license: release.license, purl: 'pkg:generic/%s@%s' % [name, self.version] };
   {
     clang: release {
       name:: 'clang',
       description:: 'Compiles and links C and C++ for WebAssembly',
+      billOfMaterials:: { isComplete: true, components: [llvm('clang')] },
       build:: tools.unpack({ name: 'clang', archive: archive, strip: 2, only: ['llvm.core.wasm'] }),
     },
 
@@ -23,6 +26,9 @@ function(assize, stage0, tools)
       name:: 'wasi-sysroot',
       license+:: ' AND BSD-2-Clause AND MIT',
       description:: 'Headers and libraries of C and C++ for wasm32-wasip1',
+      // The download does not name the commit of the C library.
+      local libc = { name: 'wasi-libc', purl: 'pkg:generic/wasi-libc', license: 'MIT AND BSD-2-Clause AND CC0-1.0' },
+      billOfMaterials:: { isComplete: true, components: [libc, llvm('llvm-runtimes')] },
       build:: assize.derivation({
         name: 'wasi-sysroot',
         inputs: { unpack: stage0.unpack, archive: archive },

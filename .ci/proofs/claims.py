@@ -10,7 +10,7 @@ from pathlib import Path
 ROOT = Path(__file__).resolve().parents[2]
 CACHE = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache", "assize-tests")
 # Proofs write these files, so they are no inputs.
-RECORDS = ["tests/proved.txt", "packages/costs.json"]
+RECORDS = ["tests/proved.txt", "packages/costs.json", "packages/contents.json"]
 
 
 class Failure(Exception):

@@ -13,6 +13,7 @@ from claims import CACHE, ROOT, Failure
 # One line for each build. Builds are spread over many runs, and packages share them.
 MEASURED = CACHE / "measured.jsonl"
 COSTS = ROOT / "packages/costs.json"
+CONTENTS = ROOT / "packages/contents.json"
 
 
 @dataclass
@@ -29,7 +30,7 @@ class Store:
             (work / "assize").mkdir()
             (work / "assize/config.jsonnet").write_text("{ baselineCompiler: false, share: [], attest: false }")
             env = {"ASSIZE_HOME": str(self.home), "ASSIZE_CACHE": str(self.cache), "XDG_CONFIG_HOME": name}
-            command = ["assize", "--json", *arguments, "-f", "packages"]
+            command = ["assize", "--json", *arguments, *([] if "-f" in arguments else ["-f", "packages"])]
             try:
                 with (work / "out").open("wb") as out, (work / "err").open("wb") as err:
                     code = process.run(command, self.deadline, env, stdout=out, stderr=err)
@@ -50,11 +51,26 @@ class Store:
     def build(self, name: str) -> tuple[str, str, float]:
         """Builds a package with its check. Returns the hashes of its inputs and of its output, and the CPU time."""
         outputs = self.assize("build", "--all", name)
+        self.record_contents(name)
         own = self.usage(outputs[0]["attribute"])
         if None not in own.values():
             save_cost(name, [it for it in own.values() if it], outputs[0]["size"])
         used = own | {action: it for output in outputs[1:] for action, it in self.usage(output["attribute"]).items()}
-        return hash_derivations(outputs), outputs[0]["nar"], sum(it["cpuSeconds"] for it in used.values() if it)
+        seconds = sum(it["cpuSeconds"] for it in used.values() if it)
+        # Builds outside a proof have no measurement.
+        if None in used.values():
+            seconds = max(seconds, estimate(name) or 0)
+        return hash_derivations(outputs), outputs[0]["nar"], seconds
+
+    def record_contents(self, name: str) -> None:
+        """Updates what `assize info` shows without an evaluation. Versions would be outdated too soon."""
+        if "." in name:
+            return
+        found = self.assize("info", name)["contents"]
+        if not found or not found["components"]:
+            return
+        row = {field: it for field, it in found.items() if it} | {"components": {it: [] for it in found["components"]}}
+        write_rows(CONTENTS, json.loads(CONTENTS.read_text()) | {name: row})
 
     def usage(self, attribute: str) -> dict[str, dict[str, Any] | None]:
         """Returns the measurement, if there is one, of each build that a package needs."""
@@ -90,7 +106,14 @@ def save_cost(name: str, used: list[dict[str, Any]], size: int) -> None:
         return
     costs[name] = {"builds": len(used), "cpuSeconds": round(cpu, 1), "memoryMiB": memory >> 20,
                    "sizeMiB": round(size / 2**20, 1)}
-    COSTS.write_text("{\n" + ",\n".join(f'  "{it}": {json.dumps(costs[it])}' for it in sorted(costs)) + "\n}\n")
+    write_rows(COSTS, costs)
+
+
+def write_rows(path: Path, rows: dict[str, Any]) -> None:
+    text = "{\n" + ",\n".join(f'  "{it}": {json.dumps(rows[it])}' for it in sorted(rows)) + "\n}\n"
+    # A new time would make Cargo compile Assize again.
+    if text != path.read_text():
+        path.write_text(text)
 
 
 def estimate(name: str) -> float | None:

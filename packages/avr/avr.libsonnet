@@ -14,15 +14,14 @@ function(assize, packages) assize.package {
   updates:: 'debian:gcc-14',
   src:: tools.unpack({
     name: 'gcc-source',
-    archive: tools.unpack({
+    archive: packages.sources.unpack({
       name: 'gcc-archive',
-      archive: assize.fetch({
+      license: this.license,
+      archive: {
         debian: 'gcc-14/gcc-14_14.2.0.orig.tar.gz',
         hash: 'sha256:e162a5ef3f0077ecae598c6556908d2ab80841532df3398072a96a6df6e6aa29',
-      }),
-      strip: 1,
-      only: ['gcc-*'],
-    }),
+      },
+    }, ['gcc-*']),
     file: 'gcc-%s-dfsg.tar.xz' % this.version,
     strip: 1,
     only: ['gcc/*', 'gcc/*/*.def', 'gcc/config/*', 'libgcc/*', '!**/ChangeLog*', '!**/po/*'] +

@@ -54,7 +54,7 @@ function(assize, packages, libiberty)
   local tree = unix.library {
     name:: 'binutils',
     archive:: {
-      debian: 'binutils/binutils_%s.orig.tar.xz' % version,
+      debian: 'binutils/binutils_2.44.orig.tar.xz',
       hash: 'sha256:c41a0272424f41bb01bf828e7ffef1b2d59d1788064fd6b5f1d971717e9320b8',
     },
     only:: unix.paths('%s/*.c', 'bfd binutils gas ld libsframe') + ['**/*.h', 'include/**/*.def', '!**/testsuite/**'] +

@@ -3,6 +3,7 @@ function(assize, packages)
   local unix = packages.unix;
   local parser = unix.library {
     name:: 'btor2parser',
+    license:: 'MIT',
     archive:: {
       crate: 'btor2tools-sys@1.1.0',
       hash: 'sha256:da139acf704049c4b5f9be333fa78675bd213bfafba1ba780f777ddf589e285f',
@@ -51,15 +52,16 @@ function(assize, packages)
     license:: 'MIT',
     homepage:: 'https://boolector.github.io/',
     updates:: 'crate:boolector-sys',
+    sourceComponent:: packages.sources.github('Boolector/boolector'),
     archive:: {
       crate: 'boolector-sys@0.7.2',
       hash: 'sha256:17f0c2f69c37174fb92110f2949c79ad87f6ab48bf45e2e3220b669c10698093',
     },
-    src:: packages.tools.unpack({
+    src:: packages.sources.of(this, packages.tools.unpack({
       name: 'boolector-source',
       archive: assize.fetch(this.archive),
       strip: 2,
-    }),
+    })),
     config:: {
       'src/btorconfig.h':
         { [name]: '""' for name in unix.paths('BTOR_%s', 'CC CFLAGS COMPILED GIT_ID OS RELEASED') } +

@@ -10,25 +10,13 @@ function(assize, packages) packages.sh.program {
   homepage:: 'https://curl.se/',
   updates:: 'debian:curl',
   archive:: {
-    debian: 'curl/curl_%s.orig.tar.gz' % this.version,
+    debian: 'curl/curl_8.14.1.orig.tar.gz',
     hash: 'sha256:6766ada7101d292b42b8b15681120acd68effa4a9660935853cf6d61f0d984d4',
   },
-  fixes:: {
-    debian: 'curl/curl_%s-2+deb13u7.debian.tar.xz' % this.version,
-    hash: 'sha256:e0f627ee2b9ae61078b2835edc25c8b94a0b57e180a1bc72dd8636ef260c370b',
-  },
-  // Applies the whole series, except for the patches that adapt the build to Debian.
-  local upstream = super.src,
-  src:: packages.sh.run({
-    name: 'curl-fixed',
-    inputs: { files: tools.files, src: upstream, debian: tools.unpack({ name: 'curl-debian', archive: assize.fetch(this.fixes), strip: 1 }) },
-    script: |||
-      cp -R /in/src/. /out
-      /in/files patch /out $(sed -E '/^(#|$|ZZZ|build-|11_omit)/d; s,^,/in/debian/patches/,' /in/debian/patches/series)
-    |||,
-  }),
+  fixes:: { [it]: packages.sources.revisions.curl[it] for it in ['debian', 'hash'] },
+  debianRevision:: packages.sources.revisions.curl + this.fixes,
   // A directory with cacert.pem. This copy of the list is more recent than Debian's.
-  certificates:: tools.unpack({
+  certificates:: packages.sources.describe(tools.unpack({
     name: 'root-certificates',
     archive: assize.fetch({
       pypi: 'certifi==2026.10.19.post1',
@@ -36,7 +24,7 @@ function(assize, packages) packages.sh.program {
     }),
     strip: 1,
     only: ['cacert.pem'],
-  }),
+  }), { license: 'MPL-2.0' }),
 
   sockets:: true,
   access:: {

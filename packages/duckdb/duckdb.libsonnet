@@ -13,17 +13,32 @@ function(assize, packages) assize.package {
   license:: 'MIT AND Apache-2.0 AND BSD-2-Clause AND BSD-3-Clause AND BSL-1.0 AND PostgreSQL AND Zlib',
   homepage:: 'https://duckdb.org/',
   updates:: 'pypi:duckdb',
+  sourceComponent:: {
+    gaps: ['its copies of other libraries get fixes only with a new release'],
+    bundled: [
+      { name: name, license: it.key }
+      for it in std.objectKeysValues({
+        'Apache-2.0': 'fastpforlib mbedtls parquet tdigest thrift',
+        'BSD-2-Clause': 'concurrentqueue lz4',
+        'BSD-3-Clause': 'hyperloglog libpg_query re2 snappy zstd',
+        'BSL-1.0': 'ska_sort',
+        MIT: 'brotli fast_float fmt fsst jaro_winkler miniz pcg skiplist utf8proc vergesort yyjson',
+        Zlib: 'pdqsort',
+      })
+      for name in packages.unix.words(it.value)
+    ],
+  },
   archive:: {
     pypi: 'duckdb@1.4.5',
     file: 'duckdb-1.4.5.tar.gz',
     hash: 'sha256:783779bde612172b06c250b5f34f7fc29471833545f2894aadedbffbbcc49013',
   },
-  src:: tools.unpack({
+  src:: packages.sources.of(this, tools.unpack({
     name: 'duckdb-source',
     archive: assize.fetch(this.archive),
     strip: 3,
     only: ['src/**', 'third_party/**', 'extension/core_functions/**', 'extension/json/**', 'extension/parquet/**'],
-  }),
+  })),
   patches:: [assize.source('wasi.patch')],
 
   // The files that are patched or get more flags. They form one small unit, so that a change compiles little.

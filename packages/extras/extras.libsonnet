@@ -54,7 +54,7 @@ local extraFiles(packages, row, package, original) =
     inputs: { archive: assize.fetch(release.archive), files: packages.tools.files, unpack: packages.stage0.unpack },
     steps: (if 'inner' in row then [unpack(['/in/archive', '/tmp', '--strip', '1', '--only', expand(row.inner)])] else []) +
            if isOriginal then strictSteps else lenientSteps,
-  });
+  }) { billOfMaterials:: { isComplete: true } };
 
 local withExtras(packages, attribute) = {
   local this = self,

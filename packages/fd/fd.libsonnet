@@ -9,7 +9,7 @@ function(assize, packages) (import '../rust/crate.libsonnet')(assize, packages) 
   access+:: { config: ['.fdignore', '.git', '.gitignore', '.ignore'] },
   crate:: 'fd-find',
   hash:: 'sha256:f35becce49c551724fd26d9824ec01d6578868cecbcc4e3d060658f9f8ad1e4d',
-  patches:: [assize.source('wasi.patch')],
+  patches:: [assize.source('lock.patch'), assize.source('wasi.patch')],
   substitutions+:: {
     'src/filetypes.rs': [
       ['use faccess::PathExt;', 'unsafe extern "C" { fn access(path: *const u8, wanted: i32) -> i32; }'],

@@ -17,7 +17,7 @@ function(assize, packages)
     flags:: ['-DTLF_FONTS', '-DDEFAULTFONTDIR="/usr/share/figlet"', '-DDEFAULTFONTFILE="standard"'],
     data:: {
       '/usr/share/figlet':
-        packages.tools.unpack({ name: 'figlet-fonts', archive: assize.fetch(this.archive), strip: 2, only: ['*.fl?'] }),
+        packages.sources.unpack(this, ['*.fl?'], inside='fonts'),
     },
     check:: self.test([
       self.run([], stdin='/in/src/tests/input.txt', stdout='/out/text'),

@@ -28,7 +28,7 @@ function(assize, packages)
     flags:: ['-DHAVE_CONFIG_H'],
 
     // The inputs and steps that translate the file `from` to the file `to`.
-    inputs:: { flex: this { cc+:: packages.frozen.layer }, m4: packages.frozen.m4 },
+    inputs:: { flex: assize.asTool(this { cc+:: packages.frozen.layer }), m4: assize.asTool(packages.frozen.m4) },
     steps(from, to, flags=[]):: [
       unix.step('flex', ['--preproc=0', '--noline', '--stdout'] + flags + [from], stdout='/tmp/scanner.m4'),
       unix.step('m4', ['-P', '/tmp/scanner.m4'], stdout=to),

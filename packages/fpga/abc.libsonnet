@@ -2,12 +2,12 @@
 function(assize, packages, archive)
   local tools = packages.tools;
   local cc = packages.cc { cflags:: ['-Os'] };
-  local src = tools.unpack({
+  local src = packages.sources.describe(tools.unpack({
     name: 'abc-source',
     archive: assize.fetch(archive),
     strip: 1,
     only: ['Makefile', 'src/**', '!src/misc/zlib/**'],
-  });
+  }), { name: 'abc', purl: 'pkg:generic/abc' });
   // Yosys needs zlib too, so the copy in ABC is replaced.
   local zlib = tools.write({
     name: 'abc-zlib',

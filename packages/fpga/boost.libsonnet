@@ -9,15 +9,13 @@ function(assize, packages)
     program_options property_tree range regex smart_ptr static_assert throw_exception tokenizer tuple type_index
     type_traits utility
   |||);
-  local src = tools.unpack({
-    name: 'boost-source',
-    archive: assize.fetch({
+  local src = packages.sources.unpack({
+    name: 'boost',
+    archive: {
       debian: 'boost1.83/boost1.83_1.83.0.orig.tar.xz',
       hash: 'sha256:404df4b4072fc7f2d4483d4fc2d61ff6f554dd80c9a812652684d5952e881c91',
-    }),
-    strip: 2,
-    only: [it + '/**' for it in headers + ['program_options/src']],
-  });
+    },
+  }, [it + '/**' for it in headers + ['program_options/src']], inside='libs');
   // In Debian's archive, each library has its own directory of headers.
   local include = assize.derivation({
     name: 'boost-headers',

@@ -14,12 +14,7 @@ function(assize, packages) assize.package {
     hash: 'sha256:d560fd0a5ca6d1f257339e72870b7814f643a6d5aaafe7e65305ae556bda0ff3',
   },
   programs:: ['icepack', 'icebram', 'icemulti', 'icepll'],
-  src:: tools.unpack({
-    name: 'icestorm-source',
-    archive: assize.fetch(this.archive),
-    strip: 1,
-    only: ['%s/*.cc' % it for it in this.programs],
-  }),
+  src:: packages.sources.unpack(this, ['%s/*.cc' % it for it in this.programs]),
   local tree = tools.tree({ name: 'icestorm-patched', src: this.src, patches: this.patches }),
   build:: cc.bundle({
     name: this.name,

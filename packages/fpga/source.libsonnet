@@ -14,25 +14,18 @@ function(assize, packages) {
     debian: 'yosys/yosys_0.66.orig.tar.gz',
     hash: 'sha256:096981d3cfd09a48cdd7cd52dd6135323477f9fb6b3bdcb09d4c7d8f1f324c99',
   },
-  src:: tools.unpack({
-    name: 'yosys-source',
-    archive: assize.fetch(this.archive),
-    strip: 1,
-    only: unix.paths('%s/**', 'backends frontends kernel libs passes techlibs'),
-  }),
+  src:: packages.sources.unpack(this, unix.paths('%s/**', 'backends frontends kernel libs passes techlibs')),
   abc:: (import 'abc.libsonnet')(assize, packages, {
     debian: 'yosys/yosys_0.66.orig-abc.tar.gz',
     hash: 'sha256:3a8bb2df3e08d2e91e76874d5722dad9a6b6bca202ef231c255caabd5fcecd68',
   }),
-  local cxxopts = tools.unpack({
-    name: 'cxxopts-source',
-    archive: assize.fetch({
+  local cxxopts = packages.sources.unpack({
+    name: 'cxxopts',
+    archive: {
       debian: 'cxxopts/cxxopts_3.3.1.orig.tar.gz',
       hash: 'sha256:e83776f9d2c52a17b9be88b508c581f2fe74240962854ec1fcb97213948a40ad',
-    }),
-    strip: 2,
-    only: ['cxxopts.hpp'],
-  }),
+    },
+  }, ['cxxopts.hpp'], inside='include'),
 
   local verilog = '/out/frontends/verilog/verilog_',
   local generated = assize.derivation({

@@ -14,13 +14,8 @@ function(assize, packages) {
     debian: 'prjtrellis/prjtrellis_1.4.orig.tar.xz',
     hash: 'sha256:67eff0c5e64f63f3a0a3c643bb666085ddfea22f9a901f6171358148cbfcda3a',
   },
-  src:: tools.unpack({
-    name: 'trellis-source',
-    archive: assize.fetch(this.archive),
-    strip: 1,
-    only: ['libtrellis/**', 'timing/util/*.py', 'util/common/*.py'],
-  }),
-  database:: tools.unpack({
+  src:: packages.sources.unpack(this, ['libtrellis/**', 'timing/util/*.py', 'util/common/*.py']),
+  database:: packages.sources.describe(tools.unpack({
     name: 'trellis-database',
     archive: assize.fetch({
       debian: 'prjtrellis/prjtrellis_1.4.orig-database.tar.xz',
@@ -28,7 +23,7 @@ function(assize, packages) {
     }),
     strip: 1,
     only: ['devices.json', 'ECP5/**', 'MachXO2/**'],
-  }),
+  }), { purl: 'pkg:generic/prjtrellis-db@' + this.version, license: 'CC0-1.0' }),
 
   local bindings = 'libtrellis/src/PyTrellis.cpp',
   local tree = unix.library {

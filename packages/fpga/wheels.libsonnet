@@ -8,7 +8,7 @@ function(assize, packages) {
     machxo2: 'sha256-mjTl1Xg9JY5ZEzFEaaFwUYkNjsJ6tjtzjH6YNo27kuU=',
     nexus: 'sha256-U3ZE1KUNCKfRzqp7YP8gDI+DzAmYFPg25n6aDuHsiy4=',
   },
-  unpack(name, wheel, only, strip=1):: packages.tools.unpack({
+  unpack(name, wheel, only, strip=1):: packages.sources.describe(packages.tools.unpack({
     name: name + '-wheel',
     archive: assize.fetch({
       pypi: 'yowasp-nextpnr-%s@%s' % [wheel, release],
@@ -17,5 +17,5 @@ function(assize, packages) {
     }),
     strip: strip,
     only: only,
-  }),
+  }), { license: 'ISC' }),
 }

@@ -298,14 +298,9 @@ function(assize, packages)
 
       // The inputs and steps that translate the file `from` to the file `to`.
       inputs:: {
-        bison: this { cc+:: packages.frozen.layer },
-        m4: packages.frozen.m4,
-        skeletons: packages.tools.unpack({
-          name: 'bison-skeletons',
-          archive: assize.fetch(this.archive),
-          strip: 2,
-          only: ['m4sugar/*', 'skeletons/*'],
-        }),
+        bison: assize.asTool(this { cc+:: packages.frozen.layer }),
+        m4: assize.asTool(packages.frozen.m4),
+        skeletons: assize.asTool(packages.sources.unpack(this, ['m4sugar/*', 'skeletons/*'], inside='data')),
       },
       steps(from, to, flags=[])::
         local bison = unix.step('bison', flags + ['--no-lines', '-o', to, from]);

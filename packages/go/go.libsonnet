@@ -7,12 +7,11 @@ function(assize, packages)
   local toolNames = ['asm', 'compile', 'link', 'pack', 'plan'];
 
   local archive = {
-    debian: 'golang-1.24/golang-1.24_%s.orig.tar.gz' % version,
+    debian: 'golang-1.24/golang-1.24_1.24.4.orig.tar.gz',
     hash: 'sha256:5a86a83a31f9fa81490b8c5420ac384fd3d95a3e71fba665c7b3f95d1dfef2b4',
   };
-  local release = assize.fetch(archive);
   local upstream(name, only) =
-    tools.unpack({ name: name, archive: release, strip: 1, only: only + ['!**/testdata/**', '!**/*_test.go'] });
+    packages.sources.unpack({ name: name, archive: archive }, only + ['!**/testdata/**', '!**/*_test.go']);
 
   // A directory that has the module in `PATH@VERSION`.
   local fetchModule(module, patches) =

@@ -18,10 +18,6 @@ function(assize, packages) packages.unix.program {
     debian: 'graphviz/graphviz_2.42.4.orig.tar.bz2',
     hash: 'sha256:a1ca0c4273d96bbf32fbfcbb784c8da2e38da13e7d2bbf9b24fe94ae45e79c4c',
   },
-  src:: unix.withFixes(this.name, super.src, {
-    debian: 'graphviz/graphviz_2.42.4-3.debian.tar.xz',
-    hash: 'sha256:2416f1fc32aca3b3a74f5e178a2ed61ac7025d3c763aa382305077d63d7029db',
-  }, ['fix_out-of-bounds_write_on_invalid_label.patch', 'CVE-2023-46045.patch']),
   only:: [it + '/*' for it in libraries + ['awk', 'cmd/dot', 'graphs/directed']],
   config:: {
     'builddate.h': { BUILDDATE: '"0"' },

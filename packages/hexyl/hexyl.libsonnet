@@ -6,6 +6,7 @@ function(assize, packages) (import '../rust/crate.libsonnet')(assize, packages) 
   description:: 'Shows the bytes of a file in hexadecimal, with colours',
   license:: 'MIT OR Apache-2.0',
   homepage:: 'https://github.com/sharkdp/hexyl',
+  patches:: [assize.source('lock.patch')],
   hash:: 'sha256:e0df0c7b9afa020673c0942ae257a938b257d79e6395d8f1b8b45898f3391c5e',
   check:: packages.tools.expect({
     name: 'hexyl-check',

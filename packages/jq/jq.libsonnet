@@ -12,13 +12,19 @@ function(assize, packages) assize.package {
   license:: 'MIT AND BSD-2-Clause AND ICU AND dtoa',
   homepage:: 'https://jqlang.org/',
   updates:: 'pypi:jq',
+  sourceComponent:: packages.sources.github('jqlang/jq', 'jq-') {
+    bundled: [
+      packages.sources.github('kkos/oniguruma', 'v') { version: '6.9.10', license: 'BSD-2-Clause' },
+      { name: 'decNumber', version: '3.68', license: 'ICU' },
+    ],
+  },
   local release = 'jq-%s.tar.gz' % this.version,
   archive:: {
     pypi: 'jq@1.13.0',
     file: 'jq-1.13.0.tar.gz',
     hash: 'sha256-5ivd3qs7igpARYGnu28ejEzGCCKAhwAx90YHT0ysUsA=',
   },
-  src:: tools.unpack({
+  src:: packages.sources.of(this, tools.unpack({
     name: 'jq-release',
     archive: tools.unpack({
       name: 'jq-archive',
@@ -29,7 +35,7 @@ function(assize, packages) assize.package {
     file: release,
     strip: 1,
     only: ['src/**', 'vendor/**', 'tests/**'],
-  }),
+  })),
 
   local src = tools.tree({
     name: 'jq-source',

@@ -11,11 +11,12 @@ function(assize, packages) {
     local paths = [it for it in lock.closure(roots, ignoreScripts) if it != '' && !std.get(lock.entry(it), 'inBundle', false)];
     local input(i) = 'tarball%d' % i;
     local unpack(i, path) = { run: '/in/unpack', args: ['unpack', '/in/' + input(i), '/out/' + path, '--strip', '1'] };
+    local fetch(path) = packages.sources.describe(assize.fetch(lock.tarball(path, ignoreScripts)), lock.component(path));
     local indices = std.range(0, std.length(paths) - 1);
     assize.derivation({
       name: name + '-modules',
       inputs: { unpack: packages.stage0.unpack, files: tools.files } +
-              { [input(i)]: assize.fetch(lock.tarball(paths[i], ignoreScripts)) for i in indices },
+              { [input(i)]: fetch(paths[i]) for i in indices },
       steps: [{ run: '/in/files', args: ['files', 'mkdir', '/out/node_modules'] }] + std.mapWithIndex(unpack, paths),
     }),
 

@@ -56,6 +56,14 @@ function(lock)
         if std.member(seen, path) then seen else std.foldl(visit, required + usable, seen + [path]);
       std.sort(std.foldl(visit, roots, [])),
 
+    // Describes a package for bills of materials, with the packages inside its tarball.
+    local inBundles = [it for it in std.objectFields(all) if get(all[it], 'inBundle', false)],
+    local describe(path) = {
+      purl: 'pkg:npm/%s@%s' % [nameOf(path), get(all[path], 'version', '')],
+      license: if std.isString(get(all[path], 'license', null)) then all[path].license,
+    },
+    component(path):: describe(path) { bundled: [describe(it) for it in inBundles if std.startsWith(it, path + '/')] },
+
     // Returns the arguments of `assize.fetch` for a package. The install scripts of `ignoreScripts` are not needed.
     tarball(path, ignoreScripts=[])::
       local entry = all[path];

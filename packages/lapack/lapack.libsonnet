@@ -12,16 +12,15 @@ function(assize, packages)
     license:: 'BSD-3-Clause-Open-MPI',
     homepage:: 'https://www.netlib.org/lapack/',
     updates:: 'debian:lapack',
-    src:: tools.unpack({
-      name: 'lapack-source',
-      archive: assize.fetch({
-        debian: 'lapack/lapack_3.12.1.orig.tar.gz',
-        hash: 'sha256:2ca6407a001a474d4d4d35f3a61550156050c48016d949f0da0529c0aa052422',
-      }),
-      strip: 1,
-      only: unix.words('BLAS/SRC/* CBLAS/include/* CBLAS/src/* SRC/* SRC/DEPRECATED/*') +
-            unix.paths('INSTALL/%s.f', '?lamch ?roundup_lwork ilaver'),
-    }),
+    archive:: {
+      debian: 'lapack/lapack_3.12.1.orig.tar.gz',
+      hash: 'sha256:2ca6407a001a474d4d4d35f3a61550156050c48016d949f0da0529c0aa052422',
+    },
+    src:: packages.sources.unpack(
+      this,
+      unix.words('BLAS/SRC/* CBLAS/include/* CBLAS/src/* SRC/* SRC/DEPRECATED/*') +
+      unix.paths('INSTALL/%s.f', '?lamch ?roundup_lwork ilaver'),
+    ),
     local patched = tools.tree({ name: 'lapack-patched', src: this.src, patches: this.patches }),
 
     local translated = assize.derivation({

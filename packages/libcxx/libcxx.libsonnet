@@ -9,7 +9,8 @@ function(assize, packages) assize.package {
   license:: 'Apache-2.0 WITH LLVM-exception',
   homepage:: 'https://libcxx.llvm.org/',
   updates:: 'pypi:ziglang',
-  src:: packages.tools.unpack({
+  sourceComponent:: { purl: 'pkg:generic/libcxx@' + this.version },
+  src:: packages.sources.of(this, packages.tools.unpack({
     name: 'libcxx-source',
     archive: assize.fetch({
       pypi: 'ziglang@0.17.1',
@@ -18,7 +19,7 @@ function(assize, packages) assize.package {
     }),
     strip: 2,
     only: ['libcxx/src/**', 'libcxx/libc/**', 'libcxxabi/**', 'libunwind/**'],
-  }),
+  })),
   patches:: [assize.source('wasi.patch')],
 
   local src = packages.tools.tree({ name: 'libcxx-patched', src: this.src, patches: this.patches }),

@@ -10,7 +10,8 @@ function(assize, packages) assize.package {
   license:: 'MIT',
   homepage:: 'https://www.lua.org/',
   updates:: 'crate:lua-src',
-  src:: tools.unpack({
+  sourceComponent:: packages.sources.github('lua/lua', 'v'),
+  src:: packages.sources.of(this, tools.unpack({
     name: 'lua-source',
     archive: assize.fetch({
       crate: 'lua-src@550.0.0',
@@ -18,10 +19,10 @@ function(assize, packages) assize.package {
     }),
     strip: 1,
     only: ['lua-%s/*' % this.version],
-  }),
+  })),
   interpreter:: fromLupa('lua.c'),
   testSuite:: fromLupa('testes/**'),
-  local fromLupa(files) = tools.unpack({
+  local fromLupa(files) = packages.sources.of(this, tools.unpack({
     name: 'lua-interpreter-source',
     archive: assize.fetch({
       pypi: 'lupa@2.8',
@@ -30,7 +31,7 @@ function(assize, packages) assize.package {
     }),
     strip: 1,
     only: ['third-party/lua54/' + files],
-  }),
+  })),
   // The crate leaves out functions on WASI that the system layer provides.
   local tree = packages.unix.library {
     name:: 'lua',

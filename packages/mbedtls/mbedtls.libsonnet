@@ -7,13 +7,12 @@ function(assize, packages) packages.sh.library {
   license:: 'Apache-2.0 OR GPL-2.0-or-later',
   homepage:: 'https://www.trustedfirmware.org/projects/mbed-tls/',
   updates:: 'debian:mbedtls',
-  // Debian's security updates are new releases. Its patches concern only GCC and CMake.
   // The 3.6.6 of Debian 13 lacks security fixes, and refuses servers that use RSA-PSS with TLS 1.2.
   archive:: {
-    debian: 'mbedtls/mbedtls_%s.orig.tar.bz2' % this.version,
+    debian: 'mbedtls/mbedtls_3.6.7.orig.tar.bz2',
     hash: 'sha256:a7e8bcbec0e6f761b4af24f25677626b35f762f68eef79c08677a363212d11f6',
   },
-  src:: packages.tools.unpack({ name: 'mbedtls-source', archive: assize.fetch(this.archive), strip: 1, only: ['!tests/**'] }),
+  src:: packages.sources.unpack(this, ['!tests/**']),
   inputs:: { entropy: assize.source('entropy.c') },
   configurePhase:: |||
     sed -Ei '/^#define MBEDTLS_(NET|TIMING)_C/d; s,^//(#define MBEDTLS_(NO_PLATFORM_ENTROPY|ENTROPY_HARDWARE_ALT)),\1,' \

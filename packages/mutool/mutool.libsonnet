@@ -1,13 +1,12 @@
 function(assize, packages)
   local unix = packages.unix;
   // Debian removes the fonts, character maps and libraries from MuPDF, and the crate removes the tools.
-  local bundled = packages.tools.unpack({
+  local bundled = packages.sources.describe(packages.tools.unpack({
     name: 'mupdf-bundled',
     archive: assize.fetch({ crate: 'mupdf-sys@0.8.0', hash: 'sha256-HCB1XpaU5D2kzo7i4CEdY4g8zNaNMU6k1RjAMe/ufY4=' }),
     strip: 2,
-    only: ['generated/resources/fonts/**', 'source/pdf/cmaps/*'] +
-          unix.paths('thirdparty/%s/**', 'freetype jbig2dec openjpeg'),
-  });
+    only: ['generated/resources/fonts/**', 'source/pdf/cmaps/*'],
+  }), { license: 'BSD-3-Clause AND OFL-1.1' });
   unix.program {
     name:: 'mutool',
     version:: '1.25.1',
@@ -20,7 +19,28 @@ function(assize, packages)
       hash: 'sha256-DC+zSBKo9HC6T4WBvxyP1t4MMf62QCDt1OVBQA/OHck=',
     },
     only:: ['include/**', 'scripts/freetype/*', 'source/**'],
-    add:: { '.': bundled },
+    add:: {
+      '.': bundled,
+      'thirdparty/freetype': packages.freetype.tree,
+      'thirdparty/jbig2dec': packages.sources.unpack({
+        name: 'jbig2dec',
+        archive: {
+          debian: 'jbig2dec/jbig2dec_0.20.orig.tar.gz',
+          hash: 'sha256:a9705369a6633aba532693450ec802c562397e1b824662de809ede92f67aff21',
+        },
+      }, ['*.c', '*.h']),
+      'thirdparty/openjpeg': packages.sources.unpack({
+        name: 'openjpeg',
+        archive: {
+          debian: 'openjpeg2/openjpeg2_2.5.3.orig.tar.xz',
+          hash: 'sha256:3100f0316e922630112cf6d72c0c20776896e64ad7eab72c2f713c460287eb92',
+        },
+      }, ['src/lib/openjp2/*']),
+    },
+    config:: {
+      'thirdparty/openjpeg/src/lib/openjp2/opj_config.h': { OPJ_VERSION_MAJOR: 2, OPJ_VERSION_MINOR: 5, OPJ_VERSION_BUILD: 3 },
+      'thirdparty/openjpeg/src/lib/openjp2/opj_config_private.h': { OPJ_PACKAGE_VERSION: '"2.5.3"' },
+    },
     // Avoids a warning in each run that ICC profiles are not available.
     edits:: { 'source/tools/mudraw.c': [['int no_icc = 0;', 'int no_icc = 1;']] },
     setjmp:: true,

@@ -8,13 +8,15 @@ function(assize, packages) assize.package {
   license:: 'GPL-2.0-or-later',
   homepage:: 'https://pandoc.org/',
   updates:: 'npm:pandoc-wasm',
+  // The build applies none.
+  sourceComponent:: { patches: {} },
   prebuilt:: 'The module is compiled by the pandoc project',
-  src:: tools.unpack({
+  src:: packages.sources.of(this, tools.unpack({
     name: 'pandoc-npm',
     archive: assize.fetch({ npm: 'pandoc-wasm@1.1.0', hash: 'sha256-aTv3bCNlJUN4UAojcKWZXr61+Fkkh4Tqgn62h4eGFKI=' }),
     strip: 2,
     only: ['pandoc.wasm'],
-  }),
+  })),
   // Lua, which runs the filters, contains legacy exception instructions.
   build:: tools.command({ name: this.name, from: this.src, module: 'pandoc.wasm' }),
   check:: tools.expect({

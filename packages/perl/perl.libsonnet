@@ -17,14 +17,6 @@ function(assize, packages) packages.unix.program {
     debian: 'perl/perl_5.40.1.orig.tar.xz',
     hash: 'sha256:dfa20c2eef2b4af133525610bbb65dd13777ecf998c9c5b1ccf0d308e732ee3f',
   },
-  // Debian's other security patches concern threads and sockets, which this build lacks.
-  src:: unix.withFixes(this.name, super.src, {
-    debian: 'perl/perl_5.40.1-6+deb13u1.debian.tar.xz',
-    hash: 'sha256:5ee76db601d6f4638433ab9b0f5bd5cfb15b102a79d902ff282e762becb7e724',
-  }, unix.paths('fixes/CVE-%s.diff', |||
-    2024-56406 2026-8376-tests 2026-8376 2026-57432-1 2026-57432-2 2026-57433 2025-15649 2026-48959 2026-48961
-    2026-48962 2026-42496-1 2026-42496-2 2026-13221 2026-19487
-  |||)),
   setjmp:: true,
   // These functions exist and fail. `%Config` says that they are missing.
   flags:: ['-DHAS_FORK', '-DHAS_PIPE', '-DHAS_WAITPID', '-Dsetuid(id)=posix_no()', '-Dsetgid(id)=posix_no()'],

@@ -43,7 +43,7 @@ function(assize, packages) assize.package {
     local isProject = this.src != null,
     local requirement = this.package + if this.extras == [] then '' else '[%s]' % std.join(',', this.extras),
     local wheels = {
-      ['wheel-' + it.name]: assize.fetch(uv.wheel(it, this.pure))
+      ['wheel-' + it.name]: packages.sources.describe(assize.fetch(uv.wheel(it, this.pure)), { license: std.get(this.licenses, it.name) })
       for it in std.objectValues(uv.closure([requirement] + this.plugins, this.python.provides))
       if !isProject || it.name != root.name
     },
@@ -56,6 +56,8 @@ function(assize, packages) assize.package {
     plugins:: [],
     // These packages fall back to Python code if their extension modules are missing.
     pure:: ['markupsafe', 'pyyaml', 'watchdog'],
+    // A lock file has no licences.
+    licenses:: import 'licenses.json',
     src:: null,
     env:: {},
 

@@ -15,12 +15,12 @@ function(assize, packages) {
   libraries:: [],
 
   only:: [],
-  src:: tools.unpack({
+  src:: packages.sources.of(this, tools.unpack({
     name: this.name + '-source',
     archive: assize.fetch({ pypi: '%s@%s' % [this.name, this.version], file: stem + '.tar.gz', hash: this.hash }),
     strip: 1,
     only: this.only,
-  }),
+  })),
   // These fields change `src` into `tree`, as in `unix.library`.
   patches:: [],
   add:: {},

@@ -18,21 +18,11 @@ function(assize, packages) (import 'interpreter.libsonnet')(assize, packages) {
     debian: 'python3.13/python3.13_3.13.5.orig.tar.xz',
     hash: 'sha256:93e583f243454e6e9e4588ca2c2662206ad961659863277afcdb96801647d640',
   },
-  local release = tools.unpack({
-    name: 'python-source',
-    archive: assize.fetch(this.archive),
-    strip: 1,
-    only: ['LICENSE', 'Tools/freeze/flag.py'] +
-          unix.paths('%s/**', 'Doc Include Lib Misc Modules Objects Parser Programs Python'),
-  }),
-  src:: unix.withFixes('python', release, {
-    debian: 'python3.13/python3.13_3.13.5-2+deb13u5.debian.tar.xz',
-    hash: 'sha256:a51f456e654ce2c9b40cc1db8005e5041cdb0b2c3aa96ab0871c49fe95280366',
-  }, unix.paths('CVE-%s.patch', |||
-    2025-11468 2025-12084 2025-13462 2025-13836 2025-13837 2025-6069 2025-6075 2025-8194 2025-8291 2025-15282 2026-0672
-    2026-0865 2026-1299 2026-2297 2026-3446 2026-4224 2026-3644 2026-4519 2026-6019 2026-6019-2 2026-6100 2026-1502
-    2026-3276 2026-7774 2026-8328 2026-9669 2026-6879 2026-0864 2026-4360 2026-11940 2026-11972
-  |||) + ['dict-use-after-free.patch', 'traverse-managed-dicts.patch']),
+  src:: packages.sources.unpack(
+    this,
+    ['LICENSE', 'Tools/freeze/flag.py', '!Modules/expat/**'] +
+    unix.paths('%s/**', 'Doc Include Lib Misc Modules Objects Parser Programs Python'),
+  ),
   // More extension modules. Maps their full names to `{ src, files }`, as in `cc.units`, or to results of `isolate`.
   extensions:: {},
   // The compiler of these modules, and the libraries that they need.
@@ -104,7 +94,6 @@ function(assize, packages) (import 'interpreter.libsonnet')(assize, packages) {
     _sha2+: ['_hacl/*'],
     _sqlite3: ['_sqlite/*'],
     _sre: ['_sre/sre'],
-    pyexpat+: unix.paths('expat/xml%s', 'parse role tok'),
   },
   local last(name) = std.reverse(std.split(name, '.'))[0],
   local each(format) = std.join('', [
@@ -139,7 +128,7 @@ function(assize, packages) (import 'interpreter.libsonnet')(assize, packages) {
       ],
     },
   }.tree,
-  local libraries = [packages.zlib, packages.libbz2, packages.liblzma, packages.sqlite.engine],
+  local libraries = [packages.zlib, packages.libbz2, packages.liblzma, packages.sqlite.engine, packages.expat],
   local units(files, flags=['-DPy_BUILD_CORE'], src=tree, more={}) = cc { posix:: true }.units({
     name: this.name,
     src: src,
@@ -157,7 +146,7 @@ function(assize, packages) (import 'interpreter.libsonnet')(assize, packages) {
     ['-DPy_BUILD_CORE_BUILTIN', '-DCONFIG_32', '-DANSI'],
     more={
       exclude: ['**/bench*.c'],
-      include+: unix.paths('Modules/%s', '_decimal/libmpdec _hacl/include expat'),
+      include+: unix.paths('Modules/%s', '_decimal/libmpdec _hacl/include'),
       dependencies: libraries,
     },
   ),

@@ -8,16 +8,17 @@ function(assize, packages) assize.package {
   license:: 'MIT AND Unicode-3.0',
   homepage:: 'https://quickjs-ng.github.io/quickjs/',
   updates:: 'crate:rquickjs-sys',
+  sourceComponent:: packages.sources.github('quickjs-ng/quickjs', 'v'),
   archive:: {
     crate: 'rquickjs-sys@0.15.0',
     hash: 'sha256-oCBNjYV2TD5SxYdkqRz82WLU8+63y6bzf1cOhtTDqUA=',
   },
-  src:: packages.tools.unpack({
+  src:: packages.sources.of(this, packages.tools.unpack({
     name: 'quickjs-source',
     archive: assize.fetch(this.archive),
     strip: 2,
     only: ['*.c', '*.h', 'gen/*.c', 'tests/*.js'],
-  }),
+  })),
   flags:: ['-std=c11', '-D_GNU_SOURCE', '-DNDEBUG', '-DQUICKJS_NG_BUILD'],
   build:: cc.program({
     name: this.name,

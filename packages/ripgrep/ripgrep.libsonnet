@@ -9,12 +9,13 @@ function(assize, packages) assize.package {
   homepage:: 'https://github.com/BurntSushi/ripgrep',
   access+:: { config: ['.git', '.gitignore', '.ignore', '.rgignore'] },
   updates:: 'crate:ripgrep',
+  sourceComponent:: { name: 'ripgrep' },
   archive:: { crate: 'ripgrep@15.2.0', hash: 'sha256-owdQttB0O/3SZW67r0VVqieMQxRLhLw4m8v6OZSF7HE=' },
-  src:: tools.unpack({
+  src:: packages.sources.of(this, tools.unpack({
     name: 'ripgrep-source',
     archive: assize.fetch(this.archive),
     strip: 1,
-  }),
+  })),
   build:: packages.rust { rules:: 1, rustflags+:: this.flags }.program({
     name: 'rg',
     src: tools.tree({ name: 'ripgrep-patched', src: this.src, patches: [assize.source('stdin.patch')] + this.patches }),

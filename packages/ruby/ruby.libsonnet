@@ -9,24 +9,15 @@ function(assize, packages) packages.unix.program {
   local series = std.join('.', std.split(this.version, '.')[:2]) + '.0',
 
   name:: 'ruby',
-  version:: '3.3.8',
+  version:: '3.3.14',
   description:: 'Runs Ruby scripts',
   license:: '(Ruby OR BSD-2-Clause) AND BSD-3-Clause AND MIT AND Zlib',
   homepage:: 'https://www.ruby-lang.org/',
   updates:: 'debian:ruby3.3',
   archive:: {
-    debian: 'ruby3.3/ruby3.3_3.3.8.orig.tar.xz',
-    hash: 'sha256:e2e1233ad275b7623a05edf23a01192626d1da454bdfe353a28a87acd8ef015c',
+    debian: 'ruby3.3/ruby3.3_3.3.14.orig.tar.xz',
+    hash: 'sha256:27c76c0c2fc402f0a7f0101fe5912a876684cd58210bfb10865f7b84741f063d',
   },
-  local release = tools.unpack({
-    name: 'ruby-source',
-    archive: assize.fetch(this.archive),
-    strip: 1,
-  }),
-  src:: unix.withFixes('ruby', release, {
-    debian: 'ruby3.3/ruby3.3_3.3.8-2.debian.tar.xz',
-    hash: 'sha256:699ea461ba5cbab06e49b1df3f499da53f7a4b64be6b12b5fef33cd27413c1f8',
-  }, unix.paths('CVE-2025-27221_%s.patch', '1 2')),
 
   local libyaml = unix.library {
     name:: 'libyaml',

@@ -9,7 +9,7 @@ function(assize, packages) (import '../rust/crate.libsonnet')(assize, packages) 
   homepage:: 'https://docs.astral.sh/ruff/',
   access+:: { config: ['.git', '.gitignore', '.ignore', '.ruff.toml', 'pyproject.toml', 'ruff.toml'] },
   hash:: 'sha256:da297e3a47c667af3d01f39dde510ebd5cb1952ccff5d72ab141c319cc9efc0f',
-  patches:: [assize.source('wasi.patch')],
+  patches:: [assize.source('lock.patch'), assize.source('wasi.patch')],
   // Large crates that run once or rarely. Optimizing them would add minutes to the build.
   unoptimized:: [
     'clap_builder',

@@ -19,12 +19,13 @@ function(assize, packages) assize.package {
   // Otherwise, an installed program that makes paths absolute would take `../a` for `a`.
   access:: { env: ['PWD'] },
   updates:: 'crate:' + this.crate,
+  sourceComponent:: { name: this.crate },
   archive:: { crate: '%s@%s' % [this.crate, this.version], hash: this.hash },
-  src:: tools.unpack({
+  src:: packages.sources.of(this, tools.unpack({
     name: this.crate + '-source',
     archive: assize.fetch(this.archive),
     strip: 1,
-  }),
+  })),
   local patches = { ['patch%02d' % i]: this.patches[i] for i in std.range(0, std.length(this.patches) - 1) },
   local substitute(file) = files(
     ['substitute', '--in', '/out/' + file, '--out', '/out/' + file] +

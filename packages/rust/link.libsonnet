@@ -21,7 +21,7 @@ function(assize, packages, rust)
       name: 'rust-std-bitcode',
       tool: converter,
       program: 'bitcode.wasm',
-      inputs: { std: official, clang: rust.cc.clang },
+      inputs: { std: official, clang: rust.toolchain.clang },
       args: ['/in/std/' + directory, '/out/' + directory, triple] +
             [if isNarrowed then 'mvp' else 'generic', if plan.debug then 'debug' else 'strip'],
     });

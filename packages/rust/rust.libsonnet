@@ -1,6 +1,17 @@
 // The Rust compiler and its standard library. README.md explains where they come from.
 function(assize, cc, tools, wasip2=error 'rust: the target wasm32-wasip2 needs `packages.wasip2`')
-  local pinned(name) = assize.fetch({ name: name } + (import 'files.json')[name]);
+  local pinned(name) = assize.fetch({ name: name } + (import 'files.json')[name]) {
+    local license = 'MIT OR Apache-2.0',
+    local libc = { purl: 'pkg:generic/wasi-libc', license: 'MIT AND BSD-2-Clause AND CC0-1.0' },
+    local hasLibc = std.member(['rust-std-1.95.0.tar', 'rust-std-wasip2-1.95.0.tar'], name),
+    billOfMaterials:: {
+      isComplete: true,
+      components: [
+        if std.startsWith(name, 'rustc') then { purl: 'pkg:generic/rustc@1.95.0', license: license }
+        else { name: 'rust-std', purl: 'pkg:github/rust-lang/rust@1.95.0', license: license, bundled: if hasLibc then [libc] else [] },
+      ],
+    },
+  };
   local library = tools.unpack({ name: 'rust-std-source', archive: pinned('rust-std-src-1.95.0.tar') });
   local files(args) = { run: '/in/files', args: ['files'] + args };
   local libraries = 'lib/rustlib/wasm32-wasip1/lib';
@@ -34,7 +45,7 @@ function(assize, cc, tools, wasip2=error 'rust: the target wasm32-wasip2 needs `
     version:: '1.95.0',
 
     // runtime/programs.rs runs clang with these headers.
-    scriptInputs:: { sysroot: rust.cc.sysroot },
+    scriptInputs:: { sysroot: assize.asTool(rust.cc.sysroot) },
     scriptSettings:: ['WASI_SYSROOT=/in/sysroot'],
 
     runtime:: assize.derivation({

@@ -50,9 +50,9 @@ function(assize, packages)
     },
 
     inputs:: numbered('headers', headers) + numbered('library', archives) + numbered('object', cc.commonObjects) + {
-      clang: cc.clang,
+      clang: assize.asTool(cc.clang),
       sysroot: cc.sysroot,
-      make: packages.sh.make,
+      make: assize.asTool(packages.sh.make),
       cc: assize.derivation({
         name: 'cc',
         inputs: { files: packages.tools.files, driver: assize.source('compiler/cc.sh') },

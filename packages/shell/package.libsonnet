@@ -30,7 +30,7 @@ function(assize, packages)
     local this = self,
 
     archive:: error 'package `%s`: set `src` or `archive`' % this.name,
-    src:: tools.unpack({ name: this.name + '-source', archive: assize.fetch(this.archive), strip: 1 }),
+    src:: packages.sources.unpack(this),
     dependencies:: [],
     sockets:: std.any([std.get(it, 'sockets', false) for it in this.dependencies]),
     local target = if this.sockets then packages.wasip2 else { compiler: {}, env: {}, finishPhase: '' },
@@ -61,7 +61,7 @@ function(assize, packages)
         [if this.patches != [] then 'unpatched']: this.src,
         phase: assize.source('phases.sh'),
         [if this.dependencies != [] then 'pc']: pkgConfig(this.dependencies),
-        [if this.dependencies != [] then 'pkgconf']: packages.frozen.sh.pkgconf,
+        [if this.dependencies != [] then 'pkgconf']: assize.asTool(packages.frozen.sh.pkgconf),
       } + this.inputs,
       // The sources keep one time, so that make regenerates only what depends on a patch.
       steps: [shell.step('cp -a /in/src/. .' + if this.patches == [] then '' else '; /in/phase touch_patched')] + [

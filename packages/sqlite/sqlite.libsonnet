@@ -3,17 +3,19 @@ function(assize, packages) assize.package {
   local this = self,
   local cc = packages.cc { posix:: true },
   name:: 'sqlite',
-  version:: '3.49.1',
+  version:: '3.54.1',
   description:: 'Runs SQL on SQLite databases, with JSON and full-text search',
   license:: 'blessing',
   homepage:: 'https://sqlite.org/',
   updates:: 'crate:sqlite3-src',
-  src:: packages.tools.unpack({
+  sourceComponent:: packages.sources.github('sqlite/sqlite', 'version-'),
+  archive:: { crate: 'sqlite3-src@0.7.2', hash: 'sha256-OVg6EYAozPPf/TeIud4TnbIHBGuKpSeI5wbrlxgweJI=' },
+  src:: packages.sources.of(this, packages.tools.unpack({
     name: 'sqlite-source',
-    archive: assize.fetch({ crate: 'sqlite3-src@0.7.1', hash: 'sha256-Jzm6xOHKZSc5FpgWexOSMy0AEjyfwR7KFjESkdtoKfM=' }),
+    archive: assize.fetch(this.archive),
     strip: 2,
     only: ['*.c', '*.h'],
-  }),
+  })),
   patches:: [assize.source('home.patch')],
   flags:: [
     '-DSQLITE_ENABLE_FTS5', '-DSQLITE_ENABLE_MATH_FUNCTIONS', '-DSQLITE_ENABLE_RTREE', '-DHAVE_READLINK',
@@ -58,10 +60,11 @@ function(assize, packages) assize.package {
       insert into notes values ('wasm runs everywhere'), ('builds are deterministic');
       .open /build/notes.db
       select 'found', highlight(notes, 0, '[', ']') from notes where notes match 'determ*';
+      select 'version', sqlite_version(), '';
       .mode json
-      select sum(value) as sum, sqrt(16) as root from json_each('[1, 2, 39]');
+      select sum(value) as sum, sqrt(6.25) as root from json_each('[1, 2, 39]');
       pragma integrity_check;
     |||,
-    contains: ['found|builds are [deterministic]', '{"sum":42,"root":4.0}', '{"integrity_check":"ok"}'],
+    contains: ['version|%s|' % this.version, 'found|builds are [deterministic]', '{"sum":42,"root":2.5}', '{"integrity_check":"ok"}'],
   }),
 }

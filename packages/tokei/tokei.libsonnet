@@ -8,7 +8,7 @@ function(assize, packages) (import '../rust/crate.libsonnet')(assize, packages) 
   homepage:: 'https://github.com/XAMPPRocky/tokei',
   access+:: { config: ['.git', '.gitignore', '.ignore', '.tokeignore'] },
   hash:: 'sha256:cee2d8d958bbbe166867f95c85eb95ce0c67cdf6377ef8cd3186ce843c3f752c',
-  patches:: [assize.source('tera.patch')],
+  patches:: [assize.source('lock.patch'), assize.source('tera.patch')],
   cargo:: {
     overrides: {
       home: { patches: [assize.source('home.patch')] },

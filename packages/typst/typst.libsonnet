@@ -15,12 +15,16 @@ function(assize, packages) assize.package {
   license:: 'Apache-2.0',
   homepage:: 'https://typst.app',
   updates:: 'crate:typst-cli',
-  src:: tools.unpack({
+  sourceComponent:: {
+    name: 'typst-cli',
+    gaps: ['its quick-xml cannot be updated, so a crafted citation style can exhaust time or memory (RUSTSEC-2026-0194, RUSTSEC-2026-0195)'],
+  },
+  src:: packages.sources.of(this, tools.unpack({
     name: 'typst-source',
     archive: assize.fetch({ crate: 'typst-cli@0.15.1', hash: 'sha256-0BbwfnJTD/2asiiZplhF0iTfKIlancjbNVH5mVk0j1U=' }),
     strip: 1,
-  }),
-  patches:: [assize.source('wasi.patch')],
+  })),
+  patches:: [assize.source('lock.patch'), assize.source('wasi.patch')],
   build:: packages.rust { rules:: 1, rustflags+:: this.flags }.program({
     name: 'typst',
     src: tools.tree({ name: 'typst-patched', src: this.src, patches: this.patches }),

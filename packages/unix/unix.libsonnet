@@ -22,7 +22,7 @@ function(assize, packages)
     local this = self,
 
     only:: [],
-    src:: tools.unpack({ name: this.name + '-source', archive: assize.fetch(this.archive), strip: 1, only: this.only }),
+    src:: packages.sources.unpack(this, this.only),
     copies:: {},
     edits:: {},
     config:: {},
@@ -113,12 +113,13 @@ function(assize, packages)
     configure:: (import 'configure.libsonnet')(assize, packages),
     check:: (import 'check.libsonnet')(assize, packages),
 
-    // A copy of `src` with the patches `names` from `archive`, the `.debian.tar.xz` of a source package.
+    // A copy of `src` with the patches `names` from `archive`, the `.debian.tar.xz` of a source package. Other sets
+    // call this function, whereas `debianRevision` applies a whole series.
     withFixes(name, src, archive, names):: assize.derivation({
       name: name + '-fixed',
       inputs: {
         files: tools.files,
-        src: src,
+        src: std.get(src, 'unpatched', src),
         fixes: tools.unpack({ name: name + '-debian', archive: assize.fetch(archive), strip: 2, only: names }),
       },
       steps: [files(['copy', '/in/src/.', '/out']), files(['patch', '/out'] + ['/in/fixes/' + it for it in names])],

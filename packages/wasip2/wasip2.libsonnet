@@ -1,12 +1,12 @@
 // Programs with sockets, which are components for WASI 0.2. The manual is docs/packaging/sockets.md.
 function(assize, packages)
   local tools = packages.tools, files = packages.unix.files;
-  local npm(name, version, hash, file) = tools.unpack({
+  local npm(name, version, hash, file) = packages.sources.describe(tools.unpack({
     name: name,
     archive: assize.fetch({ npm: '@bytecodealliance/%s@%s' % [name, version], hash: hash }),
     strip: 2,
     only: [file],
-  });
+  }), { license: 'Apache-2.0 WITH LLVM-exception' });
   // Translates the calls of objects and crates that use WASI preview 1 directly.
   local adapter = { file: 'wasi_snapshot_preview1.reactor.wasm', size: 51632 };
   local encoder(world, adapterSize) = tools.command({
@@ -90,7 +90,7 @@ function(assize, packages)
     // is the one in the official Rust's linker.
     library(path):: {
       inputs: {
-        adapter: tools.unpack({
+        adapter: packages.sources.describe(tools.unpack({
           name: 'wasi-adapter',
           archive: assize.fetch({
             crate: 'wasi-preview1-component-adapter-provider@40.0.1',
@@ -98,7 +98,7 @@ function(assize, packages)
           }),
           strip: 2,
           only: [adapter.file],
-        }),
+        }), { license: 'Apache-2.0 WITH LLVM-exception' }),
         component: encoder('package assize:empty; world empty {}', 52573),
       },
       steps: encode(path),

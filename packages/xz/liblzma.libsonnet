@@ -9,13 +9,14 @@ function(assize, packages) assize.package {
   license:: '0BSD',
   homepage:: 'https://tukaani.org/xz/',
   updates:: 'crate:liblzma-sys',
+  sourceComponent:: packages.sources.github('tukaani-project/xz', 'v'),
   archive:: { crate: 'liblzma-sys@0.4.11', hash: 'sha256-6l5Sas7fweybcXK2cFvJ1kNOHxtR6XCObNbzNw80Q0I=' },
-  src:: tools.unpack({
+  src:: packages.sources.of(this, tools.unpack({
     name: 'xz-source',
     archive: assize.fetch(this.archive),
     strip: 2,
     only: ['src/**', 'tests/*.c', 'tests/*.h'],
-  }),
+  })),
   config:: assize.source('config.h'),
 
   local src = tools.tree({

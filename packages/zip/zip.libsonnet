@@ -1,4 +1,3 @@
-// Info-ZIP has made no release since 2009, so both programs get Debian's fixes.
 function(assize, packages)
   local unix = packages.unix;
   local release = {
@@ -6,14 +5,9 @@ function(assize, packages)
     license:: 'Info-ZIP',
     homepage:: 'https://infozip.sourceforge.net/',
     updates:: 'debian:' + self.name,
-    local debian = packages.tools.unpack({
-      name: this.name + '-debian',
-      archive: assize.fetch(this.fixes),
-      strip: 2,
-      only: ['*.patch', 'series'],
-    }),
-    generators:: { debian: debian },
-    generate:: [unix.files(['patch', '/out'] + unix.paths('/in/debian/%s', assize.read(debian, 'series')))],
+    local source = std.split(this.archive.debian, '/')[0],
+    fixes:: { [it]: packages.sources.revisions[source][it] for it in ['debian', 'hash'] },
+    debianRevision:: packages.sources.revisions[source] + this.fixes,
     flags:: ['-DUNIX', '-DLARGE_FILE_SUPPORT', '-DUNICODE_SUPPORT', '-std=gnu17'],
     dependencies:: [packages.libbz2],
   };
@@ -25,10 +19,6 @@ function(assize, packages)
       archive:: {
         debian: 'zip/zip_3.0.orig.tar.gz',
         hash: 'sha256-8Oi7H5t+sLAShUlaJpnfOkt2Z4TBdlqPGu7fY8CAY2k=',
-      },
-      fixes:: {
-        debian: 'zip/zip_3.0-15+deb13u1.debian.tar.xz',
-        hash: 'sha256-wOKEmC3P1geKoCCG38eG5PKl3wLtOpTG23PPbEaEkTY=',
       },
       files:: unix.paths('%s.c', |||
         crc32 crypt deflate fileio globals trees ttyio unix/unix util zbz2err zip zipfile zipup
@@ -51,10 +41,6 @@ function(assize, packages)
       archive:: {
         debian: 'unzip/unzip_6.0.orig.tar.gz',
         hash: 'sha256-A22WmRZG0ESe0KqVLk++IbR2zplKvCduSdMOaGcIvTc=',
-      },
-      fixes:: {
-        debian: 'unzip/unzip_6.0-29+deb13u1.debian.tar.xz',
-        hash: 'sha256-MnFq29+QPuTn4o+MmIT8NFmyKyIU4P9M78CrmDn0NIE=',
       },
       files:: unix.paths('%s.c', |||
         crc32 crypt envargs explode extract fileio globals inflate list match process ttyio ubz2err unix/unix unreduce

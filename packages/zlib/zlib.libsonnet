@@ -1,4 +1,3 @@
-// zlib, from the sources in a crate.
 function(assize, packages) assize.package {
   local this = self,
   local cc = packages.cc,
@@ -8,15 +7,12 @@ function(assize, packages) assize.package {
   description:: 'A library for the deflate and gzip formats',
   license:: 'Zlib',
   homepage:: 'https://zlib.net/',
-  updates:: 'crate:libz-sys',
-  src:: assize.run({
-    name: 'zlib-source',
-    tool: packages.stage0.unpack,
-    args: ['/in/archive', '/out', '--strip', '1', '--only', 'src/zlib/*', '--rename', 'src/zlib=.'],
-    inputs: {
-      archive: assize.fetch({ crate: 'libz-sys@1.1.24', hash: 'sha256-RzXpy95arISlzliPayOpC5sLUo9sWo24pK/zAEY6CDk=' }),
-    },
-  }),
+  updates:: 'debian:zlib',
+  archive:: {
+    debian: 'zlib/zlib_1.3.dfsg+really1.3.1.orig.tar.gz',
+    hash: 'sha256:60dd315c07f616887caa029408308a018ace66e3d142726a97db164b3b8f69fb',
+  },
+  src:: packages.sources.unpack(this, ['*']),
   flags:: ['-DHAVE_UNISTD_H', '-DHAVE_STDARG_H'],
 
   local src = tools.tree({ name: 'zlib-patched', src: this.src, patches: this.patches }),
@@ -34,7 +30,12 @@ function(assize, packages) assize.package {
       ],
       flags: this.flags,
     }),
-    headers: tools.select({ name: 'zlib-headers', from: src, globs: ['zlib.h', 'zconf.h'] }),
+    // As after `configure`. Otherwise, callers would take offsets for 32 bits, and the library for 64.
+    headers: packages.unix.library {
+      name:: 'zlib-headers',
+      src:: tools.select({ name: 'zlib-headers', from: src, globs: ['zlib.h', 'zconf.h'] }),
+      edits:: { 'zconf.h': [['#ifdef HAVE_UNISTD_H', '#if 1']] },
+    }.tree,
   }),
   check:: packages.minigzip { zlib:: this }.check,
 }

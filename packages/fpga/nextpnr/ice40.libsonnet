@@ -1,11 +1,6 @@
 // The chip databases of iCE40, which come from the scripts and timings of Project IceStorm.
 function(assize, packages) {
-  local icestorm = packages.tools.unpack({
-    name: 'icebox-source',
-    archive: assize.fetch(packages.icepack.archive),
-    strip: 1,
-    only: ['icebox/*.py', 'icefuzz/timings_*.txt'],
-  }),
+  local icestorm = packages.sources.unpack(packages.icepack, ['icebox/*.py', 'icefuzz/timings_*.txt']),
   local python(args, stdout) = { run: '/in/python/bin/python', args: ['python'] + args, stdout: stdout },
   local chips = {
     '384': { flags: ['-3'], timings: { slow: 'lp384' } },

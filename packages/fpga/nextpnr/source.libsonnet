@@ -10,23 +10,19 @@ function(assize, packages) {
   updates:: 'debian:nextpnr',
   // The directory of the family's code. Some families share one.
   arch:: this.family,
-  src:: tools.unpack({
-    name: 'nextpnr-source',
-    archive: assize.fetch(this.archive),
-    strip: 1,
-    only: ['rust/rust.h'] +
-          unix.paths('%s/**', '3rdparty/json11 3rdparty/oourafft bba common frontend json ' + this.arch),
-  }),
+  src:: packages.sources.unpack(
+    this,
+    ['rust/rust.h'] +
+    unix.paths('%s/**', '3rdparty/json11 3rdparty/oourafft bba common frontend json ' + this.arch),
+  ),
   local boost = (import '../boost.libsonnet')(assize, packages),
-  local eigen = tools.unpack({
-    name: 'eigen-source',
-    archive: assize.fetch({
+  local eigen = packages.sources.unpack({
+    name: 'eigen',
+    archive: {
       debian: 'eigen3/eigen3_3.4.0.orig.tar.bz2',
       hash: 'sha256:b4c198460eba6f28d34894e3a5710998818515104d6e74e5cc331ce31e46e626',
-    }),
-    strip: 1,
-    only: ['Eigen/**'],
-  }),
+    },
+  }, ['Eigen/**']),
 
   // The optimization level of the code that runs only once.
   coldLevel:: '-Oz',

@@ -5,17 +5,17 @@ function(assize, packages)
   local versions = { clang: packages.clang.version, cython: '3.2.5', meson: '1.13.1', pybind11: '3.0.4' };
   local wheel(name, hash, args={}) = tools.unpack({
     name: name,
-    archive: assize.fetch({
+    archive: packages.sources.describe(assize.fetch({
       pypi: '%s@%s' % [name, versions[name]],
       file: '%s-%s-py3-none-any.whl' % [name, versions[name]],
       hash: hash,
-    }),
+    }), { license: (import '../licenses.json')[name] }),
   } + args);
   local python = packages.python.step;
 
-  local meson = wheel('meson', 'sha256-oA13KrmfE4izYPlkFWOScmGyeFb2HQ804+/ueRlnrPc=', {
+  local meson = assize.asTool(wheel('meson', 'sha256-oA13KrmfE4izYPlkFWOScmGyeFb2HQ804+/ueRlnrPc=', {
     only: ['mesonbuild/__init__.py', 'mesonbuild/mparser.py'],
-  });
+  }));
   local pybind11 = wheel('pybind11', 'sha256-lhcg7mUtpR1TG3skUaa9K8BCsBBubZuqSOy31YA0zmM=', {
     strip: 2,
     only: ['pybind11/**/*.h'],

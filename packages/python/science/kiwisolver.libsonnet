@@ -4,11 +4,11 @@ function(assize, packages) (import '../project.libsonnet')(assize, packages) {
     tool: packages.stage0.unpack,
     args: ['/in/archive', '/out', '--strip', '3', '--only', 'cppy/*.h'],
     inputs: {
-      archive: assize.fetch({
+      archive: packages.sources.describe(assize.fetch({
         pypi: 'cppy@1.3.1',
         file: 'cppy-1.3.1.tar.gz',
         hash: 'sha256:55b5307c11874f242ea135396f398cb67a5bbde4fab3e3c3294ea5fce43a6d68',
-      }),
+      }), { license: 'BSD-3-Clause' }),
     },
   }),
   // The garbage collector expects a result. WebAssembly traps without one.

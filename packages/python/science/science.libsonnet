@@ -53,7 +53,9 @@ function(assize, packages) packages.python.plain {
   local wheels(requirement) = {
     [it.name]: tools.unpack({
       name: it.name,
-      archive: assize.fetch(uv.wheel(it, pure=['markupsafe', 'pyyaml'])),
+      archive: packages.sources.describe(
+        assize.fetch(uv.wheel(it, pure=['markupsafe', 'pyyaml'])), { license: std.get(import '../licenses.json', it.name) }
+      ),
       only: ['!**/*.so', '!**/tests/**'],
     })
     for it in std.objectValues(uv.closure([requirement]))

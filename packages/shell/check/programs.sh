@@ -32,4 +32,4 @@ echo 2 >a && make && make -q
 
 printf '#include <err.h>\nint main(void) { warnx("%%d left", 2); errx(3, "none"); }' >tally.c
 c99 -m64 -fcommon -fcf-protection -Wl,-Bdynamic,--sort-common tally.c -o tally
-[[ $(./tally 2>&1 || echo $?) =~ 2.left.*none.3 ]]
+{ ./tally 2>&1 || echo $?; } | xargs | grep '2 left.*none 3'
