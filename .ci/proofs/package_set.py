@@ -69,7 +69,8 @@ class Store:
         found = self.assize("info", name)["contents"]
         if not found or not found["components"]:
             return
-        row = {field: it for field, it in found.items() if it} | {"components": {it: [] for it in found["components"]}}
+        row = {field: it for field, it in found.items() if it}
+        row["components"] = {it: [] for it in found["components"]}
         write_rows(CONTENTS, json.loads(CONTENTS.read_text()) | {name: row})
 
     def usage(self, attribute: str) -> dict[str, dict[str, Any] | None]:
