@@ -126,9 +126,10 @@ fn macros_and_build_dependencies_are_tools_in_the_bill() {
         list.as_array().unwrap().iter().find(|it| it["name"] == name).cloned()
     };
     assert_eq!(
-        find(&bill["components"], "fnv").unwrap()["licenses"][0]["expression"],
+        find(&bill["components"], "serde_json").unwrap()["licenses"][0]["expression"],
         "Apache-2.0 OR MIT"
     );
+    assert!(find(&bill["components"], "fnv").is_some(), "a crate with a path is listed");
     for tool in ["autocfg", "clang", "rustc", "serde_derive", "syn"] {
         assert!(find(&bill["components"], tool).is_none(), "{tool}");
         assert!(find(&bill["formulation"][0]["components"], tool).is_some(), "{tool}");

@@ -560,11 +560,13 @@ local rust = {
       env: unit.env + get(args, 'env', {}) + unit.override.env,
       inputs: compiler.toolchain + finish.inputs + numbered('library', libraries) + numbered('object', objects) + crates +
               (if script == null then {} else compiler.scriptInputs) + {
-        src: if unit.from.source == null then unit.src else unit.src {
+        // The name of a crate with a path may be private, or may mean another crate in the registry.
+        local isLocal = unit.from.source == null,
+        src: if isLocal && isLinked then unit.src else unit.src {
           billOfMaterials:: {
-            isComplete: !('src' in unit.override),
+            isComplete: !isLocal && !('src' in unit.override),
             components: [{
-              purl: 'pkg:cargo/%(name)s@%(version)s' % unit.from,
+              purl: 'pkg:%s/%s@%s' % [if isLocal then 'generic' else 'cargo', unit.from.name, unit.from.version],
               license: get(unit.env, 'CARGO_PKG_LICENSE', null),
               patches: describePatches(unit.override.patches),
             }],

@@ -1,6 +1,7 @@
 //! Finds `debian:` locations on the Debian mirror that apt uses.
 
 use std::{
+    collections::BTreeMap,
     io::Read,
     path::{Path, PathBuf},
     sync::{Mutex, PoisonError, atomic::AtomicBool},
@@ -114,7 +115,8 @@ pub(super) fn newest(
     job: &mut Job,
 ) -> Result<Option<(Location, Sri)>, FetchError> {
     // An update asks for many packages, and the index is long.
-    static LAST: Mutex<(Vec<String>, String)> = Mutex::new((Vec::new(), String::new()));
+    static LAST: Mutex<(Vec<String>, BTreeMap<String, String>)> =
+        Mutex::new((Vec::new(), BTreeMap::new()));
     let mut urls = Vec::new();
     for archive in
         [Some(MAIN), reads_security_archive(job.config).then_some(SECURITY)].iter().flatten()
@@ -143,18 +145,22 @@ pub(super) fn newest(
     }
     let mut last = LAST.lock().unwrap_or_else(PoisonError::into_inner);
     if last.0 != urls {
-        let mut files = String::new();
+        let mut files = BTreeMap::<_, String>::new();
         for url in &urls {
             let index = download(url, job)?;
             let is_file =
                 |line: &&str| line.starts_with(' ') && line.as_bytes().get(65) == Some(&b' ');
-            files.extend(
-                String::from_utf8_lossy(&index).lines().filter(is_file).flat_map(|it| [it, "\n"]),
-            );
+            for line in String::from_utf8_lossy(&index).lines().filter(is_file) {
+                let source = line.rsplit(' ').next().and_then(|it| it.split('_').next());
+                files.entry(source.unwrap_or_default().into()).or_default().extend([
+                    line, "
+",
+                ]);
+            }
         }
         *last = (urls, files);
     }
-    Ok(choose(source, file, &last.1))
+    Ok(last.1.get(source).and_then(|lines| choose(source, file, lines)))
 }
 
 /// A machine with its own mirror may reach no other server.
