@@ -51,7 +51,9 @@ class Store:
     def build(self, name: str) -> tuple[str, str, float]:
         """Builds a package with its check. Returns the hashes of its inputs and of its output, and the CPU time."""
         outputs = self.assize("build", "--all", name)
-        self.record_contents(name)
+        # A name can also stand for a group of packages, which has no contents of its own.
+        if outputs[0]["attribute"].strip('"') == name:
+            self.record_contents(name)
         own = self.usage(outputs[0]["attribute"])
         if None not in own.values():
             save_cost(name, [it for it in own.values() if it], outputs[0]["size"])
