@@ -649,5 +649,42 @@ def pipes():
     program.write("pipes")
 
 
-for make in (spawning, descriptors, pipes, family, beginning, changes, errors, files, names, waiting, directories, clocks, working_directory, null):
+class Requesting(Shell):
+    IMPORTS = {**Shell.IMPORTS, "requests_enable": ([], [])}
+
+    def request(self, kind, argument, result):
+        """Shows the result by closing the descriptor 1000 + `result`."""
+        self.code += self.encoded("fd_advise", 0x7FFFFFFF, kind, argument, 0)
+        self.code += constant(1000, False) + b"\x6a" + self.encoded("fd_close") + b"\x1a"
+        Program.call(self, "fd_close", 1000 + result, errno=EBADF)
+
+
+def requests():
+    """Children and pipes without further imports (SPEC §7.13)."""
+    program = Requesting()
+    result = program.put(bytes(64))
+    program.call("fd_advise", 0x7FFFFFFF, 64, 0, 0, errno=EBADF)
+    program.unrecorded("requests_enable")
+    with program.child(0):
+        program.request(64, 0, 65536)
+    program.call("fd_advise", 0x7FFFFFFF, 70, 0, 0, errno=EBADF)
+    program.request(69, 0, 0)
+    program.request(66, 100, 4 | 5 << 16)
+    program.request(67, 5, 6)
+    program.request(67, 9, -1)
+    program.request(68, 3, 0)
+    program.call("fd_close", 5)
+    program.request(68, 4, 3)
+    program.call("fd_write", 6, program.put(pack("<II", program.put(b"abc"), 3)), 1, result, regions=[b"abc", number(3)])
+    program.call("fd_close", 6)
+    program.request(68, 4, 5)
+    # The child repeats the calls of the first one.
+    strings = b"/in/program\0/\0a\0b\0"
+    Program.call(program, "args_sizes_get", 0, 4, regions=[number(2), number(4)])
+    Program.call(program, "fd_close", 1000 + 65536, errno=EBADF)
+    program.request(65, program.put(pack("<6I", program.put(strings), len(strings), 0, 0, 0, 0)), 0)
+    program.write("requests")
+
+
+for make in (requests, spawning, descriptors, pipes, family, beginning, changes, errors, files, names, waiting, directories, clocks, working_directory, null):
     make()

@@ -149,6 +149,10 @@ impl Frontend for Terminal {
         }
     }
 
+    fn also_failed(&self, failed: &node::realise::Failed) {
+        report::exit::execution_error(failed).report(self.json);
+    }
+
     fn offer(&self, recipe: &Recipe) {
         let request = format!(
             "No release or group provides the compiler for `{}`. Assize can make it now:",

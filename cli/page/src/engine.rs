@@ -19,7 +19,10 @@ use sandbox::{
     rewrite::{is_own_trap, rewrite},
     spawn::{self, SpawnError},
     vfs::{Id, Vfs},
-    wasi::{End, Guest},
+    wasi::{
+        End, Guest,
+        requests::{self, Request},
+    },
 };
 
 use crate::host::{self, GuestMemory};
@@ -265,6 +268,23 @@ pub(crate) fn process_spawn(arguments: [u32; 6]) -> Result<u32, End> {
 
 pub(crate) fn pipe_open([capacity]: [u64; 1]) -> Result<u64, End> {
     with_caller(|process, _| Ok(process.guest.pipe_open(capacity)))?
+}
+
+pub(crate) fn requests_enable([]: [u32; 0]) -> Result<(), End> {
+    with_process(|process| requests::enable(&mut process.guest));
+    Ok(())
+}
+
+/// Returns `None` unless these arguments of `fd_advise` are a request.
+pub(crate) fn request(arguments: &[u64]) -> Result<Option<u32>, End> {
+    let request = with_process(|process| {
+        requests::take(&mut process.guest, &GuestMemory::of(process.running.0), arguments)
+    });
+    match request? {
+        Some(Request::Answered(result)) => Ok(Some(result)),
+        Some(Request::Spawn(arguments)) => process_spawn(arguments).map(Some),
+        None => Ok(None),
+    }
 }
 
 fn run_child(path: &str, child: Guest) -> End {

@@ -30,6 +30,11 @@ macro_rules! export_wasi {
     ($($name:ident($($arg:ident: $type:ty),*);)*) => {$(
         #[unsafe(export_name = concat!("wasi_snapshot_preview1:", stringify!($name)))]
         extern "C" fn $name($($arg: $type),*) -> u32 {
+            if stringify!($name) == "fd_advise"
+                && let Some(result) = or_trap(engine::request(&[$($arg as u64),*]))
+            {
+                return result;
+            }
             or_trap(engine::with_guest(&|guest, memory| guest.$name(memory, $($arg),*)))
         }
     )*};
@@ -63,4 +68,5 @@ export_spawn! {
     process_run(args: u32, args_len: u32, env: u32, env_len: u32, stdin: u32, stdout: u32, stderr: u32) -> u32;
     process_spawn(args: u32, args_len: u32, env: u32, env_len: u32, pairs: u32, count: u32) -> u32;
     pipe_open(capacity: u64) -> u64;
+    requests_enable() -> ();
 }

@@ -86,6 +86,8 @@ pub(crate) fn config(tier: Tier) -> Config {
         .wasm_function_references(false)
         .wasm_wide_arithmetic(false)
         .wasm_custom_page_sizes(false)
+        // The thread that serves a port would be missing after a `fork`.
+        .macos_use_mach_ports(false)
         .max_wasm_stack(WASM_STACK_BYTES)
         // Unused, because nothing here is asynchronous, but wasmtime requires it to be at least as
         // large as the WebAssembly stack.

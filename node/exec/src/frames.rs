@@ -40,6 +40,8 @@ pub(crate) async fn next(
     let kind = match head[0] {
         b'L' => Frame::Log,
         b'S' => Frame::Step,
+        b'P' => Frame::Place,
+        b'T' => Frame::Alarm,
         b'A' => Frame::Answer,
         other => return Err(FrameError::Kind(other)),
     };

@@ -4,7 +4,10 @@ use std::sync::{Arc, OnceLock};
 
 use sandbox::{
     spawn::{self, SpawnError},
-    wasi::{self, End, Guest},
+    wasi::{
+        self, End, Guest,
+        requests::{self, Request},
+    },
 };
 use wasmtime::{
     AsContextMut, Caller, Linker, Memory, Module, Result, Store, ThrownException, Trap, TypedFunc,
@@ -136,7 +139,21 @@ fn new_linker(module: &Module) -> Result<Linker<Process>> {
     linker.func_wrap(spawn::MODULE, "process_run", process_run)?;
     linker.func_wrap(spawn::MODULE, "process_spawn", process_spawn)?;
     linker.func_wrap(spawn::MODULE, "pipe_open", pipe_open)?;
+    let enable = |mut caller: Call<'_>| requests::enable(&mut caller.data_mut().guest);
+    linker.func_wrap(spawn::MODULE, "requests_enable", enable)?;
+    linker.allow_shadowing(true).func_wrap(wasi::MODULE, "fd_advise", fd_advise)?;
     Ok(linker)
+}
+
+fn fd_advise(mut caller: Call<'_>, fd: u32, at: u64, len: u64, advice: u32) -> Result<u32> {
+    let (mut memory, process) = any_memory(&mut caller)?.data_and_store_mut(&mut caller);
+    match requests::take(&mut process.guest, &memory, &[fd.into(), at, len, advice.into()])? {
+        Some(Request::Answered(result)) => Ok(result),
+        Some(Request::Spawn([args, args_len, env, env_len, pairs, count])) => {
+            process_spawn(caller, args, args_len, env, env_len, pairs, count)
+        }
+        None => Ok(process.guest.fd_advise(&mut memory, fd, at, len, advice)?),
+    }
 }
 
 /// Turns an exception into a trap, so that no other instance can catch it.

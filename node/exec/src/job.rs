@@ -64,6 +64,10 @@ pub(crate) enum Frame {
     Log = b'L',
     /// The number of the step that is starting, as JSON. The first step is 1.
     Step = b'S',
+    /// A line break, and the lines that name the running commands.
+    Place = b'P',
+    /// The seconds of the running command's alarm, as JSON.
+    Alarm = b'T',
     /// The [`Answer`] as JSON. This is the last frame.
     Answer = b'A',
 }

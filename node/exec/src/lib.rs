@@ -340,6 +340,9 @@ impl Builder {
         let seconds = options.limits.seconds;
         let work = run_worker(&self.executable, &job, steps, &mut log, progress);
         let answer = tokio::time::timeout(time_left.to_execute(), work).await;
+        if answer.is_err() {
+            log.append_place()?;
+        }
         let tail = log.tail();
         let result = match answer {
             Err(_) => Err(BuildError::TimedOut { seconds, compiling: None, tail }),

@@ -24,8 +24,8 @@ pub fn frames(mut bytes: &[u8]) -> Result<Vec<(u8, Vec<u8>)>, FrameError> {
         let Poll::Ready(next) = next else { unreachable!("reading from memory never waits") };
         let Some((kind, content)) = next? else { return Ok(found) };
         match kind {
-            Frame::Log => {}
-            Frame::Step => drop(serde_json::from_slice::<usize>(&content)?),
+            Frame::Log | Frame::Place => {}
+            Frame::Step | Frame::Alarm => drop(serde_json::from_slice::<usize>(&content)?),
             Frame::Answer => drop(serde_json::from_slice::<Answer>(&content)?),
         }
         found.push((kind as u8, content));

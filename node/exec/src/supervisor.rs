@@ -4,6 +4,7 @@ use std::{
     fs,
     path::Path,
     process::{ExitStatus, Stdio},
+    time::Duration,
 };
 
 use platform::process;
@@ -13,7 +14,7 @@ use tokio::{
 };
 
 use super::{
-    BuildError, Progress,
+    BuildError, Failure, Progress,
     frames::{self, FrameError},
     io,
     job::{Answer, Frame, Job},
@@ -24,6 +25,9 @@ const TAIL_LINES_MAX: usize = 25;
 
 /// Maximum number of log bytes included in a build error.
 const TAIL_BYTES_MAX: usize = 16 << 10;
+
+/// The time for which a silent command may run for each second of its alarm. Machines can be slow.
+const ALARM_SECOND: Duration = Duration::from_secs(30);
 
 /// Runs a worker process and returns its answer.
 pub(crate) async fn run_worker(
@@ -79,16 +83,42 @@ async fn listen(
     log: &mut Log,
     progress: &(dyn Fn(Progress<'_>) + Send + Sync),
 ) -> Result<Answer, BuildError> {
+    let mut step = 0;
+    let mut patience = Duration::MAX;
     loop {
-        match frames::next(from).await.map_err(BuildError::Communication)? {
+        let Ok(frame) = tokio::time::timeout(patience, frames::next(from)).await else {
+            log.append_place()?;
+            let trap =
+                "a program keeps computing, and its alarm cannot interrupt it in a build".into();
+            let program = "sh".into();
+            return Ok(Answer::Failed(Failure::Trap {
+                step,
+                program,
+                trap,
+                backtrace: Vec::new(),
+                deterministic: false,
+            }));
+        };
+        match frame.map_err(BuildError::Communication)? {
             Some((Frame::Log, bytes)) => {
                 log.append(&bytes)?;
                 progress(Progress::Log(&bytes));
             }
             Some((Frame::Step, bytes)) => {
-                let step = serde_json::from_slice(&bytes)
+                patience = Duration::MAX;
+                step = serde_json::from_slice(&bytes)
                     .map_err(|e| BuildError::Communication(e.into()))?;
                 progress(Progress::Step { step, total: steps });
+            }
+            Some((Frame::Place, lines)) => {
+                log.place = lines;
+                patience = Duration::MAX;
+            }
+            Some((Frame::Alarm, bytes)) => {
+                patience = match serde_json::from_slice::<u32>(&bytes) {
+                    Ok(seconds @ 1..) => ALARM_SECOND * seconds,
+                    _ => Duration::MAX,
+                };
             }
             Some((Frame::Answer, bytes)) => {
                 return serde_json::from_slice(&bytes)
@@ -104,11 +134,20 @@ async fn listen(
 pub struct Log {
     file: fs::File,
     tail: Vec<u8>,
+    place: Vec<u8>,
 }
 
 impl Log {
     pub fn new(file: fs::File) -> Self {
-        Self { file, tail: Vec::new() }
+        Self { file, tail: Vec::new(), place: Vec::new() }
+    }
+
+    /// Ends the log of a build that is stopped with the commands that were running.
+    pub(crate) fn append_place(&mut self) -> Result<(), BuildError> {
+        match self.place.len() {
+            0 | 1 => Ok(()),
+            _ => self.append(&[b"the time was up", &*self.place].concat()),
+        }
     }
 
     pub fn append(&mut self, bytes: &[u8]) -> Result<(), BuildError> {

@@ -160,6 +160,17 @@ impl wasi::Log for Pipe {
         }
         Ok(())
     }
+
+    fn set_alarm(&mut self, seconds: u32) {
+        let _ = send(&mut io::stdout(), Frame::Alarm, seconds.to_string().as_bytes());
+    }
+
+    fn set_place(&mut self, lines: &str) {
+        // One write wakes the parent only once.
+        let mut frame = Vec::new();
+        let _ = send(&mut frame, Frame::Place, format!("\n{lines}").as_bytes())
+            .and_then(|()| io::stdout().write_all(&frame));
+    }
 }
 
 /// Wasmtime, as the engine of one build.

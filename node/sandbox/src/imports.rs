@@ -9,7 +9,7 @@ pub const SPAWN_MODULE: &str = "assize";
 pub const SPAWN_FUNCTIONS: [&str; 4] = ["plugin_call", "plugin_load", "plugin_read", "process_run"];
 
 /// The further functions of [`SPAWN_MODULE`] that a shell needs.
-pub(crate) const SHELL_FUNCTIONS: [&str; 2] = ["pipe_open", "process_spawn"];
+pub(crate) const SHELL_FUNCTIONS: [&str; 3] = ["pipe_open", "process_spawn", "requests_enable"];
 
 /// Returns the number that identifies a function in transcripts: its position among the 46 names in
 /// alphabetical order.

@@ -8,6 +8,9 @@
 #[allow(clippy::too_many_arguments, reason = "the standard defines the signatures")]
 mod calls;
 mod pipe;
+mod progress;
+#[doc(hidden)]
+pub mod requests;
 
 use std::{
     iter,
@@ -75,9 +78,22 @@ pub enum End {
     Trap { trap: String, backtrace: Vec<String>, deterministic: bool },
 }
 
+/// Returns an end that no parent can observe, and that no attester signs.
+fn abort(trap: String) -> End {
+    End::Trap { trap, backtrace: Vec::new(), deterministic: false }
+}
+
 /// The destination of a build's log.
 pub trait Log {
     fn write(&mut self, bytes: &[u8]) -> Result<(), Abort>;
+
+    /// Receives the running commands whenever they change, in case the build is stopped.
+    #[doc(hidden)]
+    fn set_place(&mut self, _lines: &str) {}
+
+    /// Receives the seconds after which the running command expects an alarm, or 0.
+    #[doc(hidden)]
+    fn set_alarm(&mut self, _seconds: u32) {}
 }
 
 /// A person's input, and the real time. Builds have no terminal.
@@ -156,6 +172,7 @@ pub struct World {
     terminal: Option<Box<dyn Terminal + Send>>,
     elapsed: u64,
     random: blake3::OutputReader,
+    progress: progress::Progress,
 }
 
 impl World {
@@ -163,7 +180,8 @@ impl World {
     pub fn new(vfs: Vfs, log: Box<dyn Log + Send>, action: &ActionId, recorder: Recorder) -> Self {
         let mut random = blake3::Hasher::new_derive_key("assize 2026-11 random");
         let random = random.update(action.as_bytes()).finalize_xof();
-        Self { vfs, log, recorder, terminal: None, elapsed: 1_000_000_000, random }
+        let progress = progress::Progress::default();
+        Self { vfs, log, recorder, terminal: None, elapsed: 1_000_000_000, random, progress }
     }
 
     /// Connects stdin and the clocks to a terminal, which makes the execution irreproducible.
@@ -233,6 +251,7 @@ pub struct Guest {
     /// The working directory of a process from `process_spawn`, without its first `/`.
     directory: Option<Vec<u8>>,
     has_opened_pipe: bool,
+    has_requests: bool,
     /// `None` until the first call of `fd_write`.
     writes_only_stdout: Option<bool>,
     args: Vec<Vec<u8>>,
@@ -258,6 +277,7 @@ impl Guest {
             world,
             ancestors: 0,
             directory: None,
+            has_requests: false,
             has_opened_pipe: false,
             writes_only_stdout: None,
             args: start.args.into_iter().map(string).collect(),
@@ -293,11 +313,14 @@ impl Guest {
         for id in descriptors.iter().flatten().filter_map(|it| it.target.held()) {
             world.vfs.hold(id);
         }
+        world.progress.enter(&args);
+        world.log.set_place(&world.progress.place());
         let ancestors = self.ancestors + 1;
         Some(Self {
             world,
             ancestors,
             directory,
+            has_requests: self.has_requests,
             has_opened_pipe: false,
             writes_only_stdout: None,
             args,
@@ -309,6 +332,8 @@ impl Guest {
     /// Takes the world back from a child process that has ended.
     pub fn join(&mut self, child: Self) {
         self.world = child.into_world();
+        self.world.progress.leave();
+        self.world.log.set_place(&self.world.progress.place());
     }
 
     /// Closes all descriptors and returns the state for the next step.
@@ -449,7 +474,24 @@ impl Guest {
             Err(Fault::End(end)) => return Err(end),
         };
         self.world.recorder.call(number, arguments, errno, regions.iter().map(|it| &**it));
+        if self.has_requests && self.world.terminal.is_none() {
+            self.world.progress.call(number, &regions);
+            self.check_progress()?;
+        }
         Ok(errno.into())
+    }
+
+    fn check_progress(&mut self) -> Result<(), End> {
+        if !self.world.progress.is_stuck() {
+            return Ok(());
+        }
+        let lines = format!(
+            "the script keeps waiting or repeating itself, without any new command or output\n{}\
+             processes run one after the other, so a background job (`&`) cannot wait for its parent\n",
+            self.world.progress.place()
+        );
+        self.world.log.write(lines.as_bytes()).map_err(End::Abort)?;
+        Err(abort("the build makes no progress".into()))
     }
 
     pub fn proc_exit(&mut self, code: u32) -> End {

@@ -252,6 +252,9 @@ impl Machine {
             return self.realise(store, helpers, options, names, evaluation, roots);
         }
         realised.failed.iter_mut().for_each(|failed| mention_omitted(failed, evaluation));
+        if options.keep_going {
+            realised.failed.iter().skip(1).for_each(|failed| self.frontend.also_failed(failed));
+        }
         self.check_cluster(store, &realised.executed)?;
         self.check_dissent(store, evaluation, roots);
         if realised.failed.is_empty() && checked == Checked::All {

@@ -35,6 +35,10 @@ pub trait Frontend: Send + Sync {
         self.warn(text);
     }
 
+    /// Shows a failure other than the first one, which becomes the error of the operation.
+    #[doc(hidden)]
+    fn also_failed(&self, _failed: &realise::Failed) {}
+
     /// Runs the recipe of a missing compiler, if the user agrees.
     #[doc(hidden)]
     fn offer(&self, _recipe: &super::recipes::Recipe) {}

@@ -720,6 +720,7 @@ pub(super) fn poll_oneoff(
             terminal.sleep(first - g.world.elapsed);
         }
         g.world.elapsed = first;
+        g.world.progress.sleep();
     }
     let mut happened = 0;
     for (userdata, kind, wait) in waits {

@@ -18,11 +18,6 @@ pub(super) struct Pipe {
     has_ended: AtomicBool,
 }
 
-/// Returns an end that no parent can observe, and that no attester signs.
-fn abort(trap: String) -> End {
-    End::Trap { trap, backtrace: Vec::new(), deterministic: false }
-}
-
 impl Pipe {
     pub(super) fn unread(&self, guest: &Guest) -> u64 {
         guest.world.vfs.len(self.file) - self.position.load(Relaxed)
