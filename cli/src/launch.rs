@@ -12,7 +12,10 @@ use std::{
 use platform::paths::Real as _;
 
 use node::{
-    profile::{LAUNCH, LaunchError, Profile},
+    profile::{
+        LAUNCH, LaunchError, Profile,
+        commands::{Commands, Reporter},
+    },
     run::{Event, RunError},
 };
 use protocol::name::Name;
@@ -22,6 +25,10 @@ use report::{
     output::{self, Colour},
     program, refusals,
 };
+
+/// The exit codes of a child that has trapped, and of one that could not start.
+const ABORTED: u8 = 134;
+const NOT_STARTED: u8 = 126;
 
 /// Acts as a launcher, if this executable is one. Otherwise returns `None`.
 pub(crate) fn forward() -> Option<ExitCode> {
@@ -72,7 +79,7 @@ fn run(
             _ => described(Code::Failed),
         }
     };
-    let launch = profile
+    let mut launch = profile
         .launch(context.machine.cache(), &program, args, &own_files(&context))
         .map_err(cannot_start)?;
     let hint = |text: String| context.tell(&output::hint(&text));
@@ -95,6 +102,8 @@ fn run(
         None => builder.enable_all().build()?.block_on(profile.code(cache, &program, compiling)),
     };
     let code = code.map_err(cannot_start)?;
+    let reporter = child_reporter(&context, name, &told);
+    Commands::allow(&mut launch, profile, cache, generation, program, reporter);
     let teller = context.clone();
     let on_event = move |event| match event {
         Event::Refused(Some(rule)) => {
@@ -111,6 +120,21 @@ fn run(
         context.tell(&output::hint(&format!("then run `assize upgrade {name}`")));
     }
     code
+}
+
+/// The hints name the installed program, because its children have its access.
+fn child_reporter(context: &Context, name: &Name, told: &[String]) -> Reporter {
+    let context = context.clone();
+    let name = name.clone();
+    let told = told.to_vec();
+    Box::new(move |command, view, ended| {
+        for hint in refusals::after_run(&name, view, program::has_failed(&ended), &told) {
+            context.tell(&output::hint(&hint));
+        }
+        let own = ended.as_ref().map_or(ABORTED, |code| *code as u8);
+        let reported = program::exit_code(&protocol::plain::escape_line(command), ended, false);
+        reported.map_err(|error| error.report(false)).map_or(NOT_STARTED, |_| own)
+    })
 }
 
 /// Returns the paths that a program could use to steal the key or take control of Assize.

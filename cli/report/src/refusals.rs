@@ -48,9 +48,14 @@ pub fn after_run(name: &Name, view: &View, has_failed: bool, told: &[String]) ->
     hints.extend(view.disguised().iter().map(|it| {
         format!("`{name}` may not choose the name of a new file there, so it is `{}`", it.display())
     }));
-    if missed.command {
-        hints
-            .push(format!("`{name}` has tried to start a command, which no installed program can"));
+    if let Some(native) = &missed.native {
+        let advice = match native.as_str() {
+            "sh" => "for a shell and its utilities, run `assize install busybox`".into(),
+            other => format!("look for it with `assize search {}`", quote(other)),
+        };
+        hints.push(format!("`{name}` has tried to start a command that exists only as a native program, `{native}`; {advice}"));
+    } else if missed.command {
+        hints.push(format!("`{name}` has tried to start a command, which it cannot do here"));
     }
     if missed.data {
         hints.push("the result may be incomplete, so the exit code is not 0".into());

@@ -37,10 +37,11 @@ use wasmtime::{Linker, Module, ResourceLimiter, Store, WasmBacktrace, component:
 use wasmtime_wasi::{FsPerms, I32Exit, WasiCtxBuilder};
 
 pub use component::{Destination, Rule};
+use profile::commands::Commands;
 pub use resolve::real_path;
 use signals::Signals;
 pub use system::socket::ListenError;
-use system::socket::Listener;
+use system::{children::Family, socket::Listener};
 pub use view::{Ambiguous, Missed, Refusal, View};
 
 /// The exit code that shells report for a program that was killed by `SIGPIPE`.
@@ -221,7 +222,7 @@ pub async fn run(
     on_event: impl Fn(Event) + Send + Sync + 'static,
 ) -> Result<i32, RunError> {
     let args = grants.args.iter().map(Into::into).collect();
-    run_with(compiled, grants, args, Arc::default(), Box::new(on_event)).await
+    run_with(compiled, grants, args, Arc::default(), None, Box::new(on_event)).await
 }
 
 async fn run_with(
@@ -229,16 +230,19 @@ async fn run_with(
     grants: Grants,
     args: Vec<OsString>,
     signals: Arc<Signals>,
+    commands: Option<Arc<Commands>>,
     on_event: Box<dyn Fn(Event) + Send + Sync>,
 ) -> Result<i32, RunError> {
     platform::process::raise_descriptors();
     let thread = std::thread::Builder::new().name("guest".into()).stack_size(stack_bytes());
     let compiled = compiled.to_owned();
-    let running = Running { grants, args, signals, on_event, refusal: Once::new() };
+    let env = system::variables(&grants.env);
+    let running =
+        Running { grants, args, env, signals, on_event: on_event.into(), refusal: Once::new() };
     let (sender, receiver) = oneshot::channel();
     let guest = thread.spawn(move || {
         // If the receiver is gone, this process is about to exit.
-        let _ = sender.send(Arc::new(running).run(&compiled));
+        let _ = sender.send(Arc::new(running).run_all(compiled, Family::new(commands)));
     });
     let guest = guest.map_err(|e| RunError::Start(e.to_string()))?;
     if let Ok(result) = receiver.await {
@@ -252,19 +256,57 @@ async fn run_with(
 
 struct Running {
     grants: Grants,
-    /// The arguments of `grants`, without the loss of bytes that are not UTF-8.
+    /// The arguments and the variables of `grants`, without the loss of bytes that are not UTF-8.
     args: Vec<OsString>,
+    env: Vec<OsString>,
     signals: Arc<Signals>,
-    on_event: Box<dyn Fn(Event) + Send + Sync>,
+    on_event: Arc<dyn Fn(Event) + Send + Sync>,
     refusal: Once,
 }
 
 impl Running {
-    fn run(self: Arc<Self>, compiled: &Path) -> Result<i32, RunError> {
-        match load_component(compiled).map_err(cannot_start)? {
-            Some(component) => self.run_component(&component),
-            None => self.run_module(&load_compiled(compiled).map_err(cannot_start)?),
+    /// Runs the program, and then each that replaces it.
+    fn run_all(
+        mut self: Arc<Self>,
+        mut code: PathBuf,
+        mut family: Family,
+    ) -> Result<i32, RunError> {
+        let commands = family.commands.clone();
+        loop {
+            let ended = self.clone().run(&code, &mut family);
+            if ended.is_err() {
+                system::terminal::restore();
+            }
+            let Some((commands, view)) = commands.as_ref().zip(self.grants.view.as_ref()) else {
+                return ended;
+            };
+            let Some(mut next) = family.loaded.take().filter(|_| family.inherited.is_some()) else {
+                return commands.finish(&self.grants.args[0], view, ended);
+            };
+            commands.enter(&mut next);
+            self.signals.reset();
+            code = next.code;
+            self = Arc::new(Self {
+                grants: next.grants,
+                args: next.args,
+                env: next.env,
+                signals: self.signals.clone(),
+                on_event: self.on_event.clone(),
+                refusal: Once::new(),
+            });
         }
+    }
+
+    fn run(self: Arc<Self>, compiled: &Path, family: &mut Family) -> Result<i32, RunError> {
+        let Some(component) = load_component(compiled).map_err(cannot_start)? else {
+            return self.run_module(&load_compiled(compiled).map_err(cannot_start)?, family);
+        };
+        // A component uses the streams of this process.
+        for (number, it) in family.inherited.take().into_iter().flatten().filter(|it| it.0 < 3) {
+            platform::children::redirect(number, &it.fd)
+                .map_err(|e| cannot_start(io::Error::from(e).into()))?;
+        }
+        self.run_component(&component)
     }
 
     fn run_component(self: Arc<Self>, component: &Component) -> Result<i32, RunError> {
@@ -295,7 +337,7 @@ impl Running {
         program.serve(self, listeners).map(|()| 0).map_err(cannot_start)
     }
 
-    fn run_module(self: Arc<Self>, module: &Module) -> Result<i32, RunError> {
+    fn run_module(self: Arc<Self>, module: &Module, family: &mut Family) -> Result<i32, RunError> {
         if let Some(rule) = self.grants.network.iter().find(|rule| !matches!(rule, Rule::Tcp(_))) {
             return Err(RunError::NeedsComponent(rule.clone()));
         }
@@ -305,6 +347,8 @@ impl Running {
         let guest = system::Guest::new(
             &self.grants,
             self.args.clone(),
+            &self.env,
+            std::mem::take(family),
             self.signals.clone(),
             || Ok(self.listen()?),
             move || (this.on_event)(Event::Refused(None)),
@@ -320,6 +364,7 @@ impl Running {
                 }
                 Err(error) => Err(error),
             };
+        *family = std::mem::take(&mut store.data_mut().family);
         let Err(error) = ended else { return Ok(0) };
         match store.data().limiter.failed_allocation(&error) {
             Some(abort) => Err(RunError::Abort(abort)),

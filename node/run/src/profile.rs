@@ -21,6 +21,8 @@
 //! opens the store.
 
 mod allowed;
+#[doc(hidden)]
+pub mod commands;
 mod copies;
 mod extras;
 mod launch;

@@ -19,13 +19,22 @@ pub(crate) const BYTES_MAX: usize = 1 << 20;
 #[derive(Debug)]
 struct Language {
     commands: &'static [&'static str],
-    /// The extensions of its modules.
+    /// The extensions of its modules, or their names if they have none.
     extensions: &'static [&'static str],
     /// The words with which code gets variables.
     accessors: &'static [&'static str],
 }
 
-const LANGUAGES: [Language; 7] = [
+/// The accessor of the languages in which the variables of a script are also its own.
+const SIGIL: &[&str] = &["$"];
+
+const LANGUAGES: [Language; 9] = [
+    Language { commands: &["ash", "bash", "busybox", "sh"], extensions: &["sh"], accessors: SIGIL },
+    Language {
+        commands: &["make"],
+        extensions: &["mk", "GNUmakefile", "Makefile", "makefile"],
+        accessors: SIGIL,
+    },
     Language { commands: &["awk"], extensions: &["awk"], accessors: &["ENVIRON"] },
     Language { commands: &["jq"], extensions: &["jq"], accessors: &["env", "ENV"] },
     Language { commands: &["lua"], extensions: &["lua"], accessors: &["getenv"] },
@@ -71,8 +80,26 @@ pub(crate) struct Script {
 impl Script {
     /// `args` begins with the name of the command.
     pub(crate) fn new(args: &[OsString], withheld: BTreeSet<String>) -> Self {
+        Self::in_directory(Path::new(""), args, withheld)
+    }
+
+    pub(crate) fn for_child(
+        &self,
+        directory: &Path,
+        args: &[OsString],
+        is_passed: impl Fn(&str) -> bool,
+    ) -> Self {
+        let withheld = self.withheld.iter().filter(|it| !is_passed(it)).cloned().collect();
+        Self::in_directory(directory, args, withheld)
+    }
+
+    pub(crate) fn has_language_of(&self, other: &Self) -> bool {
+        self.language.map(|it| it.commands) == other.language.map(|it| it.commands)
+    }
+
+    fn in_directory(directory: &Path, args: &[OsString], withheld: BTreeSet<String>) -> Self {
         let [command, rest @ ..] = args else { return Self::default() };
-        let command = command.to_string_lossy();
+        let command = Path::new(command).file_name().unwrap_or_default().to_string_lossy();
         let name = command.trim_end_matches(|it: char| it.is_ascii_digit() || it == '.');
         let language = LANGUAGES.iter().find(|it| it.commands.contains(&name));
         let mut script = Self { language, withheld, ..Self::default() };
@@ -87,7 +114,7 @@ impl Script {
         let typed = rest.iter().take_while(has_no_code).find(|it| script.is_module(it.as_ref()));
         let typed = typed.filter(|_| name != "awk" && name != "jq");
         let candidates = [first.filter(|_| language.is_some()), flagged.map(|it| &it[1]), typed];
-        let paths = candidates.into_iter().flatten().flat_map(|it| Path::new(it).real());
+        let paths = candidates.into_iter().flatten().flat_map(|it| directory.join(it).real());
         script.path = paths.into_iter().find(|it| it.is_file());
         script
     }
@@ -98,7 +125,7 @@ impl Script {
 
     pub(crate) fn is_module(&self, path: &Path) -> bool {
         let mut extensions = self.language.iter().flat_map(|it| it.extensions);
-        extensions.any(|it| path.extension() == Some(it.as_ref()))
+        extensions.any(|it| path.extension().or(path.file_name()) == Some(it.as_ref()))
     }
 
     /// Returns the directory in which an interpreter looks for the script's modules.
@@ -135,15 +162,19 @@ impl Script {
             .lines()
             .filter(|it| !["#", "-- ", "// "].iter().any(|sign| it.trim_start().starts_with(sign)));
         let code = Vec::from_iter(lines).join("\n");
-        let mut names = BTreeSet::from_iter(mentions(&code));
         let is_literal =
             |it: &str| it.ends_with(char::is_alphanumeric) && !it.contains(char::is_lowercase);
         let accessors = self.language.map_or(&[][..], |it| it.accessors);
+        let mut names = match accessors {
+            SIGIL => expansions(&code),
+            _ => BTreeSet::from_iter(mentions(&code)),
+        };
         let quoted = BTreeSet::from_iter(
             code.split(['"', '\'']).filter(|it| it.ends_with(char::is_alphanumeric)),
         );
-        let is_indirect = uses(&code, accessors)
-            .any(|it| !it.is_some_and(|it| is_literal(it) || quoted.contains(it)));
+        let is_indirect = accessors != SIGIL
+            && uses(&code, accessors)
+                .any(|it| !it.is_some_and(|it| is_literal(it) || quoted.contains(it)));
         // As in `"A" in os.environ`, or in a call of a function of the script.
         names.extend(quoted.into_iter().filter(|it| is_indirect && is_literal(it)));
         let is_missed = |it: &&String| names.contains(it.as_str()) && (is_main || !is_ambient(it));
@@ -163,6 +194,23 @@ fn is_ambient(name: &str) -> bool {
 /// Returns the names in forms such as `env.A`, `$ENV{A}`, `ENVIRON["A"]` and `os.getenv('A')`.
 pub(crate) fn mentions(code: &str) -> impl Iterator<Item = &str> {
     uses(code, &["env", "ENV", "environ", "ENVIRON", "getenv"]).flatten()
+}
+
+/// Returns the names in `$A`, `${A}` and `$(A)`, apart from those to which a line assigns another value.
+fn expansions(code: &str) -> BTreeSet<&str> {
+    fn first_word(text: &str) -> (&str, &str) {
+        text.split_at(
+            text.find(|c: char| !c.is_ascii_alphanumeric() && c != '_').unwrap_or(text.len()),
+        )
+    }
+    let after_sigils = code.split('$').skip(1).map(|it| it.trim_start_matches(['{', '(']));
+    let mut names = BTreeSet::from_iter(after_sigils.map(|it| first_word(it).0));
+    for (name, rest) in code.lines().map(first_word) {
+        if rest.trim_start_matches([' ', '\t', ':']).starts_with('=') && !rest.contains(name) {
+            names.remove(name);
+        }
+    }
+    names
 }
 
 /// Returns each use of an accessor, with the name that follows it.
@@ -195,6 +243,9 @@ mod tests {
             ("perl", "keys %ENV", ("", true, false)),
             ("jq", "env | keys", ("", true, false)),
             ("jq", ".env | keys", ("", false, false)),
+            ("/bin/sh", "DRY=${DRY:-0}", ("DRY", false, true)),
+            ("make", "DRY ?= 0\nall: $(DRY)", ("DRY", false, true)),
+            ("make", "DRY := 0\nall: $(DRY)", ("", false, false)),
             ("grep", "env", ("", false, false)),
         ] {
             let script = Script::new(&[command.into()], ["DRY", "USER"].map(Into::into).into());

@@ -25,7 +25,16 @@ const URGENT: [i32; 4] = [1, 2, 3, 15];
 /// `SIGUSR1`, `SIGUSR2` and `SIGALRM`.
 const OTHERS: [i32; 3] = [10, 12, 14];
 
-const SIGPIPE: i32 = 13;
+pub(crate) const SIGPIPE: i32 = 13;
+const SIGKILL: i32 = 9;
+const SIGCHLD: i32 = 17;
+
+/// `SIGCHLD`, `SIGCONT`, `SIGTSTP` and `SIGWINCH`. None ends a process, so they are watched only
+/// once the program asks for them.
+const OPTIONAL: [i32; 4] = [SIGCHLD, 18, 20, 28];
+
+/// `SIGSTOP` and `SIGTSTP`.
+pub(crate) const STOPPING: [i32; 2] = [19, 20];
 
 /// The time in which a program must receive an urgent signal.
 const PATIENCE: Duration = Duration::from_secs(1);
@@ -44,9 +53,25 @@ pub(crate) struct Signals {
 }
 
 struct Watcher {
-    /// The first descriptor becomes readable when a signal is pending.
-    bell: Option<[OwnedFd; 2]>,
+    bell: Option<Bell>,
     clean_up: Box<dyn Fn() + Send + Sync>,
+}
+
+/// A pipe that becomes readable when a signal has arrived.
+struct Bell {
+    ends: [OwnedFd; 2],
+    /// The replacement in a child, which must not share the pipe. A lock would not survive `fork`.
+    next: OnceLock<Box<Bell>>,
+}
+
+impl Bell {
+    fn new() -> io::Result<Option<Self>> {
+        Ok(host::bell()?.map(|ends| Self { ends, next: OnceLock::new() }))
+    }
+
+    fn newest(&self) -> &Self {
+        self.next.get().map_or(self, |next| next.newest())
+    }
 }
 
 impl Signals {
@@ -60,23 +85,59 @@ impl Signals {
         for signal in watched.clone().filter(|it| ignored.contains(it)) {
             self.dispose(signal as usize, Some(IGNORE));
         }
-        let (bell, this) = (host::bell()?, self.clone());
+        let (bell, this) = (Bell::new()?, self.clone());
         self.watcher.get_or_init(|| Watcher { bell, clean_up: Box::new(clean_up) });
         host::watch(watched, move |it| this.arrived(it))
     }
 
     fn bell(&self) -> Option<&[OwnedFd; 2]> {
+        Some(&self.first_bell()?.newest().ends)
+    }
+
+    fn first_bell(&self) -> Option<&Bell> {
         self.watcher.get()?.bell.as_ref()
+    }
+
+    /// Returns the id of a new process, or 0 in that process.
+    pub(crate) fn fork(&self) -> Result<i32, Errno> {
+        let old = self.first_bell().ok_or(Errno::NOSYS)?.newest();
+        let new = Bell::new().ok().flatten().ok_or(Errno::MFILE)?;
+        host::watch_too(SIGCHLD).or(Err(Errno::NOSYS))?;
+        platform::children::fork(|| {
+            old.next.get_or_init(|| new.into());
+            self.pending.store(0, SeqCst);
+        })
+    }
+
+    /// Forgets the handlers of a program that has been replaced.
+    pub(crate) fn reset(&self) {
+        for disposition in &self.dispositions {
+            let _ = disposition.compare_exchange(HANDLE, DEFAULT, SeqCst, SeqCst);
+        }
+        while let Some(signal) = self.take() {
+            self.take_default_action(signal as i32);
+        }
+    }
+
+    /// Waits for any signal, such as that for the end of a child. Fails if one is pending.
+    pub(crate) fn wait_for_any(&self) -> Result<(), Errno> {
+        let [bell, _] = self.bell().ok_or(Errno::NOSYS)?;
+        if self.is_pending() {
+            return Err(Errno::INTR);
+        }
+        let _ = platform::posix::event::poll(&mut [PollFd::new(bell, PollFlags::IN)], None);
+        let _ = readv(bell, &mut [io::IoSliceMut::new(&mut [0; 64])]);
+        Ok(())
     }
 
     fn arrived(&self, signal: i32) {
         if !self.post(signal) {
-            self.end_process(signal);
+            self.take_default_action(signal);
         }
         let deadline = Instant::now() + PATIENCE;
         while URGENT.contains(&signal) && self.pending.load(SeqCst) >> signal & 1 != 0 {
             if Instant::now() > deadline {
-                self.end_process(signal);
+                self.take_default_action(signal);
             }
             thread::sleep(PATIENCE / 100);
         }
@@ -87,9 +148,9 @@ impl Signals {
         let disposition = self.dispositions[signal as usize].load(SeqCst);
         if disposition == HANDLE {
             self.pending.fetch_or(1 << signal, SeqCst);
-            // This fails only if the bell is ringing already.
-            let _ = self.bell().map(|[_, ringer]| writev(ringer, &[io::IoSlice::new(&[1])]));
         }
+        // This fails only if the bell is ringing already.
+        let _ = self.bell().map(|[_, ringer]| writev(ringer, &[io::IoSlice::new(&[1])]));
         disposition != DEFAULT
     }
 
@@ -97,19 +158,38 @@ impl Signals {
         self.post(SIGPIPE)
     }
 
-    /// Dies of a watched signal. A shell leaves a loop only for that, and not for an exit code.
-    pub(crate) fn end_process(&self, signal: i32) {
-        if let Some(watcher) =
-            self.watcher.get().filter(|_| URGENT.contains(&signal) || OTHERS.contains(&signal))
-        {
+    /// Returns `true` if the program continues, and `false` if it must exit instead of dying.
+    pub(crate) fn take_default_action(&self, signal: i32) -> bool {
+        if STOPPING.contains(&signal) && self.bell().is_some() {
+            host::die_of(signal);
+        }
+        if STOPPING.contains(&signal) || OPTIONAL.contains(&signal) {
+            return true;
+        }
+        crate::system::terminal::restore();
+        // A shell leaves a loop only for a signal, and not for an exit code. tar forgives its
+        // children only a real `SIGPIPE`.
+        let is_child = self.first_bell().is_some_and(|it| it.next.get().is_some());
+        let dies = URGENT.contains(&signal)
+            || OTHERS.contains(&signal)
+            || is_child && [SIGKILL, SIGPIPE].contains(&signal);
+        if let Some(watcher) = self.watcher.get().filter(|_| dies) {
             (watcher.clean_up)();
             host::die_of(signal);
         }
+        false
     }
 
     /// Returns the previous disposition, or `None` for an invalid signal.
     pub(crate) fn dispose(&self, signal: usize, new: Option<u8>) -> Option<u8> {
         let it = self.dispositions.get(signal)?;
+        if new > Some(DEFAULT)
+            && OPTIONAL.contains(&(signal as i32))
+            && self.watcher.get().is_some()
+        {
+            // Without it, the signal keeps its default action.
+            let _ = host::watch_too(signal as i32);
+        }
         Some(new.map_or_else(|| it.load(SeqCst), |new| it.swap(new.min(HANDLE), SeqCst)))
     }
 
@@ -148,9 +228,8 @@ impl Signals {
             ) {
                 Ok(0) => return Ok(()),
                 Ok(_) if fds[..own].iter().any(|it| !it.revents().is_empty()) => return Ok(()),
-                Ok(_) | Err(Errno::INTR) => {
-                    _ = bell.map(|it| readv(it, &mut [io::IoSliceMut::new(&mut [0; 8])]))
-                }
+                Err(Errno::INTR) => {}
+                Ok(_) => _ = bell.map(|it| readv(it, &mut [io::IoSliceMut::new(&mut [0; 8])])),
                 Err(error) => return Err(error),
             }
         }

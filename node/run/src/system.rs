@@ -5,13 +5,13 @@
 #![allow(clippy::too_many_arguments, reason = "the standard defines the signatures")]
 
 mod attributes;
+pub(crate) mod children;
 mod contents;
 mod descriptors;
 mod errno;
 mod listing;
 mod locks;
 mod lookup;
-
 mod memory;
 mod paths;
 mod plain;
@@ -19,6 +19,7 @@ mod poll;
 mod process;
 mod requests;
 pub(crate) mod socket;
+pub(crate) mod terminal;
 mod zone;
 
 use std::{collections::BTreeSet, ffi::OsString, io, path::PathBuf, sync::Arc, time::Instant};
@@ -44,6 +45,7 @@ const DELIVER: &str = "assize_signal";
 /// The state of a running program.
 pub(crate) struct Guest {
     pub(crate) limiter: Limiter,
+    pub(crate) family: children::Family,
     args: Vec<OsString>,
     env: Vec<OsString>,
     view: Option<Arc<View>>,
@@ -73,10 +75,12 @@ pub(crate) struct Guest {
 }
 
 impl Guest {
-    /// `args` replaces the arguments in `grants`, which must be UTF-8.
+    /// `args` and `env` replace those in `grants`, which must be UTF-8.
     pub(crate) fn new(
         grants: &Grants,
         args: Vec<OsString>,
+        env: &[OsString],
+        mut family: children::Family,
         signals: Arc<Signals>,
         listen: impl FnOnce() -> Result<Vec<Listener>, RunError>,
         refused: impl FnOnce() + Send + 'static,
@@ -94,18 +98,19 @@ impl Guest {
         Ok(Self {
             limiter: Limiter::new(grants.memory),
             args,
-            env: grants
-                .env
-                .iter()
-                .chain(&added)
-                .map(|(name, value)| format!("{name}={value}").into())
-                .collect(),
+            env: [env, &variables(&added)].concat(),
             view: grants.view.clone(),
             signals,
             memory: None,
             refused: listeners.is_empty().then(|| Box::new(refused) as _),
-            descriptors: preopen(listeners, directories, grants.view.is_none())
-                .map_err(|e| RunError::Start(e.to_string()))?,
+            descriptors: preopen(
+                listeners,
+                directories,
+                grants.view.is_none(),
+                family.inherited.take(),
+            )
+            .map_err(|e| RunError::Start(e.to_string()))?,
+            family,
             started: Instant::now(),
             zones: zone::Zones::new(grants.view.is_some()),
             is_greeted: false,
@@ -124,6 +129,10 @@ impl Guest {
     fn exit(&mut self, code: i32) {
         self.end = Some(I32Exit(code).into());
     }
+}
+
+pub(crate) fn variables(pairs: &[(String, String)]) -> Vec<OsString> {
+    pairs.iter().map(|(name, value)| format!("{name}={value}").into()).collect()
 }
 
 /// Paths do not begin at this descriptor, so a program also starts without a usable directory.
@@ -152,6 +161,7 @@ fn preopen(
     listeners: Vec<Listener>,
     directories: Vec<Descriptor>,
     adds_null: bool,
+    inherited: Option<Vec<(u32, Descriptor)>>,
 ) -> io::Result<Descriptors> {
     let mut all = Descriptors::default();
     for fd in 0..3 {
@@ -167,6 +177,10 @@ fn preopen(
         // A libc opens this path as `.` in a directory of that name. Preopening `/dev` would hide
         // the relative path `dev`.
         all.add(Descriptor::new(open_null()?, Role::Stream, true, true).named("/dev/null"))?;
+    }
+    if let Some(inherited) = inherited {
+        (0..3).try_for_each(|fd| all.close(fd).map(drop))?;
+        inherited.into_iter().try_for_each(|(fd, it)| all.set(fd, it).map(drop))?;
     }
     Ok(all)
 }
@@ -190,6 +204,8 @@ pub(crate) fn define(linker: &mut Linker<Guest>) -> wasmtime::Result<()> {
     let exit = |code: i32| -> wasmtime::Result<()> { Err(I32Exit(code).into()) };
     linker.func_wrap(MODULE, "proc_exit", exit)?;
     linker.func_wrap(MODULE, "proc_raise", |_: i32| i32::from(errno::number(Errno::NOTSUP)))?;
+    // The shell of builds is also that of installed programs, which always have requests.
+    linker.func_wrap(sandbox::spawn::MODULE, "requests_enable", || ())?;
     Ok(())
 }
 

@@ -5,6 +5,7 @@
 //! the call.
 
 mod arguments;
+mod child;
 mod identities;
 mod links;
 mod refusals;
@@ -17,7 +18,7 @@ use std::{
     ffi::OsStr,
     path::{Path, PathBuf},
     sync::{
-        Mutex, MutexGuard, PoisonError,
+        Arc, Mutex, MutexGuard, PoisonError,
         atomic::{AtomicBool, Ordering},
     },
 };
@@ -50,6 +51,8 @@ const JOURNALS: [&str; 4] = ["-journal", "-shm", "-wal", ".wal"];
 #[derive(Debug, Default)]
 pub struct View {
     current: PathBuf,
+    /// The directory of a child, which is not granted for that reason.
+    working: Option<PathBuf>,
     /// `true` if the program knows `current`, and passes only absolute paths.
     is_absolute: AtomicBool,
     spellings: spellings::Spellings,
@@ -88,9 +91,9 @@ pub struct View {
     identities: identities::Identities,
     output_records: Option<scratch::Records>,
     link_records: Option<PathBuf>,
-    temporary: Option<scratch::Temporary>,
-    claims: Mutex<scratch::Claims>,
-    refusals: Mutex<refusals::Refusals>,
+    temporary: Option<Arc<scratch::Temporary>>,
+    claims: Arc<Mutex<scratch::Claims>>,
+    refusals: Arc<Mutex<refusals::Refusals>>,
 }
 
 impl View {
@@ -138,6 +141,13 @@ impl View {
         self.above.extend(self.user_home.clone());
     }
 
+    /// Grants `/dev/tty`.
+    pub(crate) fn add_terminal(&mut self) {
+        let path = Path::new("/dev/tty");
+        self.spellings.add_exactly(path);
+        self.streams.extend(Stream::at(path).map(|it| (path.into(), it)));
+    }
+
     /// Grants every file that is not hidden.
     pub(crate) fn add_everything(&mut self) {
         let roots =
@@ -166,7 +176,7 @@ impl View {
     }
 
     pub(crate) fn current(&self) -> &Path {
-        &self.current
+        self.working.as_ref().unwrap_or(&self.current)
     }
 
     pub(crate) fn ambiguous(&self) -> Option<Ambiguous> {
@@ -192,9 +202,9 @@ impl View {
     fn start<'v>(&'v self, from: Option<&'v Path>, text: &Path) -> &'v Path {
         let is_absolute = || {
             self.is_absolute.load(Ordering::Relaxed)
-                || self.spellings.is_absolute(text, &self.current)
+                || self.spellings.is_absolute(text, self.current())
         };
-        from.unwrap_or_else(|| if is_absolute() { Path::new("/") } else { &self.current })
+        from.unwrap_or_else(|| if is_absolute() { Path::new("/") } else { self.current() })
     }
 
     /// Returns the readable file that a path names if it has no symlinks, without asking the system.

@@ -28,6 +28,8 @@ use unix as family;
 #[cfg(windows)]
 use windows as family;
 
+#[doc(hidden)]
+pub use family::{children, termios};
 pub use family::{ipc, posix, records, signals, terminal};
 
 use std::time::{SystemTime, UNIX_EPOCH};

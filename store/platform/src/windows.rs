@@ -1,6 +1,8 @@
 //! Windows 10 and later. `unix` documents the functions.
 #![allow(unsafe_code, reason = "the standard library lacks these calls")]
 
+#[doc(hidden)]
+pub mod children;
 pub(crate) mod files;
 pub(crate) mod host;
 pub mod ipc;
@@ -12,6 +14,8 @@ pub mod records;
 pub mod signals;
 pub(crate) mod system;
 pub mod terminal;
+#[doc(hidden)]
+pub mod termios;
 pub(crate) mod trees;
 
 use std::{

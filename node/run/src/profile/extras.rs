@@ -34,7 +34,7 @@ const COMPLETIONS: [(&str, &str); 3] = [
 ];
 
 /// Returns the plain names in a directory, each with its path. A symlink stands for a file beside it.
-fn entries(archive: &Archive, directory: &str) -> Vec<(Name, String)> {
+pub(super) fn entries(archive: &Archive, directory: &str) -> Vec<(Name, String)> {
     let index = archive.index();
     let bytes = archive.bytes();
     let found = index.lookup(directory.as_bytes(), bytes).map(|it| index.node_of(it));

@@ -3,7 +3,8 @@
 use std::{
     env,
     ffi::OsString,
-    fs, io,
+    fs,
+    io::{self, IsTerminal as _},
     path::{Path, PathBuf},
     sync::Arc,
 };
@@ -18,6 +19,7 @@ use store::{Archive, roots};
 
 use super::{
     Installed, Profile,
+    commands::Commands,
     variables::{self, Variables},
 };
 use crate::{
@@ -47,6 +49,7 @@ pub struct Launch {
     pub withheld: Vec<String>,
     grants: Grants,
     args: Vec<OsString>,
+    pub(super) commands: Option<Arc<Commands>>,
 }
 
 impl Launch {
@@ -59,8 +62,15 @@ impl Launch {
     ) -> Result<i32, RunError> {
         let (signals, view) = (Arc::new(Signals::default()), self.view.clone());
         signals.watch(move || view.clean_up()).map_err(|e| RunError::Start(e.to_string()))?;
-        let ended =
-            crate::run_with(compiled, self.grants, self.args, signals, Box::new(on_event)).await;
+        let ended = crate::run_with(
+            compiled,
+            self.grants,
+            self.args,
+            signals,
+            self.commands,
+            Box::new(on_event),
+        )
+        .await;
         ended.iter().for_each(|_| self.view.finish());
         self.view.clean_up();
         ended.map(|code| self.view.exit_code(code))
@@ -173,13 +183,15 @@ impl Profile {
         if chosen.contains_key("HOME") {
             view.show_home();
         }
+        // Otherwise, the user's keys may be meant for another program of a pipeline.
+        if io::stdin().is_terminal() {
+            view.add_terminal();
+        }
         view.add_any_arguments(&args);
         let withheld =
             all.into_keys().filter(|it| !chosen.contains_key(it) && variables::can_be_granted(it));
         view.add_script(Script::new(&args, withheld.collect()));
-        for code in args.iter().skip(1).filter(|it| view.script.takes_as_code(it)) {
-            view.refuse_variables(view.script.in_code(code.as_encoded_bytes(), true));
-        }
+        view.check_script(&args);
         let withheld = view.missed().variables.into_iter().collect();
         grants.env = chosen.into_iter().collect();
         args.iter_mut().skip(1).for_each(respell_argument);
@@ -194,7 +206,7 @@ impl Profile {
         }
         let view = Arc::new(view);
         grants.view = Some(view.clone());
-        Ok(Launch { view, withheld, grants, args })
+        Ok(Launch { view, withheld, grants, args, commands: None })
     }
 }
 

@@ -53,9 +53,7 @@ impl Call<'_> {
             FileType::Directory => (SEEK | RESIZE, OFlags::empty()),
             FileType::RegularFile | FileType::BlockDevice => (0, fs::fcntl_getfl(&it.fd)?),
             // Programs take a character device without these rights for a terminal.
-            FileType::CharacterDevice if !platform::posix::io::is_terminal(&it.fd) => {
-                (0, fs::fcntl_getfl(&it.fd)?)
-            }
+            FileType::CharacterDevice if !it.is_terminal() => (0, fs::fcntl_getfl(&it.fd)?),
             _ => (SEEK, fs::fcntl_getfl(&it.fd)?),
         };
         let lacking =

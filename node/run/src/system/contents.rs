@@ -55,9 +55,14 @@ impl Call<'_> {
             return self.sock_send(fd, vectors, count, 0, to);
         }
         self.guest.wait_for(it, PollFlags::OUT)?;
-        let result =
-            self.memory.drain(vectors, count, to, |all| retry_on_intr(|| io::writev(&it.fd, all)));
+        let result = self.memory.drain(vectors, count, to, |all| {
+            if it.is_terminal() {
+                super::terminal::note_output(all);
+            }
+            retry_on_intr(|| io::writev(&it.fd, all))
+        });
         if result == Err(Errno::PIPE) && !self.guest.signals.survives_closed_pipe() {
+            self.guest.signals.take_default_action(crate::signals::SIGPIPE);
             self.guest.exit(crate::CLOSED_PIPE);
         }
         result

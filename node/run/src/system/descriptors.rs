@@ -17,6 +17,8 @@ const DESCRIPTORS_MAX: usize = 65_536;
 pub(super) enum Role {
     /// Stdin, stdout, stderr, or a pipe or device. Its flags and attributes belong to the caller.
     Stream,
+    /// A pipe that a program has created.
+    Pipe,
     Listener,
     Connection,
     /// The `/` of a program that has a view.
@@ -30,8 +32,8 @@ pub(super) enum Role {
 }
 
 #[derive(Debug)]
-pub(super) struct Descriptor {
-    pub(super) fd: OwnedFd,
+pub(crate) struct Descriptor {
+    pub(crate) fd: OwnedFd,
     pub(super) role: Role,
     pub(super) reads: bool,
     pub(super) writes: bool,
@@ -41,6 +43,7 @@ pub(super) struct Descriptor {
     /// The entries of a directory in WASI's encoding. The cookie of an entry is its offset.
     pub(super) listing: Option<Vec<u8>>,
     file_type: OnceCell<FileType>,
+    is_terminal: OnceCell<bool>,
 }
 
 impl Descriptor {
@@ -54,6 +57,7 @@ impl Descriptor {
             preopened: None,
             listing: None,
             file_type: OnceCell::new(),
+            is_terminal: OnceCell::new(),
         }
     }
 
@@ -62,13 +66,17 @@ impl Descriptor {
     }
 
     pub(super) fn duplicate(&self) -> Result<Self> {
-        Ok(Self::new(fcntl_dupfd_cloexec(&self.fd, 0)?, self.role.clone(), self.reads, self.writes))
+        Ok(Self::new(fcntl_dupfd_cloexec(&self.fd, 3)?, self.role.clone(), self.reads, self.writes))
     }
 
     pub(super) fn file_type(&self) -> FileType {
         *self.file_type.get_or_init(|| {
             fstat(&self.fd).map_or(FileType::Unknown, |it| FileType::from_raw_mode(it.st_mode))
         })
+    }
+
+    pub(super) fn is_terminal(&self) -> bool {
+        *self.is_terminal.get_or_init(|| platform::posix::io::is_terminal(&self.fd))
     }
 
     pub(super) fn is_socket(&self) -> bool {

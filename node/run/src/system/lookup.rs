@@ -67,7 +67,16 @@ impl Guest {
         let Name { fd, text, follows } = name;
         let from = self.descriptors.get(*fd)?;
         match (&from.role, &self.view) {
-            (Role::Root, Some(view)) => view.look_up(None, text, *follows, purpose),
+            (Role::Root, Some(view)) => {
+                let commands = self
+                    .family
+                    .commands
+                    .as_ref()
+                    .filter(|_| purpose == Use::Inspect && self.is_greeted);
+                commands
+                    .and_then(|it| it.inspect(view, &Path::new("/").join(text)))
+                    .unwrap_or_else(|| view.look_up(None, text, *follows, purpose))
+            }
             (Role::File { path, .. } | Role::Passage(path), Some(view)) => {
                 view.look_up(Some(path), text, *follows, purpose)
             }

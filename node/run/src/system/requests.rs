@@ -45,6 +45,16 @@ impl Call<'_> {
             Self::next_signal,
             Self::miss_variable,
             Self::miss_command,
+            Self::pipe,
+            Self::fork,
+            Self::load,
+            Self::exec,
+            Self::wait,
+            Self::send_signal,
+            Self::start_group,
+            Self::get_terminal,
+            Self::set_terminal,
+            Self::window,
         ];
         let mut words = self.memory.words(at)?.map(u64::cast_signed);
         handlers.get(number as usize).ok_or(Errno::NOTSUP)?(self, &mut words)?;
@@ -179,6 +189,7 @@ impl Call<'_> {
         let [user, effective_user, group, effective_group] = process::identity();
         *words = [user, effective_user, group, effective_group, std::process::id(), 0, 0, 0]
             .map(i64::from);
+        words[5..7].copy_from_slice(&platform::children::relatives().map(i64::from));
         Ok(())
     }
 
@@ -249,8 +260,9 @@ impl Call<'_> {
 
     fn kill(&mut self, &mut [signal, ..]: &mut Words) -> Result<()> {
         let signal = signal as i32 & 31;
-        self.guest.signals.end_process(signal);
-        self.guest.exit(128 + signal);
+        if !self.guest.signals.take_default_action(signal) {
+            self.guest.exit(128 + signal);
+        }
         Ok(())
     }
 

@@ -123,7 +123,6 @@ impl View {
         let is_granted = script.path.as_ref().is_some_and(|it| self.access(it).is_some());
         self.modules =
             script.directory().filter(|it| is_granted && self.may_be_project(it)).map(Into::into);
-        script.path.iter().for_each(|it| self.refuse_variables(script.in_file(it)));
         self.script = script;
     }
 

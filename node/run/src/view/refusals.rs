@@ -16,6 +16,9 @@ use crate::{resolve::resolve, script::Variables};
 /// The exit code that replaces 0 after a loss. It is `EX_IOERR` of sysexits.h.
 const INCOMPLETE: i32 = 74;
 
+/// The exit codes of a child that could not start its command.
+const NOT_STARTED: [u8; 3] = [126, 127, 255];
+
 /// Maximum number of refused files that are remembered.
 const REFUSALS_MAX: usize = 3;
 
@@ -46,8 +49,10 @@ pub struct Missed {
     pub variables: BTreeSet<String>,
     /// `true` if its code lists the variables, or computes a name.
     pub unknown_variables: bool,
-    /// `true` if it has tried to start a command.
+    /// `true` if it has tried to start a command in vain.
     pub command: bool,
+    /// The last such command, if it exists only as a native program.
+    pub native: Option<String>,
     /// A file that it could not change, because its script lacks a variable.
     pub protected: Option<PathBuf>,
     /// `true` if the result may be incomplete, for any of these reasons or because of a file.
@@ -68,6 +73,8 @@ pub(super) struct Refusals {
     files: Vec<(Weight, Refusal)>,
     last: Option<Refusal>,
     missed: Missed,
+    /// The last native command that the program has searched for.
+    sought: Option<String>,
     /// The paths that the run has created, if it may change no other files.
     own_files: Option<BTreeSet<PathBuf>>,
     /// The directories with guarded entries that the program has listed.
@@ -84,7 +91,8 @@ impl View {
     /// Returns the latest refusals. A mere look for an optional file counts only after a failure.
     pub fn refusals(&self, has_failed: bool) -> Vec<Refusal> {
         let all = locked(&self.refusals);
-        let last = all.last.iter().filter(|_| has_failed && all.files.is_empty());
+        let last =
+            all.last.iter().filter(|_| has_failed && all.files.is_empty() && all.sought.is_none());
         all.files.iter().map(|(_, it)| it).chain(last).cloned().collect()
     }
 
@@ -97,9 +105,44 @@ impl View {
     }
 
     pub(crate) fn refuse_command(&self) {
+        locked(&self.refusals).missed.command = true;
+        self.lose_data();
+    }
+
+    pub(crate) fn lose_data(&self) {
+        locked(&self.refusals).missed.data = true;
+    }
+
+    /// Returns `true` after a loss, which only the first process reports.
+    pub(crate) fn take_loss(&self) -> bool {
+        std::mem::take(&mut locked(&self.refusals).missed.data)
+    }
+
+    pub(crate) fn refuse_native(&self, path: &Path) -> Errno {
         let missed = &mut locked(&self.refusals).missed;
         missed.command = true;
-        missed.data = true;
+        missed.native = path.file_name().map(|it| it.to_string_lossy().into());
+        Errno::ACCESS
+    }
+
+    pub(crate) fn seek_command(&self, name: &str) {
+        locked(&self.refusals).sought = Some(name.into());
+    }
+
+    /// A search for a command counts if the program then fails. Few programs check their children.
+    pub(crate) fn settle_commands(&self, code: i32, is_child: bool) {
+        let all = &mut *locked(&self.refusals);
+        if code != 0 && all.missed.native.is_none() {
+            all.missed.native.clone_from(&all.sought);
+        }
+        all.missed.command |= all.missed.native.is_some();
+        all.missed.data |= is_child && all.missed.command && NOT_STARTED.contains(&(code as u8));
+    }
+
+    /// Leaves the refusals so far to the parent of this process.
+    pub(crate) fn forget_refusals(&self) {
+        let mut all = locked(&self.refusals);
+        *all = Refusals { own_files: all.own_files.take(), ..Refusals::default() };
     }
 
     /// A variable has no error, so its refusal does look like absence. A script could then

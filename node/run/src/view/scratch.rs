@@ -6,7 +6,7 @@ use std::{
     ffi::OsString,
     fs,
     path::{Path, PathBuf},
-    sync::OnceLock,
+    sync::{Arc, OnceLock},
 };
 
 use local::cache::Cache;
@@ -22,6 +22,8 @@ const DISGUISE: &str = ".assize-";
 #[derive(Debug)]
 pub(super) struct Temporary {
     pub(super) path: PathBuf,
+    /// The process that removes the directory.
+    owner: u32,
     is_created: OnceLock<bool>,
     is_kept: OnceLock<bool>,
 }
@@ -80,11 +82,12 @@ impl View {
         self.spellings.add_exactly(&path);
         self.grant(&path, parent.ancestors().map(Path::to_owned).collect(), true);
         self.fixed.insert(path.clone());
-        self.temporary = Some(Temporary {
+        self.temporary = Some(Arc::new(Temporary {
+            owner: std::process::id(),
             path: path.clone(),
             is_created: OnceLock::new(),
             is_kept: OnceLock::new(),
-        });
+        }));
         Some(path)
     }
 
@@ -96,9 +99,16 @@ impl View {
         if *it.is_created.get_or_init(create) { Ok(()) } else { Err(Errno::ACCESS) }
     }
 
+    /// Creates the directory for temporary files, on which several processes could not agree later.
+    pub(crate) fn share_temporary(&self) {
+        // The error comes again when a program uses the directory.
+        let _ = self.temporary.as_ref().map(|it| self.prepare_temporary(&it.path));
+    }
+
     /// Removes the directory for temporary files.
     pub(crate) fn clean_up(&self) {
         if let Some(it) = self.temporary.as_ref().filter(|it| *it.is_created.get_or_init(|| false))
+            && it.owner == std::process::id()
             && it.is_kept.get() != Some(&true)
         {
             // The program may still be creating files, which it cannot do under another name.
@@ -194,6 +204,8 @@ pub(super) fn stem(path: &Path) -> PathBuf {
 
 impl Drop for View {
     fn drop(&mut self) {
-        self.clean_up();
+        if self.working.is_none() {
+            self.clean_up();
+        }
     }
 }

@@ -14,7 +14,7 @@ use std::{
 pub struct Ambiguous(PathBuf);
 
 /// The paths that the user has supplied, in the form in which the program passes them to WASI.
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub(super) struct Spellings {
     /// The value is `true` if the original path was absolute.
     named: BTreeMap<PathBuf, bool>,

@@ -1,58 +1,137 @@
 //! The signals of this process, by their numbers in WebAssembly programs.
 //!
 //! This module uses pipes, because man and others start their filters without the right to sockets.
+//! The handler is our own, because that of signal-hook holds a lock that a `fork` would copy.
+#![allow(unsafe_code)]
 
 use std::{
     io::{self, Read as _},
-    os::fd::OwnedFd,
+    os::fd::{BorrowedFd, FromRawFd as _, IntoRawFd as _, OwnedFd},
     sync::{
-        Arc,
-        atomic::{AtomicBool, Ordering::SeqCst},
+        PoisonError, RwLock,
+        atomic::{AtomicBool, AtomicI32, AtomicU32, Ordering::SeqCst},
     },
     thread,
 };
 
-use nix::unistd::alarm;
+use nix::{
+    errno::Errno,
+    sys::signal::{SaFlags, SigAction, SigHandler, SigSet, Signal, raise, sigaction},
+    unistd::alarm,
+};
 use rustix::fs::{OFlags, fcntl_setfl};
-use signal_hook::consts::{SIGUSR1, SIGUSR2};
 
 /// The signals whose numbers in a program can differ from those on the host.
-const RENUMBERED: [(i32, i32); 2] = [(10, SIGUSR1), (12, SIGUSR2)];
+const RENUMBERED: [(i32, Signal); 10] = [
+    (7, Signal::SIGBUS),
+    (10, Signal::SIGUSR1),
+    (12, Signal::SIGUSR2),
+    (17, Signal::SIGCHLD),
+    (18, Signal::SIGCONT),
+    (19, Signal::SIGSTOP),
+    (20, Signal::SIGTSTP),
+    (23, Signal::SIGURG),
+    (29, Signal::SIGIO),
+    (31, Signal::SIGSYS),
+];
 
-fn on_host(signal: i32) -> i32 {
-    RENUMBERED.iter().find(|it| it.0 == signal).map_or(signal, |it| it.1)
+type Listener = Box<dyn Fn(i32) + Send + Sync>;
+
+/// A `fork` can copy a lock for reading, which blocks no other reader.
+static LISTENERS: RwLock<Vec<Listener>> = RwLock::new(Vec::new());
+/// One bit for each signal of the host that the thread has not passed on.
+static PENDING: AtomicU32 = AtomicU32::new(0);
+/// The descriptor that wakes the thread.
+static RINGER: AtomicI32 = AtomicI32::new(-1);
+static HAS_STARTED: AtomicBool = AtomicBool::new(false);
+
+pub(super) fn on_host(signal: i32) -> nix::Result<Signal> {
+    RENUMBERED.iter().find(|it| it.0 == signal).map_or_else(|| signal.try_into(), |it| Ok(it.1))
 }
 
-fn in_program(signal: i32) -> i32 {
-    RENUMBERED.iter().find(|it| it.1 == signal).map_or(signal, |it| it.0)
+pub(super) fn in_program(signal: i32) -> i32 {
+    RENUMBERED.iter().find(|it| it.1 as i32 == signal).map_or(signal, |it| it.0)
 }
 
 pub fn ignored() -> Vec<i32> {
     super::system::ignored_signals().into_iter().map(in_program).collect()
 }
 
+extern "C" fn handle(signal: i32) {
+    let error = Errno::last_raw();
+    PENDING.fetch_or(1 << signal, SeqCst);
+    // SAFETY: The descriptor is set before any handler, and is closed only while signals are blocked.
+    let ringer = unsafe { BorrowedFd::borrow_raw(RINGER.load(SeqCst)) };
+    // This fails only if the pipe is full, and the thread therefore awake.
+    let _ = rustix::io::write(ringer, &[1]);
+    Errno::set_raw(error);
+}
+
+fn set_handler(signal: Signal, handler: SigHandler) -> nix::Result<SigAction> {
+    // SAFETY: `handle` only uses atomics and `write`.
+    unsafe { sigaction(signal, &SigAction::new(handler, SaFlags::SA_RESTART, SigSet::empty())) }
+}
+
 /// Takes over signals for good. `arrived` runs on another thread.
 pub fn watch(
-    signals: impl Iterator<Item = i32>,
+    mut signals: impl Iterator<Item = i32>,
     arrived: impl Fn(i32) + Send + Sync + 'static,
 ) -> io::Result<()> {
-    let (mut bell, ringer) = io::pipe()?;
-    let pending = Vec::from_iter(signals.map(|signal| (signal, Arc::<AtomicBool>::default())));
-    for (signal, flag) in &pending {
-        signal_hook::flag::register(on_host(*signal), flag.clone())?;
-        signal_hook::low_level::pipe::register(on_host(*signal), ringer.try_clone()?)?;
+    let mut listeners = LISTENERS.write().unwrap_or_else(PoisonError::into_inner);
+    if listeners.is_empty() {
+        start_thread()?;
     }
+    listeners.push(Box::new(arrived));
+    signals.try_for_each(watch_too)
+}
+
+/// Adds a signal after [`watch`].
+#[doc(hidden)]
+pub fn watch_too(signal: i32) -> io::Result<()> {
+    if RINGER.load(SeqCst) < 0 {
+        return Err(io::ErrorKind::NotConnected.into());
+    }
+    Ok(set_handler(on_host(signal)?, SigHandler::Handler(handle)).map(drop)?)
+}
+
+/// Also replaces the thread that a `fork` has left behind. Signals must then be blocked.
+pub(super) fn start_thread() -> io::Result<()> {
+    let (mut bell, ringer) = io::pipe()?;
+    fcntl_setfl(&ringer, OFlags::NONBLOCK)?;
+    if let inherited @ 0.. = RINGER.swap(ringer.into_raw_fd(), SeqCst) {
+        // SAFETY: The variable has owned the descriptor.
+        drop(unsafe { OwnedFd::from_raw_fd(inherited) });
+    }
+    PENDING.store(0, SeqCst);
+    HAS_STARTED.store(false, SeqCst);
     let deliver = move || {
+        HAS_STARTED.store(true, SeqCst);
         while bell.read_exact(&mut [0]).is_ok() {
-            pending.iter().filter(|it| it.1.swap(false, SeqCst)).for_each(|it| arrived(it.0));
+            let pending = PENDING.swap(0, SeqCst);
+            for signal in (1..32).filter(|it| pending >> it & 1 != 0) {
+                let listeners = LISTENERS.read().unwrap_or_else(PoisonError::into_inner);
+                listeners.iter().for_each(|arrived| arrived(in_program(signal)));
+            }
         }
     };
     thread::Builder::new().name("signals".into()).spawn(deliver).map(drop)
 }
 
+/// A starting thread holds locks of the standard library, which a `fork` must not copy.
+pub(super) fn wait_for_thread() {
+    while RINGER.load(SeqCst) >= 0 && !HAS_STARTED.load(SeqCst) {
+        thread::yield_now();
+    }
+}
+
+/// Takes the default action of a signal. Returns if that is to stop, once the process continues.
 pub fn die_of(signal: i32) {
-    // This fails only for an unknown signal.
-    let _ = signal_hook::low_level::emulate_default_handler(on_host(signal));
+    let Ok(signal) = on_host(signal) else { return };
+    // `SIGKILL` and `SIGSTOP` have no handler.
+    let before = set_handler(signal, SigHandler::SigDfl);
+    let _ = SigSet::from(signal).thread_unblock().and_then(|()| raise(signal));
+    // SAFETY: The action has been in place before.
+    let _ = before.map(|it| unsafe { sigaction(signal, &it) });
 }
 
 /// Returns the rest of the previous alarm, or `None` if the system has no alarms.

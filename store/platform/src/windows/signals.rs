@@ -37,6 +37,11 @@ pub fn watch(
     super::checked(unsafe { SetConsoleCtrlHandler(Some(handle), 1) })
 }
 
+#[doc(hidden)]
+pub fn watch_too(_: i32) -> io::Result<()> {
+    Err(io::ErrorKind::Unsupported.into())
+}
+
 pub fn die_of(signal: i32) {
     super::system::terminate(if signal == SIGINT { STATUS_CONTROL_C_EXIT } else { 128 + signal })
 }

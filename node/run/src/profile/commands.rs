@@ -1,0 +1,290 @@
+//! Finds the programs that an installed one starts, and ends its children.
+
+use std::{
+    ffi::OsString,
+    fmt,
+    io::{IoSlice, IoSliceMut, Read as _},
+    path::{Path, PathBuf},
+    sync::{Arc, Mutex, OnceLock, PoisonError},
+    time::Duration,
+};
+
+use exec::{Limits, Modules};
+use local::cache::Cache;
+use platform::posix::{
+    fs::{self, Access, Mode, OFlags},
+    io::{Errno, OwnedFd, Result, into_file, readv, writev},
+};
+use protocol::name::Name;
+use sandbox::module::MODULE_BYTES_MAX;
+
+use super::{CURRENT, Installed, Launch, Profile, extras::entries};
+use crate::{
+    Grants, RunError, View,
+    program::resolve,
+    resolve::open_exactly,
+    view::{Target, Use},
+};
+
+/// A program finds every command in each of these directories, and in those of the launchers.
+const DIRECTORIES: [&str; 3] = ["/bin", "/usr/bin", "/usr/local/bin"];
+
+/// The directory of a package with the commands that only its children get.
+const BUNDLED: &str = "libexec/commands";
+
+/// The installed package whose bundled commands all programs get.
+const SHELL: &str = "busybox";
+
+/// Tells the user how a command has ended, and returns its exit code.
+pub type Reporter =
+    Box<dyn Fn(&str, &View, std::result::Result<i32, RunError>) -> u8 + Send + Sync>;
+
+/// The commands of one run.
+pub struct Commands {
+    profile: Profile,
+    cache: Cache,
+    generation: String,
+    memory: u64,
+    /// The installed programs that have led to the running one, newest first.
+    lineage: Mutex<Vec<Installed>>,
+    report: Reporter,
+    first_process: u32,
+    /// A pipe through which children tell the first process that its result may be incomplete.
+    losses: OnceLock<[OwnedFd; 2]>,
+}
+
+impl fmt::Debug for Commands {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Commands").field("generation", &self.generation).finish_non_exhaustive()
+    }
+}
+
+/// A program that is ready to start.
+pub(crate) struct Loaded {
+    pub(crate) code: PathBuf,
+    pub(crate) grants: Grants,
+    /// The arguments and the variables, which need not be UTF-8.
+    pub(crate) args: Vec<OsString>,
+    pub(crate) env: Vec<OsString>,
+    installed: Option<Installed>,
+}
+
+impl Commands {
+    /// Lets a program start others. Its process must run no other threads, because it will fork.
+    pub fn allow(
+        launch: &mut Launch,
+        profile: Profile,
+        cache: &Cache,
+        generation: &str,
+        program: Installed,
+        report: Reporter,
+    ) {
+        launch.commands = Some(Arc::new(Self {
+            profile,
+            cache: cache.clone(),
+            generation: generation.into(),
+            memory: program.memory,
+            lineage: Mutex::new(vec![program]),
+            report,
+            first_process: std::process::id(),
+            losses: OnceLock::new(),
+        }));
+    }
+
+    /// Returns the command that an absolute path stands for, whether that exists or not.
+    fn name_at(&self, path: &Path) -> Option<Name> {
+        let directory = path.parent()?;
+        let has_launchers = directory.starts_with(&self.profile.home) && directory.ends_with("bin");
+        let has_commands = has_launchers || DIRECTORIES.iter().any(|it| directory == *it);
+        Name::new(path.file_name().filter(|_| has_commands)?.to_str()?).ok()
+    }
+
+    fn installed(&self, name: &Name) -> Option<Installed> {
+        let within = |generation| Some(self.profile.command(generation, name).ok()?.1);
+        [&*self.generation, CURRENT].into_iter().find_map(within)
+    }
+
+    fn packaged(&self, owner: &Installed, directory: &str, name: &Name) -> Option<Installed> {
+        let archive = self.profile.archive(owner).ok()?;
+        // A wrapper sorts before its module.
+        let is_wanted = |file: &Name| file.as_str().trim_end_matches(".wasm") == name.as_str();
+        let (_, path) =
+            entries(&archive, directory).into_iter().find(|(file, _)| is_wanted(file))?;
+        let (module, wrapper) = resolve(&archive, &path).ok().filter(|it| is_module(it.0))?;
+        Some(Installed { module: Modules::hash(module), path, wrapper, ..owner.clone() })
+    }
+
+    /// The user's choice comes before the commands that a package brings along.
+    fn find(&self, name: &Name) -> Option<Installed> {
+        let lineage = self.lineage.lock().unwrap_or_else(PoisonError::into_inner);
+        let inside = |directory| lineage.iter().find_map(|it| self.packaged(it, directory, name));
+        let shared = || self.packaged(&self.installed(&Name::new(SHELL).ok()?)?, BUNDLED, name);
+        inside("bin").or_else(|| self.installed(name)).or_else(|| inside(BUNDLED)).or_else(shared)
+    }
+
+    /// Answers a search of the `PATH`. Returns `None` for an ordinary file.
+    pub(crate) fn inspect(&self, view: &View, path: &Path) -> Option<Result<Target>> {
+        let name = self.name_at(path).filter(|_| !view.shows(path))?;
+        if self.find(&name).is_some() {
+            // Any executable file would do.
+            return Some(Ok(Target::File {
+                path: self.profile.executable.clone(),
+                writable: false,
+            }));
+        }
+        if is_native(&name, path) {
+            view.seek_command(name.as_str());
+        }
+        path.starts_with(&self.profile.home).then_some(Err(Errno::NOENT))
+    }
+
+    /// Prepares the program at an absolute path. Fails with [`Errno::NOEXEC`] for a script.
+    pub(crate) fn load(
+        &self,
+        parent: &View,
+        path: &Path,
+        directory: &Path,
+        args: &[OsString],
+        mut env: Vec<OsString>,
+    ) -> Result<Loaded> {
+        let name = self.name_at(path);
+        let installed = name.as_ref().and_then(|it| self.find(it));
+        let code = match (&installed, name) {
+            (Some(program), _) => self.code_of(program)?,
+            (None, Some(name)) if !parent.shows(path) => {
+                // A search of the `PATH` goes on after the launchers.
+                let is_refused = is_native(&name, path) && !path.starts_with(&self.profile.home);
+                return Err(if is_refused { parent.refuse_native(path) } else { Errno::NOENT });
+            }
+            (None, _) => self.compile_file(parent, path)?,
+        };
+        let mut args = if args.is_empty() { vec![path.into()] } else { args.to_vec() };
+        let is_named = |entry: &OsString, name: &str| {
+            entry.as_encoded_bytes().split(|it| *it == b'=').next() == Some(name.as_bytes())
+        };
+        let mut view =
+            parent.for_child(directory, &args, |name| env.iter().any(|it| is_named(it, name)))?;
+        if installed.iter().flat_map(|it| &it.access).any(|it| it.is_current_directory()) {
+            view.expect_absolute_paths();
+        } else {
+            env.retain(|it| !is_named(it, "PWD"));
+        }
+        let mut grants = Grants { memory: self.memory, ..Grants::default() };
+        if let Some(program @ Installed { wrapper: Some(wrapper), .. }) = &installed {
+            let open = || self.profile.archive(program);
+            grants.mounts =
+                crate::mounts(&self.cache, wrapper, &program.nar, open).or(Err(Errno::IO))?;
+            grants.mounts.iter().for_each(|mount| view.add_mount(&mount.host));
+            args.splice(1..1, wrapper.args.iter().map(Into::into));
+            for (name, value) in &wrapper.env {
+                env.retain(|it| !is_named(it, name) || !self.is_preset(it));
+                if !env.iter().any(|it| is_named(it, name)) {
+                    env.push(format!("{name}={value}").into());
+                }
+            }
+        }
+        grants.args = args.iter().map(|it| it.to_string_lossy().into()).collect();
+        let pairs = env.iter().filter_map(|it| it.to_str()?.split_once('='));
+        grants.env = pairs.map(|(name, value)| (name.into(), value.into())).collect();
+        grants.view = Some(view.into());
+        Ok(Loaded { code, grants, args, env, installed })
+    }
+
+    /// Returns `true` for a variable from the wrapper of an ancestor, which can name its mounts.
+    fn is_preset(&self, entry: &OsString) -> bool {
+        let lineage = self.lineage.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut presets = lineage.iter().flat_map(|it| &it.wrapper).flat_map(|it| &it.env);
+        presets.any(|(name, value)| *entry == *format!("{name}={value}"))
+    }
+
+    fn code_of(&self, program: &Installed) -> Result<PathBuf> {
+        let compile = || compile(self.profile.code(&self.cache, program, |_| ()));
+        self.profile.cached_code(&self.cache, program).map_or_else(compile, Ok)
+    }
+
+    fn compile_file(&self, view: &View, path: &Path) -> Result<PathBuf> {
+        let Target::File { path: real, .. } = view.look_up(None, path, true, Use::Read)? else {
+            return Err(Errno::ACCESS);
+        };
+        fs::access(&real, Access::EXEC_OK)?;
+        let file =
+            into_file(open_exactly(&real, OFlags::RDONLY | OFlags::NONBLOCK, Mode::empty())?)?;
+        let mut bytes = Vec::new();
+        (&file).take(256).read_to_end(&mut bytes).or(Err(Errno::ACCESS))?;
+        if !is_module(&bytes) {
+            return Err(if bytes.contains(&0) { view.refuse_native(path) } else { Errno::NOEXEC });
+        }
+        file.take(MODULE_BYTES_MAX).read_to_end(&mut bytes).or(Err(Errno::IO))?;
+        let modules = Modules::new(&self.cache, &self.profile.executable);
+        let limits = Limits { memory: self.memory, ..Limits::default() };
+        let compiling = modules.compiled(&bytes, limits.process_memory(), limits.code(), |_| ());
+        modules.cached(&Modules::hash(&bytes)).map_or_else(|| compile(compiling), Ok)
+    }
+
+    /// Notes that this process now runs a loaded program.
+    pub(crate) fn enter(&self, loaded: &mut Loaded) {
+        let mut lineage = self.lineage.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(program) = loaded.installed.take() {
+            lineage.retain(|it| it.nar != program.nar);
+            lineage.insert(0, program);
+        }
+        loaded.grants.view.iter().for_each(|view| view.check_script(&loaded.args));
+    }
+
+    pub(crate) fn prepare_fork(&self, view: &View) -> Result<()> {
+        if self.losses.get().is_none() {
+            let pipe = platform::signals::bell().or(Err(Errno::MFILE))?.ok_or(Errno::NOSYS)?;
+            self.losses.get_or_init(|| pipe);
+            view.share_temporary();
+        }
+        Ok(())
+    }
+
+    /// Settles the refusals of this process. Ends it if it is a child, which has no caller.
+    pub(crate) fn finish(
+        &self,
+        command: &str,
+        view: &View,
+        ended: std::result::Result<i32, RunError>,
+    ) -> std::result::Result<i32, RunError> {
+        let is_child = std::process::id() != self.first_process;
+        ended.iter().for_each(|code| view.settle_commands(*code, is_child));
+        let Some([reader, writer]) = self.losses.get() else { return ended };
+        if !is_child {
+            if readv(reader, &mut [IoSliceMut::new(&mut [0])]) == Ok(1) {
+                view.lose_data();
+            }
+            return ended;
+        }
+        let ended = ended.map(|code| view.exit_code(code));
+        if view.take_loss() {
+            // A full pipe says the same.
+            let _ = writev(writer, &[IoSlice::new(&[1])]);
+        }
+        let code = (self.report)(command, view, ended);
+        platform::children::exit(code)
+    }
+}
+
+fn is_module(bytes: &[u8]) -> bool {
+    bytes.starts_with(b"\0asm")
+}
+
+fn is_native(name: &Name, path: &Path) -> bool {
+    path.exists() || platform::shell::find_command(name.as_str()).is_some()
+}
+
+/// Runs a compilation. No thread of it remains.
+fn compile<E>(compiling: impl Future<Output = std::result::Result<PathBuf, E>>) -> Result<PathBuf> {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+    runtime.or(Err(Errno::NOMEM))?.block_on(async {
+        let mut compiling = std::pin::pin!(compiling);
+        // The program has taken `SIGCHLD`, through which Tokio may learn that the compiler has ended.
+        loop {
+            if let Ok(code) = tokio::time::timeout(Duration::from_millis(50), &mut compiling).await
+            {
+                return code.or(Err(Errno::NOTSUP));
+            }
+        }
+    })
+}

@@ -1,0 +1,75 @@
+//! The view of a program that another one has started.
+
+use std::{ffi::OsString, path::Path};
+
+use platform::posix::io::{Errno, Result};
+
+use super::{Target, Use, View, spellings::Spellings};
+use crate::resolve::resolve;
+
+impl View {
+    /// Returns a view with the same files. The parent has chosen the directory and the arguments, so
+    /// they grant nothing. `is_passed` tells whether the child gets a variable.
+    pub(crate) fn for_child(
+        &self,
+        directory: &Path,
+        args: &[OsString],
+        is_passed: impl Fn(&str) -> bool,
+    ) -> Result<Self> {
+        let (Target::File { path: working, .. } | Target::Passage(working)) =
+            self.look_up(None, directory, true, Use::Inspect)?
+        else {
+            return Err(Errno::NOTDIR);
+        };
+        let mut spellings = Spellings::clone(&self.spellings);
+        spellings.ambiguous = None;
+        super::paths_in(args).for_each(|it| spellings.add_argument(it, &working));
+        let mut script = self.script.for_child(&working, args, is_passed);
+        script.path.take_if(|it| !self.shows(it));
+        Ok(Self {
+            current: self.current.clone(),
+            working: Some(working),
+            is_absolute: false.into(),
+            spellings,
+            user_home: self.user_home.clone(),
+            granted: self.granted.clone(),
+            passages: self.passages.clone(),
+            beside: self.beside.clone(),
+            stems: self.stems.clone(),
+            above: self.above.clone(),
+            settings: self.settings.clone(),
+            command_line: self.command_line.clone(),
+            // Another language would have other modules.
+            modules: self.modules.clone().filter(|_| script.has_language_of(&self.script)),
+            script,
+            about_machine: self.about_machine.clone(),
+            names_ancestor: true,
+            hidden: self.hidden.clone(),
+            fixed: self.fixed.clone(),
+            lasting: self.lasting.clone(),
+            streams: self.streams.clone(),
+            mounts: Vec::new(),
+            identities: Default::default(),
+            output_records: self.output_records.clone(),
+            link_records: self.link_records.clone(),
+            temporary: self.temporary.clone(),
+            claims: self.claims.clone(),
+            refusals: self.refusals.clone(),
+        })
+    }
+
+    /// Returns `true` if an absolute path leads to a file that the program may read.
+    pub(crate) fn shows(&self, path: &Path) -> bool {
+        resolve(path, true, |_| true).is_ok_and(|real| {
+            real.exists() && !self.is_hidden(&real) && self.access(&real).is_some()
+        })
+    }
+
+    /// Notes the withheld variables that the script and the code in the arguments read.
+    pub(crate) fn check_script(&self, args: &[OsString]) {
+        self.script.path.iter().for_each(|it| self.refuse_variables(self.script.in_file(it)));
+        for code in args.iter().skip(1).filter(|it| self.script.takes_as_code(it)) {
+            self.refuse_variables(self.script.in_code(code.as_encoded_bytes(), true));
+        }
+    }
+}
