@@ -26,6 +26,7 @@ function(assize, packages) packages.sh.program {
     only: ['cacert.pem'],
   }), { license: 'MPL-2.0' }),
 
+  buildSystem:: 'make',
   sockets:: true,
   access:: {
     connect: ['*'],

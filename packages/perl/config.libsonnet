@@ -22,10 +22,11 @@ function(unix, prefix)
     strxfrm symlink sysconf telldir telldirproto tgamma time timegm times tm_tm_gmtoff tm_tm_zone towlower towupper
     trunc truncate umask uname unsetenv usleep usleepproto vsnprintf wcrtomb wcscmp wcstombs wcsxfrm wctomb
     alarm chown fchdir fchmod fchown flock flockproto sigaction sigprocmask
+    dup3 fork getpgid getpgrp getppid killpg pause pipe pipe2 setpgid setsid tcgetpgrp tzname waitpid
   |||, 'define') +
   all('i_%s', |||
     dirent fcntl fenv grp inttypes langinfo locale poll pwd stdbool stdint sysioctl sysselct sysstat systime systimes
-    systypes sysutsname syswait time unistd utime wchar wctype sysfile
+    systypes sysutsname syswait time unistd utime wchar wctype sysfile arpainet niin termios
   |||, 'define') +
   all('%s', 'default_inc_excludes_dot fflushNULL use64bitint uselargefiles usemallocwrap useperlio', 'define') +
   all('%s', 'archlib archlibexp privlib privlibexp', prefix) +
@@ -73,6 +74,7 @@ function(unix, prefix)
     sig_num: std.join(' ', numbers),
     sig_num_init: std.join(', ', numbers + ['0']),
     sig_size: std.length(signals),
+    sh: '/bin/sh',
     so: 'so',
     startperl: '#!perl',
     stdchar: 'char',

@@ -18,8 +18,7 @@ function(assize, packages) packages.unix.program {
     hash: 'sha256:dfa20c2eef2b4af133525610bbb65dd13777ecf998c9c5b1ccf0d308e732ee3f',
   },
   setjmp:: true,
-  // These functions exist and fail. `%Config` says that they are missing.
-  flags:: ['-DHAS_FORK', '-DHAS_PIPE', '-DHAS_WAITPID', '-Dsetuid(id)=posix_no()', '-Dsetgid(id)=posix_no()'],
+  cc+:: { fullLibc:: true },
 
   // The modules that have C code, by the paths of their XS files.
   local extensions = {
@@ -45,21 +44,18 @@ function(assize, packages) packages.unix.program {
   |||),
   local dirname(path) = std.join('/', std.split(path, '/')[:std.length(std.split(path, '/')) - 1]),
 
-  local units(src, files, flags, include=[], dependencies=[]) = this.cc.units({
+  local units(src, files, flags, include=[]) = this.cc.units({
     name: this.name,
     src: src,
     files: files,
     include: ['.'] + include,
-    dependencies: [unix.system, packages.zlib] + dependencies,
-    flags: ['-D_GNU_SOURCE', '-include', 'unix.h', '-fwrapv', '-fno-strict-aliasing'] + flags + this.flags,
+    dependencies: [packages.zlib],
+    flags: ['-D_GNU_SOURCE', '-fwrapv', '-fno-strict-aliasing'] + flags + this.flags,
   }),
   local link(name, objects, layer={}) = (this.cc + layer).program({
     name: name,
     objects: objects,
-    libraries: [unix.system, packages.zlib],
-    ldflags: unix.paths(
-      '--wrap=__wasi_fd_%s', 'close fdstat_get filestat_get filestat_set_size read seek tell write'
-    ),
+    libraries: [packages.zlib],
   }),
 
   local settings = (import 'config.libsonnet')(unix, prefix) + {
@@ -72,10 +68,8 @@ function(assize, packages) packages.unix.program {
     'ppport.h': '',
   },
   edits:: {
-    // Backquotes give up at the pipe, before `fork` could report the refusal.
-    'iperlsys.h': [['pipe((fd))', 'fork()']],
-    // Perl expects the byte order functions to come with sockets.
-    'pp_pack.c': [['#include "perl.h"', '#include "perl.h"\n#include <arpa/inet.h>']],
+    // In a build, a child cannot return from the function that has forked.
+    'iperlsys.h': [['my_fork()', 'fork()']],
     // The script cannot start the preprocessor, so it reads the header itself.
     local header = "'/in/sysroot/include/wasm32-wasip1/__errno_values.h'",
     'ext/Errno/Errno_pm.PL': [
@@ -101,12 +95,7 @@ function(assize, packages) packages.unix.program {
     av builtin caretx class deb doio doop dquote dump globals gv hv keywords locale mathoms mg mro_core numeric pad peep
     perlio perly pp pp_ctl pp_hot pp_pack pp_sort pp_sys reentr regcomp regcomp_debug regcomp_invlist regcomp_study
     regcomp_trie regexec run scope sv taint time64 toke utf8 util
-  |||), ['-DPERL_CORE']) + [packages.cc.object({
-    name: 'dup',
-    src: assize.source('wasi'),
-    file: 'dup.c',
-    headers: [packages.frozen.cc.commonObjects[0].headers],
-  })],
+  |||), ['-DPERL_CORE']),
   local special = ['op.c', 'perl.c', 'universal.c'],
   local main = ['-DPERL_CORE', '-DNO_ENV_ARRAY_IN_MAIN'],
   local miniperl = link('miniperl', common + units(
@@ -170,7 +159,7 @@ function(assize, packages) packages.unix.program {
     'Compress::Raw::Zlib': ['-DGZIP_OS_CODE=3', '-DZ_HAVE_UNISTD_H', '-DPerl_crz_BUILD_ZLIB=0'],
     Cwd: ['-DDOUBLE_SLASHES_SPECIAL=0'],
     'List::Util': ['-DPERL_EXT'],
-    'Time::HiRes': unix.paths('-DTIME_HIRES_%s', 'CLOCK_GETTIME NANOSLEEP'),
+    'Time::HiRes': unix.paths('-DTIME_HIRES_%s', 'CLOCKID_T CLOCK_GETTIME NANOSLEEP'),
     re: unix.paths('-DPERL_EXT%s', '_RE_BUILD _RE_DEBUG _RE_STATIC') + ['-DPERL_EXT'],
   },
   local extensionFiles = {
@@ -182,13 +171,11 @@ function(assize, packages) packages.unix.program {
   local code =
     tools.select({ name: 'perl-code', from: generated, globs: unix.paths('**/*.%s', 'c h inc exh act tab') }),
   executable:: link(this.name, common + units(code, special + ['perlmain.c'], main) + std.flattenArrays([
-    local isAdapted = std.member(['B', 'POSIX', 'Storable', 'Time::HiRes'], name);
     units(
       code,
       [extensions[name] + '.c'] + std.get(extensionFiles, name, []),
-      std.get(extensionFlags, name, []) + if isAdapted then ['-include', 'missing.h'] else [],
+      std.get(extensionFlags, name, []),
       ['cpan/Encode/Encode'],
-      if isAdapted then [{ headers: assize.source('wasi') }] else [],
     )
     for name in std.objectFields(extensions)
   ]) + units(code, ['ext/DynaLoader/DynaLoader.c'], [])),

@@ -5,7 +5,8 @@ function(assize, packages) function(name, archive, flags=[], header='config.h')
     name:: name + '-configure',
     archive:: archive,
     // `configure` must find only the functions that a `unix.program` has.
-    compiler+:: { cc+:: packages.frozen.layer, missing:: packages.unix.system, wrapped:: [] },
+    compiler+:: { cc+:: packages.frozen.layer { fullLibc:: false } },
+    buildSystem:: 'make',
     configureFlags:: flags,
     env:: { header: header },
     buildPhase:: |||

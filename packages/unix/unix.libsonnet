@@ -18,6 +18,8 @@ function(assize, packages)
     ],
   });
 
+  local basic(package, list) = if std.get(package.cc, 'fullLibc', false) then [] else list;
+
   local package = assize.package {
     local this = self,
 
@@ -54,8 +56,8 @@ function(assize, packages)
       files: this.files,
       exclude: this.exclude,
       include: this.include,
-      dependencies: [system] + this.dependencies,
-      flags: ['-D_GNU_SOURCE', '-include', 'unix.h'] + this.flags,
+      dependencies: basic(this, [system]) + this.dependencies,
+      flags: ['-D_GNU_SOURCE'] + basic(this, ['-include', 'unix.h']) + this.flags,
     }),
   };
 
@@ -79,7 +81,7 @@ function(assize, packages)
       executable:: this.cc.program({
         name: this.name,
         objects: this.objects,
-        libraries: this.dependencies + this.libraries + [system, 'c-printscan-long-double'],
+        libraries: this.dependencies + this.libraries + basic(this, [system, 'c-printscan-long-double']),
       }),
       data:: {},
       build:: if this.data == {} then this.executable else tools.wrap({

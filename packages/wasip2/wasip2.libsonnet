@@ -46,7 +46,7 @@ function(assize, packages)
     compiler:: {
       // The host does not answer a component's requests, so it needs no current system layer.
       // Here, `fstat` does not tell a terminal from a pipe, which the larger buffers rely on.
-      cc+:: packages.frozen.layer { target:: 'wasm32-wasip2', sysroot:: this.sysroot, largeBuffers:: false },
+      cc+:: packages.frozen.layer { target:: 'wasm32-wasip2', baseSysroot:: this.sysroot, largeBuffers:: false },
       settings+:: { link_flags+: ['-fuse-ld=lld'] },
       inputs+:: this.inputs,
     },

@@ -12,6 +12,7 @@ function(assize, packages) packages.sh.program {
   },
   patches:: [assize.source('wasi.patch')],
 
+  buildSystem:: 'make',
   sockets:: true,
   access:: { listen: ['127.0.0.1:8000'], read: ['/etc/mime.types'], env: ['PWD'] },
   env:: { CFLAGS: '-O2' },

@@ -20,7 +20,9 @@ function(packages, features, names)
              ['/in/port/%s/%s' % [it, objects[it].object] for it in std.objectFields(objects)],
     runtime: ['/in/port/%s/%s' % [it, libraries[it].library] for it in std.objectFields(libraries)] +
              ['/in/port/%s/%s' % [it, archives[it].library] for it in std.objectFields(archives)] +
-             ['-l' + it for it in runtime if std.isString(it)] + cc.runtime,
+             ['-l' + it for it in runtime if std.isString(it)] +
+             // `configure` calls functions without their declarations.
+             cc { allowSignatureMismatch:: true }.runtime,
     // `lib/libz.a` → `z`
     provided: [it.library[std.length('lib/lib'):std.length(it.library) - 2] for it in dependencies],
   };

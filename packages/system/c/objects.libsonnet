@@ -10,6 +10,7 @@ function(cc, largeBuffers=true)
     flags: ['-D_GNU_SOURCE'],
   });
   local wrapping(name, functions) = object(name) { ldflags:: ['--wrap=' + it for it in functions] };
+  local optional = ['children', 'commands', 'exec', 'files', 'signals', 'spawn', 'temporary', 'time'];
   [
     object('start') { headers:: src, ldflags:: ['--undefined=chdir'] },
     wrapping('wrapped', [
@@ -18,7 +19,7 @@ function(cc, largeBuffers=true)
       'open', 'openat', 'setlocale', 'towupper',
     ]),
     // As a library, these add no names to a program that uses none of them.
-    cc.library({ name: 'system', objects: std.map(object, ['files', 'signals', 'temporary', 'time']) }) {
+    cc.library({ name: 'system', objects: std.map(object, optional) }) {
       object:: self.library,
     },
     wrapping('refused', ['getenv']),

@@ -5,7 +5,8 @@
 
 enum request {
   HELLO, DETAILS, CREATION_MODE, UMASK, CHMOD, CHOWN, ACCESS, IDENTITY, DUPLICATE, LOCK_FILE, LOCK_RECORD, MAP, ZONE,
-  DISPOSITION, KILL, ALARM, DIRECTORY_PATH, NEXT_SIGNAL, MISS_VARIABLE, MISS_COMMAND,
+  DISPOSITION, KILL, ALARM, DIRECTORY_PATH, NEXT_SIGNAL, MISS_VARIABLE, MISS_COMMAND, PIPE, FORK, LOAD, EXEC, WAIT,
+  SEND_SIGNAL, START_GROUP, GET_TERMINAL, SET_TERMINAL, WINDOW,
 };
 
 // The arguments of a request, and afterwards its results.
@@ -25,3 +26,9 @@ int __assize_ask(enum request request, words values);
 int __assize_change(enum request request, int fd, const char *path, int flags, int64_t a, int64_t b);
 
 int __assize_fchdir(int fd);
+
+// Tells the user that a command could not start.
+void __assize_miss_command(void);
+
+// The blocked signals that have arrived, and the number of handlers that have run.
+extern unsigned long __assize_pending, __assize_handled;

@@ -15,8 +15,15 @@
 
 #define WRAP(type, name, ...) type __real_##name(__VA_ARGS__); type __wrap_##name(__VA_ARGS__)
 
+// The full C library replaces such a function, and calls this one as __assize_NAME.
+#define REPLACEABLE(name, ...) \
+  int __real_##name(__VA_ARGS__), __wrap_##name(__VA_ARGS__) __attribute__((weak, alias("__assize_" #name))); \
+  int __assize_##name(__VA_ARGS__)
+
 // Returns the first variable argument.
 #define AFTER(last, type) ({ va_list all; va_start(all, last); type it = va_arg(all, type); va_end(all); it; })
+
+WEAK void __assize_complete_mode(mode_t *mode);
 
 static int with_details(int result, struct stat *s) {
   words values = {0};
@@ -30,6 +37,7 @@ static int with_details(int result, struct stat *s) {
     // Archivers would record mode 0, and their files would be unreadable.
     s->st_mode |= S_ISLNK(s->st_mode) ? 0777 : S_ISDIR(s->st_mode) ? 0755 : 0644;
     s->st_blksize = 4096;
+    if (__assize_complete_mode) __assize_complete_mode(&s->st_mode);
   }
   return 0;
 }
@@ -95,7 +103,7 @@ int __wrap_chmod(const char *path, mode_t mode) { return __wrap_fchmodat(AT_FDCW
 int __wrap_fchmod(int fd, mode_t mode) { return __wrap_fchmodat(fd, NULL, mode, 0); }
 
 // wasi-libc would keep `..` and symlinks in the result of `getcwd`.
-WRAP(int, chdir, const char *path) {
+REPLACEABLE(chdir, const char *path) {
   if (!*path) return errno = ENOENT, -1;
   int fd = __assize_has_system ? open(path, O_RDONLY | O_DIRECTORY) : -1;
   int result = fd < 0 ? -1 : __assize_fchdir(fd);
@@ -115,7 +123,7 @@ static int lock_record(int fd, int command, struct flock *lock) {
   return 0;
 }
 
-WRAP(int, fcntl, int fd, int command, ...) {
+REPLACEABLE(fcntl, int fd, int command, ...) {
   if (command >= F_GETLK && command <= F_SETLKW) return lock_record(fd, command, AFTER(command, struct flock *));
   if (command != F_DUPFD) return __real_fcntl(fd, command, command == F_SETFL ? AFTER(command, int) : 0);
   words values = {fd, AFTER(command, int), 0};
@@ -154,7 +162,6 @@ static int64_t nanoseconds(struct timespec time) { return time.tv_sec * 10000000
 
 // wasi-libc reports an interrupted sleep as ENOTSUP.
 WRAP(int, clock_nanosleep, clockid_t clock, int flags, const struct timespec *time, struct timespec *rest) {
-  if (!__assize_has_system) return __real_clock_nanosleep(clock, flags, time, rest);
   struct timespec start, end;
   clock_gettime(CLOCK_MONOTONIC, &start);
   int error = __real_clock_nanosleep(clock, flags, time, rest);

@@ -4,10 +4,11 @@
 
 #include "system.h"
 
-enum { SIGNALS = 32 };
+enum { SIGNALS = 32, SA_SIGINFO = 8 };
 
 static struct sigaction actions[SIGNALS];
-static unsigned long blocked, pending;
+static unsigned long blocked;
+unsigned long __assize_pending, __assize_handled;
 
 // In wasi-libc, SIG_IGN and SIG_ERR are the addresses of these functions.
 WEAK void __SIG_IGN(int number) {}
@@ -29,7 +30,7 @@ static void inherit(int number) {
 static void announce(int number) {
   void (*handler)(int) = actions[number].sa_handler;
   int disposition = handler == SIG_IGN ? IGNORE : handler != SIG_DFL || blocked >> number & 1 ? HANDLE : DEFAULT;
-  if (disposition == IGNORE) pending &= ~(1ul << number);
+  if (disposition == IGNORE) __assize_pending &= ~(1ul << number);
   if (__assize_has_system) __assize_ask(DISPOSITION, (words){number, disposition});
 }
 
@@ -56,17 +57,20 @@ WEAK int siginterrupt(int number, int interrupts) {
 // Returns 1 if a waiting call should fail with EINTR, instead of continuing.
 __attribute__((export_name("assize_signal"))) int __assize_deliver(int number) {
   struct sigaction action = actions[number];
-  if (blocked >> number & 1) return pending |= 1ul << number, 0;
+  if (blocked >> number & 1) return __assize_pending |= 1ul << number, 0;
   if (action.sa_handler == SIG_IGN) return 0;
   if (action.sa_handler == SIG_DFL) {
     int is_harmless = (number >= SIGCHLD && number <= SIGURG) || number == SIGWINCH;
+    if (number == SIGSTOP || number == SIGTSTP) __assize_ask(KILL, (words){number});
     if (!is_harmless && __assize_ask(KILL, (words){number})) abort();
     return 0;
   }
   int error = errno;
   if (action.sa_flags & SA_RESETHAND) signal(number, SIG_DFL);
   // The signal stays unblocked, because `longjmp` out of the handler could not restore the mask.
-  action.sa_handler(number);
+  __assize_handled++;
+  if (action.sa_flags & SA_SIGINFO) ((void (*)(int, void *, void *))action.sa_handler)(number, (int[34]){number}, NULL);
+  else action.sa_handler(number);
   errno = error;
   return !(action.sa_flags & SA_RESTART);
 }
@@ -83,9 +87,9 @@ WEAK int sigprocmask(int how, const sigset_t *set, sigset_t *old) {
   for (int number = 1; number < SIGNALS; number++) {
     if ((before ^ blocked) >> number & 1) inherit(number), announce(number);
   }
-  while (pending & ~blocked) {
-    int number = __builtin_ctzl(pending & ~blocked);
-    pending &= ~(1ul << number);
+  while (__assize_pending & ~blocked) {
+    int number = __builtin_ctzl(__assize_pending & ~blocked);
+    __assize_pending &= ~(1ul << number);
     __assize_deliver(number);
   }
   return 0;

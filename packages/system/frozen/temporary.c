@@ -9,20 +9,21 @@
 
 #include "system.h"
 
-static int create(char *template, int flags) {
-  size_t length = strlen(template);
-  if (length < 6 || strcmp(template + length - 6, "XXXXXX") != 0) return errno = EINVAL, -1;
+static int create(char *template, int suffix, int flags) {
+  int length = strlen(template) - suffix;
+  if (suffix < 0 || length < 6 || memcmp(template + length - 6, "XXXXXX", 6) != 0) return errno = EINVAL, -1;
   for (int attempt = 0; attempt < 100; attempt++) {
-    for (size_t i = length - 6; i < length; i++) template[i] = 'a' + arc4random_uniform(26);
+    for (int i = length - 6; i < length; i++) template[i] = 'a' + arc4random_uniform(26);
     int result = flags == O_DIRECTORY ? mkdir(template, 0700) : open(template, flags | O_CREAT | O_EXCL, 0600);
     if (result >= 0 || errno != EEXIST) return result;
   }
   return -1;
 }
 
-WEAK int mkostemp(char *template, int flags) { return create(template, (flags & ~O_ACCMODE) | O_RDWR); }
-WEAK int mkstemp(char *template) { return create(template, O_RDWR); }
-WEAK char *mkdtemp(char *template) { return create(template, O_DIRECTORY) ? NULL : template; }
+WEAK int mkostemps(char *template, int suffix, int flags) { return create(template, suffix, (flags & ~O_ACCMODE) | O_RDWR); }
+WEAK int mkostemp(char *template, int flags) { return create(template, 0, (flags & ~O_ACCMODE) | O_RDWR); }
+WEAK int mkstemp(char *template) { return create(template, 0, O_RDWR); }
+WEAK char *mkdtemp(char *template) { return create(template, 0, O_DIRECTORY) ? NULL : template; }
 
 // A file in memory, for a program that has no directory for temporary files.
 struct memory { char *data; size_t size, capacity, position; };
@@ -71,7 +72,7 @@ static int memory_close(void *cookie) {
 WEAK FILE *tmpfile(void) {
   char path[PATH_MAX];
   const char *directory = getenv("TMPDIR");
-  int fd = directory && snprintf(path, sizeof path, "%s/XXXXXX", directory) < PATH_MAX ? create(path, O_RDWR) : -1;
+  int fd = directory && snprintf(path, sizeof path, "%s/XXXXXX", directory) < PATH_MAX ? create(path, 0, O_RDWR) : -1;
   if (fd >= 0) return unlink(path), fdopen(fd, "w+");
   struct memory *m = calloc(1, sizeof *m);
   return m ? fopencookie(m, "w+", (cookie_io_functions_t){memory_read, memory_write, memory_seek, memory_close}) : 0;

@@ -20,7 +20,9 @@ static char names[NAMES][16];
 static struct zone zone_at(long long time) {
   const char *setting = getenv("TZ");
   words values = {time, ADDRESS(setting), setting ? strlen(setting) : 0};
-  if (!__assize_has_system || __assize_ask(ZONE, values)) return (struct zone){0, 0, __utc};
+  // A build asks too, so that it saves no state that depends on the zone.
+  int error = errno;
+  if (__assize_ask(ZONE, values)) return errno = error, (struct zone){0, 0, __utc};
   int n = 0;
   while (n < NAMES - 1 && *names[n] && strcmp(names[n], (char *)&values[2])) n++;
   return (struct zone){values[0], values[1], memcpy(names[n], &values[2], sizeof *names)};

@@ -1,0 +1,3 @@
+children: children.c
+check: children
+	./children
