@@ -19,14 +19,22 @@ local assize = import 'assize.libsonnet';
   // Programs from this compiler start in the `cwd` of their step, and use the system layer.
   cc:: assize.c {
     clang:: $.clang,
-    sysroot:: $.sysroot,
+    // Declares and links all of POSIX. libc/README.md describes it.
+    fullLibc:: false,
+    baseSysroot:: $.sysroot,
+    sysroot:: if self.fullLibc then $.libc.sysroot(self) else self.baseSysroot,
+    posix:: self.fullLibc,
     tools:: tools,
     module:: 'llvm.core.wasm',
     scanner:: stage0.includes,
-    posixHeaders:: assize.source('posix'),
+    posixHeaders:: assize.source('posix', exclude=if self.fullLibc then ['*'] else []),
     libcxx:: $.libcxx,
     largeBuffers:: true,
-    commonObjects:: (import 'system/system.libsonnet').c($.cc, self.largeBuffers),
+    layerObjects:: (import 'system/system.libsonnet').c($.cc { fullLibc:: false }, self.largeBuffers),
+    commonObjects:: self.layerObjects + if self.fullLibc then $.libc.objects(self) else [],
+    // The linker only warns of a call that disagrees with the function's definition, although it traps.
+    allowSignatureMismatch:: false,
+    runtime+:: if self.allowSignatureMismatch then [] else ['--fatal-warnings'],
   },
 
   // The same packages with a frozen copy of the system layer, for programs that builds run. A change to the layer
@@ -36,11 +44,12 @@ local assize = import 'assize.libsonnet';
     frozen:: self,
     hasExtras:: false,
     // The same change for a single compiler.
-    layer:: { commonObjects:: (import 'system/frozen/objects.libsonnet')(set.cc, self.largeBuffers) },
+    layer:: { layerObjects:: (import 'system/frozen/objects.libsonnet')(set.cc { fullLibc:: false }, self.largeBuffers) },
     cc+:: set.layer,
   },
 
   sources:: (import 'sources/sources.libsonnet')(assize, $),
+  libc:: (import 'libc/libc.libsonnet')(assize, $),
   fast:: (import 'fast/fast.libsonnet')(assize, $),
   wasm:: (import 'wasm/wasm.libsonnet')(assize, $),
 

@@ -59,7 +59,7 @@ function(packages)
       '',
       'All programs [see only some files and variables](guides/access.md), and have these differences:',
       '',
-      '* There are no processes, threads, terminal control or names of users, and at most 4 GiB of memory.',
+      '* There are no threads, native commands or names of users, and at most 4 GiB of memory.',
       '* A locale selects only bytes or UTF-8. Messages are in English, and text sorts by code point.',
       '* A signal handler waits for the next input or output. After a second, Ctrl-C ends a program without it.',
       '* Times before 1970 cannot be set. An overflow of the stack ends a program with a trap.',

@@ -135,10 +135,58 @@ fn scripts_are_reproducible_and_name_their_failures() {
         ("\necho $nothing", "line 2: nothing: parameter not set"),
         ("\nfi", "line 2: syntax error"),
         ("truncate -s 67108865 a; cat a | wc -c || true", "a pipe holds 67108864 bytes"),
-        ("echo a > >(cat) || true", "before its writer"),
+        ("echo a > >(read -r a) || true", "before its writer"),
+        ("(until [ -e go ]; do sleep 1; done) &\ntouch go", "in: sleep 1"),
+        ("sh -c 'until [ -e go ]; do :; done' &\ntouch go", "makes no progress"),
     ] {
         sandbox.write("a.sh", script).fails(&["build"], 100, &[message]);
     }
+}
+
+#[test]
+fn time_limit_names_the_running_command() {
+    let sandbox = sandbox();
+    let script = r#"script: "awk 'BEGIN { while (1); }'", limits: { seconds: 5 }"#;
+    sandbox
+        .write("build.jsonnet", format!("(import '@packages').sh.run({{ name: 'a', {script} }})"));
+    let output = sandbox.shell("assize add packages builtin; assize build");
+    assert!(output.code != 0 && output.err.contains("in: awk BEGIN { while"), "{output:?}");
+}
+
+#[test]
+fn program_that_needs_its_alarm_is_stopped() {
+    let sandbox = sandbox();
+    sandbox.write("a/Makefile", "check: spin\n\t./spin\n");
+    sandbox
+        .write("a/spin.c", "#include <unistd.h>\nint main() { alarm(1); for (;;); }")
+        .ok(["init", "a"]);
+    sandbox.fails(&["build", "-f", "a"], 100, &["its alarm cannot interrupt it", "in: ./spin"]);
+}
+
+#[test]
+fn keep_going_shows_each_error() {
+    let sandbox = sandbox();
+    sandbox.write("a/one.c", "#error first").write("a/two.c", "#error second").ok(["init", "a"]);
+    for command in ["build", "install"] {
+        sandbox.fails(
+            &[command, "--keep-going", "-f", "a", "a"],
+            100,
+            &["#error first", "#error second"],
+        );
+    }
+}
+
+#[test]
+fn call_with_another_signature_fails_the_build() {
+    let sandbox = sandbox();
+    sandbox.write("made/Makefile", "LDFLAGS = -s\nmain: main.o greet.o\n");
+    for project in ["plain", "made"] {
+        sandbox.write(&format!("{project}/greet.c"), "int greet(void) { return 1; }");
+        sandbox.write(&format!("{project}/main.c"), "void greet(void); int main() { greet(); }");
+        sandbox.ok(["init", project]);
+        sandbox.fails(&["build", "-f", project, project], 100, &["signature", ": greet"]);
+    }
+    sandbox.script("cd made; sed -i 's/dependencies/allowSignatureMismatch:: true, &/' build.jsonnet; assize build");
 }
 
 #[test]

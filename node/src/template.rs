@@ -11,6 +11,9 @@ use protocol::name::Name;
 
 use crate::sets::{self, LOCK_FILE, Pin};
 
+/// Maximum size of a source file that is searched for what it needs, in bytes.
+const SOURCE_BYTES_MAX: u64 = 1 << 20;
+
 const IMPORTS: &str = "\
 local assize = import 'assize.libsonnet';
 local packages = import '@packages';
@@ -37,14 +40,14 @@ packages.rust.workspace({ src: assize.source('.') })
 
 const MAKE_BUILD: &str = "\
 {
-  // Runs `configure` if there is one, and then `make`, `make check` and `make install`.
+  // Configures, builds, tests and installs the project with its own build system.
   'NAME': packages.sh.program {
     name:: 'NAME',
     version:: '0.1.0',
     description:: 'a new program',
     src:: assize.source('.', exclude=['build.jsonnet', 'assize.lock', '**/*.o', '**/*.d']),
     configureFlags:: [],
-    dependencies:: [],EXCEPTIONS
+    dependencies:: [],FIELDS
   },
 
   // The programs for `assize shell`.
@@ -81,9 +84,39 @@ pub fn is_make(directory: &Path) -> bool {
         .any(|it| directory.join(it).is_file())
 }
 
-fn has_sources(directory: &Path, extensions: &[&str]) -> bool {
-    let mut entries = fs::read_dir(directory).into_iter().flatten().flatten();
-    entries.any(|it| extensions.iter().any(|end| it.path().extension() == Some(end.as_ref())))
+/// `sh.program` decides which of these it uses.
+fn has_build_system(directory: &Path) -> bool {
+    let others = ["CMakeLists.txt", "configure.ac", "configure.in", "meson.build"];
+    is_make(directory) || others.iter().any(|it| directory.join(it).is_file())
+}
+
+fn sources(directory: &Path, extensions: &[&str]) -> Vec<PathBuf> {
+    let paths = fs::read_dir(directory).into_iter().flatten().flatten().map(|it| it.path());
+    paths
+        .filter(|path| extensions.iter().any(|end| path.extension() == Some(end.as_ref())))
+        .collect()
+}
+
+/// Returns `true` if a source in one of these directories of a project has one of the texts.
+fn mentions(project: &Path, directories: &[&str], extensions: &[&str], texts: &[&str]) -> bool {
+    let files = directories.iter().flat_map(|it| sources(&project.join(it), extensions));
+    let mut contents = files.filter_map(|it| local::document::read(&it, SOURCE_BYTES_MAX).ok()?);
+    contents.any(|content| texts.iter().any(|text| content.contains(text)))
+}
+
+/// Returns the fields of `sh.program` that the sources call for.
+fn fields(project: &Path) -> String {
+    let usual = [".", "lib", "source", "src"];
+    let is_cxx =
+        usual.iter().any(|it| !sources(&project.join(it), &["cc", "cpp", "cxx"]).is_empty());
+    let calls =
+        ["system(", "system (", "popen(", "popen (", "/bin/sh", "posix_spawnp", "execvp", "execlp"];
+    let runs_commands = mentions(project, &usual, &["c", "cc", "cpp", "cxx"], &calls);
+    let all = [(is_cxx, "exceptions:: true"), (runs_commands, "commands:: [packages.busybox]")];
+    all.iter()
+        .filter(|(is_needed, _)| *is_needed)
+        .flat_map(|(_, field)| ["\n    ", field, ","])
+        .collect()
 }
 
 /// Returns a file of a project that `directory` already has.
@@ -100,14 +133,19 @@ pub fn create(directory: &Path, name: &Name, packages: Pin) -> Result<(), Templa
         return Err(TemplateError::Exists(path));
     }
     let text = if is_cargo(directory) {
-        CARGO_BUILD.into()
-    } else if is_make(directory) {
-        let is_cxx = |it: &&str| has_sources(&directory.join(it), &["cc", "cpp", "cxx"]);
-        let exceptions =
-            if [".", "lib", "src"].iter().any(is_cxx) { "\n    exceptions:: true," } else { "" };
-        MAKE_BUILD.replace("EXCEPTIONS", exceptions).replace("NAME", name.as_str())
+        match mentions(
+            directory,
+            &["src", "src/bin"],
+            &["rs"],
+            &["process::Command", "process::{Command", "Stdio"],
+        ) {
+            true => CARGO_BUILD.replace("rust.", "rust.withCommands."),
+            false => CARGO_BUILD.into(),
+        }
+    } else if has_build_system(directory) {
+        MAKE_BUILD.replace("FIELDS", &fields(directory)).replace("NAME", name.as_str())
     } else {
-        let has_c = |it: &str| has_sources(&directory.join(it), &["c"]);
+        let has_c = |it: &str| !sources(&directory.join(it), &["c"]).is_empty();
         if !has_c("src") && !has_c(".") {
             fs::create_dir_all(directory.join("src"))?;
             File::create_new(directory.join("src/main.c"))?.write_all(MAIN.as_bytes())?;

@@ -56,6 +56,15 @@ local extraFiles(packages, row, package, original) =
            if isOriginal then strictSteps else lenientSteps,
   }) { billOfMaterials:: { isComplete: true } };
 
+// The parts that do not come from the package's own archive.
+local furtherParts(packages, row) =
+  local unix = packages.unix, pages = row.manFromDebian;
+  local unpacked = (import '../deb.libsonnet')(assize, packages.tools)(
+    'manual-pages', pages.debian, pages.hash, 1, unix.paths('share/man/man1/%s.1.gz', pages.names)
+  );
+  (if 'commands' in row then [packages.sh.commands([packages[it] for it in unix.words(row.commands)])] else []) +
+  (if 'manFromDebian' in row then [unpacked { billOfMaterials:: { isComplete: true } }] else []);
+
 local withExtras(packages, attribute) = {
   local this = self,
   local original = originals[attribute],
@@ -74,7 +83,7 @@ local withExtras(packages, attribute) = {
   // A bundle has the main program of its first part.
   build:: if !this.hasExtras then program else packages.cc.bundle({
     name: this.name,
-    programs: [program, this.extraFiles] + std.get(this, 'extraPrograms', []) +
+    programs: [program, this.extraFiles] + std.get(this, 'extraPrograms', []) + furtherParts(packages, table[attribute]) +
               if wrappers == {} then [] else [packages.tools.wrap({ name: this.name + '-commands', programs: wrappers })],
   }),
 };

@@ -3,15 +3,22 @@ local wheel(file='LICENSE') = { licenses: '{wheel}.dist-info/licenses/' + file }
 local rust = { licenses: 'LICENSE-APACHE LICENSE-MIT' };
 local jpeg = { licenses: 'LICENSE.md README.ijg' };
 local nextpnr = { licenses: 'COPYING LICENSE.json11=3rdparty/json11/LICENSE.txt' };
+local shell = { commands: 'busybox' };
+// These releases have no finished pages.
+local pages(names, debian, hash) = { manFromDebian: { names: names, debian: debian, hash: 'sha256:' + hash } };
 local versioned = { fill: { '@VERSION@': '{version}' } };
 {
-  awk: { licenses: 'LICENSE', man: 'awk.1' },
+  awk: shell { licenses: 'LICENSE', man: 'awk.1' },
   bc: { licenses: 'COPYING COPYING.LIB', man: 'doc/bc.1' },
   black: wheel(),
   boolector: { licenses: 'boolector/COPYING' },
   brotli: { licenses: 'LICENSE', man: 'docs/brotli.1' },
+  busybox: shell { licenses: 'LICENSE' } +
+           pages('busybox', 'busybox/busybox_1.37.0-6+b9_amd64.deb', 'b88c3b899e16bf64347d63235128df9efbcf1f964e4841bc9b37d7856bed35bf'),
   bzip2: { licenses: 'LICENSE', man: 'bzip2.1' },
   cjpeg: jpeg { man: 'cjpeg.1' },
+  cmake: { licenses: 'Copyright.txt' } +
+         pages('cmake ctest', 'cmake/cmake_3.31.6-2_amd64.deb', 'dee2fc94973325240604ffbca677a3f16b462fb6520946bd81be1ecbac770a02'),
   cmark: { licenses: 'COPYING', man: 'man/man1/cmark.1' },
   codespell: wheel('COPYING'),
   csvsql: wheel('COPYING') {
@@ -37,9 +44,11 @@ local versioned = { fill: { '@VERSION@': '{version}' } };
     man: 'file.1=doc/file.man magic.5=doc/magic.man',
     fill: { __CSECTION__: '1', __FSECTION__: '5', __MAGIC__: '/usr/share/misc/magic', __VERSION__: '{version}' },
   },
+  find: shell { licenses: 'COPYING' },
   flac: { licenses: 'COPYING.GPL COPYING.LGPL COPYING.Xiph' },
   flite: { licenses: 'COPYING' },
   gifsicle: { licenses: 'COPYING', man: 'gifsicle.1' },
+  gnutar: { licenses: 'COPYING', commands: 'busybox bzip2 gzip xz zstd' },
   gofmt: { licenses: 'LICENSE PATENTS' },
   gperf: { licenses: 'COPYING', man: 'doc/gperf.1' },
   grep: versioned { licenses: 'COPYING', man: 'grep.1=doc/grep.in.1' },
@@ -56,13 +65,17 @@ local versioned = { fill: { '@VERSION@': '{version}' } };
   },
   'js-yaml': { licenses: 'LICENSE' },
   lame: { licenses: 'COPYING LICENSE', man: 'doc/man/lame.1' },
+  less: shell { licenses: 'COPYING LICENSE' },
   lg2: { licenses: 'COPYING COPYING.examples=examples/COPYING' },
   lz4: { licenses: 'LICENSE LICENSE.lib=lib/LICENSE programs/COPYING', man: 'programs/lz4.1' },
-  m4: { licenses: 'COPYING', man: 'doc/m4.1' },
+  m4: shell { licenses: 'COPYING', man: 'doc/m4.1' },
+  make: shell { licenses: 'COPYING' } +
+        pages('make', 'make-dfsg/make_4.4.1-2_amd64.deb', '70a9709e665383b06068ccd423d62ea191b65355f318a25565dbf324b254cec6'),
   marked: { licenses: 'LICENSE', man: 'man/marked.1' },
   mdformat: wheel(),
   mkdocs: wheel(),
   mutool: { licenses: 'COPYING', man: 'docs/man/mutool.1' },
+  nano: shell { licenses: 'COPYING' },
   nasm: { licenses: 'LICENSE', man: 'nasm.1' },
   'nextpnr-ecp5': nextpnr,
   'nextpnr-gatemate': nextpnr,
@@ -73,12 +86,12 @@ local versioned = { fill: { '@VERSION@': '{version}' } };
   ngspice: { licenses: 'COPYING', man: 'man/man1/ngspice.1' },
   optipng: { licenses: 'LICENSE.txt', man: 'src/optipng/man/optipng.1' },
   patch: { licenses: 'COPYING', man: 'patch.1=patch.man' },
-  perl: { licenses: 'Artistic Copying' },
+  perl: shell { licenses: 'Artistic Copying' },
   prettier: { licenses: 'LICENSE' },
   pycodestyle: { licenses: '{wheel}.dist-info/LICENSE' },
   pyflakes: wheel(),
   pygmentize: wheel(),
-  python: { licenses: 'LICENSE', man: 'python.1=Misc/python.man' },
+  python: shell { licenses: 'LICENSE', man: 'python.1=Misc/python.man' },
   qrencode: versioned { licenses: 'COPYING', man: 'qrencode.1=qrencode.1.in' },
   quickjs: { licenses: 'quickjs/LICENSE', man: 'qjs.1=quickjs/qjs.man' },
   'resvg-source': rust,

@@ -70,7 +70,7 @@ function(assize, packages)
         hash: 'sha256-biJrcy4c1zlGStaGK9Ghq6QteYKSLaelNRljHSSXUYE=',
       },
       template:: 'config_h.in',
-      macros+:: unix.have('FCHOWN READLINK __FWRITING'),
+      macros+:: unix.have('FCHOWN POPEN READLINK __FWRITING'),
       config+:: {
         'sed/version.h': { Version: 'VERSION' },
         'lib/acl.h': { 'copy_acl(from, input, to, output, mode)': 'fchmod(output, mode)' },
@@ -218,10 +218,10 @@ function(assize, packages)
       config+:: {
         'lib/closein.h': '#include "closeout.h"\n#define close_stdin close_stdout\n',
         'lib/cloexec.h': { 'set_cloexec_flag(...)': 0 },
-        'lib/execute.h': { 'execute(...)': '(sig_status = 0, errno = ENOSYS, 127)' },
+        'lib/execute.h': importstr 'm4.h',
         'lib/propername.h': { 'proper_name_utf8(ascii, name)': 'name' },
-        'lib/spawn-pipe.h': { 'create_pipe_in(...)': '(errno = ENOSYS, -1)' },
-        'lib/wait-process.h': { 'wait_subprocess(...)': 127 },
+        'lib/spawn-pipe.h': '',
+        'lib/wait-process.h': '',
         // Diversions stay in memory, because a program may have no access to /tmp.
         'lib/clean-temp.h': 'struct temp_dir { const char *dir_name; };\n' + unix.defines({
           [name]: 0
@@ -231,7 +231,10 @@ function(assize, packages)
           |||)
         }),
       } + { [name]: '#include <unistd.h>\n' for name in unix.paths('lib/%s--.h', 'stdio stdlib unistd') },
-      edits+:: { 'src/output.c': [['(512 * 1024)', '(1 << 30)']] },
+      edits+:: {
+        'src/builtin.c': [['pin = fdopen (fd, "r");', ''], [' || fclose (pin)', '']],
+        'src/output.c': [['(512 * 1024)', '(1 << 30)']],
+      },
       sources:: ['src/*.c'],
       gnulib:: |||
         binary-io c-ctype close-stream closeout filenamecat filenamecat-lgpl gl_avltree_oset gl_oset gl_xoset

@@ -39,7 +39,16 @@ function(assize, packages) assize.package {
     patches:: this.patches,
     add:: { '.': this.interpreter },
     edits:: {
-      ['lua-%s/liolib.c' % this.version]: [['#if !defined(__wasi__)', '#if 1']],
+      ['lua-%s/liolib.c' % this.version]: [
+        ['#if !defined(__wasi__)', '#if 1'],
+        ['#if !defined(l_popen)', |||
+          FILE *popen(const char *, const char *);
+          int pclose(FILE *);
+          #define l_popen(state, command, mode) (fflush(NULL), popen(command, mode))
+          #define l_pclose(state, file) pclose(file)
+        ||| + '#if 0'],
+      ],
+      ['lua-%s/lauxlib.c' % this.version]: [['#if defined(LUA_USE_POSIX) && !defined(__wasi__)', '#if 1']],
       // In WebAssembly, an address is the same in each run.
       ['lua-%s/lmathlib.c' % this.version]: [['(lua_Unsigned)(size_t)L;', 'arc4random();']],
       ['lua-%s/loslib.c' % this.version]: [
@@ -60,12 +69,12 @@ function(assize, packages) assize.package {
   ],
   build:: cc.program({
     name: this.name,
-    libraries: [packages.unix.system],
     objects: cc.units({
       name: 'lua',
       src: tree,
       files: ['third-party/lua54/lua.c'] + ['lua-%s/%s.c' % [this.version, name] for name in library],
       include: ['lua-' + this.version],
+      dependencies: [packages.unix.system],
       flags: this.flags,
     }),
   }),

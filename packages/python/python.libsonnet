@@ -77,7 +77,7 @@ function(assize, packages) (import 'interpreter.libsonnet')(assize, packages) {
     [name]: [name]
     for name in words(|||
       _abc _csv _elementtree _json _opcode _operator _pickle _stat _struct _suggestions _sysconfig _tracemalloc _weakref
-      _zoneinfo binascii faulthandler pyexpat unicodedata
+      _zoneinfo binascii faulthandler pyexpat termios unicodedata
     |||)
   } + {
     ['_' + name]: [name + 'module']
@@ -106,6 +106,7 @@ function(assize, packages) (import 'interpreter.libsonnet')(assize, packages) {
     src:: this.src,
     patches:: this.patches,
     config:: { 'pyconfig.h': '#pragma once\n' + unix.defines((import 'config.libsonnet')(unix)) },
+    add:: { 'Lib/_posixsubprocess.py': assize.source('_posixsubprocess.py') },
     copies:: { 'Modules/config.c': 'Modules/config.c.in', 'Modules/no_modules.c': 'Modules/config.c.in' },
     edits:: {
       // The garbage collector expects a result. WebAssembly traps without one.
@@ -121,6 +122,14 @@ function(assize, packages) (import 'interpreter.libsonnet')(assize, packages) {
         ],
         ['_Py_CHECK_EMSCRIPTEN_SIGNALS_PERIODICALLY()', 'if (!++turns && __assize_has_system) sched_yield()'],
       ],
+      'Lib/subprocess.py': [
+        ['"emscripten", "wasi", ', ''],
+        ['import fork_exec as _fork_exec', 'import fork_exec as _fork_exec, runs_in_turn as _runs_in_turn'],
+        [
+          '# Optimization: If we are not worried',
+          'if self.stdin and _runs_in_turn(): self._stdin_write(input); self.stdin = input = None; self.wait()\n        #',
+        ],
+      ],
       'Python/pylifecycle.c': [['= SA_ONSTACK;', '= 0;']],
       'Modules/config.c': [
         ['/* -- ADDMODULE MARKER 1 -- */', each('PyObject *%(init)s(void);\n')],
@@ -129,26 +138,35 @@ function(assize, packages) (import 'interpreter.libsonnet')(assize, packages) {
     },
   }.tree,
   local libraries = [packages.zlib, packages.libbz2, packages.liblzma, packages.sqlite.engine, packages.expat],
-  local units(files, flags=['-DPy_BUILD_CORE'], src=tree, more={}) = cc { posix:: true }.units({
+  local units(files, flags=['-DPy_BUILD_CORE'], src=tree, more={}, fullLibc=false) = cc { posix:: true, fullLibc:: fullLibc }.units({
     name: this.name,
     src: src,
     files: files,
     include: ['.', 'Include', 'Include/internal', 'Include/internal/mimalloc'],
     flags: ['-std=c11', '-DNDEBUG', '-fno-strict-overflow', '-Wno-int-conversion'] + flags + this.flags,
   } + more),
+  local nearSystem = ['posixmodule', 'termios'],
   local common = units(
     ['Objects/*.c', 'Parser/**/*.c', 'Python/*.c', 'Python/dynload_stub.c'] +
     unix.paths('Modules/%s.c', 'gcmodule getbuildinfo main'),
     ['-DPy_BUILD_CORE'] + strings({ ABIFLAGS: '', MULTIARCH: 'wasm32-wasi', PLATFORM: 'wasi' }),
     more={ exclude: unix.paths('Python/%s.c', '*bytecodes dynload_* emscripten_* frozen*') },
   ) + units(
-    ['Modules/%s.c' % file for files in std.objectValues(modules) for file in files],
+    ['Modules/%s.c' % file for files in std.objectValues(modules) for file in files if !std.member(nearSystem, file)],
     ['-DPy_BUILD_CORE_BUILTIN', '-DCONFIG_32', '-DANSI'],
     more={
       exclude: ['**/bench*.c'],
       include+: unix.paths('Modules/%s', '_decimal/libmpdec _hacl/include'),
       dependencies: libraries,
     },
+  ) + units(
+    ['Modules/%s.c' % it for it in nearSystem],
+    // The interpreter's state has a table of this size.
+    ['-DPy_BUILD_CORE_BUILTIN', '-D_SIG_MAXSIG=65'] + unix.paths('-DHAVE_%s=1', |||
+      EXECV GETPGRP GETPPID KILL KILLPG PIPE POSIX_SPAWN POSIX_SPAWNP SIGSET_T SPAWN_H SYSTEM SYS_WAIT_H TERMIOS_H TTYNAME_R WAIT
+      WAITPID
+    |||),
+    fullLibc=true,
   ),
   // Only tools such as tracemalloc replace the allocator, and WebAssembly must check each indirect call.
   local direct(field, usual, argument) =
@@ -164,7 +182,7 @@ function(assize, packages) (import 'interpreter.libsonnet')(assize, packages) {
   local link(name, objects, more=[], replacements={}, base=cc) = base { largeBuffers:: false }.program({
     name: name,
     objects: [std.get(replacements, it.object, it) for it in common] + objects,
-    libraries: more + libraries,
+    libraries: more + libraries + [packages.libc.library(cc)],
     ldflags: ['--strip-debug'] + this.ldflags + std.flatMap(function(it) std.get(it, 'ldflags', []), objects),
   }),
 

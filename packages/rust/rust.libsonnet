@@ -63,6 +63,22 @@ function(assize, cc, tools, wasip2=error 'rust: the target wasm32-wasip2 needs `
       ), ['host', 'plugin']),
     }),
 
+    // The same compiler, for programs whose `std::process::Command` must work.
+    withCommands:: rust {
+      local library = assize.derivation({
+        name: 'rust-commands',
+        inputs: rust.toolchain { src: assize.source('commands'), command: assize.source('runtime/command.rs') },
+        steps: rust.compile(
+          ['/in/src/commands.rs', '--crate-name=with_commands', '--edition=2024', '--crate-type=lib', '-Copt-level=s'] +
+          ['--emit=metadata=/out/libwith_commands.rmeta'],
+          '/out/libwith_commands.o',
+          's',
+        ),
+      }),
+      toolchain+:: { commands: library },
+      rustflags+:: ['--extern=std=/in/commands/libwith_commands.rmeta', '-Ldependency=/in/commands'],
+    },
+
     // The standard library, compiled by `rustc`. Its build scripts and the C library come from `std`.
     stdFromSource::
       local top = rust { rules:: 1, rustflags:: ['--sysroot=/build', '-Zforce-unstable-if-unmarked'] }.workspace({

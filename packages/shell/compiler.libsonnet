@@ -9,28 +9,15 @@ function(assize, packages)
     dependencies:: [],
     flags:: [],
     exceptions:: std.any([std.member(std.get(std.get(it, 'build', it), 'needs', []), 'exceptions') for it in this.dependencies]),
-    cc:: packages.cc { posix:: true, setjmp:: true, exceptions:: this.exceptions },
+    cc:: packages.cc { posix:: true, fullLibc:: true, setjmp:: true, exceptions:: this.exceptions },
 
-    missing::
-      local cc = packages.cc { posix:: true };
-      local headers = assize.source('compiler/include');
-      cc.library({
-        name: 'missing',
-        headers: headers,
-        objects: cc.units({
-          name: 'missing',
-          src: assize.source('compiler', exclude=['*.sh', 'include']),
-          files: ['*.c'],
-          dependencies: [{ headers: headers }, unix.system, packages.frozen.cc.commonObjects[0]],
-          flags: ['-D_GNU_SOURCE', '-Wall', '-Werror'],
-        }),
-      }),
-    // The functions that `missing` intercepts.
-    wrapped:: ['__assize_ask'],
+    // Earlier sets pass these to other packages.
+    missing:: unix.system,
+    wrapped:: [],
 
     local cc = this.cc,
-    local own = this.dependencies + [this.missing, unix.system],
-    local headers = [it.headers for it in own] + [cc.posixHeaders],
+    local own = this.dependencies + if cc.fullLibc then [] else [unix.system],
+    local headers = [it.headers for it in own] + if cc.fullLibc then [] else [cc.posixHeaders],
     // Every link gets all libraries, because a Makefile does not name those that its own ones need.
     local libraries = own + ['c-printscan-long-double'] + cc.librariesFor(['c++']),
     local archives = [it for it in libraries if !std.isString(it)],
@@ -41,11 +28,11 @@ function(assize, packages)
       llvm: ['/in/clang/' + cc.module],
       c_flags: flags(false),
       cxx_flags: flags(true),
-      link_flags: ['-Wl,--wrap=' + it for it in this.wrapped] + ['-Wl,--stack-first,-z,stack-size=%d' % cc.stackSize] + paths('-L/in/library%d/%s', ['lib' for it in archives]) + [
+      link_flags: ['-Wl,--stack-first,-z,stack-size=%d' % cc.stackSize] + paths('-L/in/library%d/%s', ['lib' for it in archives]) + [
         '-Wl,' + it
         for it in cc.ldflags + std.flatMap(function(it) std.get(it, 'ldflags', []), cc.commonObjects) +
-                  paths('/in/object%d/%s', [it.object for it in cc.commonObjects]) +
-                  paths('/in/library%d/%s', [it.library for it in archives])
+                  paths('/in/library%d/%s', [it.library for it in archives]) +
+                  paths('/in/object%d/%s', [it.object for it in cc.commonObjects])
       ] + ['-Wl,-l' + it for it in libraries if std.isString(it)],
     },
 

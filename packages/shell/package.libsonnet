@@ -3,23 +3,40 @@ function(assize, packages)
   local shell = packages.sh, tools = packages.tools;
   local command(name, args) = std.join(' ', [name] + std.map(std.escapeStringBash, args));
 
-  // The compiler already finds each library, so these files only say that it exists.
+  // The compiler already finds each library, so these files only say that it exists. A library's own files replace them.
   local pkgConfig(libraries) = shell.run({
     name: 'pkg-config-files',
+    inputs: { ['library%d' % i]: libraries[i] for i in std.range(0, std.length(libraries) - 1) },
     script: std.lines([
       command('printf >/out/%s.pc' % name, ['%s\n', 'Name: ' + name, 'Description:', 'Version: ' + std.get(it, 'version', '0'), 'Libs: -l' + stem])
       for it in libraries
       for stem in [it.library[std.length('lib/lib'):std.length(it.library) - std.length('.a')]]
       for name in std.set([stem, 'lib' + stem, std.get(it, 'pkgConfig', std.get(it, 'name', stem))])
-    ]),
+    ]) + |||
+      find /in/library* -name '*.pc' | while read -r file; do
+        sed "s|/usr/local|$(echo "$file" | cut -d/ -f-3)|g" "$file" >"/out/${file##*/}"
+      done
+    |||,
   });
+
+  // Each build system with the files that show it. The first match counts.
+  local signs = [
+    ['make', ['configure', 'GNUmakefile', 'Makefile', 'makefile']],
+    ['autoreconf', ['configure.ac', 'configure.in']],
+    ['cmake', ['CMakeLists.txt']],
+    ['meson', ['meson.build']],
+  ];
+  local recognize(src) =
+    local found = assize.glob(src, std.flatMap(function(it) it[1], signs));
+    ([it[0] for it in signs if std.setInter(std.set(it[1]), std.set(found)) != []] + ['make'])[0];
 
   local phases = packages.unix.words('prepare configure build check install finish');
 
   // A package can have any fields, so only likely mistakes are refused: other spellings, and the names of Nix.
-  local meant = { [std.asciiLower(it)]: it for it in ['configureFlags', 'makeFlags'] + [it + 'Phase' for it in phases] } +
+  local meant = { [std.asciiLower(it)]: it for it in ['buildSystem', 'configureFlags', 'makeFlags'] + [it + 'Phase' for it in phases] } +
                 { [hook + it]: it + 'Phase' for it in phases for hook in ['pre', 'post'] } +
-                { buildinputs: 'dependencies', nativebuildinputs: 'inputs', docheck: 'checkPhase', postpatch: 'preparePhase' };
+                { buildinputs: 'dependencies', nativebuildinputs: 'inputs', docheck: 'checkPhase', postpatch: 'preparePhase' } +
+                { cmakeflags: 'configureFlags', mesonflags: 'configureFlags' };
   local mistakes(package) = [
     'package `%s`: unknown field `%s`; use `%s`' % [package.name, it, meant[std.asciiLower(it)]]
     for it in std.objectFieldsAll(package)
@@ -34,18 +51,32 @@ function(assize, packages)
     dependencies:: [],
     sockets:: std.any([std.get(it, 'sockets', false) for it in this.dependencies]),
     local target = if this.sockets then packages.wasip2 else { compiler: {}, env: {}, finishPhase: '' },
-    exceptions:: shell.compiler { dependencies:: this.dependencies }.exceptions,
+    exceptions:: shell.compiler { dependencies:: this.dependencies }.exceptions ||
+                 this.buildSystem != 'make' && assize.glob(patched, ['**/*.cc', '**/*.cpp', '**/*.cxx']) != [],
     compiler:: shell.compiler { dependencies:: this.dependencies, flags:: this.flags, exceptions:: this.exceptions } + target.compiler,
     inputs:: {},
     env:: {},
     limits:: {},
+
+    // A package that finds or writes a Makefile in its own way needs no other tools.
+    local hasOwnWay =
+      !std.member(this.configurePhase, '/in/phase') || !std.member(this.buildPhase, '/in/phase') ||
+      std.member(this.preparePhase, 'Makefile') || std.any([it[:2] == '-C' || it[:2] == '-f' for it in this.makeFlags]),
+    local patched = if this.patches == [] then this.src else tools.tree({ name: this.name + '-patched', src: this.src, patches: this.patches }),
+    buildSystem:: if hasOwnWay then 'make' else recognize(patched),
+    local systemInputs = std.get(shell.systems, this.buildSystem, error 'package `%s`: `buildSystem` must be one of %s' % [
+      this.name,
+      std.join(', ', std.objectFields(shell.systems)),
+    ]),
+    allowSignatureMismatch:: false,
+    commands:: [],
 
     configureFlags:: [],
     makeFlags:: [],
     local makeFlags = ['PREFIX=/usr/local', 'prefix=/usr/local'] + this.makeFlags,
     preparePhase:: '',
     configurePhase:: command('/in/phase configure', this.configureFlags) + '\n',
-    buildPhase:: command('make', makeFlags) + '\n',
+    buildPhase:: command('/in/phase build', makeFlags) + '\n',
     checkPhase:: if this.sockets then '' else command('/in/phase check', makeFlags) + '\n',
     installPhase:: command('/in/phase install', makeFlags) + '\n',
     finishPhase:: command('/in/phase finish', [this.installed]) + '\n' + target.finishPhase,
@@ -53,11 +84,16 @@ function(assize, packages)
     build:: assize.derivation({
       name: this.name,
       mainProgram: std.get(this, 'mainProgram'),
-      env: { PKG_CONFIG_PATH: '/in/pc' } + target.env + this.env,
+      env: {
+        ASSIZE_BUILD_SYSTEM: this.buildSystem,
+        [if this.allowSignatureMismatch then 'ASSIZE_ALLOW_MISMATCH']: '1',
+        PKG_CONFIG_PATH: '/in/pc',
+      } + target.env + this.env,
       limits: this.limits,
       executable: ['bin/*'],
-      inputs: shell.inputs + this.compiler.inputs + {
-        src: if this.patches == [] then this.src else tools.tree({ name: this.name + '-patched', src: this.src, patches: this.patches }),
+      inputs: shell.inputs + this.compiler.inputs + systemInputs + {
+        src: patched,
+        [if this.commands != [] then 'commands']: shell.commands(this.commands),
         [if this.patches != [] then 'unpatched']: this.src,
         phase: assize.source('phases.sh'),
         [if this.dependencies != [] then 'pc']: pkgConfig(this.dependencies),
@@ -87,6 +123,7 @@ function(assize, packages)
     pkgconf: self.program {
       name:: 'pkgconf',
       version:: '1.8.1',
+      buildSystem:: 'make',
       license:: 'ISC',
       archive:: {
         debian: 'pkgconf/pkgconf_1.8.1.orig.tar.xz',

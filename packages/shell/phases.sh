@@ -1,8 +1,13 @@
 #!/bin/sh
 # shellcheck shell=bash
 # The default phases of a package.
-# usage: phase touch_patched|configure|check|install|finish [ARGUMENT]...
+# usage: phase touch_patched|configure|build|check|install|finish [ARGUMENT]...
 set -eu
+system=$ASSIZE_BUILD_SYSTEM
+# The set has no tools for manuals in these formats.
+for tool in MAKEINFO:makeinfo HELP2MAN:help2man GTKDOCIZE:gtkdocize; do
+  command -v "${tool#*:}" >/dev/null || export "${tool%:*}=true"
+done
 
 # Makes the patched files newer than the others, so that make regenerates what depends on them.
 touch_patched() {
@@ -15,17 +20,34 @@ touch_patched() {
       ./aclocal.m4 | ./acinclude.m4 | ./m4/*.m4) generated=configure ;;
       *) touch -c -r /tmp/.patched "$file" && continue ;;
     esac
-    if cmp -s "$generated" "/in/unpatched/$generated"; then
-      echo "a patch changes $file, but not $generated; patch both, because builds have no autoreconf" >&2
+    if [ "$system" != autoreconf ] && cmp -s "$generated" "/in/unpatched/$generated"; then
+      echo "a patch changes $file, but not $generated; patch both, or set buildSystem:: 'autoreconf'" >&2
       exit 1
     fi
   done
 }
 
+regenerate() {
+  mkdir -p /tmp/.macros
+  # These stand for the files that gtkdocize would add.
+  if [[ "${GTKDOCIZE-}" = true && ! -e gtk-doc.make ]] && grep -qs GTK_DOC configure.ac; then
+    printf 'EXTRA_DIST =\nCLEANFILES =\n' >gtk-doc.make
+    echo 'AC_DEFUN([GTK_DOC_CHECK], [AM_CONDITIONAL([ENABLE_GTK_DOC], [false])])' >/tmp/.macros/gtk-doc.m4
+  fi
+  ACLOCAL_PATH=$(find /in/*/share -maxdepth 1 -name aclocal | tr '\n' :)/tmp/.macros autoreconf --force --install --warnings=none
+}
+
 configure() {
+  case $system in
+    cmake)
+      exec cmake -B _build -Wno-dev --no-warn-unused-cli -DCMAKE_BUILD_TYPE=Release -DBUILD_SHARED_LIBS=OFF \
+        -DCMAKE_INSTALL_LIBDIR=lib -DCMAKE_COLOR_MAKEFILE=OFF -DCMAKE_RULE_MESSAGES=OFF "$@" ;;
+    meson) exec muon setup -Dprefix=/usr/local -Dlibdir=lib -Dbuildtype=plain -Ddefault_library=static "$@" _build ;;
+    autoreconf) regenerate ;;
+  esac
   if [ ! -f configure ]; then
     [[ ! -f configure.ac || -f Makefile ]] && return
-    echo 'there is a configure.ac, but no configure; use a release archive, or run autoreconf first' >&2
+    echo "there is a configure.ac, but no configure; set buildSystem:: 'autoreconf'" >&2
     exit 1
   fi
   if head -n 1 configure | grep -q $'\r'; then
@@ -37,14 +59,16 @@ configure() {
     # shellcheck disable=SC2016
     echo 'echo "${1:-wasm32-unknown-wasi}"' >"$file" && touch -r configure "$file"
   done
+  # Gnulib knows that the C library is musl only on Linux.
+  find . -name 'getlocalename_l*.c' -exec sed -i 's/defined __linux__ && HAVE_LANGINFO_H/HAVE_LANGINFO_H/' {} +
   # A hand-written script may know only one form of an option.
   form=dis
   if grep -q 'by GNU Autoconf' configure; then form='(en|dis)'; fi
   for feature in shared dependency-tracking nls; do
     if grep -qE -e "--${form}able-$feature" configure; then set -- "--disable-$feature" "$@"; fi
   done
-  # Autoconf's default would add debug information.
-  CFLAGS=${CFLAGS--O2} CXXFLAGS=${CXXFLAGS--O2} ./configure --prefix=/usr/local "$@"
+  # Autoconf's default would add debug information. Some scripts refuse the user 0, who is the only one.
+  FORCE_UNSAFE_CONFIGURE=1 CFLAGS=${CFLAGS--O2} CXXFLAGS=${CXXFLAGS--O2} ./configure --prefix=/usr/local "$@"
 }
 
 # Prints the first target that matches a pattern. The goal `.` runs no recipe.
@@ -67,7 +91,23 @@ find_native() {
   return 1
 }
 
+build() {
+  case $system in
+    cmake) make -C _build --no-print-directory "$@" ;;
+    meson) muon -C _build samu ;;
+    *) make "$@" ;;
+  esac && return
+  if ! grep -q -e -fwasm-exceptions /in/cc/settings && find . -name '*.cc' -o -name '*.cpp' -o -name '*.cxx' | grep -q .; then
+    echo 'if the source uses "throw" or "try", set exceptions:: true' >&2
+  fi
+  exit 2
+}
+
 check() {
+  case $system in
+    cmake) exec ctest --test-dir _build --output-on-failure ;;
+    meson) exec muon -C _build test -v ;;
+  esac
   target=$(find_target 'check|test' "$@")
   if [ -z "$target" ]; then
     echo 'no tests: the Makefile has neither the target "check" nor "test"'
@@ -78,13 +118,30 @@ check() {
 
 install() {
   mkdir -p /out/bin /out/include /out/lib /out/share/man/man1
-  [ -z "$(find_target install "$@")" ] || exec make "$@" install
+  case $system in
+    cmake) cmake --install _build ;;
+    meson) muon -C _build install ;;
+    *) [ -z "$(find_target install "$@")" ] || exec make "$@" install ;;
+  esac
+  case $system in cmake | meson) [ -z "$(find /out -type f)" ] || return 0 ;; esac
   if find_native ./* bin/* build/*; then exit 1; fi
-  echo 'the Makefile has no target "install", so all programs and libraries that it has built are copied'
+  echo 'the project has no target "install", so all programs and libraries that it has built are copied'
   find . -name '*.a' -newer /in/src -exec cp {} /out/lib \;
-  find . -type f -newer /in/src ! -name '*.o' | while read -r file; do
+  find . -type f -newer /in/src ! -name '*.o' ! -path '*/CMakeFiles/*' ! -path './_build/*muon*' | while read -r file; do
     if is_wasm "$file"; then cp "$file" /out/bin; fi
   done
+}
+
+# A stripped program has lost the names of its functions, so the linker's warnings count too.
+check_signatures() {
+  names=$(
+    tr -cs 'A-Za-z0-9_:' '\n' <"$1" | sed -n 's/.*signature_mismatch://p'
+    [ ! -f "/tmp/.mismatches/${1##*/}" ] || cat "/tmp/.mismatches/${1##*/}"
+  )
+  [ -n "$names" ] || return 0
+  echo "$1 would trap, because a call disagrees with the signature of: $(echo "$names" | sort -u | xargs)" >&2
+  echo 'correct the declaration, or set allowSignatureMismatch:: true if the call never happens' >&2
+  exit 1
 }
 
 # Gives each program a wrapper, through which it finds its data. The argument is the file that must exist.
@@ -99,6 +156,10 @@ finish() {
     if [ -d $directory ]; then mkdir -p bin && cp -a $directory/. bin && rm -r $directory; fi
   done
   if find_native bin/*; then exit 1; fi
+  [ ! -d /in/commands ] || cp -a /in/commands/. .
+  for library in lib/*.so; do
+    [[ ! -f "$library" || -e "${library%so}a" ]] || cp -L "$library" "${library%so}a"
+  done
   mounts=
   for directory in etc share/* lib/*; do
     case ${directory#*/} in aclocal | cmake | doc | info | man | pkgconfig | bash-completion | fish | zsh) continue ;; esac
@@ -106,6 +167,7 @@ finish() {
   done
   for program in bin/*; do
     is_wasm "$program" || continue
+    [[ -n "${ASSIZE_ALLOW_MISMATCH-}" || ! -d /tmp/.mismatches ]] || check_signatures "$program"
     name=${program%.wasm}
     [ "$name" != "$program" ] || mv "$name" "$name.wasm"
     echo "{\"module\": \"$name.wasm\", \"mounts\": {${mounts#, }}}" >"$name"

@@ -1,50 +1,21 @@
 // BusyBox and GNU make, which the shell cannot build. Their licenses keep them in separate modules.
-function(assize, packages, missing)
+function(assize, packages)
   local unix = packages.unix, words = unix.words;
-  local system = packages.frozen.cc.commonObjects;
-  local cc = packages.cc { posix:: true, setjmp:: true };
-  local process = { headers: assize.source('process') };
-  local headers = [process, missing, unix.system];
 
   local program = unix.program {
     local this = self,
-    objects:: cc.units({
-      name: this.name,
-      src: this.tree,
-      files: this.files,
-      include: this.include,
-      dependencies: headers,
-      flags: ['-D_GNU_SOURCE'] + this.flags,
-    }),
-    // `process` replaces the system layer, except for its library.
-    build:: cc { commonObjects:: [] }.program({
-      name: this.name,
-      objects: this.objects + cc.units({
-        name: 'process',
-        src: process.headers,
-        files: ['*.c'],
-        dependencies: [missing, unix.system, system[0]],
-        flags: ['-D_GNU_SOURCE', '-Wall', '-Werror'],
-      }),
-      libraries: [missing, unix.system, system[2]],
-      ldflags: ['--fatal-warnings', '--error-limit=0'] + unix.paths('--wrap=%s', 'chdir chmod fchmod fcntl') +
-               unix.paths('--wrap=__wasilibc_%s', 'find_abspath find_relpath_alloc nocwd_fstatat nocwd_openat_nomode') +
-               unix.paths('--wrap=__wasi_%s', |||
-                 fd_close fd_fdstat_get fd_fdstat_set_flags fd_filestat_get fd_filestat_set_size fd_filestat_set_times
-                 fd_read fd_readdir fd_renumber fd_seek fd_tell fd_write path_create_directory path_filestat_get
-                 path_filestat_set_times path_link path_open path_readlink path_remove_directory path_rename
-                 path_symlink path_unlink_file proc_exit
-               |||),
-    }),
+    // A larger buffer would take more of a shared stdin.
+    cc:: packages.frozen.cc { fullLibc:: true, setjmp:: true, largeBuffers:: false },
+    objects+:: [this.cc.object({ name: 'begin', src: assize.source('process'), file: 'begin.c' })],
   };
 
   local utilities = unix.paths('coreutils/%s', |||
-    basename cat chmod cksum comm cp cut date dd dirname echo env expand expr false fold head install ln ls md5_sha1_sum
-    mkdir mktemp mv nl od paste printenv printf pwd readlink realpath rm rmdir seq sleep sort split stat tac tail tee test
+    basename cat chmod cksum comm cp cut date dd dirname du echo env expand expr false fold head install link ln ls
+    md5_sha1_sum shuf unlink mkdir mktemp mv nl od paste printenv printf pwd readlink realpath rm rmdir seq sleep sort split stat tac tail tee test
     touch tr true truncate tsort uname uniq uudecode wc yes
   |||) + words(|||
     debianutils/which editors/awk editors/cmp editors/diff editors/sed findutils/find findutils/grep findutils/xargs
-    procps/kill shell/ash util-linux/hexdump
+    procps/kill shell/ash util-linux/hexdump util-linux/rev archival/gzip archival/bbunzip
   |||);
 
   {
@@ -59,11 +30,12 @@ function(assize, packages, missing)
       },
       only:: ['**/*.c', '**/*.h', '**/Config.*'],
       // Maps each command to the name of its main function.
-      commands:: { [name]: name for path in utilities for name in [std.split(path, '/')[1]] if !std.member(name, '_') } +
+      commands:: { [name]: name for path in utilities for name in [std.split(path, '/')[1]] if !std.member(name, '_') && name != 'bbunzip' } +
                  { [it + 'sum']: 'md5_sha1_sum' for it in words('md5 sha1 sha256 sha512') } +
-                 { sh: 'ash', bash: 'ash', egrep: 'grep', fgrep: 'grep', unexpand: 'expand', base64: 'baseNUM' },
+                 { sh: 'ash', bash: 'ash', egrep: 'grep', fgrep: 'grep', unexpand: 'expand', base64: 'baseNUM' } +
+                 { gunzip: 'gunzip', zcat: 'gunzip' } + { [it]: it for it in words('hostname id nproc whoami') },
       add:: { '.': assize.source('busybox') },
-      config:: { [it + '.h']: '' for it in words('NUM_APPLETS mntent netdb paths sys/statfs') } + {
+      config:: { [it + '.h']: '' for it in words('NUM_APPLETS sys/statfs') } + {
         'applets.h': std.lines(['APPLET("%s", %s_main)' % [it, this.commands[it]] for it in std.objectFields(this.commands)]),
         'common_bufsiz.h': 'enum { COMMON_BUFSIZE = 1024 };\nextern char bb_common_bufsiz1[];\n#define setup_common_bufsiz()\n',
       },
@@ -110,14 +82,14 @@ function(assize, packages, missing)
       )],
       include:: ['.', 'include'],
       flags:: ['-DBB_VER="%s"' % self.version] + words(|||
-        -include autoconf.h -include missing.h -funsigned-char -DBB_GLOBAL_CONST= -DBB_EXTRA_VERSION=""
+        -include autoconf.h -funsigned-char -DBB_GLOBAL_CONST= -DBB_EXTRA_VERSION=""
         -DAUTOCONF_TIMESTAMP="" -DCONFIG_UNAME_OSNAME="WASI" -DCONFIG_BUSYBOX_EXEC_PATH="/bin/sh"
         -DCONFIG_FEATURE_COPYBUF_KB=4 -DCONFIG_FEATURE_EDITING_MAX_LEN=1024 -DCONFIG_MD5_SMALL=1 -DCONFIG_SHA1_SMALL=3
-        -DCONFIG_SHA3_SMALL=1 -DCONFIG_SUBST_WCHAR=63 -DCONFIG_LAST_SUPPORTED_WCHAR=0
+        -DCONFIG_GZIP_FAST=0 -DCONFIG_SHA3_SMALL=1 -DCONFIG_SUBST_WCHAR=63 -DCONFIG_LAST_SUPPORTED_WCHAR=0
       |||),
       files:: [it + '.c' for it in utilities] + unix.paths('%s.c', |||
-        coreutils/libcoreutils/cp_mv_stat coreutils/test_ptr_hack main shell/ash_ptr_hack shell/math shell/random
-        shell/shell_common
+        coreutils/libcoreutils/cp_mv_stat coreutils/test_ptr_hack identity main options shell/ash_ptr_hack shell/math shell/random
+        shell/shell_common archival/libarchive/decompress_gunzip archival/libarchive/open_transformer
       |||) + unix.paths('libbb/%s.c', |||
         ask_confirmation auto_string bb_bswap_64 bb_cat bb_getgroups bb_pwd bb_qsort bb_strtonum chomp common_bufsiz
         compare_string_array concat_path_file concat_subpath_file const_hack copy_file copyfd crc32 default_error_retval
@@ -141,26 +113,24 @@ function(assize, packages, missing)
       },
       only:: ['src/*', 'lib/*'],
       copies:: { 'lib/glob.h': 'lib/glob.in.h' },
-      edits:: { 'src/dir.c': [['sizeof (*d) - sizeof (d->d_name)', 'sizeof *d']] },
       config:: {
-        'config.h': '#include "mkconfig.h"\n#include "process.h"\n' + unix.defines(unix.have(|||
+        'config.h': '#include "mkconfig.h"\n' + unix.defines(unix.have(|||
           ALLOCA_H ATEXIT CLOCK_GETTIME DIRENT_H DUP DUP2 FCNTL_H FDOPEN GETCWD INTTYPES_H LIMITS_H LOCALE_H LSTAT MEMPCPY
           MEMRCHR MKSTEMP PIPE READLINK REALPATH SETVBUF SIGACTION STDINT_H STDLIB_H STPCPY STRCASECMP STRDUP STRERROR
           STRINGS_H STRING_H STRNCASECMP STRNDUP STRSIGNAL STRTOLL SYS_WAIT_H UMASK UNISTD_H WAITPID DECL_BSD_SIGNAL
-          DECL_GETLOADAVG
+          DECL_GETLOADAVG ISATTY PSELECT SA_RESTART SYS_SELECT_H TTYNAME
         |||) + {
           FILE_TIMESTAMP_HI_RES: 1,
           LIBDIR: '"/usr/lib"',
           LOCALEDIR: '""',
           MAKE_CXX: '"c++"',
           MAKE_HOST: '"wasm32-unknown-wasi"',
-          NO_OUTPUT_SYNC: 1,
+          MAKE_JOBSERVER: 1,
+          MAKE_SYMLINKS: 1,
           PATH_SEPARATOR_CHAR: "':'",
           SCCS_GET: '"get"',
           STDC_HEADERS: 1,
           ST_MTIM_NSEC: 'st_mtim.tv_nsec',
-          bsd_signal: 'signal',
-          'getloadavg(...)': 'posix_no()',
         }) + '#include "mkcustom.h"\n',
       },
       include:: ['.', 'src', 'lib'],

@@ -2,7 +2,8 @@
 function(assize, packages)
   local unix = packages.unix;
   local compiler = (import 'compiler.libsonnet')(assize, packages);
-  (import 'programs.libsonnet')(assize, packages, compiler.missing) +
+  (import 'programs.libsonnet')(assize, packages) +
+  (import 'systems.libsonnet')(assize, packages) +
   (import 'package.libsonnet')(assize, packages) + {
     local shell = self,
 
@@ -31,6 +32,18 @@ function(assize, packages)
         inputs+: shell.inputs,
         steps: [shell.step(args.script)],
       }),
+
+    // The part of a package with programs that its installed ones can start, whatever else is installed.
+    commands(programs):: assize.derivation({
+      name: 'commands',
+      inputs: { [it.name]: std.get(it, 'bare', it) for it in programs } + { files: packages.tools.files },
+      local names = [it.name for it in programs],
+      steps: [unix.files(['copy', '/in/%s/bin/%s.wasm' % [it, it], '/out/libexec/commands/']) for it in names] + [
+        unix.files(['link', 'busybox.wasm', '/out/libexec/commands/' + it])
+        for it in std.objectFields(shell.busybox.commands)
+        if std.member(names, 'busybox') && !std.member(names, it)
+      ],
+    }),
 
     compiler:: compiler,
     // The name puts the scripts before the modules on the `PATH`.

@@ -6,6 +6,17 @@ local copy(name, license) = { name: name, license: license };
 local gnulib = copy('gnulib', 'GPL-3.0-or-later');
 
 {
+  autoconf: {
+    debian: 'autoconf/autoconf_2.72-3.1.debian.tar.xz',
+    hash: 'sha256:4f235b135ef2d19b7f7b2831dac859ca42582599a817fd2d14e871f2e720eec9',
+    unapplied: untried,
+  },
+  'automake-1.17': {
+    debian: 'automake-1.17/automake-1.17_1.17-4.debian.tar.xz',
+    hash: 'sha256:9bd14c38347f6a92749fc3b878d9ef243a428cb19429909641a4a87796e492ff',
+    skip: { [system]: ['0001-texi-rename.patch'] },
+    component: { name: 'automake' },
+  },
   'avr-libc': {
     debian: 'avr-libc/avr-libc_2.2.1-1.debian.tar.xz',
     hash: 'sha256:e8dbeed7f18fc5c1f39d1a852a925b14236b62555cdfbeb9d21d7218a2145f50',
@@ -60,6 +71,11 @@ local gnulib = copy('gnulib', 'GPL-3.0-or-later');
     unapplied: untried,
     component: { license: 'MIT' },
   },
+  cmake: {
+    debian: 'cmake/cmake_3.31.6-2.debian.tar.xz',
+    hash: 'sha256:ec672b42c986ca2190453fd78dd0a2adf3004d15f8a2b7eb0124345b178963d1',
+    component: { bundled: [copy('jsoncpp', 'MIT'), copy('libuv', 'MIT'), copy('rhash', '0BSD')] },
+  },
   cmark: {
     debian: 'cmark/cmark_0.30.2-6.debian.tar.xz',
     hash: 'sha256:3b9706eae5c220e5d913431991e65f7ddd850a44b14ee8a139586c3bb04e3d2e',
@@ -108,6 +124,11 @@ local gnulib = copy('gnulib', 'GPL-3.0-or-later');
     debian: 'file/file_5.46-5.debian.tar.xz',
     hash: 'sha256:a74bd66a0351f15050fdc33d89b857d4761ba2041742f94e024a35685c43bb8c',
     skip: { [system]: ['local.*'] },
+  },
+  findutils: {
+    debian: 'findutils/findutils_4.10.0-3.debian.tar.xz',
+    hash: 'sha256:7d19668508523a6fcfb7731f5646305a8b1a00a3105ee3f0a5f167adf93a8a46',
+    component: { bundled: [gnulib] },
   },
   flac: {
     debian: 'flac/flac_1.5.0+ds-2.debian.tar.xz',
@@ -201,6 +222,10 @@ local gnulib = copy('gnulib', 'GPL-3.0-or-later');
     debian: 'lapack/lapack_3.12.1-6.debian.tar.xz',
     hash: 'sha256:2d9f26479f5d511f8e20632172a87b04e97e1ac06d0c0c0dbfb3356bb43cf575',
   },
+  less: {
+    debian: 'less/less_668-1.debian.tar.xz',
+    hash: 'sha256:83e659f43c11ee8591685744cd71e6b99e8cb430224649ac98557068d881e4ce',
+  },
   libarchive: {
     debian: 'libarchive/libarchive_3.7.4-4+deb13u1.debian.tar.xz',
     hash: 'sha256:72da9703b642c6c9bc0432704f1ad14919c57f743336396b5f8aefaf9bf79874',
@@ -218,6 +243,10 @@ local gnulib = copy('gnulib', 'GPL-3.0-or-later');
     debian: 'libpng1.6/libpng1.6_1.6.48-1+deb13u6.debian.tar.xz',
     hash: 'sha256:26a8f1c2bed971ad68d3549b7cd9b517e8f2ed2f23f75a7ac348452e25c87133',
     component: { name: 'libpng' },
+  },
+  libtool: {
+    debian: 'libtool/libtool_2.5.4-4.debian.tar.xz',
+    hash: 'sha256:93e8e286db1322a4f17e3120654ec2664a721e6684c017cb37d471daeb380f8e',
   },
   libwebp: {
     debian: 'libwebp/libwebp_1.5.0-0.1.debian.tar.xz',
@@ -272,14 +301,33 @@ local gnulib = copy('gnulib', 'GPL-3.0-or-later');
     hash: 'sha256:3e203524cdc516a99ec8a676dd9d21435b5f020e624149d39f4c530393d5a563',
     component: { name: 'mpfr' },
   },
+  'muon-meson': {
+    debian: 'muon-meson/muon-meson_0.4.0-1.debian.tar.xz',
+    hash: 'sha256:2e8230d942163862cce4c6237c62ec5d81bc46cb00be034d3d86543363f293f6',
+    component: { name: 'muon', bundled: [copy('samurai', 'MIT')] },
+  },
   mupdf: {
     debian: 'mupdf/mupdf_1.25.1+ds1-6+deb13u1.debian.tar.xz',
     hash: 'sha256:9dcaeec03493204b647e3d030874cce55f0f69db95235de2cf1405e5d194eeef',
     skip: { [system]: ['0009-Use-Charis-SIL-*'] },
   },
+  musl: {
+    debian: 'musl/musl_1.2.5-3.1~deb13u1.debian.tar.xz',
+    hash: 'sha256:46fdfb271edc2f035d8d4063ff2e299734409693e781e69e4b77e0a9a495072e',
+    component: { license: 'MIT' },
+  },
+  nano: {
+    debian: 'nano/nano_8.4-1+deb13u1.debian.tar.xz',
+    hash: 'sha256:5aac3813554a9b8136fa8ce825261298de12cf2c71a5ad5235670411b3c72a5b',
+    component: { bundled: [gnulib] },
+  },
   nasm: {
     debian: 'nasm/nasm_2.16.03-1.debian.tar.xz',
     hash: 'sha256:5d61caf64e01c6deab5443ab6aac5d0a370f4a5bf1c4b1ac940616545fe83fb5',
+  },
+  ncurses: {
+    debian: 'ncurses/ncurses_6.5+20250216-2.debian.tar.xz',
+    hash: 'sha256:546930a8992ae3325d8c38378f290265d969cf6333cfae9648ac6d69e1e8a8a6',
   },
   nextpnr: {
     debian: 'nextpnr/nextpnr_0.7-1.debian.tar.xz',
@@ -373,6 +421,11 @@ local gnulib = copy('gnulib', 'GPL-3.0-or-later');
   sed: {
     debian: 'sed/sed_4.9-2+deb13u1.debian.tar.xz',
     hash: 'sha256:9c9aacda91e02802f33fb6a1a6e86f80be1bc67b92a4dae009e78f77e26e130a',
+    component: { bundled: [gnulib] },
+  },
+  tar: {
+    debian: 'tar/tar_1.35+dfsg-3.1.debian.tar.xz',
+    hash: 'sha256:0d0278034b82ed84dce04a461879b6e1871e4cb416a0ff04d3d35ff05fc30a53',
     component: { bundled: [gnulib] },
   },
   tree: {

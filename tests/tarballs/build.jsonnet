@@ -8,12 +8,13 @@ local release(hash, file) = packages.sh.library {
   version:: std.split(std.split(file, '_')[1], '.orig')[0],
   archive:: { debian: name + '/' + file, hash: 'sha256:' + hash },
   installed:: '.',
+  // Compiling takes longer than testing.
+  env:: { CFLAGS: '-O0' },
+  limits:: { seconds: 600 },
 };
 local configure(flags) = { configureFlags:: words(flags) };
 local make(flags) = { makeFlags:: words(flags) };
 local needs(libraries) = { dependencies:: libraries };
-// Saves time where compiling takes longer than testing.
-local unoptimized = { env:: { CFLAGS: '-O0' } };
 
 local deb = (import '../../packages/deb.libsonnet')(import 'assize.libsonnet', packages.tools);
 local xprotoHash = 'sha256:3cab66a6591774188a568f9b54c4e7956f18da76e0e0fc4a779db5f6bcc3f148';
@@ -23,16 +24,25 @@ local xproto(prefix) = configure('%s_CFLAGS=-I/in/xproto %s_LIBS=-lc' % [prefix,
 
 { [it.name]: it for line in std.split(importstr 'list.txt', '\n') if line != '' for it in [release(line[:64], line[66:])] } + {
   argon2+: make('NO_THREADS=1'),
-  fontconfig+: configure('--disable-docs') + needs([packages.freetype, packages.expat]) + { inputs:: { gperf: packages.gperf } },
+  fontconfig+: configure('--disable-docs') + needs([packages.freetype, packages.expat]) + { inputs:: { gperf: packages.gperf, python: packages.python } },
   gdbm+: configure('--disable-memory-mapped-io'),
+  // Debian's archive omits the manual.
+  gmp+: configure('--disable-assembly') { preparePhase:: 'mkdir -p doc; echo all check install: >doc/Makefile.in' },
+  libpsl+: configure('--disable-runtime') + { inputs:: { python: packages.python } },
+  libsepol+: make('DISABLE_SHARED=y') + { inputs:: packages.sh.generators },
+  libxcrypt+: configure('--disable-werror --disable-symvers ac_cv_ld_wrap=no'),
+  nghttp2+: configure('--enable-lib-only'),
+  expat+: { preparePhase:: 'mv expat /tmp; rm -rf ./*; cp -aL /in/src/expat/. .', buildSystem:: 'cmake' } + configure('-DEXPAT_SHARED_LIBS=OFF'),
   'libpng1.6'+: needs([packages.zlib]),
-  libwebp+: configure('--disable-threading') + unoptimized,
+  libwebp+: configure('--disable-threading'),
   libxau+: xproto('XAU'),
   libxdmcp+: xproto('XDMCP'),
-  libxml2+: configure('--without-ftp --without-http --without-modules --without-python --without-threads') + unoptimized,
-  libzstd+: make('HAVE_THREAD=0'),
+  libxml2+: configure('--without-ftp --without-http --without-modules --without-python --without-threads'),
+  libzstd+: make('HAVE_THREAD=0 UNAME=Linux'),
   lz4+: make('HAVE_MULTITHREAD=0 POSIX_ENV=Yes BUILD_SHARED=no'),
   nettle+: configure('--disable-assembler --disable-documentation'),
-  pcre2+: configure('--disable-pcre2grep-callout-fork') + unoptimized,
-  'xz-utils'+: configure('--disable-threads --disable-xz --disable-scripts') + unoptimized,
+  // Without optimization, an assumption in its regular expressions traps.
+  sed+: { env:: {} },
+  tiff+: needs([packages.zlib]),
+  'xz-utils'+: configure('--disable-threads --disable-xz --disable-scripts'),
 }

@@ -10,10 +10,10 @@ use report::{
     output,
 };
 
-/// Create a project for a Cargo workspace or a Makefile, or with a small C program
+/// Create a project for Cargo, make, Autoconf, CMake or Meson, or with a small C program
 ///
 /// The project pins the built-in packages in `assize.lock`, so its compiler changes only when you
-/// run `assize update`. Without a Makefile or a `configure` script, the program consists of all C
+/// run `assize update`. Without the files of such a build system, the program consists of all C
 /// files in `src`, or else in the directory.
 ///
 /// A crate with a `cdylib` becomes a WebAssembly module, and with wasm-bindgen an npm package. If
@@ -59,16 +59,6 @@ impl Init {
                 false => format!("assize run -f {directory} {name}"),
             };
             context.tell(&format!("created a project; try it with `{command}`"));
-            if !template::is_cargo(&self.directory)
-                && !template::is_make(&self.directory)
-                && ["CMakeLists.txt", "meson.build"]
-                    .iter()
-                    .any(|it| self.directory.join(it).exists())
-            {
-                context.tell(&output::hint(
-                    "to follow the project's own build system, see `assize port --help`",
-                ));
-            }
         }
         Ok(ExitCode::SUCCESS)
     }

@@ -14,6 +14,8 @@ vars(os).setdefault("umask", lambda mask: 0o022)
 if not hasattr(os, "lockf"):
     os.chmod = lambda path, mode, **options: os.stat(path, **options) and None
 os.cpu_count = lambda: 1
+# A command has a name, but no fixed path.
+sys.executable = sys.executable or "python"
 
 
 def omit_threads(module):

@@ -8,6 +8,7 @@ static int *libc_errno(void) { return &errno; }
 #undef APPLET
 
 const char *applet_name;
+char **shorten_options(char **argv);
 
 unsigned string_array_len(char **list) {
   unsigned count = 0;
@@ -15,12 +16,22 @@ unsigned string_array_len(char **list) {
   return count;
 }
 
-const char *get_cached_username(uid_t id) { return "0"; }
-const char *get_cached_groupname(gid_t id) { return "0"; }
+const char *get_cached_username(uid_t id) { return auto_string(xstrdup(utoa(id))); }
+const char *get_cached_groupname(gid_t id) { return get_cached_username(id); }
 void bb_show_usage(void) { bb_simple_error_msg_and_die("invalid arguments"); }
 
 int main(int argc, char **argv) {
   bb_errno = libc_errno(), applet_name = bb_basename(argv[0]);
+  if (is_prefixed_with(applet_name, "busybox")) {
+#define APPLET(name, main) name "\n"
+    const char *all =
+#include "applets.h"
+        ;
+#undef APPLET
+    if (argc < 2 || *argv[1] == '-') return fputs(all, stdout) < 0;
+    applet_name = *++argv;
+  }
+  argv = shorten_options(argv), argc = string_array_len(argv);
 #define APPLET(name, main) if (!strcmp(applet_name, name)) exit(main(argc, argv));
 #include "applets.h"
   bb_simple_error_msg_and_die("no such utility");

@@ -42,6 +42,23 @@ function(assize, packages)
       script: '[ "$(sum)" = 352441c2 ] && [ "$(crc)" = 352441c2 ] && [ "$(word)" = new ]',
     }),
 
+    // The same library with a program and a test, for each build system.
+    systems: {
+      [it.key]: shell.run({
+        name: 'shell-' + it.key,
+        inputs: {
+          sum: shell.program {
+            name:: 'sum',
+            src:: assize.source('project', exclude=it.value),
+            dependencies:: [packages.zlib],
+            installPhase+:: '[ -n "$(find . -name tested)" ]',
+          },
+        },
+        script: '[ "$(sum abc)" = "1.2 352441c2" ] && [ -f /in/sum/lib/libcrc.a ]',
+      })
+      for it in std.objectKeysValues({ autoreconf: [], cmake: ['configure.ac'], meson: ['configure.ac', 'CMakeLists.txt'] })
+    },
+
     generators: shell.run({
       name: 'shell-generators',
       inputs: shell.compiler.inputs + shell.generators,

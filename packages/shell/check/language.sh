@@ -28,7 +28,7 @@ gives deep 'f() { case $1 in 100) echo deep ;; *) (f $(($1 + 1)); :) ;; esac; };
 gives 'n 141' 'set -o pipefail; yes $(seq 900) | tr 1 n | head -1 | cut -c1; echo $?'
 gives '1 after' 'x=$(seq 9000); while :; do echo "$x"; done | head -1; echo after'
 gives 67108864 'truncate -s 64M large; cat large | cat >copy; stat -c %s copy; rm large copy'
-gives '511 refused' 'exec 511>&1; echo 511 >/dev/fd/511; (exec 512>&1) 2>&- || echo refused'
+gives '511 refused' 'exec 511>&1; echo 511 >/dev/fd/511; (exec 4096>&1) 2>&- || echo refused'
 gives 'ok refused' 'echo "#!/bin/true" >1; for n in 1 2 3 4; do echo "#!/build/$n" >$((n + 1)); done
   ./4 && echo ok; ./5 2>&- || echo refused'
 gives 'a b0' 'printf %s "$(echo a; echo b)"; echo $?'

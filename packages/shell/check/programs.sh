@@ -33,3 +33,18 @@ echo 2 >a && make && make -q
 printf '#include <err.h>\nint main(void) { warnx("%%d left", 2); errx(3, "none"); }' >tally.c
 c99 -m64 -fcommon -fcf-protection -Wl,-Bdynamic,--sort-common tally.c -o tally
 { ./tally 2>&1 || echo $?; } | xargs | grep '2 left.*none 3'
+
+# Test frameworks keep `main` in an archive.
+cat >address.c <<'END'
+#include <netdb.h>
+#include <stdio.h>
+int main(int count, char **arguments) {
+  struct addrinfo *found;
+  char host[64], port[8];
+  if (getaddrinfo(arguments[1], "80", NULL, &found)) return 1;
+  getnameinfo(found->ai_addr, found->ai_addrlen, host, sizeof host, port, sizeof port, 0);
+  printf("%s,%s\n", host, port);
+}
+END
+cc -c address.c && ar rcs libaddress.a address.o && cc libaddress.a
+[ "$(for it in 10.0.0.1 0:0::01 name; do ./a.out $it || echo none; done | xargs)" = '10.0.0.1,80 ::1,80 none' ]

@@ -25,7 +25,7 @@ tool() {
 
 # Leaves out the options that matter only to dynamic linking and to the order of libraries.
 link() {
-  local argument previous='' directories='' directory
+  local argument previous='' directories='' directory output=a.out messages status
   for argument; do
     case $argument in -L/in/*) ;; -L*) directories=$directories$IFS${argument#-L} ;; esac
   done
@@ -34,7 +34,7 @@ link() {
     case "$previous $argument" in
       '-z stack-size='* | '-z muldefs') set -- "$@" -z "$argument" ;;
       -z\ * | -rpath\ * | -rpath-link\ * | *\ -z | *\ -rpath* | *\ --*as-needed | *\ --start-group | *\ --end-group | *\ -E) ;;
-      *\ --no-undefined | *\ --hash-style=* | *\ -B[sd]* | *\ --sort-common* | *\ --*able-new-dtags | *\ --eh-frame-hdr) ;;
+      *\ --allow-shlib-undefined | *\ --no-undefined | *\ --hash-style=* | *\ -B[sd]* | *\ --sort-common* | *\ --*able-new-dtags | *\ --eh-frame-hdr) ;;
       *\ -l*)
         for directory in $directories; do
           [ ! -f "$directory/lib${argument#-l}.so" ] || argument=$directory/lib${argument#-l}.so
@@ -42,9 +42,17 @@ link() {
         set -- "$@" "$argument" ;;
       *) set -- "$@" "$argument" ;;
     esac
+    [ "$previous" != -o ] || output=$argument
     previous=$argument
   done
-  tool wasm-ld "$@"
+  { messages=$(tool wasm-ld "$@" 2>&1 >&3); status=$?; } 3>&1
+  [ -z "$messages" ] || printf '%s\n' "$messages" >&2
+  # `configure` calls functions without their declarations, so only an installed program must not have this warning.
+  case $messages in *'signature mismatch'*)
+    /bin/mkdir -p /tmp/.mismatches
+    echo "$messages" | /bin/sed -n 's/.*signature mismatch: //p' >"/tmp/.mismatches/${output##*/}" ;;
+  esac
+  return $status
 }
 
 # All linking is static, so a shared library becomes an archive of its objects.

@@ -1,0 +1,6 @@
+project('sum', 'c', 'cpp')
+short = meson.get_compiler('c').sizeof('short')
+version = run_command('sh', '-c', f'echo 1-@short@ | tr - .', check: true).stdout().strip()
+crc = library('crc', 'crc.c', dependencies: [dependency('zlib'), dependency('threads')], install: true)
+import('pkgconfig').generate(crc)
+test('sum', executable('sum', 'sum.c', c_args: f'-DVERSION="@version@"', link_with: crc, install: true))
