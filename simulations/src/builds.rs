@@ -12,7 +12,6 @@ use protocol::{
     action::{Action, FetchAction},
     execution_proof::TranscriptHash,
     id::{ActionId, NarHash},
-    key::AttesterKey,
     limits::PIECE_BYTES,
     name::Name,
     output::{Output, Outputs},
@@ -107,24 +106,6 @@ pub fn outputs(action: &ActionId, more: &str) -> Outputs {
     let nar = NarHash::from_archive(&[action.as_bytes(), more.as_bytes()].concat());
     let pieces = 1 + u64::from(nar.as_bytes()[0]) % PIECES_MAX;
     Outputs::from([(Name::out(), Output { nar, size: pieces * PIECE_BYTES })])
-}
-
-/// Returns a commitment to the given outputs: a hash of the outputs and the attester's key, stored
-/// under a name that no real output has.
-pub(crate) fn commitment(outputs: &Outputs, attester: &AttesterKey) -> Outputs {
-    let nar = NarHash::from_archive(
-        &[archive(outputs).as_bytes(), attester.as_bytes().as_slice()].concat(),
-    );
-    Outputs::from([(commitment_name(), Output { nar, size: 1 })])
-}
-
-/// Returns `true` if these outputs are a commitment.
-pub(crate) fn is_commitment(outputs: &Outputs) -> bool {
-    outputs.contains_key(&commitment_name())
-}
-
-fn commitment_name() -> Name {
-    Name::new("commitment").expect("`commitment` is a valid name")
 }
 
 /// Returns the single archive that a simulated action produces.

@@ -30,7 +30,7 @@ pub enum Figure {
     Attestations,
     /// The time it takes to detect copied attestations.
     Copycats,
-    /// The benefit and the cost of requiring commitments before results are published.
+    /// Another name of [`Figure::Copycats`]. Commitments were a remedy that the protocol does not use.
     Commitments,
 }
 
@@ -83,8 +83,7 @@ impl Figure {
             Self::Healing => measured::healing(extent),
             Self::Traffic => measured::traffic(extent),
             Self::Attestations => measured::attestations(extent),
-            Self::Copycats => measured::copycats(extent),
-            Self::Commitments => measured::commitments(extent),
+            Self::Copycats | Self::Commitments => measured::copycats(extent),
         }
     }
 }

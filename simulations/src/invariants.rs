@@ -21,7 +21,7 @@ use replication::{Misbehaviour, Status, limits};
 use trust::{limits::REBUILD_QUEUE_MAX, verdict::Side};
 
 use crate::{
-    builds::{Execution, archive, is_commitment},
+    builds::{Execution, archive},
     node::{GossipContent, GossipMessage, Node},
     notary::SignatureCache,
     scenario::{Accepted, Attribute, Expect, Fooled, ProofRule},
@@ -254,7 +254,7 @@ fn attestations_of<'n>(
     let statements_of_key =
         statements.filter(|statement| statement.attester == *key && is_valid(node, statement));
     let attestations = statements_of_key.filter_map(|statement| match &statement.body {
-        Body::Built(built) if !is_commitment(&built.outputs) => Some((&statement.attester, built)),
+        Body::Built(built) => Some((&statement.attester, built)),
         _ => None,
     });
     attestations.collect()

@@ -9,7 +9,7 @@ use protocol::{evidence::Evidence, id::ActionId, key::AttesterKey, name::Name, o
 use serde_json::json;
 use trust::{
     key_status::KeyStatuses,
-    ledger::{self, ActionClaim, ClaimedResult, ExclusionReason, Voters},
+    ledger::{self, ActionClaim, ExclusionReason, Voters},
     policy,
     rebuild::RebuildCandidate,
     roster::{Attester, Roster},
@@ -17,7 +17,7 @@ use trust::{
 };
 
 use crate::{
-    builds::{Execution, commitment, is_commitment},
+    builds::Execution,
     disk::Disk,
     notary::{VerifiedEvidence, VerifiedStatement},
     scenario::{Attribute, Dissent, Policy, ProofRule},
@@ -56,11 +56,6 @@ pub(crate) struct Judge {
     voters: Arc<Voters>,
     records: BTreeMap<ActionId, Vec<Arc<VerifiedStatement>>>,
     executions: BTreeMap<ActionId, Arc<ledger::Execution>>,
-    /// The commitments for each action. The flag is `true` if the commitment arrived before any
-    /// attester had revealed its outputs.
-    commitments: BTreeMap<ActionId, BTreeMap<AttesterKey, (Outputs, bool)>>,
-    /// Actions for which at least one attester has revealed its outputs.
-    revealed: BTreeSet<ActionId>,
     /// The outputs that the node currently accepts.
     pub(crate) accepted: BTreeMap<ActionId, Outputs>,
 }
@@ -114,8 +109,6 @@ impl Judge {
             voters: rules.voters.clone(),
             records: BTreeMap::new(),
             executions: BTreeMap::new(),
-            commitments: BTreeMap::new(),
-            revealed: BTreeSet::new(),
             accepted: BTreeMap::new(),
         }
     }
@@ -140,13 +133,9 @@ impl Judge {
         self.executions.insert(execution.action, own);
     }
 
-    /// Resets the state for a restart. Keeps only the results of the node's own executions, and the
-    /// order in which commitments and outputs arrived.
+    /// Resets the state for a restart. Keeps only the results of the node's own executions.
     pub(crate) fn reset(&mut self) {
-        let (own, revealed) =
-            (std::mem::take(&mut self.executions), std::mem::take(&mut self.revealed));
-        let commitments = std::mem::take(&mut self.commitments);
-        *self = Self { executions: own, commitments, revealed, ..Self::new(&self.rules) };
+        *self = Self { executions: std::mem::take(&mut self.executions), ..Self::new(&self.rules) };
     }
 
     /// Applies new evidence. Returns the actions whose verdicts may have changed. If the evidence
@@ -208,9 +197,7 @@ impl Judge {
         if !is_followed {
             return None;
         }
-        if self.is_vote(claim) {
-            self.records.entry(claim.action).or_default().push(verified.clone());
-        }
+        self.records.entry(claim.action).or_default().push(verified.clone());
         Some(claim.action)
     }
 
@@ -220,32 +207,6 @@ impl Judge {
             Evidence::Revocation(_) => self.rules.variant == Some(Variant::RevokedCounts),
             Evidence::Statement(_) | Evidence::Head(_) => false,
         }
-    }
-
-    /// Returns `true` if a claim is a vote. Also records commitments and revealed outputs.
-    fn is_vote(&mut self, record: &ActionClaim) -> bool {
-        let (ActionClaim { action, attester, .. }, ClaimedResult::Built { outputs, .. }) =
-            (record, &record.result)
-        else {
-            return true;
-        };
-        if self.rules.settings.reveal.is_none() {
-            return true;
-        }
-        if is_commitment(outputs) {
-            let in_time = !self.revealed.contains(action);
-            let all = self.commitments.entry(*action).or_default();
-            all.entry(*attester).or_insert_with(|| (outputs.clone(), in_time));
-            return false;
-        }
-        self.revealed.insert(*action);
-        let committed = self.commitments.get(action).and_then(|all| all.get(attester));
-        committed.is_some_and(|(to, in_time)| *in_time && *to == commitment(outputs, attester))
-    }
-
-    /// Returns the number of commitments for an action.
-    pub(crate) fn commitment_count(&self, action: &ActionId) -> usize {
-        self.commitments.get(action).map_or(0, BTreeMap::len)
     }
 
     /// Returns the voters whose votes count for an action.
@@ -275,9 +236,7 @@ impl Judge {
         requesters: Option<&BTreeSet<AttesterKey>>,
     ) -> Option<RebuildCandidate> {
         let records = self.records.get(action).into_iter().flatten();
-        let committed = self.commitments.get(action).into_iter().flat_map(BTreeMap::keys).copied();
-        let attesters =
-            records.map(|verified| verified.signed.statement().attester).chain(committed).collect();
+        let attesters = records.map(|verified| verified.signed.statement().attester).collect();
         RebuildCandidate::from_claims(
             own,
             action,

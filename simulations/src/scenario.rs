@@ -100,9 +100,8 @@ pub struct Policy {
     /// The requirement for execution proofs.
     #[serde(default)]
     pub execution_proof: ProofRule,
-    /// Number of seconds after which a builder reveals the outputs to which it has committed. If
-    /// this is set, a vote counts only if its commitment arrived before any outputs were revealed.
-    /// This is an experiment, not a rule of the protocol.
+    /// Has no effect, and no file can set it.
+    #[serde(skip)]
     pub reveal: Option<u64>,
 }
 

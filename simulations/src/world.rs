@@ -128,8 +128,6 @@ enum Event {
     Succeed { builder: usize },
     /// A builder's key is revoked on a node, either by its owner or by a thief.
     Revoke { builder: usize, node: usize, owner: bool },
-    /// A builder reveals the outputs to which it has committed.
-    Reveal { builder: usize, action: ActionId },
     /// A rebuilder checks for new work.
     CheckForWork { node: usize, life: u32 },
     /// A rebuilder has executed an action.
@@ -459,7 +457,6 @@ impl<'w> World<'w> {
             Event::Build { builder, index } => self.build(builder, index),
             Event::Succeed { builder } => self.start_succession(builder),
             Event::Revoke { builder, node, owner } => self.revoke(builder, node, owner),
-            Event::Reveal { builder, action } => self.reveal(builder, action),
             Event::CheckForWork { node, life } => {
                 if self.is_running(node, life) {
                     self.check_for_work(node);
@@ -585,7 +582,6 @@ impl<'w> World<'w> {
     fn update_verdicts(&mut self, n: usize, about: BTreeSet<ActionId>) {
         self.note_changed_actions(n, &about);
         self.copy_new_attestations(n, &about);
-        self.schedule_reveal(n, &about);
         for action in about {
             self.check(invariants::check_ledger(n, &self.nodes[n], &action));
             let Outcome::Accepted { outputs } = self.nodes[n].judge.decide(&action) else {

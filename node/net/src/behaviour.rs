@@ -36,7 +36,7 @@ use libp2p::{
 };
 use protocol::{id::NarHash, limits, message};
 
-use super::{BLOB, Config, QUERY, addresses, gate::Gate, memory, providers::Providers, streams};
+use super::{BLOB, Config, QUERY, addresses, gate::Gate, providers::Providers, streams};
 
 /// Name and version of Assize's protocols, as reported by `identify`.
 const FAMILY: &str = "/assize/1";
@@ -61,7 +61,7 @@ const CONNECTIONS_MAX: u32 = 192;
 
 /// Process memory usage, in bytes, above which new connections are refused. Memory-mapped
 /// files do not count.
-const MEMORY_MAX: u64 = 2 << 30;
+pub(crate) const MEMORY_MAX: u64 = 2 << 30;
 
 /// Lifetime of a provider record. The provider republishes the record every [`PROVIDER_INTERVAL`].
 const PROVIDER_LIFETIME: Duration = Duration::from_secs(24 * 3600);
@@ -77,7 +77,6 @@ pub(crate) struct Behaviour {
     pub(crate) allowed: Toggle<allow_block_list::Behaviour<AllowedPeers>>,
     limits: connection_limits::Behaviour,
     addresses: addresses::Behaviour,
-    memory: memory::Behaviour,
     pub(crate) gate: Gate,
     pub(crate) gossip:
         gossipsub::Behaviour<gossipsub::IdentityTransform, WhitelistSubscriptionFilter>,
@@ -143,7 +142,6 @@ impl Behaviour {
             allowed: config.peers_only.then(allow_block_list::Behaviour::default).into(),
             limits: connection_limits::Behaviour::new(limits),
             addresses: addresses::Behaviour::new(PENDING_PER_ADDRESS_MAX, INCOMING_PER_ADDRESS_MAX),
-            memory: memory::Behaviour::new(MEMORY_MAX),
             gate,
             gossip: gossip()?,
             kad: kademlia(local),

@@ -1,4 +1,4 @@
-//! Refuses connections to private addresses advertised by peers.
+//! Refuses connections to private addresses advertised by peers, and all while memory is low.
 //!
 //! A node learns addresses from its peers: from `identify`, from the DHT, from requests to
 //! test whether a peer is reachable, and from attempts to connect directly. Without this module,
@@ -46,6 +46,8 @@ use libp2p::{
     tcp, yamux,
 };
 
+use crate::behaviour::MEMORY_MAX;
+
 /// The current connections, which determine whether new ones are allowed.
 #[derive(Debug, Default)]
 struct State {
@@ -88,6 +90,17 @@ pub(super) fn ip(address: &Multiaddr) -> Option<IpAddr> {
 /// Tracks a node's connections, and decides which private addresses [`Gated`] may dial.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Gate(Arc<Mutex<State>>);
+
+/// Mapped files do not count, because the system can reclaim their pages at any time. Only Linux
+/// reports the rest. On other systems, only the limit on connections applies.
+fn check_memory(limit: u64) -> Result<(), ConnectionDenied> {
+    match platform::usage::anonymous_memory() {
+        Some(used) if used > limit => Err(ConnectionDenied::new(format!(
+            "the process uses {used} bytes of memory, but the limit is {limit}"
+        ))),
+        _ => Ok(()),
+    }
+}
 
 impl Gate {
     fn state(&self) -> MutexGuard<'_, State> {
@@ -166,6 +179,25 @@ impl NetworkBehaviour for Gate {
     type ConnectionHandler = dummy::ConnectionHandler;
     type ToSwarm = Infallible;
 
+    fn handle_pending_inbound_connection(
+        &mut self,
+        _: ConnectionId,
+        _: &Multiaddr,
+        _: &Multiaddr,
+    ) -> Result<(), ConnectionDenied> {
+        check_memory(MEMORY_MAX)
+    }
+
+    fn handle_pending_outbound_connection(
+        &mut self,
+        _: ConnectionId,
+        _: Option<PeerId>,
+        _: &[Multiaddr],
+        _: Endpoint,
+    ) -> Result<Vec<Multiaddr>, ConnectionDenied> {
+        check_memory(MEMORY_MAX).map(|()| Vec::new())
+    }
+
     fn handle_established_inbound_connection(
         &mut self,
         _: ConnectionId,
@@ -233,6 +265,12 @@ mod tests {
     use libp2p::core::ConnectedPoint;
 
     use super::*;
+
+    #[test]
+    fn exceeded_memory_limit_refuses_connections() {
+        assert_eq!(check_memory(0).is_err(), cfg!(target_os = "linux"));
+        assert!(check_memory(u64::MAX).is_ok());
+    }
 
     #[test]
     fn private_address_needs_connection_in_same_network() {

@@ -9,8 +9,7 @@
 //! * `behaviour.rs`: the network protocols and their settings.
 //! * `node_id.rs`: converts between node keys and peer ids.
 //! * `addresses.rs`: limits the connections from each address.
-//! * `gate.rs`: refuses private addresses advertised by peers.
-//! * `memory.rs`: refuses connections when memory is low.
+//! * `gate.rs`: refuses private addresses advertised by peers, and connections when memory is low.
 //! * `streams.rs`: streams for Assize's own protocols.
 //! * `frame.rs`: length-prefixed messages with a maximum length.
 //! * `blob.rs`: pieces of archives with their proofs.
@@ -28,7 +27,6 @@ pub mod control;
 pub mod driver;
 mod frame;
 mod gate;
-mod memory;
 mod node_id;
 pub mod peers;
 mod providers;

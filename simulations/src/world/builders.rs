@@ -19,7 +19,7 @@ use replication::Input;
 
 use super::{Event, World, Write, short};
 use crate::{
-    builds::{Execution, archive, commitment, is_commitment, outputs},
+    builds::{Execution, archive, outputs},
     faults::FaultEvent,
     judge::{RosterEntry, VERDICT_TIME},
     node::GossipMessage,
@@ -34,10 +34,6 @@ pub(super) const LIE: &str = " and a lie";
 
 /// Delay before a builder retries an operation, in milliseconds.
 const RETRY_DELAY: u64 = 3_000;
-
-/// Time to wait after the last required commitment before revealing the outputs, in milliseconds.
-/// The delay allows that commitment to reach all nodes.
-const COMMITMENT_DELAY: u64 = 5_000;
 
 /// A builder, which runs on the node with the same index.
 #[derive(Debug)]
@@ -56,8 +52,6 @@ pub(super) struct Builder {
     job: Job,
     /// Sequence number of the first entry that a thief signed.
     stolen_from: Option<u64>,
-    /// Attestations to which the builder has committed, but which it has not revealed yet.
-    unrevealed: BTreeMap<ActionId, Attestation>,
     /// Actions whose results this builder has copied, or is about to copy.
     copied: BTreeSet<ActionId>,
     /// An equivocator's second feed, which contradicts the first. `halves` records for each
@@ -101,7 +95,7 @@ pub(super) fn create_builders(scenario: &Scenario) -> Vec<Builder> {
             writing: false,
             job: Job::Build { index: 0 },
             stolen_from: None,
-            unrevealed: BTreeMap::new(),
+
             copied: BTreeSet::new(),
             fork: Vec::new(),
             halves: BTreeMap::new(),
@@ -261,7 +255,7 @@ impl World<'_> {
             .iter()
             .filter(|verified| is_other(verified));
         let mut outputs = others.filter_map(|verified| match &verified.signed.statement().body {
-            Body::Built(built) if !is_commitment(&built.outputs) => Some(&built.outputs),
+            Body::Built(built) => Some(&built.outputs),
             _ => None,
         });
         outputs.next().cloned()
@@ -294,7 +288,6 @@ impl World<'_> {
         self.attest(builder, index, execution, execution.outputs.clone(), Some(proof));
     }
 
-    /// Attests outputs. If the policy requires commitments, publishes a commitment first.
     fn attest(
         &mut self,
         builder: usize,
@@ -305,46 +298,7 @@ impl World<'_> {
     ) {
         self.nodes[builder].disk.nars.insert(archive(&outputs));
         let built = self.attestation(builder, execution, outputs, proof);
-        let Some(seconds) = self.scenario.policy.reveal else {
-            return self.publish_attestation(builder, index, built);
-        };
-        let (action, attester) = (built.action, self.builders[builder].attester);
-        let outputs = commitment(&built.outputs, &attester);
-        self.publish_attestation(
-            builder,
-            index,
-            Attestation { outputs, execution_proof: None, ..built.clone() },
-        );
-        self.builders[builder].unrevealed.insert(action, built);
-        self.schedule_after(seconds * 1000, Event::Reveal { builder, action });
-    }
-
-    /// Attests the outputs to which a builder has committed, unless it has already done so.
-    pub(super) fn reveal(&mut self, builder: usize, action: ActionId) {
-        let Some(built) = self.builders[builder].unrevealed.get(&action) else { return };
-        if !self.nodes[builder].up || self.builders[builder].writing {
-            return self.schedule_after(RETRY_DELAY, Event::Reveal { builder, action });
-        }
-        let built = built.clone();
-        self.builders[builder].unrevealed.remove(&action);
-        let index = self.correct.iter().position(|execution| execution.action == action);
-        self.publish_attestation(builder, index.unwrap_or(0), built);
-    }
-
-    /// For each action with enough commitments, schedules an event that reveals the builder's
-    /// outputs.
-    pub(super) fn schedule_reveal(&mut self, n: usize, about: &BTreeSet<ActionId>) {
-        let threshold = self.scenario.policy.at_least;
-        for action in about {
-            let waits =
-                self.builders.get(n).is_some_and(|builder| builder.unrevealed.contains_key(action));
-            if waits && self.nodes[n].judge.commitment_count(action) >= threshold {
-                self.schedule_after(
-                    COMMITMENT_DELAY,
-                    Event::Reveal { builder: n, action: *action },
-                );
-            }
-        }
+        self.publish_attestation(builder, index, built);
     }
 
     fn attestation(

@@ -12,11 +12,9 @@ use protocol::{
 use replication::{
     DownloadError, Effect, IngestResult, Input, LookupKey, Misbehaviour, PieceResult, Relay, Serve,
 };
-use trust::ledger::{ActionClaim, ClaimedResult};
 
 use super::{Builder, Event, Message, World, Write, relays, short};
 use crate::{
-    builds::is_commitment,
     invariants::{self, Violation},
     node::{self, GossipContent, GossipMessage, ReceivedRequest},
     notary::VerifiedEvidence,
@@ -159,7 +157,7 @@ impl World<'_> {
                 self.finish_succession(builder, &statement);
                 let about =
                     self.apply_evidence(n, &[VerifiedEvidence::Statement(statement.clone())]);
-                if statement.claim.as_ref().is_some_and(|record| !is_commitment_only(record)) {
+                if statement.claim.is_some() {
                     self.measure_attestation(builder, &about);
                 }
                 if publish {
@@ -397,10 +395,6 @@ impl World<'_> {
         }
         self.close(n, other);
     }
-}
-
-fn is_commitment_only(record: &ActionClaim) -> bool {
-    matches!(&record.result, ClaimedResult::Built { outputs, .. } if is_commitment(outputs))
 }
 
 fn describe_request(request: &Request) -> String {

@@ -172,15 +172,13 @@ impl World<'_> {
     }
 
     /// Returns the response to an action lookup. A node knows the definition of an action if
-    /// it has executed, accepted or requested the action. It also knows the definition if it has a
-    /// commitment for the action, so that other nodes can execute the action before its outputs are
-    /// revealed.
+    /// it has executed, accepted or requested the action.
     pub(super) fn describe_action(&self, n: usize, action: &ActionId) -> Response {
         let judge = &self.nodes[n].judge;
         let builder = self.builders.get(n);
         let requests_rebuilds = builder.is_some_and(|builder| builder.kind == BuilderKind::Request);
         let has_it = judge.execution(action).is_some() || judge.accepted.contains_key(action);
-        let is_known = has_it || requests_rebuilds || judge.commitment_count(action) > 0;
+        let is_known = has_it || requests_rebuilds;
         match self.actions.get(action).filter(|_| is_known) {
             Some(execution) => Response::Action(Box::new(KnownAction {
                 action: execution.definition.clone(),

@@ -76,19 +76,6 @@ fn nothing_is_rebuilt_without_request() {
     );
 }
 
-/// In `commitments.toml`, the commitment requirement is all that keeps copied votes from counting.
-/// Checks that most copied votes count once the requirement is removed.
-#[test]
-fn copies_count_without_commitments() {
-    let mut commitments = read_scenario("commitments");
-    commitments.policy.reveal = None;
-    let failure = World::new(&commitments, 1, None, Trace::off()).run(None).unwrap_err();
-    assert!(
-        matches!(failure.violation, Violation::Copies { share: 300.., most: 20 }),
-        "{failure:?}"
-    );
-}
-
 /// The scenario `fooled.toml` has just enough liars to fool a node. Checks that no node accepts
 /// wrong outputs when one liar is removed.
 #[test]
