@@ -15,6 +15,8 @@
 
 mod compile;
 mod rule;
+#[doc(hidden)]
+pub mod words;
 
 use std::{fmt, ops::Index, time::Duration};
 

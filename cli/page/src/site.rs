@@ -134,7 +134,10 @@ impl Site {
             });
             json!({ "name": name, "key": attester.key, "asOf": voters.as_of(name), "ineligible": ineligible })
         };
-        Ok(json!({ "voters": Value::from_iter(roster.iter().map(voter)), "warnings": warnings }))
+        let voters = Value::from_iter(roster.iter().map(voter));
+        Ok(
+            json!({ "voters": voters, "rules": trust::policy::words::rules(policy), "warnings": warnings }),
+        )
     }
 
     fn chosen(&self) -> Result<&Trust> {

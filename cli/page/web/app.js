@@ -1,11 +1,11 @@
 // Opens the site, and shows the view that the address names.
 
 import { Runner } from './builds.js'
-import { button, element, fill, list, paragraph, row, table, tableRow } from './dom.js'
+import { button, count, element, fill, list, paragraph, row, sentence, table, tableRow } from './dom.js'
 import { badge, packageView } from './package.js'
 import { Site } from './site.js'
 import { Terminal } from './terminal.js'
-import { policyText, trustView } from './trust.js'
+import { trustView } from './trust.js'
 
 /** Minimum height of a row in the list, in pixels. */
 const ROW_HEIGHT_MIN = 34
@@ -41,14 +41,15 @@ function listView (site) {
   const update = () => {
     // A shorter page would lose the position to which the visitor has scrolled.
     if (scrollY > 0) content.style.minHeight = `${content.offsetHeight}px`
-    fill(found, table(['Package', 'Verdict', 'Reproduced by', 'Description'], [], 'packages'))
+    fill(found, table(['Package', 'Verdict', 'Reproduced by', 'Description'], [], 'packages stacked'))
     const body = found.querySelector('tbody')
     const visible = Math.max(1, Math.ceil((innerHeight - body.getBoundingClientRect().top) / ROW_HEIGHT_MIN))
     addRows(site, body, site.index.packages.filter(matches), visible)
   }
   const elements = [
     element('h1', { tabIndex: -1 }, 'Packages'),
-    paragraph('Your browser has checked the signatures itself. It can also run these packages, and build them again.'),
+    element('p', { className: 'lead' }, `This site has ${count(site.index.packages.length, 'package')}. See which builders got the same bytes, `,
+      'run a program in this tab, or build it again from its source. Your browser checks every signature itself.'),
     row(element('label', {}, 'Search', search)),
     found
   ]
@@ -62,8 +63,8 @@ function showNotices (site) {
   const isChoosing = location.hash === '#/trust'
   fill(notices,
     !site.choice && !isChoosing && notice('',
-      paragraph(`Nothing is accepted until you adopt a roster. This site proposes ${voters}, with the policy “${policyText(site.index.policy)}”.`),
-      list(site.trust.warnings.map(text => `Warning: ${text}.`)),
+      paragraph(element('strong', {}, 'Whose builds do you trust? '), `Nothing is accepted until you adopt a roster. This site proposes ${voters}.`),
+      list([...site.trust.rules, ...site.trust.warnings.map(text => `warning: ${text}`)].map(sentence)),
       row(button('Adopt this roster', adopt, 'main'), link('#/trust', 'Check the keys, or choose others'))),
     site.choice && site.choice.proposal !== JSON.stringify(site.proposal) && notice('',
       paragraph('This site now proposes another roster or policy. Your choice is unchanged. ', link('#/trust', 'Compare them'), '.')),
@@ -95,6 +96,8 @@ async function main () {
     view = found ? packageView(site, runner, found, { args: parameters.get('args'), isEmbedded }) : path === '#/trust' ? trustView(site) : listView(site)
     document.title = `${view.title} – ${site.index.title}`
     fill(content, view.elements).style.minHeight = ''
+    content.querySelector('.lead')?.after(notices)
+    if (!notices.isConnected) content.before(notices)
     update()
   }
   fill(nav, element('strong', {}, site.index.title), link('#/', 'Packages'), link('#/trust', 'Trust'),

@@ -21,6 +21,11 @@ export const list = items => items.length > 0 && element('ul', {}, items.map(ite
 export const section = (title, ...children) => element('section', { 'aria-label': title }, element('h2', {}, title), ...children)
 export const button = (text, onclick, className = '') => element('button', { type: 'button', onclick, className }, text)
 
+/** Turns a message of the program into a sentence. Its backticks mark code. */
+export function sentence (text) {
+  return `${text[0].toUpperCase()}${text.slice(1)}.`.split('`').map((part, n) => n % 2 ? element('code', {}, part) : part)
+}
+
 export const tableRow = cells => element('tr', {}, cells.map(cell => element('td', {}, cell)))
 
 export function table (titles, rows, className = '') {

@@ -15,12 +15,14 @@ export function packageView (site, runner, it, { args, isEmbedded }) {
   const run = runSection(site, runner, it, args)
   const elements = [
     element('h1', { tabIndex: -1 }, it.name, ' ', element('span', { className: 'dim' }, it.version)),
-    paragraph(it.description, it.license && ` (${it.license})`),
+    element('p', { className: 'lead sentence' }, it.description),
+    it.license && element('p', { className: 'dim' }, `Licence: ${it.license}`),
     it.prebuilt && paragraph(`Prebuilt: ${it.prebuilt}. Votes do not prove that this code matches its source.`),
     verdict,
     run,
     it.files.length > 0 && editSection(runner, it),
-    rebuildSection(site, runner, it)
+    rebuildSection(site, runner, it),
+    site.index.group && it.program !== null && installSection(site, it)
   ]
   return { title: it.name, elements: isEmbedded ? run : elements, update }
 }
@@ -36,11 +38,19 @@ function describe (site, it) {
   ]
   const result = verdict.outputs?.[it.output]
   return [
-    paragraph('Verdict: ', badge(verdict), element('span', { className: 'dim' }, ` – ${verdict.reason.replace(/^accepted: /, '')}`)),
-    list(verdict.dissent.map(text => element('span', { className: 'error' }, text))),
-    result && paragraph(element('code', {}, result.nar), ` (${size(result.size)})`),
+    element('div', { className: 'card' },
+      paragraph('Verdict: ', badge(verdict), ` – ${verdict.reason.replace(/^accepted: |`/g, '')}`),
+      list(verdict.dissent.map(text => element('span', { className: 'error' }, text.replaceAll('`', '')))),
+      result && element('p', { className: 'dim' }, `The result has ${size(result.size)}, and the hash `, element('code', {}, result.nar), '.')),
     verdict.voters.length > 0 && table(['Builder', 'Same results', 'Engine', 'News'], verdict.voters.map(voter))
   ]
+}
+
+function installSection (site, it) {
+  const quoted = word => /^\w[\w.-]*$/.test(word) ? word : `'${word.replace(/[^ -~]|['\\]/g, '?')}'`
+  return section('Install it',
+    paragraph('If the group of this site supplies the package, Assize installs it on your machine. It shows the builders, and asks first.'),
+    element('pre', { className: 'command' }, `assize join ${quoted(site.index.group)}\nassize install ${quoted(it.name)}`))
 }
 
 function acceptedArchive (site, it) {

@@ -1,8 +1,8 @@
 // The view in which the visitor chooses a roster, a policy and mirrors.
 
-import { age, button, element, fill, list, paragraph, row, section, table } from './dom.js'
+import { age, button, element, fill, list, paragraph, row, section, sentence, table } from './dom.js'
 
-export const policyText = policy => typeof policy === 'string' ? policy : JSON.stringify(policy)
+const policyText = policy => typeof policy === 'string' ? policy : JSON.stringify(policy)
 
 function parsePolicy (text) {
   try {
@@ -19,7 +19,7 @@ function parseMirror (text) {
 
 export function trustView (site) {
   const field = rows => element('textarea', { rows, wrap: 'off', spellcheck: false, autocapitalize: 'off' })
-  const [roster, policy, mirrors] = [field(12), field(2), field(2)]
+  const [roster, policy, mirrors] = [field(4), field(2), field(2)]
   const status = element('p', { role: 'status' })
   const current = element('div')
   const show = settings => {
@@ -41,17 +41,19 @@ export function trustView (site) {
     element('code', {}, key)
   ]
   const update = () => fill(current,
-    section(site.choice ? 'Your roster' : 'The roster that this site proposes', table(['Builder', 'News', 'Key'], site.trust.voters.map(voter))),
-    list(site.trust.warnings.map(text => element('span', { className: 'pending' }, `Warning: ${text}.`))),
+    section(site.choice ? 'Your roster' : 'The roster that this site proposes', table(['Builder', 'News', 'Key'], site.trust.voters.map(voter), 'stacked')),
+    list(site.trust.rules.map(sentence)),
+    list(site.trust.warnings.map(text => element('span', { className: 'pending' }, sentence(`warning: ${text}`)))),
     section('Mirrors', list(site.mirrors.map(url => element('code', {}, url)))))
   show(site.settings)
   update()
   const elements = [
     element('h1', { tabIndex: -1 }, 'Trust'),
-    paragraph('A package is accepted if enough builders in your roster have signed the same result for every one of its builds. ',
+    element('p', { className: 'lead' }, 'A package is accepted if enough builders in your roster have signed the same result for every one of its builds. ',
       'This site can only propose keys. Compare them with keys that you have from the builders themselves.'),
     current,
     section('Your choice',
+      paragraph('To count other builders, paste what ', element('code', {}, 'assize trust export'), ' writes. Your choice stays in this browser.'),
       row(element('label', {}, 'Roster, in the format of trust.json', roster)),
       row(element('label', {}, 'Policy: local-only, one, majority, two-thirds, strict, or rules in JSON', policy)),
       row(element('label', {}, 'Further mirrors, one address on each line', mirrors)),

@@ -14,7 +14,7 @@ use trust::{
     coalition::{Exposure, who_can_fool},
     date::Day,
     group::{Document, PackageSet},
-    policy::{Dissent, PackagePolicy, Policy, ProofRule, Rule, RuleSource},
+    policy::{PackagePolicy, Policy, words},
 };
 
 use crate::{
@@ -46,51 +46,12 @@ impl fmt::Display for Admins {
     }
 }
 
-fn rule_in_words(rule: &Rule) -> String {
-    let Rule::AtLeast(rule) = rule else { return rule.to_string() };
-    let part = |it: &Rule| match it {
-        Rule::Voter(_) => rule_in_words(it),
-        Rule::AtLeast(_) => format!("({})", rule_in_words(it)),
-    };
-    let mut text = format!("{} of {}", rule.need(), list(rule.elements().iter().map(part)));
-    text.extend(rule.distinct().iter().map(|it| format!(", each with another {it}")));
-    text
-}
-
 /// Describes the policy of a document in words, with one line for each part.
 #[doc(hidden)]
 pub fn rules(document: &Document) -> Vec<String> {
     let policy = Policy::compile(&document.terms().policy, document.members(), 0)
         .expect("parsing a document checks this");
-    let line = |part: PackagePolicy<'_>| {
-        let until = match part.source() {
-            RuleSource::Exemption { until, .. } => format!(" until {until}"),
-            RuleSource::Everything | RuleSource::Override { .. } => String::new(),
-        };
-        let proof = match part.execution_proof() {
-            ProofRule::Any => "",
-            ProofRule::Present => " with an execution proof",
-            ProofRule::Known => " with an execution proof, after you have verified one of theirs",
-            ProofRule::Verified => " with an execution proof that you have verified",
-        };
-        let dissent = match part.dissent() {
-            Dissent::Hold => "stops the package",
-            Dissent::Alarm => "only raises an alarm",
-            Dissent::Ignore => "is ignored",
-        };
-        escape_line(&format!(
-            "for {}{until}, {} must agree{proof}, and a dissent {dissent}",
-            policy::packages(&part),
-            rule_in_words(part.rule())
-        ))
-    };
-    let hours =
-        policy.package_policies().find_map(|it| it.fresh()).unwrap_or_default().as_secs() / 3600;
-    let time = if hours % 24 == 0 { count(hours / 24, "day") } else { count(hours, "hour") };
-    let fresh = format!(
-        "votes count for {time} after a member's last news, and mirrors can hide news for that long"
-    );
-    policy.package_policies().map(line).chain([fresh]).collect()
+    words::rules(&policy).iter().map(|it| escape_line(it)).collect()
 }
 
 /// Returns one line for each fact in a document.

@@ -60,15 +60,7 @@ pub fn preset_names() -> String {
 
 /// Returns the packages to which a part of the policy applies, as text.
 pub fn packages(view: &PackagePolicy<'_>) -> String {
-    match (view.source(), view.overriding()) {
-        (RuleSource::Everything, _) => "all packages".into(),
-        (RuleSource::Exemption { package, .. }, Some(overriding)) if package != overriding => {
-            format!("`{package}`, with the override for `{overriding}`")
-        }
-        (RuleSource::Override { package, .. } | RuleSource::Exemption { package, .. }, _) => {
-            format!("`{package}`")
-        }
-    }
+    trust::policy::words::packages(view)
 }
 
 /// Describes a part of the policy in one line.

@@ -118,6 +118,12 @@ enum Archives {
     None,
 }
 
+/// Returns the argument of `assize join` for the group of this store.
+fn group_link(context: &Context) -> Result<Option<String>, CliError> {
+    let link = context.machine.group()?.and_then(|it| node::mirror::Link::new(&it, None).ok());
+    Ok(link.map(|it| it.to_string()))
+}
+
 impl Site {
     pub(crate) fn run(self, context: &Context) -> Result<ExitCode, CliError> {
         self.check()?;
@@ -190,6 +196,7 @@ impl Site {
             "policy": policy,
             "mirrors": Vec::from_iter(self.mirror.iter().map(url::Url::as_str)),
             "manual": manual.first,
+            "group": group_link(context)?.filter(|_| self.policy.is_none()),
             "offline": Vec::from_iter(manual.files.keys()),
             "packages": packages,
         });

@@ -21,9 +21,9 @@ pub fn render(document: &Document, link: &Link, packages: &[Match]) -> String {
             meta name="viewport" content="width=device-width, initial-scale=1";
             meta http-equiv="Content-Security-Policy" content="default-src 'none'; style-src 'unsafe-inline'";
             title { (terms.name) " · an Assize group" }
-            style { (PreEscaped(include_str!("group_page.css"))) }
+            style { (PreEscaped(themed!("group_page.css"))) }
+            header { nav { strong { "Assize " small { "group" } } a href="#builders" { "Builders" } a href="#packages" { "Packages" } } }
             main {
-                p.dim { "An Assize group" }
                 h1 { (terms.name) }
                 p.lead {
                     "This group builds " (count(packages.len(), "package")) " from source, with " (count(document.members().len(), "builder"))
@@ -34,27 +34,27 @@ pub fn render(document: &Document, link: &Link, packages: &[Match]) -> String {
                     li { (installation()) }
                     li {
                         "Join the group. Assize shows who could deceive you, and asks first."
-                        pre { "assize join " (quote(&link.to_string())) }
+                        pre.command { "assize join " (quote(&link.to_string())) }
                         p.dim { "The host of this page can change it. If a member has sent you a link, use that one." }
                     }
                     li {
                         "Install a program, or pin it for a project."
-                        pre { "assize install " (example) "\nassize use " (example) }
+                        pre.command { "assize install " (example) "\nassize use " (example) }
                     }
                 }
-                h2 { "Who builds" }
-                dl {
+                h2 id="builders" { "Who builds" }
+                dl.card {
                     @for (name, member) in document.members().iter() {
                         dt { (name) @if let Some(operator) = &member.operator { span.dim { " run by " (operator) } } }
                         dd { code.dim { (member.key) } }
                     }
                 }
                 ul {
-                    @for rule in group::rules(document) { li.rule { (rule.replace('`', "")) "." } }
+                    @for rule in group::rules(document) { li.sentence { (rule.replace('`', "")) "." } }
                     li { "A change needs " (group::Admins::new(document)) "." }
                 }
-                h2 { "Packages" }
-                dl {
+                h2 id="packages" { "Packages" }
+                dl.card {
                     @for it in packages {
                         dt { (it.name) @if let Some(version) = &it.version { span.dim { " " (version) } } }
                         dd { (it.description) }
@@ -71,11 +71,11 @@ fn installation() -> Markup {
     html! {
         @if let Some(address) = release::PUBLIC.filter(|it| !it.is_empty()) {
             "Get Assize for Linux or macOS, or else in PowerShell."
-            pre { "curl -fsSL " (address) "/install.sh | sh" }
-            pre { "irm " (address) "/install.ps1 | iex" }
+            pre.command { "curl -fsSL " (address) "/install.sh | sh" }
+            pre.command { "irm " (address) "/install.ps1 | iex" }
         } @else {
             "Get Assize: ask a member for the executable, or compile it in a clone of its source."
-            pre { "cargo install --locked --debug --path cli" }
+            pre.command { "cargo install --locked --debug --path cli" }
         }
     }
 }

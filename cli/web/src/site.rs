@@ -13,15 +13,17 @@ pub const FEEDS: &str = "feeds";
 const MANUAL: &str = "manual";
 pub const TRACES: &str = "traces";
 
+const STYLE: &str = themed!("../../page/web/style.css");
+
 macro_rules! embed {
     ($($name:literal)*) => {
-        &[$(($name, include_bytes!(concat!("../../page/web/", $name)))),*]
+        &[("style.css", STYLE.as_bytes()), $(($name, include_bytes!(concat!("../../page/web/", $name)))),*]
     };
 }
 
 /// The files of the page, which are the same for all sites.
 pub const PAGE: &[(&str, &[u8])] = embed!(
-    "page.wasm" "index.html" "style.css" "icon.svg" "app.js" "builds.js" "dom.js" "host.js"
+    "page.wasm" "index.html" "icon.svg" "app.js" "builds.js" "dom.js" "host.js"
     "mirrors.js" "package.js" "service.js" "site.js" "storage.js" "terminal.js" "trust.js" "worker.js"
 );
 

@@ -11,9 +11,9 @@ use report::{
     output::{self, Line, Style},
 };
 
-pub(super) const STYLE: &str = include_str!("style.css");
+pub(super) const STYLE: &str = themed!("style.css");
 pub(super) const SCRIPT: &str = include_str!("live.js");
-pub(super) const ICON: &str = include_str!("icon.svg");
+pub(super) const ICON: &str = include_str!("../../../page/web/icon.svg");
 
 /// The entries in the navigation bar, each with its path and title.
 const PAGES: [(&str, &str); 7] = [
@@ -43,6 +43,34 @@ impl<T: AsRef<str>> Render for Plain<T> {
     }
 }
 
+/// Maximum length of an id in a sentence, in characters. Its title has all of it.
+const ID_CHARS_MAX: usize = 16;
+
+/// Renders a message that was written for a terminal. Ids and the parts in backticks become code.
+pub(super) fn prose(text: &str) -> Markup {
+    let is_id =
+        |word: &str| word.len() > 50 && word.split_once(':').is_some_and(|it| it.0.len() == 3);
+    let start: String = text.chars().take(TEXT_CHARS_MAX).collect();
+    html! {
+        @for (n, part) in start.split('`').enumerate() {
+            @if n % 2 == 1 { code { (Plain(part)) } } @else {
+                @for word in part.split_inclusive(' ') {
+                    @match word.get(..ID_CHARS_MAX).filter(|_| is_id(word)) {
+                        Some(short) => { code title=(Plain(word)) { (Plain(short)) "…" } " " },
+                        None => (Plain(word)),
+                    }
+                }
+            }
+        }
+        @if start.len() < text.len() { "…" }
+    }
+}
+
+/// Returns the name of a package for a title.
+pub(super) fn title(name: &Name) -> &str {
+    if *name == Name::unknown() { "an unnamed build" } else { name.as_str() }
+}
+
 /// Renders a page. `section` is the path of its entry in the navigation bar. If `live` is set, the
 /// page refreshes itself.
 pub(super) fn frame(title: &str, section: &str, live: bool, body: &Markup) -> Markup {
@@ -61,12 +89,10 @@ pub(super) fn frame(title: &str, section: &str, live: bool, body: &Markup) -> Ma
             body {
                 a.skip href="#content" { "Skip to the content" }
                 header {
-                    p { strong { "Assize" } @if let Some(name) = machine { " on " (Plain(name)) } }
                     nav aria-label="Pages" {
-                        ul {
-                            @for (address, name) in PAGES {
-                                li { a href=(address) aria-current=[(address == section).then_some("page")] { (name) } }
-                            }
+                        strong { "Assize" @if let Some(name) = machine { small { " on " (Plain(name)) } } }
+                        @for (address, name) in PAGES {
+                            a href=(address) aria-current=[(address == section).then_some("page")] { (name) }
                         }
                     }
                 }
@@ -100,8 +126,8 @@ pub fn standalone(title: &str, body: &Markup) -> Markup {
 pub(super) fn failed(error: &CliError) -> Markup {
     let (what, hint) = error.summary();
     html! {
-        p.error role="alert" { (Plain(what)) }
-        @if let Some(hint) = hint { p { (Plain(hint)) } }
+        p.error role="alert" { (prose(&what)) }
+        @if let Some(hint) = hint { p.sentence { (prose(hint)) } }
     }
 }
 
@@ -118,7 +144,7 @@ fn class(style: Style) -> &'static str {
 
 /// Renders text in the given style.
 pub(super) fn styled(style: Style, text: &str) -> Markup {
-    html! { span class=(class(style)) { (Plain(text)) } }
+    html! { span class=(class(style)) { (prose(text)) } }
 }
 
 fn line(line: &Line) -> Markup {
@@ -126,16 +152,16 @@ fn line(line: &Line) -> Markup {
         @for (style, text) in &line.parts {
             @match style {
                 Some(style) => (styled(*style, text)),
-                None => (Plain(text)),
+                None => (prose(text)),
             }
         }
     }
 }
 
-/// Renders lines as they would appear on a terminal.
+/// Renders the lines of a report as a list.
 pub fn lines<'l>(all: impl IntoIterator<Item = &'l Line>) -> Markup {
     html! {
-        ul.lines {
+        ul.lines.card {
             @for one in all { li class={ "d" (one.depth.min(8)) } { (line(one)) } }
         }
     }

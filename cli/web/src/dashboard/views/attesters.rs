@@ -62,17 +62,16 @@ pub(in crate::dashboard) fn list(survey: &Survey, group: Option<&Standing>) -> M
     };
     let rows: Vec<_> = survey.records.iter().map(row).collect();
     html! {
-        @if let Some(standing) = group {
-            h2 { "Group" }
-            (page::lines(&report::group::describe(standing, survey.judgement.policy())))
-            h2 { "Records" }
-        }
+        p.lead { "These are the builders whose votes you count, and how their results have held up." }
         @if rows.is_empty() {
             p { "The roster is empty, so only builds of this machine count. To trust someone else, run " code { "assize join LINK" } " or " code { "assize trust add NAME TICKET" } "." }
         } @else {
             (page::table("Attesters", &heads("Name"), &rows))
         }
-        dl {
+        @if let Some(standing) = group {
+            details { summary { "The group that they belong to" } (page::lines(&report::group::describe(standing, survey.judgement.policy()))) }
+        }
+        dl.card {
             @for (stand, meaning) in ClaimStatus::ALL.into_iter().zip(EXPLANATIONS) {
                 dt { strong { (status_name(stand)) } }
                 dd { (meaning) }

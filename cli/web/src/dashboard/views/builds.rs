@@ -22,27 +22,31 @@ pub(in crate::dashboard) fn builds(
         .events
         .iter()
         .map(|(time, line)| {
-            let mut shown = Line::new(format!("{} ago  ", ago(*time)));
+            let mut shown = Line::new(format!("{} ago: ", ago(*time)));
             shown.parts.extend(line.parts.iter().cloned());
             shown
         })
         .collect();
     html! {
+        p.lead {
+            @match seen.executions.len() + of_commands.len() {
+                0 => "Nothing is running.",
+                running => { "This machine is running " (output::count(running, "build")) "." },
+            }
+        }
         @if !watches {
             p { "This node does not rebuild packages that others have built. To change that, start it with " code { "assize node start --watch" } "." }
         }
-        h2 { "Now" }
-        @if seen.executions.is_empty() && of_commands.is_empty() { p { "Nothing is running." } }
         @if seen.waiting > 0 { p { "The queue has " (output::count(seen.waiting, "rebuild")) "." } }
         @for running in of_commands {
             section {
-                h3 { (Plain(&running.name)) }
+                h2 { (Plain(&running.name)) }
                 p { (page::action(&running.action)) " for " (ago(running.began)) ", in process " (running.pid) }
             }
         }
         @for (action, execution) in &seen.executions {
             section {
-                h3 { (Plain(execution.name.as_str())) }
+                h2 { (Plain(execution.name.as_str())) }
                 p { (page::action(&action.to_string())) " for " (output::duration(execution.begun.elapsed())) ": " (Plain(&execution.doing)) }
                 @if !execution.log.is_empty() {
                     (page::log(&format!("Log of {}", execution.name), &execution.log, 25))

@@ -64,6 +64,11 @@ pub(in crate::dashboard) fn list(survey: &Survey, wanted: &Wanted) -> Markup {
         .map(disputes::equivocation)
         .collect();
     html! {
+        p.lead {
+            @if found.is_empty() && equivocations.is_empty() { "No disagreements are known." } @else {
+                "The same inputs must give the same result, so each entry shows a fault or a lie. The most serious come first."
+            }
+        }
         form method="get" action="/disagreements" {
             label {
                 "Involving"
@@ -80,10 +85,8 @@ pub(in crate::dashboard) fn list(survey: &Survey, wanted: &Wanted) -> Markup {
             h2 { "Keys that signed contradicting statements" }
             (page::lines(&equivocations))
         }
-        @if found.is_empty() {
-            @if equivocations.is_empty() { p { "No disagreements are known." } }
-        } @else {
-            (page::table("Disagreements, most serious first", &["Severity", "Package", "Between", "Last statement", "Action"], &rows))
+        @if !found.is_empty() {
+            div.stacked { (page::table("Disagreements, most serious first", &["Severity", "Package", "Between", "Last statement", "Action"], &rows)) }
             (page::parts(&format!("/disagreements?attester={}&part=", wanted.attester), number, of))
         }
     }
@@ -107,6 +110,7 @@ pub(in crate::dashboard) fn show(
         side.map_or_else(String::new, |side| output::plain(&list_attesters(&side.claimants)))
     };
     let body = html! {
+        p.lead { "Builders have reported different results for the same inputs. An execution on this machine shows who is right." }
         (page::lines(&disputes::describe(action, &package, &dispute)))
         p { a href={ "/packages/" (action) } { "Verdict and reasons" } }
         h2 { "Differences" }
@@ -127,5 +131,5 @@ pub(in crate::dashboard) fn show(
         p { "Build it on this machine: run " code { "assize audit reproduce " (action) } "." }
         p { "An attester can withdraw a wrong result with " code { "assize attest retract" } ". To stop trusting an attester, run " code { "assize trust remove NAME" } "." }
     };
-    Ok((format!("Disagreement about {}", output::plain(package.as_str())), body))
+    Ok((format!("Disagreement about {}", output::plain(page::title(&package))), body))
 }

@@ -64,8 +64,7 @@ pub(in crate::dashboard) fn overview(
         })
         .collect();
     html! {
-        h2 { "Health" }
-        (page::lines(&health(survey, status, free, problems)))
+        p.lead { (summary(survey, count("accepted"), problems)) }
         ul.facts {
             @for (what, value, link) in &facts {
                 li {
@@ -74,6 +73,8 @@ pub(in crate::dashboard) fn overview(
                 }
             }
         }
+        h2 { "Health" }
+        (page::lines(&health(survey, status, free, problems)))
         h2 { "Attestations by month" }
         @if bars.is_empty() {
             p { "There are no attestations from trusted attesters yet. To trust someone, run " code { "assize trust add NAME TICKET" } "." }
@@ -85,6 +86,17 @@ pub(in crate::dashboard) fn overview(
             ". The last scan of the store took " (survey.took.as_millis()) " ms."
             @if survey.omitted_actions > 0 { " The store contains " (survey.omitted_actions) " more actions, which are not in these lists." }
         }
+    }
+}
+
+fn summary(survey: &Survey, accepted: u64, problems: &[String]) -> Markup {
+    let disagreements = survey.disputes.len() + survey.equivocations.len();
+    html! {
+        @if !problems.is_empty() { span.error { "This node has " (output::count(problems.len(), "problem")) ", listed below. " } }
+        @if disagreements == 0 { "No builders disagree. " } @else {
+            "Please look at " a href="/disagreements" { (output::count(disagreements, "disagreement")) } " between builders. "
+        }
+        "Your policy accepts " (accepted) " of the " (output::count(survey.packages.len(), "build")) " that this node knows."
     }
 }
 
@@ -177,9 +189,10 @@ pub(in crate::dashboard) fn peers(status: &NodeStatus, label: impl Fn(&str) -> S
         rows.push(row(id, &address.to_string(), Style::Dim, "· nearby"));
     }
     html! {
-        p { "This node is " code { (Plain(&status.node)) } ". Connecting to a peer does not mean trusting it. Trusted builders are in the list of " a href="/attesters" { "attesters" } "." }
+        p.lead { "This node is connected to " (output::count(status.peers.len(), "peer")) "." }
+        p { "Its id is " code { (Plain(&status.node)) } ". Connecting to a peer does not mean trusting it. Trusted builders are in the list of " a href="/attesters" { "attesters" } "." }
         ul { @for address in &status.addresses { li { code { (Plain(address.to_string())) } } } }
-        (page::table("Peers", &["State", "Node", "Address"], &rows))
+        div.stacked { (page::table("Peers", &["State", "Node", "Address"], &rows)) }
         p { "To invite someone, run " code { "assize peer invite" } "." }
     }
 }

@@ -68,7 +68,7 @@ pub(in crate::dashboard) fn list(
         html! {
             td { a href={ "/packages/" (package.action) } { (name) } }
             td { (outcome(&package.outcome)) }
-            td { (Plain(&package.verdict)) }
+            td { (page::prose(&package.verdict)) }
             td.number { (package.votes) }
             td { (page::action(&package.action.to_string())) }
         }
@@ -79,6 +79,7 @@ pub(in crate::dashboard) fn list(
         .append_pair("outcome", &wanted.outcome)
         .finish();
     html! {
+        p.lead { "These are the builds that this node has heard of, and what your policy says about each." }
         form method="get" action="/packages" role="search" {
             label { "Part of a name, or beginning of an action's id" input type="search" name="q" value=(Plain(&wanted.q)) maxlength="128"; }
             label {
@@ -91,7 +92,7 @@ pub(in crate::dashboard) fn list(
             button { "Show" }
         }
         p { (found.len()) " found. Names from peers are not verified." }
-        (page::table("Packages", &["Package", "Verdict", "Reason", "Votes", "Action"], &rows))
+        div.stacked { (page::table("Packages", &["Package", "Verdict", "Reason", "Votes", "Action"], &rows)) }
         (page::parts(&format!("/packages?{query}&part="), number, of))
     }
 }
@@ -107,9 +108,11 @@ pub(in crate::dashboard) fn show(
     let dispute = survey.judgement.dispute(action)?;
     let log = log(store, action)?;
     let body = html! {
+        p.lead { "Under your policy, this build is " (outcome(&verdict.outcome)) "." }
+        p.dim { "Its action is " code { (action) } "." }
         h2 { "Verdict" }
         (page::lines(&explain(action, &package, &verdict)))
-        @if let Some(next) = next_step(&verdict, true) { p { "Next step: " (Plain(next)) "." } }
+        @if let Some(next) = next_step(&verdict, true) { p { "Next step: " (page::prose(&next)) "." } }
         h2 { "Statements" }
         @if dispute.sides.is_empty() {
             p { "There are no statements about this action." }
@@ -125,7 +128,7 @@ pub(in crate::dashboard) fn show(
             (page::log("Log", &log, 500))
         }
     };
-    Ok((package.as_str().to_owned(), body))
+    Ok((format!("Votes on {}", page::title(&package)), body))
 }
 
 /// Returns the end of an action's log.

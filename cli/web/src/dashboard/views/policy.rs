@@ -47,8 +47,8 @@ pub(in crate::dashboard) fn policy(
     survey: &Survey,
     wanted: &Wanted,
 ) -> Result<Markup, CliError> {
-    let views: Vec<_> =
-        survey.judgement.policy().package_policies().map(|view| policy::describe(&view)).collect();
+    let current = survey.judgement.policy();
+    let preset = current.package_policies().find_map(|it| it.preset());
     // The number of possible voters: the attesters in the roster, and this machine.
     let everybody = survey.records.len() + 1;
     let k = wanted.k.unwrap_or(1).clamp(1, everybody);
@@ -71,8 +71,11 @@ pub(in crate::dashboard) fn policy(
         }
     };
     Ok(html! {
-        h2 { "Current policy" }
-        (page::lines(&views))
+        p.lead {
+            "Your policy decides whose agreement you need before you use a build."
+            @if let Some(preset) = preset { " It follows the preset " strong { (preset) } "." }
+        }
+        ul.lines.card { @for rule in trust::policy::words::rules(current) { li.sentence { (page::prose(&rule)) "." } } }
         h2 { "Try another policy" }
         p { "This changes nothing. It only shows which verdicts would be different." }
         form method="get" action="/policy" {
