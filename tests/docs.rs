@@ -208,6 +208,22 @@ fn all_kinds_of_json_output_are_documented() {
 }
 
 #[test]
+fn messages_of_the_troubleshooting_page_exist() {
+    let text = |path: &Path| std::fs::read_to_string(repository().join(path)).unwrap_or_default();
+    let is_source = |path: &PathBuf| {
+        !path.starts_with("tests") && path.extension().is_some_and(|it| it == "rs" || it == "sh")
+    };
+    let sources: String = files().into_iter().filter(is_source).map(|path| text(&path)).collect();
+    let page = text("docs/troubleshooting.md".as_ref());
+    let messages =
+        Vec::from_iter(page.lines().filter_map(|it| it.strip_prefix("| \"")?.split('"').next()));
+    assert!(messages.len() > 20);
+    for message in messages {
+        assert!(sources.contains(message), "no program says `{message}`");
+    }
+}
+
+#[test]
 fn anchors_are_those_of_github() {
     assert_eq!(anchor("Run a `node`, and stop it"), "run-a-node-and-stop-it");
     assert_eq!(anchor("7.2.1 Order of fixtures"), "721-order-of-fixtures");

@@ -576,6 +576,15 @@ fn access_manual_has_documented_output() {
     );
 }
 
+#[test]
+fn tutorial_has_documented_output() {
+    let read = |path| fs::read_to_string(repository().join(path)).expect("the page");
+    follow_in_home(&read("docs/tutorial.md"), 19);
+    let readme = read("README.md");
+    let example = blocks(&readme, "console").into_iter().find(|it| it.contains("assize verify"));
+    follow_in_home(&format!("```console\n{}```\n", example.expect("an example")), 2);
+}
+
 fn follow_in_home(manual: &str, commands_min: usize) {
     let shell = Sandbox::new("sh");
     copy_dir(store_with_packages(), &shell.project().join(".local/share/assize"));
@@ -585,8 +594,11 @@ fn follow_in_home(manual: &str, commands_min: usize) {
     let profile = blocks(&guide, "sh")[0];
     let commands = commands(manual, &[""]);
     assert!(commands.len() >= commands_min);
+    let mut directory = shell.project().to_owned();
     for command in commands {
         let mut process = shell.command(["-c", &format!("{profile}{}", command.line)]);
+        process.current_dir(&directory);
+        directory.extend(command.line.strip_prefix("cd ").filter(|it| !it.contains(' ')));
         process.env("PATH", &path).env("HOME", shell.project());
         process.env("ASSIZE_CACHE", shell.project().join(".local/share/assize"));
         process.env_remove("ASSIZE_HOME").env_remove("XDG_DATA_HOME");

@@ -84,7 +84,7 @@ function(assize, packages)
     // The further functions. Each is linked only if a program uses it.
     library(cc):: packages.cc.library({
       name: 'full',
-      objects: own(cc, 'adapted err files main messages processes signals strings terminal threads users') + [failing(cc)] + compiler(cc).units({
+      objects: own(cc, 'adapted addresses err files main messages processes signals strings terminal threads users') + [failing(cc)] + compiler(cc).units({
         name: 'musl',
         src: musl,
         files: unix.paths('src/%s.c', |||
@@ -107,7 +107,9 @@ function(assize, packages)
         for line in std.split((importstr 'src/descriptors.c') + (importstr 'src/fork.c') + (importstr 'src/paths.c'), '\n')
         if std.startsWith(line, 'WRAP(') || std.startsWith(line, 'PASS(')
       ];
-      local flags = ['--wrap=' + it for it in wrapped + ['__wasi_proc_exit']] + ['-ldl', '-lsetjmp', '-lc-printscan-long-double'];
+      // The weak reference in src/main.c would not find a `main` in an archive.
+      local flags = ['--wrap=' + it for it in wrapped + ['__wasi_proc_exit']] +
+                    ['--undefined=__main_argc_argv', '-ldl', '-lsetjmp', '-lc-printscan-long-double'];
       [$.library(cc)] + if cc.target == 'wasm32-wasip1' then [always[0] { ldflags:: flags }] + always[1:] else [],
 
     // The program that tests children, in a build and when it is installed.

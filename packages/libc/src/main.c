@@ -1,4 +1,5 @@
 // Unlike that of wasi-libc, this entry also finds a `main` with a third parameter.
+#ifdef __wasip1__
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
@@ -17,3 +18,4 @@ int __main_void(void) {
   program_invocation_short_name = slash ? slash + 1 : name;
   return __main_argc_argv ? __main_argc_argv(count, argv) : main(count, argv, __wasilibc_get_environ());
 }
+#endif

@@ -1,4 +1,4 @@
-//! The rule for all that a program asks for and does not get (docs/guides/access.md).
+//! The rule for all that a program asks for and does not get (docs/concepts/access.md).
 //!
 //! The program gets an error that differs from absence, and its user gets a hint. If the result may
 //! lack data, the run does not end with 0.
