@@ -103,7 +103,7 @@ fn run(
     };
     let code = code.map_err(cannot_start)?;
     let reporter = child_reporter(&context, name, &told);
-    Commands::allow(&mut launch, profile, cache, generation, program, reporter);
+    launch.allow(Commands::new(profile, cache, generation, program, reporter));
     let teller = context.clone();
     let on_event = move |event| match event {
         Event::Refused(Some(rule)) => {

@@ -40,6 +40,8 @@ mod client;
 mod client_error;
 mod connections;
 mod conversion;
+#[doc(hidden)]
+pub mod cores;
 mod disk;
 mod entries;
 mod error;

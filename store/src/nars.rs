@@ -391,7 +391,8 @@ fn seal_digits(hash: &NarHash) -> u64 {
 pub fn hash_bytes(bytes: &[u8]) -> blake3::Hash {
     match bytes.len() < PARALLEL_HASH_BYTES_MIN {
         true => blake3::hash(bytes),
-        false => blake3::Hasher::new().update_rayon(bytes).finalize(),
+        false => crate::cores::on_all(|| blake3::Hasher::new().update_rayon(bytes).finalize())
+            .unwrap_or_else(|| blake3::hash(bytes)),
     }
 }
 

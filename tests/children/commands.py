@@ -52,6 +52,14 @@ class Commands(Installed):
         (self.here / "script").write_text("#!/usr/bin/env lua\nprint(arg[1])")
         self.prints("chmod +x script; busybox sh -c './script one; cd built; bin/lua.wasm ../script two'", "one two")
 
+    def test_large_module_starts_itself(self):
+        self.assize("build", "-f", PACKAGES, "lua", "-o", self.here / "built")
+        # A custom section of 32 MiB makes Assize hash on several threads.
+        padding = bytes([0, 128, 128, 128, 16]) + bytes(32 << 20)
+        (self.here / "large").write_bytes((self.here / "built/bin/lua.wasm").read_bytes() + padding)
+        (self.here / "a.lua").write_text("if arg[1] then print(arg[1]) else os.execute('./large a.lua inner') end")
+        self.prints("chmod +x large; busybox sh -c './large a.lua'", "inner")
+
     def test_missing_variable_protects_files(self):
         (self.here / "Makefile").write_text("clean:\n\trm -f $(PREFIX)Makefile\n")
         self.assertIn("--env PREFIX", self.shell("PREFIX=old- make", 2).stderr)

@@ -466,10 +466,10 @@ fn keyed_digest(key: &[u8; 32], path: &Path, file: &Path) -> io::Result<blake3::
     let name = path.file_name().unwrap_or_default().as_encoded_bytes();
     let mut hasher = blake3::Hasher::new_keyed(key);
     hasher.update(&(name.len() as u64).to_le_bytes()).update(name);
-    match fs::metadata(file)?.len() < store::PARALLEL_HASH_BYTES_MIN as u64 {
-        true => hasher.update_mmap(file)?,
-        false => hasher.update_mmap_rayon(file)?,
-    };
+    let is_long = fs::metadata(file)?.len() >= store::PARALLEL_HASH_BYTES_MIN as u64;
+    let parallel =
+        is_long.then(|| store::cores::on_all(|| hasher.update_mmap_rayon(file).map(drop)));
+    parallel.flatten().unwrap_or_else(|| hasher.update_mmap(file).map(drop))?;
     Ok(hasher.finalize())
 }
 

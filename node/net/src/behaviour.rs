@@ -3,7 +3,7 @@
 //! | Protocol | Purpose | Limits |
 //! |---|---|---|
 //! | allow list | with `peersOnly`, refuse everyone except the configured peers | |
-//! | connection limits | refuse excess connections | [`CONNECTIONS_MAX`], [`MEMORY_MAX`] and others |
+//! | connection limits | refuse excess connections | [`CONNECTIONS_MAX`], [`crate::gate::MEMORY_MAX`] and others |
 //! | addresses | refuse excess connections from one address | [`INCOMING_PER_ADDRESS_MAX`] and others |
 //! | gate | refuse private addresses advertised by peers | |
 //! | gossipsub | new statements, rebuild requests | validation before forwarding, scores |
@@ -58,10 +58,6 @@ const INCOMING_PER_ADDRESS_MAX: usize = 32;
 const OUTGOING_MAX: u32 = 64;
 const PER_PEER_MAX: u32 = 2;
 const CONNECTIONS_MAX: u32 = 192;
-
-/// Process memory usage, in bytes, above which new connections are refused. Memory-mapped
-/// files do not count.
-pub(crate) const MEMORY_MAX: u64 = 2 << 30;
 
 /// Lifetime of a provider record. The provider republishes the record every [`PROVIDER_INTERVAL`].
 const PROVIDER_LIFETIME: Duration = Duration::from_secs(24 * 3600);

@@ -46,7 +46,9 @@ use libp2p::{
     tcp, yamux,
 };
 
-use crate::behaviour::MEMORY_MAX;
+/// Process memory usage, in bytes, above which new connections are refused. Memory-mapped
+/// files do not count.
+pub(crate) const MEMORY_MAX: u64 = 2 << 30;
 
 /// The current connections, which determine whether new ones are allowed.
 #[derive(Debug, Default)]

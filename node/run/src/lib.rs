@@ -10,6 +10,7 @@ mod files;
 pub mod profile;
 pub mod program;
 mod resolve;
+mod screen;
 mod script;
 mod signals;
 mod system;
@@ -275,7 +276,7 @@ impl Running {
         loop {
             let ended = self.clone().run(&code, &mut family);
             if ended.is_err() {
-                system::terminal::restore();
+                crate::screen::restore();
             }
             let Some((commands, view)) = commands.as_ref().zip(self.grants.view.as_ref()) else {
                 return ended;

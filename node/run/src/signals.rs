@@ -166,7 +166,7 @@ impl Signals {
         if STOPPING.contains(&signal) || OPTIONAL.contains(&signal) {
             return true;
         }
-        crate::system::terminal::restore();
+        crate::screen::restore();
         // A shell leaves a loop only for a signal, and not for an exit code. tar forgives its
         // children only a real `SIGPIPE`.
         let is_child = self.first_bell().is_some_and(|it| it.next.get().is_some());

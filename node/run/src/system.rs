@@ -19,7 +19,7 @@ mod poll;
 mod process;
 mod requests;
 pub(crate) mod socket;
-pub(crate) mod terminal;
+mod terminal;
 mod zone;
 
 use std::{collections::BTreeSet, ffi::OsString, io, path::PathBuf, sync::Arc, time::Instant};

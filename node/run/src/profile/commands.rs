@@ -5,7 +5,7 @@ use std::{
     fmt,
     io::{IoSlice, IoSliceMut, Read as _},
     path::{Path, PathBuf},
-    sync::{Arc, Mutex, OnceLock, PoisonError},
+    sync::{Mutex, OnceLock, PoisonError},
     time::Duration,
 };
 
@@ -18,7 +18,7 @@ use platform::posix::{
 use protocol::name::Name;
 use sandbox::module::MODULE_BYTES_MAX;
 
-use super::{CURRENT, Installed, Launch, Profile, extras::entries};
+use super::{CURRENT, Installed, Profile, extras::entries};
 use crate::{
     Grants, RunError, View,
     program::resolve,
@@ -70,16 +70,14 @@ pub(crate) struct Loaded {
 }
 
 impl Commands {
-    /// Lets a program start others. Its process must run no other threads, because it will fork.
-    pub fn allow(
-        launch: &mut Launch,
+    pub fn new(
         profile: Profile,
         cache: &Cache,
         generation: &str,
         program: Installed,
         report: Reporter,
-    ) {
-        launch.commands = Some(Arc::new(Self {
+    ) -> Self {
+        Self {
             profile,
             cache: cache.clone(),
             generation: generation.into(),
@@ -88,7 +86,7 @@ impl Commands {
             report,
             first_process: std::process::id(),
             losses: OnceLock::new(),
-        }));
+        }
     }
 
     /// Returns the command that an absolute path stands for, whether that exists or not.

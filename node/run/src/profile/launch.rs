@@ -49,10 +49,16 @@ pub struct Launch {
     pub withheld: Vec<String>,
     grants: Grants,
     args: Vec<OsString>,
-    pub(super) commands: Option<Arc<Commands>>,
+    commands: Option<Arc<Commands>>,
 }
 
 impl Launch {
+    /// Lets the program start others. This process must run no other threads, because it will fork.
+    #[doc(hidden)]
+    pub fn allow(&mut self, commands: Commands) {
+        self.commands = Some(commands.into());
+    }
+
     /// Like [`crate::run`], but the program also gets the signals of this process, and can die of one.
     /// The exit code 0 becomes 74 if a refusal may have cost data.
     pub async fn run(

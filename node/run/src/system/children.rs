@@ -14,7 +14,6 @@ use super::{
     Call,
     descriptors::{Descriptor, Role},
     requests::Words,
-    terminal,
 };
 use crate::{
     profile::commands::{Commands, Loaded},
@@ -92,7 +91,7 @@ impl Call<'_> {
         family.children.clear();
         family.ancestors.push(parent);
         view.forget_refusals();
-        terminal::take_changes();
+        crate::screen::take_changes();
         // The program has copies. The originals would keep the caller's pipes open behind its back.
         if let Ok(null) = super::open_null() {
             let _ = children::redirect(0, &null).and(children::redirect(1, &null));
@@ -168,7 +167,7 @@ impl Call<'_> {
         let [target, signal] = [target as i32, signal as i32];
         let family = &self.guest.family;
         // An editor suspends the whole job, as the key for that would.
-        if target == 0 && signals::STOPPING.contains(&signal) && terminal::is_changed() {
+        if target == 0 && signals::STOPPING.contains(&signal) && crate::screen::is_changed() {
             return children::kill(0, signal);
         }
         let is_parent =

@@ -57,7 +57,7 @@ impl Call<'_> {
         self.guest.wait_for(it, PollFlags::OUT)?;
         let result = self.memory.drain(vectors, count, to, |all| {
             if it.is_terminal() {
-                super::terminal::note_output(all);
+                crate::screen::note_output(all);
             }
             retry_on_intr(|| io::writev(&it.fd, all))
         });

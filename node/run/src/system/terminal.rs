@@ -1,64 +1,8 @@
-//! The requests for a terminal, and its repair after a crash.
+//! The requests for a terminal.
 
-use std::{
-    io::IoSlice,
-    sync::{
-        Mutex, PoisonError,
-        atomic::{AtomicBool, Ordering::Relaxed},
-    },
-};
-
-use platform::{
-    posix::io::{OwnedFd, Result, fcntl_dupfd_cloexec, is_terminal, standard, writev},
-    termios::{self, Settings},
-};
+use platform::{posix::io::Result, termios};
 
 use super::{Call, requests::Words};
-
-/// Followed by `h`, this sequence shows the alternate screen. `l` leaves it.
-const ALTERNATE_SCREEN: &[u8] = b"\x1b[?1049";
-
-/// Shows the cursor, and turns off colours, the keypad, the mouse and bracketed paste.
-const RESET: &[u8] = b"\x1b[?25h\x1b[0m\x1b[?1l\x1b>\x1b[?1000;1002;1003;1006;2004l";
-
-/// The terminal that this process has changed, with its settings before that.
-static ORIGINAL: Mutex<Option<(OwnedFd, Settings)>> = Mutex::new(None);
-static IS_ON_ALTERNATE_SCREEN: AtomicBool = AtomicBool::new(false);
-
-/// Returns the changes so far, for which this process is then no longer responsible.
-pub(crate) fn take_changes() -> (Option<(OwnedFd, Settings)>, bool) {
-    let original = ORIGINAL.lock().unwrap_or_else(PoisonError::into_inner).take();
-    (original, IS_ON_ALTERNATE_SCREEN.swap(false, Relaxed))
-}
-
-pub(super) fn is_changed() -> bool {
-    ORIGINAL.lock().is_ok_and(|it| it.is_some())
-}
-
-/// Undoes the changes of a program that had no chance to do so.
-pub(crate) fn restore() {
-    let (original, is_alternate) = take_changes();
-    let changed =
-        original.filter(|(fd, settings)| termios::get(fd).is_ok_and(|it| it != *settings));
-    if changed.is_none() && !is_alternate {
-        return;
-    }
-    // Errors mean that the terminal is gone.
-    let _ = changed.map(|(fd, settings)| termios::set(&fd, settings, true));
-    if let Some(screen) = [2, 1].into_iter().flat_map(standard).find(is_terminal) {
-        let leave = [ALTERNATE_SCREEN, b"l"].concat().repeat(is_alternate.into());
-        let _ = writev(&screen, &[IoSlice::new(&leave), IoSlice::new(RESET)]);
-    }
-}
-
-/// Leaving a screen that is not shown would move the cursor, so [`restore`] must know.
-pub(super) fn note_output(buffers: &[IoSlice<'_>]) {
-    for window in buffers.iter().flat_map(|it| it.windows(ALTERNATE_SCREEN.len() + 1)) {
-        if let Some([last]) = window.strip_prefix(ALTERNATE_SCREEN) {
-            IS_ON_ALTERNATE_SCREEN.store(*last == b'h', Relaxed);
-        }
-    }
-}
 
 impl Call<'_> {
     pub(super) fn get_terminal(&mut self, words: &mut Words) -> Result<()> {
@@ -72,10 +16,7 @@ impl Call<'_> {
     pub(super) fn set_terminal(&mut self, words: &mut Words) -> Result<()> {
         let [fd, input, output, local, low, high, discards, _] = words.map(i64::cast_unsigned);
         let fd = &self.guest.descriptors.get(fd as u32)?.fd;
-        if !is_changed() {
-            let original = (fcntl_dupfd_cloexec(fd, 3)?, termios::get(fd)?);
-            *ORIGINAL.lock().unwrap_or_else(PoisonError::into_inner) = Some(original);
-        }
+        crate::screen::remember(fd)?;
         let keys = (u128::from(high) << 64 | u128::from(low)).to_le_bytes();
         termios::set(fd, ([input, output, local].map(|it| it as u32), keys), discards != 0)
     }

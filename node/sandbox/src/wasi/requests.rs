@@ -2,7 +2,6 @@
 //! other engines, where its requests fail.
 
 use super::{End, Guest, Memory, RIGHT_WRITE, Target};
-use crate::spawn::SpawnError;
 
 /// `fd_advise` for this descriptor is a request.
 const DESCRIPTOR: u64 = i32::MAX as u64;
@@ -47,7 +46,7 @@ pub fn take(
             let word = |n: usize| u32::from_le_bytes(bytes.as_chunks().0[n]);
             return Ok(Some(Request::Spawn(std::array::from_fn(word))));
         }
-        SPAWN => return Err(super::abort(SpawnError::OutOfBounds.to_string())),
+        SPAWN => return Err(super::abort("out of bounds memory access".into())),
         PIPE => guest.pipe_open(argument).map(|ends| (ends | ends >> 16) as u32)?,
         DUPLICATE => duplicate(guest, low).unwrap_or(u32::MAX),
         PIPE_STATE => pipe_state(guest, low),
