@@ -14,6 +14,7 @@ function(assize, packages)
   {
     libbz2: unix.library + release {
       name:: 'libbz2',
+      pkgConfig:: 'bzip2',
       description:: 'Library for the bzip2 compression format',
       files:: unix.paths('%s.c', 'blocksort bzlib compress crctable decompress huffman randtable'),
       public:: ['bzlib.h'],

@@ -3,6 +3,8 @@ function(assize, packages)
   unix.library {
     local this = self,
     name:: 'freetype',
+    pkgConfig:: 'freetype2',
+    pkgConfigVersion:: '26.2.20',
     version:: '2.13.3',
     description:: 'Library that reads fonts and renders their glyphs',
     license:: '(FTL OR GPL-2.0-or-later) AND MIT AND MIT-open-group',

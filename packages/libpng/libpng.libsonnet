@@ -13,6 +13,7 @@ function(assize, packages)
   unix.library + release {
     local this = self,
     name:: 'libpng',
+    pkgConfig:: 'libpng16',
     description:: 'Library that reads and writes PNG images',
     license:: 'libpng-2.0',
     homepage:: 'http://www.libpng.org/pub/png/libpng.html',

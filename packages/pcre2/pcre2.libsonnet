@@ -18,6 +18,7 @@ function(assize, packages)
   unix.library + release {
     local this = self,
     name:: 'pcre2',
+    pkgConfig:: 'libpcre2-8',
     description:: 'Library for regular expressions in the syntax of Perl',
     license:: 'BSD-3-Clause WITH PCRE2-exception',
     homepage:: 'https://pcre2project.github.io/pcre2/',

@@ -8,8 +8,9 @@ function(assize, packages)
     name: 'pkg-config-files',
     inputs: { ['library%d' % i]: libraries[i] for i in std.range(0, std.length(libraries) - 1) },
     script: std.lines([
-      command('printf >/out/%s.pc' % name, ['%s\n', 'Name: ' + name, 'Description:', 'Version: ' + std.get(it, 'version', '0'), 'Libs: -l' + stem])
+      command('printf >/out/%s.pc' % name, ['%s\n', 'Name: ' + name, 'Description:', 'Version: ' + version, 'Libs: -l' + stem])
       for it in libraries
+      for version in [std.get(it, 'pkgConfigVersion', std.get(it, 'version', '0'))]
       for stem in [it.library[std.length('lib/lib'):std.length(it.library) - std.length('.a')]]
       for name in std.set([stem, 'lib' + stem, std.get(it, 'pkgConfig', std.get(it, 'name', stem))])
     ]) + |||
@@ -18,6 +19,16 @@ function(assize, packages)
       done
     |||,
   });
+
+  // Appends the libraries that others need, unless one of that name is listed.
+  local withIndirect(libraries) =
+    local missing = [
+      needed
+      for it in libraries
+      for needed in std.get(it, 'dependencies', [])
+      if std.objectHasAll(needed, 'library') && !std.member([listed.library for listed in libraries], needed.library)
+    ];
+    if missing == [] then libraries else withIndirect(libraries + [missing[0]]);
 
   // Each build system with the files that show it. The first match counts.
   local signs = [
@@ -49,11 +60,12 @@ function(assize, packages)
     archive:: error 'package `%s`: set `src` or `archive`' % this.name,
     src:: packages.sources.unpack(this),
     dependencies:: [],
+    local libraries = withIndirect(this.dependencies),
     sockets:: std.any([std.get(it, 'sockets', false) for it in this.dependencies]),
     local target = if this.sockets then packages.wasip2 else { compiler: {}, env: {}, finishPhase: '' },
-    exceptions:: shell.compiler { dependencies:: this.dependencies }.exceptions ||
+    exceptions:: shell.compiler { dependencies:: libraries }.exceptions ||
                  this.buildSystem != 'make' && assize.glob(patched, ['**/*.cc', '**/*.cpp', '**/*.cxx']) != [],
-    compiler:: shell.compiler { dependencies:: this.dependencies, flags:: this.flags, exceptions:: this.exceptions } + target.compiler,
+    compiler:: shell.compiler { dependencies:: libraries, flags:: this.flags, exceptions:: this.exceptions } + target.compiler,
     inputs:: {},
     env:: {},
     limits:: {},
@@ -96,7 +108,7 @@ function(assize, packages)
         [if this.commands != [] then 'commands']: shell.commands(this.commands),
         [if this.patches != [] then 'unpatched']: this.src,
         phase: assize.source('phases.sh'),
-        [if this.dependencies != [] then 'pc']: pkgConfig(this.dependencies),
+        [if this.dependencies != [] then 'pc']: pkgConfig(libraries),
         [if this.dependencies != [] then 'pkgconf']: assize.asTool(packages.frozen.sh.pkgconf),
       } + this.inputs,
       // The sources keep one time, so that make regenerates only what depends on a patch.

@@ -60,6 +60,7 @@ function(assize, packages)
   {
     libxml2: unix.library + xml {
       name:: 'libxml2',
+      pkgConfig:: 'libxml-2.0',
       description:: 'Library that parses, validates and queries XML and HTML',
       files:: ['*.c'],
       exclude:: unix.paths('%s.c', 'DOCBparser legacy nano* run* test* trio* xmlcatalog xmllint xmlmodule xzlib'),

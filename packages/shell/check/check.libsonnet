@@ -59,6 +59,13 @@ function(assize, packages)
       for it in std.objectKeysValues({ autoreconf: [], cmake: ['configure.ac'], meson: ['configure.ac', 'CMakeLists.txt'] })
     },
 
+    // Projects find the set's libraries under their usual names.
+    libraries: shell.program {
+      name:: 'versions',
+      src:: assize.source('libraries'),
+      dependencies:: [packages[it] for it in packages.unix.words('expat freetype libarchive libjpeg libpng libxslt ncurses pcre2')],
+    },
+
     generators: shell.run({
       name: 'shell-generators',
       inputs: shell.compiler.inputs + shell.generators,

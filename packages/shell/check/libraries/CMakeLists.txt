@@ -1,0 +1,11 @@
+cmake_minimum_required(VERSION 3.20)
+project(versions C)
+foreach(name BZip2 Curses EXPAT Freetype Iconv JPEG LibArchive LibLZMA LibXml2 LibXslt PNG PkgConfig ZLIB)
+  find_package(${name} REQUIRED)
+endforeach()
+pkg_check_modules(ALL REQUIRED IMPORTED_TARGET
+  bzip2 expat freetype2>=21 libarchive libjpeg liblzma libpcre2-8 libpng libpng16 libxml-2.0 libxslt libzstd ncurses ncursesw zlib)
+add_executable(versions versions.c)
+target_link_libraries(versions PkgConfig::ALL PNG::PNG LibXml2::LibXml2 ${CURSES_LIBRARIES})
+enable_testing()
+add_test(NAME versions COMMAND versions)
