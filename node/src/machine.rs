@@ -9,6 +9,10 @@
 //! A [`Machine`] never prints, prompts or exits. Fetching, installing and publishing each have one
 //! method that makes a plan for the user to review, and another that applies it.
 //!
+//! A machine has only what lasts: the store, the key and the settings. Whose votes count, and what
+//! may be built or downloaded, is in a [`CallRequest`]. The operations that depend on it are methods
+//! of [`Call`]. The machine's methods of the same names make the default request.
+//!
 //! Each file in `machine/` adds the methods for one task. They block, so asynchronous code must
 //! call them on a thread of its own.
 //!
@@ -78,6 +82,7 @@ mod updating;
 #[doc(hidden)]
 pub mod verifying;
 mod worker;
+mod wrappers;
 
 use std::{
     path::{Path, PathBuf},
@@ -147,8 +152,34 @@ pub struct Builtin {
 
 /// A store with its key, settings and peers. Each part is opened when a method needs it. Create
 /// one machine for each store, and clone it.
+///
+/// The public fields are those of [`Machine::default_request`].
 #[derive(Clone)]
 pub struct Machine {
+    pub offline: bool,
+    pub may_build: bool,
+    pub will_build: bool,
+    pub reading: BuildOptions,
+    pub policy: Option<serde_json::Value>,
+    /// The other fields of the default request.
+    defaults: CallRequest,
+    paths: Paths,
+    builtin: Builtin,
+    frontend: Arc<dyn Frontend>,
+    config_file: PathBuf,
+    cache: Arc<OnceLock<Cache>>,
+    /// The temporary node. All clones share it, because a second node would have the same peer id.
+    local_node: Arc<Mutex<Option<mpsc::WeakSender<Command>>>>,
+}
+
+/// What belongs to one [`Call`]: whose votes count, and what the call may do to get its result.
+#[derive(Clone)]
+#[non_exhaustive]
+pub struct CallRequest {
+    /// Replaces the configured policy and that of the group.
+    pub policy: Option<serde_json::Value>,
+    /// A further voter and mirror, for one package.
+    author: Option<AuthorLink>,
     /// `true` if nothing may be requested from servers or peers.
     pub offline: bool,
     /// `false` if an evaluation must fail instead of fetching and unpacking crates.
@@ -157,8 +188,6 @@ pub struct Machine {
     pub will_build: bool,
     /// The options for the outputs that evaluations read.
     pub reading: BuildOptions,
-    /// Replaces the configured policy and that of the group.
-    pub policy: Option<serde_json::Value>,
     /// The absolute path of a directory that serves as a further mirror.
     #[doc(hidden)]
     pub mirror_copy: Option<PathBuf>,
@@ -170,50 +199,80 @@ pub struct Machine {
     publisher: Option<Name>,
     /// `true` if a foreign source may name repositories that only this user can read.
     reads_private_git: bool,
-    /// A further voter and mirror, for one package.
-    author: Option<AuthorLink>,
     /// `false` if the builds are for a key that is not in the store.
     signs: bool,
     needs_whole_feeds: bool,
     /// The time at which operations fail with [`Error::TimeUp`].
     deadline: Option<Instant>,
+    /// The mirrors' last answers. Requests that ask for the same feeds share them.
     contact: Arc<Mutex<Option<mirrors::Contact>>>,
-    paths: Paths,
-    builtin: Builtin,
-    frontend: Arc<dyn Frontend>,
-    config_file: PathBuf,
-    cache: OnceLock<Cache>,
-    /// The temporary node. All clones share it, because a second node would have the same peer id.
-    local_node: Arc<Mutex<Option<mpsc::WeakSender<Command>>>>,
+}
+
+impl Default for CallRequest {
+    fn default() -> Self {
+        Self {
+            policy: None,
+            author: None,
+            offline: false,
+            may_build: true,
+            will_build: false,
+            reading: BuildOptions::default(),
+            mirror_copy: None,
+            keeps_to_downloads: false,
+            only_describes: false,
+            publisher: None,
+            reads_private_git: false,
+            signs: true,
+            needs_whole_feeds: false,
+            deadline: None,
+            contact: Arc::default(),
+        }
+    }
+}
+
+/// The operations of a machine that depend on a [`CallRequest`].
+#[derive(Clone)]
+#[non_exhaustive]
+pub struct Call {
+    pub machine: Machine,
+    request: CallRequest,
 }
 
 impl Machine {
     pub fn new(paths: Paths, builtin: Builtin, frontend: Arc<dyn Frontend>) -> Self {
         let own = paths.home.join("config.jsonnet");
         let config_file = paths.user_config.clone().filter(|_| !own.exists()).unwrap_or(own);
+        let defaults = CallRequest::default();
+        let CallRequest { offline, may_build, will_build, reading, policy, .. } = defaults.clone();
         Self {
-            offline: false,
-            may_build: true,
-            will_build: false,
-            reading: BuildOptions::default(),
-            policy: None,
-            mirror_copy: None,
-            keeps_to_downloads: false,
-            only_describes: false,
-            publisher: None,
-            reads_private_git: false,
-            author: None,
-            signs: true,
-            needs_whole_feeds: false,
-            deadline: None,
-            contact: Arc::default(),
+            offline,
+            may_build,
+            will_build,
+            reading,
+            policy,
+            defaults,
             paths,
             builtin,
             frontend,
             config_file,
-            cache: OnceLock::new(),
+            cache: Arc::default(),
             local_node: Arc::default(),
         }
+    }
+
+    /// Returns the request that the machine's own methods make.
+    pub fn default_request(&self) -> CallRequest {
+        let Self { offline, may_build, will_build, reading, policy, defaults, .. } = self.clone();
+        CallRequest { offline, may_build, will_build, reading, policy, ..defaults }
+    }
+
+    /// Returns the operations for a request, which affects no other call.
+    pub fn call(&self, request: CallRequest) -> Call {
+        Call { machine: self.clone(), request }
+    }
+
+    pub fn default_call(&self) -> Call {
+        self.call(self.default_request())
     }
 
     /// Returns a clone for background work, which shows nothing and cannot be interrupted.
@@ -231,6 +290,16 @@ impl Machine {
         &self.paths.home
     }
 
+    fn notify(&self, event: Event<'_>) {
+        self.frontend.notify(event);
+    }
+}
+
+impl Call {
+    fn unattended(&self) -> Self {
+        self.machine.unattended().call(self.request.clone())
+    }
+
     /// Runs a future until it completes or the user interrupts it.
     pub fn block_on<T>(&self, work: impl Future<Output = T>) -> Result<T> {
         self.block_on_then(work, async {})
@@ -245,16 +314,17 @@ impl Machine {
         let runtime =
             tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build()?;
         let result = runtime.block_on(async {
-            let time_up = tokio::time::sleep_until(self.deadline.unwrap_or_else(Instant::now));
+            let time_up =
+                tokio::time::sleep_until(self.request.deadline.unwrap_or_else(Instant::now));
             tokio::select! {
                 result = work => Ok(result),
-                () = self.frontend.interruption() => Err(Error::Interrupted),
-                () = time_up, if self.deadline.is_some() => Err(Error::TimeUp),
+                () = self.machine.frontend.interruption() => Err(Error::Interrupted),
+                () = time_up, if self.request.deadline.is_some() => Err(Error::TimeUp),
             }
         });
         runtime.block_on(cleanup);
         if let Err(Error::Interrupted) = result {
-            self.notify(Event::Interrupted);
+            self.machine.notify(Event::Interrupted);
         }
         runtime.shutdown_background();
         result
@@ -266,9 +336,5 @@ impl Machine {
         work: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T> {
         self.block_on(crate::supplier::on_thread(work))
-    }
-
-    fn notify(&self, event: Event<'_>) {
-        self.frontend.notify(event);
     }
 }

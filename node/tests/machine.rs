@@ -82,6 +82,11 @@ fn package_is_published_and_installed(root: &Path) -> String {
     let (node, _) = machine.connect(&store, machine::Reach::LocalNetwork).unwrap();
     assert!(node.is_none(), "the machine is offline");
 
+    let mut strict = machine.default_request();
+    strict.policy = Some("local-only".into());
+    assert_eq!(machine.call(strict).chosen_policy().unwrap(), Some("local-only".into()));
+    assert_eq!(machine.chosen_policy().unwrap(), None, "a request affects only its call");
+
     let publish = || {
         machine.publish(&store, machine.draft_package(&project, "tool")?, PublishOptions::default())
     };

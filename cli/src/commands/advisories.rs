@@ -64,7 +64,7 @@ impl Advisories {
         } = self;
         let request =
             Request { project: project.get(), names, data, download, days_max, ignored, all };
-        let report = advisories::check(&context.machine, &request)?;
+        let report = advisories::check(&context.machine.default_call(), &request)?;
         if context.json {
             output::json("advisories", &report)?;
         } else {

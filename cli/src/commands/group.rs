@@ -105,13 +105,14 @@ impl GroupCommand {
             Self::Draft(draft) => draft.run(context)?,
             Self::Sign { file, yes } => sign(context, &file, yes)?,
             Self::Build { attributes, member, time, jobs, push, from } => {
-                let mut machine = context.machine.clone();
-                machine.mirror_copy = from.map(std::path::absolute).transpose()?;
+                let mut request = context.machine.default_request();
+                request.mirror_copy = from.map(std::path::absolute).transpose()?;
+                let call = context.machine.call(request);
                 let built =
-                    machine.build_group(member.as_ref(), &attributes, time, jobs.map(usize::from));
+                    call.build_group(member.as_ref(), &attributes, time, jobs.map(usize::from));
                 let code = built.map_err(CliError::from).and_then(|it| report_build(context, it));
                 match push {
-                    Some(place) if machine.group()?.is_some() => {
+                    Some(place) if context.machine.group()?.is_some() => {
                         _ = Push::to(place).run(context)?
                     }
                     _ if code.is_ok() => {

@@ -93,13 +93,14 @@ fn catch_up(context: &Context, tools: io::Result<Tools>) -> Result<Option<PathBu
     let machine = &context.machine;
     let tools = tools?;
     if !machine.profile()?.approved(&tools.directory)?.is_empty()
-        && pinning::is_trusted(machine, &tools)?
+        && pinning::is_trusted(&machine.default_call(), &tools)?
     {
-        let plan = pinning::plan(machine, Some(tools.clone()), &Changes::default())?;
+        let plan =
+            pinning::plan(&machine.default_call(), Some(tools.clone()), &Changes::default())?;
         if plan.requests.is_empty() {
             return Ok(pinning::active(
                 machine,
-                &pinning::apply(machine, plan, &BuildOptions::default())?,
+                &pinning::apply(&machine.default_call(), plan, &BuildOptions::default())?,
             ));
         }
     }

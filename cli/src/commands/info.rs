@@ -44,7 +44,7 @@ impl Info {
                 false => machine.project_for_program(&project, attribute)?,
             };
             let (entry, supply) = machine.describe(&project, attribute)?;
-            Ok((entry, supply, bills::contents(machine, &project, attribute, None)))
+            Ok((entry, supply, bills::contents(&machine.default_call(), &project, attribute, None)))
         };
         let program = match pinning::pinned(machine, &project, attribute)? {
             Some(pinned) => pinned,
@@ -61,7 +61,8 @@ impl Info {
         };
         // The package may have changed or vanished since the installation.
         let package = machine.describe(&(&program.from).into(), &program.from.attribute);
-        let contents = bills::contents(machine, &project, attribute, Some(program.clone()));
+        let contents =
+            bills::contents(&machine.default_call(), &project, attribute, Some(program.clone()));
         let entry = Entry {
             name: attribute.clone(),
             version: program.version.map(|it| it.to_string()),

@@ -40,8 +40,11 @@ impl Init {
             return Err(CliError::new(Code::Failed, "the package is part of a larger workspace")
                 .hint(format!("run `assize init {outer}`, and build there")));
         }
-        let has_modules =
-            adopting::create_for_modules(&context.machine, &absolute, packages.clone())?;
+        let has_modules = adopting::create_for_modules(
+            &context.machine.default_call(),
+            &absolute,
+            packages.clone(),
+        )?;
         if !has_modules {
             template::create(&self.directory, &name, packages).map_err(|e| {
                 CliError::from_error(Code::Failed, &e)

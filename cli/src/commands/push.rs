@@ -65,20 +65,20 @@ impl Push {
     }
 
     pub(super) fn write(&self, context: &Context) -> Result<(Pushed, Option<Link>), CliError> {
-        let machine = &context.machine.with_whole_feeds();
+        let call = &context.machine.default_call().with_whole_feeds();
         let kind = self.archives.map(|it| match it {
             Archives::Outputs => machine::Archives::Outputs,
             Archives::All => machine::Archives::All,
             Archives::None => machine::Archives::None,
         });
         let builder = self.key_file.as_deref().map(read_key).transpose()?;
-        let pushed = pushing::push(machine, &self.place, kind, builder, self.split)?;
+        let pushed = pushing::push(call, &self.place, kind, builder, self.split)?;
         let Some(group) = &pushed.group else { return Ok((pushed, None)) };
         let link = Link::new(group, self.url.clone()).map_err(Error::Link)?;
         let page =
-            finding::group_packages(machine).map(|it| web::group_page::render(group, &link, &it));
+            finding::group_packages(call).map(|it| web::group_page::render(group, &link, &it));
         // A job must still commit its votes.
-        if let Err(error) = page.and_then(|it| pushing::write_page(machine, &self.place, it)) {
+        if let Err(error) = page.and_then(|it| pushing::write_page(call, &self.place, it)) {
             context
                 .tell(&output::plain(&format!("warning: cannot write the group's page: {error}")));
         }

@@ -132,7 +132,7 @@ impl Run {
             pinning::pinned(&context.machine, &self.project.get(), &self.attribute)?
         {
             store = context.machine.store()?;
-            pinning::check_dissent(&context.machine, [&pinned]);
+            pinning::check_dissent(&context.machine.default_call(), [&pinned]);
             check_arguments(&pinned.access, grants)?;
             Package {
                 label: self.attribute.clone(),
@@ -149,7 +149,7 @@ impl Run {
             store = context.machine.store()?;
             let options = self.building.options();
             let _node = long_builds::announce(
-                &context.machine,
+                &context.machine.default_call(),
                 &store,
                 [(root.as_path(), &evaluation)],
                 &options,

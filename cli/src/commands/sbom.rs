@@ -53,7 +53,8 @@ impl Sbom {
         {
             return Err(unclear("no package is named".into()));
         }
-        let found = bills::find(&context.machine, &project, self.attribute.as_deref())?;
+        let found =
+            bills::find(&context.machine.default_call(), &project, self.attribute.as_deref())?;
         let [subject] = &found[..] else {
             return Err(unclear(format!("there are {} packages", found.len())));
         };

@@ -90,7 +90,7 @@ impl Shell {
             ));
         };
         pinning::check_dissent(
-            machine,
+            &machine.default_call(),
             machine.profile()?.read(&tools.generation())?.programs.values(),
         );
         Ok(Some(bin))

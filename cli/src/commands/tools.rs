@@ -123,12 +123,12 @@ pub(super) fn get(
         )?;
         join::apply(context, join::plan_link(context, link)?, installing.yes)?;
     }
-    let plan = pinning::plan(machine, old, changes)?;
+    let plan = pinning::plan(&machine.default_call(), old, changes)?;
     if !plan.requests.is_empty() {
         let lines = Vec::from_iter(plan.requests.iter().map(|it| escape_line(it)));
         join::review(context, installing.yes, "the project's tools need your consent", &lines)?;
     }
-    let tools = pinning::apply(machine, plan, &installing.building.options())?;
+    let tools = pinning::apply(&machine.default_call(), plan, &installing.building.options())?;
     let bin = pinning::active(machine, &tools)
         .ok_or_else(|| CliError::new(Code::Failed, "another command has removed the tools"))?;
     Ok((tools, bin))

@@ -73,25 +73,26 @@ impl Verify {
     pub(crate) fn run(self, context: &Context) -> Result<ExitCode, CliError> {
         let policy = self.policy.as_deref().map(read_policy).transpose()?;
         if self.is_built_file(context) {
-            let mut context = context.clone();
-            context.machine.policy = policy;
-            return self.file.run(&context, self.release.as_ref());
+            let mut request = context.machine.default_request();
+            request.policy = policy;
+            return self.file.run(context, &context.machine.call(request), self.release.as_ref());
         }
         let author = node::mirror::Address::is_meant(&self.release).then(|| self.release.parse());
         let author: Option<node::machine::AuthorLink> =
             author.transpose().map_err(node::machine::Error::from)?;
-        let machine = author
-            .as_ref()
-            .map_or(Ok(context.machine.clone()), |it| context.machine.trusting(it))?;
+        let mut call = context.machine.default_call();
+        if let Some(author) = &author {
+            call = call.trusting(author)?;
+        }
         if author.is_some() && policy.is_none() {
             context.tell("note: with a link, the vote of its author suffices");
         }
         let found = match author.map_or_else(|| self.release.parse(), |it| Ok(it.reference())) {
-            Ok(reference) if !is_release_file(&self.release) => machine.find_release(&reference)?,
-            _ => machine.open_release_file(self.release.as_ref())?,
+            Ok(reference) if !is_release_file(&self.release) => call.find_release(&reference)?,
+            _ => call.open_release_file(self.release.as_ref())?,
         };
-        let evaluation = machine.evaluate_release(&found, Mode::Build)?;
-        let judged = machine.judge_release(&found, &machine.store()?, &evaluation, policy)?;
+        let evaluation = call.evaluate_release(&found, Mode::Build)?;
+        let judged = call.judge_release(&found, &call.machine.store()?, &evaluation, policy)?;
         print_verification(context, &found, &judged)?;
         if judged.resolution.is_complete() {
             return Ok(ExitCode::SUCCESS);

@@ -7,7 +7,7 @@ use node::{
     eval::{Evaluation, Mode},
     judgement::{TrustState, package_name},
     machine::{
-        finding, list_sources,
+        Call, finding, list_sources,
         origins::{self, Wanted},
         pinning, ran_without_outputs, single_root,
     },
@@ -80,18 +80,19 @@ impl Subject {
         all: bool,
     ) -> Result<ExitCode, CliError> {
         let store = context.machine.store()?;
-        let mut context = context.clone();
-        context.machine.policy = policy;
-        let context = &context;
-        context.machine.ask_mirrors(&store)?;
-        let judgement = context.machine.judgement(&store, None)?;
+        let mut request = context.machine.default_request();
+        request.policy = policy;
+        let call = &context.machine.call(request);
+        call.ask_mirrors(&store)?;
+        let judgement = call.judgement(&store, None)?;
         if self.target.starts_with("act:") {
-            let action = context.machine.find_action(&store, &self.project.get(), &self.target)?;
-            return explain_action(context, &store, &judgement, action, all);
+            let action = call.find_action(&store, &self.project.get(), &self.target)?;
+            return explain_action(context, call, &store, &judgement, action, all);
         }
         if self.target.starts_with("nar:") {
             return explain_output(
                 context,
+                call,
                 &store,
                 &Wanted::Output(find_nar(&store, &self.target)?),
                 all,
@@ -99,64 +100,65 @@ impl Subject {
         }
         if let Some(pinned) = pinning::pinned(&context.machine, &self.project.get(), &self.target)?
         {
-            return explain_installed(context, &store, &pinned, all);
+            return explain_installed(context, call, &store, &pinned, all);
         }
         let path = Path::new(&self.target);
-        let evaluation =
-            match context.machine.evaluate(&self.project.get(), Some(&self.target), Mode::Build) {
-                Err(error)
-                    if path.is_file()
-                        && (error.is_missing() || self.target.contains(['/', '\\', '.'])) =>
-                {
-                    return explain_output(
-                        context,
-                        &store,
-                        &Wanted::File(&crate::artefact::read(path)?),
-                        all,
-                    );
-                }
-                Err(error)
-                    if error.is_missing()
-                        && let Some(it) = finding::installed(&context.machine, &self.target) =>
-                {
-                    return explain_installed(context, &store, &it, all);
-                }
-                evaluated => evaluated?.1,
-            };
-        explain_package(context, &store, &judgement, &evaluation, &self.target, all)
+        let evaluation = match call.evaluate(&self.project.get(), Some(&self.target), Mode::Build) {
+            Err(error)
+                if path.is_file()
+                    && (error.is_missing() || self.target.contains(['/', '\\', '.'])) =>
+            {
+                return explain_output(
+                    context,
+                    call,
+                    &store,
+                    &Wanted::File(&crate::artefact::read(path)?),
+                    all,
+                );
+            }
+            Err(error)
+                if error.is_missing()
+                    && let Some(it) = finding::installed(&context.machine, &self.target) =>
+            {
+                return explain_installed(context, call, &store, &it, all);
+            }
+            evaluated => evaluated?.1,
+        };
+        explain_package(context, call, &store, &judgement, &evaluation, &self.target, all)
     }
 }
 
 /// Explains the installed bytes, which the package may no longer give.
 fn explain_installed(
     context: &Context,
+    call: &Call,
     store: &Arc<Store>,
     program: &Installed,
     all: bool,
 ) -> Result<ExitCode, CliError> {
-    let mut context = context.clone();
+    let mut call = call.clone();
     let mut attribute = program.from.attribute.clone();
     if let Ok(author) = attribute.parse() {
-        context.machine = context.machine.trusting(&author)?;
+        call = call.trusting(&author)?;
         attribute = author.reference().to_string();
     }
-    let machine = &context.machine;
-    let trust = machine.judgement(store, None)?;
+    let trust = call.judgement(store, None)?;
     if let Ok((_, evaluation)) =
-        machine.evaluate(&(&program.from).into(), Some(&attribute), Mode::Build)
+        call.evaluate(&(&program.from).into(), Some(&attribute), Mode::Build)
     {
-        let resolution = machine.resolve(&trust, &evaluation)?;
+        let resolution = call.machine.resolve(&trust, &evaluation)?;
         let mut outputs =
             resolution.nodes.iter().filter(|it| it.root).filter_map(|it| it.state.outputs());
         if outputs.any(|it| it.values().any(|it| it.nar == program.nar)) {
-            return explain_package(&context, store, &trust, &evaluation, &attribute, all);
+            return explain_package(context, &call, store, &trust, &evaluation, &attribute, all);
         }
     }
-    explain_output(&context, store, &Wanted::Output(program.nar), all)
+    explain_output(context, &call, store, &Wanted::Output(program.nar), all)
 }
 
 fn explain_package(
     context: &Context,
+    call: &Call,
     store: &Arc<Store>,
     judgement: &TrustState,
     evaluation: &Evaluation,
@@ -169,7 +171,7 @@ fn explain_package(
         let note = format!("prebuilt: {origin}. Votes do not prove that it matches its source");
         output::say(&output::plain(&note))?;
     }
-    let remote = context.machine.cluster_results(store, evaluation)?;
+    let remote = call.cluster_results(store, evaluation)?;
     let action = match all {
         true => None,
         false => judgement.resolve_action(&evaluation.derivations, only.derivation)?,
@@ -203,17 +205,18 @@ fn find_nar(store: &Store, text: &str) -> Result<NarHash, CliError> {
 /// Explains the action that has produced an output. Fails if another output of it is accepted.
 fn explain_output(
     context: &Context,
+    call: &Call,
     store: &Arc<Store>,
     wanted: &Wanted<'_>,
     all: bool,
 ) -> Result<ExitCode, CliError> {
-    let origin = origins::find(&context.machine, store, wanted)?.ok_or_else(|| {
+    let origin = origins::find(call, store, wanted)?.ok_or_else(|| {
         CliError::new(Code::NotFound, "no known build has produced these bytes")
             .hint("run `assize verify FILE SOURCE` to get the outputs of a file's source")
     })?;
     context.tell(&format!("{} is an output of {}", origin.nar, origin.action));
-    let trust = context.machine.judgement(store, None)?;
-    match explain_action(context, store, &trust, origin.action, all)? {
+    let trust = call.judgement(store, None)?;
+    match explain_action(context, call, store, &trust, origin.action, all)? {
         code if origin.is_used || code != ExitCode::SUCCESS => Ok(code),
         _ => {
             Err(CliError::new(Code::Disputed, format!("{} is not the accepted output", origin.nar))
@@ -271,13 +274,14 @@ fn print_next_step(
 /// that are not accepted, unless `all` is set.
 fn explain_action(
     context: &Context,
+    call: &Call,
     store: &Arc<Store>,
     trust: &TrustState,
     root: ActionId,
     all: bool,
 ) -> Result<ExitCode, CliError> {
     let node = NodeClient::connect(context.machine.home()).ok();
-    let mut judged = context.machine.judge_provenance(store, node, trust, root)?;
+    let mut judged = call.judge_provenance(store, node, trust, root)?;
     let sources = list_sources(trust, std::mem::take(&mut judged.sources))?;
     let verdict = &judged.verdicts[&root];
     let package = package_name(store, &root)?;

@@ -13,7 +13,7 @@ use protocol::{
 };
 use store::Store;
 
-use super::{Error, Machine, Result};
+use super::{Call, Error, Result};
 use crate::{realise::Failed, schedule::peer_archive, supplier::on_thread};
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -23,7 +23,7 @@ pub(super) enum Checked {
     All,
 }
 
-impl Machine {
+impl Call {
     /// Downloads each file again that this store knows from other locations. Fails if it differs.
     /// Call this before a build, and again with `is_built`, which records the new files.
     pub(super) fn check_addresses(
@@ -34,8 +34,8 @@ impl Machine {
         is_built: bool,
     ) -> Result<Checked> {
         // This spares a finished build from decoding its derivations.
-        let memo = format!("addresses {:?} {roots:?}", self.home());
-        if self.cache().get(memo.as_bytes()).is_some() {
+        let memo = format!("addresses {:?} {roots:?}", self.machine.home());
+        if self.machine.cache().get(memo.as_bytes()).is_some() {
             return Ok(Checked::All);
         }
         let mut checked = Checked::All;
@@ -47,7 +47,7 @@ impl Machine {
             }
         }
         if is_built && checked == Checked::All {
-            self.cache().put(memo.as_bytes(), &[]);
+            self.machine.cache().put(memo.as_bytes(), &[]);
         }
         Ok(checked)
     }
@@ -62,9 +62,12 @@ impl Machine {
         let action =
             Action::Fetch(FetchAction { sri: fetch.sri.clone(), executable: fetch.executable })
                 .id();
-        let key = format!("addresses {:?} {action}", self.home());
-        let record =
-            self.cache().get(key.as_bytes()).and_then(|it| serde_json::from_slice(&it).ok());
+        let key = format!("addresses {:?} {action}", self.machine.home());
+        let record = self
+            .machine
+            .cache()
+            .get(key.as_bytes())
+            .and_then(|it| serde_json::from_slice(&it).ok());
         let mut known: BTreeSet<String> = record.unwrap_or_default();
         let new = Vec::from_iter(fetch.locations.iter().filter(|it| !known.contains(*it)).cloned());
         // The journal outlasts the cache, but has only the id of the derivation.
@@ -90,12 +93,12 @@ impl Machine {
                 Err(error) => failures.push(error),
             }
         }
-        self.cache().put(key.as_bytes(), serde_json::json!(known).to_string().as_bytes());
+        self.machine.cache().put(key.as_bytes(), serde_json::json!(known).to_string().as_bytes());
         let Some(error) = failures.first().filter(|_| failures.len() == fetch.locations.len())
         else {
             return Ok(Checked::All);
         };
-        self.frontend.doubt(
+        self.machine.frontend.doubt(
             &action,
             &format!(
                 "`{}` has changed but its hash has not, so the old file is used: {error}",
@@ -106,8 +109,8 @@ impl Machine {
     }
 
     fn fetch_again(&self, store: &Store, fetch: Fetch) -> Result<Result<(), FetchError>> {
-        let mut config = self.config()?.fetch;
-        config.offline |= self.offline;
+        let mut config = self.machine.config()?.fetch;
+        config.offline |= self.request.offline;
         let parent = store.home().join("fetch");
         std::fs::create_dir_all(&parent)?;
         let work = tempfile::Builder::new().prefix("client-").tempdir_in(parent)?;

@@ -15,7 +15,7 @@ use platform::paths::Real as _;
 use protocol::{glob::Glob, name::Name, sri::Algorithm};
 use serde_json::{Value, json};
 
-use super::{Machine, Result};
+use super::{Call, Machine, Result};
 use crate::template;
 
 /// Maximum size of a manifest or a lock file, in bytes.
@@ -55,22 +55,22 @@ pub fn outer_workspace(directory: &Path) -> Option<PathBuf> {
 }
 
 /// Writes a missing lock file. A failure is only reported, because the build will repeat its hint.
-fn lock(machine: &Machine, directory: &Path) {
+fn lock(call: &Call, directory: &Path) {
     if directory.join("Cargo.lock").symlink_metadata().is_ok() {
         return;
     }
     let manifest = directory.join("Cargo.toml");
-    match machine
+    match call
         .fetching(move |config, scratch| fetch::project::generate_lock(&manifest, config, scratch))
     {
-        Ok(_) => machine.frontend.note("locked the dependencies in `Cargo.lock`"),
-        Err(error) => machine.frontend.warn(&format!("cannot write `Cargo.lock`: {error}")),
+        Ok(_) => call.machine.frontend.note("locked the dependencies in `Cargo.lock`"),
+        Err(error) => call.machine.frontend.warn(&format!("cannot write `Cargo.lock`: {error}")),
     }
 }
 
 /// Creates the files of a project that ships modules. Returns `false` for any other project.
 pub fn create_for_modules(
-    machine: &Machine,
+    call: &Call,
     directory: &Path,
     packages: crate::sets::Pin,
 ) -> Result<bool> {
@@ -78,7 +78,7 @@ pub fn create_for_modules(
         return Ok(false);
     }
     let directory = &directory.real()?;
-    let outline = outline(machine, directory)?;
+    let outline = outline(&call.machine, directory)?;
     let all = modules::candidates(&outline).map_err(io::Error::other)?;
     let mut chosen =
         Vec::from_iter(all.iter().filter(|it| it.is_configured || family(it).is_some()));
@@ -89,8 +89,8 @@ pub fn create_for_modules(
     // Packages with the same settings share an output, except for npm.
     let mut calls: Vec<(String, Vec<String>)> = Vec::new();
     for module in chosen {
-        lock(machine, &directory.join(&module.workspace));
-        let start = start_of_call(machine, directory, module)?;
+        lock(call, &directory.join(&module.workspace));
+        let start = start_of_call(call, directory, module)?;
         match calls.iter_mut().find(|(it, _)| *it == start && !it.contains(NPM)) {
             Some((_, names)) => names.push(quoted(&module.name)),
             None => calls.push((start, vec![quoted(&module.name)])),
@@ -124,27 +124,27 @@ fn family(module: &Module) -> Option<Family> {
 }
 
 /// Returns the call that builds a module, up to the field `packages`.
-fn start_of_call(machine: &Machine, directory: &Path, module: &Module) -> Result<String> {
+fn start_of_call(call: &Call, directory: &Path, module: &Module) -> Result<String> {
     let (dependency, function, usual, fields) =
         family(module).unwrap_or(("", "modules", Platform::Unknown, ""));
     // The suggested output must not become a source. An npm package makes Git ignore it.
     let exclude =
         if function == NPM || directory.join("pkg").exists() { "" } else { ", exclude=['pkg']" };
-    let mut call =
+    let mut text =
         format!("packages.rust.{function}({{\n  src: assize.source('.'{exclude}),\n{fields}");
     if !module.workspace.is_empty() {
-        call += &format!("  directory: {},\n", quoted(&module.workspace));
+        text += &format!("  directory: {},\n", quoted(&module.workspace));
     }
     if let Some(Some(feature)) = module.dependencies.get(dependency) {
-        call += &format!("  features: [{}],\n", quoted(feature));
+        text += &format!("  features: [{}],\n", quoted(feature));
     }
     if function == "modules" && !module.is_configured {
-        call += &format!("  target: {},\n", quoted(module.installed_target.unwrap_or(usual)));
+        text += &format!("  target: {},\n", quoted(module.installed_target.unwrap_or(usual)));
     }
     if function == NPM {
-        call.extend(bindgen_hash(machine, &directory.join(&module.workspace))?);
+        text.extend(bindgen_hash(call, &directory.join(&module.workspace))?);
     }
-    Ok(call)
+    Ok(text)
 }
 
 /// Returns a string as a literal of Jsonnet.
@@ -154,14 +154,14 @@ fn quoted(text: impl serde::Serialize) -> String {
 }
 
 /// Returns the field that pins a version of wasm-bindgen which the built-in packages do not know.
-fn bindgen_hash(machine: &Machine, directory: &Path) -> Result<Option<String>> {
+fn bindgen_hash(call: &Call, directory: &Path) -> Result<Option<String>> {
     let lock = document::read(&directory.join("Cargo.lock"), FILE_BYTES_MAX)?.unwrap_or_default();
-    let table = machine.builtin.files.0.iter().find(|(path, _)| *path == "rust/bindgen.json");
+    let table = call.machine.builtin.files.0.iter().find(|(path, _)| *path == "rust/bindgen.json");
     let known: Value = table.and_then(|it| serde_json::from_slice(it.1).ok()).unwrap_or_default();
     let version = project::locked_version(&lock, "wasm-bindgen").filter(|it| known[it].is_null());
     let Some(version) = version else { return Ok(None) };
     let location = format!("crate:wasm-bindgen-cli@{version}");
-    let (hash, _) = machine.fetching(move |config, scratch| {
+    let (hash, _) = call.fetching(move |config, scratch| {
         let file = fetch::newest::download(vec![location], &Name::unknown(), config, scratch)?;
         fetch::newest::hash(&file, Algorithm::Sha256)
     })?;

@@ -9,7 +9,7 @@ use bom::{
 use serde::Serialize;
 
 use super::{
-    Machine, Project, Result,
+    Call, Project, Result,
     bills::{self, Subject},
     further::Further,
     outdated::is_from_release_file,
@@ -65,10 +65,10 @@ pub struct Finding {
     pub upgrade_helps: Option<bool>,
 }
 
-pub fn check(machine: &Machine, request: &Request) -> Result<Report> {
+pub fn check(call: &Call, request: &Request) -> Result<Report> {
     let mut report = Report::default();
-    let subjects = subjects(machine, request, &mut report.incomplete)?;
-    let answers = request.ask(machine, subjects.iter().map(|it| &it.bill), request.download)?;
+    let subjects = subjects(call, request, &mut report.incomplete)?;
+    let answers = request.ask(call, subjects.iter().map(|it| &it.bill), request.download)?;
     report.incomplete.extend(
         answers
             .doubts
@@ -84,25 +84,24 @@ pub fn check(machine: &Machine, request: &Request) -> Result<Report> {
             continue;
         };
         checked.is_pinned =
-            program.from.file.as_ref().is_some_and(|it| machine.cache().has_tree_with(it));
+            program.from.file.as_ref().is_some_and(|it| call.machine.cache().has_tree_with(it));
         if checked.advisories.is_empty() {
             continue;
         }
         let project =
             if checked.is_pinned { Project::builtin() } else { Project::from(&program.from) };
-        match bills::packages(machine, &project, Some(&program.from.attribute))
-            .map(|mut it| it.pop())
+        match bills::packages(call, &project, Some(&program.from.attribute)).map(|mut it| it.pop())
         {
             Ok(Some(new)) if new.bill != subject.bill => upgrades.push((checked, new)),
             Ok(_) => checked.advisories.iter_mut().for_each(|it| it.upgrade_helps = Some(false)),
             Err(error @ super::Error::Interrupted) => return Err(error),
-            Err(error) => machine.frontend.warn(&format!(
+            Err(error) => call.machine.frontend.warn(&format!(
                 "cannot tell whether an upgrade of `{}` helps: {error}",
                 subject.name
             )),
         }
     }
-    let answers = request.ask(machine, upgrades.iter().map(|(_, it)| &it.bill), false)?;
+    let answers = request.ask(call, upgrades.iter().map(|(_, it)| &it.bill), false)?;
     for (checked, new) in upgrades {
         let after = request.judge(&new, &answers);
         // A component that has moved out of OSV's sight is not thereby fixed.
@@ -116,23 +115,23 @@ pub fn check(machine: &Machine, request: &Request) -> Result<Report> {
 }
 
 fn subjects(
-    machine: &Machine,
+    call: &Call,
     Request { project, names, .. }: &Request,
     incomplete: &mut Vec<String>,
 ) -> Result<Vec<Subject>> {
     let mut all = Vec::new();
     for name in names {
-        all.extend(bills::find(machine, project, Some(name))?);
+        all.extend(bills::find(call, project, Some(name))?);
     }
     if !names.is_empty() {
         return Ok(all);
     } else if project.is_named() {
-        return bills::find(machine, project, None);
+        return bills::find(call, project, None);
     }
-    let profile = machine.profile()?;
+    let profile = call.machine.profile()?;
     let mut programs = Vec::from_iter(profile.programs()?);
     match Tools::find()? {
-        Some(tools) if pinning::active(machine, &tools).is_some() => {
+        Some(tools) if pinning::active(&call.machine, &tools).is_some() => {
             programs.extend(profile.read(&tools.generation())?.programs)
         }
         Some(_) => incomplete.push(Further::InactiveTools.to_string()),
@@ -140,7 +139,7 @@ fn subjects(
         None => {}
     }
     for (name, program) in programs {
-        match bills::installed(machine, name.as_str(), program) {
+        match bills::installed(call, name.as_str(), program) {
             Ok(subject) => all.push(subject),
             Err(error) => incomplete.push(error.to_string()),
         }
@@ -155,18 +154,18 @@ impl Request {
 
     fn ask<'b>(
         &self,
-        machine: &Machine,
+        call: &Call,
         bills: impl Iterator<Item = &'b Bill>,
         download: bool,
     ) -> Result<Answers> {
         let queries =
             BTreeSet::from_iter(bills.flat_map(|it| self.components(it)).filter_map(Query::new));
-        let mut config = machine.config()?.fetch.clone();
-        config.offline |= machine.offline;
+        let mut config = call.machine.config()?.fetch.clone();
+        config.offline |= call.request.offline;
         let answers = match &self.data {
             _ if queries.is_empty() => Ok(Answers::default()),
             None => {
-                machine.frontend.note(&format!(
+                call.machine.frontend.note(&format!(
                     "sending the names and versions of the components to {}",
                     osv::api::ADDRESS
                 ));

@@ -1,5 +1,5 @@
 //! Installs a release from its author's mirror. The author's vote counts for that package alone:
-//! only a clone of the machine has the key in its roster.
+//! only the request for it has the key.
 
 use std::{fmt, str::FromStr, sync::Arc};
 
@@ -9,7 +9,7 @@ use protocol::{id::bare, key::AttesterKey, name::Name};
 use serde_json::json;
 use trust::roster::{Attester, Roster, SELF};
 
-use super::{Machine, Result};
+use super::{Call, CallRequest, Result};
 use crate::release::Reference;
 
 /// A mirror, and a release on it: `https://example.org/#key:…/tally`, optionally with `@1.0`.
@@ -57,17 +57,21 @@ impl fmt::Display for AuthorLink {
     }
 }
 
-impl Machine {
-    /// Returns a clone that asks the author's mirror, and accepts the author's builds unless another
+impl Call {
+    /// Returns a call that asks the author's mirror, and accepts the author's builds unless another
     /// voter disagrees.
     pub fn trusting(&self, author: &AuthorLink) -> Result<Self> {
-        let store = self.store()?;
+        let store = self.machine.store()?;
         self.ask_mirrors(&store)?;
-        let machine =
-            Self { author: Some(author.clone()), contact: Arc::default(), ..self.clone() };
-        machine.ask_mirrors(&store)?;
-        let trust = machine.judgement(&store, Some("local-only".into()))?;
+        let call = self.machine.call(CallRequest {
+            author: Some(author.clone()),
+            contact: Arc::default(),
+            ..self.request.clone()
+        });
+        call.ask_mirrors(&store)?;
+        let trust = call.judgement(&store, Some("local-only".into()))?;
         let name = trust.voters().name_of(&author.key).map_or(SELF, Name::as_str);
-        Ok(Self { policy: Some(json!({ "rule": name, "dissent": "hold" })), ..machine })
+        let policy = Some(json!({ "rule": name, "dissent": "hold" }));
+        Ok(self.machine.call(CallRequest { policy, ..call.request }))
     }
 }

@@ -11,8 +11,8 @@ use protocol::{id::DerivationId, output::Outputs};
 use store::Store;
 
 use super::{
-    Allowed, Error, Event, LocalNode, Machine, Reach, Result, Unattended, addresses::Checked,
-    label, sharing::mention_omitted,
+    Allowed, Call, Error, Event, LocalNode, Reach, Result, Unattended, addresses::Checked, label,
+    sharing::mention_omitted,
 };
 use crate::{
     realise::{Helpers, Observer, RealiseOptions, Realised, Realiser, State},
@@ -39,8 +39,8 @@ pub struct BuildOptions {
     pub allowed: Allowed,
 }
 
-impl Machine {
-    /// Builds the roots of an evaluation. `root` is the directory from [`Machine::evaluate`]. If the
+impl Call {
+    /// Builds the roots of an evaluation. `root` is the directory from [`Call::evaluate`]. If the
     /// setting `share` covers it, the build is shared whatever the options say.
     pub fn build(
         &self,
@@ -52,7 +52,7 @@ impl Machine {
         complete(self.build_some(store, root, evaluation, options)?)
     }
 
-    /// Like [`Machine::build`], but lists failed executions in the result.
+    /// Like [`Call::build`], but lists failed executions in the result.
     pub fn build_some(
         &self,
         store: &Arc<Store>,
@@ -60,14 +60,14 @@ impl Machine {
         evaluation: &Evaluation,
         options: &BuildOptions,
     ) -> Result<Realised> {
-        self.add_sources(store, evaluation)?;
+        self.machine.add_sources(store, evaluation)?;
         let (substituter, _node) = self.substituter(options, store, root, evaluation)?;
         if substituter.is_some() {
             self.check_reads(store, evaluation)?;
         }
-        let share = options.share || self.config()?.shares(root);
+        let share = options.share || self.machine.config()?.shares(root);
         if share {
-            self.check_sources(options.allowed, store, evaluation)?;
+            self.machine.check_sources(options.allowed, store, evaluation)?;
             // A mirror may know entries of this key that the store has lost.
             self.ask_mirrors(store)?;
         }
@@ -105,7 +105,7 @@ impl Machine {
                 )?;
                 realised.failed = read.failed;
             }
-            self.offer(
+            self.machine.offer(
                 store,
                 evaluation,
                 realised.roots.values().chain(read.roots.values()).map(|(_, outputs)| outputs),
@@ -121,8 +121,8 @@ impl Machine {
         evaluation: &Evaluation,
         allowed: Allowed,
     ) -> Result<BTreeMap<DerivationId, Outputs>> {
-        self.add_sources(store, evaluation)?;
-        self.check_sources(allowed, store, evaluation)?;
+        self.machine.add_sources(store, evaluation)?;
+        self.machine.check_sources(allowed, store, evaluation)?;
         let names = Vec::from_iter(evaluation.roots.iter().map(label));
         let all = evaluation.derivations.keys().copied().collect();
         let mut realised = Realised::default();
@@ -153,14 +153,14 @@ impl Machine {
         root: &Path,
         needed: &Evaluation,
     ) -> Result<(Realised, bool, Option<LocalNode>)> {
-        self.add_sources(store, needed)?;
-        if self.reading.share {
-            self.check_sources(self.reading.allowed, store, needed)?;
+        self.machine.add_sources(store, needed)?;
+        if self.request.reading.share {
+            self.machine.check_sources(self.request.reading.allowed, store, needed)?;
         }
-        let (substituter, node) = self.substituter(&self.reading, store, root, needed)?;
-        let has_votes = substituter.is_some() && !self.reading.no_substitute;
-        let options = self.realise_options(&self.reading, substituter)?;
-        if self.will_build {
+        let (substituter, node) = self.substituter(&self.request.reading, store, root, needed)?;
+        let has_votes = substituter.is_some() && !self.request.reading.no_substitute;
+        let options = self.realise_options(&self.request.reading, substituter)?;
+        if self.request.will_build {
             self.obtain_compilers(store, &options, needed)?;
         }
         let realised = self.realise(
@@ -187,14 +187,15 @@ impl Machine {
             peer_archive(&needed.derivations[id]).is_some_and(|it| !store.contains(&it))
         };
         let missing = BTreeSet::from_iter(reads.compilers.iter().copied().filter(is_missing));
-        if missing.is_empty() || self.resolve(&self.judgement(store, None)?, needed)?.is_complete()
+        if missing.is_empty()
+            || self.machine.resolve(&self.judgement(store, None)?, needed)?.is_complete()
         {
             return Ok(());
         }
         if reads.is_selecting {
-            missing
-                .iter()
-                .for_each(|id| self.notify(Event::CompilerMissing(needed.derivations[id].name())));
+            missing.iter().for_each(|id| {
+                self.machine.notify(Event::CompilerMissing(needed.derivations[id].name()))
+            });
             return Ok(());
         }
         complete(self.realise(
@@ -224,10 +225,10 @@ impl Machine {
         evaluation: &Evaluation,
         helpers: Arc<Helpers>,
     ) -> Result<BTreeMap<DerivationId, State>> {
-        self.add_sources(store, evaluation)?;
+        self.machine.add_sources(store, evaluation)?;
         let options = self.realise_options(&BuildOptions::default(), None)?;
-        let realiser =
-            Realiser::new(self.builder(store), options, Arc::new(Unattended)).with_helpers(helpers);
+        let realiser = Realiser::new(self.machine.builder(store), options, Arc::new(Unattended))
+            .with_helpers(helpers);
         Ok(realiser.known(&evaluation.derivations, &roots(evaluation))?)
     }
 
@@ -241,21 +242,26 @@ impl Machine {
         roots: &BTreeSet<DerivationId>,
     ) -> Result<Realised> {
         let checked = self.check_addresses(store, evaluation, roots, false)?;
-        let observer = EndOnDrop(self.frontend.building(names));
-        let realiser = Realiser::new(self.builder(store), options.clone(), observer.0.clone())
-            .with_helpers(helpers.clone());
+        let observer = EndOnDrop(self.machine.frontend.building(names));
+        let realiser =
+            Realiser::new(self.machine.builder(store), options.clone(), observer.0.clone())
+                .with_helpers(helpers.clone());
         let mut realised = self
             .block_on_then(realiser.realise(&evaluation.derivations, roots), helpers.cancel())??;
         drop(observer);
         if self.offer_recipe(store, evaluation, &realised)? {
-            self.check_cluster(store, &realised.executed)?;
+            self.machine.check_cluster(store, &realised.executed)?;
             return self.realise(store, helpers, options, names, evaluation, roots);
         }
         realised.failed.iter_mut().for_each(|failed| mention_omitted(failed, evaluation));
         if options.keep_going {
-            realised.failed.iter().skip(1).for_each(|failed| self.frontend.also_failed(failed));
+            realised
+                .failed
+                .iter()
+                .skip(1)
+                .for_each(|failed| self.machine.frontend.also_failed(failed));
         }
-        self.check_cluster(store, &realised.executed)?;
+        self.machine.check_cluster(store, &realised.executed)?;
         self.check_dissent(store, evaluation, roots);
         if realised.failed.is_empty() && checked == Checked::All {
             self.check_addresses(store, evaluation, roots, true)?;
@@ -268,15 +274,15 @@ impl Machine {
         options: &BuildOptions,
         substituter: Option<Substituter>,
     ) -> Result<RealiseOptions> {
-        let config = self.config()?;
+        let config = self.machine.config()?;
         let mut fetch = config.fetch.clone();
-        fetch.offline |= self.offline;
+        fetch.offline |= self.request.offline;
         let share = options.share;
-        let key = match config.attests() && self.signs {
-            true if share => Some(self.unlocked_key()?),
+        let key = match config.attests() && self.request.signs {
+            true if share => Some(self.machine.unlocked_key()?),
             // A private build is signed only if others have built it too. That possibility alone
             // does not justify prompting for a passphrase.
-            true => Some(self.unlock_silently(self.key()?)?),
+            true => Some(self.machine.unlock_silently(self.machine.key()?)?),
             false => None,
         };
         Ok(RealiseOptions {
@@ -301,8 +307,8 @@ impl Machine {
         root: &Path,
         evaluation: &Evaluation,
     ) -> Result<(Option<Substituter>, Option<LocalNode>)> {
-        let is_alone =
-            self.group()?.is_none() && (options.no_substitute || self.attesters()?.is_empty());
+        let is_alone = self.machine.group()?.is_none()
+            && (options.no_substitute || self.attesters()?.is_empty());
         let is_here = |(_, outputs): &State| {
             outputs.as_ref().is_some_and(|all| all.values().all(|it| store.contains(&it.nar)))
         };
@@ -316,14 +322,14 @@ impl Machine {
         let suppliers = self.suppliers(store, node.as_ref())?;
         let mut substituter =
             Substituter::new(self.judgement(store, None)?, node).with_suppliers(suppliers);
-        substituter.hides_private = self.author.is_some();
+        substituter.hides_private = self.request.author.is_some();
         if options.no_substitute {
             return Ok((Some(substituter.without_votes()), local));
         }
         // Mirrors have packages, but rarely their steps. A builder expects to build.
         if let Some(mirrors) = self.mirrors().filter(|_| !options.share) {
             let packages = roots(evaluation);
-            let is_careful = self.keeps_to_downloads;
+            let is_careful = self.request.keeps_to_downloads;
             substituter.needs_download = Arc::new(move |id| {
                 mirrors.is_cut_off()
                     || packages.contains(id) && (is_careful || mirrors.unreached().is_some())

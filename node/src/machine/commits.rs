@@ -4,21 +4,22 @@ use eval::{Request, checkout::Wanted};
 use fetch::git;
 use local::tree::{self, Tree};
 
-use super::{Error, Machine, Result};
+use super::{Call, Error, Result};
 
-impl Machine {
+impl Call {
     /// Returns a commit with its files. Fetches them unless they are in the cache.
     pub(super) fn commit_tree(&self, request: git::Request) -> Result<(String, Tree)> {
         // The key has the whole request, so that a foreign one never gets a private repository.
         let key = format!("{request:?}");
-        let find = |nar| Tree::find(self.cache(), &String::from_utf8(nar).ok()?.parse().ok()?);
+        let find =
+            |nar| Tree::find(self.machine.cache(), &String::from_utf8(nar).ok()?.parse().ok()?);
         if request.is_exact()
-            && let Some(tree) = self.cache().get(key.as_bytes()).and_then(find)
+            && let Some(tree) = self.machine.cache().get(key.as_bytes()).and_then(find)
         {
             return Ok((request.revision, tree));
         }
-        self.create_home()?;
-        self.frontend.note(&format!(
+        self.machine.create_home()?;
+        self.machine.frontend.note(&format!(
             "fetching {} at {}",
             git::shown(&request.url),
             request.revision
@@ -26,8 +27,8 @@ impl Machine {
         let ((commit, archive), _scratch) = self.fetching(move |config, scratch| {
             git::export(&request, tree::BYTES_MAX, config, scratch)
         })?;
-        let tree = Tree::unpack(self.cache(), &archive)?;
-        self.cache().put(key.as_bytes(), tree.archive.nar.to_string().as_bytes());
+        let tree = Tree::unpack(self.machine.cache(), &archive)?;
+        self.machine.cache().put(key.as_bytes(), tree.archive.nar.to_string().as_bytes());
         Ok((commit, tree))
     }
 
@@ -39,8 +40,10 @@ impl Machine {
     ) -> Result<()> {
         let wanted = Wanted::from_error(&error).filter(|it| !request.sets.contains_key(&it.key()));
         let wanted = wanted.ok_or(Error::Eval(error))?;
-        let is_own = self.publisher.is_none() && !self.cache().has_tree_with(&request.root);
-        let is_foreign = !(wanted.is_named_by_project && (is_own || self.reads_private_git));
+        let is_own =
+            self.request.publisher.is_none() && !self.machine.cache().has_tree_with(&request.root);
+        let is_foreign =
+            !(wanted.is_named_by_project && (is_own || self.request.reads_private_git));
         let key = wanted.key();
         let Wanted { url, commit: revision, .. } = wanted;
         let found = self.commit_tree(git::Request {

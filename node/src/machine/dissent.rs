@@ -16,12 +16,12 @@ use trust::{
 };
 
 use super::{
-    Machine, Result, Unattended,
+    Call, Machine, Result,
     origins::{self, Wanted},
 };
 use crate::provenance::JudgedProvenance;
 
-impl Machine {
+impl Call {
     /// Reports the known dissent about a finished build and its dependencies. Asks nobody.
     pub(super) fn check_dissent(
         &self,
@@ -32,21 +32,55 @@ impl Machine {
         if self.attesters().is_ok_and(|it| it.is_empty()) {
             return;
         }
+        // Without a mirror, a light client would warn about each vote that it has never needed.
         let resolve = || -> Result<_> {
-            Ok(self.silent().judgement(store, None)?.resolve(&evaluation.derivations, roots)?)
+            Ok(self.unattended().judgement(store, None)?.resolve(&evaluation.derivations, roots)?)
         };
         match resolve() {
-            Ok(resolution) => self.report_dissent(&resolution),
+            Ok(resolution) => self.machine.report_dissent(&resolution),
             // A local build stands without a valid policy.
-            Err(error) => self.frontend.warn(&format!("cannot look for dissent: {error}")),
+            Err(error) => self.machine.frontend.warn(&format!("cannot look for dissent: {error}")),
         }
     }
 
-    /// Without a mirror, a light client would warn about each vote that it has never needed.
-    fn silent(&self) -> Self {
-        Self { frontend: Arc::new(Unattended), ..self.clone() }
+    /// Switches to an earlier generation. Dissent may have arrived since its programs were installed.
+    pub fn rollback(&self, generation: Option<u32>) -> Result<Switch> {
+        let switch = self.machine.profile()?.rollback(generation)?;
+        let check = || -> Result<()> {
+            let restored =
+                switch.after.iter().filter(|(name, it)| switch.before.get(*name) != Some(it));
+            for (name, program) in
+                restored.filter(|_| self.attesters().is_ok_and(|it| !it.is_empty()))
+            {
+                let store = self.machine.store()?;
+                let Some(origin) = origins::find(self, &store, &Wanted::Output(program.nar))?
+                else {
+                    continue;
+                };
+                let trust = self.judgement(&store, None)?;
+                let (known, verdict) = trust.outputs(&origin.action, None, name)?;
+                let mut all = known
+                    .iter()
+                    .map(|it| &it.0)
+                    .chain(verdict.reasoning.sides.iter().map(|it| &it.outputs));
+                let used = all.find(|it| it.values().any(|it| it.nar == program.nar));
+                self.machine.report_verdict(name, &origin.action, used, &verdict);
+                self.machine.report_provenance(
+                    &store,
+                    &self.judge_provenance(&store, None, &trust, origin.action)?,
+                )?;
+            }
+            Ok(())
+        };
+        // A rollback must also work when nothing else does.
+        check().unwrap_or_else(|error| {
+            self.machine.frontend.warn(&format!("cannot look for dissent: {error}"))
+        });
+        Ok(switch)
     }
+}
 
+impl Machine {
     pub(super) fn report_dissent(&self, resolution: &Resolution) {
         for node in &resolution.nodes {
             match &node.state {
@@ -98,41 +132,5 @@ impl Machine {
         };
         self.frontend
             .doubt(action, &format!("`{name}` is {fact}; run `assize audit show {action}`"));
-    }
-
-    /// Switches to an earlier generation. Dissent may have arrived since its programs were installed.
-    pub fn rollback(&self, generation: Option<u32>) -> Result<Switch> {
-        let switch = self.profile()?.rollback(generation)?;
-        let check = || -> Result<()> {
-            let restored =
-                switch.after.iter().filter(|(name, it)| switch.before.get(*name) != Some(it));
-            for (name, program) in
-                restored.filter(|_| self.attesters().is_ok_and(|it| !it.is_empty()))
-            {
-                let store = self.store()?;
-                let Some(origin) = origins::find(self, &store, &Wanted::Output(program.nar))?
-                else {
-                    continue;
-                };
-                let trust = self.judgement(&store, None)?;
-                let (known, verdict) = trust.outputs(&origin.action, None, name)?;
-                let mut all = known
-                    .iter()
-                    .map(|it| &it.0)
-                    .chain(verdict.reasoning.sides.iter().map(|it| &it.outputs));
-                let used = all.find(|it| it.values().any(|it| it.nar == program.nar));
-                self.report_verdict(name, &origin.action, used, &verdict);
-                self.report_provenance(
-                    &store,
-                    &self.judge_provenance(&store, None, &trust, origin.action)?,
-                )?;
-            }
-            Ok(())
-        };
-        // A rollback must also work when nothing else does.
-        check().unwrap_or_else(|error| {
-            self.frontend.warn(&format!("cannot look for dissent: {error}"))
-        });
-        Ok(switch)
     }
 }

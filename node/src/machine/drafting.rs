@@ -13,7 +13,9 @@ use trust::{
     roster::{Attester, Roster},
 };
 
-use super::{Allowed, Error, Machine, MemberError, Project, Result, publishing::add_tree, splits};
+use super::{
+    Allowed, Call, Error, Machine, MemberError, Project, Result, publishing::add_tree, splits,
+};
 use crate::release::{self, PROJECT};
 
 /// Time after which a new version expires.
@@ -53,12 +55,12 @@ pub struct Changes {
     pub allowed: Allowed,
 }
 
-/// Like [`Machine::draft_group`], but the delay also applies to a set that is already waiting.
-pub fn with_new_delay(machine: &Machine, changes: &Changes) -> Result<Document> {
-    machine.draft(changes, true)
+/// Like [`Call::draft_group`], but the delay also applies to a set that is already waiting.
+pub fn with_new_delay(call: &Call, changes: &Changes) -> Result<Document> {
+    call.draft(changes, true)
 }
 
-impl Machine {
+impl Call {
     /// Returns the next version of the store's group, or else version 1 of a new group. Shares a
     /// new package set.
     pub fn draft_group(&self, changes: &Changes) -> Result<Document> {
@@ -69,13 +71,13 @@ impl Machine {
         let current = self.latest_group()?;
         let (mut terms, mut members) = match &current {
             Some(current) => (current.next_terms(), current.members().clone()),
-            None => (self.first_terms(changes)?, Roster::default()),
+            None => (self.machine.first_terms(changes)?, Roster::default()),
         };
         let names = |members: &Roster| json!(Vec::from_iter(members.iter().map(|(name, _)| name)));
         let names_everybody = terms.policy["rule"]["of"] == names(&members);
         let admins = terms.admins.len();
         changes.remove.iter().try_for_each(|it| remove(&mut terms, &mut members, it))?;
-        self.add_members(&mut members, changes, current.is_none())?;
+        self.machine.add_members(&mut members, changes, current.is_none())?;
         add(
             &mut terms.peers,
             changes.members.iter().flat_map(|it| &it.node).map(ToString::to_string),
@@ -110,13 +112,14 @@ impl Machine {
             _ if !is_delay_new => {}
             [_, waiting] => waiting.from = attest::now().saturating_add(changes.delay.as_secs()),
             _ if changes.delay.is_zero() => {}
-            _ => {
-                self.frontend.warn("the delay has no effect, because no new package set is waiting")
-            }
+            _ => self
+                .machine
+                .frontend
+                .warn("the delay has no effect, because no new package set is waiting"),
         }
         let document = Document::new(&terms)?;
         if changes.packages.is_some() || current.is_none() {
-            let store = self.store()?;
+            let store = self.machine.store()?;
             let nar = document.packages(u64::MAX).nar;
             store.pin("group/draft", &[nar].into())?;
             store.share(None, [&nar]).map_err(LookupError::from)?;
@@ -127,7 +130,7 @@ impl Machine {
     /// Returns the version that a draft would replace, if the store has it. Fails unless this machine
     /// is an admin of either one, or if another draft has already replaced that version.
     pub fn predecessor(&self, draft: &Document) -> Result<Option<Document>> {
-        let own = self.key()?.attester();
+        let own = self.machine.key()?.attester();
         let current =
             self.latest_group()?.filter(|it| it.first() == draft.first() && it.id() != draft.id());
         if let Some(current) = current.as_ref().filter(|it| !draft.follows(it)) {
@@ -142,55 +145,9 @@ impl Machine {
 
     pub fn sign_group(&self, draft: &mut Document) -> Result<()> {
         self.predecessor(draft)?;
-        let key = self.unlocked_key()?;
-        splits::remember_signature(self, draft)?;
+        let key = self.machine.unlocked_key()?;
+        splits::remember_signature(&self.machine, draft)?;
         Ok(draft.add_signature(key.attester(), key.sign_message(&draft.message())?)?)
-    }
-
-    fn add_members(&self, members: &mut Roster, changes: &Changes, is_new: bool) -> Result<()> {
-        let user = self.roster().read()?;
-        // The user's notes are private.
-        let mut add = |name: &Name, it| {
-            members.add(name.clone(), Attester { note: None, ..it }).map_err(GroupError::Roster)
-        };
-        for (name, attester) in user.iter() {
-            if is_new && changes.members.iter().all(|it| it.name != *name) {
-                add(name, attester.clone())?;
-            }
-        }
-        if let Some(name) = &changes.own_name {
-            add(name, Attester::new(self.key()?.attester()))?;
-        }
-        for Member { name, key, .. } in &changes.members {
-            let member = key
-                .map(Attester::new)
-                .or(user.get(name).cloned())
-                .ok_or_else(|| Error::UnknownAttester(name.to_string()))?;
-            add(
-                name,
-                Attester { operator: changes.operator.clone().or(member.operator), ..member },
-            )?;
-        }
-        Ok(())
-    }
-
-    fn first_terms(&self, changes: &Changes) -> Result<Terms> {
-        Ok(Terms {
-            format: 1,
-            name: changes.name.clone().ok_or(MemberError::NoName)?,
-            number: 1,
-            previous: None,
-            first: None,
-            expires: 0,
-            admins: vec![self.key()?.attester()],
-            threshold: 1,
-            roster: Value::Null,
-            policy: json!({ "rule": { "of": [] }, "dissent": "hold", "fresh": "3 days" }),
-            mirrors: Vec::new(),
-            peers: Vec::new(),
-            packages: Vec::new(),
-            assize: own_version(),
-        })
     }
 
     fn change_packages(
@@ -243,14 +200,14 @@ impl Machine {
 
     /// Adds a source tree to the store, with a project, its sets and this version's library.
     fn pin_packages(&self, project: &Project, allowed: Allowed) -> Result<Tree> {
-        let store = self.store()?;
-        let cache = self.cache();
+        let store = self.machine.store()?;
+        let cache = self.machine.cache();
         let mut parts: Vec<(String, _)> = Vec::new();
         if project.builtin {
-            parts.push((PROJECT.into(), self.builtin_set()?.path));
+            parts.push((PROJECT.into(), self.machine.builtin_set()?.path));
         } else {
             let request = self.request(project, None, None, Mode::List)?;
-            let copy = self.copy_project(&request.root, allowed)?;
+            let copy = self.machine.copy_project(&request.root, allowed)?;
             add_tree(&store, &copy)?;
             allowed.check(&store, &request.root, &copy.archive.nar)?;
             parts.extend(request.sets.into_iter().chain([(PROJECT.into(), copy.path)]));
@@ -284,6 +241,54 @@ impl Machine {
         visible
             .retain(|it| matches!(it.kind.as_str(), "derivation" | "output" | "object" | "error"));
         Ok(visible.into_iter().map(|it| it.path).chain(hidden).collect())
+    }
+}
+
+impl Machine {
+    fn add_members(&self, members: &mut Roster, changes: &Changes, is_new: bool) -> Result<()> {
+        let user = self.roster().read()?;
+        // The user's notes are private.
+        let mut add = |name: &Name, it| {
+            members.add(name.clone(), Attester { note: None, ..it }).map_err(GroupError::Roster)
+        };
+        for (name, attester) in user.iter() {
+            if is_new && changes.members.iter().all(|it| it.name != *name) {
+                add(name, attester.clone())?;
+            }
+        }
+        if let Some(name) = &changes.own_name {
+            add(name, Attester::new(self.key()?.attester()))?;
+        }
+        for Member { name, key, .. } in &changes.members {
+            let member = key
+                .map(Attester::new)
+                .or(user.get(name).cloned())
+                .ok_or_else(|| Error::UnknownAttester(name.to_string()))?;
+            add(
+                name,
+                Attester { operator: changes.operator.clone().or(member.operator), ..member },
+            )?;
+        }
+        Ok(())
+    }
+
+    fn first_terms(&self, changes: &Changes) -> Result<Terms> {
+        Ok(Terms {
+            format: 1,
+            name: changes.name.clone().ok_or(MemberError::NoName)?,
+            number: 1,
+            previous: None,
+            first: None,
+            expires: 0,
+            admins: vec![self.key()?.attester()],
+            threshold: 1,
+            roster: Value::Null,
+            policy: json!({ "rule": { "of": [] }, "dissent": "hold", "fresh": "3 days" }),
+            mirrors: Vec::new(),
+            peers: Vec::new(),
+            packages: Vec::new(),
+            assize: own_version(),
+        })
     }
 }
 

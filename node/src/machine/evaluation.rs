@@ -6,9 +6,9 @@ use eval::{Evaluation, Mode, Root};
 use local::source;
 use store::Store;
 
-use super::{Machine, Project, ProjectError, Result};
+use super::{Call, Machine, Project, ProjectError, Result};
 
-impl Machine {
+impl Call {
     /// Evaluates an attribute of the project, or a release such as `alice/tally`. Also returns the
     /// project's root directory, which is empty for a release.
     pub fn evaluate(
@@ -29,16 +29,18 @@ impl Machine {
         let request = self.request(project, None, attribute, mode)?;
         let evaluation = self.evaluate_request(&request).map_err(|error| match attribute {
             Some(name)
-                if mode == Mode::Build && error.is_missing() && self.is_set(&request.root) =>
+                if mode == Mode::Build
+                    && error.is_missing()
+                    && self.machine.is_set(&request.root) =>
             {
                 self.unknown_package(&request.root, name, error)
             }
             _ => error,
         })?;
-        if self.will_build && crate::template::is_cargo(&request.root) {
+        if self.request.will_build && crate::template::is_cargo(&request.root) {
             super::cargo_settings::unseen(&request.root, &evaluation)
                 .iter()
-                .for_each(|it| self.frontend.warn(it));
+                .for_each(|it| self.machine.frontend.warn(it));
         }
         Ok((request.root, evaluation))
     }
@@ -63,7 +65,9 @@ impl Machine {
         }
         Ok((roots.pop_first().unwrap_or_default(), all))
     }
+}
 
+impl Machine {
     /// Adds the sources of an evaluation to the store.
     pub fn add_sources(&self, store: &Store, evaluation: &Evaluation) -> Result<()> {
         for source in &evaluation.sources {

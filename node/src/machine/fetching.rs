@@ -24,7 +24,7 @@ use trust::{
 };
 
 use super::{
-    Error, ListedSource, LocalNode, Machine, PackageError, Project, ProjectError, Reach,
+    Call, CallRequest, Error, ListedSource, LocalNode, PackageError, Project, ProjectError, Reach,
     RequestedOutput, Result, building::roots, list_sources, outputs::outputs_of_action, reads,
     requested_outputs,
 };
@@ -42,7 +42,7 @@ const CHECK_INTERVAL_MIN: Duration = Duration::from_secs(1);
 const REQUEST_INTERVAL_MIN: Duration = REBUILD_REQUEST_INTERVAL;
 const REQUEST_INTERVAL_MAX: Duration = Duration::from_secs(60);
 
-/// The outputs that [`Machine::plan_fetch`] judges.
+/// The outputs that [`Call::plan_fetch`] judges.
 pub struct FetchRequest {
     pub evaluation: Evaluation,
     /// Further actions, which are judged together with everything that they were built from.
@@ -75,8 +75,8 @@ pub struct FetchPlan {
     connection: (Option<NodeClient>, Option<LocalNode>),
 }
 
-impl Machine {
-    /// Like [`Machine::plan_fetch`], but evaluates `attributes` first, and builds nothing for that
+impl Call {
+    /// Like [`Call::plan_fetch`], but evaluates `attributes` first, and builds nothing for that
     /// either. If the evaluation reads an output that is not accepted, returns the plan for that.
     pub fn plan_fetch_of(
         &self,
@@ -86,28 +86,32 @@ impl Machine {
         mut request: FetchRequest,
         on_wait: impl Fn(&FetchPlan),
     ) -> Result<FetchPlan> {
-        let machine = Self { may_build: false, policy: request.policy.clone(), ..self.clone() };
+        let call = self.machine.call(CallRequest {
+            may_build: false,
+            policy: request.policy.clone(),
+            ..self.request.clone()
+        });
         let end = Instant::now() + request.wait;
         let mut connection = None;
         for _ in 0..reads::ROUNDS_MAX {
             request.wait = end.saturating_duration_since(Instant::now());
-            request.evaluation = match machine.evaluate_all(project, attributes, Mode::Build) {
+            request.evaluation = match call.evaluate_all(project, attributes, Mode::Build) {
                 Err(Error::Project(ProjectError::NotFetched(needed))) => *needed,
                 evaluated => evaluated?.1,
             };
-            let mut plan = machine.plan_fetch(store, &request, &on_wait)?;
+            let mut plan = call.plan_fetch(store, &request, &on_wait)?;
             plan.connection.1 = plan.connection.1.or(connection.take());
             let evaluation = &request.evaluation;
             if plan.outputs.is_none() {
                 return Ok(plan);
             }
             if !evaluation.is_incomplete {
-                machine.check_addresses(store, evaluation, &roots(evaluation), true)?;
-                return machine.check_reads(store, evaluation).map(|()| plan);
+                call.check_addresses(store, evaluation, &roots(evaluation), true)?;
+                return call.check_reads(store, evaluation).map(|()| plan);
             }
-            machine.fetch(store, &plan, |_| {})?;
+            call.fetch(store, &plan, |_| {})?;
             let outputs = plan.roots.iter().map(|(id, (_, outputs))| (*id, outputs)).collect();
-            machine.save_answers(store, evaluation, &outputs, true)?;
+            call.machine.save_answers(store, evaluation, &outputs, true)?;
             connection = plan.connection.1;
         }
         Err(ProjectError::TooManyRounds(reads::ROUNDS_MAX).into())
@@ -135,15 +139,15 @@ impl Machine {
             let judgement = self.judgement(store, policy.clone())?;
             let checked_at = Instant::now();
             let resolution = judgement.resolve(&evaluation.derivations, &roots(evaluation))?;
-            self.report_dissent(&resolution);
+            self.machine.report_dissent(&resolution);
             let mut plan = FetchPlan::make(store, &resolution, evaluation);
             for action in actions {
                 let judged = self.block_on(judge.judge(&judgement, *action))??;
-                self.report_provenance(store, &judged)?;
+                self.machine.report_provenance(store, &judged)?;
                 plan.add_action(store, &judgement, action, judged)?;
             }
 
-            if !self.only_describes && plan.outputs.is_none() && self.insist(store)? {
+            if !self.request.only_describes && plan.outputs.is_none() && self.insist(store)? {
                 continue;
             }
             if plan.outputs.is_some() || begun.elapsed() >= *wait {
@@ -268,26 +272,26 @@ impl<'s> RebuildRequester<'s> {
         Self { node, last: None, pause: REQUEST_INTERVAL_MIN }
     }
 
-    fn request(&mut self, machine: &Machine, wanted: BTreeSet<ActionId>) -> Result<()> {
+    fn request(&mut self, call: &Call, wanted: BTreeSet<ActionId>) -> Result<()> {
         let Some(node) = self.node else { return Ok(()) };
         let same = self.last.as_ref().is_some_and(|(before, _)| *before == wanted);
         let pause = if same { self.pause } else { REQUEST_INTERVAL_MIN };
         if self.last.as_ref().is_none_or(|(_, when)| when.elapsed() > pause) {
             self.pause =
                 if same { (2 * pause).min(REQUEST_INTERVAL_MAX) } else { REQUEST_INTERVAL_MIN };
-            let request = machine.rebuild_request(wanted.iter().copied())?;
-            machine.block_on(node.publish_rebuild_request(request))??;
+            let request = call.machine.rebuild_request(wanted.iter().copied())?;
+            call.block_on(node.publish_rebuild_request(request))??;
             self.last = Some((wanted, Instant::now()));
         }
         Ok(())
     }
 
     /// Cancels the request. If no peer receives the cancellation, the request expires on its own.
-    fn cancel(&self, machine: &Machine) {
+    fn cancel(&self, call: &Call) {
         if let (Some(node), Some(_)) = (self.node, &self.last)
-            && let Ok(request) = machine.rebuild_request([])
+            && let Ok(request) = call.machine.rebuild_request([])
         {
-            let _ = machine.block_on(node.publish_rebuild_request(request));
+            let _ = call.block_on(node.publish_rebuild_request(request));
         }
     }
 }

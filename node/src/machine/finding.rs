@@ -17,7 +17,8 @@ use run::profile::{CURRENT, Installed};
 use serde::{Deserialize, Serialize};
 
 use super::{
-    Cost, Error, FetchRequest, Machine, PackageError, Project, ProjectError, Reach, Result,
+    Call, CallRequest, Cost, Error, FetchRequest, Machine, PackageError, Project, ProjectError,
+    Reach, Result,
     further::{Further, Instead},
     single_root,
 };
@@ -26,7 +27,7 @@ use crate::schedule::peer_archive;
 /// The attribute in which a set describes its packages.
 const INDEX: &str = "packageIndex";
 
-/// A built-in package or a release that [`Machine::search`] has found.
+/// A built-in package or a release that [`Call::search`] has found.
 #[derive(Serialize)]
 pub struct Match {
     pub name: String,
@@ -91,9 +92,9 @@ pub fn installed(machine: &Machine, command: &str) -> Option<Installed> {
 }
 
 /// Returns the packages that the members of the group build.
-pub fn group_packages(machine: &Machine) -> Result<Vec<Match>> {
-    let Some(group) = machine.group()? else { return Ok(Vec::new()) };
-    let mut all = machine.builtin_matches()?;
+pub fn group_packages(call: &Call) -> Result<Vec<Match>> {
+    let Some(group) = call.machine.group()? else { return Ok(Vec::new()) };
+    let mut all = call.builtin_matches()?;
     let describe = |attribute: &String| {
         let name = attribute.trim_matches('"').to_owned();
         let known = all.extract_if(.., |it| it.name == name || it.aliases.contains(&name)).next();
@@ -108,9 +109,9 @@ pub fn group_packages(machine: &Machine) -> Result<Vec<Match>> {
     Ok(group.packages(attest::now()).attributes.iter().map(describe).collect())
 }
 
-impl Machine {
+impl Call {
     fn version(&self, project: &Project, attribute: &str) -> Option<String> {
-        let reader = Self { may_build: false, ..self.clone() };
+        let reader = self.machine.call(CallRequest { may_build: false, ..self.request.clone() });
         let (_, found) =
             reader.evaluate(project, Some(&format!("{attribute}.version")), Mode::Json).ok()?;
         serde_json::from_str(&found.json?).ok()
@@ -122,8 +123,13 @@ impl Machine {
         let has = |root: &Path| {
             self.evaluate(&Project::at(root), name.split('.').next(), Mode::List).is_ok()
         };
-        let sets =
-            self.group().ok().flatten().map(|it| it.terms().packages.clone()).unwrap_or_default();
+        let sets = self
+            .machine
+            .group()
+            .ok()
+            .flatten()
+            .map(|it| it.terms().packages.clone())
+            .unwrap_or_default();
         let current = sets.iter().rposition(|it| it.from <= attest::now()).unwrap_or(0);
         let other = || {
             sets[current..]
@@ -152,7 +158,8 @@ impl Machine {
 
     /// Returns the entries of a set, or nothing if it has no valid index.
     pub(super) fn index(&self, project: &Project) -> Result<BTreeMap<String, Entry>> {
-        match (Self { may_build: false, ..self.clone() }).evaluate(project, Some(INDEX), Mode::Json)
+        match (self.machine.call(CallRequest { may_build: false, ..self.request.clone() }))
+            .evaluate(project, Some(INDEX), Mode::Json)
         {
             Err(Error::Eval(_) | Error::Project(ProjectError::NotFetched(_))) => Ok([].into()),
             found => {
@@ -172,33 +179,32 @@ impl Machine {
             let author: super::authors::AuthorLink = attribute.parse()?;
             return self.trusting(&author)?.describe(project, &author.reference().to_string());
         }
-        let is_alone = self.group()?.is_none()
-            && self.author.is_none()
+        let is_alone = self.machine.group()?.is_none()
+            && self.request.author.is_none()
             && (self.attesters()?.is_empty()
-                || PeersFile::new(self.home()).read()?.peers.is_empty()
-                    && NodeClient::connect(self.home()).is_err());
-        let machine = Self {
+                || PeersFile::new(self.machine.home()).read()?.peers.is_empty()
+                    && NodeClient::connect(self.machine.home()).is_err());
+        let call = self.machine.call(CallRequest {
             may_build: false,
             only_describes: true,
-            offline: self.offline || is_alone,
-            ..self.clone()
-        };
-        let store = self.store()?;
+            offline: self.request.offline || is_alone,
+            ..self.request.clone()
+        });
+        let store = self.machine.store()?;
         let mut entry = self
             .indexed(project, attribute)?
             .unwrap_or_else(|| Entry { name: attribute.into(), ..Entry::default() });
         let request = FetchRequest {
             evaluation: Default::default(),
             actions: vec![],
-            policy: self.policy.clone(),
+            policy: self.request.policy.clone(),
             wait: Duration::ZERO,
         };
-        let plan =
-            match machine.plan_fetch_of(&store, project, &[attribute.into()], request, |_| {}) {
-                Err(Error::Package(PackageError::Download(_))) => Default::default(),
-                plan => plan?,
-            };
-        let evaluation = match machine.evaluate(project, Some(attribute), Mode::Build) {
+        let plan = match call.plan_fetch_of(&store, project, &[attribute.into()], request, |_| {}) {
+            Err(Error::Package(PackageError::Download(_))) => Default::default(),
+            plan => plan?,
+        };
+        let evaluation = match call.evaluate(project, Some(attribute), Mode::Build) {
             Err(Error::Project(ProjectError::NotFetched(needed))) => *needed,
             evaluated => evaluated?.1,
         };
@@ -214,9 +220,9 @@ impl Machine {
         }
         let output = plan.outputs.iter().flatten().max_by_key(|it| it.output == "out");
         let was_built_here = plan.lines.iter().any(|(_, verdict)| verdict.is_none());
-        let is_of_group = self.policy.is_none()
+        let is_of_group = self.request.policy.is_none()
             && attribute.parse::<crate::release::Reference>().is_err()
-            && self.group_tree(&machine.project_path(project, false)?).is_some();
+            && self.group_tree(&call.project_path(project, false)?).is_some();
         if let Some(Err(error)) = is_of_group.then(|| self.check_quorum(&store)) {
             return Ok((entry, Supply::Refused { reason: error.to_string() }));
         }
@@ -266,11 +272,11 @@ impl Machine {
     /// `words`.
     pub fn search(&self, words: &[String]) -> Result<Vec<Match>> {
         let mut found = self.builtin_matches()?;
-        let store = self.store()?;
+        let store = self.machine.store()?;
         let _connected = self.node(&store, Reach::Peers)?;
         let trust = self.judgement(&store, None)?;
         for publisher in trust.voters().keys().map(|(_, name)| name).collect::<BTreeSet<_>>() {
-            for published in self.releases(&trust, publisher, None)?.newest() {
+            for published in self.machine.releases(&trust, publisher, None)?.newest() {
                 let release = published.release.clone();
                 if release.description.parse::<GroupId>().is_ok()
                     || release.name.as_str() == mirror::index::CHECKPOINT

@@ -11,7 +11,8 @@ use tokio::time::Instant;
 use trust::resolve::{NodeState, OutputSource};
 
 use super::{
-    BuildOptions, Error, Machine, MemberError, Project, Result, further::Further, space::Space,
+    BuildOptions, Call, CallRequest, Error, MemberError, Project, Result, further::Further,
+    space::Space,
 };
 
 /// The attributes of the group's sets, by their result.
@@ -23,7 +24,7 @@ pub struct GroupBuild {
     pub left: Vec<String>,
 }
 
-impl Machine {
+impl Call {
     /// Builds what `member`, or else this machine, has not voted for. `only` replaces the attributes
     /// in the document.
     pub fn build_group(
@@ -33,12 +34,12 @@ impl Machine {
         time: Option<Duration>,
         jobs: Option<usize>,
     ) -> Result<GroupBuild> {
-        self.check_confined()?;
+        self.machine.check_confined()?;
         let deadline = time.and_then(|time| Instant::now().checked_add(time));
-        let store = self.store()?;
+        let store = self.machine.store()?;
         let group = self.latest_group()?.ok_or(MemberError::NoGroup)?;
         group.check_expiry(attest::now())?;
-        let own = group.member(&self.keys().attesters()?);
+        let own = group.member(&self.machine.keys().attesters()?);
         let member =
             member.or(own).ok_or_else(|| MemberError::NotMember(group.terms().name.clone()))?;
         if group.members().get(member).is_none() {
@@ -65,15 +66,15 @@ impl Machine {
             let first = (attest::now() / 86_400 * 7919) as usize % work.len();
             work.rotate_left(first);
         }
-        let builder = Self {
+        let builder = self.machine.call(CallRequest {
             policy: Some(json!({ "rule": member, "dissent": "ignore" })),
             reading: BuildOptions { share: true, jobs, ..BuildOptions::default() },
             signs: Some(member) == own,
             deadline,
-            ..self.clone()
-        };
-        let key = format!("group build {:?} {member}", self.home());
-        if self.cache().get(key.as_bytes()) == Some(builder.progress(&store, &work)?) {
+            ..self.request.clone()
+        });
+        let key = format!("group build {:?} {member}", self.machine.home());
+        if self.machine.cache().get(key.as_bytes()) == Some(builder.progress(&store, &work)?) {
             return Ok(GroupBuild {
                 done: work.into_iter().map(|it| it.1).collect(),
                 ..GroupBuild::default()
@@ -81,7 +82,7 @@ impl Machine {
         }
         let result = builder.build_each(&store, work.clone())?;
         if result.done.len() == work.len() {
-            self.cache().put(key.as_bytes(), &builder.progress(&store, &work)?);
+            self.machine.cache().put(key.as_bytes(), &builder.progress(&store, &work)?);
         }
         Ok(result)
     }
@@ -94,26 +95,32 @@ impl Machine {
             .keys()
             .map(|(key, _)| store.head(key).map(|it| (key, it.last())))
             .collect::<Result<_, _>>()?;
-        let present = BTreeSet::from_iter(self.offered().filter(|it| store.contains(it)));
-        let may_sign = (self.config()?.attests(), self.keys().doubt()?);
+        let present = BTreeSet::from_iter(self.machine.offered().filter(|it| store.contains(it)));
+        let may_sign = (self.machine.config()?.attests(), self.machine.keys().doubt()?);
         let all =
             (BTreeSet::from_iter(work), feeds, trust.voters().ineligible(), present, may_sign);
         Ok(format!("{all:?}").into())
     }
 
     fn build_each(&self, store: &Arc<Store>, work: Vec<(PathBuf, String)>) -> Result<GroupBuild> {
-        let collector = Self { may_build: false, deadline: None, ..self.clone() };
+        let collector = self.machine.call(CallRequest {
+            may_build: false,
+            deadline: None,
+            ..self.request.clone()
+        });
         let mut space = Space::new(store);
         let mut result = GroupBuild::default();
         for (root, attribute) in work {
             let build = |space: &Space| match space.is_used_up
-                || self.deadline.is_some_and(|end| end <= Instant::now())
+                || self.request.deadline.is_some_and(|end| end <= Instant::now())
             {
                 true => Err(Error::TimeUp),
                 false => self.build_attribute(store, root.clone(), &attribute),
             };
             let mut built = build(&space);
-            if built.as_ref().is_err_and(is_full_disk) && space.reclaim(self, store, true)? {
+            if built.as_ref().is_err_and(is_full_disk)
+                && space.reclaim(&self.machine, store, true)?
+            {
                 built = build(&space);
             }
             if built.is_err() {
@@ -121,7 +128,7 @@ impl Machine {
                 // so its archives must be pushed now. Without a complete evaluation, there are none.
                 let _ = collector.build_attribute(store, root, &attribute);
             }
-            space.reclaim(self, store, built.as_ref().is_err_and(is_full_disk))?;
+            space.reclaim(&self.machine, store, built.as_ref().is_err_and(is_full_disk))?;
             match built {
                 Ok(()) => result.done.push(attribute),
                 Err(Error::TimeUp) => result.left.push(attribute),
@@ -130,7 +137,9 @@ impl Machine {
             }
         }
         if space.is_used_up && !result.left.is_empty() {
-            self.frontend.warn("stopped early, because the push needs the rest of the disk");
+            self.machine
+                .frontend
+                .warn("stopped early, because the push needs the rest of the disk");
         }
         Ok(result)
     }
@@ -138,7 +147,7 @@ impl Machine {
     fn build_attribute(&self, store: &Arc<Store>, root: PathBuf, attribute: &str) -> Result<()> {
         let (root, mut evaluation) =
             self.evaluate(&Project::at(root), Some(attribute), Mode::Build)?;
-        let resolution = self.resolve(&self.judgement(store, None)?, &evaluation)?;
+        let resolution = self.machine.resolve(&self.judgement(store, None)?, &evaluation)?;
         let mut present = Vec::new();
         for node in resolution.nodes.iter().filter(|node| node.root) {
             present.extend(node.state.outputs());
@@ -146,9 +155,9 @@ impl Machine {
                 evaluation.roots.retain(|root| root.derivation != node.derivation);
             }
         }
-        self.offer(store, &evaluation, present)?;
-        if self.may_build && !evaluation.roots.is_empty() {
-            self.build(store, &root, &evaluation, &self.reading)?;
+        self.machine.offer(store, &evaluation, present)?;
+        if self.request.may_build && !evaluation.roots.is_empty() {
+            self.build(store, &root, &evaluation, &self.request.reading)?;
         }
         Ok(())
     }

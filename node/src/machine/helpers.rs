@@ -26,7 +26,7 @@ use serde::Serialize;
 use store::Store;
 use tokio::sync::{Semaphore, SetOnce};
 
-use super::{Event, Machine, Result};
+use super::{Call, CallRequest, Event, Machine, Result};
 use crate::{
     builders::Builders,
     realise::{Helpers, OwnCluster},
@@ -47,19 +47,22 @@ pub struct ClusterResult {
     pub executor: String,
 }
 
-impl Machine {
+impl Call {
     /// Checks the settings for clusters and builders.
     pub fn check_helpers(&self) -> Result<()> {
-        Self { offline: false, ..self.clone() }.helpers(&self.store()?, false).map(drop)
+        self.machine
+            .call(CallRequest { offline: false, ..self.request.clone() })
+            .helpers(&self.machine.store()?, false)
+            .map(drop)
     }
 
     /// A shared build needs votes, which a cluster cannot give. Builders must not see a private one.
     pub(super) fn helpers(&self, store: &Arc<Store>, is_shared: bool) -> Result<Arc<Helpers>> {
-        let (config, remote) = self.whole_config()?;
-        let is_offline = self.offline || config.fetch.offline;
+        let (config, remote) = self.machine.whole_config()?;
+        let is_offline = self.request.offline || config.fetch.offline;
         if let Some(settings) = remote.executor.filter(|_| !is_shared) {
-            let cluster = Cluster::new(store.clone(), settings, &self.paths.executable)
-                .map_err(|why| self.invalid_setting("executor", why))?;
+            let cluster = Cluster::new(store.clone(), settings, &self.machine.paths.executable)
+                .map_err(|why| self.machine.invalid_setting("executor", why))?;
             let own = OwnCluster {
                 cluster,
                 trust: self.judgement(store, None)?,
@@ -67,42 +70,27 @@ impl Machine {
             };
             return Ok(Helpers::Cluster(own.into()).into());
         }
-        if !is_shared || is_offline || self.author.is_some() || remote.builders.is_empty() {
+        if !is_shared || is_offline || self.request.author.is_some() || remote.builders.is_empty() {
             return Ok(Arc::default());
         }
         let trust = self.judgement(store, None)?;
         if let Some(name) =
             remote.builders.keys().find(|name| trust.roster().iter().all(|(it, _)| it != *name))
         {
-            return Err(self.invalid_setting("builders", format!("`{name}` is not in the roster")));
+            return Err(self
+                .machine
+                .invalid_setting("builders", format!("`{name}` is not in the roster")));
         }
-        if NodeClient::connect(self.home()).is_err() {
-            self.notify(Event::BuildersNeedNode);
+        if NodeClient::connect(self.machine.home()).is_err() {
+            self.machine.notify(Event::BuildersNeedNode);
             return Ok(Arc::default());
         }
-        let (machine, store) = (self.unattended(), store.clone());
-        let builders = Builders::new(self.home().into(), remote.builders, trust, move || {
-            machine.judgement(&store, None).ok()
-        });
+        let (call, store) = (self.unattended(), store.clone());
+        let builders =
+            Builders::new(self.machine.home().into(), remote.builders, trust, move || {
+                call.judgement(&store, None).ok()
+            });
         Ok(Helpers::Builders(builders.into()).into())
-    }
-
-    /// Discards the cluster's results if one of these local executions contradicts them.
-    pub(super) fn check_cluster(&self, store: &Store, executed: &[ActionId]) -> Result<()> {
-        if executed.is_empty() {
-            return Ok(());
-        }
-        let Some(settings) = self.whole_config()?.1.executor else { return Ok(()) };
-        let results = cluster::Results::open(self.home(), &settings)?;
-        for action in executed {
-            if let Some(local) = store.realisation(action)?
-                && results.get(action).is_some_and(|it| it != local.outputs)
-            {
-                results.discard()?;
-                self.notify(Event::ClusterRefuted(&local.name));
-            }
-        }
-        Ok(())
     }
 
     /// Returns the URL of the cluster if it has executed an action.
@@ -161,7 +149,7 @@ impl Machine {
         node: NodeClient,
         log: impl Fn(NodeEvent) + Send + Sync + 'static,
     ) -> Result<Option<Handler>> {
-        let (config, remote) = self.whole_config()?;
+        let (config, remote) = self.machine.whole_config()?;
         if remote.build_for.is_empty() {
             return Ok(None);
         }
@@ -204,6 +192,26 @@ impl Machine {
                 Answer::Failed
             })
         })))
+    }
+}
+
+impl Machine {
+    /// Discards the cluster's results if one of these local executions contradicts them.
+    pub(super) fn check_cluster(&self, store: &Store, executed: &[ActionId]) -> Result<()> {
+        if executed.is_empty() {
+            return Ok(());
+        }
+        let Some(settings) = self.whole_config()?.1.executor else { return Ok(()) };
+        let results = cluster::Results::open(self.home(), &settings)?;
+        for action in executed {
+            if let Some(local) = store.realisation(action)?
+                && results.get(action).is_some_and(|it| it != local.outputs)
+            {
+                results.discard()?;
+                self.notify(Event::ClusterRefuted(&local.name));
+            }
+        }
+        Ok(())
     }
 }
 

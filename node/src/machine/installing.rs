@@ -17,7 +17,7 @@ use run::profile::{Installed, ProfileError, Programs, Selection, Switch};
 use store::Store;
 
 use super::{
-    AuthorLink, BuildOptions, Error, Event, Found, InstallError, Machine, Package, Project, Result,
+    AuthorLink, BuildOptions, Call, Error, Event, Found, InstallError, Package, Project, Result,
     is_release_file, long_builds, saved_bills, single_root,
 };
 
@@ -54,7 +54,7 @@ impl InstallPlan {
     /// Returns the commands for which the user would begin to accept the build of a single author.
     pub fn authors(&self) -> impl Iterator<Item = (&Name, &AuthorLink)> {
         let new = self.candidates.iter().filter(|(name, _)| !self.installed.contains_key(*name));
-        new.filter_map(|(name, it)| Some((name, it.trusting.as_ref()?.author.as_ref()?)))
+        new.filter_map(|(name, it)| Some((name, it.trusting.as_ref()?.request.author.as_ref()?)))
     }
 
     /// Returns each command with the permissions that the user has not granted to it yet.
@@ -84,7 +84,7 @@ struct Candidate {
     evaluation: Evaluation,
     release: Option<Found>,
     /// The machine that accepts the author's build, if the user has named an address.
-    trusting: Option<Machine>,
+    trusting: Option<Call>,
     /// The permissions that need no approval.
     implied: Vec<Permission>,
 }
@@ -92,13 +92,14 @@ struct Candidate {
 /// Packages, keyed by command name.
 type Candidates = BTreeMap<Name, Candidate>;
 
-impl Machine {
+impl Call {
     pub fn plan_install(&self, request: &InstallRequest) -> Result<InstallPlan> {
-        let installed = self.profile()?.programs()?;
+        let installed = self.machine.profile()?.programs()?;
         let mut candidates = Candidates::new();
         for attribute in &request.attributes {
             let candidate = self.requested_candidate(request, attribute)?;
-            let name = request.command_name(&candidate, &installed, self.group()?.is_some())?;
+            let name =
+                request.command_name(&candidate, &installed, self.machine.group()?.is_some())?;
             candidate.add_to(&mut candidates, name.clone())?;
             if let Some(other) =
                 find_command(name.as_str()).filter(|_| !installed.contains_key(&name))
@@ -114,12 +115,12 @@ impl Machine {
                     String::from_iter(about.take(DESCRIPTION_CHARS_MAX)),
                 );
                 // Nothing is hidden until the commands are on the PATH.
-                let bin = self.profile()?.bin();
+                let bin = self.machine.profile()?.bin();
                 match std::env::split_paths(&std::env::var_os("PATH").unwrap_or_default())
                     .any(|it| it == bin)
                 {
-                    true => self.frontend.warn(&text),
-                    false => self.frontend.note(&text),
+                    true => self.machine.frontend.warn(&text),
+                    false => self.machine.frontend.note(&text),
                 }
             }
         }
@@ -128,7 +129,7 @@ impl Machine {
 
     /// Plans the current versions of the named programs, or else of all.
     pub fn plan_upgrade(&self, names: &[Name]) -> Result<InstallPlan> {
-        let installed = self.profile()?.programs()?;
+        let installed = self.machine.profile()?.programs()?;
         let names =
             if names.is_empty() { installed.keys().cloned().collect() } else { names.to_vec() };
         let mut candidates = Candidates::new();
@@ -136,7 +137,7 @@ impl Machine {
             let old =
                 installed.get(&name).ok_or_else(|| ProfileError::NotInstalled(name.clone()))?;
             if super::outdated::is_from_release_file(old) {
-                self.notify(Event::NotUpgradable(&name));
+                self.machine.notify(Event::NotUpgradable(&name));
                 continue;
             }
             let candidate =
@@ -150,7 +151,7 @@ impl Machine {
         Ok(InstallPlan { installed, candidates })
     }
 
-    /// Adds all packages in an attribute to a plan for [`Machine::lend`].
+    /// Adds all packages in an attribute to a plan for [`Call::lend`].
     pub fn plan_lending(
         &self,
         plan: &mut InstallPlan,
@@ -205,17 +206,17 @@ impl Machine {
     pub fn install(&self, plan: InstallPlan, options: &BuildOptions) -> Result<Switch> {
         let seen = plan.installed.clone();
         let (_store, programs) = self.build_programs(plan, options)?;
-        let profile = self.profile()?;
+        let profile = self.machine.profile()?;
         let switch = profile.install(&seen, programs)?;
-        profile.remember_cache(self.cache().directory());
+        profile.remember_cache(self.machine.cache().directory());
         Ok(switch)
     }
 
-    /// Like [`Machine::install`], but returns a directory of commands that lasts while the file is
+    /// Like [`Call::install`], but returns a directory of commands that lasts while the file is
     /// open.
     pub fn lend(&self, plan: InstallPlan, options: &BuildOptions) -> Result<(PathBuf, File)> {
         let (_store, programs) = self.build_programs(plan, options)?;
-        Ok(self.profile()?.lend(programs)?)
+        Ok(self.machine.profile()?.lend(programs)?)
     }
 
     fn requested_candidate(&self, request: &InstallRequest, attribute: &str) -> Result<Candidate> {
@@ -249,11 +250,11 @@ impl Machine {
     fn candidate(&self, from: Selection) -> Result<Candidate> {
         if from.file.is_none() && Address::is_meant(&from.attribute) {
             let author: AuthorLink = from.attribute.parse()?;
-            let machine = self.trusting(&author)?;
+            let call = self.trusting(&author)?;
             let from = Selection { attribute: author.to_string(), ..from };
             let candidate =
-                machine.release_candidate(from, machine.find_release(&author.reference())?)?;
-            return Ok(Candidate { trusting: Some(machine), ..candidate });
+                call.release_candidate(from, call.find_release(&author.reference())?)?;
+            return Ok(Candidate { trusting: Some(call), ..candidate });
         }
         if let (None, Ok(reference)) = (&from.file, from.attribute.parse()) {
             return self.release_candidate(from, self.find_release(&reference)?);
@@ -275,8 +276,8 @@ impl Machine {
     fn implied(&self, root: &Root) -> Result<Vec<Permission>> {
         let mut settings =
             Vec::from_iter(root.access.iter().filter(|it| it.settings().is_some()).cloned());
-        if !settings.is_empty() && self.group()?.is_some() {
-            let project = Project::at(self.builtin.files.in_cache(self.cache())?);
+        if !settings.is_empty() && self.machine.group()?.is_some() {
+            let project = Project::at(self.machine.builtin.files.in_cache(self.machine.cache())?);
             let listed = self.evaluate(
                 &project,
                 Some(&format!("{}.access.config", root.attribute)),
@@ -314,7 +315,7 @@ impl Machine {
         };
         let Some(found) = &candidate.release else { return realise(building) };
         let judged = self.judge_release(found, store, &candidate.evaluation, None)?;
-        self.notify(Event::ReleaseJudged { label: &found.label(), judged: &judged });
+        self.machine.notify(Event::ReleaseJudged { label: &found.label(), judged: &judged });
         if judged.resolution.is_complete()
             && let Some(file) = found.file.as_ref().filter(|_| !building.no_substitute)
         {
@@ -340,8 +341,8 @@ impl Machine {
         InstallPlan { candidates, .. }: InstallPlan,
         options: &BuildOptions,
     ) -> Result<(Arc<Store>, Programs)> {
-        let limits = self.config()?.limits;
-        let store = self.store()?;
+        let limits = self.machine.config()?.limits;
+        let store = self.machine.store()?;
         let packages = candidates.values().map(|it| (it.directory.as_path(), &it.evaluation));
         let _node = long_builds::announce(self, &store, packages, options)?;
         let mut programs = Programs::new();
@@ -349,7 +350,7 @@ impl Machine {
             let Root { access, description, version, .. } = candidate.root().clone();
             let bill = saved_bills::of_package(&candidate.evaluation, candidate.release.as_ref());
             for gap in bill.contents().gaps {
-                self.frontend.warn(&format!("`{name}` may lack security fixes for {gap}"));
+                self.machine.frontend.warn(&format!("`{name}` may lack security fixes for {gap}"));
             }
             let package =
                 candidate.trusting.as_ref().unwrap_or(self).obtain(&candidate, &store, options)?;
@@ -369,7 +370,7 @@ impl Machine {
                 access,
                 memory: limits.memory,
             };
-            saved_bills::save(self, &program, &bill)?;
+            saved_bills::save(&self.machine, &program, &bill)?;
             programs.insert(name, program);
         }
         Ok((store, programs))
@@ -392,7 +393,9 @@ impl InstallRequest {
             || candidate.release.is_none()
                 && from.attribute.rsplit('.').next() == Some(name.as_str());
         let is_same_package = |old: &Installed| match &candidate.release {
-            _ if let Some(new) = candidate.trusting.as_ref().and_then(|it| it.author.as_ref()) => {
+            _ if let Some(new) =
+                candidate.trusting.as_ref().and_then(|it| it.request.author.as_ref()) =>
+            {
                 old.from
                     .attribute
                     .parse()

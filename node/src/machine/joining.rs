@@ -10,7 +10,7 @@ use trust::{
     policy::Policy,
 };
 
-use super::{Error, Machine, MemberError, Result, mirrors::advance, splits};
+use super::{Call, Error, MemberError, Result, mirrors::advance, splits};
 use crate::release;
 
 pub struct JoinPlan {
@@ -33,7 +33,7 @@ impl JoinPlan {
     }
 }
 
-impl Machine {
+impl Call {
     /// Downloads the version that a link pins.
     pub fn open_link(&self, link: Link) -> Result<Document> {
         let mirrors =
@@ -44,8 +44,8 @@ impl Machine {
     /// Finds the latest version that follows from `chosen`. `address` is that of the link.
     pub fn plan_join(&self, chosen: Document, address: Option<Address>) -> Result<JoinPlan> {
         let now = attest::now();
-        let before = self.group_file().read()?;
-        splits::check(self)?;
+        let before = self.machine.group_file().read()?;
+        splits::check(&self.machine)?;
         // A file stands for the link that `push` would print.
         let implied =
             before.as_ref().map_or(chosen.terms().mirrors.first(), |it| it.address.as_ref());
@@ -60,7 +60,7 @@ impl Machine {
             let (longer, split) =
                 self.block_on_thread(move || (advance(&mirrors, known), mirrors.split()))?;
             if let Some(both) = split.filter(|_| before.is_some()) {
-                splits::remember(self, both)?;
+                splits::remember(&self.machine, both)?;
             }
             let Some(longer) = longer? else { break };
             chain = longer;
@@ -76,8 +76,9 @@ impl Machine {
             );
         }
         current.check_expiry(now)?;
-        let roster = current.extend(&self.roster().read()?, &self.keys().attesters()?)?;
-        let own = self.config()?.policy;
+        let roster =
+            current.extend(&self.machine.roster().read()?, &self.machine.keys().attesters()?)?;
+        let own = self.machine.config()?.policy;
         let policy = Policy::compile(own.as_ref().unwrap_or(&terms.policy), &roster, now);
         Ok(JoinPlan {
             before,
@@ -93,8 +94,8 @@ impl Machine {
     /// Joins the group, and downloads the votes of its members.
     pub fn join(&self, JoinPlan { before, mut after, .. }: JoinPlan) -> Result<()> {
         after.forget_removed_address();
-        let store = self.store()?;
-        self.group_file().change(|stored| match stored {
+        let store = self.machine.store()?;
+        self.machine.group_file().change(|stored| match stored {
             Some(other) if Some(&other) != before.as_ref() && other.chain != after.chain => {
                 let terms = other.chain.current().terms();
                 Err(Error::from(MemberError::OtherGroup {
@@ -110,12 +111,12 @@ impl Machine {
 
     /// Leaves the group, even if its file is damaged. Installed programs and statements stay.
     pub fn leave(&self) -> Result<()> {
-        if let (Ok(config), Ok(roster)) = (self.config(), self.roster().read()) {
+        if let (Ok(config), Ok(roster)) = (self.machine.config(), self.machine.roster().read()) {
             self.keep_policy_valid(config.policy, &roster)?;
         }
         self.forget_mirrors();
-        local::cache::remove(&splits::proofs(self).0)?;
-        match std::fs::remove_file(self.group_file().path()) {
+        local::cache::remove(&splits::proofs(&self.machine).0)?;
+        match std::fs::remove_file(self.machine.group_file().path()) {
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => {
                 Err(MemberError::NoGroup.into())
             }
@@ -125,10 +126,10 @@ impl Machine {
 
     /// Like [`Machine::group`], but asks the mirrors first.
     pub fn latest_group(&self) -> Result<Option<Document>> {
-        if self.group()?.is_some() {
-            self.ask_mirrors(&self.store()?)?;
+        if self.machine.group()?.is_some() {
+            self.ask_mirrors(&self.machine.store()?)?;
         }
-        self.group()
+        self.machine.group()
     }
 
     /// Returns the project directory of a group's set.
@@ -140,9 +141,9 @@ impl Machine {
 
     /// Returns the source tree if `root` is the project of a group's set, which may be an earlier one.
     pub(super) fn group_tree<'r>(&self, root: &'r Path) -> Option<&'r Path> {
-        let is_cached = |tree: &&Path| tree.parent() == Some(&self.cache().trees());
+        let is_cached = |tree: &&Path| tree.parent() == Some(&self.machine.cache().trees());
         root.parent()
             .filter(is_cached)
-            .filter(|it| self.publisher.is_none() && crate::sets::is_source_tree(it))
+            .filter(|it| self.request.publisher.is_none() && crate::sets::is_source_tree(it))
     }
 }

@@ -17,7 +17,7 @@ use trust::{
     roster::{Roster, SELF},
 };
 
-use super::{Error, Machine, PackageError, Project, Result, label, single_root};
+use super::{Call, Error, PackageError, Project, Result, label, single_root};
 use crate::provenance::{JudgedProvenance, ProvenanceJudge};
 
 /// The action that a command works on, with its display name.
@@ -47,7 +47,7 @@ pub struct ListedSource {
     pub attesters: BTreeSet<Name>,
 }
 
-impl Machine {
+impl Call {
     /// Returns the roster, the policy and the known statements. `policy` overrides the configured
     /// policy.
     pub fn judgement(
@@ -58,7 +58,7 @@ impl Machine {
         self.judgement_with(store, policy, &[])
     }
 
-    /// Like [`Machine::judgement`], but also considers the evidence in a release file.
+    /// Like [`Call::judgement`], but also considers the evidence in a release file.
     pub(super) fn judgement_with(
         &self,
         store: &Arc<Store>,
@@ -69,7 +69,7 @@ impl Machine {
             Some(policy) => Some(policy),
             None => self.chosen_policy()?,
         };
-        let own = self.keys().attester()?;
+        let own = self.machine.keys().attester()?;
         let roster = self.attesters()?;
         let light = self.light_feeds(store)?.map(|it| it as _);
         let trust = TrustState::with_excerpts(
@@ -80,17 +80,17 @@ impl Machine {
             evidence,
             light,
         )?;
-        Ok(match self.group_file().read()? {
-            Some(group) => trust.in_group(&group.chain, self.cache())?,
+        Ok(match self.machine.group_file().read()? {
+            Some(group) => trust.in_group(&group.chain, self.machine.cache())?,
             None => trust,
         })
     }
 
     /// Returns the user's roster with the members of the group.
     pub fn attesters(&self) -> Result<Roster> {
-        let mut roster = attest::group::roster(self.home())?;
-        if let Some(author) = &self.author
-            && self.keys().attester()? != Some(author.key)
+        let mut roster = attest::group::roster(self.machine.home())?;
+        if let Some(author) = &self.request.author
+            && self.machine.keys().attester()? != Some(author.key)
         {
             author.add_to(&mut roster)?;
         }
@@ -99,8 +99,8 @@ impl Machine {
 
     /// Returns the user's policy, or else that of the group.
     pub fn chosen_policy(&self) -> Result<Option<serde_json::Value>> {
-        let of_group = self.group()?.map(|it| it.terms().policy.clone());
-        Ok(self.policy.clone().or(self.config()?.policy).or(of_group))
+        let of_group = self.machine.group()?.map(|it| it.terms().policy.clone());
+        Ok(self.request.policy.clone().or(self.machine.config()?.policy).or(of_group))
     }
 
     /// Returns the policy that applies, without opening the store.
@@ -122,7 +122,7 @@ impl Machine {
     }
 
     pub fn unknown_watched(&self) -> Result<Vec<Name>> {
-        self.unknown_names(self.config()?.watch.attesters)
+        self.unknown_names(self.machine.config()?.watch.attesters)
     }
 
     /// Returns the key of an attester. `text` is a key, `self`, or a name in the roster.
@@ -132,7 +132,7 @@ impl Machine {
             return Ok(key.parse()?);
         }
         if text == SELF {
-            return Ok(self.key()?.attester());
+            return Ok(self.machine.key()?.attester());
         }
         let roster = self.attesters()?;
         let named =
@@ -185,7 +185,7 @@ impl Machine {
         })
     }
 
-    /// Like [`Machine::find_target`], but fails if the action is not known yet.
+    /// Like [`Call::find_target`], but fails if the action is not known yet.
     pub fn find_action(
         &self,
         store: &Arc<Store>,

@@ -7,7 +7,8 @@ use store::Store;
 use trust::resolve::NodeState;
 
 use super::{
-    BuildOptions, Cost, Error, Event, LocalNode, Machine, Project, Reach, Result, further::Further,
+    BuildOptions, Call, CallRequest, Cost, Error, Event, LocalNode, Machine, Project, Reach,
+    Result, further::Further,
 };
 use crate::realise::{RealiseError, Realised};
 
@@ -17,29 +18,29 @@ const LONG_SECONDS: f64 = 120.0;
 /// Tells the cost of the packages that must be built, and asks once if that takes long. Returns the
 /// temporary node, which the builds use again.
 pub fn announce<'p>(
-    machine: &Machine,
+    call: &Call,
     store: &Arc<Store>,
     packages: impl IntoIterator<Item = (&'p Path, &'p Evaluation)>,
     options: &BuildOptions,
 ) -> Result<Option<LocalNode>> {
-    let is_alone = machine.attesters()?.is_empty();
+    let is_alone = call.attesters()?.is_empty();
     let mut node = None;
     let mut reasons = Vec::new();
     let mut seconds = 0.0;
-    for (root, evaluation) in packages.into_iter().filter(|it| machine.is_set(it.0)) {
-        if machine.known(store, evaluation)?.values().all(|it| it.1.is_some()) {
+    for (root, evaluation) in packages.into_iter().filter(|it| call.machine.is_set(it.0)) {
+        if call.known(store, evaluation)?.values().all(|it| it.1.is_some()) {
             continue;
         }
         if node.is_none() && !is_alone {
-            node = Some(machine.node(store, Reach::Peers)?.1);
+            node = Some(call.node(store, Reach::Peers)?.1);
         }
         if !options.no_substitute {
-            machine.check_supply(store, root, evaluation)?;
+            call.check_supply(store, root, evaluation)?;
         }
-        let Some(reason) = machine.lack_of_votes(store, evaluation) else { continue };
-        let Some(cost) = machine.cost(root, evaluation)? else { continue };
+        let Some(reason) = call.lack_of_votes(store, evaluation) else { continue };
+        let Some(cost) = call.cost(root, evaluation)? else { continue };
         let name = &evaluation.roots[0].name;
-        machine.notify(Event::WillBuild { name, cost: &cost });
+        call.machine.notify(Event::WillBuild { name, cost: &cost });
         reasons.push(if is_alone {
             "you have joined no group that could supply the result".into()
         } else {
@@ -49,22 +50,17 @@ pub fn announce<'p>(
     }
     reasons.dedup();
     if !options.no_substitute {
-        machine.ask_if_long(seconds, &reasons)?;
+        call.machine.ask_if_long(seconds, &reasons)?;
     }
     Ok(node.flatten())
 }
 
-impl Machine {
-    fn ask_if_long(&self, seconds: f64, reasons: &[String]) -> Result<()> {
-        match seconds < LONG_SECONDS || self.frontend.accepts_build(seconds, reasons) {
-            true => Ok(()),
-            false => Err(Further::Declined.into()),
-        }
-    }
-
+impl Call {
     /// Returns the measured cost of an evaluation's only package, if its set lists one.
     fn cost(&self, root: &Path, evaluation: &Evaluation) -> Result<Option<Cost>> {
-        let ([only], true) = (&evaluation.roots[..], self.is_set(root)) else { return Ok(None) };
+        let ([only], true) = (&evaluation.roots[..], self.machine.is_set(root)) else {
+            return Ok(None);
+        };
         Ok(self
             .indexed(&Project::at(root), only.attribute.trim_matches('"'))?
             .and_then(|it| it.cost))
@@ -72,7 +68,8 @@ impl Machine {
 
     /// Describes the first step that is not accepted. If the policy is invalid, the build says so.
     fn lack_of_votes(&self, store: &Arc<Store>, evaluation: &Evaluation) -> Option<String> {
-        let resolution = self.resolve(&self.judgement(store, None).ok()?, evaluation).ok()?;
+        let resolution =
+            self.machine.resolve(&self.judgement(store, None).ok()?, evaluation).ok()?;
         resolution.nodes.iter().find_map(|node| match &node.state {
             NodeState::Execute { verdict, .. } => Some(format!("`{}` is {verdict}", node.name)),
             NodeState::Accepted { .. } | NodeState::Blocked { .. } => None,
@@ -87,8 +84,8 @@ impl Machine {
         root: &Path,
         evaluation: &Evaluation,
     ) -> Result<()> {
-        let is_of_group = self.policy.is_none() && self.group_tree(root).is_some();
-        let Some(group) = self.group()?.filter(|_| is_of_group) else { return Ok(()) };
+        let is_of_group = self.request.policy.is_none() && self.group_tree(root).is_some();
+        let Some(group) = self.machine.group()?.filter(|_| is_of_group) else { return Ok(()) };
         let mut listed = group.terms().packages.iter().flat_map(|it| &it.attributes);
         let is_listed = listed.any(|name| evaluation.roots.iter().any(|it| it.attribute == *name));
         let obstacle = || {
@@ -109,7 +106,7 @@ impl Machine {
         }
     }
 
-    /// Like [`Machine::build`], but asks before a long build replaces an archive that nobody has.
+    /// Like [`Call::build`], but asks before a long build replaces an archive that nobody has.
     pub(super) fn download_or_build(
         &self,
         store: &Arc<Store>,
@@ -117,17 +114,29 @@ impl Machine {
         evaluation: &Evaluation,
         options: &BuildOptions,
     ) -> Result<Realised> {
-        let careful = Self { keeps_to_downloads: self.is_set(root), ..self.clone() };
+        let careful = self.machine.call(CallRequest {
+            keeps_to_downloads: self.machine.is_set(root),
+            ..self.request.clone()
+        });
         match careful.build(store, root, evaluation, options) {
             Err(Error::Failed(failed))
                 if matches!(failed.error, RealiseError::Substitute(_))
                     && self.mirrors().is_none_or(|it| it.unreached().is_none()) =>
             {
                 let seconds = self.cost(root, evaluation)?.map_or(0.0, |it| it.cpu_seconds);
-                self.ask_if_long(seconds, &[failed.error.to_string()])?;
+                self.machine.ask_if_long(seconds, &[failed.error.to_string()])?;
                 self.build(store, root, evaluation, options)
             }
             result => result,
+        }
+    }
+}
+
+impl Machine {
+    fn ask_if_long(&self, seconds: f64, reasons: &[String]) -> Result<()> {
+        match seconds < LONG_SECONDS || self.frontend.accepts_build(seconds, reasons) {
+            true => Ok(()),
+            false => Err(Further::Declined.into()),
         }
     }
 }

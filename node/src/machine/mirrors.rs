@@ -11,7 +11,9 @@ use net::control::NodeClient;
 use store::Store;
 use trust::group::{Chain, Document};
 
-use super::{Error, Event, Machine, MemberError, Result, Standing, logins, splits};
+use super::{
+    Call, CallRequest, Error, Event, Machine, MemberError, Result, Standing, logins, splits,
+};
 use crate::supplier::{Mirrored, Supplier as _, Suppliers, on_thread};
 
 /// Minimum interval between two rounds of requests for news.
@@ -35,17 +37,12 @@ fn lock<T>(value: &Mutex<T>) -> MutexGuard<'_, T> {
     value.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-impl Machine {
-    /// Returns the last known version of the group that the store has joined.
-    pub fn group(&self) -> Result<Option<Document>> {
-        Ok(self.group_file().read()?.map(|it| it.chain.current().clone()))
-    }
-
+impl Call {
     /// Returns the state of the group, without using the network.
     pub fn standing(&self, store: &Arc<Store>) -> Result<Option<Standing>> {
-        let Some(document) = self.group()? else { return Ok(None) };
+        let Some(document) = self.machine.group()? else { return Ok(None) };
         let trust = self.judgement(store, Some(document.terms().policy.clone()))?;
-        let contact = lock(&self.contact).clone().filter(|it| it.mirrors.is_some());
+        let contact = lock(&self.request.contact).clone().filter(|it| it.mirrors.is_some());
         Ok(Some(Standing { document, trust, faults: contact.map(|it| lock(&it.faults).clone()) }))
     }
 
@@ -70,7 +67,8 @@ impl Machine {
 
     /// Gets the news from all mirrors, unless this machine has just done so.
     pub fn ask_mirrors(&self, store: &Arc<Store>) -> Result<()> {
-        if lock(&self.contact).as_ref().is_some_and(|it| it.at.elapsed() < CONTACT_INTERVAL) {
+        if lock(&self.request.contact).as_ref().is_some_and(|it| it.at.elapsed() < CONTACT_INTERVAL)
+        {
             return Ok(());
         }
         self.get_news(store, false)
@@ -78,25 +76,25 @@ impl Machine {
 
     /// Returns the mirrors of the last round of requests.
     pub(super) fn mirrors(&self) -> Option<Arc<Mirrors>> {
-        lock(&self.contact).as_ref()?.mirrors.clone()
+        lock(&self.request.contact).as_ref()?.mirrors.clone()
     }
 
     /// Asks again with the patience of a fetch, if a mirror's fault may have passed. Returns `true`
     /// if it has asked. Only an operation that lacks votes waits so long.
     pub(super) fn insist(&self, store: &Arc<Store>) -> Result<bool> {
-        let has_insisted = lock(&self.contact).as_ref().is_some_and(|it| it.is_patient);
+        let has_insisted = lock(&self.request.contact).as_ref().is_some_and(|it| it.is_patient);
         let Some(mirror) = self.mirrors().and_then(|it| it.unreached()).filter(|_| !has_insisted)
         else {
             return Ok(false);
         };
-        self.frontend.note(&format!("waiting for the mirror {mirror}"));
+        self.machine.frontend.note(&format!("waiting for the mirror {mirror}"));
         self.get_news(store, true).map(|()| true)
     }
 
     fn get_news(&self, store: &Arc<Store>, is_patient: bool) -> Result<()> {
         let contact = loop {
-            let group = self.group_file().read()?;
-            let typed = match (&self.author, &group) {
+            let group = self.machine.group_file().read()?;
+            let typed = match (&self.request.author, &group) {
                 (Some(author), _) => Some(author.address.clone()),
                 (None, Some(group)) => group.address.as_ref().and_then(|it| it.parse().ok()),
                 (None, None) => return Ok(()),
@@ -104,29 +102,33 @@ impl Machine {
             let chain = group.map(|it| it.chain);
             let contact = self.contact(typed, chain.as_ref(), is_patient)?;
             let Some(mirrors) = contact.mirrors.clone() else { break contact };
-            splits::check(self)?;
+            splits::check(&self.machine)?;
             let supplier = self.mirrored(store, mirrors.clone())?;
             let versions = on_thread(move || chain.map_or(Ok(None), |it| advance(&mirrors, it)));
             let (versions, votes) =
                 self.block_on(futures::future::join(versions, supplier.statements()))?;
             if let Some(both) = supplier.mirrors.split() {
-                splits::remember(self, both)?;
+                splits::remember(&self.machine, both)?;
             }
             votes?;
             // A new version may have other members and mirrors.
             let Some(chain) = versions? else { break contact };
-            self.adopt(&chain)?;
+            self.machine.adopt(&chain)?;
         };
         let light = Some(self.load_light_feeds(store, contact.mirrors.clone())?);
-        *lock(&self.contact) = Some(Contact { at: Instant::now(), light, ..contact });
-        self.standing(store)?.inspect(|it| self.notify(Event::Standing(it)));
+        *lock(&self.request.contact) = Some(Contact { at: Instant::now(), light, ..contact });
+        self.standing(store)?.inspect(|it| self.machine.notify(Event::Standing(it)));
         Ok(())
     }
 
-    /// Returns a clone that downloads even long feeds completely, to audit or to relay them.
+    /// Returns a call that downloads even long feeds completely, to audit or to relay them.
     #[must_use]
     pub fn with_whole_feeds(&self) -> Self {
-        Self { needs_whole_feeds: true, contact: Arc::default(), ..self.clone() }
+        self.machine.call(CallRequest {
+            needs_whole_feeds: true,
+            contact: Arc::default(),
+            ..self.request.clone()
+        })
     }
 
     /// Replaces all excerpts with whole feeds, for an operation that searches the store's statements.
@@ -139,15 +141,15 @@ impl Machine {
         }
         let whole = self.with_whole_feeds();
         whole.ask_mirrors(store)?;
-        lock(&self.contact).clone_from(&lock(&whole.contact));
+        lock(&self.request.contact).clone_from(&lock(&whole.request.contact));
         partial()?.map_or(Ok(()), |key| Err(MemberError::PartialFeed(key).into()))
     }
 
     /// Returns the excerpts that go beyond the feeds in the store.
     pub(super) fn light_feeds(&self, store: &Store) -> Result<Option<Arc<LightFeeds>>> {
-        match lock(&self.contact).clone() {
+        match lock(&self.request.contact).clone() {
             Some(contact) => Ok(contact.light),
-            None => self.group()?.map(|_| self.load_light_feeds(store, None)).transpose(),
+            None => self.machine.group()?.map(|_| self.load_light_feeds(store, None)).transpose(),
         }
     }
 
@@ -158,12 +160,13 @@ impl Machine {
     ) -> Result<Arc<LightFeeds>> {
         let roster = self.attesters()?;
         let voters = roster.iter().map(|(_, it)| it.key).collect();
-        let teller = (self.frontend.clone(), roster);
+        let teller = (self.machine.frontend.clone(), roster);
         let (frontend, roster) = teller.clone();
         let report = move |key: &_| {
             frontend.notify(Event::VotesUnavailable { key, name: roster.name_of(key) })
         };
-        let mut feeds = LightFeeds::load(store, self.cache(), voters, mirrors, Box::new(report))?;
+        let mut feeds =
+            LightFeeds::load(store, self.machine.cache(), voters, mirrors, Box::new(report))?;
         let (frontend, roster) = teller;
         feeds.on_false_index = Box::new(move |key| {
             let name = roster.name_of(key).map_or(key.to_string(), ToString::to_string);
@@ -174,7 +177,7 @@ impl Machine {
 
     /// Makes the next operation ask the mirrors again.
     pub(super) fn forget_mirrors(&self) {
-        *lock(&self.contact) = None;
+        *lock(&self.request.contact) = None;
     }
 
     /// Returns the mirrors of a group that the store need not have joined.
@@ -192,10 +195,10 @@ impl Machine {
         chain: Option<&Chain>,
         is_patient: bool,
     ) -> Result<Contact> {
-        let config = self.config()?.fetch;
+        let config = self.machine.config()?.fetch;
         let faults = Faults::default();
         let seen = faults.clone();
-        let frontend = self.frontend.clone();
+        let frontend = self.machine.frontend.clone();
         let report = Arc::new(move |fault: Fault| {
             let mut seen = lock(&seen);
             if seen.iter().all(|it| it.mirror != fault.mirror) {
@@ -204,28 +207,37 @@ impl Machine {
             }
         });
         let listed = chain.map_or(&[][..], |it| &it.current().terms().mirrors);
-        let is_online = !self.offline && !config.offline;
-        let logins = is_online.then(|| logins::read(self)).transpose()?;
+        let is_online = !self.request.offline && !config.offline;
+        let logins = is_online.then(|| logins::read(&self.machine)).transpose()?;
         let mirrors = logins.map(|it| {
             Mirrors::new(&config, typed, listed, report)
-                .with(&it, self.mirror_copy.as_deref(), is_patient)
+                .with(&it, self.request.mirror_copy.as_deref(), is_patient)
                 .into()
         });
         Ok(Contact { at: Instant::now(), mirrors, is_patient, faults, light: None })
     }
 
     fn mirrored(&self, store: &Arc<Store>, mirrors: Arc<Mirrors>) -> Result<Mirrored> {
-        let group = self.group()?.map(Arc::new);
+        let group = self.machine.group()?.map(Arc::new);
         let members = group.iter().flat_map(|it| it.members().iter()).map(|(_, it)| it.key);
-        let keys = self.author.as_ref().map_or_else(|| members.collect(), |it| vec![it.key]);
-        let own = self.keys().attesters()?;
-        let is_light = !self.needs_whole_feeds && group.iter().all(|it| it.member(&own).is_none());
+        let keys =
+            self.request.author.as_ref().map_or_else(|| members.collect(), |it| vec![it.key]);
+        let own = self.machine.keys().attesters()?;
+        let is_light =
+            !self.request.needs_whole_feeds && group.iter().all(|it| it.member(&own).is_none());
         Ok(Mirrored {
             mirrors,
             store: store.clone(),
-            cache: self.cache().clone(),
+            cache: self.machine.cache().clone(),
             wanted: Wanted { keys, group, is_light },
         })
+    }
+}
+
+impl Machine {
+    /// Returns the last known version of the group that the store has joined.
+    pub fn group(&self) -> Result<Option<Document>> {
+        Ok(self.group_file().read()?.map(|it| it.chain.current().clone()))
     }
 
     /// Stores new versions. Another command may have been faster, or have left the group.

@@ -13,7 +13,7 @@ use net::{
 use store::Store;
 use tokio::{runtime::Runtime, sync::mpsc, task::JoinHandle};
 
-use super::{Event, Machine, Result};
+use super::{Call, Event, Machine, Result};
 use crate::supplier::Supplier as _;
 
 /// Capacity of a node's command channel.
@@ -56,6 +56,91 @@ impl Drop for LocalNode {
     }
 }
 
+impl Call {
+    /// Returns a client for the running node, or starts a temporary node if `reach` allows it. A
+    /// temporary node runs until it is dropped. Waits some seconds for statements from
+    /// mirrors and peers.
+    pub fn node(
+        &self,
+        store: &Arc<Store>,
+        reach: Reach,
+    ) -> Result<(Option<NodeClient>, Option<LocalNode>)> {
+        let (node, local) = self.connect(store, reach)?;
+        if reach != Reach::Offline {
+            self.ask_mirrors(store)?;
+        }
+        if let Some(node) = &node
+            && !self.block_on(node.statements())??
+        {
+            self.machine.notify(Event::NotSynced);
+        }
+        node.iter().try_for_each(|it| self.report_absent(it))?;
+        Ok((node, local))
+    }
+
+    /// Reports the peers that a node is not connected to. Their votes may be missing.
+    pub fn report_absent(&self, node: &NodeClient) -> Result<()> {
+        let absent = self.absent(node)?;
+        if !absent.is_empty() {
+            self.machine.notify(Event::PeersDown(&absent));
+        }
+        Ok(())
+    }
+
+    /// Returns the names of those peers.
+    pub fn absent(&self, node: &NodeClient) -> Result<Vec<String>> {
+        let absent = self.block_on(node.status())?.map(|it| it.absent).unwrap_or_default();
+        if absent.is_empty() {
+            return Ok(Vec::new());
+        }
+        let owners = PeersFile::new(self.machine.home()).read()?.owners;
+        let roster = self.attesters()?;
+        let name = |id: &String| {
+            let owner = roster.iter().find(|(_, it)| owners.get(id) == Some(&it.key.to_string()));
+            owner.map_or_else(|| id.clone(), |(name, _)| format!("{name} ({id})"))
+        };
+        Ok(absent.iter().map(name).collect())
+    }
+
+    /// Like [`Call::node`], but does not wait.
+    pub fn connect(
+        &self,
+        store: &Arc<Store>,
+        reach: Reach,
+    ) -> Result<(Option<NodeClient>, Option<LocalNode>)> {
+        let reach = match reach {
+            _ if self.request.offline => Reach::Offline,
+            // The mirrors make a search unnecessary.
+            Reach::LocalNetwork
+                if self.machine.group()?.is_some_and(|it| it.terms().peers.is_empty()) =>
+            {
+                Reach::Peers
+            }
+            reach => reach,
+        };
+        Ok(
+            match (
+                reach,
+                self.machine
+                    .local_client()
+                    .or_else(|| NodeClient::connect(self.machine.home()).ok()),
+            ) {
+                (Reach::Offline, _) => (None, None),
+                (_, Some(node)) => (Some(node), None),
+                (Reach::Peers, None)
+                    if PeersFile::new(self.machine.home()).read()?.peers.is_empty() =>
+                {
+                    (None, None)
+                }
+                (Reach::Peers | Reach::LocalNetwork, None) => {
+                    let local = self.machine.start_node(store)?;
+                    (Some(NodeClient::InProcess(local.commands.clone())), Some(local))
+                }
+            },
+        )
+    }
+}
+
 impl Machine {
     /// Starts a node that accepts no incoming connections.
     fn start_node(&self, store: &Arc<Store>) -> Result<LocalNode> {
@@ -81,77 +166,5 @@ impl Machine {
         let commands =
             self.local_node.lock().unwrap_or_else(PoisonError::into_inner).as_ref()?.upgrade()?;
         (!commands.is_closed()).then_some(NodeClient::InProcess(commands))
-    }
-
-    /// Returns a client for the running node, or starts a temporary node if `reach` allows it. A
-    /// temporary node runs until it is dropped. Waits some seconds for statements from
-    /// mirrors and peers.
-    pub fn node(
-        &self,
-        store: &Arc<Store>,
-        reach: Reach,
-    ) -> Result<(Option<NodeClient>, Option<LocalNode>)> {
-        let (node, local) = self.connect(store, reach)?;
-        if reach != Reach::Offline {
-            self.ask_mirrors(store)?;
-        }
-        if let Some(node) = &node
-            && !self.block_on(node.statements())??
-        {
-            self.notify(Event::NotSynced);
-        }
-        node.iter().try_for_each(|it| self.report_absent(it))?;
-        Ok((node, local))
-    }
-
-    /// Reports the peers that a node is not connected to. Their votes may be missing.
-    pub fn report_absent(&self, node: &NodeClient) -> Result<()> {
-        let absent = self.absent(node)?;
-        if !absent.is_empty() {
-            self.notify(Event::PeersDown(&absent));
-        }
-        Ok(())
-    }
-
-    /// Returns the names of those peers.
-    pub fn absent(&self, node: &NodeClient) -> Result<Vec<String>> {
-        let absent = self.block_on(node.status())?.map(|it| it.absent).unwrap_or_default();
-        if absent.is_empty() {
-            return Ok(Vec::new());
-        }
-        let owners = PeersFile::new(self.home()).read()?.owners;
-        let roster = self.attesters()?;
-        let name = |id: &String| {
-            let owner = roster.iter().find(|(_, it)| owners.get(id) == Some(&it.key.to_string()));
-            owner.map_or_else(|| id.clone(), |(name, _)| format!("{name} ({id})"))
-        };
-        Ok(absent.iter().map(name).collect())
-    }
-
-    /// Like [`Machine::node`], but does not wait.
-    pub fn connect(
-        &self,
-        store: &Arc<Store>,
-        reach: Reach,
-    ) -> Result<(Option<NodeClient>, Option<LocalNode>)> {
-        let reach = match reach {
-            _ if self.offline => Reach::Offline,
-            // The mirrors make a search unnecessary.
-            Reach::LocalNetwork if self.group()?.is_some_and(|it| it.terms().peers.is_empty()) => {
-                Reach::Peers
-            }
-            reach => reach,
-        };
-        Ok(match (reach, self.local_client().or_else(|| NodeClient::connect(self.home()).ok())) {
-            (Reach::Offline, _) => (None, None),
-            (_, Some(node)) => (Some(node), None),
-            (Reach::Peers, None) if PeersFile::new(self.home()).read()?.peers.is_empty() => {
-                (None, None)
-            }
-            (Reach::Peers | Reach::LocalNetwork, None) => {
-                let local = self.start_node(store)?;
-                (Some(NodeClient::InProcess(local.commands.clone())), Some(local))
-            }
-        })
     }
 }

@@ -11,7 +11,7 @@ use protocol::{
 };
 use store::{Archive, Store};
 
-use super::{Machine, Result};
+use super::{Call, Result};
 
 pub enum Wanted<'w> {
     Output(NarHash),
@@ -36,9 +36,9 @@ pub(super) fn files(archive: &Archive) -> impl Iterator<Item = (String, &[u8])> 
 }
 
 /// Searches the builds of this machine and all known votes. Prefers an output that is accepted.
-pub fn find(machine: &Machine, store: &Arc<Store>, wanted: &Wanted<'_>) -> Result<Option<Origin>> {
-    machine.require_whole_feeds(store)?;
-    let trust = machine.judgement(store, None)?;
+pub fn find(call: &Call, store: &Arc<Store>, wanted: &Wanted<'_>) -> Result<Option<Origin>> {
+    call.require_whole_feeds(store)?;
+    let trust = call.judgement(store, None)?;
     let contains = |nar: &NarHash, file: &[u8]| {
         store.contains(nar) && store.open_nar(nar).is_ok_and(|it| files(&it).any(|it| it.1 == file))
     };

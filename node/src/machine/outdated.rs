@@ -5,7 +5,7 @@ use protocol::name::Name;
 use run::profile::{Installed, ProfileError};
 use serde::Serialize;
 
-use super::{AuthorLink, Error, Event, Machine, Result, Supply};
+use super::{AuthorLink, Call, Error, Event, Result, Supply};
 use crate::release::Reference;
 
 /// An installed program whose package has changed. The versions are equal if only its build has.
@@ -16,10 +16,10 @@ pub struct Outdated {
     pub current: Option<String>,
 }
 
-impl Machine {
+impl Call {
     /// Checks the named programs, or else all. Also returns `false` if any could not be checked.
     pub fn outdated(&self, names: &[Name]) -> Result<(Vec<Outdated>, bool)> {
-        let mut programs = self.profile()?.programs()?;
+        let mut programs = self.machine.profile()?.programs()?;
         if let Some(name) = names.iter().find(|it| !programs.contains_key(*it)) {
             return Err(ProfileError::NotInstalled(name.clone()).into());
         }
@@ -36,7 +36,7 @@ impl Machine {
                 }
                 Err(Error::Interrupted) => return Err(Error::Interrupted),
                 Err(cause) => {
-                    self.notify(Event::NotChecked { name: &name, cause: &cause });
+                    self.machine.notify(Event::NotChecked { name: &name, cause: &cause });
                     is_complete = false;
                 }
             }

@@ -10,7 +10,8 @@ use run::profile::{Installed, Programs};
 
 pub use super::finding::active;
 use super::{
-    BuildOptions, InstallPlan, Machine, Project, Result, building::roots, further::Further,
+    BuildOptions, Call, CallRequest, InstallPlan, Machine, Project, Result, building::roots,
+    further::Further,
 };
 use crate::{
     release::PROJECT,
@@ -49,7 +50,7 @@ pub fn find(changes: &Changes) -> io::Result<Option<Tools>> {
     Ok(Tools::find()?.filter(|it| checkout.is_none_or(|top| it.directory.starts_with(top))))
 }
 
-pub fn plan(machine: &Machine, old: Option<Tools>, changes: &Changes) -> Result<Plan> {
+pub fn plan(call: &Call, old: Option<Tools>, changes: &Changes) -> Result<Plan> {
     let mut wanted =
         BTreeSet::from_iter(old.iter().flat_map(|it| it.tools.keys()).chain(&changes.add));
     if let Some(name) = changes.remove.iter().find(|it| !wanted.remove(it)) {
@@ -57,21 +58,23 @@ pub fn plan(machine: &Machine, old: Option<Tools>, changes: &Changes) -> Result<
     }
     let mut tools = match &old {
         Some(old) if !changes.update => old.clone(),
-        old => newest(machine, old.as_ref())?,
+        old => newest(call, old.as_ref())?,
     };
     tools.tools.retain(|name, _| wanted.contains(name));
-    let tree = match machine.pinned_set(&set_name(), &tools.set) {
-        Err(_) if is_of_other_group(machine, &tools)? => return Err(Further::OtherGroup.into()),
+    let tree = match call.pinned_set(&set_name(), &tools.set) {
+        Err(_) if is_of_other_group(&call.machine, &tools)? => {
+            return Err(Further::OtherGroup.into());
+        }
         tree => tree?.path,
     };
     let set = if sets::is_source_tree(&tree) { tree.join(PROJECT) } else { tree };
-    let profile = machine.profile()?;
+    let profile = call.machine.profile()?;
     let mut kept = profile.earlier_programs(&tools.directory, &set)?;
     kept.retain(|_, it| {
         tools.tools.get(&it.from.attribute) == Some(&pin(it)) && wanted.remove(&it.from.attribute)
     });
-    let is_known = is_known(machine, &tools.set)?;
-    let install = machine.plan_tools(&set, wanted, is_known, &kept)?;
+    let is_known = is_known(&call.machine, &tools.set)?;
+    let install = call.plan_tools(&set, wanted, is_known, &kept)?;
 
     let mut requests = BTreeSet::new();
     let mut approved = BTreeSet::new();
@@ -88,9 +91,9 @@ pub fn plan(machine: &Machine, old: Option<Tools>, changes: &Changes) -> Result<
 }
 
 /// Gets the programs, grants the requests, and writes the pins if they have changed.
-pub fn apply(machine: &Machine, plan: Plan, options: &BuildOptions) -> Result<Tools> {
+pub fn apply(call: &Call, plan: Plan, options: &BuildOptions) -> Result<Tools> {
     let Plan { old, mut tools, kept, install, approved, .. } = plan;
-    let (_store, mut programs) = machine.build_programs(install, options)?;
+    let (_store, mut programs) = call.build_programs(install, options)?;
     for (name, program) in &programs {
         let found = pin(program);
         let pinned = tools.tools.entry(program.from.attribute.clone()).or_insert(found.clone());
@@ -102,12 +105,12 @@ pub fn apply(machine: &Machine, plan: Plan, options: &BuildOptions) -> Result<To
             return Err(Further::OtherTool { name: name.to_string(), pinned, found }.into());
         }
     }
-    check_dissent(machine, kept.values());
+    check_dissent(call, kept.values());
     programs.extend(kept);
-    let profile = machine.profile()?;
+    let profile = call.machine.profile()?;
     profile.approve(&tools.directory, approved)?;
     profile.keep(&tools.directory, &tools.generation(), programs)?;
-    profile.remember_cache(machine.cache().directory());
+    profile.remember_cache(call.machine.cache().directory());
     if old.as_ref() != Some(&tools) {
         tools.write(old.as_ref())?;
     }
@@ -137,32 +140,32 @@ pub fn pinned(machine: &Machine, project: &Project, name: &str) -> Result<Option
 }
 
 /// Reports the dissent that the store knows of. The programs work even if they cannot be evaluated.
-pub fn check_dissent<'p>(machine: &Machine, programs: impl IntoIterator<Item = &'p Installed>) {
-    if machine.attesters().is_ok_and(|it| it.is_empty()) {
+pub fn check_dissent<'p>(call: &Call, programs: impl IntoIterator<Item = &'p Installed>) {
+    if call.attesters().is_ok_and(|it| it.is_empty()) {
         return;
     }
-    let Ok(store) = machine.store() else { return };
-    let reader = Machine {
+    let Ok(store) = call.machine.store() else { return };
+    let reader = call.machine.unattended().call(CallRequest {
         offline: true,
         may_build: false,
         contact: Default::default(),
-        ..machine.unattended()
-    };
+        ..call.request.clone()
+    });
     for Installed { from, .. } in programs {
         if let Ok((_, evaluation)) =
             reader.evaluate(&from.into(), Some(&from.attribute), Mode::Build)
         {
-            machine.check_dissent(&store, &evaluation, &roots(&evaluation));
+            call.check_dissent(&store, &evaluation, &roots(&evaluation));
         }
     }
 }
 
 /// Returns `true` if the set may be downloaded and evaluated without a question.
-pub fn is_trusted(machine: &Machine, tools: &Tools) -> Result<bool> {
+pub fn is_trusted(call: &Call, tools: &Tools) -> Result<bool> {
     // A colleague may have pinned a set that this store has not heard of yet.
-    let _ = machine.latest_group();
-    Ok(is_known(machine, &tools.set)?
-        || machine.profile()?.approved(&tools.directory)?.contains(&unknown(&tools.set)))
+    let _ = call.latest_group();
+    Ok(is_known(&call.machine, &tools.set)?
+        || call.machine.profile()?.approved(&tools.directory)?.contains(&unknown(&tools.set)))
 }
 
 fn unknown(set: &Pin) -> String {
@@ -182,15 +185,17 @@ fn is_of_other_group(machine: &Machine, tools: &Tools) -> Result<bool> {
 }
 
 /// Returns a file without tools, for the set of the group or else for the built-in one.
-fn newest(machine: &Machine, old: Option<&Tools>) -> Result<Tools> {
+fn newest(call: &Call, old: Option<&Tools>) -> Result<Tools> {
     let directory = match old {
-        Some(old) if is_of_other_group(machine, old)? => return Err(Further::OtherGroup.into()),
+        Some(old) if is_of_other_group(&call.machine, old)? => {
+            return Err(Further::OtherGroup.into());
+        }
         Some(old) => old.directory.clone(),
         None => own_checkout().map_or_else(env::current_dir, Ok)?.real()?,
     };
-    let group = machine.latest_group()?;
-    let set = machine
-        .pin_newest(&set_name(), &group.as_ref().map_or(Origin::Builtin, Origin::of_group))?;
+    let group = call.latest_group()?;
+    let set =
+        call.pin_newest(&set_name(), &group.as_ref().map_or(Origin::Builtin, Origin::of_group))?;
     let link = group.map(|it| Link::new(&it, None)).transpose()?;
     Ok(Tools::new(directory, link.map(|it| it.to_string()), set))
 }

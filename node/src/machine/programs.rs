@@ -13,7 +13,7 @@ use store::Store;
 use trust::verdict::Outcome;
 
 use super::{
-    BuildOptions, Event, Machine, PackageError, Project, Reach, Result, choose_output, label,
+    BuildOptions, Call, Event, PackageError, Project, Reach, Result, choose_output, label,
     single_root,
 };
 
@@ -39,7 +39,7 @@ pub struct Compiled {
     pub module: blake3::Hash,
 }
 
-impl Machine {
+impl Call {
     /// Downloads or builds the only root of an evaluation.
     pub fn build_package(
         &self,
@@ -65,9 +65,9 @@ impl Machine {
         for (action, verdict) in
             judged.verdicts.iter().filter(|(_, verdict)| verdict.reasoning.alarm)
         {
-            self.notify(Event::Alarm { action, verdict });
+            self.machine.notify(Event::Alarm { action, verdict });
         }
-        self.report_provenance(store, &judged)?;
+        self.machine.report_provenance(store, &judged)?;
         let Some(outputs) = &judged.outputs else {
             let is_disputed =
                 judged.open_verdicts().values().any(|v| matches!(v.outcome, Outcome::Disputed));
@@ -111,9 +111,12 @@ impl Machine {
             }
             source => PackageError::Program { label: label.clone(), source },
         })?;
-        let compiling =
-            self.frontend.compiling(if path.is_empty() { label } else { &path }, wasm.len());
-        let builder = self.builder(store).with_baseline(self.config()?.uses_baseline());
+        let compiling = self
+            .machine
+            .frontend
+            .compiling(if path.is_empty() { label } else { &path }, wasm.len());
+        let builder =
+            self.machine.builder(store).with_baseline(self.machine.config()?.uses_baseline());
         let memory = limits.process_memory();
         let code = builder.modules().compiled(wasm, memory, limits.code(), compiling);
         let code = self

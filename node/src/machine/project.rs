@@ -7,7 +7,7 @@ use eval::{BUILD_FILE, Mode, Request};
 use platform::paths::Real as _;
 use run::profile::Selection;
 
-use super::{Error, Event, Machine, ProjectError, Result, further::Further};
+use super::{Call, Error, Event, Machine, ProjectError, Result, further::Further};
 use crate::{release, sets};
 
 /// The project to evaluate. The default is the current directory if it has a build file, and
@@ -43,12 +43,7 @@ impl From<&Selection> for Project {
     }
 }
 
-impl Machine {
-    /// Returns `true` for the root of a package set, whose files the user does not see.
-    pub(super) fn is_set(&self, root: &Path) -> bool {
-        self.cache().has_tree_with(root)
-    }
-
+impl Call {
     /// Returns the project in a directory above the current one, if it has this attribute.
     fn project_above(&self, attribute: &str) -> Result<Option<Project>> {
         let file = crate::tools::nearest(BUILD_FILE).map(|it| it.join(BUILD_FILE));
@@ -59,12 +54,12 @@ impl Machine {
         let file = file.display();
         match self.evaluate(&project, Some(attribute), Mode::List) {
             Ok(_) => {
-                self.frontend.note(&format!("using `{attribute}` from `{file}`"));
+                self.machine.frontend.note(&format!("using `{attribute}` from `{file}`"));
                 return Ok(Some(project));
             }
             Err(Error::Interrupted) => return Err(Error::Interrupted),
             Err(error) if error.is_missing() => {}
-            Err(error) => self.frontend.warn(&format!("ignoring `{file}`: {error}")),
+            Err(error) => self.machine.frontend.warn(&format!("ignoring `{file}`: {error}")),
         }
         Ok(None)
     }
@@ -78,11 +73,15 @@ impl Machine {
         if !project.builtin && (has_build_file()? || is_everything || project.root.is_some()) {
             return Ok(".".into());
         }
-        self.create_home()?;
+        self.machine.create_home()?;
         if let Some(group) = self.latest_group()? {
             return self.set_directory(group.packages(attest::now()));
         }
-        self.builtin.files.in_cache(self.cache()).map_err(|e| ProjectError::Builtin(e).into())
+        self.machine
+            .builtin
+            .files
+            .in_cache(self.machine.cache())
+            .map_err(|e| ProjectError::Builtin(e).into())
     }
 
     /// Returns the canonical root directory, and the file to evaluate relative to it.
@@ -142,7 +141,7 @@ impl Machine {
         let is_defined =
             !project.builtin && has_build_file().unwrap_or(false) && succeeded(list())?;
         if let Some(name) = attribute.filter(|_| is_defined) {
-            self.notify(Event::ShadowsRelease(name));
+            self.machine.notify(Event::ShadowsRelease(name));
         }
         Ok(is_defined)
     }
@@ -171,7 +170,7 @@ impl Machine {
         }
 
         match self.evaluate(project, Some(first), Mode::List) {
-            Ok(_) => self.notify(Event::ShadowsBuiltin(first)),
+            Ok(_) => self.machine.notify(Event::ShadowsBuiltin(first)),
             Err(error) if error.is_missing() => return Ok(Project::builtin()),
             Err(error) => {
                 return Err(
@@ -180,6 +179,13 @@ impl Machine {
             }
         }
         Ok(project.clone())
+    }
+}
+
+impl Machine {
+    /// Returns `true` for the root of a package set, whose files the user does not see.
+    pub(super) fn is_set(&self, root: &Path) -> bool {
+        self.cache().has_tree_with(root)
     }
 }
 

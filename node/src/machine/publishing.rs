@@ -20,7 +20,8 @@ use store::{LookupError, Store};
 use trust::roster::SELF;
 
 use super::{
-    Allowed, BuildOptions, Error, Machine, Project, PublishError, Reach, Result, single_root,
+    Allowed, BuildOptions, Call, CallRequest, Error, Project, PublishError, Reach, Result,
+    single_root,
 };
 use crate::{
     release,
@@ -41,7 +42,7 @@ enum Content {
     Package { original: Box<Evaluation>, copy: Box<Evaluation> },
 }
 
-/// The options of [`Machine::publish`]. The version and the description default to those of the
+/// The options of [`Call::publish`]. The version and the description default to those of the
 /// package.
 #[derive(Debug, Clone, Default)]
 pub struct PublishOptions {
@@ -61,11 +62,11 @@ impl Draft {
     }
 }
 
-impl Machine {
+impl Call {
     /// Drafts the whole project as a package set, except for names that begin with a dot.
     pub fn draft_set(&self, project: &Project, name: &Name, allowed: Allowed) -> Result<Draft> {
         let root = self.own_root(project)?;
-        let source = self.copy_project(&root, allowed)?;
+        let source = self.machine.copy_project(&root, allowed)?;
         Ok(Draft { name: name.clone(), source, content: Content::Set(root) })
     }
 
@@ -76,11 +77,11 @@ impl Machine {
             return Err(PublishError::NotBuildFile(request.file).into());
         }
         // A release rests on this machine's builds alone.
-        let mut local = self.clone();
-        local.reading.no_substitute = true;
+        let reading = BuildOptions { no_substitute: true, ..self.request.reading.clone() };
+        let local = self.machine.call(CallRequest { reading, ..self.request.clone() });
         let original = local.evaluate_with_commits(&mut request)?;
         let root = single_root(&original, attribute)?;
-        let source = release::collect(self.cache(), &request, &original.uses)?;
+        let source = release::collect(self.machine.cache(), &request, &original.uses)?;
         let copy =
             local.evaluate_request(&release::request(&source, &root.attribute, Mode::Build)?);
         match copy {
@@ -108,8 +109,8 @@ impl Machine {
         }
         let root = match &draft.content {
             Content::Package { original, copy } => {
-                self.add_sources(store, original)?;
-                self.check_sources(allowed, store, original)?;
+                self.machine.add_sources(store, original)?;
+                self.machine.check_sources(allowed, store, original)?;
                 copy.roots.first()
             }
             Content::Set(directory) => {
@@ -121,12 +122,15 @@ impl Machine {
         let version = version.ok_or_else(|| PublishError::NoVersion(draft.name.clone()))?;
         let mut description = description.or_else(|| root?.description.clone()).unwrap_or_default();
         description.truncate(description.floor_char_boundary(RELEASE_TEXT_BYTES_MAX));
-        let attester = self.attester(self.unlocked_key()?, Reach::Peers);
+        let attester = self.attester(self.machine.unlocked_key()?, Reach::Peers);
         attester.check(store)?;
         // Another command could otherwise take the version, or replace its pin.
         let _publishing = store.lock_publishing().map_err(LookupError::from)?;
         let own = Name::new(SELF).expect("the name is valid");
-        if self.releases(&self.judgement(store, None)?, &own, None)?.is_taken(&draft.name, &version)
+        if self
+            .machine
+            .releases(&self.judgement(store, None)?, &own, None)?
+            .is_taken(&draft.name, &version)
         {
             return Err(PublishError::Taken { name: draft.name, version }.into());
         }

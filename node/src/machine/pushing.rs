@@ -23,7 +23,7 @@ use protocol::{
 use store::Store;
 use trust::{group::Document, roster::SELF};
 
-use super::{Machine, MemberError, Reach, Result};
+use super::{Call, Machine, MemberError, Reach, Result};
 
 /// The directory in the store with an empty file for each archive that users need.
 const OFFERED: &str = "offered";
@@ -32,7 +32,7 @@ const OFFERED: &str = "offered";
 /// large file.
 const COPIED_BYTES_MAX: usize = 64 << 20;
 
-/// The archives that [`Machine::push`] writes. It never writes private ones.
+/// The archives that [`Call::push`] writes. It never writes private ones.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Archives {
     None,
@@ -53,46 +53,27 @@ pub struct Pushed {
     pub releases: Vec<(AttesterKey, Name)>,
 }
 
-/// Like [`Machine::push`]. With `splits`, a large archive becomes several files.
+/// Like [`Call::push`]. With `splits`, a large archive becomes several files.
 pub fn push(
-    machine: &Machine,
+    call: &Call,
     place: &Path,
     archives: Option<Archives>,
     builder: Option<KeyFile>,
     splits: bool,
 ) -> Result<Pushed> {
-    match machine.needs_whole_feeds {
-        true => machine.write_mirror(place, archives, builder, splits),
-        false => machine.with_whole_feeds().write_mirror(place, archives, builder, splits),
+    match call.request.needs_whole_feeds {
+        true => call.write_mirror(place, archives, builder, splits),
+        false => call.with_whole_feeds().write_mirror(place, archives, builder, splits),
     }
 }
 
-pub fn write_page(machine: &Machine, place: &Path, page: String) -> Result<()> {
-    let store = machine.store()?;
-    let to = machine.destination(&store, place)?;
-    Ok(machine.block_on_thread(move || hosting::write_page(&to, &page))??)
+pub fn write_page(call: &Call, place: &Path, page: String) -> Result<()> {
+    let store = call.machine.store()?;
+    let to = call.machine.destination(&store, place)?;
+    Ok(call.block_on_thread(move || hosting::write_page(&to, &page))??)
 }
 
-impl Machine {
-    /// Creates the key of a builder without a disk, and makes `place` its home.
-    pub fn create_builder(&self, place: &Path, key_file: &Path) -> Result<AttesterKey> {
-        let store = self.store()?;
-        let to = self.destination(&store, place)?;
-        let failed = |error| MemberError::KeyFile(key_file.into(), error);
-        let directory =
-            std::path::absolute(key_file)?.with_file_name(".").real().map_err(failed)?;
-        if place.real().is_ok_and(|place| directory.starts_with(place)) {
-            return Err(MemberError::KeyInMirror(key_file.into()).into());
-        }
-        let key = KeyFile::generate()?;
-        let mut file = platform::files::temporary_in(&directory, platform::files::Readers::Owner)
-            .and_then(|it| Ok(it.persist_noclobber(key_file)?))
-            .map_err(failed)?;
-        file.write_all(key.to_text().as_bytes()).and_then(|()| file.sync_all()).map_err(failed)?;
-        diskless::create(&to, key.attester()).inspect_err(|_| _ = fs::remove_file(key_file))?;
-        Ok(key.attester())
-    }
-
+impl Call {
     /// Updates a mirror. `builder` is a key from [`Machine::create_builder`]. It signs the shared
     /// builds instead of this machine's key.
     pub fn push(
@@ -111,13 +92,13 @@ impl Machine {
         builder: Option<KeyFile>,
         splits: bool,
     ) -> Result<Pushed> {
-        let default = (!self.config()?.network.peers_only).then_some(Archives::Outputs);
+        let default = (!self.machine.config()?.network.peers_only).then_some(Archives::Outputs);
         let archives = archives.or(default).ok_or(MemberError::PeersOnly)?;
-        let store = self.store()?;
-        let to = self.destination(&store, place)?;
+        let store = self.machine.store()?;
+        let to = self.machine.destination(&store, place)?;
         let group = self.latest_group()?;
-        let own = self.keys().attesters()?;
-        let builder = builder.map(|key| self.unlock(key)).transpose()?;
+        let own = self.machine.keys().attesters()?;
+        let builder = builder.map(|key| self.machine.unlock(key)).transpose()?;
         let mut keys = BTreeSet::from_iter(
             group.iter().flat_map(|it| it.members().iter()).map(|(_, it)| it.key),
         );
@@ -139,14 +120,15 @@ impl Machine {
         keys.extend(
             trust.voters().keys().filter(|(_, name)| voters.contains(name)).map(|(key, _)| key),
         );
-        let releases = self.releases(&trust, &Name::new(SELF).expect("the name is valid"), None)?;
+        let releases =
+            self.machine.releases(&trust, &Name::new(SELF).expect("the name is valid"), None)?;
         let releases =
             releases.newest().filter(|it| builder.is_none() && it.release.package.is_some());
         let releases =
             releases.map(|it| (it.signed.statement().attester, it.release.name.clone())).collect();
         let nars = self.archives(&store, archives, group.as_ref())?;
         let bytes_max = if builder.is_some() { COPIED_BYTES_MAX } else { usize::MAX };
-        let membership = self.group_file().read()?;
+        let membership = self.machine.group_file().read()?;
         let write = move || -> Result<Pushed, PushError> {
             let archives = push::archives_or_parts(&to, &store, &Vec::from_iter(nars), splits)?;
             hosting::protect_from_git(&to)?;
@@ -161,6 +143,93 @@ impl Machine {
             })
         };
         Ok(self.block_on_thread(write)??)
+    }
+
+    /// Adds the feeds of all voters to the site in `directory`.
+    pub fn push_feeds(&self, store: &Arc<Store>, directory: &Path) -> Result<()> {
+        let to = self.machine.destination(store, directory)?;
+        self.with_whole_feeds().ask_mirrors(store)?;
+        let trust = self.judgement(store, None)?;
+        Ok(push::feeds(
+            &to,
+            store,
+            trust.voters().keys().map(|(key, _)| *key),
+            Vec::new(),
+            usize::MAX,
+        )?)
+    }
+
+    fn archives(
+        &self,
+        store: &Arc<Store>,
+        kind: Archives,
+        group: Option<&Document>,
+    ) -> Result<BTreeSet<NarHash>> {
+        let mut nars = BTreeSet::new();
+        if kind == Archives::None {
+            return Ok(nars);
+        }
+        for set in group.iter().flat_map(|it| &it.terms().packages) {
+            self.published_archive(store, set.archive())
+                .map_err(|it| MemberError::Set(it.into()))?;
+            nars.insert(set.nar);
+        }
+        nars.extend(self.machine.offered());
+        let releases = store.pins()?.into_iter().filter(|(name, _)| name.starts_with("release/"));
+        nars.extend(releases.flat_map(|(_, nars)| nars));
+        if kind == Archives::All {
+            for built in store.realisations()? {
+                nars.extend(built?.outputs.values().map(|it| it.nar));
+            }
+        }
+        Ok(nars)
+    }
+
+    /// Completes this machine's feed with a new head. Returns its keys that have a feed.
+    fn sign_own(&self, store: &Arc<Store>, to: &Destination) -> Result<Vec<AttesterKey>> {
+        let own = self.machine.keys().attesters()?;
+        let Some(key) = self.machine.keys().attester()? else { return Ok(own) };
+        let is_member = self.machine.group()?.is_some_and(|it| it.member(&own).is_some());
+        if !is_member && own.len() == 1 && store.head(&key)?.is_empty() {
+            return Ok(Vec::new());
+        }
+        // The owner of a void key must still be able to publish its revocation.
+        if attest::invalidation_of_next(store, &key)?.is_none() {
+            push::check_own(to, store, key)?;
+            let attester = self.attester(self.machine.unlocked_key()?, Reach::Peers);
+            if let Some(group) = self.machine.unacknowledged(store)? {
+                attester.append(store, group.acknowledge())?;
+            }
+            let signing = store.lock_signing().map_err(store::LookupError::from)?;
+            let feed = store.statements(&key, 0).collect::<Result<Vec<_>, _>>()?;
+            if let Some(checkpoint) = mirror::index::checkpoint(&feed) {
+                attester.append(store, checkpoint)?;
+            }
+            drop(signing);
+            attester.sign_head(store)?;
+        }
+        Ok(own)
+    }
+}
+
+impl Machine {
+    /// Creates the key of a builder without a disk, and makes `place` its home.
+    pub fn create_builder(&self, place: &Path, key_file: &Path) -> Result<AttesterKey> {
+        let store = self.store()?;
+        let to = self.destination(&store, place)?;
+        let failed = |error| MemberError::KeyFile(key_file.into(), error);
+        let directory =
+            std::path::absolute(key_file)?.with_file_name(".").real().map_err(failed)?;
+        if place.real().is_ok_and(|place| directory.starts_with(place)) {
+            return Err(MemberError::KeyInMirror(key_file.into()).into());
+        }
+        let key = KeyFile::generate()?;
+        let mut file = platform::files::temporary_in(&directory, platform::files::Readers::Owner)
+            .and_then(|it| Ok(it.persist_noclobber(key_file)?))
+            .map_err(failed)?;
+        file.write_all(key.to_text().as_bytes()).and_then(|()| file.sync_all()).map_err(failed)?;
+        diskless::create(&to, key.attester()).inspect_err(|_| _ = fs::remove_file(key_file))?;
+        Ok(key.attester())
     }
 
     /// Returns the group's version if this machine is a member, and has not acknowledged it yet.
@@ -207,73 +276,7 @@ impl Machine {
         marks.flat_map(|it| format!("nar:{}", it.file_name().display()).parse())
     }
 
-    /// Adds the feeds of all voters to the site in `directory`.
-    pub fn push_feeds(&self, store: &Arc<Store>, directory: &Path) -> Result<()> {
-        let to = self.destination(store, directory)?;
-        self.with_whole_feeds().ask_mirrors(store)?;
-        let trust = self.judgement(store, None)?;
-        Ok(push::feeds(
-            &to,
-            store,
-            trust.voters().keys().map(|(key, _)| *key),
-            Vec::new(),
-            usize::MAX,
-        )?)
-    }
-
     fn destination(&self, store: &Store, place: &Path) -> Result<Destination> {
         Ok(Destination::open(place, store, &self.config()?.fetch)?)
-    }
-
-    /// Completes this machine's feed with a new head. Returns its keys that have a feed.
-    fn sign_own(&self, store: &Arc<Store>, to: &Destination) -> Result<Vec<AttesterKey>> {
-        let own = self.keys().attesters()?;
-        let Some(key) = self.keys().attester()? else { return Ok(own) };
-        let is_member = self.group()?.is_some_and(|it| it.member(&own).is_some());
-        if !is_member && own.len() == 1 && store.head(&key)?.is_empty() {
-            return Ok(Vec::new());
-        }
-        // The owner of a void key must still be able to publish its revocation.
-        if attest::invalidation_of_next(store, &key)?.is_none() {
-            push::check_own(to, store, key)?;
-            let attester = self.attester(self.unlocked_key()?, Reach::Peers);
-            if let Some(group) = self.unacknowledged(store)? {
-                attester.append(store, group.acknowledge())?;
-            }
-            let signing = store.lock_signing().map_err(store::LookupError::from)?;
-            let feed = store.statements(&key, 0).collect::<Result<Vec<_>, _>>()?;
-            if let Some(checkpoint) = mirror::index::checkpoint(&feed) {
-                attester.append(store, checkpoint)?;
-            }
-            drop(signing);
-            attester.sign_head(store)?;
-        }
-        Ok(own)
-    }
-
-    fn archives(
-        &self,
-        store: &Arc<Store>,
-        kind: Archives,
-        group: Option<&Document>,
-    ) -> Result<BTreeSet<NarHash>> {
-        let mut nars = BTreeSet::new();
-        if kind == Archives::None {
-            return Ok(nars);
-        }
-        for set in group.iter().flat_map(|it| &it.terms().packages) {
-            self.published_archive(store, set.archive())
-                .map_err(|it| MemberError::Set(it.into()))?;
-            nars.insert(set.nar);
-        }
-        nars.extend(self.offered());
-        let releases = store.pins()?.into_iter().filter(|(name, _)| name.starts_with("release/"));
-        nars.extend(releases.flat_map(|(_, nars)| nars));
-        if kind == Archives::All {
-            for built in store.realisations()? {
-                nars.extend(built?.outputs.values().map(|it| it.nar));
-            }
-        }
-        Ok(nars)
     }
 }

@@ -9,7 +9,7 @@ use eval::Evaluation;
 use protocol::id::NarHash;
 use store::Store;
 
-use super::{Machine, Result};
+use super::{Call, Machine, Result};
 use crate::{realise::Realised, schedule::peer_archive};
 
 /// The directory of each recipe, with its needs and its cost.
@@ -53,7 +53,7 @@ pub fn find(machine: &Machine, wanted: &str) -> Result<Option<Recipe>> {
     Ok(None)
 }
 
-impl Machine {
+impl Call {
     /// Offers to make a file that could not be fetched. Returns `true` if the store now has it.
     pub(super) fn offer_recipe(
         &self,
@@ -64,9 +64,9 @@ impl Machine {
         let failed =
             realised.failed.iter().filter_map(|it| evaluation.derivations.get(&it.derivation));
         let missing = failed.filter_map(peer_archive).find(|it| !store.contains(it));
-        let Some(nar) = missing.filter(|_| !self.offline) else { return Ok(false) };
-        if let Some(recipe) = find(self, &nar.to_string())? {
-            self.frontend.offer(&recipe);
+        let Some(nar) = missing.filter(|_| !self.request.offline) else { return Ok(false) };
+        if let Some(recipe) = find(&self.machine, &nar.to_string())? {
+            self.machine.frontend.offer(&recipe);
         }
         Ok(store.contains(&nar))
     }

@@ -2,9 +2,9 @@
 
 use trust::{policy::Policy, roster::Roster};
 
-use super::{Error, Machine, Result};
+use super::{Call, Error, Result};
 
-impl Machine {
+impl Call {
     /// Changes the roster, unless the result conflicts with the group or the policy.
     pub fn change_roster<T, E>(
         &self,
@@ -13,11 +13,11 @@ impl Machine {
     where
         E: From<Error> + From<attest::judgement::TrustStateError>,
     {
-        let group = self.group()?;
-        self.roster().change(|roster| {
+        let group = self.machine.group()?;
+        self.machine.roster().change(|roster| {
             let was_valid = self.attesters().is_ok();
             let result = change(roster)?;
-            let own = self.keys().attesters().map_err(Error::from)?;
+            let own = self.machine.keys().attesters().map_err(Error::from)?;
             match group.map_or_else(|| Ok(roster.clone()), |it| it.extend(roster, &own)) {
                 Ok(all) => self.keep_policy_valid(self.chosen_policy().ok().flatten(), &all)?,
                 Err(conflict) if was_valid => return Err(Error::from(conflict).into()),

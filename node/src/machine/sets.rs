@@ -6,7 +6,7 @@ use fetch::{FetchError, newest};
 use local::tree::{self, Tree};
 use protocol::{id::NarHash, location::Location, name::Name, output::Output};
 
-use super::{Error, Event, Machine, Result, SetError};
+use super::{Call, Error, Event, Machine, Result, SetError};
 use crate::{
     release::Reference,
     sets::{Origin, Pin, archive},
@@ -15,17 +15,20 @@ use crate::{
 /// The tool that unpacks archives, in the built-in packages.
 const UNPACK: &str = "stage0/seeds/unpack.wasm";
 
-impl Machine {
+impl Call {
     /// Returns the files of a pinned set. Downloads them unless they are in the cache.
     pub(super) fn pinned_set(&self, name: &Name, pin: &Pin) -> Result<Tree> {
-        if pin.origin == Origin::Builtin && Tree::find(self.cache(), &pin.nar).is_none() {
-            self.create_home()?;
-            match self.builtin.released.iter().find(|(nar, _)| *nar == pin.nar.to_string()) {
-                Some((_, archive)) => local::builtin::unpack_released(self.cache(), archive)?,
-                None => self.builtin_set()?,
+        if pin.origin == Origin::Builtin && Tree::find(self.machine.cache(), &pin.nar).is_none() {
+            self.machine.create_home()?;
+            match self.machine.builtin.released.iter().find(|(nar, _)| *nar == pin.nar.to_string())
+            {
+                Some((_, archive)) => {
+                    local::builtin::unpack_released(self.machine.cache(), archive)?
+                }
+                None => self.machine.builtin_set()?,
             };
         }
-        if let Some(tree) = Tree::find(self.cache(), &pin.nar) {
+        if let Some(tree) = Tree::find(self.machine.cache(), &pin.nar) {
             return Ok(tree);
         }
 
@@ -64,12 +67,17 @@ impl Machine {
         let (version, locations) = match origin.clone() {
             Origin::Builtin => {
                 let version = Some(env!("CARGO_PKG_VERSION").into());
-                return Ok(Pin::new(Origin::Builtin, version, vec![], &self.builtin_set()?));
+                return Ok(Pin::new(
+                    Origin::Builtin,
+                    version,
+                    vec![],
+                    &self.machine.builtin_set()?,
+                ));
             }
             Origin::Release(_)
                 if let Some(group) = self.latest_group()?.filter(|it| origin.is_of(it)) =>
             {
-                self.check_quorum(&self.store()?)?;
+                self.check_quorum(&self.machine.store()?)?;
                 let tree = self.tree_from_peers(group.packages(attest::now()).archive())?;
                 return Ok(Pin::new(origin.clone(), None, vec![], &tree));
             }
@@ -108,11 +116,6 @@ impl Machine {
         Ok(Pin::new(origin, Some(found.release().version.to_string()), vec![], &found.source))
     }
 
-    pub(super) fn builtin_set(&self) -> Result<Tree> {
-        self.create_home()?;
-        Ok(Tree::assemble(self.cache(), &self.builtin.files.assembly()?)?)
-    }
-
     /// Tries each location, because a server may answer a wrong address with a page to sign in. If none
     /// has the `pinned` files, other files are preferred to an error.
     fn download_set(
@@ -121,7 +124,7 @@ impl Machine {
         locations: &[String],
         pinned: Option<NarHash>,
     ) -> Result<Tree> {
-        self.notify(Event::DownloadingSet(name));
+        self.machine.notify(Event::DownloadingSet(name));
         let mut attempts = Vec::new();
         let mut closest = None;
         for location in locations {
@@ -143,7 +146,7 @@ impl Machine {
     }
 
     fn set_at(&self, name: &Name, location: &str, pinned: Option<NarHash>) -> Result<Tree> {
-        let builder = self.builder(&self.store()?);
+        let builder = self.machine.builder(&self.machine.store()?);
         let label = name.clone();
         let locations = vec![location.into()];
         let (file, _scratch) = self.fetching(move |config, scratch| {
@@ -152,12 +155,14 @@ impl Machine {
         let unpack = |packages: &Path, litter| {
             self.block_on(archive::unpack_with(&builder, &packages.join(UNPACK), &file, litter))
         };
-        let unpacked =
-            unpack(&self.builtin.files.in_cache(self.cache())?, &archive::FOLDER_SETTINGS[..])?;
+        let unpacked = unpack(
+            &self.machine.builtin.files.in_cache(self.machine.cache())?,
+            &archive::FOLDER_SETTINGS[..],
+        )?;
         if pinned.is_some() && pinned != unpacked.as_ref().ok().map(|(tree, _)| tree.archive.nar) {
             // The pin may be from a release that unpacked this archive differently.
-            for (_, packages) in self.builtin.released {
-                let packages = local::builtin::unpack_released(self.cache(), packages)?;
+            for (_, packages) in self.machine.builtin.released {
+                let packages = local::builtin::unpack_released(self.machine.cache(), packages)?;
                 if let Ok((tree, _)) = unpack(&packages.path, &[])?
                     && pinned == Some(tree.archive.nar)
                 {
@@ -167,7 +172,7 @@ impl Machine {
         }
         let (tree, notices) =
             unpacked.map_err(|source| SetError::Unpack { name: name.clone(), source })?;
-        notices.iter().for_each(|it| self.notify(Event::Unpacked(it)));
+        notices.iter().for_each(|it| self.machine.notify(Event::Unpacked(it)));
         Ok(tree)
     }
 
@@ -177,11 +182,18 @@ impl Machine {
         &self,
         work: impl FnOnce(&fetch::Config, &Path) -> Result<T, FetchError> + Send + 'static,
     ) -> Result<(T, tempfile::TempDir)> {
-        let mut config = self.config()?.fetch;
-        config.offline |= self.offline;
-        let scratch = tree::scratch(self.cache())?;
+        let mut config = self.machine.config()?.fetch;
+        config.offline |= self.request.offline;
+        let scratch = tree::scratch(self.machine.cache())?;
         let result =
             self.block_on_thread(move || work(&config, scratch.path()).map(|it| (it, scratch)))?;
         result.map_err(|error| Error::Fetch(error.into()))
+    }
+}
+
+impl Machine {
+    pub(super) fn builtin_set(&self) -> Result<Tree> {
+        self.create_home()?;
+        Ok(Tree::assemble(self.cache(), &self.builtin.files.assembly()?)?)
     }
 }

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use serde_json::{Value, json};
 use trust::policy::Preset;
 
-use super::{Error, Event, Machine, Result};
+use super::{Call, Error, Event, Machine, Result};
 use crate::config::{Config, ConfigError, Remote, Settings};
 
 /// The text before and after the policy in a configuration that `assize policy use` has written.
@@ -38,6 +38,16 @@ pub fn is_generated_config(path: &Path) -> bool {
     })
 }
 
+impl Call {
+    /// Returns the number of votes at which a rebuilder stops: the setting, or enough for the policy.
+    pub fn wanted_votes(&self) -> Result<usize> {
+        let votes = self.machine.config()?.watch.votes;
+        let is_set =
+            self.machine.settings()?.1.get("watch").is_some_and(|it| it.get("votes").is_some());
+        Ok(if is_set { votes } else { votes.max(self.compiled_policy()?.sufficient_votes()) })
+    }
+}
+
 impl Machine {
     /// Returns the path of the configuration file.
     pub fn config_file(&self) -> &Path {
@@ -63,13 +73,6 @@ impl Machine {
     pub(super) fn invalid_setting(&self, key: &str, why: impl std::fmt::Display) -> Error {
         self.settings()
             .map_or_else(|error| error, |(path, _)| failed(path, crate::config::invalid(key, why)))
-    }
-
-    /// Returns the number of votes at which a rebuilder stops: the setting, or enough for the policy.
-    pub fn wanted_votes(&self) -> Result<usize> {
-        let votes = self.config()?.watch.votes;
-        let is_set = self.settings()?.1.get("watch").is_some_and(|it| it.get("votes").is_some());
-        Ok(if is_set { votes } else { votes.max(self.compiled_policy()?.sufficient_votes()) })
     }
 
     /// Returns the settings, with the file that is to blame for invalid ones.

@@ -14,7 +14,7 @@ use protocol::{
 };
 use store::Store;
 
-use super::{Error, Event, Machine, Reach, Result};
+use super::{Call, Error, Event, Machine, Reach, Result};
 use crate::rebuild::Rebuilder;
 
 /// Maximum time to wait for peers before signing.
@@ -23,7 +23,7 @@ const SYNC_TIMEOUT: Duration = Duration::from_secs(35);
 /// Minimum interval between queries to peers.
 const SYNC_INTERVAL: Duration = Duration::from_secs(60);
 
-/// The result of [`Machine::sign_builds`].
+/// The result of [`Call::sign_builds`].
 #[derive(Debug, Default)]
 pub struct SignedBuilds {
     pub statements: Vec<Box<Signed>>,
@@ -31,6 +31,61 @@ pub struct SignedBuilds {
     pub contradictions: Vec<(ActionId, u64)>,
     /// The number of builds that stay unsigned because they are private.
     pub private: usize,
+}
+
+impl Call {
+    /// Signs the shared builds that have no statement yet, and then the head of the feed. `force`
+    /// declares that the store has everything that its key has signed. `retracted` includes results
+    /// that were retracted.
+    pub fn sign_builds(&self, force: bool, retracted: bool) -> Result<SignedBuilds> {
+        let reach = if force { Reach::Offline } else { Reach::Peers };
+        let key = self.attester(self.machine.unlocked_key()?, reach);
+        if force {
+            self.machine.keys().change_doubt(|_| None)?;
+        }
+        let store = self.machine.store()?;
+        self.ask_mirrors(&store)?;
+        key.check(&store)?;
+        let mut unsigned = attest::unsigned_builds(&store, &key.public())?;
+        // Sign the oldest build first.
+        unsigned.reverse();
+        let mut result = SignedBuilds::default();
+        let own_keys = attest::key_statuses(&store, self.machine.keys().attesters()?)?;
+        for built in unsigned {
+            if !retracted && attest::was_retracted(&store, &own_keys, &built)? {
+                self.machine.notify(Event::Retracted(&built.action));
+                continue;
+            }
+            match attest::attest(&store, &key, &built)? {
+                Attested::New(signed) => result.statements.push(signed),
+                Attested::Known => {}
+                Attested::Private => result.private += 1,
+                Attested::Contradicts { seq } => result.contradictions.push((built.action, seq)),
+            }
+        }
+        key.refresh_head(&store)?;
+        Ok(result)
+    }
+
+    /// Returns an attester that asks the nodes within `reach` for its feed before it signs.
+    pub fn attester(&self, key: KeyFile, reach: Reach) -> Attester {
+        let sync = AskPeers { call: self.clone(), reach, last: Mutex::default() };
+        Attester { key, sync: Some(Arc::new(sync)) }
+    }
+
+    /// Creates a rebuilder that signs with this machine's key. Fails if this system cannot confine
+    /// worker processes, because a rebuilder executes untrusted code.
+    pub fn rebuilder(
+        &self,
+        store: &Arc<Store>,
+        node: Option<NodeClient>,
+        limits: Limits,
+    ) -> Result<Rebuilder> {
+        self.machine.check_confined()?;
+        let reach = if node.is_some() { Reach::Peers } else { Reach::Offline };
+        let attester = self.attester(self.machine.unlocked_key()?, reach);
+        Ok(Rebuilder::new(self.machine.builder(store), node, attester, limits))
+    }
 }
 
 impl Machine {
@@ -42,12 +97,6 @@ impl Machine {
     /// Returns this machine's key, ready to sign.
     pub fn unlocked_key(&self) -> Result<KeyFile> {
         self.unlock(self.key()?)
-    }
-
-    /// Returns an attester that asks the nodes within `reach` for its feed before it signs.
-    pub fn attester(&self, key: KeyFile, reach: Reach) -> Attester {
-        let sync = AskPeers { machine: self.clone(), reach, last: Mutex::default() };
-        Attester { key, sync: Some(Arc::new(sync)) }
     }
 
     /// Decrypts a key, unless ssh-agent has it.
@@ -94,57 +143,10 @@ impl Machine {
             platform::confine::check().map_err(Error::Unconfined)
         }
     }
-
-    /// Creates a rebuilder that signs with this machine's key. Fails if this system cannot confine
-    /// worker processes, because a rebuilder executes untrusted code.
-    pub fn rebuilder(
-        &self,
-        store: &Arc<Store>,
-        node: Option<NodeClient>,
-        limits: Limits,
-    ) -> Result<Rebuilder> {
-        self.check_confined()?;
-        let reach = if node.is_some() { Reach::Peers } else { Reach::Offline };
-        let attester = self.attester(self.unlocked_key()?, reach);
-        Ok(Rebuilder::new(self.builder(store), node, attester, limits))
-    }
-
-    /// Signs the shared builds that have no statement yet, and then the head of the feed. `force`
-    /// declares that the store has everything that its key has signed. `retracted` includes results
-    /// that were retracted.
-    pub fn sign_builds(&self, force: bool, retracted: bool) -> Result<SignedBuilds> {
-        let reach = if force { Reach::Offline } else { Reach::Peers };
-        let key = self.attester(self.unlocked_key()?, reach);
-        if force {
-            self.keys().change_doubt(|_| None)?;
-        }
-        let store = self.store()?;
-        self.ask_mirrors(&store)?;
-        key.check(&store)?;
-        let mut unsigned = attest::unsigned_builds(&store, &key.public())?;
-        // Sign the oldest build first.
-        unsigned.reverse();
-        let mut result = SignedBuilds::default();
-        let own_keys = attest::key_statuses(&store, self.keys().attesters()?)?;
-        for built in unsigned {
-            if !retracted && attest::was_retracted(&store, &own_keys, &built)? {
-                self.notify(Event::Retracted(&built.action));
-                continue;
-            }
-            match attest::attest(&store, &key, &built)? {
-                Attested::New(signed) => result.statements.push(signed),
-                Attested::Known => {}
-                Attested::Private => result.private += 1,
-                Attested::Contradicts { seq } => result.contradictions.push((built.action, seq)),
-            }
-        }
-        key.refresh_head(&store)?;
-        Ok(result)
-    }
 }
 
 struct AskPeers {
-    machine: Machine,
+    call: Call,
     reach: Reach,
     /// The time and the result of the last attempt.
     last: Mutex<Option<(Instant, Result<(), String>)>>,
@@ -152,14 +154,14 @@ struct AskPeers {
 
 impl AskPeers {
     fn ask(&self, store: &Arc<Store>, own: &AttesterKey) -> Result<()> {
-        let (Some(node), _local) = self.machine.connect(store, self.reach)? else { return Ok(()) };
+        let (Some(node), _local) = self.call.connect(store, self.reach)? else { return Ok(()) };
         let synced = async {
             while node.status().await?.synced_key != Some(own.to_string()) {
                 tokio::time::sleep(Duration::from_millis(20)).await;
             }
             Ok(())
         };
-        // `Machine::block_on` cannot be used here: the front end would intercept Ctrl-C, and a node
+        // `Call::block_on` cannot be used here: the front end would intercept Ctrl-C, and a node
         // has its own handler for that signal.
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let result = runtime.block_on(async { tokio::time::timeout(SYNC_TIMEOUT, synced).await });

@@ -7,7 +7,7 @@ use fetch::newest;
 use protocol::{location::Location, name::Name, sri::Sri};
 use serde::Serialize;
 
-use super::{Event, Machine, Project, Result, SetError};
+use super::{Call, Event, Project, Result, SetError};
 use crate::sets::{
     self, Origin, Pin, Pins,
     fetches::{self, OwnFetch},
@@ -46,7 +46,7 @@ impl Change {
     }
 }
 
-impl Machine {
+impl Call {
     /// Pins the newest version of a set in the project's lock file.
     pub fn add_set(&self, project: &Project, name: &Name, origin: &Origin) -> Result<Change> {
         let root = self.own_root(project)?;
@@ -70,7 +70,7 @@ impl Machine {
         for (name, old) in pins.iter().filter(|(name, _)| selects(names, name.as_str())) {
             let new = self.pin_newest(name, &old.origin)?;
             if new.is_older_than(old) {
-                self.notify(Event::KeptNewerSet { name, origin: &old.origin });
+                self.machine.notify(Event::KeptNewerSet { name, origin: &old.origin });
             } else if new.nar != old.nar
                 && new.version.is_some()
                 && new.version == old.version
@@ -90,9 +90,9 @@ impl Machine {
         let mut edits = Vec::new();
         for fetch in self.own_fetches(project, names, pins)? {
             if matches!(fetch.location, Location::Debian { .. })
-                && !newest::reads_security_archive(&self.config()?.fetch)
+                && !newest::reads_security_archive(&self.machine.config()?.fetch)
             {
-                self.frontend.warn(
+                self.machine.frontend.warn(
                     "Debian's security archive is left out, because `fetch.mirrors.debian` is set; add a mirror of `https://deb.debian.org/debian-security/` to `fetch.mirrors.url`",
                 );
             }
@@ -140,7 +140,7 @@ impl Machine {
             let is_url = matches!(fetch.location, Location::Url(_));
             let is_selected = selects(names, fetch.name()) && !(is_url && names.is_empty());
             if is_selected && !fetch.is_editable {
-                self.notify(Event::FetchNotEditable(&fetch.location));
+                self.machine.notify(Event::FetchNotEditable(&fetch.location));
             }
             is_selected && fetch.is_editable
         });

@@ -17,8 +17,8 @@ use sha2::{Digest as _, Sha256};
 use store::{Assembly, Store};
 
 use super::{
-    BuildOptions, Error, Machine, PackageError, Project, ProjectError, RequestedOutput, Result,
-    label, origins::files, requested_outputs,
+    BuildOptions, Call, CallRequest, Error, PackageError, Project, ProjectError, RequestedOutput,
+    Result, label, origins::files, requested_outputs,
 };
 use crate::{
     release::{self, Judged},
@@ -59,45 +59,45 @@ pub fn sha256(content: &[u8]) -> String {
 }
 
 /// Gets the outputs of a source, from votes or by building them, and finds the file in them.
-pub fn check(machine: &Machine, check: &Check<'_>) -> Result<Checked> {
-    let machine = Machine {
+pub fn check(call: &Call, check: &Check<'_>) -> Result<Checked> {
+    let call = call.machine.call(CallRequest {
         publisher: Name::new(PUBLISHER).ok(),
         reads_private_git: check.reads_private_git,
         will_build: true,
-        ..machine.clone()
-    };
-    let (root, source) = open(&machine, check)?;
+        ..call.request.clone()
+    });
+    let (root, source) = open(&call, check)?;
     // Without `root`, a symlink as the build file would choose the directory that it can read.
     let project = Project { root: Some(root.clone()), ..Project::at(&root) };
     let mut request =
-        machine.request(&project, Some(pins(&machine, &root)?), check.attribute, Mode::Build)?;
-    let store = machine.store()?;
-    let evaluation = evaluate(&machine, &store, &mut request, check.content)?;
+        call.request(&project, Some(pins(&call, &root)?), check.attribute, Mode::Build)?;
+    let store = call.machine.store()?;
+    let evaluation = evaluate(&call, &store, &mut request, check.content)?;
     let options =
-        BuildOptions { no_substitute: machine.reading.no_substitute, ..Default::default() };
-    let realised = machine.build(&store, Path::new(""), &evaluation, &options)?;
+        BuildOptions { no_substitute: call.request.reading.no_substitute, ..Default::default() };
+    let realised = call.build(&store, Path::new(""), &evaluation, &options)?;
     let (output, path, content) =
         counterpart(&store, requested_outputs(&evaluation, &realised.roots), check)?;
-    let trust = machine.judgement(&store, None)?;
+    let trust = call.judgement(&store, None)?;
     let root = evaluation.roots.iter().find(|it| label(it) == output.attribute);
     let root = root.expect("each output belongs to a root");
     let archive = Output { nar: output.nar, size: output.size };
     let judged = Judged {
-        resolution: machine.resolve(&trust, &evaluation)?,
+        resolution: call.machine.resolve(&trust, &evaluation)?,
         reproducers: release::reproducers(&trust, &evaluation, root, &archive)?,
     };
     Ok(Checked { source, output, path, content, judged })
 }
 
 /// Returns the directory of the project, and its description.
-fn open(machine: &Machine, check: &Check<'_>) -> Result<(PathBuf, String)> {
+fn open(call: &Call, check: &Check<'_>) -> Result<(PathBuf, String)> {
     let real = |path: &Path| {
         path.real().map_err(|source| ProjectError::Unreadable { path: path.into(), source })
     };
     let (top, shown) = match &check.source {
         Source::Directory(path) => (real(path)?, real(path)?.display().to_string()),
         Source::Git { url, revision } => {
-            let (commit, tree) = machine.commit_tree(git::Request {
+            let (commit, tree) = call.commit_tree(git::Request {
                 url: url.clone(),
                 revision: revision.clone(),
                 is_foreign: false,
@@ -111,7 +111,7 @@ fn open(machine: &Machine, check: &Check<'_>) -> Result<(PathBuf, String)> {
                 .iter()
                 .filter(|it| text.as_ref().is_some_and(|text| text.contains(**it)))
             {
-                machine.frontend.warn(&format!("`{rule}` in `.gitattributes` is ignored; if the file differs, verify against a clone"));
+                call.machine.frontend.warn(&format!("`{rule}` in `.gitattributes` is ignored; if the file differs, verify against a clone"));
             }
             (real(&tree.path)?, format!("{}#{commit}", git::shown(url)))
         }
@@ -124,25 +124,24 @@ fn open(machine: &Machine, check: &Check<'_>) -> Result<(PathBuf, String)> {
 
 /// Returns the project's pins. Warns of each set that is not Assize's own, since it chooses the
 /// compilers.
-fn pins(machine: &Machine, root: &Path) -> Result<Pins> {
+fn pins(call: &Call, root: &Path) -> Result<Pins> {
     let mut pins = sets::read(root)?;
     for (name, pin) in &mut pins {
-        let own = machine.pin_newest(name, &Origin::Builtin)?;
+        let own = call.pin_newest(name, &Origin::Builtin)?;
         if pin.nar == own.nar
-            || machine.builtin.released.iter().any(|it| it.0 == pin.nar.to_string())
+            || call.machine.builtin.released.iter().any(|it| it.0 == pin.nar.to_string())
         {
             continue;
         }
-        if pin.origin == Origin::Builtin
-            && matches!(machine.pinned_set(name, pin), Err(Error::Set(_)))
+        if pin.origin == Origin::Builtin && matches!(call.pinned_set(name, pin), Err(Error::Set(_)))
         {
             // Equal bytes prove as much with these packages as with the pinned ones.
-            machine.frontend.warn(&format!(
+            call.machine.frontend.warn(&format!(
                 "`{name}` is from a newer or unreleased Assize, so this version's packages are used; a difference may be due to that"
             ));
             *pin = own;
         } else {
-            machine.frontend.warn(&format!(
+            call.machine.frontend.warn(&format!(
                 "the package set `{name}` is not part of this Assize, so it belongs to the source that you must review"
             ));
         }
@@ -152,13 +151,13 @@ fn pins(machine: &Machine, root: &Path) -> Result<Pins> {
 
 /// Evaluates a request without any copy of a binary file, which the build could merely pass on.
 fn evaluate(
-    machine: &Machine,
+    call: &Call,
     store: &Arc<Store>,
     request: &mut Request,
     file: &[u8],
 ) -> Result<Evaluation> {
-    let evaluation = machine.evaluate_with_commits(request)?;
-    machine.add_sources(store, &evaluation)?;
+    let evaluation = call.evaluate_with_commits(request)?;
+    call.machine.add_sources(store, &evaluation)?;
     let mut has_copy = false;
     for source in &evaluation.sources {
         has_copy |= files(&store.open_nar(&source.hash)?).any(|(_, it)| it == file);
@@ -168,19 +167,19 @@ fn evaluate(
     }
     // A package may well copy its README.
     if !file.contains(&0) {
-        machine
+        call.machine
             .frontend
             .warn("the source contains this text itself, so the build may only have copied it");
         return Ok(evaluation);
     }
-    machine.frontend.note("the source contains the file itself, so it is built without that copy; `--attribute` can leave out another output that needs it");
-    let cache = machine.cache();
+    call.machine.frontend.note("the source contains the file itself, so it is built without that copy; `--attribute` can leave out another output that needs it");
+    let cache = call.machine.cache();
     let whole =
         Packed::from_path(cache, &release::collect(cache, request, &evaluation.uses)?.path, &[])?;
     let mut rest = Assembly::from(&whole.archive);
     remove_copies(&mut rest, file);
     let attribute = request.attribute.as_deref().unwrap_or_default();
-    machine.evaluate_request(&release::request(
+    call.evaluate_request(&release::request(
         &Tree::assemble(cache, &rest)?,
         attribute,
         Mode::Build,

@@ -6,9 +6,8 @@ use std::{
 };
 
 use node::{
-    Machine,
     eval::{BUILD_FILE, Mode},
-    machine::{Error, Project, ProjectError},
+    machine::{Call, Error, Project, ProjectError},
     net::peers::PeersFile,
 };
 use report::{
@@ -20,21 +19,21 @@ use report::{
 use super::{Check, State};
 
 /// Returns what it has found, or `None` if there is nothing to say.
-type Probe = fn(&Machine) -> Result<Option<String>, CliError>;
+type Probe = fn(&Call) -> Result<Option<String>, CliError>;
 
 const PROBES: [(&str, Probe); 12] = [
-    ("roster", |it| Ok(Some(count(it.roster().read()?.len(), "attester")))),
+    ("roster", |it| Ok(Some(count(it.machine.roster().read()?.len(), "attester")))),
     ("group", |it| {
-        let Some(group) = it.group()? else { return Ok(None) };
+        let Some(group) = it.machine.group()? else { return Ok(None) };
         group.check_expiry(node::attest::now()).map_err(Error::from)?;
         Ok(Some(group.terms().name.to_string()))
     }),
     ("policy", |it| {
         Ok(it.compiled_policy()?.package_policies().next().map(|it| it.rule().to_string()))
     }),
-    ("peers", |it| Ok(Some(count(PeersFile::new(it.home()).read()?.peers.len(), "peer")))),
+    ("peers", |it| Ok(Some(count(PeersFile::new(it.machine.home()).read()?.peers.len(), "peer")))),
     ("node key", |it| {
-        it.keys().node_path().exists().then(|| it.keys().node()).transpose()?;
+        it.machine.keys().node_path().exists().then(|| it.machine.keys().node()).transpose()?;
         Ok(None)
     }),
     ("proxy", |_| {
@@ -55,17 +54,18 @@ const PROBES: [(&str, Probe); 12] = [
 ];
 
 pub(super) fn checks(context: &Context) -> Vec<Check> {
-    let mut machine = context.machine.clone();
-    machine.offline = true;
-    machine.may_build = false;
+    let mut request = context.machine.default_request();
+    request.offline = true;
+    request.may_build = false;
+    let call = context.machine.call(request);
     // One broken file makes several probes fail.
     let mut reported = Vec::from_iter(
-        [machine.config().err(), machine.store().err()]
+        [call.machine.config().err(), call.machine.store().err()]
             .into_iter()
             .flatten()
             .map(|it| CliError::from(it).summary().0),
     );
-    let check = |(name, probe): (_, Probe)| match probe(&machine) {
+    let check = |(name, probe): (_, Probe)| match probe(&call) {
         Ok(found) => found.map(|it| Check::good(name, it)),
         Err(error) => {
             let (found, hint) = error.summary();
@@ -85,9 +85,9 @@ pub(super) fn checks(context: &Context) -> Vec<Check> {
     PROBES.into_iter().filter_map(check).collect()
 }
 
-fn programs(machine: &Machine) -> Result<Option<String>, CliError> {
-    let store = machine.store()?;
-    let profile = machine.profile()?;
+fn programs(call: &Call) -> Result<Option<String>, CliError> {
+    let store = call.machine.store()?;
+    let profile = call.machine.profile()?;
     let programs = profile.programs()?;
     for (name, program) in &programs {
         profile.allowed(name, program)?;
@@ -105,8 +105,8 @@ fn programs(machine: &Machine) -> Result<Option<String>, CliError> {
     Ok(Some(format!("{} installed", programs.len())))
 }
 
-fn launchers(machine: &Machine) -> Result<Option<String>, CliError> {
-    let profile = machine.profile()?;
+fn launchers(call: &Call) -> Result<Option<String>, CliError> {
+    let profile = call.machine.profile()?;
     match profile.programs()?.keys().find(|it| !profile.has_launcher(it)) {
         Some(name) => {
             Err(CliError::new(Code::Failed, format!("the command `{name}` cannot start Assize"))
@@ -116,11 +116,11 @@ fn launchers(machine: &Machine) -> Result<Option<String>, CliError> {
     }
 }
 
-fn ports(machine: &Machine) -> Result<Option<String>, CliError> {
-    if node::net::control::NodeClient::connect(machine.home()).is_ok() {
+fn ports(call: &Call) -> Result<Option<String>, CliError> {
+    if node::net::control::NodeClient::connect(call.machine.home()).is_ok() {
         return Ok(None);
     }
-    for address in machine.config()?.network.listen.iter().flatten().map(ToString::to_string) {
+    for address in call.machine.config()?.network.listen.iter().flatten().map(ToString::to_string) {
         let ["", "ip4" | "ip6", host, kind, port, ..] = Vec::from_iter(address.split('/'))[..]
         else {
             continue;
@@ -138,11 +138,11 @@ fn ports(machine: &Machine) -> Result<Option<String>, CliError> {
     Ok(None)
 }
 
-fn project(machine: &Machine) -> Result<Option<String>, CliError> {
+fn project(call: &Call) -> Result<Option<String>, CliError> {
     if !Path::new(BUILD_FILE).exists() {
         return Ok(None);
     }
-    match machine.evaluate(&Project::default(), None, Mode::List) {
+    match call.evaluate(&Project::default(), None, Mode::List) {
         // A download would be the next step.
         Err(Error::Project(ProjectError::NotFetched(_)) | Error::Fetch(_) | Error::Set(_)) => {
             Ok(None)

@@ -123,7 +123,7 @@ impl Draft {
             allowed: self.ignored.allowed(false),
         };
         Ok(match delay {
-            Some(_) => drafting::with_new_delay(&context.machine, &changes)?,
+            Some(_) => drafting::with_new_delay(&context.machine.default_call(), &changes)?,
             None => context.machine.draft_group(&changes)?,
         })
     }

@@ -10,7 +10,7 @@ use node::{
     eval::BUILD_FILE,
     fetch::FetchError,
     machine::{
-        Error, ProjectError,
+        Call, Error, ProjectError,
         verifying::{self, Check, Checked, Source, sha256},
     },
 };
@@ -49,7 +49,12 @@ pub(super) struct FileArgs {
 }
 
 impl FileArgs {
-    pub(super) fn run(&self, context: &Context, path: &Path) -> Result<ExitCode, CliError> {
+    pub(super) fn run(
+        &self,
+        context: &Context,
+        call: &Call,
+        path: &Path,
+    ) -> Result<ExitCode, CliError> {
         let content = crate::artefact::read(path)?;
         let check = Check {
             path,
@@ -59,7 +64,7 @@ impl FileArgs {
             attribute: self.attribute.as_deref(),
             reads_private_git: self.private_git,
         };
-        let checked = verifying::check(&context.machine, &check).map_err(explain)?;
+        let checked = verifying::check(call, &check).map_err(explain)?;
         let difference = (checked.content != content).then(|| compare(&checked.content, &content));
         print(context, &check, &checked, difference.transpose()?.as_ref())?;
         if checked.content == content {
