@@ -172,7 +172,7 @@ pub struct Machine {
     local_node: Arc<Mutex<Option<mpsc::WeakSender<Command>>>>,
 }
 
-/// What belongs to one [`Call`]: whose votes count, and what the call may do to get its result.
+/// The terms of one [`Call`]: its voters, and the ways in which it may get its result.
 #[derive(Clone)]
 #[non_exhaustive]
 pub struct CallRequest {

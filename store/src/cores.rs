@@ -1,4 +1,4 @@
-//! Work on all cores that leaves no thread behind.
+//! Work on all cores, with threads that end afterwards.
 
 /// Runs `work` in a pool of its own. An installed program can fork, and its child would wait
 /// forever for the threads of rayon's global pool. Returns `None` if no thread can start.

@@ -74,7 +74,8 @@ class Interpreters(Installed):
 
     def test_python_has_subprocess(self):
         (self.here / "a.py").write_text("""if True:
-            import os, subprocess as s, sys
+            import os, platform, subprocess as s, sys
+            platform.platform()
             print(len(s.run(["cat"], input="a" * 300000, capture_output=True, text=True).stdout))
             os.mkdir("d")
             code = "import os; print(os.getcwd()[-2:])"
@@ -109,7 +110,8 @@ class Rust(Installed):
         (project / "src").mkdir(parents=True)
         (project / "Cargo.toml").write_text('[package]\nname = "starter"\nversion = "1.0.0"\nedition = "2024"\n')
         (project / "Cargo.lock").write_text('version = 4\n[[package]]\nname = "starter"\nversion = "1.0.0"\n')
-        (project / "build.rs").write_text('fn main() { std::process::Command::new("rustc").arg("-V").status().unwrap(); }')
+        script = 'fn main() { std::process::Command::new("rustc").arg("-V").status().unwrap(); }'
+        (project / "build.rs").write_text(script)
         (project / "src/main.rs").write_text("""
             use std::process::{Command, Stdio};
             fn main() -> std::io::Result<()> {

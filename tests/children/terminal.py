@@ -16,7 +16,8 @@ class Terminal(Installed):
         self.sees("ready:")
 
     def tmux(self, *args):
-        return subprocess.check_output(["tmux", "-uS", self.top / "tmux", *args], cwd=self.here, env=self.env, text=True)
+        command = ["tmux", "-uS", self.top / "tmux", *args]
+        return subprocess.check_output(command, cwd=self.here, env=self.env, text=True)
 
     def sees(self, text):
         for _ in range(1200):
@@ -56,5 +57,6 @@ class Terminal(Installed):
         self.assertEqual((self.here / "a.c").read_text(), "grüsse\n41\n42\n\n")
 
     def test_terminal_is_restored_after_a_trap(self):
-        self.types("a=$(stty -g); children trap; echo $? $([ $a = $(stty -g) ] && echo same)", "Enter", until="134 same")
+        command = "a=$(stty -g); children trap; echo $? $([ $a = $(stty -g) ] && echo same)"
+        self.types(command, "Enter", until="134 same")
         self.assertEqual(self.tmux("display", "-p", "#{alternate_on} #{cursor_flag}"), "0 1\n")

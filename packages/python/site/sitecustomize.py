@@ -39,6 +39,16 @@ def refuse_signals(module):
     loop.add_signal_handler = module.events.AbstractEventLoop.add_signal_handler
 
 
+def omit_own_libc(module):
+    # `sys.executable` is no file in which a version could be found.
+    search = module.libc_ver
+
+    def libc_ver(executable=None, lib="", version="", *more, **named):
+        return search(executable, lib, version, *more, **named) if executable else (lib, version)
+
+    module.libc_ver = libc_ver
+
+
 class Adapter:
     """Changes modules when they are first imported. Importing them here would slow down every start."""
 
@@ -46,6 +56,7 @@ class Adapter:
     changes = {
         "asyncio.selector_events": omit_threads,
         "asyncio.unix_events": refuse_signals,
+        "platform": omit_own_libc,
     }
 
     @classmethod

@@ -92,7 +92,7 @@ impl Call<'_> {
         family.ancestors.push(parent);
         view.forget_refusals();
         crate::screen::take_changes();
-        // The program has copies. The originals would keep the caller's pipes open behind its back.
+        // The program has copies. The originals would keep the caller's pipes from closing.
         if let Ok(null) = super::open_null() {
             let _ = children::redirect(0, &null).and(children::redirect(1, &null));
         }

@@ -94,7 +94,7 @@ pub fn watch_too(signal: i32) -> io::Result<()> {
     Ok(set_handler(on_host(signal)?, SigHandler::Handler(handle)).map(drop)?)
 }
 
-/// Also replaces the thread that a `fork` has left behind. Signals must then be blocked.
+/// Also replaces the thread that a child of `fork` lacks. Signals must then be blocked.
 pub(super) fn start_thread() -> io::Result<()> {
     let (mut bell, ringer) = io::pipe()?;
     fcntl_setfl(&ringer, OFlags::NONBLOCK)?;
