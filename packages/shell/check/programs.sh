@@ -25,6 +25,11 @@ touch /usr/local/half.h
 cc -I/usr/local/ -include half.h -march=native -Wl,--no-undefined main.c -L. -lhalf
 [ "$(./a.out x || echo $?)" = 8 ]
 
+cp half.o half.sho && cc -shared -Wl,-soname,libother.so.1 half.sho -lc -o libother.so
+echo 'void *malloc(unsigned long); void *more(int n) { return malloc(n); }' >more.c
+cc main.c more.c -L. -lother -lc
+[ "$(./a.out x || echo $?)" = 8 ]
+
 printf 'b: a\n\tcp a b' >Makefile
 echo 1 >a && make
 echo 2 >a && make && make -q

@@ -60,7 +60,11 @@ archive() {
   local argument previous='' output
   for argument; do
     shift
-    case "$previous $argument" in -o\ *) output=$argument ;; *\ /in/*) ;; *.[ao] | *.lo) set -- "$@" "$argument" ;; esac
+    case "$previous $argument" in
+      -o\ *) output=$argument ;;
+      *\ /in/* | *\ -* | -soname\ * | *.so) ;;
+      *.a | *.obj | *.os | *\ *.*o) [ -d "$argument" ] || set -- "$@" "$argument" ;;
+    esac
     previous=$argument
   done
   rm -f "$output" && tool ar qcsL "$output" "$@"
@@ -101,6 +105,8 @@ for argument; do
   case $argument in
     -f[pP][iI][cCeE] | -pie | -pthread | -march=* | -mtune=* | -m32 | -m64 | -fcf-protection* | -fcommon) continue ;;
     -mfpmath=* | -mbranch-protection=* | -m*omit-leaf-frame-pointer) continue ;;
+    # The system layer replaces parts of this library, so it must come first.
+    -lc) link_flags=$link_flags$IFS-lc && continue ;;
     -I/usr/local/*) argument=-I/out${argument#-I/usr/local} ;;
     /usr/local/*) argument=/out${argument#/usr/local} ;;
   esac
