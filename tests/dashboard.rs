@@ -148,7 +148,7 @@ fn browser_shows_all_pages_without_errors() {
     let ([_alice, _mallory, carol], hostile_action) = machines_with_disputes();
     let asker = HttpClient::new(&carol);
     // Wait until Carol has received all statements, because the pages depend on them.
-    asker.wait_for_text("/builds", "</span> double act:");
+    asker.wait_for_text("/builds", "</span> double <code title=\"act:");
     asker.wait_for_text("/builds", "not watched: a ");
     asker.wait_for_text("/disagreements", "alice, self ≠ mallory");
     // Carol has not built `a`, so its name comes from Alice.

@@ -135,7 +135,7 @@ fn scripts_are_reproducible_and_name_their_failures() {
         ("\necho $nothing", "line 2: nothing: parameter not set"),
         ("\nfi", "line 2: syntax error"),
         ("truncate -s 67108865 a; cat a | wc -c || true", "a pipe holds 67108864 bytes"),
-        ("echo a > >(read -r a) || true", "before its writer"),
+        ("echo a > >(read -r a) || true", "makes no progress"),
         ("(until [ -e go ]; do sleep 1; done) &\ntouch go", "in: sleep 1"),
         ("sh -c 'until [ -e go ]; do :; done' &\ntouch go", "makes no progress"),
     ] {

@@ -17,7 +17,7 @@ has() {
 }
 : > config.h
 has strdup
-has fork
+has chroot
 echo '#include <linux/types.h>' | $CC -E - > /dev/null && exit 1
 if [ "$1" = --enable-gzip ]; then
   has crc32 -lz || { echo 'zlib is missing'; exit 1; }
@@ -48,7 +48,7 @@ install:
 
 const COUNT: &str = r#"#include "config.h"
 #include "count.h"
-#if !HAVE_strdup || HAVE_fork
+#if !HAVE_strdup || HAVE_chroot
 #error wrong configuration
 #endif
 extern int first;

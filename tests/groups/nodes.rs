@@ -12,7 +12,7 @@ fn rebuilders_of_a_document_supply_all_needed_votes() {
         for who in bob carol erin dave; do join $who; done
         alice group build app; dave fetch app --wait 120");
     club.ok(r#"url=$(bob -q dashboard --json | jq -r .data.url); curl -sLc jar "$url" >/dev/null
-        for _ in $(seq 300); do curl -sb jar "$(cut -d/ -f-3 <<<"$url")/attesters" | grep Group && break; sleep 0.2; done"#)
+        for _ in $(seq 300); do curl -sb jar "$(cut -d/ -f-3 <<<"$url")/attesters" | grep 'The group' && break; sleep 0.2; done"#)
         .has("club, version 1").has("alice: fresh").has("These could deceive you");
 }
 

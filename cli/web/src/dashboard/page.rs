@@ -56,7 +56,10 @@ pub(super) fn prose(text: &str) -> Markup {
             @if n % 2 == 1 { code { (Plain(part)) } } @else {
                 @for word in part.split_inclusive(' ') {
                     @match word.get(..ID_CHARS_MAX).filter(|_| is_id(word)) {
-                        Some(short) => { code title=(Plain(word)) { (Plain(short)) "…" } " " },
+                        Some(short) => {
+                            @let id = word.trim_end_matches([' ', ':', ',', ';', '.', ')']);
+                            code title=(Plain(id)) { (Plain(short)) "…" } (word[id.len()..])
+                        },
                         None => (Plain(word)),
                     }
                 }
