@@ -47,6 +47,36 @@ fn wrapped_program_finds_its_data_everywhere() {
     assert_eq!(sandbox.script(&format!("{damage}; greet three; cat three")), "hello\n");
 }
 
+/// Ruby resolves the path of each library, one directory after another.
+#[test]
+fn directories_above_a_mount_exist() {
+    let stat = wat::parse_str(
+        r#"(module
+          (import "wasi_snapshot_preview1" "fd_read" (func $read (param i32 i32 i32 i32) (result i32)))
+          (import "wasi_snapshot_preview1" "path_filestat_get" (func $stat (param i32 i32 i32 i32 i32) (result i32)))
+          (import "wasi_snapshot_preview1" "proc_exit" (func $exit (param i32)))
+          (memory (export "memory") 1) (data (i32.const 0) "\64\00\00\00\00\10\00\00")
+          (func (export "_start")
+            (drop (call $read (i32.const 0) (i32.const 0) (i32.const 1) (i32.const 8)))
+            (call $exit (call $stat (i32.const 3) (i32.const 0) (i32.const 100) (i32.load (i32.const 8)) (i32.const 8192)))))"#,
+    );
+    let host = tempfile::tempdir_in("/var/tmp").unwrap();
+    fs::write(host.path().join("secret"), "").unwrap();
+    let top = host.path().to_str().unwrap();
+    let sandbox = project(&format!(
+        "w: assize.package {{
+           name:: 'w',
+           access:: {{ env: ['PWD'] }},
+           build:: wrap('w', {{ module: 'stat.wasm', mounts: {{ '{top}/lib/w': 'data' }} }}, {{ 'stat.wasm': assize.source('stat.wasm') }}),
+         }}",
+    ));
+    sandbox.write("stat.wasm", stat.unwrap());
+    sandbox.ok(["install", "--yes", "-f", ".", "w"]);
+    let errno = |rest| sandbox.shell(&format!("printf {}{rest} | w", &top[1..])).code;
+    let (access, missing) = (2, 44);
+    assert_eq!(["", "/lib", "/li", "/secret"].map(errno), [0, 0, missing, access]);
+}
+
 #[test]
 fn mounts_are_read_only_and_closed() {
     // A faulty mount would let the writes reach this directory. Builds reserve `/tmp`.

@@ -27,6 +27,7 @@ use platform::paths::{self, IGNORES_CASE, folded};
 use platform::posix::io::{Errno, Result};
 
 use crate::{
+    Grant,
     resolve::{literally, resolve, trace},
     script::Script,
 };
@@ -88,6 +89,8 @@ pub struct View {
     streams: BTreeMap<PathBuf, Stream>,
     /// The mounted directories of the program's own package.
     mounts: Vec<PathBuf>,
+    /// The program's own paths for `mounts`.
+    mount_points: Vec<Grant>,
     identities: identities::Identities,
     output_records: Option<scratch::Records>,
     link_records: Option<PathBuf>,
@@ -189,6 +192,12 @@ impl View {
         self.mounts.push(directory.into());
     }
 
+    /// Like [`View::add_mount`], but the directories that lead to the mount then exist too.
+    pub(crate) fn mount(&mut self, mount: &Grant) {
+        self.add_mount(&mount.host);
+        self.mount_points.push(mount.clone());
+    }
+
     /// Grants read access to the files of this name above the current directory and the arguments.
     pub(crate) fn add_settings(&mut self, pattern: &str) {
         self.settings.push(pattern.into());
@@ -246,6 +255,14 @@ impl View {
             Ok(Target::Stream(stream))
         } else {
             let found = self.file(&path, follow, purpose);
+            // `realpath` inspects each directory on its way, whether or not the host has it.
+            if found.is_err()
+                && purpose == Use::Inspect
+                && let Some(mount) =
+                    self.mount_points.iter().find(|it| Path::new(&it.guest).starts_with(&path))
+            {
+                return Ok(Target::Passage(mount.host.clone()));
+            }
             if purpose == Use::Move {
                 self.identities.forget();
             }

@@ -172,7 +172,7 @@ impl Commands {
             let open = || self.profile.archive(program);
             grants.mounts =
                 crate::mounts(&self.cache, wrapper, &program.nar, open).or(Err(Errno::IO))?;
-            grants.mounts.iter().for_each(|mount| view.add_mount(&mount.host));
+            grants.mounts.iter().for_each(|mount| view.mount(mount));
             args.splice(1..1, wrapper.args.iter().map(Into::into));
             for (name, value) in &wrapper.env {
                 env.retain(|it| !is_named(it, name) || !self.is_preset(it));

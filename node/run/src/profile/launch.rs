@@ -205,7 +205,7 @@ impl Profile {
         if let Some(wrapper) = &program.wrapper {
             let mounts = crate::mounts(cache, wrapper, &program.nar, || self.archive(program));
             grants.mounts = mounts.map_err(LaunchError::Unpack)?;
-            grants.mounts.iter().for_each(|mount| view.add_mount(&mount.host));
+            grants.mounts.iter().for_each(|mount| view.mount(mount));
             grants.apply(wrapper);
             let leading = grants.args[..=wrapper.args.len()].iter().map(Into::into);
             args = leading.chain(args.into_iter().skip(1)).collect();
