@@ -51,7 +51,7 @@ async function checkPage (view, name) {
     for (const { id, impact, nodes } of violations) {
       if (['serious', 'critical'].includes(impact)) wrong.push(`axe, ${scheme}: ${id}: ${nodes[0].html}`)
     }
-    if (screenshots) await page.screenshot({ path: join(screenshots, `${name}-${scheme}.png`) })
+    if (screenshots) await page.screenshot({ path: join(screenshots, `${name}-${scheme}.png`), fullPage: name === 'difference-double' })
   }
   await page.emulateMedia({ colorScheme: 'light' })
   await page.setViewportSize(PHONE)

@@ -32,7 +32,7 @@ function describe (site, it) {
   const news = new Map(site.trust.voters.map(voter => [voter.name, voter.asOf]))
   const voter = ({ name, agreeing, differing, engines }) => [
     name === 'self' ? 'you' : name,
-    [`${agreeing} of ${verdict.actions}`, differing > 0 && element('span', { className: 'error' }, `, ${differing} different`)],
+    [`agrees in ${agreeing} of ${verdict.actions}`, differing > 0 && element('span', { className: 'error' }, `, ${differing} different`)],
     engines.join(', '),
     name === 'self' ? '' : age(news.get(name))
   ]
@@ -42,7 +42,7 @@ function describe (site, it) {
       paragraph('Verdict: ', badge(verdict), ` – ${verdict.reason.replace(/^accepted: |`/g, '')}`),
       list(verdict.dissent.map(text => element('span', { className: 'error' }, text.replaceAll('`', '')))),
       result && element('p', { className: 'dim' }, `The result has ${size(result.size)}, and the hash `, element('code', {}, result.nar), '.')),
-    verdict.voters.length > 0 && table(['Builder', 'Same results', 'Engine', 'News'], verdict.voters.map(voter))
+    verdict.voters.length > 0 && table(['Builder', 'Builds', 'Engine', 'News'], verdict.voters.map(voter), 'stacked')
   ]
 }
 

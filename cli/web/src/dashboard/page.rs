@@ -188,8 +188,12 @@ pub(super) fn parse(text: &str) -> Result<ActionId, CliError> {
     })
 }
 
-/// Renders a table, which scrolls horizontally if the screen is too narrow.
+/// Renders a table, unless it is empty. A phone shows its rows as paragraphs, without the heads.
 pub(super) fn table(caption: &str, heads: &[&str], rows: &[Markup]) -> Markup {
+    html! { @if !rows.is_empty() { div.stacked { (columns(caption, heads, rows)) } } }
+}
+
+fn columns(caption: &str, heads: &[&str], rows: &[Markup]) -> Markup {
     html! {
         div.scroll role="region" aria-label=(caption) tabindex="0" {
             table {
@@ -266,5 +270,5 @@ pub fn side_by_side(left: &str, right: &str, rows: &[Row]) -> Markup {
             }
         }
     }
-    html! { div.diff { (table("Side-by-side comparison", &[left, right], &shown)) } }
+    html! { div.diff { (columns("Side-by-side comparison", &[left, right], &shown)) } }
 }

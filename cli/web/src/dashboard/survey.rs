@@ -55,8 +55,7 @@ pub(super) struct Package {
     pub(super) outcome: Outcome,
     /// The number of votes for the leading side.
     pub(super) votes: usize,
-    /// The verdict in one line.
-    pub(super) verdict: String,
+    pub(super) reasons: String,
 }
 
 /// An attester's statement counts, by status.
@@ -144,7 +143,7 @@ impl Survey {
             }
             packages.push(Package {
                 votes: verdict.reasoning.sides.first().map_or(0, |side| side.votes.len()),
-                verdict: verdict.to_string(),
+                reasons: super::views::results::reasons(&verdict),
                 outcome: verdict.outcome,
                 name: name.clone(),
                 action,

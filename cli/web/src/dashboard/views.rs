@@ -6,6 +6,7 @@ pub(super) mod disagreements;
 pub(super) mod overview;
 pub(super) mod packages;
 pub(super) mod policy;
+pub(super) mod results;
 
 use maud::Markup;
 use report::verdict::mark;
@@ -23,8 +24,8 @@ fn part<T>(all: &[T], part: usize) -> (&[T], usize, usize) {
     (all.chunks(ROWS_MAX).nth(part - 1).unwrap_or_default(), part, of)
 }
 
-/// Renders an outcome as a symbol and a word.
+/// Renders an outcome as a coloured word.
 fn outcome(outcome: &Outcome) -> Markup {
-    let (style, sign, word) = mark(outcome);
-    page::styled(style, &format!("{sign} {word}"))
+    let (style, _, word) = mark(outcome);
+    page::styled(style, word)
 }

@@ -7,7 +7,7 @@ use node::machine::Standing;
 use protocol::name::Name;
 use report::{
     exit::{CliError, Code},
-    output::{Line, Style},
+    output::count,
 };
 use trust::audit::ClaimStatus;
 
@@ -39,25 +39,40 @@ const EXPLANATIONS: [&str; ClaimStatus::ALL.len()] = [
     "the attester retracted the statement, or its key no longer counts",
 ];
 
+const HEADS: [&str; 2] = ["Attestations", "Execution proofs"];
+
+/// Renders the cells for [`HEADS`].
 fn numbers(tally: &Tally) -> Markup {
+    let counts: Vec<_> = (tally.status_counts.into_iter().zip(ClaimStatus::ALL))
+        .filter(|(count, _)| *count > 0)
+        .map(|(count, status)| format!("{count} {}", status_name(status)))
+        .collect();
     html! {
-        @for count in tally.status_counts { td.number { (count) } }
-        td.number { (tally.verified) }
-        td.number { (tally.unproven) }
+        td { @if counts.is_empty() { "no attestations" } @else { (counts.join(", ")) } }
+        td { (count(tally.verified as usize, "proof")) " verified, " (tally.unproven) " missing" }
     }
 }
 
-fn heads(first: &'static str) -> Vec<&'static str> {
-    let words = ClaimStatus::ALL.map(status_name);
-    [first].into_iter().chain(words).chain(["proofs verified", "without proof"]).collect()
+/// Says what the executions on this machine have shown about an attester.
+fn standing(tally: &Tally) -> Markup {
+    let [_, _, _, copied, refuted, _] = tally.status_counts;
+    html! {
+        @match (copied + refuted, tally.verified) {
+            (0, 0) => "This machine has not verified any of its builds yet.",
+            (0, verified) => { "This machine has " span.good { "verified " (verified) } " of its builds, and found none wrong." },
+            (wrong, _) => { "This machine has proved " span.error { (wrong) " of its builds wrong" } "." },
+        }
+    }
 }
 
 /// Renders the list of attesters.
 pub(in crate::dashboard) fn list(survey: &Survey, group: Option<&Standing>) -> Markup {
     let row = |(name, months): (&Name, &BTreeMap<String, Tally>)| {
+        let sum = Tally::sum(months.values());
         html! {
             td { a href={ "/attesters/" (name.as_str()) } { (Plain(name.as_str())) } }
-            (numbers(&Tally::sum(months.values())))
+            td { (standing(&sum)) }
+            (numbers(&sum))
         }
     };
     let rows: Vec<_> = survey.records.iter().map(row).collect();
@@ -66,15 +81,16 @@ pub(in crate::dashboard) fn list(survey: &Survey, group: Option<&Standing>) -> M
         @if rows.is_empty() {
             p { "The roster is empty, so only builds of this machine count. To trust someone else, run " code { "assize join LINK" } " or " code { "assize trust add NAME TICKET" } "." }
         } @else {
-            (page::table("Attesters", &heads("Name"), &rows))
+            (page::table("Attesters", &["Name", "Standing", HEADS[0], HEADS[1]], &rows))
         }
         @if let Some(standing) = group {
             details { summary { "The group that they belong to" } (page::lines(&report::group::describe(standing, survey.judgement.policy()))) }
         }
+        h2 { "What the words mean" }
         dl.card {
             @for (stand, meaning) in ClaimStatus::ALL.into_iter().zip(EXPLANATIONS) {
                 dt { strong { (status_name(stand)) } }
-                dd { (meaning) }
+                dd.sentence { (meaning) "." }
             }
         }
     }
@@ -90,28 +106,6 @@ pub(in crate::dashboard) fn show(
         return Err(CliError::new(Code::NotFound, "unknown attester")
             .hint("choose one from the list of attesters"));
     };
-    let sum = Tally::sum(months.values());
-    let mut about = Vec::new();
-    if let Some(attester) = survey.judgement.roster().get(name) {
-        about.push(Line::new(attester.key.to_string()));
-        if let Some(operator) = &attester.operator {
-            about.push(Line::new(format!("run by {operator}")));
-        }
-        let groups: Vec<_> = attester.groups.iter().map(Name::as_str).collect();
-        if !groups.is_empty() {
-            about.push(Line::new(format!("groups: {}", groups.join(", "))));
-        }
-        about.extend(attester.note.as_ref().map(Line::new));
-    }
-    let wrong = sum.status_counts[3] + sum.status_counts[4];
-    about.push(match wrong {
-        0 if sum.verified > 0 => Line::styled(Style::Good, "✔")
-            .and(format!(" attestations with a verified execution proof: {}", sum.verified)),
-        0 => Line::styled(Style::Busy, "·")
-            .and(" no attestation has been checked by an execution on this machine"),
-        n => Line::styled(Style::Error, "✘")
-            .and(format!(" attestations proven wrong by executions on this machine: {n}")),
-    });
     let bars: Vec<_> = months
         .iter()
         .map(|(month, tally)| plot::Bar { name: month.clone(), parts: tally.status_counts.into() })
@@ -122,14 +116,23 @@ pub(in crate::dashboard) fn show(
         .map(|(month, tally)| html! { td { (month) } (numbers(tally)) })
         .collect();
     let body = html! {
-        (page::lines(&about))
+        p.lead { "You count the votes of this builder. " (standing(&Tally::sum(months.values()))) }
+        @if let Some(attester) = survey.judgement.roster().get(name) {
+            dl.card {
+                dt { "Key" } dd { code { (attester.key) } }
+                @if let Some(operator) = &attester.operator { dt { "Run by" } dd { (Plain(operator.as_str())) } }
+                @if !attester.groups.is_empty() { dt { "Groups" } }
+                @for group in &attester.groups { dd { (Plain(group.as_str())) } }
+                @if let Some(note) = &attester.note { dt { "Note" } dd { (Plain(note)) } }
+            }
+        }
         p { a href={ "/disagreements?attester=" (name.as_str()) } { "Disagreements that involve this attester" } }
         h2 { "Record" }
         @if bars.is_empty() {
             p { "No statements by this attester are known." }
         } @else {
             (plot::bars("Attestations by month and status", &ClaimStatus::ALL.map(status_name), &bars))
-            (page::table("Record by month", &heads("Month"), &rows))
+            (page::table("Record by month", &["Month", HEADS[0], HEADS[1]], &rows))
         }
         p { "To stop trusting this attester, run " code { "assize trust remove " (name.as_str()) } "." }
     };

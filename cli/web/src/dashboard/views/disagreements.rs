@@ -17,7 +17,7 @@ use trust::{
     date::Day,
 };
 
-use super::part;
+use super::{part, results};
 use crate::dashboard::{
     page::{self, Plain},
     survey::Survey,
@@ -86,7 +86,7 @@ pub(in crate::dashboard) fn list(survey: &Survey, wanted: &Wanted) -> Markup {
             (page::lines(&equivocations))
         }
         @if !found.is_empty() {
-            div.stacked { (page::table("Disagreements, most serious first", &["Severity", "Package", "Between", "Last statement", "Action"], &rows)) }
+            (page::table("Disagreements, most serious first", &["Severity", "Package", "Between", "Last statement", "Action"], &rows))
             (page::parts(&format!("/disagreements?attester={}&part=", wanted.attester), number, of))
         }
     }
@@ -110,8 +110,9 @@ pub(in crate::dashboard) fn show(
         side.map_or_else(String::new, |side| output::plain(&list_attesters(&side.claimants)))
     };
     let body = html! {
-        p.lead { "Builders have reported different results for the same inputs. An execution on this machine shows who is right." }
-        (page::lines(&disputes::describe(action, &package, &dispute)))
+        p.lead { (results::finding(&dispute)) }
+        h2 { "Who got what" }
+        (results::cards(&dispute))
         p { a href={ "/packages/" (action) } { "Verdict and reasons" } }
         h2 { "Differences" }
         @match (&pair, difference) {

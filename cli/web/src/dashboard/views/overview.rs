@@ -192,7 +192,7 @@ pub(in crate::dashboard) fn peers(status: &NodeStatus, label: impl Fn(&str) -> S
         p.lead { "This node is connected to " (output::count(status.peers.len(), "peer")) "." }
         p { "Its id is " code { (Plain(&status.node)) } ". Connecting to a peer does not mean trusting it. Trusted builders are in the list of " a href="/attesters" { "attesters" } "." }
         ul { @for address in &status.addresses { li { code { (Plain(address.to_string())) } } } }
-        div.stacked { (page::table("Peers", &["State", "Node", "Address"], &rows)) }
+        (page::table("Peers", &["State", "Node", "Address"], &rows))
         p { "To invite someone, run " code { "assize peer invite" } "." }
     }
 }

@@ -11,14 +11,13 @@ use maud::{Markup, html};
 use node::judgement::{displayed_name, package_name};
 use protocol::{id::ActionId, name::Name};
 use report::{
-    disputes,
     exit::CliError,
     verdict::{explain, mark, next_step},
 };
 use serde::Deserialize;
 use store::Store;
 
-use super::{outcome, part};
+use super::{outcome, part, results};
 use crate::dashboard::{
     names::PeerNames,
     page::{self, Plain},
@@ -68,7 +67,7 @@ pub(in crate::dashboard) fn list(
         html! {
             td { a href={ "/packages/" (package.action) } { (name) } }
             td { (outcome(&package.outcome)) }
-            td { (page::prose(&package.verdict)) }
+            td { (Plain(&package.reasons)) }
             td.number { (package.votes) }
             td { (page::action(&package.action.to_string())) }
         }
@@ -81,7 +80,7 @@ pub(in crate::dashboard) fn list(
     html! {
         p.lead { "These are the builds that this node has heard of, and what your policy says about each." }
         form method="get" action="/packages" role="search" {
-            label { "Part of a name, or beginning of an action's id" input type="search" name="q" value=(Plain(&wanted.q)) maxlength="128"; }
+            label { "Name or action" input type="search" name="q" value=(Plain(&wanted.q)) maxlength="128"; }
             label {
                 "Verdict"
                 select name="outcome" {
@@ -92,7 +91,7 @@ pub(in crate::dashboard) fn list(
             button { "Show" }
         }
         p { (found.len()) " found. Names from peers are not verified." }
-        div.stacked { (page::table("Packages", &["Package", "Verdict", "Reason", "Votes", "Action"], &rows)) }
+        (page::table("Packages", &["Package", "Verdict", "Reason", "Votes", "Action"], &rows))
         (page::parts(&format!("/packages?{query}&part="), number, of))
     }
 }
@@ -108,20 +107,14 @@ pub(in crate::dashboard) fn show(
     let dispute = survey.judgement.dispute(action)?;
     let log = log(store, action)?;
     let body = html! {
-        p.lead { "Under your policy, this build is " (outcome(&verdict.outcome)) "." }
-        p.dim { "Its action is " code { (action) } "." }
-        h2 { "Verdict" }
-        (page::lines(&explain(action, &package, &verdict)))
-        @if let Some(next) = next_step(&verdict, true) { p { "Next step: " (page::prose(&next)) "." } }
-        h2 { "Statements" }
-        @if dispute.sides.is_empty() {
-            p { "There are no statements about this action." }
-        } @else {
-            (page::lines(&disputes::describe(action, &package, &dispute)))
-        }
+        p.lead { "Under your policy, this build is " (outcome(&verdict.outcome)) ". " (Plain(results::reasons(&verdict))) }
+        @if let Some(next) = next_step(&verdict, true) { p.sentence { (page::prose(&next)) "." } }
+        @if !dispute.sides.is_empty() { h2 { "Who got what" } (results::cards(&dispute)) }
         @if !dispute.severities.is_empty() {
             p { a href={ "/disagreements/" (action) } { "Compare the outputs" } }
         }
+        details { summary { "How your policy counts these votes" } (page::lines(&explain(action, &package, &verdict))) }
+        p.dim { "The action of this build is " code { (action) } "." }
         @if let Some(log) = log {
             h2 { "Log" }
             p { "The end of the log from the latest execution on this machine." }

@@ -6,7 +6,7 @@ use std::{
 };
 
 use maud::{Markup, html};
-use node::Machine;
+use node::{Machine, judgement::displayed_name};
 use report::{
     exit::CliError,
     output,
@@ -66,7 +66,10 @@ pub(in crate::dashboard) fn policy(
             let mut tried = 0;
             let packages = survey.packages.iter().take_while(|_| begun.elapsed() < trial);
             let actions = packages.inspect(|_| tried += 1).map(|package| package.action);
-            let changes = policy::changes(store, actions, &survey.judgement, &then)?;
+            let mut changes = policy::changes(store, actions, &survey.judgement, &then)?;
+            for change in &mut changes {
+                change.package = displayed_name(store, &page::parse(&change.action)?)?;
+            }
             Some((changes, tried))
         }
     };
@@ -117,9 +120,8 @@ fn changed(changes: &[Change], wanted: &Wanted, k: usize, everybody: usize) -> M
     let (shown, number, of) = part(changes, wanted.part);
     let row = |change: &Change| {
         html! {
-            td { a href={ "/packages/" (change.action) } { (Plain(change.package.as_str())) } }
-            td { (change.now) }
-            td { (change.then) }
+            td { a href={ "/packages/" (change.action) } { (page::package(&change.package)) } }
+            td { "from " (change.now) " to " strong { (change.then) } }
             td { (page::action(&change.action)) }
         }
     };
@@ -130,7 +132,7 @@ fn changed(changes: &[Change], wanted: &Wanted, k: usize, everybody: usize) -> M
             (output::count(changes.len(), "verdict")) " would change."
         }
         @if !rows.is_empty() {
-            (page::table("Verdicts that would change", &["Package", "Now", "With this policy", "Action"], &rows))
+            (page::table("Verdicts that would change", &["Package", "Change", "Action"], &rows))
             (page::parts(&format!("/policy?rule={}&k={k}&all={}&part=", wanted.rule, wanted.all), number, of))
         }
     }
