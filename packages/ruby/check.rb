@@ -15,6 +15,10 @@ class Runtime < Minitest::Test
     assert_equal '7.1 7.2 7.3 7.4 7.5 7.6 7.7 7.8 7.9', fibers.map(&:resume)[7]
   end
 
+  def test_numbers_are_frozen
+    [rand + 1, 7**99].each { |number| assert_raises(FrozenError) { number.instance_variable_set(:@a, 1) } }
+  end
+
   def test_exceptions_leak_no_stack
     count = 0
     (Integer('x') rescue count += 1) while count < 100_000

@@ -103,6 +103,10 @@ function(assize, packages) packages.unix.program {
         if (e == ENOENT && !NIL_P(fallback))
       |||,
     ]],
+    // With 32 bits, every float is an object, and `OBJ_FREEZE` searches a table three times for its instance variables.
+    // A new number has none, so it is frozen like a new `Complex` or `Rational`.
+    'numeric.c': [['OBJ_FREEZE((VALUE)flt)', 'OBJ_FREEZE_RAW((VALUE)flt)']],
+    'bignum.c': [['OBJ_FREEZE(bigv)', 'OBJ_FREEZE_RAW(bigv)']],
     // WASI's `IFTODT` expects a mode without permissions.
     'dir.c': [['IFTODT(st.st_mode)', 'IFTODT(st.st_mode & S_IFMT)']],
     // These stubs would hide the functions of the system layer.
@@ -251,7 +255,7 @@ function(assize, packages) packages.unix.program {
     this.run([], '/out/stdin', '/build/script.rb'),
     unix.contains('/out/stdin', ['status 3']),
     this.run(['/in/tests'], '/build/log'),
-    unix.contains('/build/log', ['8 runs']),
+    unix.contains('/build/log', ['9 runs']),
     // The release's basic tests, without those that need signals.
     this.run(['-e', 'Process.singleton_class.undef_method :kill; load "/in/src/basictest/test.rb"'], '/build/log'),
     unix.contains('/build/log', ['end of test']),
