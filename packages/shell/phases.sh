@@ -150,7 +150,8 @@ finish() {
   find . -mindepth 1 \( -name '*.la' -o -type d -empty \) -delete
   find . -type l | while read -r link; do
     target=$(readlink "$link")
-    case $target in /usr/local/*) ln -sfn "$(dirname "$link" | sed 's|/[^/]*|/..|g')${target#/usr/local}" "$link" ;; esac
+    case $target in /usr/local/*) target=/out${target#/usr/local} ;; esac
+    case $target in /out/*) ln -sfn "$(dirname "$link" | sed 's|/[^/]*|/..|g')${target#/out}" "$link" ;; esac
   done
   for directory in sbin games; do
     if [ -d $directory ]; then mkdir -p bin && cp -a $directory/. bin && rm -r $directory; fi

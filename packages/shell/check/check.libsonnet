@@ -39,7 +39,7 @@ function(assize, packages)
           patches:: [assize.source('word.patch')],
         },
       },
-      script: '[ "$(sum)" = 352441c2 ] && [ "$(crc)" = 352441c2 ] && [ "$(word)" = new ]',
+      script: '[ "$(sum)" = 352441c2 ] && [ "$(crc)" = 352441c2 ] && [ "$(again)" = 352441c2 ] && [ "$(word)" = new ]',
     }),
 
     // The same library with a program and a test, for each build system.
