@@ -479,6 +479,18 @@ fn fetch_with_wrong_hash_fails() {
 }
 
 #[test]
+fn first_guesses_work_or_get_a_hint() {
+    let sandbox = Sandbox::new(env!("CARGO_BIN_EXE_assize"));
+    assert_eq!(sandbox.ok(["help", "store", "gc"]), sandbox.ok(["store", "gc", "--help"]));
+    assert_eq!(sandbox.ok(["version"]), sandbox.ok(["--version"]));
+    for args in [["run", "lua", "a.lua"], ["run", "lua", "-v"]] {
+        sandbox.fails(&args, 2, &["arguments for the program go after `--`"]);
+    }
+    sandbox.write("greet/build.jsonnet", "{}");
+    sandbox.fails(&["run", "greet"], 4, &["add `-f greet`"]);
+}
+
+#[test]
 fn failed_build_names_step_and_keeps_its_files() {
     let sandbox = sandbox(
         "bad: assize.derivation({
@@ -488,8 +500,10 @@ fn failed_build_names_step_and_keeps_its_files() {
              { run: '/in/files', args: ['files', 'copy', '/in/missing', '/out/x'] },
            ],
            stdin: { text: 'look at me' },
-         })",
+         }),
+         above: assize.run({ name: 'above', tool: files, inputs: { bad: $.bad } })",
     );
+    sandbox.fails(&["log", "above"], 4, &["have not been built yet"]);
     let output = sandbox.fails(
         &["build", "bad"],
         100,
@@ -499,6 +513,7 @@ fn failed_build_names_step_and_keeps_its_files() {
         output.err.split('`').find_map(|part| part.strip_prefix("assize log ")).expect("a command");
     assert!(sandbox.ok(["log", action]).contains("/in/missing"));
     assert!(sandbox.ok(["log", "bad"]).contains("/in/missing"));
+    assert!(sandbox.ok(["log", "above"]).contains("/in/missing"));
     sandbox.fails(&["build", "bad", "--keep-failed", "kept"], 100, &["kept"]);
     assert_eq!(
         fs::read_to_string(sandbox.project().join("kept/bad/build/left")).expect("the file"),

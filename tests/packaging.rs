@@ -120,6 +120,7 @@ fn wrapper_cannot_grant_itself_access() {
         "argument: wrap('argument', {{ args: ['concat', 'stolen', {secret:?}] }}),
          link: wrap('link', {{ mounts: {{ '/x': 'data/link' }} }}),
          reserved: wrap('reserved', {{ mounts: {{ '/in': 'data' }} }}),
+         none: tools.wrap({{ name: 'none', programs: {{}} }}),
          missing: wrap('missing', {{ mounts: {{ '/x': 'nothing' }} }}),
          cycle: wrap('cycle', {{ module: 'bin/cycle' }}),
          run: {{ [it]: assize.run({{ name: 'run', tool: $[it] }}) for it in ['reserved', 'missing', 'cycle'] }}"
@@ -127,6 +128,7 @@ fn wrapper_cannot_grant_itself_access() {
     std::os::unix::fs::symlink(outside.path(), sandbox.project().join("data/link")).unwrap();
     assert_eq!(sandbox.shell("assize install -f . argument && argument").code, 1);
     assert!(!fs::read(sandbox.project().join("stolen")).is_ok_and(|it| it == b"secret"));
+    sandbox.fails(&["run", "none"], 3, &["`programs` is empty"]);
     sandbox.fails(&["run", "link"], 1, &["mounts `data/link`, which is not a directory"]);
     for (name, message) in [
         ("reserved", "is reserved"),

@@ -2,7 +2,10 @@
 
 use std::{path::PathBuf, process::ExitCode};
 
-use clap::{CommandFactory as _, FromArgMatches as _};
+use clap::{
+    CommandFactory as _, FromArgMatches as _,
+    error::{ContextKind, ContextValue, ErrorKind},
+};
 use report::{
     Context,
     exit::{self, CliError, Code},
@@ -169,13 +172,23 @@ impl Cli {
     /// Parses the command line and runs the command.
     pub(crate) fn main() -> ExitCode {
         let mut command = Self::command();
-        let matches = command.try_get_matches_from_mut(std::env::args_os());
+        let words = command_line();
+        let matches = command.try_get_matches_from_mut(&words);
         match matches.and_then(|matches| Ok((Self::from_arg_matches(&matches)?, matches))) {
             Ok((cli, matches)) => cli.run(&crate::args::hints(&command, &matches), &matches),
             // Clap reports `--help` as an error, too. Lay out the help only here, so that ordinary
             // commands avoid the cost.
             Err(error) => {
-                report_clap_error(&manual::help_command().try_get_matches().err().unwrap_or(error))
+                let mut error =
+                    manual::help_command().try_get_matches_from(&words).err().unwrap_or(error);
+                let starts_program =
+                    (words.iter().skip(1).find_map(|word| command.find_subcommand(word)))
+                        .is_some_and(|found| found.get_arguments().any(clap::Arg::is_last_set));
+                if starts_program && error.kind() == ErrorKind::UnknownArgument {
+                    let tip = vec!["arguments for the program go after `--`".into()];
+                    error.insert(ContextKind::Suggested, ContextValue::StyledStrs(tip));
+                }
+                report_clap_error(&error)
             }
         }
     }
@@ -215,6 +228,16 @@ impl Cli {
             Err(error) => error.complete_hint(hints).report(json),
         }
     }
+}
+
+/// Returns the arguments of this process, with `assize help build` as `assize build --help`.
+fn command_line() -> Vec<std::ffi::OsString> {
+    let mut words: Vec<_> = std::env::args_os().collect();
+    if words.get(1).is_some_and(|first| first == "help" || first == "version") {
+        let flag = format!("--{}", words.remove(1).display());
+        words.push(flag.into());
+    }
+    words
 }
 
 /// Refuses a store of a newer version, because some commands change its files without opening it.

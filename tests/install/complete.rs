@@ -59,6 +59,18 @@ fn errors_speak_of_packages_and_versions() {
 }
 
 #[test]
+fn pins_leave_the_shell_of_an_inner_project() {
+    let sandbox = Sandbox::new(ASSIZE);
+    sandbox.ok(["use", "numbers.numbers"]);
+    sandbox.write("inner/build.jsonnet", "{ shell:: { it: error 'the inner project' } }");
+    for directory in ["inner", "inner/src"] {
+        let output =
+            sandbox.shell(&format!("mkdir -p {directory}; cd {directory}; assize shell -- true"));
+        assert!(output.err.contains("the inner project"), "{output:?}");
+    }
+}
+
+#[test]
 fn pins_apply_below_their_file_however_it_is_saved() {
     let sandbox = Sandbox::new(ASSIZE);
     sandbox.ok(["use", "numbers.numbers"]);

@@ -218,7 +218,7 @@ impl Story {
             "Dave joins with one link. He installs what they agree on, and builds nothing.",
         )?;
         self.show_command(&self.dave, &["join", &self.link, "--yes"], |line| {
-            line.starts_with(['W', ' ', 'j'])
+            line.starts_with(['T', 'W', ' ', 'j'])
         })?;
         self.show_command(&self.dave, &["install", first], |line| line.starts_with(['✔', 'i']))?;
         self.show_command(&self.dave, &["why", first], |line| {

@@ -162,7 +162,7 @@ fn rows(entry: Entry, supply: &Supply) -> Vec<(&'static str, String)> {
         (
             "differences",
             entry.differences.as_deref().map(without_links).or(Some(
-                "none recorded; like all programs, it starts no processes or threads".into(),
+                "none recorded; like all programs, it has no threads, and starts no native programs".into(),
             )),
         ),
         ("permissions", Some("use the current directory, and the files in its arguments".into())),

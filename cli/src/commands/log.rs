@@ -10,7 +10,8 @@ use std::{
 };
 
 use node::{
-    machine::Reach,
+    eval::{Mode, Root},
+    machine::{Reach, ran_without_outputs, single_root},
     running::{self, Activity, Running},
 };
 use protocol::id::ActionId;
@@ -25,7 +26,8 @@ use crate::args::ProjectArgs;
 
 /// Show the log of a build's latest execution
 ///
-/// On a terminal, control characters are escaped.
+/// If an input of the build has failed, shows the log of that input. On a terminal, control characters
+/// are escaped.
 #[derive(clap::Args, Debug)]
 #[command(after_help = examples!("assize log lua", "assize log lua --follow"))]
 pub(crate) struct Log {
@@ -54,7 +56,10 @@ impl Log {
     pub(crate) fn run(self, context: &Context) -> Result<ExitCode, CliError> {
         let store = context.machine.store()?;
         let target = context.machine.find_target(&store, &self.project.get(), &self.target)?;
-        let action = target.require_action()?;
+        let action = match target.require_action() {
+            Ok(action) => action,
+            Err(error) => self.failed_input(context, &store)?.ok_or(error)?,
+        };
         // Until the first step begins, the file is missing or belongs to an earlier execution.
         let is_starting =
             |running: Running| !matches!(running.activity, Activity::Executing { .. });
@@ -82,6 +87,38 @@ impl Log {
             }
             false => self.print(context, &action, log),
         }
+    }
+
+    /// Returns the action that keeps the target from being built.
+    fn failed_input(
+        &self,
+        context: &Context,
+        store: &Arc<Store>,
+    ) -> Result<Option<ActionId>, CliError> {
+        let machine = &context.machine;
+        let (_, mut evaluation) =
+            machine.evaluate(&self.project.get(), Some(&self.target), Mode::Build)?;
+        // Only the states of roots are reported.
+        let root = single_root(&evaluation, &self.target)?.clone();
+        let as_root = |derivation| Root { derivation, ..root.clone() };
+        evaluation.roots = evaluation.derivations.keys().copied().map(as_root).collect();
+        let mut unfinished = Vec::new();
+        for (derivation, state) in machine.known(store, &evaluation)? {
+            if let (Some(action), None) = state
+                && ran_without_outputs(store, &action)?
+            {
+                let length = store.log_path(&action).metadata()?.len();
+                unfinished.push((length, action, evaluation.derivations[&derivation].name()));
+            }
+        }
+        // A failure stops the other builds, which have usually printed less.
+        unfinished.sort();
+        let Some((_, action, name)) = unfinished.pop() else { return Ok(None) };
+        context.tell(&format!("this is the log of the input `{name}`, which has no result"));
+        for (_, other, name) in unfinished {
+            context.tell(&output::hint(&format!("for `{name}`, run `assize log {other}`")));
+        }
+        Ok(Some(action))
     }
 
     fn print(

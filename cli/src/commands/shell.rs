@@ -75,11 +75,12 @@ impl Shell {
         let tools = tools.filter(|it| {
             is_default || self.attributes.iter().any(|name| it.tools.contains_key(name))
         });
-        let has_shell = |tools: &Tools| {
-            let own = node::machine::Project::at(&tools.directory);
-            !machine.evaluate(&own, Some("shell"), Mode::List).is_err_and(|it| it.is_missing())
+        let has_shell = || {
+            let nearest = machine.project_for_program(&project, "shell");
+            let found = nearest.and_then(|it| machine.evaluate(&it, Some("shell"), Mode::List));
+            !found.is_err_and(|error| error.is_missing())
         };
-        if is_default && tools.as_ref().is_none_or(has_shell) {
+        if is_default && (tools.is_none() || has_shell()) {
             self.attributes.push("shell".into());
         }
         let Some(tools) = tools else { return Ok(None) };

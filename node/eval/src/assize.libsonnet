@@ -128,6 +128,7 @@ local tools(files, unpack) = {
     local add = get(args, 'add', {});
     local added = std.objectFields(add);
     local programs = std.objectFields(args.programs);
+    assert programs != [] : 'tools.wrap: `programs` is empty, so there is nothing to wrap';
     local wrapper(name) =
       assert native.check('programs.' + name, args.programs[name], ['args', 'env', 'mounts'], ['module']);
       std.manifestJsonEx(args.programs[name], '  ') + '\n';

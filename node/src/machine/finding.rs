@@ -143,6 +143,7 @@ impl Call {
                 Instead::Version { name: name.into(), version }
             }
             _ if name == attribute && has(root) => return error,
+            _ if Path::new(attribute).join("build.jsonnet").is_file() => Instead::Project,
             _ if let Some(set) = other() => {
                 if set.from > attest::now() {
                     Instead::Later(set.from)

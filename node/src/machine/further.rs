@@ -46,6 +46,8 @@ pub enum Instead {
     Later(u64),
     /// The group's current set has the package, unlike the pinned one.
     Newer,
+    /// A directory of that name has a build file.
+    Project,
 }
 
 impl Further {

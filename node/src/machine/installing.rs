@@ -119,7 +119,10 @@ impl Call {
                 match std::env::split_paths(&std::env::var_os("PATH").unwrap_or_default())
                     .any(|it| it == bin)
                 {
-                    true => self.machine.frontend.warn(&text),
+                    true => {
+                        self.machine.frontend.warn(&text);
+                        self.machine.frontend.note(&format!("a shell that has already run `{name}` keeps the other one, without a sandbox, until you run `hash -r`"));
+                    }
                     false => self.machine.frontend.note(&text),
                 }
             }

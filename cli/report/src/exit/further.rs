@@ -17,7 +17,8 @@ impl From<&Further> for CliError {
     fn from(error: &Further) -> Self {
         let with = |code| Self::new(code, error);
         match error {
-            Further::NoPackage { instead, .. } => with(Code::NotFound).hint(escape_line(&match instead {
+            Further::NoPackage { instead, name } => with(Code::NotFound).hint(escape_line(&match instead {
+                Instead::Project => format!("to use the project in that directory, add `-f {}`", quote(name)),
                 Instead::Spelling(Some(similar)) => format!("{similar} Otherwise, run `assize search WORD` to find a package"),
                 Instead::Spelling(None) => "run `assize search WORD` to find a package".into(),
                 Instead::Version { name, version } => format!("a set has one version of each package; write `{}` to get {version}", quote(name)),

@@ -278,9 +278,10 @@ impl From<ProfileError> for CliError {
                     anew.unwrap_or_default()
                 ));
             }
-            ProfileError::NotInstalled(_) => {
-                (Code::NotFound, "run `assize list` to see the installed programs")
-            }
+            ProfileError::NotInstalled(_) => (
+                Code::NotFound,
+                "run `assize list` to see the installed programs; `assize use` manages a project's pinned tools",
+            ),
             ProfileError::Changed(_) => (Code::Failed, "run the command again"),
             ProfileError::NoGeneration(_) | ProfileError::NoParent => {
                 (Code::NotFound, "run `assize generations` to list the generations")

@@ -180,7 +180,7 @@ impl Start {
             .ok_or_else(|| {
                 CliError::new(
                     Code::Usage,
-                    "a group needs a name, a mirror, and the place of that mirror's files",
+                    "a group needs a name, the URL of a mirror (`--mirror`), and the place of that mirror's files (`--push`)",
                 )
                 .hint("run `assize group start NAME --as YOU --mirror URL --push DESTINATION`")
             })
@@ -209,7 +209,7 @@ fn next_steps(link: &Link, place: &Path, job: Option<&Path>) -> Vec<String> {
     // cron starts in another directory.
     let place = &std::path::absolute(place).ok().filter(|it| it.exists()).unwrap_or(place.into());
     let mut lines = vec![
-        "Next, each other member joins:".into(),
+        "Users, and any other members, join with:".into(),
         format!("  assize join {}", quote(&link.to_string())),
         "Each member builds, with the place of their own mirror. Let cron repeat this daily or weekly:".into(),
         format!("  assize group build --push {}", quote_path(place)),

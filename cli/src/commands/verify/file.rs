@@ -71,7 +71,7 @@ impl FileArgs {
             return Ok(ExitCode::SUCCESS);
         }
         Err(CliError::new(Code::HashMismatch, format!("`{}` differs from what its source gives", path.display()))
-            .hint("check the commit, and that the author has built the file with Assize; Cargo gives other bytes"))
+            .hint("check the commit, and that the author has built the file with Assize; native compilers give other bytes"))
     }
 
     fn source(&self, file: &Path) -> Result<Source, CliError> {
@@ -167,6 +167,7 @@ fn print(
     let Some(difference) = difference else {
         return output::say(&Style::Good.paint("✔ the source gives this file"));
     };
+    output::say(&Style::Error.paint("✘ that output differs from this file"))?;
     output::say(&format!("--- from the source, with the SHA-256 {}", sha256(content)))?;
     output::say(&format!("+++ {}", escape_line(&file)))?;
     difference.to_string().lines().try_for_each(output::say)
