@@ -26,7 +26,7 @@
   nano: 'Reads `~/.nanorc`, but no other settings or history in your home directory, unless you allow it',
   ncurses: 'Takes an unknown terminal for `xterm-256color`',
   pandoc: 'Writes no PDF, and runs no filter programs',
-  patch: 'Cannot apply `ed` scripts. Its questions get their default answers',
+  patch: 'Cannot apply `ed` scripts. Its questions get their default answers. A backup outside the current directory needs `-V simple`, because it cannot look for numbered ones there',
   perl: 'No `Socket`, threads or DBM files, and no modules that need them. `Encode` has no East Asian, EBCDIC or symbol encodings. No manual pages',
   python: 'Lacks [some modules](packaging/lock-files.md#know-the-limits-of-python), and so do its applications',
   quickjs: 'No `os.exec` or workers. Applications get [a part of Node.js](packaging/lock-files.md#know-the-limits-of-javascript)',
