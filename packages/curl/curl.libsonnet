@@ -30,7 +30,8 @@ function(assize, packages) packages.sh.program {
   sockets:: true,
   access:: {
     connect: ['*'],
-    read: ['/etc/ssl/certs'],
+    // On Debian, the first directory consists of symlinks into the others.
+    read: ['/etc/ssl/certs', '/usr/local/share/ca-certificates', '/usr/share/ca-certificates'],
     env: unix.words(|||
       PWD SSL_CERT_DIR SSL_CERT_FILE ALL_PROXY FTP_PROXY HTTPS_PROXY NO_PROXY all_proxy ftp_proxy http_proxy https_proxy
       no_proxy

@@ -139,13 +139,15 @@ class Set(unittest.TestCase):
             self.assertTrue(run(f"{trusting} {url}/data | tee data") == DATA)
             run(f"{trusting} -T data {url} | cmp - data")
             run(f"{self.curl} {url}", 60)
+            run(f"SSL_CERT_DIR=/etc/ssl/certs {self.curl} {url}", 60)
             run(f"{self.curl} --insecure {url}")
             run(f"{trusting} {url.replace('localhost', HOST)}", 60)
             run(f"{trusting} --connect-to ::{HOST}: {url.replace('localhost', 'other.localhost')}", 60)
 
     def test_embedded_roots_are_used(self):
         self.assertGreater(run(f"{self.curl} --dump-ca-embed").count(b"BEGIN CERTIFICATE"), 100)
-        said = run(f"{self.curl} -v --no-silent {self.serve(ssl.TLSVersion.TLSv1_3)} 2>&1", 60)
+        url = self.serve(ssl.TLSVersion.TLSv1_3)
+        said = run(f"env -u SSL_CERT_DIR -u SSL_CERT_FILE {self.curl} -v --no-silent {url} 2>&1", 60)
         self.assertIn(b"embedded CA bundle", said)
 
     def test_refused_socket_has_address(self):
