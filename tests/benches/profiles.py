@@ -50,7 +50,11 @@ def cpu_time(command, env):
 def prepare(name, executable):
     """Returns the variables of one side, which has its own copy of the store."""
     home = Path(name).resolve()
-    shutil.copytree(STORE, home, symlinks=True, ignore=shutil.ignore_patterns("bin", "profile", "*.sock"))
+    ignore = shutil.ignore_patterns("bin", "cas", "evaluations", "modules", "profile", "tmp", "trees", "*.sock")
+    shutil.copytree(STORE, home, symlinks=True, ignore=ignore)
+    # The archives and the machine code of the whole set would fill the disk.
+    for large in ["cas", "modules"]:
+        shutil.copytree(STORE / large, home / large, copy_function=os.link)
     env = os.environ | {"A": executable, "ASSIZE_HOME": home, "ASSIZE_CACHE": home, "XDG_CONFIG_HOME": Path.cwd()}
     cpu_time(f"$A -q install --yes -f {ROOT}/packages lua xz && $ASSIZE_HOME/bin/lua -v && $ASSIZE_HOME/bin/xz -V", env)
     return env
@@ -60,7 +64,7 @@ def main():
     if len(sys.argv) < 3:
         sys.exit(__doc__)
     executables, wanted = [Path(it).resolve() for it in sys.argv[1:3]], tuple(sys.argv[3:] or [""])
-    with tempfile.TemporaryDirectory() as work:
+    with tempfile.TemporaryDirectory(dir=STORE.parent) as work:
         os.chdir(work)
         shutil.copytree(ROOT / "packages", "packages", ignore=shutil.ignore_patterns("target"))
         os.mkdir("assize")
