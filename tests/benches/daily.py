@@ -7,7 +7,6 @@ usage: daily.py ASSIZE [NAME...]
 """
 
 import os
-import re
 import shutil
 import signal
 import statistics
@@ -23,13 +22,9 @@ STOP_OPTIMIZER = 'pkill -f "[w]orker optimize $ASSIZE_CACHE" || true'
 
 
 def first():
-    """Builds and installs a program in a store that contains nothing but the downloads."""
+    """Builds and installs a program in a store that contains only its source and the compiler."""
     for name, command in PROGRAMS.items():
-        recipes = "".join(Path(PACKAGES, f"{file}.libsonnet").read_text() for file in ("clang", f"{name}/{name}"))
-        fetches = enumerate(re.findall(r"assize\.fetch\(.*?\)", recipes, re.DOTALL))
-        fields = ",".join(f"f{n}: {fetch}" for n, fetch in fetches)
-        Path("fetches.jsonnet").write_text(f"local assize = import 'assize.libsonnet'; {{ {fields} }}")
-        run("rm -rf $ASSIZE_HOME $ASSIZE_CACHE; assize build -f fetches.jsonnet")
+        run(f"rm -rf $ASSIZE_HOME $ASSIZE_CACHE; assize build clang sysroot {name}.src")
         cpu, wall, _ = run(f"assize install {name} && {command}")
         print(f"{name} from source to first output: {wall:.1f} s, {cpu:.1f} s of CPU time", flush=True)
         run(STOP_OPTIMIZER)

@@ -39,7 +39,7 @@ measure() {
   : >access.log
   time { "${@:2}" &>log || { cat log && exit 1; }; }
   awk '{ bytes += $10 } END { printf "    %d requests, %.1f MB\n", NR, bytes / 1e6 }' access.log
-  if grep -E 'building|warning' log; then exit 1; fi
+  if grep -v 'may lack security fixes' log | grep -E 'building|warning'; then exit 1; fi
 }
 install() { as "$home" install "$1" && { [ "$1" = gofmt ] || "$home/bin/$1" --version; }; }
 first() { as "$home" join "$(cat link.txt)" --yes && install rg; }
