@@ -86,7 +86,7 @@ pub(in crate::dashboard) fn list(survey: &Survey, group: Option<&Standing>) -> M
         @if let Some(standing) = group {
             details { summary { "The group that they belong to" } (page::lines(&report::group::describe(standing, survey.judgement.policy()))) }
         }
-        h2 { "What the words mean" }
+        h2 { "Terms" }
         dl.card {
             @for (stand, meaning) in ClaimStatus::ALL.into_iter().zip(EXPLANATIONS) {
                 dt { strong { (status_name(stand)) } }

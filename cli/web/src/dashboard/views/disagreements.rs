@@ -111,7 +111,7 @@ pub(in crate::dashboard) fn show(
     };
     let body = html! {
         p.lead { (results::finding(&dispute)) }
-        h2 { "Who got what" }
+        h2 { "Results" }
         (results::cards(&dispute))
         p { a href={ "/packages/" (action) } { "Verdict and reasons" } }
         h2 { "Differences" }

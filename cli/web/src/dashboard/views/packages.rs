@@ -109,11 +109,11 @@ pub(in crate::dashboard) fn show(
     let body = html! {
         p.lead { "Under your policy, this build is " (outcome(&verdict.outcome)) ". " (Plain(results::reasons(&verdict))) }
         @if let Some(next) = next_step(&verdict, true) { p.sentence { (page::prose(&next)) "." } }
-        @if !dispute.sides.is_empty() { h2 { "Who got what" } (results::cards(&dispute)) }
+        @if !dispute.sides.is_empty() { h2 { "Results" } (results::cards(&dispute)) }
         @if !dispute.severities.is_empty() {
             p { a href={ "/disagreements/" (action) } { "Compare the outputs" } }
         }
-        details { summary { "How your policy counts these votes" } (page::lines(&explain(action, &package, &verdict))) }
+        details { summary { "The votes under your policy" } (page::lines(&explain(action, &package, &verdict))) }
         p.dim { "The action of this build is " code { (action) } "." }
         @if let Some(log) = log {
             h2 { "Log" }
