@@ -18,6 +18,7 @@ mod monitor;
 mod names;
 pub mod page;
 mod plot;
+mod results;
 mod survey;
 mod views;
 

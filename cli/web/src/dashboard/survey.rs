@@ -143,7 +143,7 @@ impl Survey {
             }
             packages.push(Package {
                 votes: verdict.reasoning.sides.first().map_or(0, |side| side.votes.len()),
-                reasons: super::views::results::reasons(&verdict),
+                reasons: super::results::reasons(&verdict),
                 outcome: verdict.outcome,
                 name: name.clone(),
                 action,

@@ -6,7 +6,6 @@ pub(super) mod disagreements;
 pub(super) mod overview;
 pub(super) mod packages;
 pub(super) mod policy;
-pub(super) mod results;
 
 use maud::Markup;
 use report::verdict::mark;

@@ -17,9 +17,10 @@ use trust::{
     date::Day,
 };
 
-use super::{part, results};
+use super::part;
 use crate::dashboard::{
     page::{self, Plain},
+    results,
     survey::Survey,
 };
 

@@ -17,10 +17,11 @@ use report::{
 use serde::Deserialize;
 use store::Store;
 
-use super::{outcome, part, results};
+use super::{outcome, part};
 use crate::dashboard::{
     names::PeerNames,
     page::{self, Plain},
+    results,
     survey::{Package, Survey},
 };
 

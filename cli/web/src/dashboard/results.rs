@@ -11,7 +11,7 @@ use trust::{
     verdict::{Outcome, Verdict},
 };
 
-use crate::dashboard::page::{self, Plain};
+use super::page::{self, Plain};
 
 fn builder(name: &Name) -> &str {
     if name.as_str() == SELF { "this machine" } else { name.as_str() }
@@ -25,7 +25,7 @@ fn builders<'n>(names: impl IntoIterator<Item = &'n Name>) -> String {
 }
 
 /// Returns the reasons for a verdict as whole sentences.
-pub(in crate::dashboard) fn reasons(Verdict { outcome, reasoning }: &Verdict) -> String {
+pub(super) fn reasons(Verdict { outcome, reasoning }: &Verdict) -> String {
     let mut sentences = Vec::new();
     for side in &reasoning.sides {
         let who = builders(side.votes.iter().map(|vote| &vote.voter));
