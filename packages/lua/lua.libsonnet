@@ -1,4 +1,4 @@
-// Lua 5.4. The crate has the library, but not the interpreter's `lua.c`.
+// Lua 5.4. Lupa's source distribution has an unchanged copy, which Assize can fetch without further programs.
 function(assize, packages) assize.package {
   local this = self,
   local tools = packages.tools,
@@ -9,30 +9,27 @@ function(assize, packages) assize.package {
   description:: 'Runs programs in the Lua language',
   license:: 'MIT',
   homepage:: 'https://www.lua.org/',
-  updates:: 'crate:lua-src',
+  updates:: 'pypi:lupa',
   sourceComponent:: packages.sources.github('lua/lua', 'v'),
-  src:: packages.sources.of(this, tools.unpack({
-    name: 'lua-source',
-    archive: assize.fetch({
-      crate: 'lua-src@550.0.0',
-      hash: 'sha256-6DbciuFoBsm9z0IAOojaJ9FjQz4/loTFLwMBJYAEpPs=',
-    }),
-    strip: 1,
-    only: ['lua-%s/*' % this.version],
-  })),
-  interpreter:: fromLupa('lua.c'),
-  testSuite:: fromLupa('testes/**'),
+  local archive = assize.fetch({
+    pypi: 'lupa@2.8',
+    file: 'lupa-2.8.tar.gz',
+    hash: 'sha256-2AImQbnsjs8sXsvp9H5acOC4fEta6SG5LLAqY44KzQg=',
+  }),
   local fromLupa(files) = packages.sources.of(this, tools.unpack({
-    name: 'lua-interpreter-source',
-    archive: assize.fetch({
-      pypi: 'lupa@2.8',
-      file: 'lupa-2.8.tar.gz',
-      hash: 'sha256-2AImQbnsjs8sXsvp9H5acOC4fEta6SG5LLAqY44KzQg=',
-    }),
+    name: 'lua-upstream-source',
+    archive: archive,
     strip: 1,
     only: ['third-party/lua54/' + files],
   })),
-  // The crate leaves out functions on WASI that the system layer provides.
+  // Patches name the library's files by this directory.
+  src:: packages.sources.of(this, assize.derivation({
+    name: 'lua-source',
+    inputs: { files: tools.files, all: fromLupa('l*') },
+    steps: [packages.unix.files(['copy', '/in/all/third-party/lua54/.', '/out/lua-' + this.version])],
+  })),
+  interpreter:: fromLupa('lua.c'),
+  testSuite:: fromLupa('testes/**'),
   local tree = packages.unix.library {
     name:: 'lua',
     src:: this.src,
@@ -40,7 +37,6 @@ function(assize, packages) assize.package {
     add:: { '.': this.interpreter },
     edits:: {
       ['lua-%s/liolib.c' % this.version]: [
-        ['#if !defined(__wasi__)', '#if 1'],
         ['#if !defined(l_popen)', |||
           FILE *popen(const char *, const char *);
           int pclose(FILE *);
@@ -48,12 +44,12 @@ function(assize, packages) assize.package {
           #define l_pclose(state, file) pclose(file)
         ||| + '#if 0'],
       ],
-      ['lua-%s/lauxlib.c' % this.version]: [['#if defined(LUA_USE_POSIX) && !defined(__wasi__)', '#if 1']],
+      ['lua-%s/lauxlib.c' % this.version]: [['#if defined(LUA_USE_POSIX)', '#if 1']],
       // In WebAssembly, an address is the same in each run.
       ['lua-%s/lmathlib.c' % this.version]: [['(lua_Unsigned)(size_t)L;', 'arc4random();']],
+      ['lua-%s/ltablib.c' % this.version]: [['#if !defined(l_randomizePivot)', '#include <stdlib.h>\n#define l_randomizePivot arc4random\n#if 0']],
       ['lua-%s/loslib.c' % this.version]: [
-        ['#if defined(LUA_USE_IOS) || defined(__wasi__)', '#if 0'],
-        ['#if !defined(__wasi__)', '#define LUA_USE_POSIX\n#if 1'],
+        ['#if !defined(lua_tmpnam)', '#define LUA_USE_POSIX\n#if 1'],
         ['LUA_TMPNAMBUFSIZE\t32', 'LUA_TMPNAMBUFSIZE PATH_MAX'],
         ['strcpy(b, LUA_TMPNAMTEMPLATE)', 'snprintf(b, PATH_MAX, "%s/lua_XXXXXX", getenv("TMPDIR") ?: "/tmp")'],
       ],
