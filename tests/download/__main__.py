@@ -221,7 +221,7 @@ class Compilers(WithAssize):
 
 
 class Address(WithAssize):
-    """Needs an executable from `--address http://127.0.0.1:$RELEASE_PORT/v`."""
+    """Needs an executable from `--address http://127.0.0.1:$RELEASE_PORT/v`, with `--crates …/crates/{file}`."""
 
     def test_executable_knows_its_release(self):
         nar = self.pin("cc.wasm")
@@ -229,6 +229,25 @@ class Address(WithAssize):
         self.shell(self.assize, "build", code=1, ASSIZE_RELEASE_URL="")
         del self.env["ASSIZE_RELEASE_URL"]
         self.assertIn(nar, self.shell(self.assize, "build"))
+
+    def test_crate_needs_no_cargo(self):
+        file = self.top / "crates/tiny-1.2.3.crate"
+        file.parent.mkdir()
+        file.write_bytes(b"a crate")
+        fetch = {"crate": "tiny@1.2.3", "hash": "sha256:" + hashlib.sha256(file.read_bytes()).hexdigest()}
+        (self.top / "build.jsonnet").write_text(f"(import 'assize.libsonnet').fetch({json.dumps(fetch)})")
+        cargo = self.top / "tools/cargo"
+        cargo.parent.mkdir()
+        cargo.write_text("#!/bin/sh\necho forbidden here >&2; exit 1")
+        cargo.chmod(0o755)
+        self.assertIn("forbidden here", self.shell(self.assize, "build", code=1, PATH=cargo.parent))
+        self.assertEqual(self.requests, [], "the settings of Cargo may forbid the public registry")
+
+        cargo.unlink()
+        self.damage(file)
+        self.assertIn("hash mismatch", self.shell(self.assize, "build", code=102, PATH=cargo.parent))
+        self.damage(file)
+        self.assertIn("nar:", self.shell(self.assize, "build", PATH=cargo.parent))
 
 
 class Pinned(WithAssize):

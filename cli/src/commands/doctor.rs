@@ -280,10 +280,15 @@ fn store(context: &Context) -> Vec<Check> {
 
 /// Looks for the programs that fetches and sources use.
 fn clients() -> Vec<Check> {
+    let for_crates = "install Rust, or set `fetch.mirrors.crate`";
     let clients = [
         ("npm", "fetches `npm:…`", None),
         ("pip", "fetches `pypi:…`", None),
-        ("cargo", "fetches `crate:…`", Some("install Rust, or set `fetch.mirrors.crate`")),
+        (
+            "cargo",
+            "fetches `crate:…`",
+            node::fetch::release::CRATES.is_none().then_some(for_crates),
+        ),
         ("go", "fetches `go:…`", Some("install Go if you build programs that use Go modules")),
         ("git", "lists the files of a checkout", Some("install Git if you build checkouts")),
     ];

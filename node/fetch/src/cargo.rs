@@ -17,7 +17,7 @@ use std::{
     sync::atomic::AtomicBool,
 };
 
-use super::{Config, client::Client, error::FetchError, partial::disk_error};
+use super::{Config, Template, client::Client, error::FetchError, partial::disk_error, release};
 
 /// Name of the program, also used in error messages.
 pub(super) const NAME: &str = "cargo";
@@ -37,6 +37,11 @@ pub(super) fn cached_copies(name: &str, version: &str) -> Vec<PathBuf> {
     let mut copies: Vec<_> = copies.filter(|copy| copy.is_file()).collect();
     copies.sort();
     copies
+}
+
+/// Returns the URL from which a released executable gets a crate if cargo is missing.
+pub(super) fn released_url(name: &str, version: &str) -> Option<String> {
+    Template::new(release::CRATES?).ok()?.fill(name, version, Some(&archive_name(name, version)))
 }
 
 /// Makes cargo download a crate into its cache.

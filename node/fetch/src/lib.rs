@@ -358,8 +358,14 @@ impl Fetching<'_> {
         location: &Location,
     ) -> Result<PathBuf, FetchError> {
         let scratch = self.prepare_client(cargo::NAME, location)?;
-        cargo::download(name, version, scratch.path(), self.job.config, self.job.cancel)?;
-        self.copy_cached_crate(name, version, location)
+        match cargo::download(name, version, scratch.path(), self.job.config, self.job.cancel) {
+            Err(FetchError::MissingClient { .. })
+                if let Some(url) = cargo::released_url(name, version) =>
+            {
+                self.fetch_mirror(&url)
+            }
+            downloaded => downloaded.and_then(|()| self.copy_cached_crate(name, version, location)),
+        }
     }
 
     fn fetch_module(&mut self, module: &str, location: &Location) -> Result<PathBuf, FetchError> {

@@ -24,6 +24,9 @@ const LIST_BYTES_MAX: u64 = 1 << 20;
 /// The address of this release. Only the executables of `cli/dist/make --address` have one.
 pub const PUBLIC: Option<&str> = option_env!("ASSIZE_DEFAULT_RELEASE_URL");
 
+/// The template for the URLs of crates. Only the executables of `cli/dist/make` have one.
+pub const CRATES: Option<&str> = option_env!("ASSIZE_DEFAULT_CRATES_URL");
+
 /// Returns the directory with the release's files, without a final slash.
 pub(super) fn address() -> Option<String> {
     let own = std::env::var("ASSIZE_RELEASE_URL").ok();
