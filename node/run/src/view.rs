@@ -88,9 +88,7 @@ pub struct View {
     lasting: BTreeSet<PathBuf>,
     streams: BTreeMap<PathBuf, Stream>,
     /// The mounted directories of the program's own package.
-    mounts: Vec<PathBuf>,
-    /// The program's own paths for `mounts`.
-    mount_points: Vec<Grant>,
+    mounts: Vec<Grant>,
     identities: identities::Identities,
     output_records: Option<scratch::Records>,
     link_records: Option<PathBuf>,
@@ -189,13 +187,12 @@ impl View {
     /// Grants read access to a directory of the program's own package, although it is hidden. The
     /// program can reach it only through its descriptor.
     pub fn add_mount(&mut self, directory: &Path) {
-        self.mounts.push(directory.into());
+        self.mount(&Grant { host: directory.into(), guest: String::new(), read_only: true });
     }
 
     /// Like [`View::add_mount`], but the directories that lead to the mount then exist too.
     pub(crate) fn mount(&mut self, mount: &Grant) {
-        self.add_mount(&mount.host);
-        self.mount_points.push(mount.clone());
+        self.mounts.push(mount.clone());
     }
 
     /// Grants read access to the files of this name above the current directory and the arguments.
@@ -204,7 +201,7 @@ impl View {
     }
 
     pub(crate) fn is_mounted(&self, path: &Path) -> bool {
-        self.mounts.iter().any(|it| is_within(path, it))
+        self.mounts.iter().any(|it| is_within(path, &it.host))
     }
 
     /// Returns the directory in which a path begins. `None` is the program's `/`.
@@ -259,7 +256,7 @@ impl View {
             if found.is_err()
                 && purpose == Use::Inspect
                 && let Some(mount) =
-                    self.mount_points.iter().find(|it| Path::new(&it.guest).starts_with(&path))
+                    self.mounts.iter().find(|it| Path::new(&it.guest).starts_with(&path))
             {
                 return Ok(Target::Passage(mount.host.clone()));
             }
@@ -276,7 +273,7 @@ impl View {
 
     /// Resolves and checks a path that begins in a mount, and must stay in the mounts.
     fn mounted(&self, path: &Path, follow: bool, purpose: Use) -> Result<Target> {
-        let leads_to_mount = |at: &Path| self.mounts.iter().any(|it| is_within(it, at));
+        let leads_to_mount = |at: &Path| self.mounts.iter().any(|it| is_within(&it.host, at));
         match resolve(path, follow, |at| leads_to_mount(at) || self.is_mounted(at))? {
             path if !self.is_mounted(&path) => Err(Errno::NOENT),
             _ if purpose.changes() => Err(Errno::ROFS),

@@ -49,7 +49,6 @@ impl View {
             lasting: self.lasting.clone(),
             streams: self.streams.clone(),
             mounts: Vec::new(),
-            mount_points: Vec::new(),
             identities: Default::default(),
             output_records: self.output_records.clone(),
             link_records: self.link_records.clone(),
