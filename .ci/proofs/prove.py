@@ -124,6 +124,9 @@ def print_states(states: dict[str, str]) -> None:
         if names:
             text = f"{state} ({len(names)}): {' '.join(names)}"
             print(textwrap.fill(text, 120, subsequent_indent="  ", break_on_hyphens=False))
+    for patterns, reason in table.reasons(TABLE):
+        if any(state != "fresh" and fnmatchcase(name, it) for name, state in states.items() for it in patterns):
+            print(textwrap.fill(f"why {' '.join(patterns)}: {reason}", 120, subsequent_indent="  "))
     print(f"{list(states.values()).count('fresh')} of {len(states)} proofs are fresh")
 
 

@@ -7,6 +7,8 @@ from pathlib import Path
 
 HEADER = "# `.ci/prove` writes this table. docs/contributing/proofs.md describes it."
 COLUMNS = ("# name", "result", "date", "commit", "seconds", "inputs", "output")
+# A person writes these lines, as `# why PATTERN...: REASON`.
+REASON = "# why "
 WIDTHS = (30, 6, 10, 8, 7, 16, 0)
 
 
@@ -35,6 +37,12 @@ def read(path: Path) -> dict[str, Row]:
     return rows
 
 
+def reasons(path: Path) -> list[tuple[list[str], str]]:
+    """Returns patterns for claims, each with the reason why those claims are left unproved."""
+    parts = [it.removeprefix(REASON).partition(": ") for it in path.read_text().splitlines() if it.startswith(REASON)]
+    return [(patterns.split(), reason) for patterns, _, reason in parts]
+
+
 def write(path: Path, row: Row) -> None:
     """Replaces one row. Other runs may write their own rows at the same time."""
     directory = os.open(path.parent, os.O_RDONLY)
@@ -43,8 +51,9 @@ def write(path: Path, row: Row) -> None:
         rows = read(path) | {row.name: row}
         cells = [COLUMNS, *(astuple(rows[name]) for name in sorted(rows))]
         lines = [" ".join(str(it).ljust(width) for it, width in zip(line, WIDTHS, strict=True)) for line in cells]
+        kept = [it for it in path.read_text().splitlines() if it.startswith(REASON)]
         new = path.with_suffix(".new")
-        new.write_text("\n".join([HEADER, *lines, ""]))
+        new.write_text("\n".join([HEADER, *kept, *lines, ""]))
         new.replace(path)
     finally:
         os.close(directory)

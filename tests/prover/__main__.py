@@ -76,6 +76,12 @@ class Prove(unittest.TestCase):
         self.assertNotEqual(self.rows()["one"][6], before["one"][6])
         self.assertIn("no claim matches `y/*`", self.prove("y/*", code=1))
 
+    def test_reason_is_kept_and_shown_until_its_claims_are_fresh(self):
+        self.write({"tests/proved.txt": "# why x/l* x/group: needs: a Mac\n"})
+        self.assertNotIn("Mac", self.prove("x/small"))
+        self.assertRegex(self.prove("x/*", "--list"), r"never proved \(2\).*\nwhy x/l\* x/group: needs: a Mac\n1 of 3")
+        self.assertNotIn("Mac", self.prove("x/*"))
+
     def test_failure_is_never_fresh(self):
         self.prove("x/*")
         self.write({"../small": "false"})
