@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use tests::{manual, repository};
+use tests::{manual, repository, reserve_address};
 
 use crate::{club::Club, servers::Host};
 
@@ -99,6 +99,31 @@ fn site_and_push_never_shorten_a_feed_or_leak_an_archive() {
     club.ok("sed -i s/first/private/ set/build.jsonnet; nar=$(alice build -f set a | cut -c5-56)
         alice push all --archives all; [ ! -e all/archives/$nar.zst ]; ls all/$(archive a)
         [ $(ls all/archives | wc -l) = 6 ] && [ $(ls $DEST/alice/archives | wc -l) = 5 ]");
+}
+
+/// A package that needs no compiler stands in for Lua.
+#[test]
+fn guide_for_a_group_of_one_works() {
+    let club = Club::new(Host::nginx(""));
+    let text = fs::read_to_string(repository().join("docs/guides/start-group.md")).unwrap();
+    let address = reserve_address();
+    let recipe = manual::blocks(&text, "sh")[0]
+        .replace("lua", "numbers")
+        .replace("8000", &address.port().to_string())
+        .replace("127.0.0.1", &address.ip().to_string());
+    let (founding, server) = recipe.trim_end().rsplit_once('\n').unwrap();
+    club.exits(
+        0,
+        &format!(
+            "{{ {founding}; }} >founded
+            {server} &>served & trap 'kill $!' EXIT
+            curl -sf --retry 60 --retry-delay 1 --retry-connrefused -o /dev/null http://{address}/heads
+            dave join \"$(tail -1 founded | cut -d\\' -f2)\" --yes
+            dave install numbers.numbers; dave why numbers.numbers"
+        ),
+    )
+    .has("me: agrees")
+    .lacks("built");
 }
 
 #[test]
