@@ -488,6 +488,44 @@ fn first_guesses_work_or_get_a_hint() {
     }
     sandbox.write("greet/build.jsonnet", "{}");
     sandbox.fails(&["run", "greet"], 4, &["add `-f greet`"]);
+    sandbox.fails(&["run", "greet/"], 4, &["add `-f greet/`"]);
+    for command in ["run", "build", "install"] {
+        sandbox.fails(&[command, "./greet"], 3, &["add `-f DIRECTORY`"]);
+    }
+}
+
+#[test]
+fn why_lists_all_of_a_large_graph_only_on_request() {
+    let sandbox = sandbox("top: join('top', [write('w' + n, '' + n) for n in std.range(1, 30)])");
+    let short = sandbox.run(["why", "top"]);
+    assert_eq!(short.code, 10);
+    assert!(short.err.contains("30 to execute now"), "{}", short.err);
+    assert!(short.err.contains("all 31 derivations"), "{}", short.err);
+    assert_eq!(short.out.lines().count(), 9, "{}", short.out);
+    assert!(short.out.contains("top: waits for"), "{}", short.out);
+    assert_eq!(sandbox.run(["why", "top", "--all"]).out.lines().count(), 31);
+}
+
+#[test]
+fn log_shows_the_failed_input_and_not_a_stopped_one() {
+    let sandbox = sandbox(
+        "bad: assize.derivation({
+           name: 'bad', inputs: { files: files }, steps: [{ run: '/in/files', args: ['files', 'copy', '/in/missing', '/out/x'] }],
+         }),
+         stopped: write('a', 'x'),
+         top: join('top', [$.bad, $.stopped])",
+    );
+    let why = sandbox.run(["why", "stopped", "--json"]).out;
+    let why: serde_json::Value = serde_json::from_str(&why).expect("JSON");
+    let action = why["data"]["action"].as_str().expect("an action").parse().expect("an id");
+    let store = store::Store::open(sandbox.home(), |_| true).expect("the store");
+    store.create_log(&action).expect("a log").write_all(&[b'x'; 9000]).expect("free space");
+    drop(store);
+    assert_eq!(sandbox.ok(["log", "top"]).len(), 9000);
+    sandbox.fails(&["build", "bad"], 100, &[]);
+    let shown = sandbox.run(["log", "top"]);
+    assert!(shown.out.contains("/in/missing"), "{}", shown.out);
+    assert!(shown.err.contains("the input `bad`") && !shown.err.contains("`a`"), "{}", shown.err);
 }
 
 #[test]

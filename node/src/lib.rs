@@ -15,6 +15,7 @@ mod builders;
 pub mod compat;
 pub mod config;
 pub mod evidence;
+mod failed;
 pub mod machine;
 mod notices;
 pub mod provenance;

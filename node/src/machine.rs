@@ -36,6 +36,8 @@ mod dissent;
 pub mod drafting;
 mod error;
 mod evaluation;
+#[doc(hidden)]
+pub mod failures;
 mod fetching;
 #[doc(hidden)]
 pub mod finding;

@@ -45,6 +45,7 @@ use tokio::{sync::Semaphore, task::JoinSet};
 use trust::verdict::Verdict;
 
 use crate::{
+    failed,
     running::{ActionLock, Activity},
     schedule::{Counts, Known, Schedule, ScheduleError, Task},
     substitute::{self, SubstituteError, Substituter},
@@ -535,6 +536,9 @@ impl Realiser {
             // Other users need votes on fetches too. Builders get the file from this machine.
             if fetches && result.is_ok() {
                 result = placement.at_builders().await.and(result);
+            }
+            if result.is_err() {
+                failed::mark(builder.store(), &action);
             }
             observer.on_event(
                 &id,

@@ -274,9 +274,11 @@ fn nar_name(cas: &Path, path: &Path) -> Option<NarHash> {
     hex_name(path, "nar").filter(|_| in_place).and_then(|hex| NarHash::from_hex(&hex))
 }
 
-/// Parses the action id in a path such as `logs/ab/cdef….log`.
+/// Parses the action id in a path such as `logs/ab/cdef….log`, or in the mark of its failure.
 fn log_name(path: &Path) -> Option<ActionId> {
-    hex_name(path, "log").and_then(|hex| ActionId::from_hex(&hex))
+    hex_name(path, "log")
+        .or_else(|| hex_name(path, "failed"))
+        .and_then(|hex| ActionId::from_hex(&hex))
 }
 
 fn hex_name(path: &Path, suffix: &str) -> Option<String> {

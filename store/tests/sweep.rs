@@ -93,8 +93,12 @@ fn unused_logs_are_removed() {
     assert_eq!((usage.nars.files, usage.logs.files, usage.logs.bytes), (2, 4, 24));
     assert!(usage.journal.bytes > 0 && usage.index.bytes > 0 && usage.bytes() > 0);
 
+    let mark = store.log_path(&actions[2].id()).with_extension("failed");
+    std::fs::write(&mark, "").unwrap();
+    age(&mark, 2);
+
     let report = store.gc(&GcOptions::default()).unwrap();
-    assert_eq!(report.logs.files, 2);
+    assert_eq!((report.logs.files, mark.exists()), (3, false));
     assert_eq!(report.bytes(), report.nar_bytes + 12);
     // The logs for the collected output and for the failed build are deleted.
     assert_eq!(actions.map(|a| store.log_path(&a.id()).exists()), [true, false, false, true]);

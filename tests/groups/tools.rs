@@ -36,6 +36,7 @@ fn clone_gets_the_pinned_version_after_consent() {
     club.exits(102, "cd clone; sed -i 's/\"1.0\"/\"2.0\"/' assize-tools.json; erin use")
         .has("gives 1.0");
     club.ok("cd clone; erin use --update").has("app  2.0");
+    club.ok("cd clone/src; erin list").has("this project pins app;");
     club.exits(1, "cd clone; erin use --forget; erin shell -- app").has("consent");
 }
 

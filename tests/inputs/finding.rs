@@ -25,6 +25,8 @@ fn search_has_the_whole_catalogue_with_versions_and_other_names() {
     }
     assert_eq!(sandbox.json(&["search", "FD-find"])[0]["name"], "fd");
     assert!(sandbox.ok(["search", "c compiler"]).contains("clang"));
+    sandbox.fails(&["search", "Ripgerp"], 4, &["did you mean `ripgrep`?"]);
+    assert!(!sandbox.fails(&["search", "emacs"], 4, &[]).err.contains("did you mean"));
     sandbox.fails(&["install", "emacs"], 4, &["assize search"]);
 }
 

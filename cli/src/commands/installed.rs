@@ -2,6 +2,7 @@
 
 use std::process::ExitCode;
 
+use node::tools::Tools;
 use protocol::{name::Name, plain::escape_line};
 use report::{
     Context,
@@ -41,6 +42,14 @@ impl List {
             for permission in program.access.iter().filter(|it| !it.is_current_directory()) {
                 output::say(&format!("  may {permission}"))?;
             }
+        }
+        // A damaged file of a project must not hide the installed programs.
+        if let Ok(Some(pinned)) = Tools::find()
+            && !pinned.tools.is_empty()
+        {
+            let names = Vec::from_iter(pinned.tools.keys().map(String::as_str)).join(", ");
+            let note = format!("this project pins {names}; `assize use` shows their versions");
+            context.tell(&escape_line(&note));
         }
         Ok(ExitCode::SUCCESS)
     }

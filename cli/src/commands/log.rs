@@ -10,8 +10,7 @@ use std::{
 };
 
 use node::{
-    eval::{Mode, Root},
-    machine::{Reach, ran_without_outputs, single_root},
+    machine::{Reach, failures},
     running::{self, Activity, Running},
 };
 use protocol::id::ActionId;
@@ -95,30 +94,18 @@ impl Log {
         context: &Context,
         store: &Arc<Store>,
     ) -> Result<Option<ActionId>, CliError> {
-        let machine = &context.machine;
-        let (_, mut evaluation) =
-            machine.evaluate(&self.project.get(), Some(&self.target), Mode::Build)?;
-        // Only the states of roots are reported.
-        let root = single_root(&evaluation, &self.target)?.clone();
-        let as_root = |derivation| Root { derivation, ..root.clone() };
-        evaluation.roots = evaluation.derivations.keys().copied().map(as_root).collect();
-        let mut unfinished = Vec::new();
-        for (derivation, state) in machine.known(store, &evaluation)? {
-            if let (Some(action), None) = state
-                && ran_without_outputs(store, &action)?
-            {
-                let length = store.log_path(&action).metadata()?.len();
-                unfinished.push((length, action, evaluation.derivations[&derivation].name()));
-            }
-        }
-        // A failure stops the other builds, which have usually printed less.
-        unfinished.sort();
-        let Some((_, action, name)) = unfinished.pop() else { return Ok(None) };
+        let inputs = failures::inputs(
+            &context.machine.default_call(),
+            store,
+            &self.project.get(),
+            &self.target,
+        )?;
+        let Some(((name, action), others)) = inputs.split_first() else { return Ok(None) };
         context.tell(&format!("this is the log of the input `{name}`, which has no result"));
-        for (_, other, name) in unfinished {
+        for (name, other) in others {
             context.tell(&output::hint(&format!("for `{name}`, run `assize log {other}`")));
         }
-        Ok(Some(action))
+        Ok(Some(*action))
     }
 
     fn print(

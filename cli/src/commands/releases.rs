@@ -2,7 +2,10 @@
 
 use std::{path::PathBuf, process::ExitCode};
 
-use node::{machine::Match, release::Reference};
+use node::{
+    machine::{Match, finding},
+    release::Reference,
+};
 use protocol::plain::escape_line;
 use report::{
     Context,
@@ -31,11 +34,13 @@ impl Search {
     pub(crate) fn run(self, context: &Context) -> Result<ExitCode, CliError> {
         let found = context.machine.search(&self.words)?;
         if found.is_empty() {
-            return Err(CliError::new(
-                Code::NotFound,
-                format!("no package matches `{}`", self.words.join(" ")),
-            )
-            .hint("run `assize search` to list all packages"));
+            let words = self.words.join(" ");
+            let hint = match finding::nearest_package(&context.machine.default_call(), &words)? {
+                Some(name) => format!("did you mean `{name}`? `assize search` lists all packages"),
+                None => "run `assize search` to list all packages".into(),
+            };
+            let message = format!("no package matches `{words}`");
+            return Err(CliError::new(Code::NotFound, message).hint(hint));
         }
         print_matches(context, &found, context.machine.group()?)?;
         Ok(ExitCode::SUCCESS)

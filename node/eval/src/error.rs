@@ -366,6 +366,9 @@ impl Fault {
             Self::InfiniteRecursion { .. } | Self::Cycle { .. } => {
                 Some("break the cycle: nothing can depend on itself, directly or indirectly".into())
             }
+            Self::Attribute { attribute, .. } if attribute.contains(['/', '\\']) => {
+                Some("to use the project in a directory, add `-f DIRECTORY` and name its attribute".into())
+            }
             Self::Attribute { .. } | Self::NoAttributes { .. } => Some(
                 "run `assize eval --list` to see the attributes; quote a name that contains a dot: 'a.\"x.y\"'".into(),
             ),
@@ -401,21 +404,6 @@ fn did_you_mean(nearest: &Option<String>, known: &[String], items: &str) -> Opti
     }
 }
 
-/// Returns the known word that is most similar to `word`, if any is similar enough.
-pub(super) fn nearest<'a>(word: &str, known: impl IntoIterator<Item = &'a str>) -> Option<String> {
-    let allowed = (word.chars().count() / 3).max(1);
-    let scored = known.into_iter().map(|k| (distance(word, k), k));
-    scored.filter(|(d, _)| *d <= allowed).min().map(|(_, k)| k.to_owned())
-}
-
-/// Returns the number of insertions, deletions, substitutions and adjacent transpositions needed to
-/// turn `a` into `b`.
-fn distance(a: &str, b: &str) -> usize {
-    // The time is quadratic, and the names come from a build file.
-    let [a, b] = [a, b].map(|word| word.chars().take(128).collect::<String>());
-    strsim::osa_distance(&a, &b)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -428,14 +416,5 @@ mod tests {
         assert_eq!(at(8), "a:2:3");
         assert_eq!(at(4), "a:2:1"); // Offset 4 is in the middle of `ü`.
         assert_eq!(at(99), "a:3:1");
-    }
-
-    #[test]
-    fn misspelled_words_have_a_nearest_word() {
-        let known = ["name", "steps", "inputs", "outputs"];
-        assert_eq!(nearest("step", known), Some("steps".into()));
-        assert_eq!(nearest("inptus", known), Some("inputs".into()));
-        assert_eq!(nearest("anme", known), Some("name".into()));
-        assert_eq!(nearest("colour", known), None);
     }
 }

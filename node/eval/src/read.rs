@@ -13,9 +13,10 @@ use protocol::{
 };
 
 use super::{
-    error::{Fault, clean, nearest},
+    error::{Fault, clean},
     handle,
     session::Session,
+    spelling::nearest,
 };
 
 /// Describes a value for use in messages.

@@ -6,7 +6,7 @@ use std::{rc::Rc, sync::Arc};
 use super::{
     About, Attribute, Mode, Pack, Reads, Request, Root,
     attribute::Path,
-    error::{EvalError, Fault, SourceLocation, nearest},
+    error::{EvalError, Fault, SourceLocation},
     handle::{self, Token},
     imports::Imports,
     json,
@@ -14,6 +14,7 @@ use super::{
     nesting,
     read::describe,
     session::{Activity, CALL_DEPTH_MAX, OnDerivation, Session},
+    spelling::nearest,
     wire::Outcome,
 };
 use jrsonnet_evaluator::{

@@ -109,6 +109,13 @@ pub fn group_packages(call: &Call) -> Result<Vec<Match>> {
     Ok(group.packages(attest::now()).attributes.iter().map(describe).collect())
 }
 
+/// Returns the name or the alias of a built-in package that `word` may stand for.
+pub fn nearest_package(call: &Call, word: &str) -> Result<Option<String>> {
+    let all = call.builtin_matches()?;
+    let names = all.iter().flat_map(|it| it.aliases.iter().chain([&it.name]));
+    Ok(eval::spelling::nearest(&word.to_lowercase(), names.map(String::as_str)))
+}
+
 impl Call {
     fn version(&self, project: &Project, attribute: &str) -> Option<String> {
         let reader = self.machine.call(CallRequest { may_build: false, ..self.request.clone() });

@@ -45,7 +45,7 @@ pub(super) fn explain_package(
         false => judgement.resolve_action(&evaluation.derivations, only.derivation)?,
     };
     let Some(action) = action else {
-        return print_all(context, &context.machine.resolve(judgement, evaluation)?, &remote);
+        return print_all(context, &context.machine.resolve(judgement, evaluation)?, &remote, all);
     };
     let package = only.name.clone();
     let verdict = judgement.judge(&action, &package)?;
@@ -159,11 +159,16 @@ pub(super) fn explain_action(
     })
 }
 
-/// Prints the status of each derivation, and a summary of the remaining work.
+/// Maximum number of dependencies that are listed without `--all`.
+const LISTED_MAX: usize = 8;
+
+/// Prints the status of the derivations, and a summary of the remaining work. Without `all`, a
+/// long list is reduced to the roots and the first builds that can begin.
 fn print_all(
     context: &Context,
     resolution: &Resolution,
     remote: &[node::machine::ClusterResult],
+    all: bool,
 ) -> Result<ExitCode, CliError> {
     if context.json {
         let mut data = json!(resolution);
@@ -176,6 +181,8 @@ fn print_all(
     let names: BTreeMap<_, _> =
         resolution.nodes.iter().map(|node| (node.derivation, &node.name)).collect();
     let (mut execute, mut code) = (0, ExitCode::SUCCESS);
+    let is_whole = all || resolution.nodes.len() <= LISTED_MAX;
+    let mut listed = 0;
     for node in &resolution.nodes {
         let todo = if node.fetch { "fetch" } else { "build" };
         let line = match &node.state {
@@ -204,8 +211,10 @@ fn print_all(
         let line = remote.get(&node.derivation).map_or(line, |url| {
             format!("{}  {}: {}", Style::Busy.paint("built"), node.name, by_cluster(url))
         });
-        if !context.json {
+        let is_next = matches!(node.state, NodeState::Execute { .. }) && listed < LISTED_MAX;
+        if !context.json && (is_whole || node.root || is_next) {
             output::say(&line)?;
+            listed += 1;
         }
     }
     let bytes = substitute::total(&resolution.download);
@@ -214,5 +223,9 @@ fn print_all(
         output::count(resolution.download.len(), "archive"),
         output::bytes(bytes)
     ));
+    if !context.json && listed < resolution.nodes.len() {
+        let total = resolution.nodes.len();
+        context.tell(&output::hint(&format!("add `--all` to list all {total} derivations")));
+    }
     Ok(code)
 }
