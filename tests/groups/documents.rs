@@ -111,19 +111,18 @@ fn guide_for_a_group_of_one_works() {
         .replace("lua", "numbers")
         .replace("8000", &address.port().to_string())
         .replace("127.0.0.1", &address.ip().to_string());
-    let (founding, server) = recipe.trim_end().rsplit_once('\n').unwrap();
-    club.exits(
-        0,
-        &format!(
-            "{{ {founding}; }} >founded
-            {server} &>served & trap 'kill $!' EXIT
-            curl -sf --retry 60 --retry-delay 1 --retry-connrefused -o /dev/null http://{address}/heads
-            dave join \"$(tail -1 founded | cut -d\\' -f2)\" --yes
-            dave install numbers.numbers; dave why numbers.numbers"
-        ),
-    )
+    let (server, founding) = recipe.split_once('\n').unwrap();
+    club.ok(&format!(
+        "{server}
+        trap 'kill $!' EXIT
+        curl -s --retry 60 --retry-delay 1 --retry-connrefused -o /dev/null http://{address}/
+        {{ {founding} }} >founded
+        dave join \"$(tail -1 founded | cut -d\\' -f2)\" --yes
+        dave install numbers.numbers; dave why numbers.numbers"
+    ))
+    .has("downloaded numbers")
     .has("me: agrees")
-    .lacks("built");
+    .lacks("warning");
 }
 
 #[test]
