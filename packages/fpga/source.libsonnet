@@ -45,6 +45,9 @@ function(assize, packages) {
     steps: [
       unix.files(['copy', '/in/src/.', '/out']),
       unix.files(['copy', '/in/flexSource/src/FlexLexer.h', '/out/']),
+      // zlib.h includes unistd.h, whose declarations must stay outside of the namespace `Zlib`.
+      unix.files(['substitute', '--in', '/out/kernel/gzip.h', '--out', '/out/kernel/gzip.h',
+                  '--replace', '#include <string>', '#include <string>\n#include <unistd.h>']),
       { run: '/in/python/bin/python', args: ['python', '/in/script'], cwd: '/out' },
     ] + packages.bison.steps(verilog + 'parser.y', verilog + 'parser.tab.cc', ['-d']) +
       packages.flex.steps(verilog + 'lexer.l', verilog + 'lexer.cc'),
