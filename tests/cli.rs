@@ -496,14 +496,19 @@ fn first_guesses_work_or_get_a_hint() {
 
 #[test]
 fn why_lists_all_of_a_large_graph_only_on_request() {
-    let sandbox = sandbox("top: join('top', [write('w' + n, '' + n) for n in std.range(1, 30)])");
-    let short = sandbox.run(["why", "top"]);
-    assert_eq!(short.code, 10);
-    assert!(short.err.contains("30 to execute now"), "{}", short.err);
-    assert!(short.err.contains("all 31 derivations"), "{}", short.err);
-    assert_eq!(short.out.lines().count(), 9, "{}", short.out);
-    assert!(short.out.contains("top: waits for"), "{}", short.out);
-    assert_eq!(sandbox.run(["why", "top", "--all"]).out.lines().count(), 31);
+    for (inputs, is_shortened) in [(7, false), (8, false), (9, true), (30, true)] {
+        let sandbox = sandbox(&format!(
+            "top: join('top', [write('w' + n, '' + n) for n in std.range(1, {inputs})])"
+        ));
+        let short = sandbox.run(["why", "top"]);
+        assert_eq!(short.code, 10);
+        assert!(short.err.contains(&format!("{inputs} to execute now")), "{}", short.err);
+        let hint = format!("all {} derivations", inputs + 1);
+        assert_eq!(short.err.contains(&hint), is_shortened, "{}", short.err);
+        assert_eq!(short.out.lines().count(), inputs.min(8) + 1, "{}", short.out);
+        assert!(short.out.contains("top: waits for"), "{}", short.out);
+        assert_eq!(sandbox.run(["why", "top", "--all"]).out.lines().count(), inputs + 1);
+    }
 }
 
 #[test]
