@@ -14,6 +14,7 @@ import json
 import os
 import platform
 import re
+import runpy
 import shutil
 import subprocess
 import sys
@@ -22,6 +23,7 @@ import tempfile
 import threading
 import tomllib
 import unittest
+import urllib.request
 import zipfile
 from pathlib import Path
 
@@ -250,6 +252,15 @@ class Address(WithAssize):
         self.assertIn("nar:", self.shell(self.assize, "build", PATH=cargo.parent))
 
 
+class Crates(unittest.TestCase):
+    def test_default_template_leads_to_a_locked_crate(self):
+        template = runpy.run_path(ROOT / "cli/dist/make")["crates_template"]()
+        locked = tomllib.loads((ROOT / "Cargo.lock").read_text())["package"]
+        crate = next(it for it in locked if it["name"] == "strsim")
+        with urllib.request.urlopen(template.format_map(crate), timeout=60) as answer:
+            self.assertEqual(hashlib.sha256(answer.read()).hexdigest(), crate["checksum"])
+
+
 class Pinned(WithAssize):
     """Needs the files of packages/go/rebuild or packages/rust/rebuild in `$PINNED`."""
 
@@ -264,4 +275,4 @@ class Pinned(WithAssize):
             self.assertIn(row["archive"].split("+")[0], said)
 
 
-unittest.main(defaultTest=["Shell", "PowerShell", "Compilers"])
+unittest.main(defaultTest=["Shell", "PowerShell", "Compilers", "Crates"])
