@@ -15,7 +15,6 @@ mod builders;
 pub mod compat;
 pub mod config;
 pub mod evidence;
-mod failed;
 pub mod machine;
 mod notices;
 pub mod provenance;

@@ -40,12 +40,11 @@ use protocol::{
     nar,
     output::{Output, Outputs},
 };
-use store::{Fact, LookupError, Realisation, Store};
+use store::{Fact, LookupError, Realisation, Store, failed};
 use tokio::{sync::Semaphore, task::JoinSet};
 use trust::verdict::Verdict;
 
 use crate::{
-    failed,
     running::{ActionLock, Activity},
     schedule::{Counts, Known, Schedule, ScheduleError, Task},
     substitute::{self, SubstituteError, Substituter},

@@ -19,6 +19,7 @@ use crate::{
     ArchiveInfo, Area, DiskError, Fact, GcOptions, GcReport, LookupError, Store,
     backend::Backend,
     disk::{self, IoContext as _},
+    failed,
     journal::{newer, recover},
     lock::{Access, FileLock},
 };
@@ -277,7 +278,7 @@ fn nar_name(cas: &Path, path: &Path) -> Option<NarHash> {
 /// Parses the action id in a path such as `logs/ab/cdef….log`, or in the mark of its failure.
 fn log_name(path: &Path) -> Option<ActionId> {
     hex_name(path, "log")
-        .or_else(|| hex_name(path, "failed"))
+        .or_else(|| hex_name(path, failed::SUFFIX))
         .and_then(|hex| ActionId::from_hex(&hex))
 }
 

@@ -47,6 +47,8 @@ mod entries;
 mod error;
 mod fact;
 mod facts;
+#[doc(hidden)]
+pub mod failed;
 mod feeds;
 mod forget;
 mod gc;

@@ -4,10 +4,9 @@ use std::sync::Arc;
 
 use eval::{Mode, Root};
 use protocol::{id::ActionId, name::Name};
-use store::Store;
+use store::{Store, failed};
 
 use super::{Call, Project, Result, ran_without_outputs, single_root};
-use crate::failed;
 
 /// Returns the failed inputs of a package. If none has failed, returns those that were stopped.
 pub fn inputs(
