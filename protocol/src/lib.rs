@@ -65,6 +65,8 @@ pub mod rebuild_request;
 mod recipe;
 pub mod release;
 pub mod site;
+#[doc(hidden)]
+pub mod spelling;
 pub mod sri;
 pub mod statement;
 pub mod text;

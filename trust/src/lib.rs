@@ -43,6 +43,5 @@ pub mod rebuild;
 pub mod release;
 pub mod resolve;
 pub mod roster;
-mod suggest;
 pub mod verdict;
 mod voter_index;

@@ -21,10 +21,11 @@ use protocol::{
     key::{AttesterKey, KeyError},
     limits::LATEST_TIME,
     name::{Name, NameError},
+    spelling,
 };
 use serde::{Deserialize, Deserializer, Serialize, de};
 
-use crate::{limits, preset::Preset, suggest};
+use crate::{limits, preset::Preset};
 
 /// Version of the file format.
 const VERSION: u64 = 1;
@@ -401,7 +402,7 @@ impl Roster {
     }
 
     fn unknown(&self, name: &Name) -> RosterError {
-        let meant = suggest::nearest(name.as_str(), self.attesters.keys().map(Name::as_str));
+        let meant = spelling::nearest(name.as_str(), self.attesters.keys().map(Name::as_str));
         RosterError::UnknownAttester { name: name.clone(), meant }
     }
 

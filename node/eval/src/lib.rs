@@ -52,8 +52,6 @@ pub mod probe;
 mod read;
 mod run;
 mod session;
-#[doc(hidden)]
-pub mod spelling;
 mod standard;
 mod stderr;
 #[doc(hidden)]

@@ -10,13 +10,13 @@ use jrsonnet_evaluator::{IStr, ObjValue, Result, Val};
 use protocol::{
     glob::Glob,
     name::{GuestPath, Name},
+    spelling::nearest,
 };
 
 use super::{
     error::{Fault, clean},
     handle,
     session::Session,
-    spelling::nearest,
 };
 
 /// Describes a value for use in messages.

@@ -14,7 +14,6 @@ use super::{
     nesting,
     read::describe,
     session::{Activity, CALL_DEPTH_MAX, OnDerivation, Session},
-    spelling::nearest,
     wire::Outcome,
 };
 use jrsonnet_evaluator::{
@@ -24,7 +23,7 @@ use jrsonnet_evaluator::{
     },
     stack::limit_stack_depth,
 };
-use protocol::name::Name;
+use protocol::{name::Name, spelling::nearest};
 
 /// Maximum depth to which nested objects are searched for derivations.
 const SEARCH_DEPTH_MAX: usize = 32;

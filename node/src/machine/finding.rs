@@ -113,7 +113,7 @@ pub fn group_packages(call: &Call) -> Result<Vec<Match>> {
 pub fn nearest_package(call: &Call, word: &str) -> Result<Option<String>> {
     let all = call.builtin_matches()?;
     let names = all.iter().flat_map(|it| it.aliases.iter().chain([&it.name]));
-    Ok(eval::spelling::nearest(&word.to_lowercase(), names.map(String::as_str)))
+    Ok(protocol::spelling::nearest(&word.to_lowercase(), names.map(String::as_str)))
 }
 
 impl Call {

@@ -9,7 +9,7 @@ use std::{
     time::Duration,
 };
 
-use protocol::{glob::Glob, name::Name};
+use protocol::{glob::Glob, name::Name, spelling};
 use serde_json::{Map, Value};
 
 use super::{
@@ -21,7 +21,6 @@ use crate::{
     date::Day,
     limits,
     roster::{self, EVERYONE, Roster, SELF},
-    suggest,
 };
 
 const POLICY_FIELDS: [&str; 8] =
@@ -128,7 +127,7 @@ fn fields(object: &Object, at: &str, known: &[&'static str]) -> Result<(), Polic
     match object.keys().find(|field| !known.contains(&compat::policy_field(field))) {
         None => Ok(()),
         Some(field) => {
-            let meant = suggest::nearest(field, known.iter().copied());
+            let meant = spelling::nearest(field, known.iter().copied());
             fail(at, PolicyFault::UnknownField { field: field.chars().take(40).collect(), meant })
         }
     }
@@ -228,7 +227,7 @@ impl<'a> Compiler<'a> {
             Value::String(name) => match Preset::from_name(name) {
                 Some(preset) => self.preset(preset, at)?,
                 None => {
-                    let meant = suggest::nearest(name, Preset::ALL.map(Preset::name));
+                    let meant = spelling::nearest(name, Preset::ALL.map(Preset::name));
                     return fail(
                         at,
                         PolicyFault::UnknownPreset { name: name.chars().take(40).collect(), meant },
@@ -498,7 +497,7 @@ impl<'a> Compiler<'a> {
             .chain(groups)
             .map(Name::as_str)
             .chain(self.rules.keys().copied());
-        let meant = suggest::nearest(name, names);
+        let meant = spelling::nearest(name, names);
         fail(at, PolicyFault::UnknownName { name: name.chars().take(40).collect(), meant })
     }
 
