@@ -79,11 +79,9 @@ class Store:
         """Returns the measurement, if there is one, of each build that a package needs."""
         lines = MEASURED.read_text().splitlines() if MEASURED.exists() else []
         measured = dict(map(json.loads, lines))
-        actions = {it["state"]["accepted"]["action"] for it in self.assize("why", "--all", attribute)["nodes"]}
-        return {it: measured.get(it) for it in actions if it in measured or not self.is_fetch(it)}
-
-    def is_fetch(self, action: str) -> bool:
-        return bool(self.assize("show", action)["what"]["kind"] == "fetch")
+        nodes = self.assize("why", "--all", attribute)["nodes"]
+        actions = {it["state"]["accepted"]["action"] for it in nodes if not it["fetch"]}
+        return {it: measured.get(it) for it in actions}
 
 
 def hash_derivations(rows: list[dict[str, Any]]) -> str:
