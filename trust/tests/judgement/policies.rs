@@ -411,7 +411,11 @@ fn invalid_rules_are_refused() {
         json!({ "executionProof": [] }),
         "policy.executionProof: expected `any`, `present`, `known` or `verified`, found a list",
     );
-    refused(rule(json!("bbo")), "policy.rule: unknown attester, group or rule `bbo`");
+    refused(rule(json!("zed")), "policy.rule: unknown attester, group or rule `zed`");
+    refused(
+        rule(json!("bbo")),
+        "policy.rule: unknown attester, group or rule `bbo`; did you mean `bob`?",
+    );
     refused(
         rule(json!("friend")),
         "policy.rule: unknown attester, group or rule `friend`; did you mean `friends`?",
