@@ -70,7 +70,8 @@ class Commands(Installed):
 
 
 class Interpreters(Installed):
-    packages = "perl python"
+    # `platform.platform()` starts `file`. A native one would cause a hint.
+    packages = "file perl python"
 
     def test_python_has_subprocess(self):
         (self.here / "a.py").write_text("""if True:

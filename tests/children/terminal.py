@@ -11,7 +11,8 @@ class Terminal(Installed):
 
     def setUp(self):
         super().setUp()
-        self.tmux("-f", "/dev/null", "new-session", "-d", "-x80", "-y10", "PS1=ready: bash --norc")
+        # Bash would write its history while the directory is being deleted.
+        self.tmux("-f", "/dev/null", "new-session", "-d", "-x80", "-y10", "HISTFILE= PS1=ready: bash --norc")
         self.addCleanup(self.tmux, "kill-server")
         self.sees("ready:")
 
