@@ -107,7 +107,7 @@ fn workspace_with_macros_and_scripts_is_reproducible() {
     let output = copy_workspace(&sandbox).ok(["run", "app", "--", "--size", "3"]);
     assert_eq!(output, "{\"size\":3}\nno size 3 4 patched\nrc.1\n");
     // Every machine must get this hash.
-    assert_eq!(sandbox.build("app"), "nar:rvqiasnso55xlih27kebdndx6t4ebq7kvgvzspteyhw6fxhamsqq");
+    assert_eq!(sandbox.build("app"), "nar:sp2qz2otdulrf63invqhtp2tpx3gmgn2unyvvn6xbarl2ddiymga");
     sandbox.ok(["build", "--rebuild", "app", "lib.shout"]);
     assert!(
         sandbox
