@@ -116,6 +116,10 @@ class Cargo(Project):
         self.assert_like_cargo("mixed", UNKNOWN)
         self.assertIn("must be one of", self.build("rust.modules", "instructions: ['simd']", code=3))
 
+    def test_narrowed_module_does_not_import_libc(self):
+        error = self.build("rust.modules", "target: 'wasm32-wasip1', instructions: 'mvp'", code=100)
+        self.assertIn("needs `bulk-memory`", error)
+
     def test_missing_c_library_does_not_become_an_import(self):
         self.write("inner/build.rs", 'fn main() { println!("cargo:rustc-link-lib=scale") }')
         self.assertIn("-lscale", self.build("rust.modules", "", code=100))

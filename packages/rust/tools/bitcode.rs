@@ -21,6 +21,10 @@ use std::{
 /// The crates that only tests and macros use. These are never optimized as a whole.
 const UNUSED: [&str; 3] = ["libgetopts-", "libproc_macro-", "libtest-"];
 
+/// The crates that remain rlibs. Calls of the first one's functions appear only after the
+/// optimization. The compiler asks for the C library only when it finds the second one's rlib.
+const RUNTIME: [&str; 2] = ["libcompiler_builtins-", "liblibc-"];
+
 /// Runs a tool of LLVM, and returns its output. No argument has a space.
 fn llvm(line: &str) -> io::Result<Vec<u8>> {
     let args = Vec::from_iter(["/in/clang/llvm.core.wasm"].into_iter().chain(line.split(' ')));
@@ -54,8 +58,7 @@ impl Settings {
     }
 
     fn convert(&self, from: &str, to: &str) -> io::Result<()> {
-        // Calls of these functions appear only after the optimization, so they must be objects.
-        let is_runtime = from.contains("libcompiler_builtins-");
+        let is_runtime = RUNTIME.iter().any(|it| from.contains(it));
         if !from.ends_with(".rlib")
             || UNUSED.iter().any(|it| from.contains(it))
             || is_runtime && self.processor == "generic"
