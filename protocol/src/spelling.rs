@@ -27,7 +27,15 @@ mod tests {
         assert_eq!(suggested("majorityes").as_deref(), Some("majority"));
         assert_eq!(suggested("majo"), None);
         assert_eq!(suggested("guildUnconfirmed").as_deref(), Some("buildUnconfined"));
-        assert_eq!(suggested("guildIsconfirmed"), None, "five mistakes are too many in any name");
+        assert_eq!(suggested("guildInconfirmed"), None, "four mistakes are too many in any name");
         assert_eq!(nearest("x", []), None);
+    }
+
+    #[test]
+    fn mistakes_count_up_to_the_limit() {
+        let name = "a".repeat(COMPARED_MAX + 1);
+        let with_four_mistakes_after = |right| format!("{}bbbba", &name[..right]);
+        assert_eq!(nearest(&with_four_mistakes_after(COMPARED_MAX - 4), [&*name]), None);
+        assert_eq!(nearest(&with_four_mistakes_after(COMPARED_MAX - 3), [&*name]), Some(name));
     }
 }
