@@ -349,14 +349,15 @@ fn large_site(store: &str, arguments: &[&str]) -> Sandbox {
 const LIMITS: [&str; 4] =
     ["call stack", "too much recursion", "out of memory", "reached the disk limit"];
 
-/// Repeats builds of a large store in both browsers, which get the archives from a node.
-fn engines_agree(store: &str, attributes: &[&str]) {
+/// Repeats builds of a large store in both browsers, which get the archives from a node. Each
+/// stops after `seconds`.
+fn engines_agree(store: &str, attributes: &[&str], seconds: &str) {
     let address = tests::reserve_address();
     let mirror = format!("--mirror=http://{address}");
     let mut machine = Machine::new(ASSIZE).with_flag(&format!("--http={address}"));
     machine.sandbox = large_site(store, &[attributes, &["--archives=none", &mirror]].concat());
     let machine = machine.start();
-    let seconds = std::env::var("ASSIZE_BROWSER_SECONDS").unwrap_or("60".into());
+    let seconds = std::env::var("ASSIZE_BROWSER_SECONDS").unwrap_or(seconds.into());
     for browser in ["chromium", "firefox"] {
         let (failed, builds) = rebuild_in(browser, &machine.sandbox, &seconds);
         let is_limit =
@@ -377,7 +378,7 @@ fn set_gives_the_same_results_in_browsers() {
         let rest = names.iter().cycle().skip(today() as usize * 3 % names.len()).take(6);
         ["numbers", "hello"].iter().chain(rest).copied().collect::<Vec<_>>().join(" ")
     });
-    engines_agree("set", &Vec::from_iter(chosen.split_whitespace()));
+    engines_agree("set", &Vec::from_iter(chosen.split_whitespace()), "60");
 }
 
 #[test]
@@ -450,5 +451,5 @@ fn rust_compiles_in_a_tab() {
 fn rust_gives_the_same_results_in_browsers() {
     let chosen =
         std::env::var("ASSIZE_BROWSER_PACKAGES").unwrap_or("crc64-module hello-rust".into());
-    engines_agree("rust/home", &Vec::from_iter(chosen.split_whitespace()));
+    engines_agree("rust/home", &Vec::from_iter(chosen.split_whitespace()), "1800");
 }
