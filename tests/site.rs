@@ -350,7 +350,7 @@ const LIMITS: [&str; 4] =
     ["call stack", "too much recursion", "out of memory", "reached the disk limit"];
 
 /// Repeats builds of a large store in both browsers, which get the archives from a node. Each
-/// stops after `seconds`.
+/// browser stops after `seconds`.
 fn engines_agree(store: &str, attributes: &[&str], seconds: &str) {
     let address = tests::reserve_address();
     let mirror = format!("--mirror=http://{address}");
@@ -451,5 +451,8 @@ fn rust_compiles_in_a_tab() {
 fn rust_gives_the_same_results_in_browsers() {
     let chosen =
         std::env::var("ASSIZE_BROWSER_PACKAGES").unwrap_or("crc64-module hello-rust".into());
-    engines_agree("rust/home", &Vec::from_iter(chosen.split_whitespace()), "1800");
+    // A call passes as soon as one of its packages is built.
+    for package in chosen.split_whitespace() {
+        engines_agree("rust/home", &[package], "1800");
+    }
 }
