@@ -21,8 +21,8 @@ use std::{
 /// The crates that only tests and macros use. These are never optimized as a whole.
 const UNUSED: [&str; 3] = ["libgetopts-", "libproc_macro-", "libtest-"];
 
-/// The crates that remain rlibs. Calls of the first one's functions appear only after the
-/// optimization. The compiler asks for the C library only when it finds the second one's rlib.
+/// The crates that remain rlibs. Calls into `compiler_builtins` appear only after the optimization.
+/// The compiler asks for the C library only when it finds the rlib of `libc`.
 const RUNTIME: [&str; 2] = ["libcompiler_builtins-", "liblibc-"];
 
 /// Runs a tool of LLVM, and returns its output. No argument has a space.
