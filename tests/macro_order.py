@@ -29,6 +29,6 @@ with tempfile.TemporaryDirectory(prefix="with space") as name:
     subprocess.run(["rustc", "--edition=2024", "--crate-type=proc-macro", "unordered.rs"], cwd=work, check=True)
     assert compile_object(work) != compile_object(work), "the macro no longer shows the fault"
 
-    runpy.run_path(str(Path(__file__).resolve().parents[1] / "cli/dist/make"))["pin_macro_order"](work)
+    runpy.run_path(str(Path(__file__).resolve().parents[1] / "cli/dist/make"))["make_reproducible"](work)
     pinned = os.environ["RUSTC_WRAPPER"]
     assert compile_object(work, pinned) == compile_object(work, pinned), "the wrapper does not pin the order"
