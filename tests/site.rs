@@ -350,35 +350,43 @@ const LIMITS: [&str; 4] =
     ["call stack", "too much recursion", "out of memory", "reached the disk limit"];
 
 /// Repeats builds of a large store in both browsers, which get the archives from a node. Each
-/// browser stops after `seconds`.
-fn engines_agree(store: &str, attributes: &[&str], seconds: &str) {
+/// browser stops after `seconds`. Returns whether both have completed a package.
+fn engines_agree(store: &str, attributes: &[&str], seconds: &str) -> bool {
     let address = tests::reserve_address();
     let mirror = format!("--mirror=http://{address}");
     let mut machine = Machine::new(ASSIZE).with_flag(&format!("--http={address}"));
     machine.sandbox = large_site(store, &[attributes, &["--archives=none", &mirror]].concat());
     let machine = machine.start();
     let seconds = std::env::var("ASSIZE_BROWSER_SECONDS").unwrap_or(seconds.into());
-    for browser in ["chromium", "firefox"] {
+    let builds = ["chromium", "firefox"].map(|browser| {
         let (failed, builds) = rebuild_in(browser, &machine.sandbox, &seconds);
         let is_limit =
             |it: &&Value| LIMITS.iter().any(|text| it["error"].as_str().unwrap().contains(text));
         failed.iter().filter(is_limit).for_each(|it| println!("{browser} cannot build {it}"));
-        assert!(builds > 0 && failed.iter().all(|it| is_limit(&it)), "{browser}: {failed:#?}");
+        assert!(failed.iter().all(|it| is_limit(&it)), "{browser}: {failed:#?}");
+        builds
+    });
+    !builds.contains(&0)
+}
+
+/// Requires both browsers to build each package, unless the caller of the tests has chosen others.
+fn engines_build_each(store: &str, packages: &str, seconds: &str) {
+    let chosen = std::env::var("ASSIZE_BROWSER_PACKAGES").unwrap_or(packages.into());
+    for package in chosen.split_whitespace() {
+        assert!(engines_agree(store, &[package], seconds), "a browser has not built {package}");
     }
 }
 
 #[test]
 #[ignore = "needs the package set"]
 fn set_gives_the_same_results_in_browsers() {
-    let chosen = std::env::var("ASSIZE_BROWSER_PACKAGES").unwrap_or_else(|_| {
-        let listed = Sandbox::new(ASSIZE).json(&["eval", "--list"]);
-        let paths = listed.as_array().unwrap().iter().filter_map(|it| it["path"].as_str());
-        let names: Vec<_> = paths.map(|it| it.trim_matches('"')).collect();
-        // Each day, other packages follow the two that always fit the time.
-        let rest = names.iter().cycle().skip(today() as usize * 3 % names.len()).take(6);
-        ["numbers", "hello"].iter().chain(rest).copied().collect::<Vec<_>>().join(" ")
-    });
-    engines_agree("set", &Vec::from_iter(chosen.split_whitespace()), "60");
+    engines_build_each("set", "numbers hello", "60");
+    let listed = Sandbox::new(ASSIZE).json(&["eval", "--list"]);
+    let paths = listed.as_array().unwrap().iter().filter_map(|it| it["path"].as_str());
+    let names: Vec<_> = paths.map(|it| it.trim_matches('"')).collect();
+    // Each day has other packages. They need not fit the time, but they must not differ.
+    let others = names.iter().cycle().skip(today() as usize * 3 % names.len()).take(6);
+    engines_agree("set", &Vec::from_iter(others.copied()), "60");
 }
 
 #[test]
@@ -449,10 +457,5 @@ fn rust_compiles_in_a_tab() {
 #[test]
 #[ignore = "needs the Rust compiler"]
 fn rust_gives_the_same_results_in_browsers() {
-    let chosen =
-        std::env::var("ASSIZE_BROWSER_PACKAGES").unwrap_or("crc64-module hello-rust".into());
-    // A call passes as soon as one of its packages is built.
-    for package in chosen.split_whitespace() {
-        engines_agree("rust/home", &[package], "1800");
-    }
+    engines_build_each("rust/home", "crc64-module hello-rust", "1800");
 }
