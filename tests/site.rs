@@ -369,10 +369,14 @@ fn engines_agree(store: &str, attributes: &[&str], seconds: &str) -> bool {
     !builds.contains(&0)
 }
 
-/// Requires both browsers to build each package, unless the caller of the tests has chosen others.
-fn engines_build_each(store: &str, packages: &str, seconds: &str) {
-    let chosen = std::env::var("ASSIZE_BROWSER_PACKAGES").unwrap_or(packages.into());
-    for package in chosen.split_whitespace() {
+/// Returns the packages that replace a test's own.
+fn chosen_packages() -> Option<String> {
+    std::env::var("ASSIZE_BROWSER_PACKAGES").ok()
+}
+
+/// Requires both browsers to build each of the chosen packages, or else of `default`.
+fn engines_build_each(store: &str, default: &str, seconds: &str) {
+    for package in chosen_packages().as_deref().unwrap_or(default).split_whitespace() {
         assert!(engines_agree(store, &[package], seconds), "a browser has not built {package}");
     }
 }
@@ -381,6 +385,9 @@ fn engines_build_each(store: &str, packages: &str, seconds: &str) {
 #[ignore = "needs the package set"]
 fn set_gives_the_same_results_in_browsers() {
     engines_build_each("set", "numbers hello", "60");
+    if chosen_packages().is_some() {
+        return;
+    }
     let listed = Sandbox::new(ASSIZE).json(&["eval", "--list"]);
     let paths = listed.as_array().unwrap().iter().filter_map(|it| it["path"].as_str());
     let names: Vec<_> = paths.map(|it| it.trim_matches('"')).collect();
