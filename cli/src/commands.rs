@@ -65,10 +65,11 @@ mod why;
 
 const EXAMPLES: &str = examples!("assize demo", "assize build lua");
 
-/// A build system and package manager that only executes WebAssembly
+/// A peer-to-peer network that accepts a binary only if builders you chose got the same bytes
 ///
-/// Packages are written in Jsonnet. Compilers and programs are wasm modules.
-/// A build sees only its inputs, so it produces the same bytes on every machine.
+/// Run a node, fetch what enough builders agree on, publish your own signed builds, and audit
+/// disagreements. The build system underneath executes only WebAssembly, so a package gives the
+/// same bytes on every machine.
 #[derive(clap::Parser, Debug)]
 #[command(
     name = "assize",

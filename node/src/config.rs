@@ -67,6 +67,24 @@ pub(crate) struct Remote {
     pub(crate) builders: BTreeMap<Name, PeerId>,
     pub(crate) build_for: Vec<PeerId>,
     pub(crate) build_unconfined: bool,
+    pub(crate) node: NodeSettings,
+}
+
+/// The settings that only a running node reads.
+#[derive(Debug, Clone)]
+pub struct NodeSettings {
+    /// Maximum size of the store's archives, in bytes.
+    pub seed_bytes: Option<u64>,
+    /// Maximum rate of all relayed connections, in bytes per second.
+    pub relay_rate: Option<u64>,
+    /// The program that is notified of dissent, and its arguments.
+    pub alert: Vec<String>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(deny_unknown_fields, expecting = "an object such as `{ bytes: 1e10 }`")]
+struct Seed {
+    bytes: Option<u64>,
 }
 
 pub(crate) fn invalid(key: &str, why: impl std::fmt::Display) -> ConfigError {
@@ -91,7 +109,15 @@ impl Remote {
         };
         let builders: BTreeMap<Name, String> = take(settings, "builders")?;
         let build_for: Vec<String> = take(settings, "buildFor")?;
+        let network = settings.get_mut("network").and_then(serde_json::Value::as_object_mut);
+        let relay_rate = network.map_or(Ok(None), |network| take(network, "relayRate"))?;
+        let seed: Seed = take(settings, "seed")?;
         Ok(Self {
+            node: NodeSettings {
+                seed_bytes: seed.bytes,
+                relay_rate,
+                alert: take(settings, "alert")?,
+            },
             executor: take(settings, "executor")?,
             build_unconfined: take(settings, "buildUnconfined")?,
             builders: builders

@@ -15,6 +15,8 @@ mod builders;
 pub mod compat;
 pub mod config;
 pub mod evidence;
+#[doc(hidden)]
+pub mod internal;
 pub mod machine;
 mod notices;
 pub mod provenance;

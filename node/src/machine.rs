@@ -23,6 +23,7 @@ mod addresses;
 pub mod adopting;
 #[doc(hidden)]
 pub mod advisories;
+mod agenda;
 mod authors;
 #[doc(hidden)]
 pub mod bills;
@@ -34,6 +35,7 @@ pub mod delivery;
 mod dissent;
 #[doc(hidden)]
 pub mod drafting;
+pub(crate) mod duties;
 mod error;
 mod evaluation;
 #[doc(hidden)]
@@ -44,11 +46,13 @@ pub mod finding;
 mod frontend;
 #[doc(hidden)]
 pub mod further;
-mod group_building;
+pub(crate) mod group_building;
+mod group_nodes;
 mod helpers;
 mod installing;
 mod joining;
 mod judging;
+pub(crate) mod links;
 #[doc(hidden)]
 pub mod logins;
 #[doc(hidden)]
@@ -92,9 +96,8 @@ use std::{
 };
 
 use local::{builtin::Files, cache::Cache};
-use net::driver::Command;
 use protocol::name::Name;
-use tokio::{sync::mpsc, time::Instant};
+use tokio::time::Instant;
 
 pub use self::{
     authors::AuthorLink,
@@ -171,7 +174,7 @@ pub struct Machine {
     config_file: PathBuf,
     cache: Arc<OnceLock<Cache>>,
     /// The temporary node. All clones share it, because a second node would have the same peer id.
-    local_node: Arc<Mutex<Option<mpsc::WeakSender<Command>>>>,
+    local_node: Arc<Mutex<Option<network::LocalAccess>>>,
 }
 
 /// The terms of one [`Call`]: its voters, and the ways in which it may get its result.

@@ -13,6 +13,7 @@ use mirror::{Mirrors, Wanted};
 use net::{
     control::{ControlError, NodeClient},
     driver::DownloadState,
+    internal::{Handle, Unavailable},
 };
 use protocol::{id::NarHash, limits::PIECE_BYTES, output::Output, sri::Sri};
 use replication::DownloadError;
@@ -67,6 +68,32 @@ impl Supplier for NodeClient {
                 DownloadState::Failed { reason } => Err(reason),
                 DownloadState::Done | DownloadState::Running { .. } => Ok(()),
             })
+        })
+    }
+}
+
+/// The peers of a node, which also says why a download has failed.
+pub(crate) struct Explained {
+    pub(crate) node: NodeClient,
+    pub(crate) handle: Handle,
+}
+
+impl Supplier for Explained {
+    fn statements(&self) -> BoxFuture<'_, Result<bool, UpdateError>> {
+        self.node.statements()
+    }
+
+    fn archive<'s>(&'s self, archive: Output, progress: Progress<'s>) -> BoxFuture<'s, Downloaded> {
+        Box::pin(async move {
+            let result = self.node.archive(archive, progress).await?;
+            if result == Err(DownloadError::NotFound)
+                && let Some(shortage) = self.handle.shortage(archive.nar).await
+            {
+                return Err(ControlError::Socket(
+                    Unavailable { nar: archive.nar, shortage }.into(),
+                ));
+            }
+            Ok(result)
         })
     }
 }
@@ -162,11 +189,18 @@ impl Suppliers {
     ) -> Result<(), SubstituteError> {
         let mut error = SubstituteError::NoNode;
         for supplier in &self.0 {
-            let Err(why) = supplier.archive(archive, progress).await? else {
-                progress(archive.size);
-                return Ok(());
+            error = match supplier.archive(archive, progress).await {
+                Ok(Ok(())) => {
+                    progress(archive.size);
+                    return Ok(());
+                }
+                // An earlier supplier may have the archive, so it is not absent.
+                Ok(Err(DownloadError::NotFound)) if matches!(error, SubstituteError::Node(_)) => {
+                    error
+                }
+                Ok(Err(why)) => SubstituteError::DownloadFailed { nar: archive.nar, why },
+                Err(failure) => failure.into(),
             };
-            error = SubstituteError::DownloadFailed { nar: archive.nar, why };
         }
         Err(error)
     }
@@ -194,7 +228,7 @@ pub enum SubstituteError {
 
 fn describe(why: DownloadError) -> &'static str {
     match why {
-        DownloadError::NotFound => "no reachable peer or mirror has it",
+        DownloadError::NotFound => "the archive is absent: no reachable peer or mirror has it",
         DownloadError::Disk => "the disk is full or has failed",
         DownloadError::Corrupt => {
             "the received data is not a valid archive, or was corrupted on disk"

@@ -9,13 +9,16 @@
 //! store for them.
 
 use std::{
-    collections::{BTreeMap, BTreeSet, HashMap},
+    collections::{BTreeMap, BTreeSet, HashMap, HashSet},
     str::FromStr,
     sync::{Arc, Mutex, PoisonError},
     time::{Duration, Instant},
 };
 
-use attest::judgement::{TrustState, TrustStateError};
+use attest::{
+    internal::audience::Audience,
+    judgement::{TrustState, TrustStateError},
+};
 use exec::{Limits, Progress};
 use protocol::{
     glob::Glob, id::ActionId, key::AttesterKey, name::Name, statement::Body, time::Time,
@@ -41,6 +44,9 @@ const SCAN_INTERVAL_MIN: Duration = Duration::from_secs(1);
 const SCANNED_STATEMENTS_MAX: usize = 10_000;
 
 const SECONDS_PER_DAY: u64 = 86_400;
+
+/// Time without news after which a voter loses its turns. A running node has news every hour.
+const ABSENCE: Duration = Duration::from_hours(2);
 
 /// Configuration of a rebuilder.
 #[derive(Debug, Clone, PartialEq, Deserialize)]
@@ -211,14 +217,16 @@ pub struct Watch {
     requested: RequestedActions,
     /// Actions that this process skips from now on.
     refused: BTreeSet<ActionId>,
-    began: Instant,
+    /// The actions that have enough votes, if this rebuilder checks them while it is idle. Their
+    /// voters may have lied, and cannot predict the order of a hash table.
+    pub(crate) checks: Option<HashSet<ActionId>>,
     schedule: Arc<Schedule>,
     /// Returns the number of votes that each action should have now, if that can change.
     wanted_votes: Box<dyn Fn() -> Option<usize> + Send + Sync>,
 }
 
 /// The times at which executions may begin.
-struct Schedule {
+pub(crate) struct Schedule {
     hours: Option<Hours>,
     seconds_per_day: Option<u64>,
     /// The current day, in days since the Unix epoch, and the total execution time on that day.
@@ -226,14 +234,14 @@ struct Schedule {
 }
 
 impl Schedule {
-    fn new(config: &Config) -> Self {
+    pub(crate) fn new(config: &Config) -> Self {
         let Config { hours, seconds_per_day, .. } = *config;
         Self { hours, seconds_per_day, spent: Mutex::default() }
     }
 
     /// Records time spent executing, and returns `true` if the configuration allows another
     /// execution to begin now.
-    fn spend(&self, took: Duration) -> bool {
+    pub(crate) fn spend(&self, took: Duration) -> bool {
         let now = attest::now();
         let mut spent = self.spent.lock().unwrap_or_else(PoisonError::into_inner);
         if spent.0 != now / SECONDS_PER_DAY {
@@ -244,7 +252,13 @@ impl Schedule {
             && self.seconds_per_day.is_none_or(|most| spent.1.as_secs() < most)
     }
 
-    fn may_begin(&self) -> bool {
+    /// Returns the execution time that remains today, if there is a limit.
+    pub(crate) fn time_left(&self) -> Option<Duration> {
+        let (_, spent) = *self.spent.lock().unwrap_or_else(PoisonError::into_inner);
+        Some(Duration::from_secs(self.seconds_per_day?).saturating_sub(spent))
+    }
+
+    pub(crate) fn may_begin(&self) -> bool {
         self.spend(Duration::ZERO)
     }
 }
@@ -259,7 +273,7 @@ impl Watch {
             seen: BTreeMap::new(),
             requested: RequestedActions::new(),
             refused: BTreeSet::new(),
-            began: Instant::now(),
+            checks: None,
             wanted_votes: Box::new(|| None),
         }
     }
@@ -289,6 +303,10 @@ impl Watch {
         observe: impl Fn(Event<'_>) + Send + Sync + 'static,
         once: bool,
     ) -> Result<(), WatchError> {
+        // An action that is looked up before any peer has connected would be postponed.
+        if let Some(node) = self.rebuilder.node() {
+            let _ = crate::supplier::Supplier::statements(node).await;
+        }
         let observe = Arc::new(observe);
         let mut running = JoinSet::new();
         let mut actions = HashMap::new();
@@ -300,7 +318,7 @@ impl Watch {
             }
             self.scan().await?;
             while running.len() < self.config.jobs && self.schedule.may_begin() {
-                let Some(action) = self.queue.next(self.now()) else { break };
+                let Some(action) = self.next_action() else { break };
                 let task = execute(
                     self.rebuilder.clone(),
                     self.config.clone(),
@@ -335,8 +353,34 @@ impl Watch {
         }
     }
 
+    /// Turns count from the time of a statement, so that they also pass between two processes.
     fn now(&self) -> Time {
-        Time(u64::try_from(self.began.elapsed().as_millis()).unwrap_or(u64::MAX))
+        Time(attest::now().saturating_mul(1000))
+    }
+
+    fn next_action(&mut self) -> Option<ActionId> {
+        let now = self.now();
+        self.queue.next(now).or_else(|| {
+            let check = self.checks.as_mut()?.extract_if(|_| true).next()?;
+            // Without votes, the action is due at once, and is retried like any other.
+            self.queue.offer(check, RebuildCandidate::default(), now);
+            self.queue.next(now)
+        })
+    }
+
+    fn offer(&mut self, Need { action, candidate, since }: Need) {
+        self.checks.as_mut().map(|checks| checks.remove(&action));
+        let Some(candidate) = candidate.filter(|_| !self.refused.contains(&action)) else {
+            return self.queue.done(&action);
+        };
+        let since = since
+            .filter(|_| !candidate.requested)
+            .map_or(self.now(), |since| since.min(self.now()));
+        if !self.queue.offer(action, candidate, since)
+            && let Some(checks) = &mut self.checks
+        {
+            checks.extend((checks.len() < REBUILD_QUEUE_MAX).then_some(action));
+        }
     }
 
     /// Adds new attestations and rebuild requests to the queue.
@@ -350,10 +394,11 @@ impl Watch {
             }
         };
         let own = self.rebuilder.attester();
+        // The hashes in a vote can reveal the inputs of an action that an outsider has made up.
+        let is_open = self.config.accept_requests == RequestSource::Anybody
+            && Audience::read(self.rebuilder.store().home()) == Audience::Everyone;
         let is_accepted = |attester: &AttesterKey| {
-            *attester != own
-                && (self.config.accept_requests == RequestSource::Anybody
-                    || trust.voters().name_of(attester).is_some())
+            *attester != own && (is_open || trust.voters().name_of(attester).is_some())
         };
         let mut requested = RequestedActions::new();
         for (attester, actions) in
@@ -385,13 +430,7 @@ impl Watch {
             Err(panic) => std::panic::resume_unwind(panic.into_panic()),
         };
         self.seen = seen;
-        let now = self.now();
-        for (action, need) in candidates {
-            match need.filter(|_| !self.refused.contains(&action)) {
-                Some(need) => _ = self.queue.offer(action, need, now),
-                None => self.queue.done(&action),
-            }
-        }
+        candidates.into_iter().for_each(|need| self.offer(need));
         Ok(())
     }
 
@@ -486,7 +525,16 @@ struct Scan {
     actions: BTreeSet<ActionId>,
 }
 
-type Needs = (BTreeMap<AttesterKey, u64>, Vec<(ActionId, Option<RebuildCandidate>)>);
+/// An action whose claims or requests have changed.
+struct Need {
+    action: ActionId,
+    /// `None` if this machine has already signed a statement about the action.
+    candidate: Option<RebuildCandidate>,
+    /// The time of the first claim.
+    since: Option<Time>,
+}
+
+type Needs = (BTreeMap<AttesterKey, u64>, Vec<Need>);
 
 impl Scan {
     /// Reads new statements, and determines which actions still have to be executed. An action is
@@ -528,13 +576,21 @@ impl Scan {
                 }
             }
         }
+        let is_present = |voter| {
+            trust.voters().as_of(voter).is_some_and(|time| attest::now() < time + ABSENCE.as_secs())
+        };
         let mut candidates = Vec::new();
         for action in self.actions {
             let claims = store.claims(&action)?;
             let claimants = claims.iter().map(|signed| signed.statement().attester).collect();
-            let others = trust.voters().keys().map(|(key, _)| *key);
+            let since = claims
+                .iter()
+                .map(|signed| Time(signed.statement().time.saturating_mul(1000)))
+                .min();
+            let others =
+                trust.voters().keys().filter(|(_, voter)| is_present(voter)).map(|(key, _)| *key);
             let claims = trust.claims(&action)?;
-            let need = RebuildCandidate::from_claims(
+            let candidate = RebuildCandidate::from_claims(
                 &own,
                 &action,
                 &claims,
@@ -542,7 +598,7 @@ impl Scan {
                 requested.get(&action),
                 others,
             );
-            candidates.push((action, need));
+            candidates.push(Need { action, candidate, since });
         }
         Ok((self.seen, candidates))
     }

@@ -51,6 +51,8 @@ pub mod format;
 pub mod glob;
 pub mod graph;
 pub mod id;
+#[doc(hidden)]
+pub mod internal;
 pub mod intoto;
 pub mod json;
 pub mod key;

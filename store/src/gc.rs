@@ -111,7 +111,7 @@ impl Store {
     }
 
     /// Returns the archives that are pinned or installed.
-    fn roots(&self) -> Result<BTreeSet<NarHash>, LookupError> {
+    pub(crate) fn roots(&self) -> Result<BTreeSet<NarHash>, LookupError> {
         let mut roots = crate::roots::protected(&self.home.root)?;
         // A full disk makes the index of a running node fail.
         let pins = self.pins().or_else(|error| self.pins_in_journal()?.ok_or(error))?;
@@ -190,7 +190,7 @@ impl Store {
 
     /// Removes an archive, unless it was added after garbage collection began. Returns `false` if
     /// the archive was kept.
-    fn unlink_nar(&self, hash: &NarHash) -> Result<bool, DiskError> {
+    pub(crate) fn unlink_nar(&self, hash: &NarHash) -> Result<bool, DiskError> {
         let path = self.nar_path(hash);
         let added_archives = self.added_during_gc.lock().unwrap_or_else(PoisonError::into_inner);
         if added_archives.as_ref().is_some_and(|added| added.contains(hash)) {

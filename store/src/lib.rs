@@ -55,6 +55,8 @@ mod gc;
 mod home;
 mod index;
 mod index_update;
+#[doc(hidden)]
+pub mod internal;
 mod journal;
 mod layout;
 mod link;

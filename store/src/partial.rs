@@ -50,7 +50,7 @@ const HASH_BYTES: usize = 32;
 pub struct Partial {
     nar: NarHash,
     size: u64,
-    file: File,
+    pub(crate) file: File,
     part: PathBuf,
     pieces: Mutex<Pieces>,
     /// Locked during writes. The kernel lets only one thread at a time write to a file. Without

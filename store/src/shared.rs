@@ -3,7 +3,7 @@
 //!
 //! The directory `shared/` contains an empty file for each shared item, named by its id. The marks
 //! are files rather than facts, because a node has to check a mark for every piece that it sends.
-//! Marks are never removed: data that others already have cannot become private again.
+//! Only leaving a private group removes marks. Public data cannot become private again.
 
 use std::{
     fs::{File, OpenOptions},

@@ -33,6 +33,8 @@ pub mod coalition;
 mod compat;
 pub mod date;
 pub mod group;
+#[doc(hidden)]
+pub mod internal;
 pub mod key_status;
 pub mod ledger;
 pub mod limits;

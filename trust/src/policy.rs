@@ -454,14 +454,16 @@ impl Policy {
 
     /// Returns a number of votes that satisfies every rule, whichever voters cast them.
     pub fn sufficient_votes(&self) -> usize {
+        self.voters.infos.len().saturating_sub(self.spare_votes())
+    }
+
+    /// Returns the number of voters that every rule can do without.
+    pub(crate) fn spare_votes(&self) -> usize {
         let spare = |part: PackagePolicy<'_>| match part.rule() {
             Rule::AtLeast(rule) if rule.distinct.is_empty() => rule.elements.len() - rule.need,
             _ => 0,
         };
-        self.voters
-            .infos
-            .len()
-            .saturating_sub(self.package_policies().map(spare).min().unwrap_or(0))
+        self.package_policies().map(spare).min().unwrap_or(0)
     }
 
     /// Returns the notes for the policy's owner.

@@ -5,9 +5,9 @@ use std::fmt;
 use node::{
     attest::news::Obstacle,
     machine::Standing,
-    mirror::{Fault, Link},
+    mirror::{Fault, internal::Invitation},
 };
-use protocol::{key::AttesterKey, name::Name, plain::escape_line};
+use protocol::{internal::secret::Secret, key::AttesterKey, name::Name, plain::escape_line};
 use serde::Serialize;
 use serde_json::{Value, json};
 use trust::{
@@ -93,6 +93,13 @@ fn settings(document: &Document) -> Vec<String> {
     lines.extend(rules(document).iter().map(|it| format!("policy    {it}")));
     lines.extend(terms.mirrors.iter().map(|url| format!("mirror    {url}")));
     lines.extend(terms.peers.iter().map(|ticket| format!("peer      {ticket}")));
+    // The fingerprint shows a change of the secret, and does not reveal it.
+    let fingerprint = |secret: Secret| Secret::derive(&secret.0).to_text();
+    let fingerprint = trust::internal::secret(document).map(fingerprint);
+    lines.extend(
+        fingerprint
+            .map(|text| format!("private   for the holders of the link; fingerprint {text:.8}")),
+    );
     lines.push(format!("assize    {}", terms.assize));
     lines
 }
@@ -167,7 +174,7 @@ fn members(Standing { document, trust, .. }: &Standing) -> Vec<(&Name, &'static 
 fn obstacle(standing: &Standing, member: &Name) -> Option<String> {
     Some(match standing.trust.obstacles.get(member)? {
         Obstacle::Version(number) => {
-            format!("knows a version {number} of the group that no mirror has supplied")
+            format!("knows a version {number} of the group that no mirror or node has supplied")
         }
         Obstacle::Future => {
             "has news from the future, so your clock is slow, or theirs was fast".into()
@@ -215,8 +222,18 @@ fn mirrors(Standing { document, faults, .. }: &Standing) -> Vec<(&String, Option
 
 /// Describes the document, and the state of each member and mirror. `policy` is the user's.
 pub fn describe(standing: &Standing, policy: &Policy) -> Vec<Line> {
+    describe_with(standing, policy, &listed_link(&standing.document))
+}
+
+/// Returns the link with the sources that a document lists.
+fn listed_link(document: &Document) -> Invitation {
+    let nodes = document.terms().peers.iter().flat_map(|ticket| ticket.parse());
+    Invitation::new(document, None, nodes.collect())
+}
+
+pub(crate) fn describe_with(standing: &Standing, policy: &Policy, link: &Invitation) -> Vec<Line> {
     let document = &standing.document;
-    let link = Link::new(document, None).map(|link| format!("link      {link}"));
+    let link = [format!("link      {link}")];
     let mut lines = Vec::from_iter(
         facts(document).into_iter().chain(link).chain(exposure(document, policy)).map(Line::new),
     );
@@ -245,7 +262,7 @@ pub fn to_json(standing: &Standing) -> Value {
         mirrors(standing).into_iter().map(|(url, fault)| json!({ "url": url, "fault": fault }));
     json!({
         "id": standing.document.id(),
-        "link": Link::new(&standing.document, None).ok().map(|it| it.to_string()),
+        "link": listed_link(&standing.document).to_string(),
         "document": standing.document.terms(),
         "members": Value::from_iter(members),
         "mirrors": Value::from_iter(mirrors),

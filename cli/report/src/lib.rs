@@ -16,6 +16,8 @@ pub mod file;
 pub mod group;
 pub mod hints;
 pub mod installed;
+#[doc(hidden)]
+pub mod internal;
 pub mod log_file;
 pub mod network;
 pub mod output;

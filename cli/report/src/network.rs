@@ -4,8 +4,9 @@ use std::collections::BTreeSet;
 
 use node::{
     Machine,
+    attest::internal::audience::Audience,
     driver::{NodeEvent, Reachable},
-    net::peers::PeersFile,
+    net::internal::tickets,
 };
 
 use crate::{exit::CliError, log_file::LogFile, output};
@@ -80,7 +81,7 @@ pub fn reachable(reachable: &Reachable) -> String {
 /// roster, the attester's name is included.
 pub fn peer_labels(machine: &Machine) -> impl Fn(&str) -> String + use<> {
     // If a file is invalid, just omit the names. The node reports the error.
-    let owners = PeersFile::new(machine.home()).read().unwrap_or_default().owners;
+    let owners = tickets::owners(machine.home()).unwrap_or_default();
     let roster = machine.attesters().unwrap_or_default();
     move |id| match owners.get(id).and_then(|key| roster.name_of(&key.parse().ok()?)) {
         Some(name) => format!("{name} ({id})"),
@@ -98,7 +99,11 @@ pub fn shared(machine: &Machine) -> Result<String, CliError> {
         false => format!(", new builds in {}", names.join(", ")),
     };
     let count = output::count(count, "shared build");
-    Ok(format!("{count}{later}, and downloads from other nodes; all else is private"))
+    let readers = match Audience::read(machine.home()) {
+        Audience::Everyone => "",
+        Audience::Group(_) | Audience::Nobody => ", only within the private group",
+    };
+    Ok(format!("{count}{later}, and downloads from other nodes{readers}; all else is private"))
 }
 
 pub const NOT_SENT: &str =

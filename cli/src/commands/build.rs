@@ -3,7 +3,6 @@
 use std::{path::Path, process::ExitCode, sync::Arc};
 
 use node::{
-    control::NodeClient,
     eval::{Evaluation, Mode},
     machine::{BuildOptions, RequestedOutput, label, requested_outputs},
     realise::Realised,
@@ -12,7 +11,7 @@ use node::{
 use report::{
     Context,
     exit::{CliError, Code, execution_error},
-    network::NOT_SENT,
+    internal::tell_if_not_sent,
     output::{self, Style},
 };
 use store::Store;
@@ -110,10 +109,8 @@ impl Build {
                 output::count(n, "build")
             ));
         }
-        if (options.share || !executed.is_empty() && context.machine.config()?.shares(root))
-            && NodeClient::connect(context.machine.home()).is_err()
-        {
-            context.tell(NOT_SENT);
+        if options.share || !executed.is_empty() && context.machine.config()?.shares(root) {
+            tell_if_not_sent(context);
         }
         if private > 0 {
             context.tell(&format!(

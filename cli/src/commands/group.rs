@@ -13,6 +13,8 @@ use std::{
 };
 
 use node::{
+    control::NodeClient,
+    internal::{self, GroupWork},
     machine::{GroupBuild, MemberError, splits},
     shell::quote,
 };
@@ -28,15 +30,15 @@ use serde_json::json;
 use trust::group::Document;
 
 use super::{
-    join::{read_document, review},
+    join::{self, read_document, review},
     push::Push,
 };
 use crate::args::parse_duration;
 
 /// Show or leave your group, build for it, or start one
 ///
-/// A group is one signed document with members, a policy, mirrors and a package set. Users adopt it
-/// with `assize join`.
+/// A group is one signed document with members, a policy, a package set, and nodes or mirrors. Users
+/// adopt it with `assize join`.
 #[derive(clap::Subcommand, Debug)]
 #[command(after_help = examples!("assize group show"))]
 pub(crate) enum GroupCommand {
@@ -65,8 +67,9 @@ pub(crate) enum GroupCommand {
     },
     /// Build the group's packages that a member has not voted for
     ///
-    /// Never uses the result of another member, and continues after a failure. If the disk gets full,
-    /// removes the results of this run's steps. Afterwards, run `assize push`, or add `--push`.
+    /// A member's node does this by itself. The member's share comes first, then what lacks votes, and
+    /// then the rest. Never uses the result of another member, and continues after a failure. If the
+    /// disk gets full, removes the results of this run's steps.
     #[command(after_help = examples!("assize group build", "assize group build --as alice --for 5h"))]
     Build {
         /// Packages to build [default: those that the document lists]
@@ -81,7 +84,8 @@ pub(crate) enum GroupCommand {
         /// Number of parallel builds [default: number of processors]
         #[arg(short, long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..))]
         jobs: Option<u16>,
-        /// Then push to this directory or s3://BUCKET/PREFIX, also after a failure
+        /// Push to this directory or s3://BUCKET/PREFIX after the share and at the end, also after a
+        /// failure
         #[arg(long, value_name = "DESTINATION", conflicts_with = "member")]
         push: Option<PathBuf>,
         /// Also read from this copy of a mirror, such as a job's checkout
@@ -108,16 +112,27 @@ impl GroupCommand {
                 let mut request = context.machine.default_request();
                 request.mirror_copy = from.map(std::path::absolute).transpose()?;
                 let call = context.machine.call(request);
-                let built =
-                    call.build_group(member.as_ref(), &attributes, time, jobs.map(usize::from));
+                // The last push reports any error.
+                let publish =
+                    || push.iter().for_each(|place| _ = Push::to(place.clone()).write(context));
+                let work = GroupWork {
+                    member: member.as_ref(),
+                    only: &attributes,
+                    time,
+                    jobs: jobs.map(usize::from),
+                    publish: &publish,
+                };
+                let built = internal::build_group(&call, &work);
                 let code = built.map_err(CliError::from).and_then(|it| report_build(context, it));
                 match push {
                     Some(place) if context.machine.group()?.is_some() => {
-                        _ = Push::to(place).run(context)?
+                        Push::run_and_remember(&place, context)?
                     }
-                    _ if code.is_ok() => {
-                        context.tell("run `assize push DESTINATION` to publish the votes")
-                    }
+                    _ if code.is_ok() => context
+                        .machine
+                        .group()?
+                        .iter()
+                        .for_each(|group| tell_how_to_publish(context, group)),
                     _ => {}
                 }
                 return code;
@@ -126,6 +141,21 @@ impl GroupCommand {
         }
         Ok(ExitCode::SUCCESS)
     }
+}
+
+/// Returns the step that brings this store's news to a group, unless the running node takes it.
+fn publishing_step(context: &Context, group: &Document) -> Option<&'static str> {
+    match group.terms().mirrors.is_empty() {
+        true => {
+            NodeClient::connect(context.machine.home()).is_err().then_some("`assize node start`")
+        }
+        false => Some("`assize push DESTINATION`"),
+    }
+}
+
+fn tell_how_to_publish(context: &Context, group: &Document) {
+    publishing_step(context, group)
+        .inspect(|step| context.tell(&format!("run {step} to publish this")));
 }
 
 fn show(context: &Context) -> Result<(), CliError> {
@@ -138,13 +168,14 @@ fn show(context: &Context) -> Result<(), CliError> {
         });
         return Err(lines.fold(error.into(), CliError::detail));
     }
+    if context.json {
+        return join::print_json(context);
+    }
     let standing = context.machine.standing(&store)?.ok_or(MemberError::NoGroup)?;
-    Ok(match context.json {
-        true => output::json("group", &group::to_json(&standing)),
-        false => group::describe(&standing, &context.machine.compiled_policy()?)
-            .iter()
-            .try_for_each(Line::print_data),
-    }?)
+    let link = join::link(context, &standing.document)?;
+    let lines =
+        report::internal::describe_group(&standing, &context.machine.compiled_policy()?, &link);
+    Ok(lines.iter().try_for_each(Line::print_data)?)
 }
 
 fn review_draft(
@@ -161,7 +192,7 @@ fn review_draft(
             false,
             context.json,
             &format!(
-                "warning: you have already signed another version {}; if both reach a mirror, the group splits for ever",
+                "warning: you have already signed another version {}; if both get out, the group splits for ever",
                 document.terms().number
             ),
         );
@@ -189,8 +220,11 @@ fn sign(context: &Context, path: &Path, yes: bool) -> Result<(), CliError> {
     }
     context.tell(&match document.check_adoption(previous.as_ref(), node::attest::now()) {
         Ok(()) => format!(
-            "signed; run `assize join {}`, and then `assize push`",
-            quote(&path.to_string_lossy())
+            "signed; run `assize join {}`{}",
+            quote(&path.to_string_lossy()),
+            publishing_step(context, &document)
+                .map(|step| format!(", and then {step}"))
+                .unwrap_or_default()
         ),
         Err(missing) => format!("signed; {missing}"),
     });

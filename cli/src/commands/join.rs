@@ -3,8 +3,8 @@
 use std::{path::Path, process::ExitCode};
 
 use node::{
-    machine::{Error, JoinPlan},
-    mirror::{Address, Link},
+    machine::{Error, JoinPlan, MemberError},
+    mirror::{Address, internal::Invitation},
 };
 use report::{Context, exit::CliError, file, group, output};
 use trust::{group::Document, limits::GROUP_BYTES_MAX};
@@ -15,11 +15,11 @@ use crate::confirm::confirm;
 ///
 /// Shows who could deceive you, and asks once. The group's packages then replace the built-in ones,
 /// and its policy applies unless you have set one. Later versions need no approval, only the
-/// signatures of the group's admins. No node is started.
+/// signatures of the group's admins. Afterwards, a member runs `assize node start`.
 #[derive(clap::Args, Debug)]
 #[command(after_help = examples!("assize join club.group --yes"))]
 pub(crate) struct Join {
-    /// Link such as 'https://club.example.org/#7-HASH', or a signed document
+    /// Link such as 'assize://…#7-HASH' or 'https://club.example.org/#7-HASH', or a signed document
     #[arg(value_name = "LINK|FILE")]
     group: String,
 
@@ -39,25 +39,46 @@ impl Join {
                 )
                 .hint("pass it to `assize info` or `assize install`"));
             }
-            plan_link(context, self.group.parse().map_err(Error::Link)?)?
+            plan_link(context, &self.group.parse().map_err(Error::Link)?)?
         } else {
             machine.plan_join(read_document(self.group.as_ref())?, None)?
         };
         let terms = plan.document().terms().clone();
         apply(context, plan, self.yes)?;
         match context.json {
-            true => output::json(
-                "group",
-                &machine.standing(&machine.store()?)?.as_ref().map(group::to_json),
-            )?,
+            true => print_json(context)?,
             false => output::say(&format!("joined {}, version {}", terms.name, terms.number))?,
         }
         Ok(ExitCode::SUCCESS)
     }
 }
 
-pub(super) fn plan_link(context: &Context, link: Link) -> Result<JoinPlan, Error> {
-    context.machine.plan_join(context.machine.open_link(link.clone())?, Some(link.address))
+pub(super) fn plan_link(context: &Context, link: &Invitation) -> Result<JoinPlan, Error> {
+    node::internal::plan_invitation(&context.machine.default_call(), link)
+}
+
+/// Returns the current link of a group.
+pub(super) fn link(context: &Context, group: &Document) -> Result<Invitation, Error> {
+    node::internal::link(&context.machine.default_call(), group, None)
+}
+
+/// Prints the state of the store's group.
+pub(super) fn print_json(context: &Context) -> Result<(), CliError> {
+    let standing =
+        context.machine.standing(&context.machine.store()?)?.ok_or(MemberError::NoGroup)?;
+    let link = link(context, &standing.document)?;
+    Ok(output::json("group", &report::internal::group_json(&standing, &link))?)
+}
+
+/// Prints the command with which others join a group.
+pub(super) fn print_link(context: &Context, group: &Document) -> Result<(), CliError> {
+    match context.json {
+        true => print_json(context),
+        false => Ok(output::say(&format!(
+            "assize join {}",
+            node::shell::quote(&link(context, group)?.to_string())
+        ))?),
+    }
 }
 
 pub(super) fn apply(context: &Context, plan: JoinPlan, yes: bool) -> Result<(), CliError> {

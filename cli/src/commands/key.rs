@@ -350,6 +350,7 @@ fn name_successor(
     context.machine.keys().prepare_successor(&new)?;
     if counts {
         attester.append(store, Body::Succeed { successor, consent })?;
+        report::internal::tell_if_not_sent(context);
     }
     Ok(new)
 }

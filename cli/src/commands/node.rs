@@ -1,6 +1,8 @@
 //! `assize node`: runs a node, shows its status and stops it.
 
+mod alerts;
 mod chores;
+mod status;
 
 use std::{
     fs::File,
@@ -27,7 +29,7 @@ use report::{
     Context,
     exit::{CliError, Code, UNLOCK_HINT},
     log_file::LogFile,
-    network::{self, Log},
+    network::Log,
     output,
     rebuild::log_line,
 };
@@ -47,7 +49,8 @@ const START_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// Run a node, show its status, or stop it
 ///
-/// A node exchanges statements and archives with its peers. It can start and stop while other
+/// A node exchanges statements and archives with its peers. In a group, a member's node also builds
+/// the packages, and a reachable node keeps them for others. It can start and stop while other
 /// commands are running.
 #[derive(clap::Subcommand, Debug)]
 #[command(after_help = examples!("assize node start", "assize node status"))]
@@ -63,7 +66,7 @@ pub(crate) enum NodeCommand {
     /// The node writes its log to `node.log` in the store's directory.
     #[command(after_help = examples!("assize node start", "assize node start --watch"))]
     Start(Run),
-    /// Show the running node's addresses, peers and feeds
+    /// Show the running node's addresses, peers, duties and disagreements
     #[command(after_help = examples!("assize node status", "assize node status --json"))]
     Status,
     /// Stop the running node
@@ -116,6 +119,11 @@ pub(crate) struct Run {
     #[arg(long)]
     watch: bool,
 
+    /// Keep the group's mirror in this directory or s3://BUCKET/PREFIX up to date [default: the last
+    /// `--push` of `assize group`]
+    #[arg(long, value_name = "DESTINATION")]
+    push: Option<PathBuf>,
+
     /// Exit when the parent process exits
     #[arg(long, hide = true)]
     dies_with_parent: bool,
@@ -126,7 +134,7 @@ impl NodeCommand {
         match self {
             Self::Run(run) => run.run(context),
             Self::Start(run) => run.start(context),
-            Self::Status => status(context),
+            Self::Status => status::print(context),
             Self::Stop => stop(context),
         }
     }
@@ -140,6 +148,7 @@ impl Run {
         }
         let configured = context.machine.config()?;
         let config = self.network_config(configured.network)?;
+        let settings = node::internal::node_settings(&context.machine)?;
         let peers = parse_addresses(&self.peer)?;
         let own = context.machine.keys().attester()?;
         let (store, service) = context.machine.serve_store()?;
@@ -158,11 +167,8 @@ impl Run {
             true => {
                 let node = Some(NodeClient::InProcess(commands.clone()));
                 let rebuilder = context.machine.rebuilder(&store, node, configured.watch.limits)?;
-                let machine = context.machine.unattended();
-                Some(
-                    Watch::new(rebuilder, configured.watch)
-                        .with_votes(move || machine.wanted_votes().ok()),
-                )
+                let watch = Watch::new(rebuilder, configured.watch);
+                Some(node::internal::follow_policy(watch, context.machine.unattended())?)
             }
             false => None,
         };
@@ -178,6 +184,7 @@ impl Run {
                 };
                 Driver::new(store.clone(), &config, &peers, own, note)?.with_builder(builder)
             };
+            settings.relay_rate.inspect(|rate| node::net::internal::limit_relay(&driver, *rate));
             let dashboard = match self.no_dashboard {
                 true => None,
                 false => Some(Dashboard::bind(self.dashboard).await?),
@@ -190,7 +197,7 @@ impl Run {
                 Control::bind(store.home(), self.metrics).await?.with_requester(driver.requester());
             stop_on_signal(commands.clone())?;
             tokio::spawn(notify_watchdog(commands.clone()));
-            chores::spawn(&context.machine, &store, &log);
+            let chores = chores::spawn(context, &store, &log, self.push);
             let watches = watch.is_some();
             let monitor = Monitor::start(context.machine.clone(), store.clone());
             if let Some(watch) = watch {
@@ -210,6 +217,7 @@ impl Run {
             }
             host::report(Service::Ready);
             driver.run(received).await;
+            chores.stop(SHUTDOWN_TIMEOUT).await;
             // From this point on, another node can start. That node will wait for the store instead
             // of failing.
             drop(service);
@@ -234,6 +242,30 @@ impl Run {
         Ok(config)
     }
 
+    /// Returns the command that runs a node with these options.
+    fn command(&self, context: &Context, log: &Path) -> Result<Process, CliError> {
+        let mut command = Process::new(std::env::current_exe()?);
+        command.arg("--home").arg(context.machine.home()).args(["node", "run", "--log"]).arg(log);
+        command.args(self.listen.iter().flat_map(|address| ["--listen", address]));
+        command.args(self.peer.iter().flat_map(|address| ["--peer", address]));
+        command.args(self.no_mdns.then_some("--no-mdns"));
+        command.args(self.watch.then_some("--watch"));
+        command.args(self.no_dashboard.then_some("--no-dashboard"));
+        for (flag, path) in [("--site", &self.site), ("--push", &self.push)] {
+            if let Some(path) = path {
+                command.arg(flag).arg(path);
+            }
+        }
+        for (flag, address) in
+            [("--dashboard", self.dashboard), ("--metrics", self.metrics), ("--http", self.http)]
+        {
+            if let Some(address) = address {
+                command.arg(flag).arg(address.to_string());
+            }
+        }
+        Ok(command)
+    }
+
     /// Starts the node in another process, and waits until it responds.
     fn start(self, context: &Context) -> Result<ExitCode, CliError> {
         if let Ok(node) = NodeClient::connect(context.machine.home()) {
@@ -246,6 +278,7 @@ impl Run {
         }
         let log = self.log.clone().unwrap_or_else(|| context.machine.home().join("node.log"));
         context.machine.create_home()?;
+        let mut duties = node::internal::Duties::read(&context.machine.default_call())?;
         // A background process cannot prompt for a passphrase.
         if self.watch
             && !crate::passphrase::has_passphrase_file()
@@ -262,23 +295,7 @@ impl Run {
         // when it crashes.
         let last_words = File::options().append(true).create(true).open(&log)?;
         let before = last_words.metadata()?.len();
-        let mut command = Process::new(std::env::current_exe()?);
-        command.arg("--home").arg(context.machine.home()).args(["node", "run", "--log"]).arg(&log);
-        command.args(self.listen.iter().flat_map(|address| ["--listen", address]));
-        command.args(self.peer.iter().flat_map(|address| ["--peer", address]));
-        command.args(self.no_mdns.then_some("--no-mdns"));
-        command.args(self.watch.then_some("--watch"));
-        command.args(self.no_dashboard.then_some("--no-dashboard"));
-        if let Some(site) = &self.site {
-            command.arg("--site").arg(site);
-        }
-        for (flag, address) in
-            [("--dashboard", self.dashboard), ("--metrics", self.metrics), ("--http", self.http)]
-        {
-            if let Some(address) = address {
-                command.arg(flag).arg(address.to_string());
-            }
-        }
+        let mut command = self.command(context, &log)?;
         command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(last_words);
         let mut process = process::spawn_apart(&mut command)?;
         let begun = Instant::now();
@@ -306,7 +323,11 @@ impl Run {
             .addresses
             .iter()
             .try_for_each(|address| output::say(&output::plain(&address.to_string())))?;
-        if is_first {
+        if let Some(duties) = &mut duties {
+            duties.mirror = self.push.or(duties.mirror.take());
+            report::internal::duties(duties).iter().for_each(|line| context.tell(line));
+            context.tell(&format!("uploads    {}", report::network::shared(&context.machine)?));
+        } else if is_first {
             context.tell(&format!(
                 "other nodes can see: {}; run `assize build --share ATTR` to share a package",
                 report::network::shared(&context.machine)?
@@ -400,50 +421,6 @@ async fn notify_watchdog(commands: mpsc::Sender<Command>) {
         }
         host::report(Service::Alive);
     }
-}
-
-fn status(context: &Context) -> Result<ExitCode, CliError> {
-    let node = NodeClient::connect(context.machine.home())?;
-    let status = context.machine.block_on(async move { node.status().await })??;
-    if context.json {
-        output::json("status", &status)?;
-        return Ok(ExitCode::SUCCESS);
-    }
-    let NodeStatus { node, addresses, reachable, peers, absent, neighbours, feeds, .. } = &status;
-    let text = |text: &dyn std::fmt::Display| output::plain(&text.to_string());
-    output::say(&format!("node       {}", text(node)))?;
-    for address in addresses {
-        output::say(&format!("address    {}", text(address)))?;
-    }
-    output::say(&format!("reachable  {}", network::reachable(reachable)))?;
-    output::say(&format!(
-        "visible    {}",
-        output::plain(&report::network::shared(&context.machine)?)
-    ))?;
-    let label = report::network::peer_labels(&context.machine);
-    for (id, address) in peers {
-        output::say(&format!("connected  {}  {}", text(&label(id)), text(address)))?;
-    }
-    for id in absent {
-        output::say(&format!("offline    {}", text(&label(id))))?;
-    }
-    for (id, address) in neighbours.iter().filter(|(id, _)| !peers.contains_key(*id)) {
-        output::say(&format!("nearby     {}  {}", text(id), text(address)))?;
-    }
-    let missing = match feeds.missing {
-        0 => String::new(),
-        n => format!(", {n} missing"),
-    };
-    output::say(&format!(
-        "feeds      {}, with {}{missing}; {} followed",
-        feeds.feeds,
-        output::count(feeds.statements, "statement"),
-        feeds.followed
-    ))?;
-    if feeds.downloads > 0 {
-        output::say(&format!("downloads  {}", output::count(feeds.downloads, "archive")))?;
-    }
-    Ok(ExitCode::SUCCESS)
 }
 
 fn stop(context: &Context) -> Result<ExitCode, CliError> {

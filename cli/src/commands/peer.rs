@@ -4,23 +4,15 @@ use std::{collections::BTreeMap, process::ExitCode};
 
 use node::{
     control::NodeClient,
-    driver::Reachable,
-    net::{
-        Multiaddr, PeerId,
-        peers::{self, Peers, PeersFile, split},
-    },
+    net::peers::{Peers, PeersFile, split},
 };
-use protocol::{
-    limits::TICKET_ADDRESSES_MAX,
-    ticket::{Ticket, TicketError},
-};
+use protocol::ticket::{Ticket, TicketError};
 use qrcode::{EcLevel, QrCode, render::unicode};
 use report::{
     Context,
     exit::{CliError, Code},
     output,
 };
-use trust::roster::SELF;
 
 use crate::args::parse_address;
 
@@ -126,33 +118,9 @@ fn list(context: &Context, file: &PeersFile) -> Result<(), CliError> {
 
 /// Prints a ticket for the running node.
 fn invite(context: &Context, qr: bool) -> Result<(), CliError> {
-    let node = NodeClient::connect(context.machine.home())?;
-    let status = context.machine.block_on(async move { node.status().await })??;
-    let id: PeerId =
-        status.node.parse().map_err(|e| CliError::new(Code::Unreachable, format!("{e}")))?;
-    let reachable = match &status.reachable {
-        Reachable::Yes { at } | Reachable::Relayed { at } => at.iter().cloned().collect(),
-        Reachable::Unknown | Reachable::No { .. } => Vec::new(),
-    };
-    let mut addresses: Vec<Multiaddr> = Vec::new();
-    for address in reachable.into_iter().chain(status.addresses) {
-        let address = peers::without_node(&address);
-        if !addresses.contains(&address) {
-            addresses.push(address);
-        }
-    }
-    // Loopback addresses are useless on other machines. Keep them only if there are no other
-    // addresses, so that nodes on the same machine can connect.
-    if addresses.iter().any(|address| !peers::is_loopback(address)) {
-        addresses.retain(|address| !peers::is_loopback(address));
-    }
-    let addresses = addresses.iter().take(TICKET_ADDRESSES_MAX).map(ToString::to_string).collect();
-    let attester = Some(context.machine.find_attester(SELF)?);
+    NodeClient::connect(context.machine.home())?;
+    let ticket = node::internal::own_ticket(&context.machine.default_call())?.to_string();
     context.recommend_backup();
-    let node = peers::key_of(&id).ok_or_else(|| {
-        CliError::new(Code::Unreachable, "the key of the running node has an unsupported type")
-    })?;
-    let ticket = Ticket { node, attester, addresses }.to_string();
     if context.json {
         return Ok(output::json("invite", &serde_json::json!({ "ticket": ticket }))?);
     }

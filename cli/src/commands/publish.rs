@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, process::ExitCode};
 
-use node::{control::NodeClient, machine::PublishOptions};
+use node::machine::PublishOptions;
 use protocol::{name::Name, plain::escape_line};
 use report::{Context, exit::CliError, output, statements};
 
@@ -72,9 +72,7 @@ impl Publish {
             true => output::json("statement", &statements::to_json(&signed))?,
             false => output::say(&format!("{line} as entry {}", signed.statement().seq))?,
         }
-        if NodeClient::connect(context.machine.home()).is_err() {
-            context.tell(report::network::NOT_SENT);
-        }
+        report::internal::tell_if_not_sent(context);
         Ok(ExitCode::SUCCESS)
     }
 }

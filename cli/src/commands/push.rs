@@ -1,10 +1,14 @@
 //! `assize push`: writes a mirror.
 
-use std::{path::PathBuf, process::ExitCode};
+use std::{
+    path::{Path, PathBuf},
+    process::ExitCode,
+};
 
 use node::{
-    machine::{self, Error, Pushed, finding, pushing},
-    mirror::{Address, Link},
+    attest::internal::ties::Ties,
+    machine::{self, Pushed, finding, pushing},
+    mirror::{Address, internal::Invitation},
     shell::quote,
 };
 use report::{Context, exit::CliError, output};
@@ -64,7 +68,19 @@ impl Push {
         Self { place, url: None, archives: None, split: true, key_file: None, new: false }
     }
 
-    pub(super) fn write(&self, context: &Context) -> Result<(Pushed, Option<Link>), CliError> {
+    /// Like [`Push::run`]. From now on, this store's node also pushes to the destination.
+    pub(super) fn run_and_remember(place: &Path, context: &Context) -> Result<(), CliError> {
+        Self::to(place.into()).run(context)?;
+        // A bucket is no path, and the node runs in another directory.
+        let place =
+            std::path::absolute(place).ok().filter(|path| path.exists()).unwrap_or(place.into());
+        Ok(Ties::change(context.machine.home(), |ties| ties.mirror = Some(place.clone()))?)
+    }
+
+    pub(super) fn write(
+        &self,
+        context: &Context,
+    ) -> Result<(Pushed, Option<Invitation>), CliError> {
         let call = &context.machine.default_call().with_whole_feeds();
         let kind = self.archives.map(|it| match it {
             Archives::Outputs => machine::Archives::Outputs,
@@ -74,7 +90,7 @@ impl Push {
         let builder = self.key_file.as_deref().map(read_key).transpose()?;
         let pushed = pushing::push(call, &self.place, kind, builder, self.split)?;
         let Some(group) = &pushed.group else { return Ok((pushed, None)) };
-        let link = Link::new(group, self.url.clone()).map_err(Error::Link)?;
+        let link = node::internal::link(call, group, self.url.clone())?;
         let page =
             finding::group_packages(call).map(|it| web::group_page::render(group, &link, &it));
         // A job must still commit its votes.
@@ -95,7 +111,7 @@ impl Push {
             return Ok(ExitCode::SUCCESS);
         }
         let (Pushed { archives, signed, releases, .. }, link) = self.write(context)?;
-        let address = link.as_ref().map(|it| it.address.clone()).or(self.url);
+        let address = link.as_ref().and_then(|link| link.mirrors.first().cloned()).or(self.url);
         let link = link.map(|it| it.to_string());
         let url = address.as_ref().map_or("URL/".into(), ToString::to_string);
         let releases =

@@ -120,8 +120,8 @@ enum Archives {
 
 /// Returns the argument of `assize join` for the group of this store.
 fn group_link(context: &Context) -> Result<Option<String>, CliError> {
-    let link = context.machine.group()?.and_then(|it| node::mirror::Link::new(&it, None).ok());
-    Ok(link.map(|it| it.to_string()))
+    let Some(group) = context.machine.group()? else { return Ok(None) };
+    Ok(Some(super::join::link(context, &group)?.without_secret().to_string()))
 }
 
 impl Site {

@@ -7,7 +7,7 @@ use node::{
         Error,
         pinning::{self, Changes},
     },
-    mirror::Link,
+    mirror::internal::Invitation,
     tools::{FILE, Tools},
 };
 use protocol::plain::escape_line;
@@ -113,15 +113,17 @@ pub(super) fn get(
     if let Some(link) = wanted.and_then(|it| it.group.as_ref())
         && machine.group()?.is_none()
     {
-        let link: Link = link.parse().map_err(Error::Link)?;
+        let link: Invitation = link.parse().map_err(Error::Link)?;
         // Even the request needs consent, because the address may be in the user's own network.
         join::review(
             context,
             installing.yes,
             "the project's tools come from a group",
-            &[format!("asking {} about the group", link.address)],
+            &Vec::from_iter(
+                link.addresses().iter().map(|address| format!("asking {address} about the group")),
+            ),
         )?;
-        join::apply(context, join::plan_link(context, link)?, installing.yes)?;
+        join::apply(context, join::plan_link(context, &link)?, installing.yes)?;
     }
     let plan = pinning::plan(&machine.default_call(), old, changes)?;
     if !plan.requests.is_empty() {

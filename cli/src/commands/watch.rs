@@ -1,6 +1,12 @@
 //! `assize watch`: rebuilds packages that others have built, and signs the results.
 
-use std::process::ExitCode;
+use std::{
+    process::ExitCode,
+    sync::{
+        Arc,
+        atomic::{AtomicUsize, Ordering},
+    },
+};
 
 use node::{
     machine::Reach,
@@ -18,7 +24,7 @@ use report::{
 ///
 /// Runs until you press Ctrl-C. Disputed actions come first, then requested ones, then those with
 /// the fewest votes. Rebuilders share the work, so this one may wait for another rebuilder to
-/// execute an action first.
+/// execute an action first. While it is idle, it also checks actions that have enough votes.
 ///
 /// Every execution has limits. An action that exceeds them is refused and not retried. The flags
 /// override the `watch` settings in the configuration. `assize node run --watch` does the same
@@ -38,7 +44,7 @@ pub(crate) struct Watch {
     #[arg(long, value_name = "SENDERS", alias = report::compat::WISHES)]
     accept_requests: Option<Senders>,
 
-    /// Do not rebuild actions that already have this many votes [default: enough for the policy]
+    /// Do not rebuild actions that already have this many votes [default: check those last]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..))]
     votes: Option<u16>,
 
@@ -111,7 +117,12 @@ impl Watch {
         }
         let rebuilder = context.machine.rebuilder(&store, node, config.limits)?;
         let (json, quiet) = (context.json, context.quiet);
+        let waiting = Arc::new(AtomicUsize::new(0));
+        let counter = waiting.clone();
         let observe = move |event: Event<'_>| {
+            if let Event::Waiting { actions } = event {
+                counter.store(actions, Ordering::Relaxed);
+            }
             if let Some(text) = log_line(&event, json, quiet) {
                 output::print_error(&text);
             }
@@ -123,9 +134,17 @@ impl Watch {
             };
             context.tell(&format!("rebuilding the packages of {whose}; press Ctrl-C to stop"));
         }
-        let watch = watch::Watch::new(rebuilder, config)
-            .with_votes(move || machine.as_ref()?.wanted_votes().ok());
+        let mut watch = watch::Watch::new(rebuilder, config);
+        if let Some(machine) = machine {
+            watch = node::internal::follow_policy(watch, machine)?;
+        }
         context.machine.block_on(watch.run(observe, once))??;
+        if let left @ 1.. = waiting.load(Ordering::Relaxed) {
+            let left = output::count(left, "action");
+            context.tell(&format!(
+                "left {left} for later; each other rebuilder's turn takes ten minutes"
+            ));
+        }
         Ok(ExitCode::SUCCESS)
     }
 

@@ -4,13 +4,13 @@ use maud::{DOCTYPE, Markup, PreEscaped, html};
 use node::{
     fetch::release,
     machine::Match,
-    mirror::{Link, hosting::GENERATOR},
+    mirror::{hosting::GENERATOR, internal::Invitation},
     shell::quote,
 };
 use report::{group, output::count};
 use trust::{date::Day, group::Document};
 
-pub fn render(document: &Document, link: &Link, packages: &[Match]) -> String {
+pub fn render(document: &Document, link: &Invitation, packages: &[Match]) -> String {
     let terms = document.terms();
     let example = packages.first().map_or("NAME".into(), |it| quote(&it.name));
     let page = html! {

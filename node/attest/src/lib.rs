@@ -6,6 +6,8 @@
 #![forbid(unsafe_code)]
 
 pub mod group;
+#[doc(hidden)]
+pub mod internal;
 pub mod intoto;
 pub mod judgement;
 pub mod key;

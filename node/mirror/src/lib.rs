@@ -15,6 +15,8 @@ mod feed_file;
 #[doc(hidden)]
 pub mod hosting;
 pub mod index;
+#[doc(hidden)]
+pub mod internal;
 mod link;
 pub mod push;
 

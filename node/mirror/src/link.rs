@@ -7,7 +7,7 @@ use trust::group::{Acknowledgement, Document};
 use url::Url;
 
 /// Maximum length of a link, in bytes.
-const LINK_BYTES_MAX: usize = 2048;
+pub(crate) const LINK_BYTES_MAX: usize = 2048;
 
 /// The URL of a mirror's directory.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -73,7 +73,8 @@ impl fmt::Display for Address {
 impl Link {
     /// Returns the link to a version at `address`, or else at the group's first mirror.
     pub fn new(document: &Document, address: Option<Address>) -> Result<Self, LinkError> {
-        let address = address.map_or_else(|| document.terms().mirrors[0].parse(), Ok)?;
+        let first = || document.terms().mirrors.first().ok_or(LinkError::Address)?.parse();
+        let address = address.map_or_else(first, Ok)?;
         Ok(Self { address, version: document.acknowledgement() })
     }
 }
@@ -83,12 +84,14 @@ impl FromStr for Link {
 
     fn from_str(text: &str) -> Result<Self, LinkError> {
         let (address, fragment) = Address::with_fragment(text)?;
-        let version = fragment.split_once('-').and_then(|(number, hash)| {
-            let id = format!("{}:{hash}", GroupId::KIND).parse().ok()?;
-            Some(Acknowledgement { number: number.parse().ok()?, id })
-        });
-        Ok(Self { address, version: version.ok_or(LinkError::Version)? })
+        Ok(Self { address, version: parse_version(&fragment).ok_or(LinkError::Version)? })
     }
+}
+
+pub(crate) fn parse_version(text: &str) -> Option<Acknowledgement> {
+    let (number, hash) = text.split_once('-')?;
+    let id = format!("{}:{hash}", GroupId::KIND).parse().ok()?;
+    Some(Acknowledgement { number: number.parse().ok()?, id })
 }
 
 impl fmt::Display for Link {

@@ -3,23 +3,18 @@
 //! | Protocol | Purpose | Limits |
 //! |---|---|---|
 //! | allow list | with `peersOnly`, refuse everyone except the configured peers | |
-//! | connection limits | refuse excess connections | [`CONNECTIONS_MAX`], [`crate::gate::MEMORY_MAX`] and others |
-//! | addresses | refuse excess connections from one address | [`INCOMING_PER_ADDRESS_MAX`] and others |
+//! | connection limits | refuse excess connections | [`INCOMING_MAX`], [`crate::gate::MEMORY_MAX`] and others |
+//! | handshakes | refuse excess handshakes from one address | |
 //! | gate | refuse private addresses advertised by peers | |
 //! | gossipsub | new statements, rebuild requests | validation before forwarding, scores |
-//! | identify, ping | information about peers | libp2p's defaults |
+//! | identify, ping | information about peers, dead connections | [`PING_TIMEOUT`] |
 //! | kademlia | providers of archives | `PROVIDED_MAX` keys for 24 hours, no other records |
 //! | mDNS | nodes on the local network | one dial for each announcement |
 //! | autonat 2 | test whether this node is reachable | eight addresses |
-//! | relay, dcutr | nodes that cannot be reached directly | 128 KiB and two minutes per circuit |
+//! | relay, dcutr | nodes that cannot be reached directly | [`CIRCUITS_MAX`], and a common rate |
 //! | Assize's own | requests, pieces of archives | see `driver.rs` |
 
-use std::{
-    collections::HashSet,
-    error::Error,
-    net::{IpAddr, Ipv4Addr, Ipv6Addr},
-    time::Duration,
-};
+use std::{error::Error, num::NonZeroU32, time::Duration};
 
 use libp2p::{
     PeerId, StreamProtocol,
@@ -34,9 +29,10 @@ use libp2p::{
     kad, mdns, ping, relay,
     swarm::{NetworkBehaviour, behaviour::toggle::Toggle},
 };
-use protocol::{id::NarHash, limits, message};
+use protocol::{limits, message};
+use replication::internal::peering::{INCOMING_PEERS_MAX, OUTGOING_PEERS_MAX};
 
-use super::{BLOB, Config, QUERY, addresses, gate::Gate, providers::Providers, streams};
+use super::{BLOB, Config, QUERY, gate::Gate, handshakes, providers::Providers, streams};
 
 /// Name and version of Assize's protocols, as reported by `identify`.
 const FAMILY: &str = "/assize/1";
@@ -47,17 +43,27 @@ const KAD: StreamProtocol = StreamProtocol::new("/assize/kad/1");
 /// Stream protocol that a node supports if it relays connections for other nodes.
 pub(crate) const RELAY_HOP: StreamProtocol = relay::HOP_PROTOCOL_NAME;
 
-/// Maximum number of incoming connections whose peer is not known yet, in total and per address.
+/// Maximum number of incoming connections whose peer is not known yet.
 /// A connection stays in this state for at most [`CONNECT_TIMEOUT`](super::CONNECT_TIMEOUT).
 const PENDING_INCOMING_MAX: u32 = 512;
-const PENDING_PER_ADDRESS_MAX: usize = 16;
 
-/// Limits on established connections. Peers specified by the owner are exempt.
-const INCOMING_MAX: u32 = 128;
-const INCOMING_PER_ADDRESS_MAX: usize = 32;
-const OUTGOING_MAX: u32 = 64;
-const PER_PEER_MAX: u32 = 2;
-const CONNECTIONS_MAX: u32 = 192;
+/// Maximum number of connections to one peer: relayed, direct, dead after a move, and for a test.
+const PER_PEER_MAX: u32 = 4;
+
+/// Limits on established connections. Named peers are exempt. The driver sheds peers before these
+/// limits would refuse a newcomer.
+const INCOMING_MAX: u32 = PER_PEER_MAX * (INCOMING_PEERS_MAX as u32 + 1);
+const OUTGOING_MAX: u32 = PER_PEER_MAX * OUTGOING_PEERS_MAX as u32 + INCOMING_PEERS_MAX as u32;
+
+/// Timeout for a ping. The second failure in a row closes the connection.
+const PING_TIMEOUT: Duration = Duration::from_secs(15);
+
+/// Maximum number of connections that this node relays, in total and for one peer.
+const CIRCUITS_MAX: usize = 256;
+const CIRCUITS_PER_PEER_MAX: usize = 16;
+
+/// Interval at which the routing table of the DHT is refreshed, which dials many nodes.
+const BOOTSTRAP_INTERVAL: Duration = Duration::from_hours(1);
 
 /// Lifetime of a provider record. The provider republishes the record every [`PROVIDER_INTERVAL`].
 const PROVIDER_LIFETIME: Duration = Duration::from_secs(24 * 3600);
@@ -71,18 +77,18 @@ const SEARCH_TIMEOUT: Duration = Duration::from_secs(10);
 pub(crate) struct Behaviour {
     /// With `peersOnly`, the configured peers. All other connections are refused.
     pub(crate) allowed: Toggle<allow_block_list::Behaviour<AllowedPeers>>,
-    limits: connection_limits::Behaviour,
-    addresses: addresses::Behaviour,
+    pub(crate) limits: connection_limits::Behaviour,
+    handshakes: handshakes::Behaviour,
     pub(crate) gate: Gate,
     pub(crate) gossip:
         gossipsub::Behaviour<gossipsub::IdentityTransform, WhitelistSubscriptionFilter>,
     pub(crate) kad: kad::Behaviour<Providers>,
-    reach: autonat::v2::client::Behaviour,
+    pub(crate) reach: autonat::v2::client::Behaviour,
     reach_others: autonat::v2::server::Behaviour,
     relayed: relay::client::Behaviour,
-    relay: Toggle<relay::Behaviour>,
+    pub(crate) relay: Toggle<relay::Behaviour>,
     dcutr: dcutr::Behaviour,
-    identify: identify::Behaviour,
+    pub(crate) identify: identify::Behaviour,
     ping: ping::Behaviour,
     mdns: Toggle<mdns::tokio::Behaviour>,
     pub(crate) streams: streams::Behaviour,
@@ -103,11 +109,6 @@ pub(super) fn topics() -> [IdentTopic; 3] {
     [feeds_topic(), rebuild_requests_topic(), IdentTopic::new(protocol::compat::WISH_TOPIC)]
 }
 
-/// Returns an archive's DHT key.
-pub(crate) fn provider_key(nar: &NarHash) -> kad::RecordKey {
-    kad::RecordKey::new(nar.as_bytes())
-}
-
 impl Behaviour {
     /// Creates the protocols for the node with the given key.
     pub(crate) fn new(
@@ -124,20 +125,19 @@ impl Behaviour {
         };
         let relay = match config.relay {
             Some(false) => None,
-            Some(true) | None => Some(relay::Behaviour::new(local, relay::Config::default())),
+            Some(true) | None => Some(relay::Behaviour::new(local, relay_config())),
         };
         let limits = connection_limits::ConnectionLimits::default()
             .with_max_pending_incoming(Some(PENDING_INCOMING_MAX))
             .with_max_established_incoming(Some(INCOMING_MAX))
             .with_max_established_outgoing(Some(OUTGOING_MAX))
-            .with_max_established_per_peer(Some(PER_PEER_MAX))
-            .with_max_established(Some(CONNECTIONS_MAX));
+            .with_max_established_per_peer(Some(PER_PEER_MAX));
         let identify = identify::Config::new(FAMILY.into(), key.public())
             .with_agent_version(format!("assize/{}", env!("CARGO_PKG_VERSION")));
         Ok(Self {
             allowed: config.peers_only.then(allow_block_list::Behaviour::default).into(),
             limits: connection_limits::Behaviour::new(limits),
-            addresses: addresses::Behaviour::new(PENDING_PER_ADDRESS_MAX, INCOMING_PER_ADDRESS_MAX),
+            handshakes: handshakes::Behaviour::default(),
             gate,
             gossip: gossip()?,
             kad: kademlia(local),
@@ -147,18 +147,30 @@ impl Behaviour {
             relay: relay.into(),
             dcutr: dcutr::Behaviour::new(local),
             identify: identify::Behaviour::new(identify),
-            ping: ping::Behaviour::default(),
+            ping: ping::Behaviour::new(ping::Config::new().with_timeout(PING_TIMEOUT)),
             mdns: mdns.into(),
-            streams: streams::Behaviour::new(vec![BLOB, QUERY, crate::EXECUTE]),
+            streams: streams::Behaviour::new(vec![BLOB, QUERY, crate::EXECUTE, crate::SWARM]),
         })
     }
+}
 
-    /// Sets the peers that may connect even if all other slots are taken.
-    pub(crate) fn set_named_peers(&mut self, peers: HashSet<PeerId>) {
-        peers.iter().for_each(|peer| self.limits.bypass_peer_id(peer));
-        let before = self.addresses.set_named(peers.clone());
-        before.difference(&peers).for_each(|gone| self.limits.remove_peer_id(gone));
-    }
+/// Allows circuits of any length, because `relay_rate.rs` limits their traffic.
+fn relay_config() -> relay::Config {
+    // libp2p's rates would lock out an office for an hour.
+    const BURST: NonZeroU32 = NonZeroU32::new(64).expect("the number is not zero");
+    let config = relay::Config {
+        max_reservations: 2 * INCOMING_PEERS_MAX,
+        max_circuits: CIRCUITS_MAX,
+        max_circuits_per_peer: CIRCUITS_PER_PEER_MAX,
+        max_circuit_duration: Duration::from_hours(24),
+        max_circuit_bytes: 0,
+        reservation_rate_limiters: Vec::new(),
+        circuit_src_rate_limiters: Vec::new(),
+        ..relay::Config::default()
+    };
+    config
+        .reservation_rate_per_ip(BURST, Duration::from_secs(1))
+        .circuit_src_per_ip(BURST, Duration::from_secs(1))
 }
 
 /// Creates the DHT. It stores only provider records. These need not be trusted, because
@@ -168,6 +180,7 @@ fn kademlia(local: PeerId) -> kad::Behaviour<Providers> {
     config
         .set_query_timeout(SEARCH_TIMEOUT)
         .disjoint_query_paths(true)
+        .set_periodic_bootstrap_interval(Some(BOOTSTRAP_INTERVAL))
         // The driver filters the records that peers send.
         .set_record_filtering(kad::StoreInserts::FilterBoth)
         .set_provider_record_ttl(Some(PROVIDER_LIFETIME))
@@ -211,11 +224,9 @@ fn gossip() -> Result<
     };
     let params = PeerScoreParams {
         topics: topics.map(|topic| (topic, scores.clone())).into(),
-        ip_colocation_factor_threshold: 8.0,
-        ip_colocation_factor_whitelist: HashSet::from([
-            IpAddr::V4(Ipv4Addr::LOCALHOST),
-            IpAddr::V6(Ipv6Addr::LOCALHOST),
-        ]),
+        // An office shares one address. Peers that crowd the mesh can hide nothing, because
+        // greetings reveal lost news.
+        ip_colocation_factor_weight: 0.0,
         ..PeerScoreParams::default()
     };
     let thresholds = PeerScoreThresholds {

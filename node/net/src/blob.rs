@@ -12,11 +12,12 @@
 //! disk would look like a malicious one.
 //!
 //! The `bao-tree` crate determines which nodes and groups a piece contains, and in which order.
-//! This module checks the hashes in place, so each byte is copied only once when it is sent and
-//! once when it is received.
+//! Archives are read piece by piece, because a mapped one would count as resident memory.
 
 use std::{
     collections::VecDeque,
+    fs::File,
+    io,
     ops::Range,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
@@ -30,12 +31,13 @@ use blake3::hazmat::{
     ChainingValue, HasherExt as _, Mode, left_subtree_len, merge_subtrees_non_root,
     merge_subtrees_root,
 };
+use platform::files::Positioned as _;
 use protocol::{
     id::NarHash,
     limits::{GROUP_BYTES, PIECE_BODY_BYTES_MAX, PIECE_BYTES},
     message::PieceRequest,
 };
-use store::{Archive, Store};
+use store::Store;
 
 const _: () = assert!(PIECE_BYTES.is_multiple_of(GROUP_BYTES));
 
@@ -65,13 +67,21 @@ pub(crate) struct TreeCache {
 }
 
 /// Maximum size of a subtree that is hashed on a single thread, in bytes.
-const SINGLE_THREAD_BYTES_MAX: usize = 1 << 20;
+const SINGLE_THREAD_BYTES_MAX: u64 = 1 << 20;
 
-/// An archive and its hash tree.
+/// The hash tree of an archive.
 struct Tree {
     nar: NarHash,
-    archive: Archive,
     outboard: PreOrderMemOutboard,
+}
+
+/// The inner nodes that authenticate one piece, in the order of its body.
+pub(crate) type Proof = Vec<[ChainingValue; 2]>;
+
+/// A piece that matches the hash of its archive.
+pub(crate) struct Verified {
+    pub(crate) bytes: Vec<u8>,
+    pub(crate) proof: Proof,
 }
 
 /// The bytes that are sent for a piece, including its proof.
@@ -86,36 +96,21 @@ impl TreeCache {
     /// Returns the body of a piece, or `None` if the archive is missing, is corrupted, or does not
     /// have the requested size.
     pub(crate) fn piece(&self, store: &Store, request: &PieceRequest) -> Option<Body> {
-        let tree = self.tree(store, &request.nar)?;
-        if tree.archive.size() != request.size {
-            return None;
-        }
-        let mut bytes = Vec::with_capacity(PIECE_BODY_BYTES_MAX as usize);
-        for part in
-            BaoTree::new(request.size, GROUP).ranges_pre_order_chunks_iter_ref(&chunks(request), 0)
-        {
-            match part {
-                BaoChunk::Parent { node, .. } => {
-                    let (left, right) = tree.outboard.load(node).ok()??;
-                    bytes.extend_from_slice(left.as_bytes());
-                    bytes.extend_from_slice(right.as_bytes());
-                }
-                BaoChunk::Leaf { start_chunk, size, .. } => {
-                    let start = usize::try_from(start_chunk.to_bytes()).ok()?;
-                    bytes.extend_from_slice(tree.archive.bytes().get(start..start + size)?);
-                }
+        let file = File::open(store.nar_path(&request.nar)).ok()?;
+        let tree = self
+            .tree(&file, &request.nar)
+            .filter(|tree| tree.outboard.tree.size() == request.size)?;
+        let mut proof = Proof::new();
+        for part in tree.outboard.tree.ranges_pre_order_chunks_iter_ref(&chunks(request), 0) {
+            if let BaoChunk::Parent { node, .. } = part {
+                let (left, right) = tree.outboard.load(node).ok()??;
+                proof.push([*left.as_bytes(), *right.as_bytes()]);
             }
         }
-        if request.zstd
-            && let Ok(short) = zstd::bulk::compress(&bytes, COMPRESSION_LEVEL)
-            && short.len() < bytes.len() - bytes.len() / SAVING_DIVISOR
-        {
-            return Some(Body { zstd: true, bytes: short });
-        }
-        Some(Body { zstd: false, bytes })
+        assemble(request, &file, &proof)
     }
 
-    fn tree(&self, store: &Store, nar: &NarHash) -> Option<Arc<Tree>> {
+    fn tree(&self, file: &File, nar: &NarHash) -> Option<Arc<Tree>> {
         if let Some(tree) = self.find(nar) {
             return Some(tree);
         }
@@ -123,12 +118,11 @@ impl TreeCache {
         if let Some(tree) = self.find(nar) {
             return Some(tree);
         }
-        let archive = store.open_nar(nar).ok()?;
-        let outboard = outboard(archive.bytes());
+        let outboard = outboard(file).ok()?;
         if outboard.root.as_bytes() != nar.as_bytes() {
             return None;
         }
-        let tree = Arc::new(Tree { nar: *nar, archive, outboard });
+        let tree = Arc::new(Tree { nar: *nar, outboard });
         let mut trees = self.lock();
         trees.push_front(tree.clone());
         let mut bytes = 0;
@@ -155,9 +149,43 @@ impl TreeCache {
     }
 }
 
+/// Returns the body of a piece. `file` is the archive, which need not have the other pieces.
+pub(crate) fn assemble(request: &PieceRequest, file: &File, proof: &Proof) -> Option<Body> {
+    let mut bytes = vec![0; PIECE_BODY_BYTES_MAX as usize];
+    let mut free = &mut bytes[..];
+    let mut proof = proof.iter();
+    for part in
+        BaoTree::new(request.size, GROUP).ranges_pre_order_chunks_iter_ref(&chunks(request), 0)
+    {
+        match part {
+            BaoChunk::Parent { .. } => {
+                free.split_off_mut(..64)?.copy_from_slice(proof.next()?.as_flattened())
+            }
+            BaoChunk::Leaf { start_chunk, size, .. } => {
+                file.read_exact_at(free.split_off_mut(..size)?, start_chunk.to_bytes()).ok()?
+            }
+        }
+    }
+    let unused = free.len();
+    bytes.truncate(bytes.len() - unused);
+    if request.zstd
+        && let Ok(short) = zstd::bulk::compress(&bytes, COMPRESSION_LEVEL)
+        && short.len() < bytes.len() - bytes.len() / SAVING_DIVISOR
+    {
+        return Some(Body { zstd: true, bytes: short });
+    }
+    Some(Body { zstd: false, bytes })
+}
+
 /// Verifies a body and returns the bytes of the requested piece. Returns `None` if the body is not
 /// valid for this request.
 pub fn read(request: &PieceRequest, body: Body) -> Option<Vec<u8>> {
+    verify(request, body).map(|piece| piece.bytes)
+}
+
+/// Like [`read`], but keeps the proof, with which this node can pass the piece on.
+pub(crate) fn verify(request: &PieceRequest, body: Body) -> Option<Verified> {
+    let mut proof = Proof::new();
     let mut body = match body.zstd {
         true => zstd::bulk::decompress(&body.bytes, PIECE_BODY_BYTES_MAX as usize).ok()?,
         false => body.bytes,
@@ -179,6 +207,7 @@ pub fn read(request: &PieceRequest, body: Body) -> Option<Vec<u8>> {
                     return None;
                 }
                 hashes.extend([right.then_some(*r), left.then_some(*l)].into_iter().flatten());
+                proof.push([*l, *r]);
                 read += pair.len();
             }
             BaoChunk::Leaf { start_chunk, size, is_root, .. } => {
@@ -193,37 +222,46 @@ pub fn read(request: &PieceRequest, body: Body) -> Option<Vec<u8>> {
     let Range { start, end } = request.bytes();
     (read == body.len() && piece as u64 == end - start).then(|| {
         body.truncate(piece);
-        body
+        Verified { bytes: body, proof }
     })
 }
 
 /// Creates the tree of an archive. The result is the same as that of
-/// [`PreOrderMemOutboard::create`], but this function uses all cores and does not copy the archive.
-fn outboard(bytes: &[u8]) -> PreOrderMemOutboard {
-    let tree = BaoTree::new(bytes.len() as u64, GROUP);
+/// [`PreOrderMemOutboard::create`], but this function uses all cores.
+fn outboard(file: &File) -> io::Result<PreOrderMemOutboard> {
+    let tree = BaoTree::new(file.metadata()?.len(), GROUP);
     let mut data = vec![0; tree.outboard_size() as usize];
-    let root = subtree(0, bytes, true, &mut data).into();
-    PreOrderMemOutboard { root, tree, data }
+    let root = subtree(file, 0..tree.size(), true, &mut data)?.into();
+    Ok(PreOrderMemOutboard { root, tree, data })
 }
 
-/// Returns the hash of the subtree that begins at the byte offset `start`. Writes the nodes of the
-/// subtree to `nodes`: first its root, then the left subtree, then the right one.
-fn subtree(start: u64, bytes: &[u8], is_root: bool, nodes: &mut [u8]) -> ChainingValue {
+/// Returns the hash of the subtree over a range of bytes. Writes the nodes of the subtree to
+/// `nodes`: first its root, then the left subtree, then the right one.
+fn subtree(
+    file: &File,
+    bytes: Range<u64>,
+    is_root: bool,
+    nodes: &mut [u8],
+) -> io::Result<ChainingValue> {
+    let len = bytes.end - bytes.start;
     let Some((pair, below)) = nodes.split_first_chunk_mut::<64>() else {
-        return group(ChunkNum::full_chunks(start), bytes, is_root);
+        let mut leaf = vec![0; len as usize];
+        file.read_exact_at(&mut leaf, bytes.start)?;
+        return Ok(group(ChunkNum::full_chunks(bytes.start), &leaf, is_root));
     };
-    let (left, right) = bytes.split_at(left_subtree_len(bytes.len() as u64) as usize);
+    let left_len = left_subtree_len(len);
+    let middle = bytes.start + left_len;
     let (left_nodes, right_nodes) =
-        below.split_at_mut((left.len() / GROUP.bytes() - 1) * pair.len());
-    let mut left_hash = || subtree(start, left, false, left_nodes);
-    let mut right_hash = || subtree(start + left.len() as u64, right, false, right_nodes);
-    let (l, r) = match bytes.len() <= SINGLE_THREAD_BYTES_MAX {
+        below.split_at_mut((left_len / GROUP_BYTES - 1) as usize * pair.len());
+    let mut left_hash = || subtree(file, bytes.start..middle, false, left_nodes);
+    let mut right_hash = || subtree(file, middle..bytes.end, false, right_nodes);
+    let (left, right) = match len <= SINGLE_THREAD_BYTES_MAX {
         true => (left_hash(), right_hash()),
         false => rayon::join(left_hash, right_hash),
     };
-    pair[..32].copy_from_slice(&l);
-    pair[32..].copy_from_slice(&r);
-    parent(&l, &r, is_root)
+    let children = [left?, right?];
+    pair.copy_from_slice(children.as_flattened());
+    Ok(parent(&children[0], &children[1], is_root))
 }
 
 /// Returns the hash of an inner node.
@@ -308,8 +346,10 @@ mod tests {
         let around = |len: usize| [len.saturating_sub(1), len, len + 1];
         let lens = [0, 1024, group, 2 * group, 3 * group, 64 * group, 65 * group, 200 * group];
         for len in lens.into_iter().flat_map(around) {
+            let file = tempfile::tempfile().unwrap();
+            file.write_all_at(&bytes[..len], 0).unwrap();
             assert_eq!(
-                outboard(&bytes[..len]),
+                outboard(&file).unwrap(),
                 PreOrderMemOutboard::create(&bytes[..len], GROUP),
                 "{len}"
             );

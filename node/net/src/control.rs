@@ -70,6 +70,7 @@ use crate::{
         Command, DownloadState, NodeStatus,
         execute::{Answer, Requester},
     },
+    query::{Query, Unavailable},
 };
 
 /// Maximum size of a response in bytes, and of each line if the response is sent line by line.
@@ -94,10 +95,13 @@ const DASHBOARD: &str = "/v1/dashboard";
 const EXECUTE: &str = "/v1/execute";
 const STOP: &str = "/v1/stop";
 
+/// Serves only the commands of the same release.
+const QUERY: &str = "/internal";
+
 /// An error that can occur while creating or using the control socket.
 #[derive(Debug, thiserror::Error)]
 pub enum ControlError {
-    #[error("cannot create the control socket of the node")]
+    #[error("{}", .0.downcast_ref().map_or("cannot create the control socket of the node".into(), Unavailable::to_string))]
     Socket(#[source] Box<dyn std::error::Error + Send + Sync>),
     #[error("cannot listen on {address} for metrics")]
     Address {
@@ -214,6 +218,7 @@ impl Control {
             .route(compat::WISH_ROUTE, post(publish_rebuild_request))
             .route(compat::WISHES_ROUTE, get(rebuild_requests))
             .route(DASHBOARD, get(async || Json(dashboard)))
+            .route(QUERY, post(answer_query).with_state(requester.clone()))
             .route(EXECUTE, post(|request| execute(requester, request)))
             .route(STOP, post(stop))
             .with_state(commands.clone())
@@ -317,6 +322,24 @@ pub async fn ask_builder(
     let request = serde_json::to_vec(&(peer.to_string(), action)).map_err(failed)?;
     serde_json::from_slice(&send_and_read(home, Method::POST, EXECUTE, Some(request), None).await?)
         .map_err(failed)
+}
+
+async fn answer_query(
+    State(requester): State<Option<Requester>>,
+    Json(query): Json<Query>,
+) -> Result<Json<serde_json::Value>, StatusCode> {
+    let answer = requester.ok_or(StatusCode::NOT_FOUND)?.query(query).await;
+    answer.map(Json).ok_or(StatusCode::SERVICE_UNAVAILABLE)
+}
+
+pub(crate) async fn send_query(
+    home: &Path,
+    query: &Query,
+) -> Result<serde_json::Value, ControlError> {
+    let query = serde_json::to_vec(query).map_err(failed)?;
+    let answer =
+        send_and_read(home, Method::POST, QUERY, Some(query), Some(RESPONSE_TIMEOUT)).await?;
+    serde_json::from_slice(&answer).map_err(failed)
 }
 
 async fn stop(State(commands): Commands) -> StatusCode {

@@ -8,26 +8,34 @@
 //! * `kept.rs`: gives the replicator access to the store.
 //! * `unknown.rs`: stores the feeds of unknown keys.
 //! * `own_feed.rs`: compares this machine's feed with its peers' copies.
-//! * `blobs.rs`: downloads and uploads archives.
-//! * `dials.rs`: dials the configured peers.
-//! * `reach.rs`: discovers this node's addresses and the providers of archives.
+//! * `requests.rs`, `greetings.rs`: the messages to and from peers.
+//! * `group.rs`: the versions of the store's group, and its readers.
+//! * `transfers.rs`, `blobs.rs`, `uploads.rs`: download and upload archives.
+//! * `dials.rs`, `connections.rs`: the known nodes, and the connected ones.
+//! * `reach.rs`: this node's addresses and relays.
+//! * `table.rs`: the providers of archives.
 //! * `metrics.rs`: collects the node's metrics.
 //!
 //! Slow operations run as tasks, which report their results as events. The number of tasks is
 //! limited. The replicator limits the requests that this node sends. There are [`REQUESTS_MAX`]
 //! slots for requests from peers, and [`UPLOADS_MAX`] for uploads. If no slot is free, the request
 //! is refused.
-//!
-//! The only decisions made in this module are which peers to dial, and when.
 
 mod blobs;
+mod connections;
 mod dials;
 pub mod execute;
+mod greetings;
+mod group;
 mod kept;
 mod metrics;
 mod own_feed;
 mod reach;
+mod requests;
+mod table;
+mod transfers;
 mod unknown;
+mod uploads;
 
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap},
@@ -38,33 +46,33 @@ use std::{
 };
 
 use attest::{
-    group::GroupFile,
+    internal::audience::Audience,
     judgement::{RosterFile, TrustStateError},
     key::{KeyFileError, Keys},
 };
-use futures::{AsyncWriteExt as _, StreamExt as _};
+use futures::StreamExt as _;
 use libp2p::{
-    Multiaddr, PeerId, Stream, StreamProtocol, Swarm,
-    core::ConnectedPoint,
+    Multiaddr, PeerId, Stream, Swarm,
     gossipsub::{self, MessageAcceptance, MessageId},
-    swarm::{DialError, SwarmEvent, dial_opts::DialOpts},
+    identify, mdns, ping,
+    swarm::{ConnectionError, DialError, SwarmEvent},
 };
 use protocol::{
     evidence::{Evidence, KeyProofs, UnverifiedEvidence},
     id::NarHash,
+    internal::{secret::Secret, swarm::Message},
     key::{AttesterKey, SigningKey},
-    limits,
     message::{FeedHead, Gossip, PieceRequest, Request, Response},
     rebuild_request::{RebuildRequest, UnverifiedRebuildRequest},
-    statement::Body,
     time::Time,
 };
 use replication::{
-    DownloadError, Effect, IngestResult, Input, LookupKey, NodeId, PieceResult, Relay, Replicator,
-    Status,
-    limits::{FOLLOWED_BYTES_PER_DAY, REQUEST_TIMEOUT},
+    DownloadError, Effect, IngestResult, Input, LookupKey, PieceResult, Relay, Replicator, Status,
+    internal::{Signal, Swarming as _},
+    limits::FOLLOWED_BYTES_PER_DAY,
 };
 use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
 use store::{AddArchiveError, LookupError, Store};
 use tokio::{
     sync::{Semaphore, mpsc, oneshot, watch},
@@ -73,18 +81,28 @@ use tokio::{
 };
 
 use self::{
-    blobs::{Downloads, PartialFile, UploadLimit},
+    blobs::{Downloads, PartialFile, SharedFile},
+    connections::ConnectedPeer,
     dials::Dials,
+    greetings::Greeted,
+    group::Group,
     metrics::Metrics,
     own_feed::Report,
     reach::Reach,
+    requests::REQUESTS_MAX,
+    table::Table,
     unknown::UnknownFeeds,
+    uploads::UploadLimit,
 };
 use crate::{
     Behaviour, BehaviourEvent, NetError,
+    addresses::is_relayed,
     blob::TreeCache,
-    frame, node_id,
+    node_id,
     peers::{Peers, PeersError, PeersFile},
+    ports,
+    query::Query,
+    relay_rate::RelayRate,
     streams::Incoming,
 };
 
@@ -94,16 +112,11 @@ pub use self::blobs::DownloadState;
 /// before they report their results.
 const EVENTS_MAX: usize = 256;
 
-/// Maximum number of concurrent requests from peers. Configured peers are exempt.
-const REQUESTS_MAX: usize = 128;
-/// Maximum number of concurrent requests from one peer.
-const REQUESTS_PER_PEER_MAX: usize = 16;
+/// Maximum number of local-network nodes to remember.
+const NEIGHBOURS_MAX: usize = 256;
 
 /// Maximum number of concurrent uploads. Each holds one piece in memory.
 const UPLOADS_MAX: usize = 64;
-/// Maximum number of concurrent uploads to one peer. Peers request the next piece before the
-/// previous one has arrived.
-const UPLOADS_PER_PEER_MAX: usize = 16;
 
 /// Maximum number of concurrent "busy" responses.
 const REFUSALS_MAX: usize = 64;
@@ -256,9 +269,6 @@ pub enum NodeEvent {
     Warning { message: String },
 }
 
-/// Maximum number of open requests for executions from one peer.
-const EXECUTIONS_MAX: usize = 64;
-
 /// A node that is ready to run.
 pub struct Driver {
     swarm: Swarm<Behaviour>,
@@ -287,23 +297,21 @@ pub struct Driver {
     connected: BTreeMap<PeerId, ConnectedPeer>,
     dials: Dials,
     reach: Reach,
+    pub(crate) relay_rate: RelayRate,
+    table: Table,
+    /// Nodes on the local network, each with one of its addresses.
+    neighbours: BTreeMap<PeerId, Multiaddr>,
     metrics: Metrics,
     roster: Watched<RosterFile>,
     peers: Watched<PeersFile>,
-    group: Watched<GroupFile>,
+    group: Group,
+    group_files: [Watched<()>; 3],
+    /// Number of times that a peer has announced a later version of the group.
+    announcements: u64,
     keys: Watched<Keys>,
     own: Option<AttesterKey>,
     on_event: Box<dyn FnMut(NodeEvent) + Send>,
     builder: Option<execute::Handler>,
-}
-
-struct ConnectedPeer {
-    address: Multiaddr,
-    report: Option<Report>,
-    /// Slots for requests from this peer, and for uploads to it.
-    request_slots: Arc<Semaphore>,
-    upload_slots: Arc<Semaphore>,
-    execution_slots: Arc<Semaphore>,
 }
 
 /// A file and its last known modification time.
@@ -332,7 +340,12 @@ fn modified(path: &std::path::Path) -> Option<SystemTime> {
 
 /// A request from a peer, or the result of a task.
 enum Event {
-    RequestReceived { node: NodeId, request: Request, reply: oneshot::Sender<Response> },
+    RequestReceived { peer: PeerId, request: Request, reply: oneshot::Sender<Response> },
+    MessageReceived { peer: PeerId, request: Message, reply: oneshot::Sender<Option<Message>> },
+    Greeted(Greeted),
+    HoldingsReceived { peer: PeerId, signals: Vec<Signal> },
+    FindPartial { nar: NarHash, reply: oneshot::Sender<Option<SharedFile>> },
+    Query { query: Query, reply: oneshot::Sender<Value> },
     ResponseReceived { question: u64, answer: Option<Response> },
     Ingested { task: u64, result: Result<(Vec<IngestResult>, Vec<FeedHead>), String> },
     FeedsMoved { result: Result<(), (AttesterKey, String)> },
@@ -357,26 +370,16 @@ impl Driver {
     ) -> Result<Self, DriverError> {
         let home = store.home().to_owned();
         let unknown = UnknownFeeds::open(&store).map_err(DriverError::UnknownFeeds)?;
-        let swarm = crate::swarm(&identity(&store, &unknown, config)?, config)?;
+        let group_files = Audience::files(&home).map(|path| Watched::new((), path));
+        let group = Group::read(&home);
+        let key = identity(&store, &unknown, config)?;
+        let relay_rate = RelayRate::new(config.upload);
+        let swarm =
+            crate::swarm(&key, &with_listed_ports(config, &key, &group), relay_rate.clone())?;
+        let random = || getrandom::u64().map_err(KeyFileError::Random);
         let keys = Keys::new(&home);
         let (sender, events) = mpsc::channel(EVENTS_MAX);
         let (roster, peers) = (RosterFile::new(&home), PeersFile::new(&home));
-        let mut follow = kept::follow(&store, own)?;
-        for attester in unknown.among(&follow) {
-            // If this fails, peers will resend the feed.
-            let _ = unknown.move_to_store(&store, &attester);
-            follow = kept::follow(&store, own)?;
-        }
-        let (mut heads, mut broken) = (Vec::new(), BTreeSet::new());
-        store.take_changed_feeds();
-        let sizes = unknown.sizes();
-        let attesters: BTreeSet<_> =
-            store.attesters()?.into_iter().chain(sizes.keys().copied()).collect();
-        for attester in attesters {
-            let (head, equivocated) = kept::head(&store, &unknown, &attester)?;
-            heads.push(head);
-            broken.extend(equivocated.then_some(attester));
-        }
         let (roster_path, peers_path) = (roster.path().to_owned(), peers.path().to_owned());
         let mut additional = Peers::default();
         for address in more_peers {
@@ -384,7 +387,7 @@ impl Driver {
         }
         let mut driver = Self {
             swarm,
-            replicator: Replicator::new(follow, heads, broken).with_unknown(sizes),
+            replicator: kept::replicator(&store, &unknown, own)?,
             store,
             unknown: Arc::new(unknown),
             is_moving_feeds: false,
@@ -403,19 +406,28 @@ impl Driver {
             lookup_waiters: BTreeMap::new(),
             last_id: 0,
             connected: BTreeMap::new(),
-            dials: Dials::new(additional),
-            reach: Reach::default(),
+            dials: Dials::new(&home, additional, config.peers_only, random()?),
+            reach: Reach::new(&config.external),
+            relay_rate,
+            table: Table::default(),
+            neighbours: BTreeMap::new(),
             metrics: Metrics::new(),
             roster: Watched::new(roster, roster_path),
             peers: Watched::new(peers, peers_path),
-            group: Watched::new(GroupFile::new(&home), GroupFile::new(&home).path().into()),
+            group,
+            group_files,
+            announcements: 0,
             keys: Watched { path: keys.path(), file: keys, changed: None },
             own,
             on_event: Box::new(on_event),
             builder: None,
         };
         driver.read_peers()?;
-        driver.provide_own(0)?;
+        driver.replicator.shuffle(random()?);
+        driver.announce_addresses();
+        if !config.listen().is_empty() {
+            driver.provide_stored()?;
+        }
         for attester in driver.store.attesters()? {
             driver.read_anchor(attester, &driver.store.key_evidence(&attester)?);
         }
@@ -448,6 +460,8 @@ impl Driver {
                 () = time::sleep_until(wake.into()) => self.input(Input::Tick),
             }
         }
+        self.dials.save(self.store.home());
+        self.close_all().await;
         let fetches = self.downloads;
         let _ = spawn_blocking(move || fetches.sync()).await;
     }
@@ -519,7 +533,7 @@ impl Driver {
         let with_id =
             |address: &Multiaddr| address.clone().with_p2p(id).unwrap_or_else(|other| other);
         let connected = self.connected.iter();
-        let absent = self.dials.all().filter(|peer| !self.connected.contains_key(peer));
+        let absent = self.dials.named().filter(|peer| !self.connected.contains_key(peer));
         NodeStatus {
             version: env!("CARGO_PKG_VERSION").into(),
             node: id.to_string(),
@@ -527,8 +541,12 @@ impl Driver {
             reachable: self.reach.reachable(),
             uptime: self.began.elapsed().as_secs(),
             peers: connected.map(|(peer, link)| (peer.to_string(), link.address.clone())).collect(),
-            absent: absent.map(ToString::to_string).collect(),
-            neighbours: self.reach.neighbours(),
+            absent: absent.map(|peer| peer.to_string()).collect(),
+            neighbours: self
+                .neighbours
+                .iter()
+                .map(|(peer, address)| (peer.to_string(), address.clone()))
+                .collect(),
             feeds: self.replicator.status(),
             synced_key: self.confirm_own_feed().map(|key| key.to_string()),
         }
@@ -538,67 +556,85 @@ impl Driver {
         self.metrics.record(&event);
         match event {
             SwarmEvent::NewListenAddr { address, .. } => {
+                if !is_relayed(&address) {
+                    self.redial_all();
+                }
                 let address = address.with_p2p(self.id()).unwrap_or_else(|other| other);
                 self.emit(NodeEvent::Listening { address });
             }
             SwarmEvent::ListenerError { error, .. } => self.warn(&error),
-            SwarmEvent::ConnectionEstablished { peer_id, endpoint, num_established, .. } => {
-                self.dials.dial_ended(&peer_id, true);
-                let direct = !endpoint.is_relayed();
-                let (ConnectedPoint::Dialer { address, .. }
-                | ConnectedPoint::Listener { send_back_addr: address, .. }) = endpoint;
-                if num_established.get() > 1 {
-                    // After hole punching, the direct connection replaces the relayed one.
-                    if direct && let Some(link) = self.connected.get_mut(&peer_id) {
-                        link.address = address;
-                    }
-                    return;
-                }
-                let group = crate::address_group(&address);
-                let link = ConnectedPeer {
-                    address: address.clone(),
-                    report: None,
-                    execution_slots: Arc::new(Semaphore::new(EXECUTIONS_MAX)),
-                    request_slots: Arc::new(Semaphore::new(REQUESTS_PER_PEER_MAX)),
-                    upload_slots: Arc::new(Semaphore::new(UPLOADS_PER_PEER_MAX)),
-                };
-                self.connected.insert(peer_id, link);
-                self.emit(NodeEvent::Connected { node: peer_id.to_string(), address });
-                // A peer whose key is not an Ed25519 key can receive gossip, but is unknown to the
-                // replicator.
-                if let Some(node) = node_id::from_peer_id(&peer_id) {
-                    self.input(Input::Connected { node, address: group });
-                }
+            SwarmEvent::ExpiredListenAddr { address, .. } if !is_relayed(&address) => {
+                self.on_moved()
             }
-            SwarmEvent::ConnectionClosed { peer_id, num_established: 0, .. } => {
-                self.connected.remove(&peer_id);
-                self.emit(NodeEvent::Disconnected { node: peer_id.to_string() });
-                if let Some(node) = node_id::from_peer_id(&peer_id) {
-                    self.input(Input::Disconnected { node });
-                }
+            SwarmEvent::ListenerClosed { listener_id, .. } => {
+                self.reach.listener_closed(listener_id)
             }
-            SwarmEvent::OutgoingConnectionError { peer_id: Some(peer), error, .. } => {
-                // A dial that was skipped, for example because another one is in progress, says
-                // nothing about the peer.
-                if !matches!(error, DialError::DialPeerConditionFalse(_)) {
-                    self.dials.dial_ended(&peer, false);
-                }
+            SwarmEvent::ConnectionEstablished { peer_id, connection_id, endpoint, .. } => {
+                self.on_opened(peer_id, connection_id, endpoint)
             }
-            SwarmEvent::Behaviour(BehaviourEvent::Gossip(gossipsub::Event::Message {
+            SwarmEvent::ConnectionClosed { peer_id, connection_id, cause, .. } => {
+                let was_idle = matches!(cause, Some(ConnectionError::KeepAliveTimeout));
+                self.on_closed(peer_id, connection_id, !was_idle);
+            }
+            // A dial that was skipped because another one is in progress says nothing about the peer.
+            SwarmEvent::OutgoingConnectionError { peer_id: Some(peer), error, .. }
+                if !matches!(error, DialError::DialPeerConditionFalse(_)) =>
+            {
+                self.dials.peering.dial_failed(&peer, self.now());
+                self.notify_sync_waiters();
+            }
+            SwarmEvent::Behaviour(event) => self.protocol_event(event),
+            _ => {}
+        }
+    }
+
+    fn protocol_event(&mut self, event: BehaviourEvent) {
+        match event {
+            BehaviourEvent::Gossip(gossipsub::Event::Message {
                 propagation_source,
                 message_id,
                 message,
-            })) => self.gossip(propagation_source, message_id, &message),
-            SwarmEvent::Behaviour(BehaviourEvent::Streams(Incoming { peer, protocol, stream })) => {
-                if protocol == crate::QUERY {
-                    self.handle_request(peer, stream);
+            }) => self.gossip(propagation_source, message_id, &message),
+            BehaviourEvent::Streams(Incoming { peer, protocol, stream }) => {
+                if protocol == crate::BLOB {
+                    self.handle_piece_request(peer, stream);
                 } else if protocol == crate::EXECUTE {
                     self.handle_execution(peer, stream);
                 } else {
-                    self.handle_piece_request(peer, stream);
+                    self.handle_request(peer, protocol, stream);
                 }
             }
-            event => self.discovered(event),
+            BehaviourEvent::Ping(ping::Event { connection, result: Err(failure), .. })
+                if !matches!(failure, ping::Failure::Unsupported) =>
+            {
+                self.swarm.close_connection(connection);
+            }
+            BehaviourEvent::Identify(identify::Event::Received {
+                peer_id,
+                connection_id,
+                info,
+            }) => self.on_identified(peer_id, connection_id, info),
+            BehaviourEvent::Reach(test) => {
+                self.reach.tested(&test.tested_addr, test.result.is_ok())
+            }
+            BehaviourEvent::Mdns(mdns::Event::Discovered(found)) => {
+                found.into_iter().for_each(|(peer, address)| self.on_neighbour(peer, address));
+            }
+            BehaviourEvent::Mdns(mdns::Event::Expired(gone)) => {
+                self.neighbours.retain(|peer, address| !gone.contains(&(*peer, address.clone())));
+            }
+            BehaviourEvent::Kad(event) => self.on_table_event(event),
+            _ => {}
+        }
+    }
+
+    fn on_neighbour(&mut self, peer: PeerId, address: Multiaddr) {
+        // One dial is enough, because nodes on the local network announce themselves repeatedly.
+        if !self.connected.contains_key(&peer) {
+            self.dial(peer, vec![address.clone()]);
+        }
+        if self.neighbours.len() < NEIGHBOURS_MAX {
+            self.neighbours.entry(peer).or_insert(address);
         }
     }
 
@@ -624,77 +660,41 @@ impl Driver {
         self.input(Input::GossipReceived { node, message, gossip });
     }
 
-    /// Handles a request from a peer, or drops it if too many requests are already being handled.
-    fn handle_request(&mut self, peer: PeerId, mut stream: Stream) {
-        let Some(node) = node_id::from_peer_id(&peer) else { return };
-        let Some(link) = self.connected.get(&peer) else { return };
-        let peer_slot = link.request_slots.clone().try_acquire_owned().ok();
-        let shared_slot = self.request_slots.clone().try_acquire_owned().ok();
-        // Unknown peers must not lock out configured peers.
-        if peer_slot.is_none() || shared_slot.is_none() && !self.dials.contains(&peer) {
-            return;
-        }
-        let slots = (peer_slot, shared_slot);
-        let events = self.sender.clone();
-        tokio::spawn(async move {
-            let _places = slots;
-            let received =
-                time::timeout(STREAM_TIMEOUT, frame::read(&mut stream, limits::REQUEST_BYTES_MAX))
-                    .await;
-            let Ok(Ok(bytes)) = received else { return };
-            let Ok(request) = Request::from_bytes(&bytes) else { return };
-            if let Some(answer) = respond(events, node, request).await {
-                // Keep only the encoded response in memory, because the peer may be slow to read
-                // it.
-                let bytes = answer.to_bytes();
-                drop(answer);
-                let written = async {
-                    frame::write(&mut stream, &bytes).await?;
-                    stream.close().await
-                };
-                let _ = time::timeout(STREAM_TIMEOUT, written).await;
+    fn query(&mut self, query: Query, reply: oneshot::Sender<Value>) {
+        let answer = match query {
+            Query::Introduce(tickets) => {
+                self.introduce(&tickets);
+                self.choose_peers();
+                Value::Null
             }
-        });
-    }
-
-    /// Handles a request for a piece of an archive. If there are too many uploads, responds that
-    /// this node is busy.
-    fn handle_piece_request(&mut self, peer: PeerId, stream: Stream) {
-        let Some(link) = self.connected.get(&peer) else { return };
-        let peer_slot = link.upload_slots.clone().try_acquire_owned().ok();
-        let places = peer_slot.zip(self.upload_slots.clone().try_acquire_owned().ok());
-        let places = places.filter(|_| self.upload.reserve(Instant::now()));
-        let refusal = match &places {
-            Some(_) => None,
-            None => match self.refusal_slots.clone().try_acquire_owned() {
-                Ok(place) => Some(place),
-                Err(_) => return,
-            },
+            Query::Versions { number, secret } => {
+                let files = self.request_version(number, secret.map(Secret));
+                tokio::spawn(async move { reply.send(json!(files.await)) });
+                return;
+            }
+            Query::Company => json!(self.company()),
+            Query::Shortage(nar) => json!(self.downloads.shortage(&nar)),
         };
-        let (store, tree_cache, events) =
-            (self.store.clone(), self.tree_cache.clone(), self.sender.clone());
-        tokio::spawn(async move {
-            let bytes = blobs::serve(stream, store, tree_cache, refusal.is_some()).await;
-            let sent = places.is_some();
-            drop((places, refusal));
-            if sent {
-                let _ = events.send(Event::Sent { bytes }).await;
-            }
-        });
+        let _ = reply.send(answer);
     }
 
     fn event(&mut self, event: Event) {
         match event {
-            Event::RequestReceived { node, request, reply } => {
-                // A peer that connects right after a build must learn about that build's statement.
-                if let Request::Heads { .. } = request {
-                    self.read_changed_feeds();
-                }
-                let ticket = self.new_id();
-                self.pending_requests.insert(ticket, reply);
-                self.metrics.request_received();
-                self.input(Input::RequestReceived { node, reply_to: ticket, request });
+            Event::RequestReceived { peer, request, reply } => {
+                self.on_request(peer, request, reply)
             }
+            Event::MessageReceived { peer, request, reply } => {
+                _ = reply.send(self.answer_message(peer, request))
+            }
+            Event::Greeted(greeted) => self.on_greeted(greeted),
+            Event::HoldingsReceived { peer, signals } => {
+                self.connected
+                    .entry(peer)
+                    .and_modify(|link| link.conversation.awaits_holdings = false);
+                signals.into_iter().for_each(|signal| self.signal(signal));
+            }
+            Event::FindPartial { nar, reply } => _ = reply.send(self.downloads.file(&nar)),
+            Event::Query { query, reply } => self.query(query, reply),
             Event::ResponseReceived { question, answer } => {
                 self.input(Input::ResponseReceived { request_id: question, response: answer })
             }
@@ -744,7 +744,7 @@ impl Driver {
             Event::ArchiveAdded { nar, result: Ok(()) } => {
                 self.downloads.end(&nar, DownloadState::Done);
                 self.emit(NodeEvent::Fetched { nar });
-                self.reach.provide([nar]);
+                self.table.provide([nar]);
                 self.input(Input::ArchiveAdded { nar, result: Ok(()) });
             }
             Event::ArchiveAdded { nar, result: Err(error) } => {
@@ -771,6 +771,13 @@ impl Driver {
     fn input(&mut self, input: Input) {
         let now = self.now();
         for effect in self.replicator.handle(input, now) {
+            self.effect(effect);
+        }
+        self.notify_sync_waiters();
+    }
+
+    fn signal(&mut self, signal: Signal) {
+        for effect in self.replicator.signal(signal, self.now()) {
             self.effect(effect);
         }
         self.notify_sync_waiters();
@@ -810,7 +817,7 @@ impl Driver {
             )),
             Effect::Publish { gossip } => {
                 // This fails if no peer is subscribed, or if the peers are too slow. Peers request
-                // missing statements every minute anyway.
+                // missing statements after the next greeting anyway.
                 let _ = self
                     .swarm
                     .behaviour_mut()
@@ -882,77 +889,12 @@ impl Driver {
         });
     }
 
-    fn send_request(&mut self, node: NodeId, question: u64, request: Request) {
-        let Some(peer) = node_id::to_peer_id(&node) else { return };
-        let (stream, events) = (self.open(peer, crate::QUERY), self.sender.clone());
-        let own = self.own;
-        tokio::spawn(async move {
-            let exchange = async {
-                let mut stream = stream.await.map_err(io::Error::other)?;
-                frame::write(&mut stream, &request.to_bytes()).await?;
-                let bytes = frame::read(&mut stream, limits::RESPONSE_BYTES_MAX).await?;
-                Response::from_bytes(&bytes).map_err(io::Error::other)
-            };
-            let answer = time::timeout(REQUEST_TIMEOUT, exchange).await;
-            let answer = answer.ok().and_then(Result::ok);
-            let report = own.and_then(|own| Report::from_exchange(own, &request, answer.as_ref()));
-            let _ = events.send(Event::ResponseReceived { question, answer }).await;
-            if let Some((own, report)) = own.zip(report) {
-                let _ = events.send(Event::Reported { peer, own, report }).await;
-            }
-        });
-    }
-
-    /// Opens a stream to a peer. The receiver returns an error if the peer is gone or does not
-    /// support the protocol.
-    fn open(&mut self, peer: PeerId, protocol: StreamProtocol) -> oneshot::Receiver<Stream> {
-        self.swarm.behaviour_mut().streams.open(peer, protocol)
-    }
-
-    fn start_download(
-        &mut self,
-        nar: NarHash,
-        size: u64,
-        reply: oneshot::Sender<watch::Receiver<DownloadState>>,
-    ) {
-        if let Some(watch) = self.downloads.watch(&nar) {
-            let _ = reply.send(watch);
-            return;
-        }
-        let _ = reply.send(self.downloads.begin(nar, size));
-        if self.store.contains(&nar) {
-            return self.downloads.end(&nar, DownloadState::Done);
-        }
-        let (store, events) = (self.store.clone(), self.sender.clone());
-        spawn_blocking(move || {
-            let open = PartialFile::new(&store, &nar, size).map_err(|e| e.to_string());
-            let _ = events.blocking_send(Event::Opened { nar, size, open });
-        });
-    }
-
-    fn start_piece(&mut self, task: u64, node: NodeId, request: PieceRequest) {
-        let (Some(peer), Some(file)) =
-            (node_id::to_peer_id(&node), self.downloads.file(&request.nar))
-        else {
-            return;
-        };
-        let (stream, events) = (self.open(peer, crate::BLOB), self.sender.clone());
-        let fetching = tokio::spawn(async move {
-            let piece = blobs::download_piece(stream, request, file).await;
-            let _ = events.send(Event::Piece { task, nar: request.nar, piece }).await;
-        });
-        self.downloads.add_task(task, fetching.abort_handle());
-    }
-
-    fn download_failed(&mut self, nar: NarHash, reason: DownloadError) {
-        self.metrics.download_failed(reason);
-        self.downloads.end(&nar, DownloadState::Failed { reason });
-        self.emit(NodeEvent::NotFetched { nar, reason });
-    }
-
     /// Notifies the waiting callers if the feeds are in sync.
     fn notify_sync_waiters(&mut self) {
-        let tried = || self.dials.all_tried(|peer| self.connected.contains_key(peer));
+        let tried = || {
+            self.dials.peering.is_settled(self.now())
+                && !self.connected.values().any(|link| link.conversation.is_opening())
+        };
         if !self.sync_waiters.is_empty() && tried() && self.replicator.is_synced(self.now()) {
             self.sync_waiters.drain(..).for_each(|waiter| _ = waiter.send(true));
         }
@@ -966,11 +908,11 @@ impl Driver {
         }
         // Evidence may arrive while its attester is being added to the roster.
         let is_misplaced = !self.unknown.among(self.replicator.followed()).is_empty();
-        let is_new_version = self.group.has_changed();
-        if self.roster.has_changed() || is_new_version || is_misplaced {
+        self.read_changed_group();
+        if self.roster.has_changed() || is_misplaced {
             self.follow();
         }
-        if (self.peers.has_changed() || is_new_version)
+        if self.peers.has_changed()
             && let Err(error) = self.read_peers()
         {
             self.warn(&error);
@@ -985,12 +927,24 @@ impl Driver {
             self.input(Input::CancelDownload { nar });
             self.downloads.end(&nar, DownloadState::Failed { reason: DownloadError::NotFound });
         }
-        let connected = self.connected.keys().copied().collect();
-        for (peer, addresses) in self.dials.due(&connected) {
-            self.dial_named(peer, addresses);
-        }
+        self.update_reach();
+        self.tend_downloads();
+        self.choose_peers();
+        self.greet_all();
         self.announce();
         self.notify_sync_waiters();
+    }
+
+    fn read_changed_group(&mut self) {
+        if !self.group_files.each_mut().map(Watched::has_changed).contains(&true) {
+            return;
+        }
+        let old = std::mem::replace(&mut self.group, Group::read(self.store.home()));
+        if old.audience != self.group.audience {
+            self.table.repeat_announcements();
+        }
+        self.follow();
+        self.read_peers().unwrap_or_else(|error| self.warn(&error));
     }
 
     /// Handles evidence that this process or one of its store clients has added to the store.
@@ -1031,14 +985,6 @@ impl Driver {
         }
     }
 
-    /// Dials a peer configured by the owner or discovered through mDNS, even if its address is
-    /// private.
-    fn dial_named(&mut self, peer: PeerId, addresses: Vec<Multiaddr>) {
-        self.swarm.behaviour().gate.allow(peer, &addresses);
-        // A failed dial is retried later.
-        let _ = self.swarm.dial(DialOpts::peer_id(peer).addresses(addresses).build());
-    }
-
     /// Updates the set of attesters whose feeds are followed.
     fn follow(&mut self) {
         match kept::follow(&self.store, self.own) {
@@ -1069,67 +1015,32 @@ impl Driver {
             let _ = events.blocking_send(Event::FeedsMoved { result });
         });
     }
-
-    fn read_peers(&mut self) -> Result<(), PeersError> {
-        let id = self.id();
-        let mut peers = self.peers.file.read()?;
-        // With `peersOnly`, a peer can read what the public cannot, so only the owner may add one.
-        if !self.swarm.behaviour().allowed.is_enabled()
-            && let Ok(Some(group)) = self.group.file.read()
-        {
-            for ticket in group.chain.current().terms().peers.iter().flat_map(|it| it.parse()) {
-                if let Err(error) = peers.add_ticket(&ticket) {
-                    self.warn(&error);
-                }
-            }
-        }
-        let removed = self.dials.set(&peers, &id);
-        if let Some(allowed) = self.swarm.behaviour_mut().allowed.as_mut() {
-            removed.iter().for_each(|peer| _ = allowed.disallow_peer(*peer));
-            self.dials.all().for_each(|peer| _ = allowed.allow_peer(*peer));
-        }
-        for peer in removed {
-            let _ = self.swarm.disconnect_peer_id(peer);
-        }
-        let named = self.dials.all().copied().collect();
-        self.swarm.behaviour_mut().set_named_peers(named);
-        Ok(())
-    }
-
-    /// Announces archives that this node has built. Considers only its latest statements, from
-    /// sequence number `from` on.
-    fn provide_own(&mut self, from: u64) -> Result<(), LookupError> {
-        let Some(own) = self.own else { return Ok(()) };
-        let len = self.replicator.head(&own).map_or(0, |head| head.len);
-        let from = from.max(len.saturating_sub(reach::ANNOUNCED_ARCHIVES_MAX as u64));
-        for signed in self.store.statements(&own, from) {
-            if let Body::Built(built) = &signed?.statement().body {
-                self.reach.provide(built.outputs.values().map(|output| output.nar));
-            }
-        }
-        Ok(())
-    }
 }
 
-/// Returns the node's key. Peers accept only two connections per key, so additional temporary nodes
-/// for the same store get random keys. Nodes in a closed group always use the store's node key,
-/// because the group would refuse a random one.
+fn with_listed_ports(config: &crate::Config, key: &SigningKey, group: &Group) -> crate::Config {
+    let listed = group.listed.peers.get(&node_id::keypair(key).public().to_peer_id());
+    let listed = listed.map_or(&[][..], Vec::as_slice);
+    let listen = config.listen().into_iter().map(|address| ports::as_listed(address, listed));
+    crate::Config { listen: Some(listen.collect()), ..config.clone() }
+}
+
+/// Returns the node's key. Peers would confuse two nodes with one key, so additional temporary nodes
+/// for the same store get random keys. With `peersOnly`, peers would refuse such a key.
 fn identity(
     store: &Store,
     unknown: &UnknownFeeds,
     config: &crate::Config,
 ) -> Result<SigningKey, KeyFileError> {
-    if unknown.has_lock() || !store.is_client() || config.peers_only {
-        return Keys::new(store.home()).node();
+    let keys = Keys::new(store.home());
+    // With a node key, a store stops signing after each reboot until a peer confirms its feed. A
+    // command that only asks the group must not bring that upon a member that relies on mirrors.
+    let only_asks = config.listen().is_empty()
+        && !keys.has_node()
+        && PeersFile::new(store.home()).read().is_ok_and(|file| file.peers.is_empty());
+    if config.peers_only || !only_asks && (unknown.has_lock() || !store.is_client()) {
+        return keys.node();
     }
     let mut secret = [0; 32];
     getrandom::fill(&mut secret).map_err(KeyFileError::Random)?;
     Ok(SigningKey::from_bytes(&secret))
-}
-
-/// Passes a request to the event loop, and waits for the response.
-async fn respond(events: mpsc::Sender<Event>, node: NodeId, request: Request) -> Option<Response> {
-    let (reply, answer) = oneshot::channel();
-    events.send(Event::RequestReceived { node, request, reply }).await.ok()?;
-    answer.await.ok()
 }

@@ -46,6 +46,8 @@ use libp2p::{
     tcp, yamux,
 };
 
+use crate::{addresses::ip, relay_rate::RelayRate};
+
 /// Process memory usage, in bytes, above which new connections are refused. Memory-mapped
 /// files do not count.
 pub(crate) const MEMORY_MAX: u64 = 2 << 30;
@@ -76,17 +78,6 @@ fn peers(address: &Multiaddr) -> impl Iterator<Item = PeerId> {
         Protocol::P2p(peer) => Some(peer),
         _ => None,
     })
-}
-
-/// Returns the last IP address in `address`. The TCP transport connects to that IP address and
-/// ignores everything before it.
-pub(super) fn ip(address: &Multiaddr) -> Option<IpAddr> {
-    let ips = address.iter().filter_map(|part| match part {
-        Protocol::Ip4(ip) => Some(IpAddr::from(ip)),
-        Protocol::Ip6(ip) => Some(IpAddr::from(ip)),
-        _ => None,
-    });
-    ips.last()
 }
 
 /// Tracks a node's connections, and decides which private addresses [`Gated`] may dial.
@@ -126,7 +117,11 @@ pub(super) struct Gated {
 }
 
 impl Gated {
-    pub(super) fn new(key: &Keypair, gate: Gate) -> Result<Self, Box<dyn Error + Send + Sync>> {
+    pub(super) fn new(
+        key: &Keypair,
+        gate: Gate,
+        rate: RelayRate,
+    ) -> Result<Self, Box<dyn Error + Send + Sync>> {
         let tcp = tcp::tokio::Transport::new(tcp::Config::default().nodelay(true))
             .upgrade(Version::V1Lazy)
             .authenticate(noise::Config::new(key)?)
@@ -134,7 +129,8 @@ impl Gated {
             .map(|(peer, muxer), _| (peer, StreamMuxerBox::new(muxer)));
         let quic = quic::tokio::Transport::new(quic::Config::new(key))
             .map(|(peer, muxer), _| (peer, StreamMuxerBox::new(muxer)));
-        let inner = tcp.or_transport(quic).map(|either, _| either.into_inner()).boxed();
+        let both = tcp.or_transport(quic).map(|either, _| either.into_inner());
+        let inner = both.map(move |(peer, muxer), _| (peer, rate.apply(muxer))).boxed();
         Ok(Self { inner, gate })
     }
 }

@@ -8,12 +8,14 @@
 //! * `control.rs`: the socket through which commands reach a running node.
 //! * `behaviour.rs`: the network protocols and their settings.
 //! * `node_id.rs`: converts between node keys and peer ids.
-//! * `addresses.rs`: limits the connections from each address.
+//! * `addresses.rs`, `ports.rs`: classify addresses, and choose ports.
+//! * `handshakes.rs`: limits the handshakes from each address.
+//! * `relay_rate.rs`: limits the rate of relayed connections.
 //! * `gate.rs`: refuses private addresses advertised by peers, and connections when memory is low.
 //! * `streams.rs`: streams for Assize's own protocols.
 //! * `frame.rs`: length-prefixed messages with a maximum length.
 //! * `blob.rs`: pieces of archives with their proofs.
-//! * `peers.rs`: the configured peers.
+//! * `peers.rs`, `book.rs`: the configured peers, and the remembered ones.
 //!
 //! This crate decides neither what to trust nor what to forward. Gossip is held back until the
 //! driver accepts, ignores or rejects it.
@@ -22,14 +24,21 @@
 mod addresses;
 mod behaviour;
 pub mod blob;
+mod book;
 pub mod compat;
 pub mod control;
 pub mod driver;
 mod frame;
 mod gate;
+mod handshakes;
+#[doc(hidden)]
+pub mod internal;
 mod node_id;
 pub mod peers;
+mod ports;
 mod providers;
+mod query;
+mod relay_rate;
 mod streams;
 
 use std::time::Duration;
@@ -39,14 +48,13 @@ use libp2p::{StreamProtocol, Swarm, SwarmBuilder, noise, yamux};
 use protocol::{key::SigningKey, message};
 use serde::Deserialize;
 
-pub(crate) use self::{
-    addresses::group as address_group,
-    behaviour::{
-        Behaviour, BehaviourEvent, RELAY_HOP, feeds_topic, provider_key, rebuild_requests_topic,
-    },
+pub(crate) use self::behaviour::{
+    Behaviour, BehaviourEvent, RELAY_HOP, feeds_topic, rebuild_requests_topic,
 };
-
-use self::gate::{Gate, Gated};
+use self::{
+    gate::{Gate, Gated},
+    relay_rate::RelayRate,
+};
 
 /// Default addresses to listen on.
 pub const LISTEN: [&str; 4] = [
@@ -61,6 +69,9 @@ pub(crate) const QUERY: StreamProtocol = StreamProtocol::new(message::QUERY_PROT
 
 /// Stream protocol for pieces of archives.
 pub(crate) const BLOB: StreamProtocol = StreamProtocol::new(message::BLOB_PROTOCOL);
+
+/// Stream protocol for greetings, holdings and the versions of a group.
+pub(crate) const SWARM: StreamProtocol = StreamProtocol::new(protocol::internal::swarm::PROTOCOL);
 
 pub(crate) const EXECUTE: StreamProtocol = StreamProtocol::new("/assize/execute/1");
 
@@ -77,8 +88,8 @@ const NEGOTIATING_STREAMS_MAX: usize = 16;
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Time after which a connection without streams is closed. Connections to active peers stay open,
-/// because heads are requested every minute.
-const IDLE_TIMEOUT: Duration = Duration::from_secs(180);
+/// because each gets a message every minute.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(90);
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
 #[serde(default, deny_unknown_fields, rename_all = "camelCase")]
@@ -91,8 +102,8 @@ pub struct Config {
     /// Addresses at which this node is known to be reachable, for example through a forwarded port
     /// or a host name. Other addresses are tested automatically.
     pub external: Vec<Multiaddr>,
-    /// Relays connections to nodes that cannot be reached directly. Relayed connections are
-    /// short-lived and carry little data. This node must itself be reachable. Default: `true`.
+    /// Relays connections to nodes that cannot be reached directly. This node must itself be
+    /// reachable. Default: `true`.
     pub relay: Option<bool>,
     /// Connects only to the configured peers, and refuses all others.
     pub peers_only: bool,
@@ -124,7 +135,12 @@ pub enum NetError {
 }
 
 /// Creates a swarm that listens on the configured addresses.
-pub(crate) fn swarm(key: &SigningKey, config: &Config) -> Result<Swarm<Behaviour>, NetError> {
+pub(crate) fn swarm(
+    key: &SigningKey,
+    config: &Config,
+    relay_rate: RelayRate,
+) -> Result<Swarm<Behaviour>, NetError> {
+    config.listen().iter().try_for_each(ports::check_free)?;
     let failed = |error: &dyn std::fmt::Display| NetError::Setup(error.to_string());
     let gate = Gate::default();
     // A machine without a network may list no name server. resolv.conf(5) then means the local one.
@@ -136,7 +152,7 @@ pub(crate) fn swarm(key: &SigningKey, config: &Config) -> Result<Swarm<Behaviour
         });
     let mut swarm = SwarmBuilder::with_existing_identity(node_id::keypair(key))
         .with_tokio()
-        .with_other_transport(|key| Gated::new(key, gate.clone()))
+        .with_other_transport(|key| Gated::new(key, gate.clone(), relay_rate))
         .map_err(|e| failed(&e))?
         .with_dns_config(name_servers, dns_options)
         .with_relay_client(noise::Config::new, yamux::Config::default)
@@ -160,6 +176,5 @@ pub(crate) fn swarm(key: &SigningKey, config: &Config) -> Result<Swarm<Behaviour
         let listening = swarm.listen_on(address.clone());
         listening.map_err(|source| NetError::Listen { address, source })?;
     }
-    config.external.iter().for_each(|address| swarm.add_external_address(address.clone()));
     Ok(swarm)
 }

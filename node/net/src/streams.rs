@@ -49,8 +49,8 @@ pub(crate) struct OpenStream {
 pub(crate) struct Behaviour {
     protocols: Vec<StreamProtocol>,
     events: VecDeque<ToSwarm<Incoming, OpenStream>>,
-    /// Direct connections to each peer. They are preferred to relayed connections, which can carry
-    /// only a little data.
+    /// Direct connections to each peer, which are preferred to relayed ones. The first is the one
+    /// that the peer has used last, because the others may be dead or only a test.
     direct: BTreeMap<PeerId, Vec<ConnectionId>>,
 }
 
@@ -68,7 +68,7 @@ impl Behaviour {
         protocol: StreamProtocol,
     ) -> oneshot::Receiver<Stream> {
         let (reply, stream) = oneshot::channel();
-        let direct = self.direct.get(&peer_id).and_then(|connections| connections.last());
+        let direct = self.direct.get(&peer_id).and_then(|connections| connections.first());
         let handler =
             direct.map_or(NotifyHandler::Any, |connection| NotifyHandler::One(*connection));
         let event = OpenStream { protocol, reply };
@@ -137,9 +137,10 @@ impl NetworkBehaviour for Behaviour {
     fn on_connection_handler_event(
         &mut self,
         peer: PeerId,
-        _: ConnectionId,
+        used: ConnectionId,
         (protocol, stream): THandlerOutEvent<Self>,
     ) {
+        self.direct.entry(peer).and_modify(|all| all.sort_by_key(|connection| *connection != used));
         self.events.push_back(ToSwarm::GenerateEvent(Incoming { peer, protocol, stream }));
     }
 

@@ -327,12 +327,14 @@ impl Call {
             return Ok((Some(substituter.without_votes()), local));
         }
         // Mirrors have packages, but rarely their steps. A builder expects to build.
-        if let Some(mirrors) = self.mirrors().filter(|_| !options.share) {
+        if let Some(contact) =
+            self.last_contact().filter(|_| self.mirrors().is_some() && !options.share)
+        {
             let packages = roots(evaluation);
             let is_careful = self.request.keeps_to_downloads;
             substituter.needs_download = Arc::new(move |id| {
-                mirrors.is_cut_off()
-                    || packages.contains(id) && (is_careful || mirrors.unreached().is_some())
+                contact.is_cut_off()
+                    || packages.contains(id) && (is_careful || contact.unreached().is_some())
             });
         }
         Ok((Some(substituter), local))

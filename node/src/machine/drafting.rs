@@ -2,10 +2,11 @@
 
 use std::time::Duration;
 
+use attest::{internal::audience::Audience, key::KeyFileError};
 use eval::Mode;
 use local::tree::{Packed, Tree};
 use mirror::Address;
-use protocol::{key::AttesterKey, name::Name, ticket::Ticket};
+use protocol::{internal::secret::Secret, key::AttesterKey, name::Name, ticket::Ticket};
 use serde_json::{Value, json};
 use store::{Assembly, LookupError};
 use trust::{
@@ -14,7 +15,8 @@ use trust::{
 };
 
 use super::{
-    Allowed, Call, Error, Machine, MemberError, Project, Result, publishing::add_tree, splits,
+    Allowed, Call, Error, Machine, MemberError, Project, Result, further::Further, logins,
+    publishing::add_tree, splits,
 };
 use crate::release::{self, PROJECT};
 
@@ -55,19 +57,30 @@ pub struct Changes {
     pub allowed: Allowed,
 }
 
-/// Like [`Call::draft_group`], but the delay also applies to a set that is already waiting.
-pub fn with_new_delay(call: &Call, changes: &Changes) -> Result<Document> {
-    call.draft(changes, true)
+/// Further changes. They are no fields of [`Changes`], because programs construct that type.
+#[derive(Default)]
+pub struct Additions {
+    /// Each ticket replaces an earlier one of its node.
+    pub nodes: Vec<Ticket>,
+    /// `true` to make the group private, or to lock out the holders of its earlier links.
+    pub is_secret_new: bool,
+    /// `true` if the delay also applies to a set that is already waiting.
+    pub is_delay_new: bool,
+}
+
+/// Like [`Call::draft_group`].
+pub fn draft(call: &Call, changes: &Changes, additions: &Additions) -> Result<Document> {
+    call.draft(changes, additions)
 }
 
 impl Call {
     /// Returns the next version of the store's group, or else version 1 of a new group. Shares a
     /// new package set.
     pub fn draft_group(&self, changes: &Changes) -> Result<Document> {
-        self.draft(changes, false)
+        self.draft(changes, &Additions::default())
     }
 
-    fn draft(&self, changes: &Changes, is_delay_new: bool) -> Result<Document> {
+    fn draft(&self, changes: &Changes, additions: &Additions) -> Result<Document> {
         let current = self.latest_group()?;
         let (mut terms, mut members) = match &current {
             Some(current) => (current.next_terms(), current.members().clone()),
@@ -78,10 +91,10 @@ impl Call {
         let admins = terms.admins.len();
         changes.remove.iter().try_for_each(|it| remove(&mut terms, &mut members, it))?;
         self.machine.add_members(&mut members, changes, current.is_none())?;
-        add(
-            &mut terms.peers,
-            changes.members.iter().flat_map(|it| &it.node).map(ToString::to_string),
-        );
+        for new in changes.members.iter().flat_map(|member| &member.node).chain(&additions.nodes) {
+            terms.peers.retain(|old| old.parse().is_ok_and(|old: Ticket| old.node != new.node));
+            terms.peers.push(new.to_string());
+        }
         if members.is_empty() {
             return Err(MemberError::NoMembers.into());
         }
@@ -109,7 +122,7 @@ impl Call {
         terms.expires = attest::now() + LIFE.as_secs();
         self.change_packages(&mut terms, current.as_ref(), changes)?;
         match &mut terms.packages[..] {
-            _ if !is_delay_new => {}
+            _ if !additions.is_delay_new => {}
             [_, waiting] => waiting.from = attest::now().saturating_add(changes.delay.as_secs()),
             _ if changes.delay.is_zero() => {}
             _ => self
@@ -117,7 +130,7 @@ impl Call {
                 .frontend
                 .warn("the delay has no effect, because no new package set is waiting"),
         }
-        let document = Document::new(&terms)?;
+        let document = self.machine.seal(&terms, current.as_ref(), additions.is_secret_new)?;
         if changes.packages.is_some() || current.is_none() {
             let store = self.machine.store()?;
             let nar = document.packages(u64::MAX).nar;
@@ -245,6 +258,31 @@ impl Call {
 }
 
 impl Machine {
+    /// Returns the document of a draft. A private group stays private.
+    fn seal(
+        &self,
+        terms: &Terms,
+        current: Option<&Document>,
+        is_secret_new: bool,
+    ) -> Result<Document> {
+        if terms.mirrors.is_empty() && terms.peers.is_empty() {
+            return Err(Further::NoSource.into());
+        }
+        let mut secret = current.and_then(trust::internal::secret);
+        let loses_login = secret.is_none()
+            && terms.mirrors.is_empty()
+            && Audience::read(self.home()) != Audience::Everyone;
+        if is_secret_new || loses_login {
+            getrandom::fill(&mut secret.insert(Secret([0; 32])).0).map_err(KeyFileError::Random)?;
+        }
+        for mirror in terms.mirrors.iter().filter(|_| secret.is_some()) {
+            if !logins::covers(self, mirror)? {
+                return Err(Further::OpenMirror(mirror.clone()).into());
+            }
+        }
+        Ok(trust::internal::draft(terms, secret)?)
+    }
+
     fn add_members(&self, members: &mut Roster, changes: &Changes, is_new: bool) -> Result<()> {
         let user = self.roster().read()?;
         // The user's notes are private.
@@ -303,8 +341,12 @@ fn add<T: PartialEq>(list: &mut Vec<T>, items: impl Iterator<Item = T>) {
 fn remove(terms: &mut Terms, members: &mut Roster, name: &str) -> Result<()> {
     let pasted = protocol::text::pasted(name);
     let address = name.parse().map(|it: Address| it.to_string()).unwrap_or_default();
-    let removed = terms.admins.extract_if(.., |it| it.to_string() == pasted).count()
-        + terms.mirrors.extract_if(.., |it| *it == address).count();
+    let node = |ticket: &str| net::peers::id_of(&ticket.parse::<Ticket>().ok()?.node);
+    let named = node(&pasted).or(pasted.parse().ok());
+    let removed =
+        terms.peers.extract_if(.., |ticket| named.is_some() && node(ticket) == named).count()
+            + terms.admins.extract_if(.., |it| it.to_string() == pasted).count()
+            + terms.mirrors.extract_if(.., |it| *it == address).count();
     match name.parse().ok().and_then(|name| members.remove(&name).ok()) {
         Some(member) => terms
             .peers
@@ -312,7 +354,7 @@ fn remove(terms: &mut Terms, members: &mut Roster, name: &str) -> Result<()> {
         None if removed > 0 => {}
         None => {
             return Err(MemberError::Unknown {
-                kind: "member, admin or mirror",
+                kind: "member, admin, mirror or node",
                 name: name.into(),
             }
             .into());

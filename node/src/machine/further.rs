@@ -15,6 +15,20 @@ pub enum Further {
         "nothing was built, because the mirror {0} may have the result, and cannot be read now"
     )]
     Unreached(Address),
+    #[error("nothing was built, because the group's nodes may have the result, and none answers")]
+    NodesUnreached,
+    #[error("no node in the link has supplied the group's document")]
+    LinkUnanswered,
+    #[error("the group would have neither a mirror nor a node")]
+    NoSource,
+    #[error("this machine's node accepts no connections, because `network.listen` is empty")]
+    NotListening,
+    #[error(
+        "the mirror {0} would publish the private group, because this store has no login for it"
+    )]
+    OpenMirror(String),
+    #[error("the running node could make the private group's archives public")]
+    LeavesWhileServing,
     #[error("you did not agree; nothing was built")]
     Declined,
     #[error("the project does not pin `{}`", escape_line(.0))]

@@ -8,10 +8,14 @@ use protocol::name::Name;
 use serde_json::json;
 use store::Store;
 use tokio::time::Instant;
-use trust::resolve::{NodeState, OutputSource};
+use trust::{
+    internal::turns::Duty,
+    resolve::{NodeState, OutputSource},
+};
 
 use super::{
-    BuildOptions, Call, CallRequest, Error, MemberError, Project, Result, further::Further,
+    BuildOptions, Call, CallRequest, Error, MemberError, Project, Reach, Result,
+    agenda::{Agenda, Job},
     space::Space,
 };
 
@@ -24,6 +28,21 @@ pub struct GroupBuild {
     pub left: Vec<String>,
 }
 
+/// The arguments of [`Call::build_group`], and a way to publish votes early.
+pub struct GroupWork<'w> {
+    pub member: Option<&'w Name>,
+    pub only: &'w [String],
+    pub time: Option<Duration>,
+    pub jobs: Option<usize>,
+    /// Called before less urgent packages follow, so that users need not wait for those.
+    pub publish: &'w dyn Fn(),
+}
+
+/// Like [`Call::build_group`].
+pub fn build_group(call: &Call, work: &GroupWork<'_>) -> Result<GroupBuild> {
+    call.work_for_group(work)
+}
+
 impl Call {
     /// Builds what `member`, or else this machine, has not voted for. `only` replaces the attributes
     /// in the document.
@@ -34,9 +53,16 @@ impl Call {
         time: Option<Duration>,
         jobs: Option<usize>,
     ) -> Result<GroupBuild> {
+        self.work_for_group(&GroupWork { member, only, time, jobs, publish: &|| {} })
+    }
+
+    fn work_for_group(&self, work: &GroupWork<'_>) -> Result<GroupBuild> {
+        let GroupWork { member, only, time, jobs, publish } = *work;
         self.machine.check_confined()?;
         let deadline = time.and_then(|time| Instant::now().checked_add(time));
         let store = self.machine.store()?;
+        // Each package would otherwise connect to the group's nodes anew.
+        let _connected = self.connect(&store, Reach::Peers)?;
         let group = self.latest_group()?.ok_or(MemberError::NoGroup)?;
         group.check_expiry(attest::now())?;
         let own = group.member(&self.machine.keys().attesters()?);
@@ -48,47 +74,55 @@ impl Call {
         // Without its feed, a job would build everything again.
         if Some(member) != own
             && self.insist(&store)?
-            && let Some(mirror) =
-                self.mirrors().filter(|it| it.is_cut_off()).and_then(|it| it.unreached())
+            && let Some(contact) = self.last_contact().filter(|contact| contact.is_cut_off())
+            && let Some(unreached) = contact.unreached()
         {
-            return Err(Further::Unreached(mirror).into());
+            return Err(unreached.into());
         }
-        let mut work = Vec::new();
-        for set in
-            group.terms().packages.iter().skip_while(|set| *set != group.packages(attest::now()))
-        {
-            let root = self.set_directory(set)?;
-            let attributes = if only.is_empty() { &set.attributes } else { only };
-            work.extend(attributes.iter().map(|it| (root.clone(), it.clone())));
-        }
+        let mut agenda = Agenda::new(self, group.clone(), member.clone(), only)?;
+        let all = agenda.jobs.clone();
         // A package that never finishes in time must not block the same others every day.
-        if time.is_some() && only.is_empty() && !work.is_empty() {
-            let first = (attest::now() / 86_400 * 7919) as usize % work.len();
-            work.rotate_left(first);
+        if time.is_some() && only.is_empty() && !all.is_empty() {
+            agenda.jobs.rotate_left((attest::now() / 86_400 * 7919) as usize % all.len());
         }
-        let builder = self.machine.call(CallRequest {
-            policy: Some(json!({ "rule": member, "dissent": "ignore" })),
-            reading: BuildOptions { share: true, jobs, ..BuildOptions::default() },
-            signs: Some(member) == own,
-            deadline,
-            ..self.request.clone()
-        });
+        let mut builder = self.as_member(member, jobs, deadline);
+        builder.request.signs = Some(member) == own;
         let key = format!("group build {:?} {member}", self.machine.home());
-        if self.machine.cache().get(key.as_bytes()) == Some(builder.progress(&store, &work)?) {
+        if self.machine.cache().get(key.as_bytes()) == Some(builder.progress(&store, &all)?) {
             return Ok(GroupBuild {
-                done: work.into_iter().map(|it| it.1).collect(),
+                done: all.into_iter().map(|job| job.attribute).collect(),
                 ..GroupBuild::default()
             });
         }
-        let result = builder.build_each(&store, work.clone())?;
-        if result.done.len() == work.len() {
-            self.machine.cache().put(key.as_bytes(), &builder.progress(&store, &work)?);
+        let mut result = builder.build_each(&store, agenda, publish)?;
+        if result.done.len() == all.len() {
+            self.machine.cache().put(key.as_bytes(), &builder.progress(&store, &all)?);
         }
+        let position = |attribute: &String| all.iter().position(|job| job.attribute == *attribute);
+        result.done.sort_by_key(position);
+        result.left.sort_by_key(position);
+        result.failed.sort_by_key(|(attribute, _)| position(attribute));
         Ok(result)
     }
 
+    /// Returns a call that shares its builds, and counts only the votes of `member`.
+    pub(super) fn as_member(
+        &self,
+        member: &Name,
+        jobs: Option<usize>,
+        deadline: Option<Instant>,
+    ) -> Self {
+        self.machine.call(CallRequest {
+            policy: Some(json!({ "rule": member, "dissent": "ignore" })),
+            reading: BuildOptions { share: true, jobs, ..BuildOptions::default() },
+            deadline,
+            ..self.request.clone()
+        })
+    }
+
     /// Returns everything whose change can make finished work unfinished.
-    fn progress(&self, store: &Arc<Store>, work: &[(PathBuf, String)]) -> Result<Vec<u8>> {
+    fn progress(&self, store: &Arc<Store>, jobs: &[Job]) -> Result<Vec<u8>> {
+        let work = jobs.iter().map(|job| (&job.root, &job.attribute));
         let trust = self.judgement(store, None)?;
         let feeds: Vec<_> = trust
             .voters()
@@ -102,7 +136,12 @@ impl Call {
         Ok(format!("{all:?}").into())
     }
 
-    fn build_each(&self, store: &Arc<Store>, work: Vec<(PathBuf, String)>) -> Result<GroupBuild> {
+    fn build_each(
+        &self,
+        store: &Arc<Store>,
+        mut agenda: Agenda,
+        publish: &dyn Fn(),
+    ) -> Result<GroupBuild> {
         let collector = self.machine.call(CallRequest {
             may_build: false,
             deadline: None,
@@ -110,7 +149,12 @@ impl Call {
         });
         let mut space = Space::new(store);
         let mut result = GroupBuild::default();
-        for (root, attribute) in work {
+        let mut last_duty = Duty::Share;
+        while let Some(turn) = agenda.next(self, store)? {
+            if std::mem::replace(&mut last_duty, turn.duty) < turn.duty && result.left.is_empty() {
+                publish();
+            }
+            let Job { root, attribute, .. } = agenda.jobs.remove(turn.index);
             let build = |space: &Space| match space.is_used_up
                 || self.request.deadline.is_some_and(|end| end <= Instant::now())
             {
@@ -144,7 +188,12 @@ impl Call {
         Ok(result)
     }
 
-    fn build_attribute(&self, store: &Arc<Store>, root: PathBuf, attribute: &str) -> Result<()> {
+    pub(super) fn build_attribute(
+        &self,
+        store: &Arc<Store>,
+        root: PathBuf,
+        attribute: &str,
+    ) -> Result<()> {
         let (root, mut evaluation) =
             self.evaluate(&Project::at(root), Some(attribute), Mode::Build)?;
         let resolution = self.machine.resolve(&self.judgement(store, None)?, &evaluation)?;

@@ -2,20 +2,28 @@
 
 use std::path::{Path, PathBuf};
 
-use attest::{group::Membership, judgement::TrustStateError};
+use attest::{
+    group::Membership,
+    internal::{audience::Audience, ties::Ties},
+    judgement::TrustStateError,
+};
 use local::tree::Tree;
-use mirror::{Address, Link};
+use mirror::{Address, Link, internal::Invitation};
+use net::control::NodeClient;
+use store::LookupError;
 use trust::{
     group::{Chain, Document, PackageSet},
     policy::Policy,
 };
 
-use super::{Call, Error, MemberError, Result, mirrors::advance, splits};
+use super::{Call, Error, MemberError, Result, further::Further, mirrors::advance, splits};
 use crate::release;
 
 pub struct JoinPlan {
     before: Option<Membership>,
     after: Membership,
+    /// The tickets in the link.
+    nodes: Vec<String>,
     /// The policy that will apply.
     pub policy: Policy,
     /// `true` if the user's settings replace the group's policy.
@@ -43,6 +51,16 @@ impl Call {
 
     /// Finds the latest version that follows from `chosen`. `address` is that of the link.
     pub fn plan_join(&self, chosen: Document, address: Option<Address>) -> Result<JoinPlan> {
+        self.plan_join_by(chosen, address, None)
+    }
+
+    /// Like [`Call::plan_join`], and also asks the nodes of a link, which must be connected.
+    pub(super) fn plan_join_by(
+        &self,
+        chosen: Document,
+        address: Option<Address>,
+        link: Option<&Invitation>,
+    ) -> Result<JoinPlan> {
         let now = attest::now();
         let before = self.machine.group_file().read()?;
         splits::check(&self.machine)?;
@@ -55,6 +73,7 @@ impl Call {
         let asker = if address.is_some() { self.clone() } else { self.unattended() };
         let mut chain =
             before.clone().map_or_else(|| Chain::new(chosen.clone(), now), |it| Ok(it.chain))?;
+        let known = chain.current().terms().number;
         while let Some(mirrors) = asker.mirrors_of(address.clone(), Some(&chain))? {
             let known = chain.clone();
             let (longer, split) =
@@ -64,6 +83,9 @@ impl Call {
             }
             let Some(longer) = longer? else { break };
             chain = longer;
+        }
+        if let Some(link) = link {
+            self.advance_by_nodes(&mut chain, known, link.secret)?;
         }
         if chosen.follows(chain.current()) {
             chain.adopt(chosen.clone(), now)?;
@@ -82,6 +104,7 @@ impl Call {
         let policy = Policy::compile(own.as_ref().unwrap_or(&terms.policy), &roster, now);
         Ok(JoinPlan {
             before,
+            nodes: link.iter().flat_map(|link| &link.nodes).map(ToString::to_string).collect(),
             policy: policy.map_err(|error| match own {
                 Some(_) => Error::BreaksPolicy(error.into()),
                 None => TrustStateError::Policy(error).into(),
@@ -92,9 +115,10 @@ impl Call {
     }
 
     /// Joins the group, and downloads the votes of its members.
-    pub fn join(&self, JoinPlan { before, mut after, .. }: JoinPlan) -> Result<()> {
+    pub fn join(&self, JoinPlan { before, mut after, nodes, .. }: JoinPlan) -> Result<()> {
         after.forget_removed_address();
         let store = self.machine.store()?;
+        let first = after.chain.current().first();
         self.machine.group_file().change(|stored| match stored {
             Some(other) if Some(&other) != before.as_ref() && other.chain != after.chain => {
                 let terms = other.chain.current().terms();
@@ -103,8 +127,12 @@ impl Call {
                     number: terms.number,
                 }))
             }
-            _ => Ok(after),
+            _ => self.machine.mark_privacy(&after, None).map(|()| after),
         })?;
+        if !nodes.is_empty() {
+            Ties::change(self.machine.home(), |ties| ties.nodes.clone_from(&nodes))?;
+        }
+        store::internal::share_again(self.machine.home(), &first).map_err(LookupError::from)?;
         self.forget_mirrors();
         self.ask_mirrors(&store)
     }
@@ -115,6 +143,8 @@ impl Call {
             self.keep_policy_valid(config.policy, &roster)?;
         }
         self.forget_mirrors();
+        self.withhold_private()?;
+        local::cache::remove(&Ties::path(self.machine.home()))?;
         local::cache::remove(&splits::proofs(&self.machine).0)?;
         match std::fs::remove_file(self.machine.group_file().path()) {
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => {
@@ -122,6 +152,23 @@ impl Call {
             }
             result => Ok(result?),
         }
+    }
+
+    /// Without its private group, a store would serve to everyone what it has shared in the group.
+    fn withhold_private(&self) -> Result<()> {
+        let home = self.machine.home();
+        let joined = self
+            .machine
+            .group()
+            .ok()
+            .flatten()
+            .filter(|_| Audience::read(home) != Audience::Everyone);
+        let marked = Ties::read(home).unwrap_or_default().private;
+        let Some(group) = joined.map(|group| group.first()).or(marked) else { return Ok(()) };
+        if NodeClient::connect(home).is_ok() {
+            return Err(Further::LeavesWhileServing.into());
+        }
+        Ok(store::internal::withhold(home, &group).map_err(LookupError::from)?)
     }
 
     /// Like [`Machine::group`], but asks the mirrors first.

@@ -2,6 +2,7 @@
 
 use std::io;
 
+use attest::internal::audience;
 use fetch::logins::Logins;
 use local::records::Records;
 use mirror::Address;
@@ -12,7 +13,7 @@ use super::{Machine, Result};
 const VARIABLE: &str = "ASSIZE_LOGINS";
 
 fn file(machine: &Machine) -> Records {
-    Records(machine.home().join("logins.json"))
+    audience::logins(machine.home())
 }
 
 /// Stores or removes the secret of an address. Returns `true` if it had one.
@@ -31,8 +32,24 @@ pub fn set(machine: &Machine, address: &Address, secret: Option<&str>) -> Result
 
 pub(super) fn read(machine: &Machine) -> Result<Logins> {
     let mut logins = Logins::default();
+    for_each(machine, |address, secret| logins.add(address, secret))?;
+    Ok(logins)
+}
+
+/// Returns `true` if this process has a login for a mirror.
+pub(super) fn covers(machine: &Machine, mirror: &str) -> Result<bool> {
+    let mut is_covered = false;
+    for_each(machine, |address, _| {
+        is_covered |= mirror.starts_with(address);
+        Some(())
+    })?;
+    Ok(is_covered)
+}
+
+/// Visits each address with its secret. `visit` returns `None` if they are malformed.
+fn for_each(machine: &Machine, mut visit: impl FnMut(&str, &str) -> Option<()>) -> Result<()> {
     let mut add = |(address, secret): (&str, &str)| {
-        logins.add(&Address::with_fragment(address).ok()?.0.to_string(), secret.trim())
+        visit(&Address::with_fragment(address).ok()?.0.to_string(), secret.trim())
     };
     for (address, secret) in file(machine).read::<String>()? {
         add((&address, &secret))
@@ -47,5 +64,5 @@ pub(super) fn read(machine: &Machine) -> Result<Logins> {
             .into());
         }
     }
-    Ok(logins)
+    Ok(())
 }

@@ -89,18 +89,19 @@ impl Call {
         let mut listed = group.terms().packages.iter().flat_map(|it| &it.attributes);
         let is_listed = listed.any(|name| evaluation.roots.iter().any(|it| it.attribute == *name));
         let obstacle = || {
-            let mirror = self.mirrors().filter(|it| is_listed || it.is_cut_off())?.unreached()?;
-            self.lack_of_votes(store, evaluation).map(|_| mirror)
+            let contact =
+                self.last_contact().filter(|contact| is_listed || contact.is_cut_off())?;
+            contact.unreached().filter(|_| self.lack_of_votes(store, evaluation).is_some())
         };
         if obstacle().is_some() {
             self.insist(store)?;
         }
         self.check_quorum(store)?;
         match obstacle() {
-            Some(mirror)
+            Some(unreached)
                 if self.cost(root, evaluation)?.is_none_or(|it| it.cpu_seconds >= LONG_SECONDS) =>
             {
-                Err(Further::Unreached(mirror).into())
+                Err(unreached.into())
             }
             _ => Ok(()),
         }
@@ -121,7 +122,7 @@ impl Call {
         match careful.build(store, root, evaluation, options) {
             Err(Error::Failed(failed))
                 if matches!(failed.error, RealiseError::Substitute(_))
-                    && self.mirrors().is_none_or(|it| it.unreached().is_none()) =>
+                    && self.last_contact().is_none_or(|contact| contact.unreached().is_none()) =>
             {
                 let seconds = self.cost(root, evaluation)?.map_or(0.0, |it| it.cpu_seconds);
                 self.machine.ask_if_long(seconds, &[failed.error.to_string()])?;

@@ -1,20 +1,22 @@
-//! Asks the mirrors for new versions of the group and for new votes, and reports who is silent.
+//! Asks the mirrors and the nodes for new versions of the group and for new votes, and reports who
+//! is silent.
 
 use std::{
     sync::{Arc, Mutex, MutexGuard, PoisonError},
     time::{Duration, Instant},
 };
 
-use attest::{group::Membership, judgement::Excerpts as _};
-use mirror::{Address, Fault, LightFeeds, Mirrors, Wanted};
+use attest::{group::Membership, internal::ties::Ties, judgement::Excerpts as _, key::Doubt};
+use mirror::{Address, Fault, LightFeeds, Mirrors, Problem, Wanted};
 use net::control::NodeClient;
 use store::Store;
 use trust::group::{Chain, Document};
 
 use super::{
-    Call, CallRequest, Error, Event, Machine, MemberError, Result, Standing, logins, splits,
+    Call, CallRequest, Error, Event, Machine, MemberError, Reach, Result, Standing,
+    further::Further, group_nodes::NodesAsked, logins, splits,
 };
-use crate::supplier::{Mirrored, Supplier as _, Suppliers, on_thread};
+use crate::supplier::{Explained, Mirrored, Supplier as _, Suppliers, on_thread};
 
 /// Minimum interval between two rounds of requests for news.
 const CONTACT_INTERVAL: Duration = Duration::from_secs(30);
@@ -31,6 +33,26 @@ pub(super) struct Contact {
     is_patient: bool,
     faults: Faults,
     light: Option<Arc<LightFeeds>>,
+    nodes: NodesAsked,
+    /// `false` if the group has only nodes.
+    has_mirrors: bool,
+}
+
+impl Contact {
+    fn has_working_mirror(&self) -> bool {
+        self.has_mirrors && self.mirrors.as_ref().is_some_and(|mirrors| !mirrors.is_cut_off())
+    }
+
+    /// Returns `true` if the machine is online, but neither a mirror nor a node works.
+    pub(super) fn is_cut_off(&self) -> bool {
+        self.mirrors.is_some() && !self.has_working_mirror() && !self.nodes.has_answer
+    }
+
+    /// Returns the error for a source that may have votes or archives which it has not sent.
+    pub(super) fn unreached(&self) -> Option<Further> {
+        let mirror = self.mirrors.as_ref()?.unreached().map(Further::Unreached);
+        mirror.or(self.is_cut_off().then_some(Further::NodesUnreached))
+    }
 }
 
 fn lock<T>(value: &Mutex<T>) -> MutexGuard<'_, T> {
@@ -56,22 +78,36 @@ impl Call {
         }
     }
 
-    /// Returns the mirrors, followed by the peers of `node`.
+    /// Returns the mirrors and the peers of `node`. The mirrors come first, unless one is failing.
     pub fn suppliers(&self, store: &Arc<Store>, node: Option<&NodeClient>) -> Result<Suppliers> {
-        let mut suppliers = Suppliers::from(node);
+        let peers =
+            node.map(|node| Explained { node: node.clone(), handle: self.machine.handle() });
+        let mut suppliers = Suppliers(Vec::from_iter(peers.map(|peers| Arc::new(peers) as _)));
         if let Some(mirrors) = self.mirrors() {
-            suppliers.0.insert(0, Arc::new(self.mirrored(store, mirrors)?));
+            let has_nodes = self.last_contact().is_some_and(|contact| contact.nodes.has_answer);
+            let place =
+                if has_nodes && mirrors.unreached().is_some() { suppliers.0.len() } else { 0 };
+            suppliers.0.insert(place, Arc::new(self.mirrored(store, mirrors)?));
         }
         Ok(suppliers)
     }
 
-    /// Gets the news from all mirrors, unless this machine has just done so.
+    /// Gets the news from all mirrors and nodes, unless this machine has just done so.
     pub fn ask_mirrors(&self, store: &Arc<Store>) -> Result<()> {
         if lock(&self.request.contact).as_ref().is_some_and(|it| it.at.elapsed() < CONTACT_INTERVAL)
         {
             return Ok(());
         }
         self.get_news(store, false)
+    }
+
+    pub(super) fn last_contact(&self) -> Option<Contact> {
+        lock(&self.request.contact).clone()
+    }
+
+    /// Returns `true` if the last round has already waited for peers in vain.
+    pub(super) fn has_found_no_peer(&self) -> bool {
+        self.last_contact().is_some_and(|contact| contact.nodes.is_alone)
     }
 
     /// Returns the mirrors of the last round of requests.
@@ -91,7 +127,8 @@ impl Call {
         self.get_news(store, true).map(|()| true)
     }
 
-    fn get_news(&self, store: &Arc<Store>, is_patient: bool) -> Result<()> {
+    pub(super) fn get_news(&self, store: &Arc<Store>, is_patient: bool) -> Result<()> {
+        let mut temporary = None;
         let contact = loop {
             let group = self.machine.group_file().read()?;
             let typed = match (&self.request.author, &group) {
@@ -99,25 +136,68 @@ impl Call {
                 (None, Some(group)) => group.address.as_ref().and_then(|it| it.parse().ok()),
                 (None, None) => return Ok(()),
             };
-            let chain = group.map(|it| it.chain);
-            let contact = self.contact(typed, chain.as_ref(), is_patient)?;
+            let chain = group.as_ref().map(|group| &group.chain);
+            let mut contact = self.contact(typed, chain, is_patient)?;
             let Some(mirrors) = contact.mirrors.clone() else { break contact };
             splits::check(&self.machine)?;
-            let supplier = self.mirrored(store, mirrors.clone())?;
-            let versions = on_thread(move || chain.map_or(Ok(None), |it| advance(&mirrors, it)));
-            let (versions, votes) =
-                self.block_on(futures::future::join(versions, supplier.statements()))?;
-            if let Some(both) = supplier.mirrors.split() {
-                splits::remember(&self.machine, both)?;
+            // The node connects while the mirrors answer.
+            let (node, local) =
+                self.connect(store, if chain.is_some() { Reach::Peers } else { Reach::Offline })?;
+            temporary = temporary.or(local);
+            let longer = self.read_mirrors(store, mirrors, chain.cloned())?;
+            let Some(group) = group else { break contact };
+            self.machine.mark_privacy(&group, Some(&lock(&contact.faults)))?;
+            let mut chain = longer.unwrap_or_else(|| group.chain.clone());
+            if let Some(node) = &node {
+                contact.nodes = self.ask_nodes(node, contact.has_working_mirror())?;
+                self.advance_by_nodes(&mut chain, group.chain.current().terms().number, None)?;
             }
-            votes?;
-            // A new version may have other members and mirrors.
-            let Some(chain) = versions? else { break contact };
+            // A new version may have other members, mirrors and nodes.
+            if chain == group.chain {
+                self.confirm_feed(&contact)?;
+                break contact;
+            }
             self.machine.adopt(&chain)?;
         };
         let light = Some(self.load_light_feeds(store, contact.mirrors.clone())?);
         *lock(&self.request.contact) = Some(Contact { at: Instant::now(), light, ..contact });
         self.standing(store)?.inspect(|it| self.machine.notify(Event::Standing(it)));
+        Ok(())
+    }
+
+    /// Stores the mirrors' votes. Returns the chain with their later versions, if there are any.
+    fn read_mirrors(
+        &self,
+        store: &Arc<Store>,
+        mirrors: Arc<Mirrors>,
+        chain: Option<Chain>,
+    ) -> Result<Option<Chain>> {
+        let supplier = self.mirrored(store, mirrors.clone())?;
+        let versions = on_thread(move || chain.map_or(Ok(None), |chain| advance(&mirrors, chain)));
+        let (versions, votes) =
+            self.block_on(futures::future::join(versions, supplier.statements()))?;
+        if let Some(both) = supplier.mirrors.split() {
+            splits::remember(&self.machine, both)?;
+        }
+        votes?;
+        versions
+    }
+
+    /// Lets a member sign again after a reboot, if its feed reaches others only through mirrors, and
+    /// all of them have answered (SPEC §10.7).
+    fn confirm_feed(&self, contact: &Contact) -> Result<()> {
+        let Self { machine, request } = self;
+        let keys = machine.keys();
+        if keys.has_node()
+            && keys.doubt()? == Some(Doubt::Rebooted)
+            && request.author.is_none()
+            && lock(&contact.faults).is_empty()
+            && machine.member_name()?.is_some()
+            && !machine.group_has_nodes()?
+            && net::peers::PeersFile::new(machine.home()).read()?.peers.is_empty()
+        {
+            keys.change_doubt(|doubt| doubt.filter(|doubt| *doubt != Doubt::Rebooted))?;
+        }
         Ok(())
     }
 
@@ -207,6 +287,7 @@ impl Call {
             }
         });
         let listed = chain.map_or(&[][..], |it| &it.current().terms().mirrors);
+        let has_mirrors = typed.is_some() || !listed.is_empty();
         let is_online = !self.request.offline && !config.offline;
         let logins = is_online.then(|| logins::read(&self.machine)).transpose()?;
         let mirrors = logins.map(|it| {
@@ -214,7 +295,15 @@ impl Call {
                 .with(&it, self.request.mirror_copy.as_deref(), is_patient)
                 .into()
         });
-        Ok(Contact { at: Instant::now(), mirrors, is_patient, faults, light: None })
+        Ok(Contact {
+            at: Instant::now(),
+            mirrors,
+            is_patient,
+            faults,
+            light: None,
+            nodes: NodesAsked::default(),
+            has_mirrors,
+        })
     }
 
     fn mirrored(&self, store: &Arc<Store>, mirrors: Arc<Mirrors>) -> Result<Mirrored> {
@@ -238,6 +327,36 @@ impl Machine {
     /// Returns the last known version of the group that the store has joined.
     pub fn group(&self) -> Result<Option<Document>> {
         Ok(self.group_file().read()?.map(|it| it.chain.current().clone()))
+    }
+
+    /// Returns this machine's name in the group, if it is a member.
+    pub(super) fn member_name(&self) -> Result<Option<protocol::name::Name>> {
+        let own = self.keys().attesters()?;
+        Ok(self.group()?.and_then(|group| group.member(&own).cloned()))
+    }
+
+    /// Records whether the group is private (SPEC §24.4). `faults` are those of its mirrors, if they
+    /// were asked. Only mirrors that answer without a login show that the group is public.
+    pub(super) fn mark_privacy(
+        &self,
+        group: &Membership,
+        faults: Option<&[Arc<Fault>]>,
+    ) -> Result<()> {
+        let document = group.chain.current();
+        let mirrors = &document.terms().mirrors;
+        let refusals = faults
+            .unwrap_or_default()
+            .iter()
+            .filter(|fault| matches!(fault.problem, Problem::Login));
+        let mut is_private =
+            trust::internal::secret(document).is_some() || refusals.count() >= mirrors.len().max(1);
+        for mirror in mirrors.iter().chain(&group.address) {
+            is_private |= logins::covers(self, mirror)?;
+        }
+        if is_private || faults.is_some_and(<[_]>::is_empty) {
+            Ties::change(self.home(), |ties| ties.private = is_private.then(|| document.first()))?;
+        }
+        Ok(())
     }
 
     /// Stores new versions. Another command may have been faster, or have left the group.

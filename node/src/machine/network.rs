@@ -7,7 +7,8 @@ use std::{
 
 use net::{
     control::NodeClient,
-    driver::{Command, Driver, NodeEvent},
+    driver::{Command, Driver, NodeEvent, execute::Requester},
+    internal::Handle,
     peers::PeersFile,
 };
 use store::Store;
@@ -28,7 +29,7 @@ pub enum Reach {
     /// No nodes: only the store is used.
     Offline,
     /// The running node or, if no node is running, the peers that were added with `assize peer
-    /// add`.
+    /// add` and the nodes of the group.
     Peers,
     /// Like [`Reach::Peers`], but if no peers were added, looks for nodes on the local network.
     LocalNetwork,
@@ -39,6 +40,12 @@ pub struct LocalNode {
     commands: mpsc::Sender<Command>,
     runtime: Option<Runtime>,
     running: Option<JoinHandle<()>>,
+}
+
+/// The way to a temporary node, for as long as that runs.
+pub(super) struct LocalAccess {
+    commands: mpsc::WeakSender<Command>,
+    requester: Requester,
 }
 
 impl Drop for LocalNode {
@@ -69,7 +76,7 @@ impl Call {
         if reach != Reach::Offline {
             self.ask_mirrors(store)?;
         }
-        if let Some(node) = &node
+        if let Some(node) = node.as_ref().filter(|_| !self.has_found_no_peer())
             && !self.block_on(node.statements())??
         {
             self.machine.notify(Event::NotSynced);
@@ -93,7 +100,7 @@ impl Call {
         if absent.is_empty() {
             return Ok(Vec::new());
         }
-        let owners = PeersFile::new(self.machine.home()).read()?.owners;
+        let owners = net::internal::tickets::owners(self.machine.home())?;
         let roster = self.attesters()?;
         let name = |id: &String| {
             let owner = roster.iter().find(|(_, it)| owners.get(id) == Some(&it.key.to_string()));
@@ -110,40 +117,30 @@ impl Call {
     ) -> Result<(Option<NodeClient>, Option<LocalNode>)> {
         let reach = match reach {
             _ if self.request.offline => Reach::Offline,
-            // The mirrors make a search unnecessary.
-            Reach::LocalNetwork
-                if self.machine.group()?.is_some_and(|it| it.terms().peers.is_empty()) =>
-            {
-                Reach::Peers
-            }
+            // The group's mirrors and nodes make a search unnecessary.
+            Reach::LocalNetwork if self.machine.group()?.is_some() => Reach::Peers,
             reach => reach,
         };
-        Ok(
-            match (
-                reach,
-                self.machine
-                    .local_client()
-                    .or_else(|| NodeClient::connect(self.machine.home()).ok()),
-            ) {
-                (Reach::Offline, _) => (None, None),
-                (_, Some(node)) => (Some(node), None),
-                (Reach::Peers, None)
-                    if PeersFile::new(self.machine.home()).read()?.peers.is_empty() =>
-                {
-                    (None, None)
-                }
-                (Reach::Peers | Reach::LocalNetwork, None) => {
-                    let local = self.machine.start_node(store)?;
-                    (Some(NodeClient::InProcess(local.commands.clone())), Some(local))
-                }
-            },
-        )
+        Ok(match (reach, self.machine.client()) {
+            (Reach::Offline, _) => (None, None),
+            (_, Some(node)) => (Some(node), None),
+            (Reach::Peers, None)
+                if PeersFile::new(self.machine.home()).read()?.peers.is_empty()
+                    && !self.machine.group_has_nodes()? =>
+            {
+                (None, None)
+            }
+            (Reach::Peers | Reach::LocalNetwork, None) => {
+                let local = self.machine.start_node(store)?;
+                (Some(NodeClient::InProcess(local.commands.clone())), Some(local))
+            }
+        })
     }
 }
 
 impl Machine {
     /// Starts a node that accepts no incoming connections.
-    fn start_node(&self, store: &Arc<Store>) -> Result<LocalNode> {
+    pub(super) fn start_node(&self, store: &Arc<Store>) -> Result<LocalNode> {
         let config = net::Config { listen: Some(Vec::new()), ..self.config()?.network };
         let own = self.keys().attester()?;
         let runtime =
@@ -154,17 +151,37 @@ impl Machine {
         let running = {
             let _entered = runtime.enter();
             let driver = Driver::new(store.clone(), &config, &[], own, note)?;
+            let access =
+                LocalAccess { commands: commands.downgrade(), requester: driver.requester() };
+            *self.local_node.lock().unwrap_or_else(PoisonError::into_inner) = Some(access);
             runtime.spawn(driver.run(heard))
         };
-        *self.local_node.lock().unwrap_or_else(PoisonError::into_inner) =
-            Some(commands.downgrade());
         Ok(LocalNode { commands, runtime: Some(runtime), running: Some(running) })
+    }
+
+    /// Returns a client for the temporary node or the running one, if there is either.
+    pub(super) fn client(&self) -> Option<NodeClient> {
+        self.local_client().or_else(|| NodeClient::connect(self.home()).ok())
+    }
+
+    /// Returns a handle for the node of [`Machine::client`].
+    pub(super) fn handle(&self) -> Handle {
+        let is_local = self.local_client().is_some();
+        match &*self.local_node.lock().unwrap_or_else(PoisonError::into_inner) {
+            Some(local) if is_local => Handle::InProcess(local.requester.clone()),
+            _ => Handle::Socket(self.home().into()),
+        }
     }
 
     /// Returns a client for this machine's temporary node, if one is running.
     fn local_client(&self) -> Option<NodeClient> {
-        let commands =
-            self.local_node.lock().unwrap_or_else(PoisonError::into_inner).as_ref()?.upgrade()?;
+        let commands = self
+            .local_node
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .as_ref()?
+            .commands
+            .upgrade()?;
         (!commands.is_closed()).then_some(NodeClient::InProcess(commands))
     }
 }

@@ -4,14 +4,13 @@
 use std::{collections::BTreeSet, env, io, path::PathBuf};
 
 use eval::Mode;
-use mirror::Link;
 use platform::{paths::Real as _, shell::find_command};
 use run::profile::{Installed, Programs};
 
 pub use super::finding::active;
 use super::{
     BuildOptions, Call, CallRequest, InstallPlan, Machine, Project, Result, building::roots,
-    further::Further,
+    further::Further, links,
 };
 use crate::{
     release::PROJECT,
@@ -196,8 +195,13 @@ fn newest(call: &Call, old: Option<&Tools>) -> Result<Tools> {
     let group = call.latest_group()?;
     let set =
         call.pin_newest(&set_name(), &group.as_ref().map_or(Origin::Builtin, Origin::of_group))?;
-    let link = group.map(|it| Link::new(&it, None)).transpose()?;
-    Ok(Tools::new(directory, link.map(|it| it.to_string()), set))
+    Ok(Tools::new(directory, current_link(call)?, set))
+}
+
+/// Returns the group's link for a file of pins, which may be more public than the group.
+fn current_link(call: &Call) -> Result<Option<String>> {
+    let Some(group) = call.machine.group()? else { return Ok(None) };
+    Ok(Some(links::link(call, &group, None)?.without_secret().to_string()))
 }
 
 /// Returns `true` for a set that the user trusts anyway. A file can claim any origin for a hash.

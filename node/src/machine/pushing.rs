@@ -14,6 +14,7 @@ use mirror::{Destination, PushError, diskless, hosting, push};
 use platform::paths::Real as _;
 use protocol::{
     derivation::Kind,
+    evidence::Evidence,
     id::{NarHash, bare},
     key::AttesterKey,
     location::Location,
@@ -65,6 +66,23 @@ pub fn push(
         true => call.write_mirror(place, archives, builder, splits),
         false => call.with_whole_feeds().write_mirror(place, archives, builder, splits),
     }
+}
+
+/// Returns a value that changes whenever a push would write something new.
+pub fn revision(machine: &Machine, store: &Store) -> Result<String> {
+    let mut feeds = Vec::new();
+    for key in store.attesters()? {
+        // Each push signs a head, so a new head alone is no news.
+        let proofs = store
+            .key_evidence(&key)?
+            .iter()
+            .filter(|item| !matches!(item, Evidence::Head(_)))
+            .count();
+        feeds.push((store.head(&key)?.last(), proofs));
+    }
+    let version = machine.group()?.map(|group| group.id());
+    // The hour keeps the members' votes fresh.
+    Ok(format!("{version:?} {feeds:?} {} {}", machine.offered().count(), attest::now() / 3600))
 }
 
 pub fn write_page(call: &Call, place: &Path, page: String) -> Result<()> {
@@ -263,10 +281,18 @@ impl Machine {
                 _ => None,
             }));
         }
+        self.offer_archives(store, nars)
+    }
+
+    pub(super) fn offer_archives(
+        &self,
+        store: &Store,
+        nars: impl IntoIterator<Item = NarHash>,
+    ) -> Result<()> {
         let directory = self.home().join(OFFERED);
         fs::create_dir_all(&directory)?;
-        for nar in nars.iter().filter(|nar| store.is_shared_nar(nar)) {
-            File::options().append(true).create(true).open(directory.join(bare(nar)))?;
+        for nar in nars.into_iter().filter(|nar| store.is_shared_nar(nar)) {
+            File::options().append(true).create(true).open(directory.join(bare(&nar)))?;
         }
         Ok(())
     }

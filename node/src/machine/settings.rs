@@ -42,13 +42,20 @@ impl Call {
     /// Returns the number of votes at which a rebuilder stops: the setting, or enough for the policy.
     pub fn wanted_votes(&self) -> Result<usize> {
         let votes = self.machine.config()?.watch.votes;
-        let is_set =
-            self.machine.settings()?.1.get("watch").is_some_and(|it| it.get("votes").is_some());
-        Ok(if is_set { votes } else { votes.max(self.compiled_policy()?.sufficient_votes()) })
+        Ok(if self.machine.limits_votes()? {
+            votes
+        } else {
+            votes.max(self.compiled_policy()?.sufficient_votes())
+        })
     }
 }
 
 impl Machine {
+    /// Returns `true` if the settings say at how many votes a rebuilder stops.
+    pub(crate) fn limits_votes(&self) -> Result<bool> {
+        Ok(self.settings()?.1.get("watch").is_some_and(|watch| watch.get("votes").is_some()))
+    }
+
     /// Returns the path of the configuration file.
     pub fn config_file(&self) -> &Path {
         &self.config_file

@@ -10,6 +10,8 @@
 //! too slowly. The first copy to arrive is used. A peer that sends corrupt data is banned
 //! immediately.
 
+mod sources;
+
 use std::{
     collections::{BTreeMap, BTreeSet},
     time::Duration,
@@ -23,10 +25,11 @@ use protocol::{
 
 use super::{
     DownloadError, Effect, Misbehaviour, NodeId, PieceResult, Replicator, Time,
+    crowd::Crowd,
     limits::{
-        DOWNLOADS_MAX, PEERS_PER_PIECE_MAX, PIECE_BUSY_MAX, PIECE_FAILURES_MAX, PIECE_REQUESTS_MAX,
-        PIECE_REQUESTS_PER_PEER_MAX, PIECE_TIMEOUT, RETRY_DELAY, SEARCH_GRACE, SLOW_CHECK_INTERVAL,
-        SLOW_PIECE, SLOW_PIECE_MIN, ZSTD_SPEED_MAX,
+        AVAILABILITY_BUSY_MAX, DOWNLOADS_MAX, PEERS_PER_PIECE_MAX, PIECE_BUSY_MAX,
+        PIECE_FAILURES_MAX, PIECE_REQUESTS_MAX, PIECE_REQUESTS_PER_PEER_MAX, PIECE_TIMEOUT,
+        RETRY_DELAY, SEARCH_GRACE, SLOW_CHECK_INTERVAL, SLOW_PIECE, SLOW_PIECE_MIN, ZSTD_SPEED_MAX,
     },
     peers::Link,
 };
@@ -37,6 +40,8 @@ pub(super) struct Downloads {
     archives: BTreeMap<NarHash, Download>,
     /// Pending piece requests, by task id.
     pieces: BTreeMap<u64, PendingPiece>,
+    /// Shuffles the order of equally rare pieces, unless it is 0.
+    pub(super) salt: u64,
 }
 
 /// An archive that is being downloaded.
@@ -47,9 +52,17 @@ struct Download {
     unrequested: BTreeSet<u64>,
     /// Requested pieces, each with the number of peers that have been asked for it.
     requested: BTreeMap<u64, usize>,
-    /// Peers that have the archive, each with its failure counts since it last delivered a piece.
+    /// Peers that have the archive or a part of it, each with its failure counts since it last
+    /// delivered a piece.
     sources: BTreeMap<NodeId, Failures>,
+    /// Peers that have failed too often. Announcing the archive again does not bring them back.
+    dropped: BTreeSet<NodeId>,
+    crowd: Crowd,
     search: SearchState,
+    /// Time of the last received piece, or of the start.
+    progress_at: Time,
+    /// Time of the next attempt to find further sources.
+    widen_at: Time,
 }
 
 /// Counts a peer's consecutive failures to deliver a piece.
@@ -141,7 +154,11 @@ impl Replicator {
                 unrequested: missing,
                 requested: BTreeMap::new(),
                 sources: BTreeMap::new(),
+                dropped: BTreeSet::new(),
+                crowd: Crowd::default(),
                 search: SearchState::NotStarted,
+                progress_at: self.now,
+                widen_at: self.now.after(sources::WIDEN_DELAY),
             },
         );
         self.links.iter_mut().for_each(|(_, link)| _ = link.unqueried.insert(nar));
@@ -206,7 +223,8 @@ impl Replicator {
         }
         for nar in nars {
             if let Some(download) = self.downloads.archives.get_mut(nar) {
-                download.sources.entry(node).or_default();
+                download.crowd.remove(&node);
+                download.add_source(node);
             }
         }
     }
@@ -217,7 +235,7 @@ impl Replicator {
         let wanted = asked.into_iter().filter(|nar| self.downloads.archives.contains_key(nar));
         if let Some(link) = self.links.get_mut(&node) {
             link.busy_count += 1;
-            if link.busy_count < PIECE_BUSY_MAX {
+            if link.busy_count < AVAILABILITY_BUSY_MAX {
                 link.unqueried.extend(wanted);
             }
             link.resume_at = now.after(RETRY_DELAY);
@@ -226,10 +244,7 @@ impl Replicator {
 
     /// Removes a disconnected peer from all downloads.
     pub(super) fn remove_source(&mut self, node: NodeId, effects: &mut Vec<Effect>) {
-        self.downloads
-            .archives
-            .values_mut()
-            .for_each(|download| _ = download.sources.remove(&node));
+        self.downloads.archives.values_mut().for_each(|download| download.forget_peer(&node));
         self.cancel_pieces(|pending| pending.node == node, effects);
     }
 
@@ -253,6 +268,12 @@ impl Replicator {
             PieceResult::Received { bytes } => {
                 download.unrequested.remove(&number);
                 download.requested.remove(&number);
+                download.crowd.stored.insert(number);
+                download.progress_at = now;
+                // If this source goes away, another search may find it again.
+                if download.search != SearchState::Running {
+                    download.search = SearchState::NotStarted;
+                }
                 download.sources.entry(node).and_modify(|failures| *failures = Failures::default());
                 if let Some(link) = self.links.get_mut(&node) {
                     let millis = now.0.saturating_sub(requested_at.0).max(1);
@@ -268,7 +289,7 @@ impl Replicator {
                 );
                 self.add_if_complete(nar, effects);
             }
-            PieceResult::Absent => _ = download.sources.remove(&node),
+            PieceResult::Absent => download.drop_source(node),
             PieceResult::Busy | PieceResult::Failed => {
                 if let Some(failures) = download.sources.get_mut(&node) {
                     match piece {
@@ -276,7 +297,7 @@ impl Replicator {
                         _ => failures.failed += 1,
                     }
                     if failures.failed >= PIECE_FAILURES_MAX || failures.busy >= PIECE_BUSY_MAX {
-                        download.sources.remove(&node);
+                        download.drop_source(node);
                     }
                 }
                 if let Some(link) = self.links.get_mut(&node) {
@@ -415,9 +436,8 @@ impl Replicator {
         let (speed, zstd) = (link.speed, link.speed > 0 && link.speed < ZSTD_SPEED_MAX);
         let download = &self.downloads.archives[&nar];
         let Some(piece) = download
-            .unrequested
-            .first()
-            .copied()
+            .crowd
+            .rarest(&node, &download.unrequested, self.downloads.salt)
             .or_else(|| self.slow_piece(nar, node, speed, now))
         else {
             return false;
@@ -444,12 +464,15 @@ impl Replicator {
             Some(millis) => Duration::from_millis(millis).max(SLOW_PIECE_MIN),
             None => SLOW_PIECE,
         };
-        let download = self.downloads.archives.get(&nar)?;
+        // Until the end, a second copy would only take the place of a missing piece.
+        let download =
+            self.downloads.archives.get(&nar).filter(|download| download.unrequested.is_empty())?;
         let from_others = self
             .downloads
             .pieces
             .values()
-            .filter(|pending| pending.nar == nar && pending.node != node);
+            .filter(|pending| pending.nar == nar && pending.node != node)
+            .filter(|pending| download.crowd.has(&node, pending.piece));
         let slow = from_others.filter(|pending| pending.requested_at.after(2 * expected) <= now);
         let slow = slow.filter(|pending| {
             download.requested.get(&pending.piece).is_some_and(|peers| *peers < PEERS_PER_PIECE_MAX)
@@ -466,7 +489,7 @@ impl Replicator {
             }
         }
         let has_no_source = |download: &Download| {
-            download.sources.is_empty() && download.search != SearchState::Verifying
+            download.is_starved(now) && download.search != SearchState::Verifying
         };
         let downloads =
             self.downloads.archives.iter().filter(|(_, download)| has_no_source(download));
@@ -513,7 +536,7 @@ impl Replicator {
     }
 
     pub(super) fn check_downloads(&self) {
-        let Downloads { archives, pieces } = &self.downloads;
+        let Downloads { archives, pieces, .. } = &self.downloads;
         assert!(archives.len() <= DOWNLOADS_MAX, "{} downloads", archives.len());
         assert!(pieces.len() <= PIECE_REQUESTS_MAX, "{} requested pieces", pieces.len());
         let mut requested: BTreeMap<NarHash, BTreeMap<u64, BTreeSet<NodeId>>> = BTreeMap::new();

@@ -8,14 +8,17 @@
 //! * `input.rs`, `effect.rs`: the inputs and effects of the state machine.
 //! * `peers.rs`: the state and the rate limits of each connected peer.
 //! * `downloads.rs`: archive downloads, piece by piece, from several peers at once.
+//! * `crowd.rs`: the pieces that peers have of unfinished downloads.
+//! * `repair.rs`: early requests for heads, after news was lost.
+//! * `internal/peering.rs`: the choice of peers.
 //! * `rebuild_requests.rs`: rebuild requests.
 //! * `unknown.rs`: storage accounting for unknown keys.
 //! * `lookups.rs`: lookups of actions and logs.
 //! * `check.rs`: the invariants.
 //!
 //! Nodes keep feeds complete by requesting missing entries. A node requests a peer's heads on
-//! connecting, and once a minute after that. It then requests the missing entries of each feed from
-//! one peer at a time, until nothing is missing. Gossip merely speeds up replication, so a lost
+//! connecting, and whenever they may have changed. It then requests the missing entries of each feed
+//! from one peer at a time, until nothing is missing. Gossip merely speeds up replication, so a lost
 //! message does no harm. Peers need not be trusted, because statements are signed and a false head
 //! costs only one request.
 //!
@@ -26,13 +29,17 @@
 #![forbid(unsafe_code)]
 
 mod check;
+mod crowd;
 mod downloads;
 mod effect;
 mod input;
+#[doc(hidden)]
+pub mod internal;
 pub mod limits;
 mod lookups;
 mod peers;
 mod rebuild_requests;
+mod repair;
 mod unknown;
 mod values;
 
@@ -43,6 +50,7 @@ use std::{
 
 use protocol::{
     evidence::{Evidence, UnverifiedEvidence},
+    internal::swarm::HeadsDigest,
     key::AttesterKey,
     message::{FeedHead, Gossip, ProofsDigest, Request, Response, count_fitting},
     time::Time,
@@ -73,6 +81,8 @@ pub struct Replicator {
     /// Attesters whose feeds are kept complete.
     follow: BTreeSet<AttesterKey>,
     feeds: BTreeMap<AttesterKey, FeedHead>,
+    /// The digest of `feeds`, if it has been computed since their last change.
+    digest: Option<HeadsDigest>,
     /// Attesters that have equivocated. No more entries of their feeds are requested.
     equivocators: BTreeSet<AttesterKey>,
     /// For each revoked feed, the last entry that is still needed even if the key has equivocated.
@@ -180,6 +190,7 @@ impl Replicator {
         let mut replicator = Self {
             follow,
             feeds: BTreeMap::new(),
+            digest: None,
             equivocators,
             anchors: BTreeMap::new(),
             incomplete_feeds: BTreeSet::new(),
@@ -354,6 +365,7 @@ impl Replicator {
         effects: &mut Vec<Effect>,
     ) {
         for head in heads {
+            self.digest = None;
             let before = self.feeds.insert(head.attester, head).map_or(0, |before| before.len);
             if !self.follow.contains(&head.attester) {
                 self.unfollowed_statements =
@@ -416,6 +428,7 @@ impl Replicator {
             return effects.push(Effect::Forget { attester });
         }
         for removed in self.unknown.add(attester, bytes) {
+            self.digest = None;
             let head = self.feeds.remove(&removed).map_or(0, |head| head.len);
             self.unfollowed_statements = self.unfollowed_statements.saturating_sub(head);
             self.equivocators.remove(&removed);
@@ -608,10 +621,13 @@ impl Replicator {
                 // Another peer may have the entries. This peer will announce them again with its
                 // next heads.
                 link.forget_head(&attester);
+                self.repair_after_failure(node);
             }
             (Request::Proofs { attester }, Some(Response::Busy) | None) => {
-                link.forget_proofs(&attester)
+                link.forget_proofs(&attester);
+                self.repair_after_failure(node);
             }
+            (Request::Heads { .. }, Some(Response::Busy) | None) => self.repair_after_failure(node),
             (_, Some(Response::Busy) | None) => {}
             (_, Some(_)) => self.strike(node, Misbehaviour::ProtocolViolation, now, effects),
         }
@@ -627,6 +643,7 @@ impl Replicator {
         effects: &mut Vec<Effect>,
     ) {
         let last = heads.last().map(|head| head.attester);
+        self.pace_repairs(node, heads.len());
         for head in heads {
             self.on_head(node, head, now, effects);
         }
@@ -893,7 +910,9 @@ impl Replicator {
         let can_verify = is_allowed && wanted && self.tasks.len() < VERIFICATIONS_MAX;
         let unknown_cost = if can_verify { self.unknown_cost(&items) } else { 0 };
         if !can_verify || !self.links.take_unknown(&node, unknown_cost, now) {
-            // Nothing is lost, because ignored statements can still be requested.
+            if wanted && items.iter().any(|item| self.follow.contains(&item.attester())) {
+                self.repair(node);
+            }
             return effects.push(Effect::Relay { message, decision: Relay::Ignore });
         }
         self.ingest(node, items, Source::Gossip { message }, effects);

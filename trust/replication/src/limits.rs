@@ -128,7 +128,11 @@ pub const SLOW_CHECK_INTERVAL: Duration = Duration::from_millis(200);
 pub const PIECE_FAILURES_MAX: u32 = 3;
 
 /// Number of consecutive "busy" responses after which a peer gets no more requests for an archive.
-pub const PIECE_BUSY_MAX: u32 = 60;
+/// At the lowest usable speed, a peer is busy for [`PIECE_TIMEOUT`] after each piece.
+pub const PIECE_BUSY_MAX: u32 = 300;
+
+/// Like [`PIECE_BUSY_MAX`], for a peer that has not even said whether it has the archive.
+pub(crate) const AVAILABILITY_BUSY_MAX: u32 = 60;
 
 /// Time for which a peer gets no new requests after a failure or a "busy" response.
 pub const RETRY_DELAY: Duration = Duration::from_secs(1);

@@ -7,6 +7,7 @@ use std::{
 
 use protocol::{
     id::{NarHash, StatementId},
+    internal::swarm::HeadsDigest,
     key::AttesterKey,
     message::{FeedHead, ProofsDigest},
 };
@@ -48,6 +49,10 @@ pub(super) struct Link {
     pub(super) queued_proofs: BTreeSet<(bool, AttesterKey)>,
     /// Time of the next request for heads.
     pub(super) next_heads: Time,
+    /// Earliest time to which lost news can move `next_heads`.
+    pub(super) repair_after: Time,
+    /// The digest in the peer's last greeting.
+    pub(super) digest: Option<HeadsDigest>,
     /// Number of pages of heads that will still be accepted before `next_heads`, including the page
     /// already requested.
     pub(super) pages_left: u32,
@@ -111,6 +116,8 @@ impl Links {
             requested_unknown_proofs: BTreeMap::new(),
             queued_proofs: BTreeSet::new(),
             next_heads: now,
+            repair_after: now,
+            digest: None,
             pages_left: 0,
             pending: 0,
             unqueried: wanted,

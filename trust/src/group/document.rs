@@ -5,6 +5,7 @@ use std::{collections::BTreeMap, fmt};
 use protocol::{
     format::Format,
     id::GroupId,
+    internal::secret::Secret,
     key::{AttesterKey, Signature, Verifier},
     name::Name,
 };
@@ -16,7 +17,10 @@ use crate::{
     roster::Roster,
 };
 
-const FORMAT: Format = Format { name: "group", version: 1 };
+const FORMAT: Format = Format { name: "group", version: 2 };
+
+/// The field that format 2 adds. It is no part of [`Terms`], because programs construct that type.
+const SECRET: &str = "secret";
 
 /// A well-formed version with valid signatures, which may be too few.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -25,13 +29,29 @@ pub struct Document {
     id: GroupId,
     terms: Terms,
     members: Roster,
-    signatures: BTreeMap<AttesterKey, Signature>,
+    pub(crate) secret: Option<Secret>,
+    pub(crate) signatures: BTreeMap<AttesterKey, Signature>,
 }
 
 impl Document {
-    /// Creates a version without signatures.
+    /// Creates a version of format 1, without signatures.
     pub fn new(terms: &Terms) -> Result<Self, GroupError> {
         Self::parse(&serde_json::to_vec_pretty(terms)?)
+    }
+
+    pub(crate) fn draft(terms: &Terms, secret: Option<Secret>) -> Result<Self, GroupError> {
+        #[derive(serde::Serialize)]
+        struct Body {
+            #[serde(flatten)]
+            terms: Terms,
+            secret: Option<String>,
+        }
+        if secret.is_none() && !terms.mirrors.is_empty() {
+            return Self::new(&Terms { format: 1, ..terms.clone() });
+        }
+        let terms = Terms { format: 2, ..terms.clone() };
+        let secret = secret.as_ref().map(Secret::to_text);
+        Self::parse(&serde_json::to_vec_pretty(&Body { terms, secret })?)
     }
 
     /// Parses a file. Editors and mail programs may have changed its line ends.
@@ -45,9 +65,12 @@ impl Document {
         let lines = Vec::from_iter(lines.filter(|line| !line.is_empty()));
         let end = lines.iter().position(|line| line.starts_with("key:")).unwrap_or(lines.len());
         let body = lines[..end].join("\n");
-        let value: Value = protocol::json::from_str(&body)?;
+        let mut value: Value = protocol::json::from_str(&body)?;
         FORMAT.check(value["format"].as_u64().unwrap_or(0))?;
-        let terms: Terms = serde_json::from_str(&body)?;
+        let (secret, terms): (_, Terms) = match value["format"].as_u64() {
+            Some(2) => (take_secret(&mut value)?, serde_json::from_value(value.clone())?),
+            _ => (None, serde_json::from_str(&body)?),
+        };
         // serde also takes a list for a struct.
         let members =
             value["roster"]["attesters"].as_object().into_iter().flat_map(|it| it.values());
@@ -62,7 +85,8 @@ impl Document {
             return Err(GroupError::Json(serde::de::Error::custom("expected an object")));
         }
         let id = GroupId::from_body(&body);
-        let mut document = Self { body, id, members: terms.check()?, terms, signatures: [].into() };
+        let mut document =
+            Self { body, id, members: terms.check()?, terms, secret, signatures: [].into() };
         for line in &lines[end..] {
             let (key, signature) = line.split_once(' ').ok_or(GroupError::Line)?;
             let key = key.parse().ok().filter(|key| !document.signatures.contains_key(key));
@@ -177,6 +201,16 @@ impl Document {
     /// Fails if the version has expired at `now`.
     pub fn check_expiry(&self, now: u64) -> Result<(), GroupError> {
         (now < self.terms.expires).then_some(()).ok_or(GroupError::Expired(self.terms.expires))
+    }
+}
+
+/// The field is required, so that a program which does not know it cannot make a group public.
+fn take_secret(body: &mut Value) -> Result<Option<Secret>, GroupError> {
+    let invalid = GroupError::Field { field: SECRET, rule: "be null, or 32 bytes in base32" };
+    match body.as_object_mut().and_then(|fields| fields.remove(SECRET)) {
+        Some(Value::Null) => Ok(None),
+        Some(Value::String(text)) => Secret::from_text(&text).map(Some).ok_or(invalid),
+        _ => Err(invalid),
     }
 }
 

@@ -94,7 +94,7 @@ impl Terms {
     /// Checks all rules that need no clock and no other version. Returns the members.
     pub(super) fn check(&self) -> Result<Roster, GroupError> {
         let Self { number, admins, threshold, mirrors, peers, packages, .. } = self;
-        require(self.format == 1, "format", "be 1")?;
+        require(matches!(self.format, 1 | 2), "format", "be 1 or 2")?;
         require((1..1 << 32).contains(number), "number", "be from 1 to 4294967295")?;
         for (field, id) in [("previous", self.previous), ("first", self.first)] {
             require(id.is_none() == (*number == 1), field, "be null in version 1, and only there")?;
@@ -103,10 +103,12 @@ impl Terms {
         require(is_short_set(admins), "admins", "have at most 16 different keys")?;
         let is_majority = (admins.len() / 2 + 1..=admins.len()).contains(threshold);
         require(is_majority, "threshold", "be more than half of the admins, and at most all")?;
+        require(is_short_set(mirrors), "mirrors", "have at most 16 different URLs")?;
+        let has_source = !mirrors.is_empty() || self.format == 2 && !peers.is_empty();
         require(
-            !mirrors.is_empty() && is_short_set(mirrors),
+            has_source,
             "mirrors",
-            "have 1 to 16 different URLs",
+            "have a URL, unless `format` is 2 and `peers` has a ticket",
         )?;
         require(
             mirrors.iter().all(|it| is_mirror(it)),

@@ -17,7 +17,7 @@ const LOG_LINE_CHARS_MAX: usize = 240;
 pub fn execution_error(failed: &node::realise::Failed) -> CliError {
     if let RealiseError::Substitute(error) = &failed.error {
         let what = format!(
-            "`{}` was not built, because a mirror may have it, and cannot be read now",
+            "`{}` was not built, because a mirror or a node may have it, and cannot be read now",
             failed.name
         );
         return CliError::new(Code::Unreachable, what)

@@ -28,7 +28,12 @@ impl From<&Further> for CliError {
             Further::NoProject => with(Code::NotFound).hint(
                 "run `assize init`, or name a project with `-f PATH`; `assize upgrade` renews installed programs, and `assize use --update` pinned tools",
             ),
-            Further::Unreached(_) => with(Code::Unreachable).hint(TRY_LATER),
+            Further::Unreached(_) | Further::NodesUnreached => with(Code::Unreachable).hint(TRY_LATER),
+            Further::LinkUnanswered => with(Code::Unreachable).hint("ask a member to run `assize node start`, and for the link in `assize group show`; a private group answers only its current link"),
+            Further::NoSource => with(Code::Policy).hint("add `--mirror URL`, `--node TICKET` or `--node self`"),
+            Further::NotListening => with(Code::Usage).hint("remove that setting"),
+            Further::OpenMirror(_) => with(Code::Usage).hint("let its server demand a login, and run `assize group login URL`"),
+            Further::LeavesWhileServing => with(Code::Failed).hint("run `assize node stop` first"),
             Further::NoBill(_) | Further::InactiveTools => with(Code::Failed),
             Further::NothingInstalled => with(Code::NotFound).hint("name a package or a release, or a project with `-f PATH`"),
             Further::Advisories(_) => Self::from_error(Code::Failed, error).hint("nothing was checked; try again, or get a copy with `--data DIRECTORY --download`"),

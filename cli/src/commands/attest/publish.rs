@@ -48,6 +48,9 @@ impl Publish {
             output::say(&format!("{:>6}  {}", signed.statement().seq, describe(signed)))?;
         }
         context.tell(&output::count(statements.len(), "new statement"));
+        if !statements.is_empty() {
+            report::internal::tell_if_not_sent(context);
+        }
         Ok(())
     }
 }

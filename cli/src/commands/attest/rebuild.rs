@@ -69,6 +69,7 @@ impl Rebuild {
                 Rebuilt::Built { .. } => code,
             };
         }
+        report::internal::tell_if_not_sent(context);
         Ok(code)
     }
 

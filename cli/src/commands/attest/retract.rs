@@ -48,6 +48,7 @@ impl Retract {
             return Ok(output::json("statement", &to_json(&signed))?);
         }
         context.tell(&format!("entry {} {}", signed.statement().seq, describe(&signed)));
+        report::internal::tell_if_not_sent(context);
         Ok(())
     }
 }

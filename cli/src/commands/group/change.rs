@@ -2,14 +2,14 @@
 
 use std::path::PathBuf;
 
-use node::machine::MemberError;
+use node::{attest::internal::ties::Ties, machine::MemberError};
 use report::{
     Context,
     exit::{CliError, Code},
 };
 
-use super::{draft::Draft, review_draft};
-use crate::commands::push::Push;
+use super::{draft::Draft, review_draft, tell_how_to_publish};
+use crate::commands::{join, push::Push};
 
 /// Change your group in one step, if your signature is enough
 ///
@@ -21,9 +21,9 @@ pub(crate) struct Change {
     #[command(flatten)]
     draft: Draft,
 
-    /// Directory or s3://BUCKET/PREFIX that one of the mirrors serves
+    /// Directory or s3://BUCKET/PREFIX that one of the mirrors serves [default: that of the last `--push`]
     #[arg(long, value_name = "DESTINATION")]
-    push: PathBuf,
+    push: Option<PathBuf>,
 
     /// Sign without being asked
     #[arg(short, long)]
@@ -42,9 +42,12 @@ impl Change {
         }
         review_draft(context, previous.as_ref(), &document, self.yes)?;
         machine.sign_group(&mut document)?;
-        machine.join(machine.plan_join(document, None)?)?;
-        let pushed = Push::to(self.push).run(context).map(drop);
-        pushed.map_err(|it| {
+        machine.join(machine.plan_join(document.clone(), None)?)?;
+        let Some(place) = self.push.or(Ties::read(machine.home())?.mirror) else {
+            tell_how_to_publish(context, &document);
+            return join::print_link(context, &document);
+        };
+        Push::run_and_remember(&place, context).map_err(|it| {
             it.detail("the version exists; run `assize push DESTINATION` to publish it")
         })
     }

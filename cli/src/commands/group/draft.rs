@@ -3,10 +3,11 @@
 use std::{path::PathBuf, time::Duration};
 
 use node::{
-    machine::{Changes, Member, Project, drafting},
+    internal::{self, Additions},
+    machine::{Changes, Member, Project},
     mirror::Address,
 };
-use protocol::{key::AttesterKey, name::Name};
+use protocol::{key::AttesterKey, name::Name, ticket::Ticket};
 use report::{Context, exit::CliError, output, policy::read_policy};
 use serde_json::{Value, json};
 use trust::group::Document;
@@ -23,7 +24,8 @@ const DELAY: Duration = Duration::from_hours(3 * 24);
 /// A new group has you as its admin, your roster as its members, and the built-in packages. A
 /// majority of the members must agree. From the second member on, that number stays.
 ///
-/// The draft is JSON, which you can edit. It expires in a year. Its package set becomes public.
+/// The draft is JSON, which you can edit. It expires in a year. Its package set becomes public,
+/// unless the group is private.
 #[derive(clap::Args, Debug)]
 #[command(after_help = examples!("assize group draft club --as alice --packages . --mirror https://example.org > club.group"))]
 pub(crate) struct Draft {
@@ -50,15 +52,23 @@ pub(crate) struct Draft {
     #[arg(long, value_name = "URL", num_args = 1..)]
     pub(super) mirror: Vec<Address>,
 
-    /// Remove members, admins or mirrors
-    #[arg(long, value_name = "NAME|KEY|URL", num_args = 1..)]
+    /// Add nodes to which everyone connects, by their ticket, or `self` for this machine's
+    #[arg(long, value_name = "TICKET|self", num_args = 1.., value_parser = node)]
+    pub(super) node: Vec<Node>,
+
+    /// Let only the holders of the link read the group; in a private group, void the earlier links
+    #[arg(long)]
+    private: bool,
+
+    /// Remove members, admins, mirrors or nodes
+    #[arg(long, value_name = "NAME|KEY|URL|TICKET", num_args = 1..)]
     remove: Vec<String>,
 
     /// Rule such as `2 of alice,bob,carol`, or JSON file with the fields of the policy to replace
     #[arg(long, value_name = "POLICY")]
     policy: Option<String>,
 
-    /// Time for which votes count after a member's last push, unless the policy's file sets it
+    /// Time for which votes count after a member's last news, unless the policy's file sets it
     #[arg(long, value_name = "TIME", value_parser = parse_duration)]
     pub(super) fresh: Option<Duration>,
 
@@ -76,6 +86,36 @@ pub(crate) struct Draft {
 
     #[command(flatten)]
     ignored: Ignored,
+}
+
+#[derive(Clone, Debug)]
+pub(super) enum Node {
+    Own,
+    Other(Ticket),
+}
+
+fn node(text: &str) -> Result<Node, protocol::ticket::TicketError> {
+    if text == trust::roster::SELF {
+        Ok(Node::Own)
+    } else {
+        protocol::text::pasted(text).parse().map(Node::Other)
+    }
+}
+
+impl Node {
+    fn into_ticket(self, context: &Context) -> Result<Ticket, CliError> {
+        let ticket = match self {
+            Self::Own => internal::own_ticket(&context.machine.default_call())?,
+            Self::Other(ticket) => ticket,
+        };
+        if !node::net::internal::tickets::has_public_address(&ticket) {
+            context.tell(
+                "note: the node has no public address, so the link may work only in its local network; \
+                 set its `network.external`, or add a server with `--node TICKET`",
+            );
+        }
+        Ok(ticket)
+    }
 }
 
 pub(super) fn member(text: &str) -> Result<Member, String> {
@@ -122,9 +162,13 @@ impl Draft {
             packages: self.packages.map(project),
             allowed: self.ignored.allowed(false),
         };
-        Ok(match delay {
-            Some(_) => drafting::with_new_delay(&context.machine.default_call(), &changes)?,
-            None => context.machine.draft_group(&changes)?,
-        })
+        let nodes = self
+            .node
+            .into_iter()
+            .map(|node| node.into_ticket(context))
+            .collect::<Result<_, _>>()?;
+        let additions =
+            Additions { nodes, is_secret_new: self.private, is_delay_new: delay.is_some() };
+        Ok(internal::draft(&context.machine.default_call(), &changes, &additions)?)
     }
 }

@@ -8,10 +8,7 @@ use std::{
     time::Duration,
 };
 
-use node::{
-    machine::{Error, Member},
-    mirror::Link,
-};
+use node::{machine::Member, mirror::internal::Invitation};
 use platform::shell::{quote, quote_path};
 use protocol::name::Name;
 use report::{
@@ -21,7 +18,7 @@ use report::{
 };
 
 use super::{
-    draft::{self, Draft},
+    draft::{self, Draft, Node},
     workflow::Workflow,
 };
 use crate::{
@@ -40,8 +37,10 @@ const KEY_FILE: &str = "ci.key";
 /// Found a group: draft its document, sign it, join it, and publish it
 ///
 /// On a terminal, asks for what the options omit. You become the admin, and a majority of the members
-/// must agree on each package. Votes count for 30 days after a member's last push. Prints the link,
+/// must agree on each package. Votes count for 30 days after a member's last news. Prints the link,
 /// and what each member does next.
+///
+/// Without `--mirror` or `--node`, the link leads to this machine's node.
 #[derive(clap::Args, Debug)]
 #[command(after_help = examples!("assize group start club --as alice --packages . --mirror https://example.org --push www --yes"))]
 #[command(mut_arg("name", |it| it.help("Name of the group")), mut_arg("remove", |it| it.hide(true)), mut_arg("delay", |it| it.hide(true)), mut_arg("admin", |it| it.hide(true)))]
@@ -93,10 +92,10 @@ impl Start {
             machine.sign_group(&mut document)?;
             let plan = calm.machine.plan_join(document, None)?;
             join::consent(context, &plan, self.yes)?;
-            let link = Link::new(plan.document(), None).map_err(Error::Link)?;
-            Ok(calm.machine.join(plan).map(|()| link)?)
+            let document = plan.document().clone();
+            Ok(calm.machine.join(plan).map(|()| document)?)
         });
-        let link =
+        let document =
             joined.inspect_err(|_| job.iter().for_each(|_| _ = fs::remove_file(KEY_FILE)))?;
         if let Some((directory, install)) = job {
             let workflows = directory.join(".github/workflows");
@@ -107,10 +106,21 @@ impl Start {
             )?;
             Push::to(directory.clone()).write(&calm)?;
         }
-        Push::to(place.clone()).run(&calm).map_err(|it| {
+        let Some(place) = place else {
+            context.tell("Run `assize node start`. Users join with this link, and members then start their nodes:");
+            return join::print_link(&calm, &document);
+        };
+        // A job's repository is not this machine's mirror.
+        let pushed = match self.push {
+            Some(_) => Push::run_and_remember(&place, &calm),
+            None => Push::to(place.clone()).run(&calm).map(drop),
+        };
+        pushed.map_err(|it| {
             it.detail("the group exists; run `assize push DESTINATION` to publish it")
         })?;
-        next_steps(&link, &place, self.ci.as_deref()).iter().for_each(|it| context.tell(it));
+        next_steps(&join::link(&calm, &document)?, &place, self.ci.as_deref())
+            .iter()
+            .for_each(|it| context.tell(it));
         Ok(())
     }
 
@@ -127,8 +137,8 @@ impl Start {
         })
     }
 
-    /// Asks for the missing options. Returns the destination.
-    fn complete(&mut self, context: &Context) -> Result<PathBuf, CliError> {
+    /// Asks for the missing options. Returns the destination, if the group has a mirror.
+    fn complete(&mut self, context: &Context) -> Result<Option<PathBuf>, CliError> {
         let asks = !self.yes && confirm::can_ask(context.json);
         let draft = &mut self.draft;
         if !draft.admin.is_empty() {
@@ -151,13 +161,14 @@ impl Start {
             }
         }
         if asks && draft.mirror.is_empty() {
-            while let Some(mirror) =
-                ask("Web address of a member's mirror, yours first (empty to go on):", str::parse)?
-            {
+            while let Some(mirror) = ask(
+                "Web address of a member's mirror, yours first (empty to go on; nodes need none):",
+                str::parse,
+            )? {
                 draft.mirror.push(mirror);
             }
         }
-        if asks && self.push.is_none() {
+        if asks && self.push.is_none() && !draft.mirror.is_empty() {
             self.push =
                 ask("Directory or s3://BUCKET/PREFIX that your mirror serves:", PathBuf::from_str)?;
         }
@@ -173,17 +184,16 @@ impl Start {
                 .map(Into::into)
                 .collect();
         }
-        self.push
-            .clone()
-            .or(self.ci.clone())
-            .filter(|_| draft.name.is_some() && !draft.mirror.is_empty())
-            .ok_or_else(|| {
-                CliError::new(
-                    Code::Usage,
-                    "a group needs a name, the URL of a mirror (`--mirror`), and the place of that mirror's files (`--push`)",
-                )
-                .hint("run `assize group start NAME --as YOU --mirror URL --push DESTINATION`")
-            })
+        if draft.mirror.is_empty() && draft.node.is_empty() {
+            draft.node.push(Node::Own);
+        }
+        let place = self.push.clone().or(self.ci.clone());
+        if draft.name.is_none() || place.is_none() != draft.mirror.is_empty() {
+            let lack = "a group needs a name, and a mirror needs its URL (`--mirror`) and the place of its files (`--push`)";
+            return Err(CliError::new(Code::Usage, lack)
+                .hint("run `assize group start NAME --as YOU`, with both options or neither"));
+        }
+        Ok(place)
     }
 }
 
@@ -205,13 +215,13 @@ fn ask<T, E: Display>(
     }
 }
 
-fn next_steps(link: &Link, place: &Path, job: Option<&Path>) -> Vec<String> {
+fn next_steps(link: &Invitation, place: &Path, job: Option<&Path>) -> Vec<String> {
     // cron starts in another directory.
     let place = &std::path::absolute(place).ok().filter(|it| it.exists()).unwrap_or(place.into());
     let mut lines = vec![
         "Users, and any other members, join with:".into(),
         format!("  assize join {}", quote(&link.to_string())),
-        "Each member builds, with the place of their own mirror. Let cron repeat this daily or weekly:".into(),
+        "Each member builds, with the place of their own mirror. Let cron or `assize node start` repeat this:".into(),
         format!("  assize group build --push {}", quote_path(place)),
     ];
     if let Some(job) = job.map(quote_path) {

@@ -1,10 +1,7 @@
 //! `assize group workflow`: prints a CI job that builds for a group.
 
 use clap::ValueEnum as _;
-use node::{
-    machine::{Error, MemberError},
-    mirror::Link,
-};
+use node::machine::MemberError;
 use protocol::name::Name;
 use report::{Context, exit::CliError, output};
 use serde_json::json;
@@ -82,7 +79,8 @@ impl Workflow {
                 })?;
                 let address =
                     context.machine.group_file().read()?.and_then(|it| it.address?.parse().ok());
-                (Link::new(&group, address).map_err(Error::Link)?.to_string(), name.to_string(), "")
+                let link = node::internal::link(&context.machine.default_call(), &group, address)?;
+                (link.without_secret().to_string(), name.to_string(), "")
             }
             None => (
                 "${{ vars.ASSIZE_LINK }}".into(),

@@ -1,61 +1,307 @@
-//! The periodic tasks of a running node.
+//! Repeats the duties of a running node, and logs their results.
 
 use std::{
+    collections::BTreeSet,
+    path::{Path, PathBuf},
+    pin::Pin,
     sync::{Arc, Mutex, PoisonError},
-    time::Duration,
+    time::{Duration, Instant},
 };
 
 use node::{
-    Machine,
+    attest::internal::ties::Ties,
     driver::NodeEvent,
-    machine::{Reach, Result},
+    internal::{Follower, Lookout, Records, Seeded, Seeder, Worked, Worker, with_frontend},
+    machine::{Error, Event, Frontend, Reach, pushing},
 };
-use report::{exit::CliError, network::Log};
+use report::{Context, exit::CliError, network::Log, output};
+use serde_json::json;
 use store::Store;
+use tokio::{sync::watch, task::JoinSet, time::timeout};
+use trust::internal::turns::Duty;
 
-type Chore = fn(&Machine, &Arc<Store>) -> Result<()>;
+use super::alerts;
+use crate::{commands::push::Push, passphrase};
 
-/// Each task with its interval, and the effect of its failure.
-const CHORES: [(Chore, Duration, &str); 2] = [
-    (stay_fresh, Duration::from_mins(1), "others get no news from this machine"),
-    (
-        |machine, store| machine.unattended().ask_mirrors(store),
-        Duration::from_mins(10),
-        "there is no news from the group",
-    ),
-];
+/// Interval at which an idle chore looks for work.
+const IDLE_PAUSE: Duration = Duration::from_secs(1);
 
-pub(super) fn spawn(machine: &Machine, store: &Arc<Store>, log: &Arc<Mutex<Log>>) {
-    for (chore, interval, effect) in CHORES {
-        let machine = machine.clone();
-        let store = store.clone();
-        let log = log.clone();
-        let once = move || chore(&machine, &store).err().map(|it| CliError::from(it).summary().0);
-        tokio::spawn(async move {
-            let mut last_error = None;
-            while let Ok(error) = tokio::task::spawn_blocking(once.clone()).await {
-                if let Some(reason) = error.as_ref().filter(|_| error != last_error) {
-                    let warning = NodeEvent::Warning { message: format!("{effect}: {reason}") };
-                    log.lock().unwrap_or_else(PoisonError::into_inner).write_event(&warning);
+/// The pause between two pieces of work, in which garbage can be collected.
+const BUSY_PAUSE: Duration = Duration::from_millis(30);
+
+/// Minimum pause after costly work.
+const RESTING_PAUSE: Duration = Duration::from_secs(5);
+
+/// Maximum pause of a chore that is slow, or keeps failing.
+const PAUSE_MAX: Duration = Duration::from_secs(30);
+
+/// Maximum number of warnings that are remembered in order not to repeat them.
+const WARNINGS_MAX: usize = 1024;
+
+enum Pace {
+    Idle,
+    /// The chore has done something, and may have more to do.
+    Busy,
+    /// The chore has done something that is too costly to repeat at once.
+    Resting,
+}
+
+type Step = Result<Pace, CliError>;
+
+/// The running chores.
+pub(super) struct Chores {
+    shared: Arc<Shared>,
+    tasks: JoinSet<()>,
+}
+
+struct Shared {
+    context: Context,
+    store: Arc<Store>,
+    background: Arc<Background>,
+}
+
+/// The front end of the chores, which writes to the log and never prompts.
+struct Background {
+    log: Arc<Mutex<Log>>,
+    warned: Mutex<BTreeSet<String>>,
+    is_stopping: watch::Sender<bool>,
+}
+
+/// Returns the file with the current failure of each chore.
+pub(super) fn troubles(home: &Path) -> Records {
+    Records(home.join("troubles.json"))
+}
+
+/// `mirror` replaces the remembered destination of pushes.
+pub(super) fn spawn(
+    context: &Context,
+    store: &Arc<Store>,
+    log: &Arc<Mutex<Log>>,
+    mirror: Option<PathBuf>,
+) -> Chores {
+    let _ = std::fs::remove_file(troubles(store.home()).0);
+    let background = Arc::new(Background {
+        log: log.clone(),
+        warned: Mutex::default(),
+        is_stopping: watch::Sender::new(false),
+    });
+    let context =
+        Context { machine: with_frontend(&context.machine, background.clone()), ..context.clone() };
+    let mut chores = Chores {
+        shared: Arc::new(Shared { context, store: store.clone(), background }),
+        tasks: JoinSet::new(),
+    };
+    chores.repeat("others get no news from this machine", (), |shared, ()| shared.stay_fresh());
+    chores.repeat("there is no news from the group", Follower::default(), Shared::follow);
+    chores.repeat("this member builds nothing", Worker::default(), Shared::build);
+    chores.repeat("this node keeps nothing for the group", Seeder::default(), Shared::seed);
+    chores.repeat("the mirror gets no news", None, move |shared, pushed| {
+        shared.push(mirror.clone(), pushed)
+    });
+    chores.repeat("dissent may go unnoticed", Lookout::default(), Shared::look_out);
+    chores.repeat("alerts are not delivered", (), |shared, ()| {
+        alerts::deliver(&shared.context.machine).map(|()| Pace::Idle)
+    });
+    chores
+}
+
+impl Chores {
+    /// Calls `step` until the node stops. `effect` describes the effect of its failure.
+    fn repeat<S: Send + 'static>(
+        &mut self,
+        effect: &'static str,
+        mut state: S,
+        step: impl Fn(&Shared, &mut S) -> Step + Send + 'static,
+    ) {
+        let shared = self.shared.clone();
+        let runtime = tokio::runtime::Handle::current();
+        self.tasks.spawn_blocking(move || {
+            let mut pause = Duration::ZERO;
+            let mut trouble = None;
+            while runtime.block_on(timeout(pause, shared.background.interruption())).is_err() {
+                let begun = Instant::now();
+                let result = step(&shared, &mut state);
+                pause = match result {
+                    Ok(Pace::Busy) => BUSY_PAUSE,
+                    Ok(Pace::Resting) => (begun.elapsed() * 4).clamp(RESTING_PAUSE, PAUSE_MAX),
+                    Ok(Pace::Idle) => (begun.elapsed() * 2).clamp(IDLE_PAUSE, PAUSE_MAX),
+                    Err(_) => (pause * 2).clamp(IDLE_PAUSE, PAUSE_MAX),
+                };
+                let new = result.err().map(|error| describe(effect, &error));
+                if new != trouble && !*shared.background.is_stopping.borrow() {
+                    shared.set_trouble(effect, new.clone());
+                    trouble = new;
                 }
-                last_error = error;
-                tokio::time::sleep(interval).await;
             }
         });
     }
+
+    /// Interrupts the chores, and gives them some time to release the store.
+    pub(super) async fn stop(mut self, time: Duration) {
+        self.shared.background.is_stopping.send_replace(true);
+        let _ = timeout(time, async { while self.tasks.join_next().await.is_some() {} }).await;
+    }
 }
 
-/// Keeps this machine's votes fresh (SPEC §10.8).
-fn stay_fresh(machine: &Machine, store: &Arc<Store>) -> Result<()> {
-    if let Some(key) = machine.keys().load()?
-        && (machine.unacknowledged(store)?.is_some()
-            || node::attest::is_head_due(store, &key.attester())?)
-    {
-        let attester = machine.attester(machine.unlock_silently(key)?, Reach::Peers);
-        if let Some(group) = machine.unacknowledged(store)? {
-            attester.append(store, group.acknowledge())?;
-        }
-        attester.refresh_head(store)?;
+fn describe(effect: &str, error: &CliError) -> String {
+    match error.summary() {
+        (reason, Some(hint)) => format!("{effect}: {reason}; {hint}"),
+        (reason, None) => format!("{effect}: {reason}"),
     }
-    Ok(())
+}
+
+impl Shared {
+    /// Logs a failure, and shows it in the node's status until it is replaced with `None`.
+    fn set_trouble(&self, subject: &str, trouble: Option<String>) {
+        let file = troubles(self.store.home());
+        if file.read::<String>().is_ok_and(|all| all.get(subject) == trouble.as_ref()) {
+            return;
+        }
+        trouble.iter().for_each(|text| self.background.write_warning(text));
+        // The log has the message even if the disk is full.
+        let _ = file.change(|all| match trouble {
+            Some(text) => all.insert(subject.into(), text),
+            None => all.remove(subject),
+        });
+    }
+
+    /// Keeps this machine's votes fresh (SPEC §10.8).
+    fn stay_fresh(&self) -> Step {
+        let Self { context: Context { machine, .. }, store, .. } = self;
+        if let Some(own) = machine.keys().attester()?
+            && (machine.unacknowledged(store)?.is_some() || node::attest::is_head_due(store, &own)?)
+        {
+            // A mirror may know entries of this key that the store has lost. Another chore reports
+            // the failure to ask.
+            let _ = machine.ask_mirrors(store);
+            let attester = machine.attester(machine.unlock_silently(machine.key()?)?, Reach::Peers);
+            if let Some(group) = machine.unacknowledged(store)? {
+                attester.append(store, group.acknowledge())?;
+            }
+            attester.refresh_head(store)?;
+        }
+        Ok(Pace::Idle)
+    }
+
+    fn follow(&self, follower: &mut Follower) -> Step {
+        follower.step(&self.context.machine.default_call(), &self.store)?;
+        Ok(Pace::Idle)
+    }
+
+    fn build(&self, worker: &mut Worker) -> Step {
+        let worked = worker.step(&self.context.machine.default_call(), &self.store)?;
+        let Some(Worked { attribute, duty, result, left }) = worked else { return Ok(Pace::Idle) };
+        let name = protocol::plain::escape_line(&attribute);
+        let reason = match duty {
+            Duty::Share => "as this member's share",
+            Duty::Cover | Duty::Reserve => "because it lacks votes",
+            Duty::Check => "to check the others",
+        };
+        let effect = format!("`{name}` gets no vote from this member");
+        match result {
+            Ok(()) => {
+                self.set_trouble(&effect, None);
+                self.background.write("built", &format!("built `{name}` {reason}; {left} left"));
+            }
+            Err(Error::Interrupted) => {}
+            Err(error) => self.set_trouble(&effect, Some(describe(&effect, &error.into()))),
+        }
+        Ok(Pace::Busy)
+    }
+
+    fn seed(&self, seeder: &mut Seeder) -> Step {
+        let seeded = seeder.step(&self.context.machine.default_call(), &self.store)?;
+        let Some(Seeded { downloaded, evicted, left_out }) = seeded else { return Ok(Pace::Idle) };
+        if evicted > 0 {
+            self.background
+                .write("evicted", &format!("evicted {}", output::count(evicted, "archive")));
+        }
+        let lack =
+            "there is no room for all archives of the group; raise `seed.bytes`, or free the disk";
+        self.set_trouble("room", (left_out > 0).then(|| lack.into()));
+        Ok(if downloaded > 0 { Pace::Busy } else { Pace::Idle })
+    }
+
+    /// `pushed` is the revision that the mirror has.
+    fn push(&self, mirror: Option<PathBuf>, pushed: &mut Option<String>) -> Step {
+        let Some(place) = mirror.or(Ties::read(self.store.home())?.mirror) else {
+            return Ok(Pace::Idle);
+        };
+        let revision = Some(pushing::revision(&self.context.machine, &self.store)?);
+        if *pushed != revision {
+            Push::to(place).write(&self.context)?;
+            *pushed = revision;
+            // Each push rewrites whole feeds, and a bucket charges for that.
+            return Ok(Pace::Resting);
+        }
+        Ok(Pace::Idle)
+    }
+
+    fn look_out(&self, lookout: &mut Lookout) -> Step {
+        let raised = alerts::raise(&self.context.machine, &self.store, lookout, |text| {
+            self.background.write_warning(text)
+        });
+        // The next step must not take the findings as reported.
+        raised.map(|()| Pace::Idle).inspect_err(|_| *lookout = Lookout::default())
+    }
+}
+
+impl Background {
+    fn write(&self, event: &str, message: &str) {
+        let mut log = self.log.lock().unwrap_or_else(PoisonError::into_inner);
+        if log.json {
+            log.write_line(
+                &output::envelope("node", &json!({ "event": event, "message": message }))
+                    .to_string(),
+            );
+        } else if !log.quiet {
+            log.write_line(&output::plain(message));
+        }
+    }
+
+    fn write_warning(&self, message: &str) {
+        let warning = NodeEvent::Warning { message: message.into() };
+        self.log.lock().unwrap_or_else(PoisonError::into_inner).write_event(&warning);
+    }
+}
+
+impl Frontend for Background {
+    fn notify(&self, event: Event<'_>) {
+        match event {
+            Event::GroupChanged { old, new } => report::group::changes(old, new)
+                .iter()
+                .for_each(|line| self.write("groupChanged", line)),
+            Event::Mirror(fault) => self.warn(&report::group::fault(fault)),
+            Event::Standing(standing) => {
+                report::group::warnings(standing).iter().for_each(|text| self.warn(text))
+            }
+            _ => {}
+        }
+    }
+
+    fn warn(&self, text: &str) {
+        let mut warned = self.warned.lock().unwrap_or_else(PoisonError::into_inner);
+        if warned.len() >= WARNINGS_MAX {
+            warned.clear();
+        }
+        if warned.insert(text.into()) {
+            self.write_warning(text);
+        }
+    }
+
+    fn passphrase(&self) -> Result<Vec<u8>, Box<dyn std::error::Error + Send + Sync>> {
+        match self.knows_passphrase() {
+            true => Ok(passphrase::passphrase(false)?),
+            false => Err(format!("the key is locked; {}", report::exit::UNLOCK_HINT).into()),
+        }
+    }
+
+    fn knows_passphrase(&self) -> bool {
+        passphrase::has_passphrase_file()
+    }
+
+    fn interruption(&self) -> Pin<Box<dyn Future<Output = ()>>> {
+        let mut is_stopping = self.is_stopping.subscribe();
+        Box::pin(async move { _ = is_stopping.wait_for(|is_stopping| *is_stopping).await })
+    }
 }

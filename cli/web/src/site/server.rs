@@ -19,6 +19,7 @@ use axum::{
     response::{IntoResponse as _, Response},
     routing::get,
 };
+use node::attest::internal::audience::Audience;
 use platform::paths::Real as _;
 use protocol::{
     evidence::{self, Evidence},
@@ -121,7 +122,7 @@ impl Files {
             return Some(feed);
         }
         let from_store = match path.split_once('/') {
-            Some((ARCHIVES, hash)) => {
+            Some((ARCHIVES, hash)) if Audience::read(self.store.home()) == Audience::Everyone => {
                 let nar =
                     format!("nar:{hash}").parse().ok().filter(|nar| self.store.is_shared_nar(nar));
                 nar.and_then(|nar| File::open(self.store.nar_path(&nar)).ok())

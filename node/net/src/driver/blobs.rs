@@ -1,18 +1,19 @@
-//! Downloads and uploads archives. The replicator decides which pieces are transferred, and this
-//! module does the I/O.
+//! Downloads archives. The replicator decides which pieces are transferred, and this module does
+//! the I/O.
 
 use std::{
-    collections::{BTreeSet, HashMap},
+    collections::{BTreeSet, HashMap, VecDeque},
     io,
-    sync::{Arc, PoisonError, RwLock},
-    time::{Duration, Instant},
+    sync::{Arc, Mutex, PoisonError, RwLock},
+    time::Duration,
 };
 
-use futures::{AsyncReadExt as _, AsyncWriteExt as _};
-use libp2p::Stream;
+use futures::AsyncReadExt as _;
+use libp2p::{PeerId, Stream};
 use protocol::{
     id::NarHash,
-    limits::{PIECE_BYTES, PIECE_MESSAGE_BYTES_MAX},
+    internal::swarm::PIECES_MAX,
+    limits::PIECE_MESSAGE_BYTES_MAX,
     message::{self, PieceRequest, PieceResponse},
 };
 use replication::{DownloadError, PieceResult};
@@ -24,65 +25,27 @@ use tokio::{
     time,
 };
 
-use super::{STREAM_TIMEOUT, kept::serves};
 use crate::{
-    blob::{self, Body, TreeCache},
+    blob::{self, Body, Proof, Verified},
     frame,
+    query::{Shortage, Unavailable},
 };
+
+/// Maximum number of failed downloads whose reasons are remembered.
+const FAILURES_MAX: usize = 256;
+
+/// Maximum number of remembered providers of one download.
+const PROVIDERS_MAX: usize = 64;
 
 /// Timeout for the response to a piece request. The peer may have to create the hash tree of
 /// a large archive first.
 const PIECE_RESPONSE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Timeout for the transfer of [`STEP_BYTES`].
-const STALL_TIMEOUT: Duration = Duration::from_secs(15);
+pub(super) const STALL_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// Chunk size for reading and writing a piece, in bytes.
-const STEP_BYTES: usize = 64 << 10;
-
-/// Limits the upload rate. Capacity that is not used within a second is lost.
-pub(super) struct UploadLimit {
-    rate: Option<u64>,
-    /// Number of bytes that may be sent now. Negative if the last piece exceeded the remaining
-    /// capacity.
-    left: i64,
-    at: Instant,
-}
-
-/// Number of bytes that are reserved for a piece before its actual size is known.
-const RESERVED_BYTES: i64 = PIECE_BYTES as i64;
-
-impl UploadLimit {
-    /// Creates a limit of `rate` bytes per second. There is no limit if `rate` is `None`.
-    pub(super) fn new(rate: Option<u64>, now: Instant) -> Self {
-        Self { rate, left: RESERVED_BYTES, at: now }
-    }
-
-    /// Reserves capacity for a piece. Returns `false` if the piece must not be sent now.
-    pub(super) fn reserve(&mut self, now: Instant) -> bool {
-        let Some(rate) = self.rate else { return true };
-        let rate = i64::try_from(rate).unwrap_or(i64::MAX);
-        let passed = i64::try_from(now.duration_since(self.at).as_micros()).unwrap_or(i64::MAX);
-        let new =
-            i64::try_from(i128::from(rate) * i128::from(passed) / 1_000_000).unwrap_or(i64::MAX);
-        // If too little time has passed to add even one byte of capacity, the elapsed time carries
-        // over to the next call.
-        if new > 0 {
-            (self.left, self.at) = (self.left.saturating_add(new).min(rate), now);
-        }
-        let allowed = self.left > 0 && rate > 0;
-        if allowed {
-            self.left -= RESERVED_BYTES;
-        }
-        allowed
-    }
-
-    /// Adjusts a reservation to the number of bytes that were actually sent.
-    pub(super) fn sent(&mut self, bytes: u64) {
-        let unused = RESERVED_BYTES - i64::try_from(bytes).unwrap_or(i64::MAX);
-        self.left = self.left.saturating_add(unused);
-    }
-}
+pub(super) const STEP_BYTES: usize = 64 << 10;
 
 /// The state of a download.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -105,24 +68,38 @@ pub enum DownloadState {
 #[derive(Default)]
 pub(super) struct Downloads {
     archives: HashMap<NarHash, Download>,
-    pieces: HashMap<u64, AbortHandle>,
+    pieces: HashMap<u64, PieceTask>,
+    /// The latest failure comes first.
+    failures: VecDeque<Unavailable>,
 }
+
+struct PieceTask {
+    sender: PeerId,
+    handle: AbortHandle,
+}
+
+pub(super) type SharedFile = Arc<RwLock<Option<PartialFile>>>;
 
 struct Download {
     state: watch::Sender<DownloadState>,
     /// The partial file. `None` before the file is opened, and after the last piece has arrived. A
     /// thread that writes a piece may hold this lock while it waits for the disk, so the event loop
     /// must not wait for the lock.
-    partial: Arc<RwLock<Option<PartialFile>>>,
+    partial: SharedFile,
     size: u64,
     received: u64,
     pieces: u64,
+    /// The nodes that have announced the archive.
+    providers: BTreeSet<PeerId>,
+    last_result: Option<PieceResult>,
 }
 
 /// An open partial file. While it exists, garbage collection is inhibited.
 pub(super) struct PartialFile {
     partial: Partial,
     busy: FileLock,
+    /// The proofs of the pieces that this process has received.
+    proofs: Mutex<HashMap<u64, Proof>>,
 }
 
 impl PartialFile {
@@ -134,13 +111,34 @@ impl PartialFile {
         size: u64,
     ) -> Result<Option<Self>, DiskError> {
         let busy = store.inhibit_gc()?;
-        Ok(store.partial(nar, size)?.map(|partial| Self { partial, busy }))
+        Ok(store.partial(nar, size)?.map(|partial| Self {
+            partial,
+            busy,
+            proofs: Mutex::default(),
+        }))
+    }
+
+    /// Returns `true` if a sync is due.
+    fn write(&self, number: u64, piece: Verified) -> Result<bool, DiskError> {
+        let is_sync_due = self.partial.write(number, &piece.bytes)?;
+        if number < PIECES_MAX {
+            self.proofs.lock().unwrap_or_else(PoisonError::into_inner).insert(number, piece.proof);
+        }
+        Ok(is_sync_due)
+    }
+
+    /// Returns the body of a piece that has arrived. This function blocks.
+    pub(super) fn body(&self, request: &PieceRequest) -> Option<Body> {
+        let proof =
+            self.proofs.lock().unwrap_or_else(PoisonError::into_inner).get(&request.piece).cloned();
+        let proof = proof.filter(|_| request.size == self.partial.size())?;
+        blob::assemble(request, store::internal::partial_file(&self.partial), &proof)
     }
 
     /// Moves the complete archive into the store, and marks it as shared because it came from a
     /// peer. This function blocks.
     fn add_to_store(self, store: &Store) -> Result<(), AddArchiveError> {
-        let Self { partial, busy } = self;
+        let Self { partial, busy, .. } = self;
         let added = store.add_partial_archive(partial)?;
         drop(busy);
         Ok(store.share(None, [&added.hash])?)
@@ -148,6 +146,42 @@ impl PartialFile {
 }
 
 impl Downloads {
+    pub(super) fn is_empty(&self) -> bool {
+        self.archives.is_empty()
+    }
+
+    /// Returns the peers from which pieces are on their way.
+    pub(super) fn senders(&self) -> BTreeSet<PeerId> {
+        self.pieces.values().map(|task| task.sender).collect()
+    }
+
+    pub(super) fn provider_found(&mut self, nar: &NarHash, provider: PeerId) {
+        if let Some(download) =
+            self.archives.get_mut(nar).filter(|download| download.providers.len() < PROVIDERS_MAX)
+        {
+            download.providers.insert(provider);
+        }
+    }
+
+    /// Records why a download is about to fail.
+    pub(super) fn explain(&mut self, nar: NarHash, connected: &BTreeSet<PeerId>) {
+        self.failures.retain(|failure| failure.nar != nar);
+        let Some(download) = self.archives.get(&nar) else { return };
+        let shortage = match download.last_result {
+            Some(PieceResult::Busy) if !download.providers.is_disjoint(connected) => Shortage::Busy,
+            Some(PieceResult::Failed) => Shortage::Unreachable,
+            _ if !download.providers.is_subset(connected) => Shortage::Unreachable,
+            _ if connected.is_empty() => Shortage::Alone,
+            _ => return,
+        };
+        self.failures.push_front(Unavailable { nar, shortage });
+        self.failures.truncate(FAILURES_MAX);
+    }
+
+    pub(super) fn shortage(&self, nar: &NarHash) -> Option<Shortage> {
+        Some(self.failures.iter().find(|failure| failure.nar == *nar)?.shortage)
+    }
+
     /// Returns the state of a download in progress.
     pub(super) fn watch(&self, nar: &NarHash) -> Option<watch::Receiver<DownloadState>> {
         Some(self.archives.get(nar)?.state.subscribe())
@@ -157,8 +191,18 @@ impl Downloads {
     pub(super) fn begin(&mut self, nar: NarHash, size: u64) -> watch::Receiver<DownloadState> {
         let pieces = message::piece_count(size);
         let (state, watch) = watch::channel(DownloadState::Running { received: 0, pieces });
-        self.archives
-            .insert(nar, Download { state, partial: Arc::default(), size, received: 0, pieces });
+        self.archives.insert(
+            nar,
+            Download {
+                state,
+                partial: Arc::default(),
+                size,
+                received: 0,
+                pieces,
+                providers: BTreeSet::new(),
+                last_result: None,
+            },
+        );
         watch
     }
 
@@ -177,13 +221,14 @@ impl Downloads {
     }
 
     /// Adds the task that downloads a piece.
-    pub(super) fn add_task(&mut self, task: u64, handle: AbortHandle) {
-        self.pieces.insert(task, handle);
+    pub(super) fn add_task(&mut self, task: u64, sender: PeerId, handle: AbortHandle) {
+        self.pieces.insert(task, PieceTask { sender, handle });
     }
 
     /// Removes the download task for a piece, and counts the piece if it was received.
     pub(super) fn task_ended(&mut self, task: u64, nar: &NarHash, piece: PieceResult) {
         self.pieces.remove(&task);
+        self.archives.entry(*nar).and_modify(|download| download.last_result = Some(piece));
         if let (Some(fetching), PieceResult::Received { .. }) = (self.archives.get_mut(nar), piece)
         {
             // The same piece may arrive from two peers.
@@ -193,13 +238,13 @@ impl Downloads {
     }
 
     pub(super) fn cancel(&mut self, task: u64) {
-        if let Some(handle) = self.pieces.remove(&task) {
+        if let Some(PieceTask { handle, .. }) = self.pieces.remove(&task) {
             handle.abort();
         }
     }
 
     /// Returns the partial file of a download.
-    pub(super) fn file(&self, nar: &NarHash) -> Option<Arc<RwLock<Option<PartialFile>>>> {
+    pub(super) fn file(&self, nar: &NarHash) -> Option<SharedFile> {
         Some(self.archives.get(nar)?.partial.clone())
     }
 
@@ -254,7 +299,7 @@ pub(super) fn add_to_store(
 pub(super) async fn download_piece(
     stream: oneshot::Receiver<Stream>,
     request: PieceRequest,
-    file: Arc<RwLock<Option<PartialFile>>>,
+    file: SharedFile,
 ) -> PieceResult {
     let body = match request_piece(stream, &request).await {
         Ok(Ok(body)) => body,
@@ -263,9 +308,9 @@ pub(super) async fn download_piece(
     };
     let bytes = body.bytes.len() as u64;
     let kept = spawn_blocking(move || {
-        let Some(piece) = blob::read(&request, body) else { return PieceResult::Corrupt };
+        let Some(piece) = blob::verify(&request, body) else { return PieceResult::Corrupt };
         let written = match &*file.read().unwrap_or_else(PoisonError::into_inner) {
-            Some(open) => open.partial.write(request.piece, &piece),
+            Some(open) => open.write(request.piece, piece),
             None => return PieceResult::Failed,
         };
         match written {
@@ -309,88 +354,11 @@ async fn request_piece(
     Ok(Ok(Body { zstd, bytes }))
 }
 
-/// Responds to a request for a piece. If `busy` is set, only responds that this node is busy.
-/// Returns the number of archive bytes that were sent.
-pub(super) async fn serve(
-    mut stream: Stream,
-    store: Arc<Store>,
-    tree_cache: Arc<TreeCache>,
-    busy: bool,
-) -> u64 {
-    let received =
-        time::timeout(STREAM_TIMEOUT, frame::read(&mut stream, PIECE_MESSAGE_BYTES_MAX)).await;
-    let Ok(Ok(bytes)) = received else { return 0 };
-    let Ok(request) = PieceRequest::from_bytes(&bytes) else { return 0 };
-    let body = match busy {
-        true => None,
-        false => {
-            let piece = move || match serves(&store, &request.nar) {
-                true => tree_cache.piece(&store, &request),
-                false => None,
-            };
-            spawn_blocking(piece).await.ok().flatten()
-        }
-    };
-    let answer = match &body {
-        Some(Body { zstd, bytes }) => PieceResponse::Piece { zstd: *zstd, len: bytes.len() as u64 },
-        None if busy => PieceResponse::Busy,
-        None => PieceResponse::Absent,
-    };
-    let response = async {
-        time::timeout(STALL_TIMEOUT, frame::write(&mut stream, &answer.to_bytes())).await??;
-        for step in body.iter().flat_map(|body| body.bytes.chunks(STEP_BYTES)) {
-            time::timeout(STALL_TIMEOUT, stream.write_all(step)).await??;
-        }
-        time::timeout(STALL_TIMEOUT, stream.close()).await?
-    };
-    // An error means that the peer is gone or too slow. A peer that still needs the piece sends
-    // another request.
-    let result: io::Result<()> = response.await;
-    body.filter(|_| result.is_ok()).map_or(0, |body| body.bytes.len() as u64)
-}
-
 #[cfg(test)]
 mod tests {
+    use protocol::limits::PIECE_BYTES;
+
     use super::*;
-
-    /// Returns the number of bytes uploaded over `seconds` seconds if a peer requests pieces a
-    /// hundred times per second.
-    fn uploaded(rate: Option<u64>, seconds: u64, bytes: u64) -> u64 {
-        let begun = Instant::now();
-        let mut upload = UploadLimit::new(rate, begun);
-        let mut given = 0;
-        for n in 0..100 * seconds {
-            while given < u64::MAX / 2 && upload.reserve(begun + Duration::from_millis(10 * n)) {
-                upload.sent(bytes);
-                given += bytes;
-                if rate.is_none() {
-                    break;
-                }
-            }
-        }
-        given
-    }
-
-    #[test]
-    fn upload_rate_stays_below_limit() {
-        for rate in [10_000, 1 << 20, 50 << 20] {
-            for bytes in [1_000, PIECE_BYTES] {
-                let given = uploaded(Some(rate), 100, bytes);
-                assert!(given <= 100 * rate + PIECE_BYTES + bytes, "{rate}: {given}");
-                assert!(given >= 98 * rate, "{rate}: {given}");
-            }
-        }
-        assert_eq!(uploaded(Some(0), 100, 1_000), 0);
-        assert_eq!(uploaded(None, 1, PIECE_BYTES), 100 * PIECE_BYTES);
-    }
-
-    #[test]
-    fn long_pause_saves_no_capacity() {
-        let begun = Instant::now();
-        let mut upload = UploadLimit::new(Some(2 * PIECE_BYTES), begun);
-        let later = begun + Duration::from_secs(3600);
-        assert_eq!((0..100).filter(|_| upload.reserve(later)).count(), 2);
-    }
 
     /// Covers the case where a download ends before its partial file has been opened.
     #[test]

@@ -1,122 +1,187 @@
-//! Dials the configured peers. Failed dials are retried with exponential backoff until the peer is
-//! connected.
+//! Keeps the addresses of known nodes, and carries out the choices of [`Peering`].
 
 use std::{
-    collections::{BTreeMap, BTreeSet},
+    collections::BTreeMap,
+    path::Path,
     time::{Duration, Instant},
 };
 
-use libp2p::{Multiaddr, PeerId};
+use attest::internal::ties::Ties;
+use libp2p::{
+    Multiaddr, PeerId,
+    swarm::{DialError, dial_opts::DialOpts},
+};
+use protocol::{id::GroupId, limits::TICKET_ADDRESSES_MAX};
+use replication::internal::peering::{Origin, Peering};
 
-use crate::peers::Peers;
+use super::Driver;
+use crate::{
+    book::{self, Book},
+    peers::{Peers, PeersError},
+};
 
-/// Delay before the first redial of a peer. The delay then doubles each time, up to
-/// [`REDIAL_PAUSE_MAX`].
-const REDIAL_PAUSE_MIN: Duration = Duration::from_secs(1);
-/// Maximum delay between dials of the same peer while at most [`REDIAL_GROUP`] peers are
-/// absent. After a network failure, connections are restored within this time.
-const REDIAL_PAUSE_MAX: Duration = Duration::from_secs(5);
+/// Minimum interval between two writes of the address book.
+const SAVE_INTERVAL: Duration = Duration::from_secs(2);
 
-/// Maximum number of absent peers for which [`REDIAL_PAUSE_MAX`] applies. If more peers are absent,
-/// the delays are longer, which limits the number of dials per second.
-const REDIAL_GROUP: u32 = 16;
-
-/// The configured peers and the state of their dials.
-#[derive(Default)]
 pub(super) struct Dials {
-    /// Additional peers that are not listed in `peers.json`.
+    pub(super) peering: Peering<PeerId>,
+    /// Configured peers that are not listed in `peers.json`.
     additional: Peers,
-    dials: BTreeMap<PeerId, Dial>,
+    /// The addresses that the owner, the group's document or a link has given.
+    given: BTreeMap<PeerId, Vec<Multiaddr>>,
+    /// `None` with `peersOnly`, because the node then learns of no others.
+    book: Option<Book>,
+    saved: Book,
+    save_at: Instant,
 }
 
-struct Dial {
-    addresses: Vec<Multiaddr>,
-    next: Instant,
-    pause: Duration,
-    /// `true` if at least one dial has ended, successfully or not.
-    tried: bool,
+/// A report that a node is online.
+pub(super) struct Sighting {
+    pub(super) node: PeerId,
+    pub(super) addresses: Vec<Multiaddr>,
+    /// The store's group, if the node has joined it too.
+    pub(super) group: Option<GroupId>,
+    /// `true` if the node itself has named the addresses.
+    pub(super) is_first_hand: bool,
 }
 
 impl Dials {
-    /// Starts with the `additional` peers, which are not listed in `peers.json`.
-    pub(super) fn new(additional: Peers) -> Self {
-        Self { additional, dials: BTreeMap::new() }
+    pub(super) fn new(home: &Path, additional: Peers, peers_only: bool, salt: u64) -> Self {
+        let book = (!peers_only).then(|| book::read(home));
+        let mut peering = Peering::new(salt);
+        for (node, entry) in book.iter().flatten() {
+            peering.learn(*node, if entry.is_reached { Origin::Reached } else { Origin::Heard });
+        }
+        let saved = book.clone().unwrap_or_default();
+        Self { peering, additional, given: BTreeMap::new(), book, saved, save_at: Instant::now() }
     }
 
-    /// Replaces the peers from `peers.json`, and returns those that were removed. Ignores the peer
-    /// id `own`, because a node does not dial itself.
-    pub(super) fn set(&mut self, file: &Peers, own: &PeerId) -> Vec<PeerId> {
-        let mut wanted = file.peers.clone();
-        for (peer, addresses) in &self.additional.peers {
-            let all = wanted.entry(*peer).or_default();
-            all.extend(
-                addresses
-                    .iter()
-                    .filter(|address| !all.contains(address))
-                    .cloned()
-                    .collect::<Vec<_>>(),
-            );
+    /// Returns the peers that the owner or the group's document names.
+    pub(super) fn named(&self) -> impl Iterator<Item = PeerId> {
+        self.peering.nodes(Origin::Listed)
+    }
+
+    /// Adds nodes whose addresses may be private.
+    fn give(&mut self, peers: &Peers, origin: Origin, own: PeerId) {
+        for (node, addresses) in peers.peers.iter().filter(|(node, _)| **node != own) {
+            self.peering.learn(*node, origin);
+            let known = self.given.entry(*node).or_default();
+            let new = Vec::from_iter(addresses.iter().filter(|new| !known.contains(new)).cloned());
+            known.extend(new);
+            self.peering.retry(node);
         }
-        wanted.remove(own);
-        let gone: Vec<_> =
-            self.dials.keys().filter(|peer| !wanted.contains_key(peer)).copied().collect();
-        self.dials.retain(|peer, _| wanted.contains_key(peer));
-        for (peer, addresses) in wanted {
-            let new = Dial {
-                addresses: vec![],
-                next: Instant::now(),
-                pause: REDIAL_PAUSE_MIN,
-                tried: false,
-            };
-            let dial = self.dials.entry(peer).or_insert(new);
-            if dial.addresses != addresses {
-                (dial.addresses, dial.next) = (addresses, Instant::now());
+    }
+
+    pub(super) fn remember(&mut self, sighting: Sighting) {
+        let Sighting { node, mut addresses, group, is_first_hand } = sighting;
+        let Some(book) = self.book.as_mut().filter(|_| !addresses.is_empty()) else { return };
+        self.peering.learn(node, Origin::Heard);
+        let entry = book.entry(node).or_default();
+        // Hearsay must not displace the addresses that work.
+        entry.addresses.truncate(if is_first_hand { 0 } else { TICKET_ADDRESSES_MAX / 2 });
+        addresses.retain(|address| !entry.addresses.contains(address));
+        entry.addresses.extend(addresses);
+        entry.addresses.truncate(TICKET_ADDRESSES_MAX);
+        entry.group = group.or(entry.group);
+        entry.seen = book::this_hour();
+        book.retain(|node, _| self.peering.origin(node).is_some());
+    }
+
+    fn addresses(&self, node: &PeerId) -> Vec<Multiaddr> {
+        let remembered =
+            self.book.iter().flat_map(|book| book.get(node)).map(|entry| &entry.addresses);
+        self.given.get(node).into_iter().chain(remembered).flatten().cloned().collect()
+    }
+
+    /// Writes the address book if it has changed.
+    pub(super) fn save(&mut self, home: &Path) {
+        self.save_at = Instant::now() + SAVE_INTERVAL;
+        let Some(mut book) = self.book.clone() else { return };
+        book.retain(|node, entry| {
+            let origin = self.peering.origin(node);
+            entry.is_reached = origin >= Some(Origin::Reached);
+            // `assize peer remove` must also work while the node is not running.
+            origin.is_some_and(|origin| origin != Origin::Configured || entry.group.is_some())
+        });
+        // After a failure, the next call tries again.
+        if book != self.saved && book::write(home, &book).is_ok() {
+            self.saved = book;
+        }
+    }
+}
+
+/// Returns the nodes of some tickets. Leaves out what a node cannot use.
+pub(super) fn parse_tickets(tickets: &[String]) -> Peers {
+    let mut peers = Peers::default();
+    tickets
+        .iter()
+        .flat_map(|ticket| ticket.parse())
+        .for_each(|ticket| _ = peers.add_ticket(&ticket));
+    peers
+}
+
+impl Driver {
+    /// Reads the nodes that the owner, the group's document and its link name.
+    pub(super) fn read_peers(&mut self) -> Result<(), PeersError> {
+        let own = self.id();
+        let mut named = vec![
+            (self.peers.file.read()?, Origin::Configured),
+            (self.dials.additional.clone(), Origin::Configured),
+        ];
+        // With `peersOnly`, a peer can read what the public cannot, so only the owner may add one.
+        if self.dials.book.is_some() {
+            named.push((self.group.listed.clone(), Origin::Listed));
+        }
+        let is_removed =
+            |node: &PeerId| named.iter().all(|(peers, _)| !peers.peers.contains_key(node));
+        for node in Vec::from_iter(self.dials.named().filter(is_removed)) {
+            self.dials.peering.forget(&node);
+            let behaviour = self.swarm.behaviour_mut();
+            behaviour.limits.remove_peer_id(&node);
+            behaviour.allowed.as_mut().map(|allowed| allowed.disallow_peer(node));
+            let _ = self.swarm.disconnect_peer_id(node);
+        }
+        self.dials.given.clear();
+        named.iter().for_each(|(peers, origin)| self.dials.give(peers, *origin, own));
+        self.introduce(&Ties::read(self.store.home()).unwrap_or_default().nodes);
+        for node in self.dials.named() {
+            let behaviour = self.swarm.behaviour_mut();
+            behaviour.limits.bypass_peer_id(&node);
+            behaviour.allowed.as_mut().map(|allowed| allowed.allow_peer(node));
+        }
+        Ok(())
+    }
+
+    /// Adds the nodes of a link.
+    pub(super) fn introduce(&mut self, tickets: &[String]) {
+        if self.dials.book.is_some() {
+            self.dials.give(&parse_tickets(tickets), Origin::Reached, self.id());
+        }
+    }
+
+    pub(super) fn choose_peers(&mut self) {
+        let now = self.now();
+        self.shed_peers();
+        for node in self.dials.peering.dials(now) {
+            if !self.dial(node, self.dials.addresses(&node)) {
+                self.dials.peering.dial_failed(&node, now);
             }
         }
-        gone
-    }
-
-    /// Returns `true` if a peer is configured.
-    pub(super) fn contains(&self, peer: &PeerId) -> bool {
-        self.dials.contains_key(peer)
-    }
-
-    /// Returns all configured peers.
-    pub(super) fn all(&self) -> impl Iterator<Item = &PeerId> {
-        self.dials.keys()
-    }
-
-    /// Records that a dial attempt has finished.
-    pub(super) fn dial_ended(&mut self, peer: &PeerId, connected: bool) {
-        if let Some(dial) = self.dials.get_mut(peer) {
-            dial.tried = true;
-            if connected {
-                dial.pause = REDIAL_PAUSE_MIN;
-            }
+        if self.dials.save_at <= Instant::now() {
+            self.dials.save(self.store.home());
         }
     }
 
-    /// Returns `true` if every peer is connected or has been dialled. A peer that connected to this
-    /// node may never have been dialled.
-    pub(super) fn all_tried(&self, is_connected: impl Fn(&PeerId) -> bool) -> bool {
-        self.dials.iter().all(|(peer, dial)| dial.tried || is_connected(peer))
+    pub(super) fn shed_peers(&mut self) {
+        for node in self.dials.peering.shed(self.now()) {
+            let _ = self.swarm.disconnect_peer_id(node);
+        }
     }
 
-    /// Returns the peers to dial now, each with its addresses.
-    pub(super) fn due(&mut self, connected: &BTreeSet<PeerId>) -> Vec<(PeerId, Vec<Multiaddr>)> {
-        let now = Instant::now();
-        let absent = self.dials.keys().filter(|peer| !connected.contains(peer)).count();
-        let pause_max = REDIAL_PAUSE_MAX
-            * u32::try_from(absent).unwrap_or(u32::MAX).div_ceil(REDIAL_GROUP).max(1);
-        let mut due = Vec::new();
-        for (peer, dial) in &mut self.dials {
-            if connected.contains(peer) || dial.next > now {
-                continue;
-            }
-            dial.next = now + dial.pause;
-            dial.pause = (dial.pause * 2).min(pause_max);
-            due.push((*peer, dial.addresses.clone()));
-        }
-        due
+    /// Dials a node even if its addresses are private. Returns `false` if that has failed at once.
+    pub(super) fn dial(&mut self, node: PeerId, addresses: Vec<Multiaddr>) -> bool {
+        self.swarm.behaviour().gate.allow(node, &addresses);
+        let dialled = self.swarm.dial(DialOpts::peer_id(node).addresses(addresses).build());
+        matches!(dialled, Ok(()) | Err(DialError::DialPeerConditionFalse(_)))
     }
 }

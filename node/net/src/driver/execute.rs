@@ -12,7 +12,7 @@ use tokio::{
 };
 
 use super::{Driver, Event, STREAM_TIMEOUT};
-use crate::frame;
+use crate::{frame, query::Query};
 
 /// The answer of a builder, with its byte.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -42,6 +42,10 @@ pub type Handler = Arc<dyn Fn(PeerId, ActionId) -> BoxFuture<'static, Answer> + 
 pub struct Requester(mpsc::Sender<Event>);
 
 impl Requester {
+    pub(crate) async fn query(&self, query: Query) -> Option<serde_json::Value> {
+        super::requests::ask(&self.0, |reply| Event::Query { query, reply }).await
+    }
+
     /// Returns `None` if the peer is not connected, or the stream breaks.
     pub async fn ask(&self, peer: PeerId, action: ActionId) -> Option<Answer> {
         let (reply, opening) = oneshot::channel();

@@ -25,9 +25,9 @@ use store::{Kept, LookupError, Store};
 
 use super::unknown::UnknownFeeds;
 
-/// Maximum number of statements that are published when a feed in the store has grown. Peers
-/// request the rest.
-const PUBLISHED_STATEMENTS_MAX: usize = 1024;
+/// Maximum number of statements that are published when a feed in the store has grown. Of a longer
+/// burst, only the last is published, and peers request the others.
+const PUBLISHED_STATEMENTS_MAX: usize = 256;
 
 /// Returns the attesters whose feeds are replicated in full: those in the roster, their
 /// successors, and `own`.
@@ -39,6 +39,31 @@ pub(super) fn follow(
     let trust = TrustState::new(store.clone(), attest::group::roster(store.home())?, None, own)?;
     let roster = trust.roster().iter().map(|(_, attester)| attester.key);
     Ok(roster.chain(trust.voters().keys().map(|(key, _)| *key)).chain(own).collect())
+}
+
+/// Creates the replicator for the feeds in a store.
+pub(super) fn replicator(
+    store: &Arc<Store>,
+    unknown: &UnknownFeeds,
+    own: Option<AttesterKey>,
+) -> Result<Replicator, TrustStateError> {
+    let mut followed = follow(store, own)?;
+    for attester in unknown.among(&followed) {
+        // If this fails, peers will resend the feed.
+        let _ = unknown.move_to_store(store, &attester);
+        followed = follow(store, own)?;
+    }
+    let mut heads = Vec::new();
+    let mut equivocators = BTreeSet::new();
+    store.take_changed_feeds();
+    let sizes = unknown.sizes();
+    for attester in BTreeSet::from_iter(store.attesters()?.into_iter().chain(sizes.keys().copied()))
+    {
+        let (head, has_equivocated) = head(store, unknown, &attester)?;
+        heads.push(head);
+        equivocators.extend(has_equivocated.then_some(attester));
+    }
+    Ok(Replicator::new(followed, heads, equivocators).with_unknown(sizes))
 }
 
 /// Returns the head of a feed, and whether its key has equivocated.
@@ -68,7 +93,9 @@ pub(super) fn new_evidence(
     if before == Some(&now) {
         return Ok(None);
     }
-    let from = before.map_or(0, |head| head.len);
+    let known = before.map_or(0, |head| head.len);
+    let is_burst = now.len.saturating_sub(known) > PUBLISHED_STATEMENTS_MAX as u64;
+    let from = if is_burst { now.len - 1 } else { known };
     let mut items = Vec::new();
     for signed in store.statements(attester, from).take(PUBLISHED_STATEMENTS_MAX) {
         items.push(Evidence::Statement(signed?).into());

@@ -12,7 +12,7 @@ use protocol::{
     key::AttesterKey,
     message::{Request, Response},
 };
-use replication::Input;
+use replication::{Input, internal::peering::Origin};
 use store::Store;
 
 use super::Driver;
@@ -88,8 +88,9 @@ impl Driver {
         let own = self.own?;
         let len = self.replicator.head(&own).map_or(0, |head| head.len);
         let is_complete = |report| matches!(report, Some(Report::Entries(n)) if n <= len);
-        let named = || self.dials.all().filter_map(|peer| Some(self.connected.get(peer)?.report));
-        let is_settled = self.dials.all_tried(|peer| self.connected.contains_key(peer))
+        let named =
+            || self.dials.named().filter_map(|peer| Some(self.connected.get(&peer)?.report));
+        let is_settled = self.dials.peering.is_settled(self.now())
             && named().all(|report| is_complete(report) || report == Some(Report::Silent))
             // The replicator also counts entries that have not been moved to the store yet.
             && !self.is_moving_feeds
@@ -102,18 +103,20 @@ impl Driver {
         let vouches =
             |report| is_complete(report) && (len == 0 || report != Some(Report::Entries(0)));
         let is_confirmed = match doubt {
+            Some(Doubt::Rebooted) if named().any(is_complete) => true,
             // Most reboots do not involve a restore, so a node with no configured peers may rely on
-            // inbound peers.
-            Some(Doubt::Rebooted) if self.dials.all().next().is_none() => {
+            // others. The nodes in its group's document may be gone for good.
+            Some(Doubt::Rebooted)
+                if self.dials.peering.nodes(Origin::Configured).next().is_none() =>
+            {
                 if self.began.elapsed() < RECONNECT_TIME {
                     return None;
                 }
                 self.connected.values().any(|link| vouches(link.report))
                     && self.replicator.status().missing == 0
             }
-            Some(Doubt::Rebooted) => named().any(is_complete),
             Some(Doubt::Restored) => named().any(vouches),
-            Some(Doubt::UsedElsewhere { .. }) | None => false,
+            Some(Doubt::Rebooted | Doubt::UsedElsewhere { .. }) | None => false,
         };
         if is_confirmed {
             self.keys.file.change_doubt(|now| now.filter(|_| now != doubt)).ok()?;

@@ -1,271 +1,261 @@
-//! Discovers this node's addresses and the providers of archives, using autonat, relays, mDNS and
-//! the distributed hash table (DHT). Their reports need not be trusted, because connections are
-//! authenticated and archives are verified.
+//! Finds out at which addresses this node is reachable, and keeps relays while there is none.
+//!
+//! libp2p tests an address once, only through peers that this node has dialled, and never withdraws
+//! it. This module therefore decides which addresses the protocols announce.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet, VecDeque};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::{Duration, Instant},
+};
 
 use libp2p::{
-    Multiaddr, PeerId, autonat, identify,
-    kad::{self, store::RecordStore as _},
-    mdns,
+    Multiaddr, PeerId,
+    core::transport::ListenerId,
+    kad,
     multiaddr::Protocol,
-    swarm::SwarmEvent,
+    relay,
+    swarm::{
+        FromSwarm, NetworkBehaviour as _, NewExternalAddrCandidate,
+        dial_opts::{DialOpts, PeerCondition},
+    },
 };
-use protocol::id::NarHash;
-use replication::Input;
+use replication::internal::peering::Origin;
 
-use super::{Driver, NodeEvent, Reachable, kept::serves};
-use crate::BehaviourEvent;
+use super::{Driver, NodeEvent, Reachable, connections::Connection};
+use crate::{
+    addresses::{self, ip, is_public, is_relayed},
+    peers::without_node,
+};
 
-/// Maximum number of archives that this node announces in the DHT.
-pub(super) const ANNOUNCED_ARCHIVES_MAX: usize = crate::providers::PROVIDED_MAX / 2;
+/// Maximum number of remembered results of each kind.
+const TESTED_MAX: usize = 16;
 
-/// Maximum number of archives that are announced in one call to [`Driver::announce`].
-const ANNOUNCEMENTS_AT_ONCE_MAX: usize = 4;
-
-/// Maximum number of providers that are dialled in one search.
-const PROVIDER_DIALS_MAX: usize = 8;
-
-/// Maximum number of local-network nodes to remember.
-const NEIGHBOURS_MAX: usize = 256;
-
-/// Maximum number of addresses that one peer may announce.
-const ADDRESSES_PER_PEER_MAX: usize = 16;
+/// Interval at which all addresses are tested again.
+const TEST_INTERVAL: Duration = Duration::from_mins(15);
 
 /// Maximum number of relays through which this node is reachable at the same time.
 const RELAYS_MAX: usize = 2;
 
-/// Known addresses of this node, nodes on the local network, and searches for providers.
-#[derive(Default)]
+/// Minimum time before a relay is asked again.
+const RELAY_PAUSE: Duration = Duration::from_secs(3);
+
 pub(super) struct Reach {
-    /// Addresses at which other nodes have reached this node, and configured addresses.
-    confirmed: BTreeSet<Multiaddr>,
+    configured: BTreeSet<Multiaddr>,
+    /// Addresses at which other nodes have reached this node, perhaps in another network.
+    passed: BTreeSet<Multiaddr>,
     /// Addresses at which other nodes have failed to reach this node.
     failed: BTreeSet<Multiaddr>,
-    relays: BTreeSet<PeerId>,
-    neighbours: BTreeMap<PeerId, Multiaddr>,
-    searches: HashMap<kad::QueryId, (NarHash, HashSet<PeerId>)>,
-    /// Archives that still have to be announced.
-    to_announce: VecDeque<NarHash>,
-    announced: HashSet<NarHash>,
+    /// The addresses that are announced.
+    direct: BTreeSet<Multiaddr>,
+    relayed: BTreeSet<Multiaddr>,
+    reported: Reachable,
+    relays: BTreeMap<PeerId, Reservation>,
+    test_at: Instant,
+}
+
+struct Reservation {
+    /// `None` if the reservation has ended or was refused.
+    listener: Option<ListenerId>,
+    asked_at: Instant,
 }
 
 impl Reach {
+    pub(super) fn new(configured: &[Multiaddr]) -> Self {
+        Self {
+            configured: configured.iter().map(without_node).collect(),
+            passed: BTreeSet::new(),
+            failed: BTreeSet::new(),
+            direct: BTreeSet::new(),
+            relayed: BTreeSet::new(),
+            reported: Reachable::Unknown,
+            relays: BTreeMap::new(),
+            test_at: Instant::now() + TEST_INTERVAL,
+        }
+    }
+
     pub(super) fn reachable(&self) -> Reachable {
-        let (via_relay, direct): (BTreeSet<_>, BTreeSet<_>) =
-            self.confirmed.iter().cloned().partition(is_relayed);
-        match () {
-            () if direct.iter().any(is_public)
-                || !direct.is_empty() && !via_relay.iter().any(is_public) =>
-            {
-                Reachable::Yes { at: direct }
-            }
-            () if !via_relay.is_empty() => Reachable::Relayed { at: via_relay },
-            () if !self.failed.is_empty() => Reachable::No { tried: self.failed.clone() },
-            () => Reachable::Unknown,
+        let Self { direct, relayed, failed, .. } = self;
+        if direct.iter().any(is_public) || !direct.is_empty() && !relayed.iter().any(is_public) {
+            Reachable::Yes { at: direct.clone() }
+        } else if !relayed.is_empty() {
+            Reachable::Relayed { at: relayed.clone() }
+        } else if !failed.is_empty() {
+            Reachable::No { tried: failed.clone() }
+        } else {
+            Reachable::Unknown
         }
     }
 
-    /// A neighbour that reaches a private address does not make a public relay unnecessary.
+    /// A neighbour that reaches a private address does not make a public relay unnecessary. Nor
+    /// does an IPv6 address replace a relay for the peers that have only IPv4.
     fn needs_relay(&self, relay: &Multiaddr) -> bool {
-        // A peer that is itself connected through a relay cannot be used as one.
-        !is_relayed(relay)
-            && match self.confirmed.is_empty() {
-                true => !self.failed.is_empty(),
-                false => is_public(relay) && !self.confirmed.iter().any(is_public),
-            }
-    }
-
-    pub(super) fn neighbours(&self) -> BTreeMap<String, Multiaddr> {
-        self.neighbours.iter().map(|(peer, address)| (peer.to_string(), address.clone())).collect()
-    }
-
-    /// Schedules the announcement of archives that are in the store.
-    pub(super) fn provide(&mut self, nars: impl IntoIterator<Item = NarHash>) {
-        for nar in nars {
-            if self.announced.len() + self.to_announce.len() < ANNOUNCED_ARCHIVES_MAX
-                && !self.announced.contains(&nar)
-                && !self.to_announce.contains(&nar)
-            {
-                self.to_announce.push_back(nar);
-            }
+        let is_ipv6 = |address| ip(address).is_some_and(|ip| ip.is_ipv6());
+        let replaces = |own| is_public(own) && (is_ipv6(relay) || !is_ipv6(own));
+        match is_public(relay) {
+            true => !self.direct.iter().any(replaces),
+            false => self.direct.is_empty() && !self.failed.is_empty(),
         }
+    }
+
+    pub(super) fn tested(&mut self, address: &Multiaddr, has_passed: bool) {
+        let address = without_node(address);
+        self.passed.remove(&address);
+        self.failed.remove(&address);
+        let results = if has_passed { &mut self.passed } else { &mut self.failed };
+        if results.len() >= TESTED_MAX {
+            results.pop_last();
+        }
+        results.extend(Some(address).filter(|address| !is_relayed(address)));
+    }
+
+    pub(super) fn listener_closed(&mut self, id: ListenerId) {
+        self.relays
+            .values_mut()
+            .for_each(|relay| _ = relay.listener.take_if(|listener| *listener == id));
     }
 }
 
 impl Driver {
-    /// Handles events about addresses and providers.
-    pub(super) fn discovered(&mut self, event: SwarmEvent<BehaviourEvent>) {
-        let before = self.reach.reachable();
-        match event {
-            SwarmEvent::ExternalAddrConfirmed { address } => {
-                self.reach.failed.remove(&address);
-                self.reach.confirmed.insert(address);
-                // Earlier announcements do not contain the new address, so they are repeated.
-                let announced = std::mem::take(&mut self.reach.announced);
-                self.reach.to_announce.extend(announced);
-                self.reserve_relays();
+    fn connections(&self) -> impl Iterator<Item = &Connection> {
+        self.connected.values().flat_map(|link| link.connections.values())
+    }
+
+    /// Takes an incoming connection as a test. A peer can claim to have dialled any address, so one
+    /// that this machine does not have needs peers in two networks.
+    pub(super) fn on_reached_at(&mut self, address: Multiaddr) {
+        let callers = self
+            .connections()
+            .filter(|connection| {
+                connection.is_unsolicited && connection.observed.as_ref() == Some(&address)
+            })
+            .map(|connection| connection.endpoint.get_remote_address())
+            .filter(|caller| {
+                is_public(caller) == is_public(&address) && addresses::is_credible(&address, caller)
+            });
+        let networks = BTreeSet::from_iter(callers.map(addresses::group)).len();
+        let is_own = self.swarm.listeners().any(|listener| *listener == address);
+        if networks >= if is_own { 1 } else { 2 } {
+            self.reach.tested(&address, true);
+        }
+    }
+
+    /// Handles a change of this machine's addresses, after which any connection may be dead.
+    pub(super) fn on_moved(&mut self) {
+        self.reach.failed.clear();
+        self.reach.test_at = Instant::now();
+        self.connected.values_mut().for_each(|link| link.conversation.doubt());
+        self.redial_all();
+    }
+
+    pub(super) fn redial_all(&mut self) {
+        let peering = &mut self.dials.peering;
+        Vec::from_iter(peering.nodes(Origin::Heard)).iter().for_each(|node| peering.retry(node));
+    }
+
+    /// Announces the addresses that have passed a test and still lead to this machine.
+    pub(super) fn update_reach(&mut self) {
+        let (relayed, listeners): (BTreeSet<_>, BTreeSet<_>) =
+            self.swarm.listeners().cloned().partition(is_relayed);
+        let is_observed = |address| {
+            self.connections()
+                .flat_map(|connection| &connection.observed)
+                .any(|seen| ip(seen) == ip(address))
+        };
+        let current = self
+            .reach
+            .passed
+            .iter()
+            .filter(|address| listeners.contains(address) || is_observed(address));
+        let direct = current.chain(&self.reach.configured).cloned().collect();
+        if direct != self.reach.direct || relayed != self.reach.relayed {
+            self.reach.direct = direct;
+            self.reach.relayed = relayed;
+            self.announce_addresses();
+        }
+        // A temporary node accepts no connections, so it needs neither tests nor relays.
+        if !listeners.is_empty() {
+            self.keep_relays();
+            if self.reach.test_at <= Instant::now() {
+                self.test_again();
             }
-            SwarmEvent::ExternalAddrExpired { address } => {
-                _ = self.reach.confirmed.remove(&address)
-            }
-            SwarmEvent::Behaviour(BehaviourEvent::Reach(autonat::v2::client::Event {
-                tested_addr,
-                result: Err(_),
-                ..
-            })) => {
-                if self.reach.failed.len() < ADDRESSES_PER_PEER_MAX
-                    && !self.reach.confirmed.contains(&tested_addr)
-                {
-                    self.reach.failed.insert(tested_addr);
-                }
-                self.reserve_relays();
-            }
-            SwarmEvent::Behaviour(BehaviourEvent::Identify(identify::Event::Received {
-                peer_id,
-                info,
-                ..
-            })) => self.identified(peer_id, info),
-            SwarmEvent::Behaviour(BehaviourEvent::Mdns(mdns::Event::Discovered(found))) => {
-                for (peer, address) in found {
-                    self.neighbour(peer, address);
-                }
-            }
-            SwarmEvent::Behaviour(BehaviourEvent::Mdns(mdns::Event::Expired(gone))) => {
-                for (peer, address) in gone {
-                    if self.reach.neighbours.get(&peer) == Some(&address) {
-                        self.reach.neighbours.remove(&peer);
-                    }
-                }
-            }
-            SwarmEvent::Behaviour(BehaviourEvent::Kad(event)) => self.hash_table(event),
-            _ => {}
         }
         let reachable = self.reach.reachable();
-        if reachable != before {
+        if reachable != self.reach.reported {
+            self.reach.reported = reachable.clone();
             self.emit(NodeEvent::Reachable { reachable });
         }
     }
 
-    fn neighbour(&mut self, peer: PeerId, address: Multiaddr) {
-        // One dial is enough, because nodes on the local network announce themselves repeatedly.
-        if !self.connected.contains_key(&peer) && !self.dials.contains(&peer) {
-            self.dial_named(peer, vec![address.clone()]);
-        }
-        if self.reach.neighbours.len() < NEIGHBOURS_MAX {
-            self.reach.neighbours.entry(peer).or_insert(address);
-        }
-    }
-
-    fn identified(&mut self, peer: PeerId, info: identify::Info) {
+    pub(super) fn announce_addresses(&mut self) {
+        let current = &self.reach.direct | &self.reach.relayed;
+        let announced = BTreeSet::from_iter(self.swarm.external_addresses().cloned());
+        announced.difference(&current).for_each(|old| self.swarm.remove_external_address(old));
+        current.difference(&announced).for_each(|new| self.swarm.add_external_address(new.clone()));
+        // libp2p would also offer these services through a relay.
+        let is_server = matches!(self.reach.reachable(), Reachable::Yes { .. });
         let behaviour = self.swarm.behaviour_mut();
-        if behaviour.kad.protocol_names().iter().any(|name| info.protocols.contains(name)) {
-            for address in info.listen_addrs.into_iter().take(ADDRESSES_PER_PEER_MAX) {
-                behaviour.kad.add_address(&peer, address);
-            }
+        behaviour.kad.set_mode(Some(if is_server { kad::Mode::Server } else { kad::Mode::Client }));
+        if let Some(relay) = behaviour.relay.as_mut() {
+            relay.set_status(Some(if is_server {
+                relay::Status::Enable
+            } else {
+                relay::Status::Disable
+            }));
         }
-        if info.protocols.contains(&crate::RELAY_HOP) {
-            self.reach.relays.insert(peer);
-            self.reserve_relays();
-        }
+        behaviour.identify.push(self.connected.keys().copied());
+        self.table.repeat_announcements();
     }
 
-    /// Asks peers to relay connections to this node if it is not reachable.
-    fn reserve_relays(&mut self) {
-        let relays =
-            self.reach.relays.iter().filter_map(|relay| Some((*relay, self.connected.get(relay)?)));
-        let mut relays =
-            Vec::from_iter(relays.filter(|(_, link)| self.reach.needs_relay(&link.address)));
-        relays.sort_by_key(|(_, link)| !is_public(&link.address));
-        let relays = relays.into_iter().take(RELAYS_MAX).map(|(relay, link)| {
-            let without = link.address.iter().filter(|part| !matches!(part, Protocol::P2p(_)));
-            without.collect::<Multiaddr>().with(Protocol::P2p(relay)).with(Protocol::P2pCircuit)
-        });
-        for address in relays.collect::<Vec<_>>() {
-            let is_listening = self.swarm.listeners().any(|listener| listener == &address);
-            if !is_listening && let Err(error) = self.swarm.listen_on(address) {
-                self.warn(&error);
-            }
-        }
-    }
-
-    /// Searches the DHT for providers of an archive.
-    pub(super) fn search(&mut self, nar: NarHash) {
-        let query = self.swarm.behaviour_mut().kad.get_providers(crate::provider_key(&nar));
-        self.reach.searches.insert(query, (nar, HashSet::new()));
-    }
-
-    fn hash_table(&mut self, event: kad::Event) {
-        match event {
-            kad::Event::InboundRequest {
-                request: kad::InboundRequest::AddProvider { record: Some(record) },
-                // Accept only keys of the same length as an archive hash, so that peers cannot
-                // store arbitrary data here.
-            } if record.key.as_ref().len() == blake3::OUT_LEN => {
-                let _ = self.swarm.behaviour_mut().kad.store_mut().add_provider(record);
-            }
-            kad::Event::OutboundQueryProgressed {
-                id,
-                result: kad::QueryResult::GetProviders(result),
-                step,
-                ..
-            } => {
-                if let Ok(kad::GetProvidersOk::FoundProviders { providers, .. }) = result {
-                    self.dial_providers(id, providers);
-                }
-                if step.last
-                    && let Some((nar, _)) = self.reach.searches.remove(&id)
-                {
-                    self.input(Input::SearchEnded { nar });
-                }
-            }
-            _ => {}
-        }
-    }
-
-    fn dial_providers(&mut self, query: kad::QueryId, providers: HashSet<PeerId>) {
-        let own = self.id();
-        let Some((_, dialled)) = self.reach.searches.get_mut(&query) else { return };
-        for peer in providers {
-            if peer != own && dialled.len() < PROVIDER_DIALS_MAX && dialled.insert(peer) {
-                // No addresses are needed here, because the DHT supplies them while the
-                // search is running.
-                let _ = self.swarm.dial(peer);
-            }
-        }
-    }
-
-    /// Announces some of the archives in the store.
-    pub(super) fn announce(&mut self) {
-        // If the routing table is empty, no peer can store the announcement yet.
-        if self.reach.to_announce.is_empty()
-            || self.swarm.behaviour_mut().kad.kbuckets().all(|bucket| bucket.is_empty())
+    /// Replaces the client of AutoNAT, which would remember its results. It finds servers only on
+    /// new connections, so one peer is dialled again.
+    fn test_again(&mut self) {
+        self.reach.test_at = Instant::now() + TEST_INTERVAL;
+        let client = &mut self.swarm.behaviour_mut().reach;
+        *client = Default::default();
+        let connections = self.connected.iter().flat_map(|(peer, link)| link.replay(*peer));
+        let addresses = self.reach.passed.iter().map(|addr| NewExternalAddrCandidate { addr });
+        connections
+            .chain(addresses.map(FromSwarm::NewExternalAddrCandidate))
+            .for_each(|event| client.on_swarm_event(event));
+        let servers = self.connected.iter().filter(|(_, link)| !link.listens_at.is_empty());
+        if let Some((peer, link)) = servers
+            .max_by_key(|(peer, link)| (is_public(&link.address), self.dials.peering.origin(peer)))
         {
-            return;
+            let dial = DialOpts::peer_id(*peer).addresses(Vec::from_iter(link.dialable()));
+            let _ =
+                self.swarm.dial(dial.condition(PeerCondition::Always).allocate_new_port().build());
         }
-        for _ in 0..ANNOUNCEMENTS_AT_ONCE_MAX {
-            let Some(nar) = self.reach.to_announce.pop_front() else { return };
-            if serves(&self.store, &nar)
-                && self.swarm.behaviour_mut().kad.start_providing(crate::provider_key(&nar)).is_ok()
-            {
-                self.reach.announced.insert(nar);
+    }
+
+    fn keep_relays(&mut self) {
+        let offers = self.connected.iter().filter(|(_, link)| link.is_relay);
+        let offers = offers.filter_map(|(peer, link)| Some((*peer, link.dialable()?)));
+        let mut useful =
+            Vec::from_iter(offers.filter(|(_, address)| self.reach.needs_relay(address)));
+        let relays = &mut self.reach.relays;
+        for (_, ended) in
+            relays.extract_if(.., |relay, _| useful.iter().all(|(peer, _)| peer != relay))
+        {
+            ended.listener.map(|listener| self.swarm.remove_listener(listener));
+        }
+        // A relay that has refused goes to the end of the line.
+        useful.sort_by_key(|(peer, address)| {
+            let known = relays.get(peer);
+            let is_active = known.is_some_and(|relay| relay.listener.is_some());
+            (!is_public(address), !is_active, known.map(|relay| relay.asked_at))
+        });
+        for (peer, address) in useful.into_iter().take(RELAYS_MAX) {
+            self.dials.peering.used(&peer, self.now());
+            let is_over = |relay: &Reservation| {
+                relay.listener.is_none() && relay.asked_at.elapsed() >= RELAY_PAUSE
+            };
+            if self.reach.relays.get(&peer).is_none_or(is_over) {
+                let circuit = address.with(Protocol::P2p(peer)).with(Protocol::P2pCircuit);
+                let listener = self.swarm.listen_on(circuit).ok();
+                self.reach.relays.insert(peer, Reservation { listener, asked_at: Instant::now() });
             }
         }
     }
-}
-
-/// Returns `true` if an address goes through a relay.
-fn is_relayed(address: &Multiaddr) -> bool {
-    address.iter().any(|part| part == Protocol::P2pCircuit)
-}
-
-fn is_public(address: &Multiaddr) -> bool {
-    let ip = match address.iter().next() {
-        Some(Protocol::Ip4(ip)) => ip.into(),
-        Some(Protocol::Ip6(ip)) => ip.into(),
-        _ => return true,
-    };
-    access::address::private_network(ip).is_none()
 }
 
 #[cfg(test)]
@@ -274,16 +264,13 @@ mod tests {
 
     #[test]
     fn only_a_public_address_replaces_a_public_relay() {
-        let address = |text| format!("/ip4/{text}").parse::<Multiaddr>().unwrap();
-        for (confirmed, is_needed) in [
-            ("192.168.0.2", true),
-            ("10.0.0.1/p2p-circuit", true),
-            ("192.0.2.2", false),
-            ("192.0.2.2/p2p-circuit", false),
-        ] {
-            let reach = Reach { confirmed: [address(confirmed)].into(), ..Reach::default() };
-            assert_eq!(reach.needs_relay(&address("192.0.2.1")), is_needed, "{confirmed}");
-            assert!(!reach.needs_relay(&address("192.168.0.3")));
+        let address = |text: &str| text.parse::<Multiaddr>().unwrap();
+        for (own, is_needed) in
+            [("/ip4/192.168.0.2", true), ("/ip6/2001:db8::1", true), ("/ip4/192.0.2.2", false)]
+        {
+            let reach = Reach { direct: [address(own)].into(), ..Reach::new(&[]) };
+            assert_eq!(reach.needs_relay(&address("/ip4/192.0.2.1")), is_needed, "{own}");
+            assert!(!reach.needs_relay(&address("/ip4/192.168.0.3")));
         }
     }
 }

@@ -1,0 +1,128 @@
+//! Tells the operator of each dissent and equivocation: in the log, in `assize node status`, and
+//! through the command in the setting `alert`.
+
+use std::{
+    collections::BTreeMap,
+    io::{self, Seek as _, Write as _},
+    path::Path,
+    process::{Command, Stdio},
+    sync::Arc,
+    time::{Duration, Instant},
+};
+
+use node::{
+    Machine,
+    internal::{Lookout, Records, node_settings},
+    judgement::{TrustState, displayed_name},
+};
+use platform::process;
+use report::{
+    disputes::{self, Disagreement},
+    exit::{CliError, Code},
+    output::{self, Line},
+};
+use serde::{Deserialize, Serialize};
+use store::Store;
+
+/// Maximum number of open alerts. A lying member can cause any number of disagreements.
+const ALERTS_MAX: usize = 10_000;
+
+/// Timeout for the operator's command.
+const COMMAND_TIMEOUT: Duration = Duration::from_mins(1);
+
+#[derive(Clone, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Alert {
+    text: String,
+    /// `true` once the operator's command has succeeded.
+    is_delivered: bool,
+}
+
+/// The open alerts, by their kind and their action or key. With this file, a restart repeats none.
+fn file(home: &Path) -> Records {
+    Records(home.join("alerts.json"))
+}
+
+pub(super) fn open(home: &Path) -> io::Result<Vec<String>> {
+    Ok(file(home).read::<Alert>()?.into_values().map(|alert| alert.text).collect())
+}
+
+/// Brings the open alerts up to date. `log` gets the new ones.
+pub(super) fn raise(
+    machine: &Machine,
+    store: &Arc<Store>,
+    lookout: &mut Lookout,
+    log: impl Fn(&str),
+) -> Result<(), CliError> {
+    let Some(trust) = lookout.step(&machine.default_call(), store)? else { return Ok(()) };
+    let found = findings(store, &trust, lookout)?;
+    let file = file(machine.home());
+    let known = file.read::<Alert>()?;
+    found.iter().filter(|(id, _)| !known.contains_key(*id)).for_each(|(_, text)| log(text));
+    if !found.iter().eq(known.iter().map(|(id, alert)| (id, &alert.text))) {
+        file.change::<Alert, _>(|all| {
+            let is_delivered = |id: &String| all.get(id).is_some_and(|alert| alert.is_delivered);
+            *all = found
+                .into_iter()
+                .map(|(id, text)| (id.clone(), Alert { text, is_delivered: is_delivered(&id) }))
+                .collect();
+        })?;
+    }
+    Ok(())
+}
+
+fn findings(
+    store: &Store,
+    trust: &TrustState,
+    lookout: &Lookout,
+) -> Result<BTreeMap<String, String>, CliError> {
+    let text = |line: Line| {
+        output::plain(&String::from_iter(line.parts.into_iter().map(|(_, text)| text)))
+    };
+    let mut found = BTreeMap::new();
+    for voter in disputes::equivocations(trust, store)?.iter().filter(|found| found.who.is_some()) {
+        found.insert(format!("equivocation {}", voter.key), text(disputes::equivocation(voter)));
+    }
+    for (action, dispute) in lookout.disputes.iter().take(ALERTS_MAX) {
+        let package = displayed_name(store, action)?;
+        let disagreement =
+            Disagreement { action: action.to_string(), package, dispute: dispute.clone() };
+        let id = format!("{} {action}", disputes::severity_name(dispute.severity()));
+        found.insert(id, text(disputes::disagreement(&disagreement)));
+    }
+    Ok(found)
+}
+
+/// Runs the operator's command once for all alerts that it has not got yet.
+pub(super) fn deliver(machine: &Machine) -> Result<(), CliError> {
+    let file = file(machine.home());
+    let mut due = file.read::<Alert>()?;
+    due.retain(|_, alert| !alert.is_delivered);
+    if due.is_empty() {
+        return Ok(());
+    }
+    let command = node_settings(machine)?.alert;
+    let Some((program, arguments)) = command.split_first() else { return Ok(()) };
+    // Unlike a pipe, a file cannot block this process if the command does not read it.
+    let mut input = tempfile::tempfile_in(machine.home())?;
+    due.values().try_for_each(|alert| writeln!(input, "{}", alert.text))?;
+    input.rewind()?;
+    run(Command::new(program).args(arguments).stdin(input).stdout(Stdio::null()))
+        .map_err(|error| CliError::new(Code::Failed, format!("`{program}` failed: {error}")))?;
+    Ok(file.change::<Alert, _>(|all| {
+        all.iter_mut().for_each(|(id, alert)| alert.is_delivered |= due.contains_key(id))
+    })?)
+}
+
+fn run(command: &mut Command) -> io::Result<()> {
+    let mut child = process::spawn_apart(command)?;
+    let begun = Instant::now();
+    while begun.elapsed() < COMMAND_TIMEOUT {
+        match child.try_wait()? {
+            Some(status) if status.success() => return Ok(()),
+            Some(status) => return Err(io::Error::other(status.to_string())),
+            None => std::thread::sleep(Duration::from_millis(50)),
+        }
+    }
+    process::kill_tree(&mut child).and(Err(io::ErrorKind::TimedOut.into()))
+}

@@ -1,0 +1,65 @@
+//! `assize node status`: describes the running node.
+
+use std::process::ExitCode;
+
+use node::{Machine, control::NodeClient, driver::NodeStatus, internal::Duties};
+use report::{Context, exit::CliError, network, output};
+use serde_json::json;
+
+use super::{alerts, chores};
+
+/// Maximum number of disagreements in the text.
+const ALERTS_SHOWN_MAX: usize = 10;
+
+pub(super) fn print(context: &Context) -> Result<ExitCode, CliError> {
+    let machine = &context.machine;
+    let node = NodeClient::connect(machine.home())?;
+    let status = machine.block_on(async move { node.status().await })??;
+    let alerts = alerts::open(machine.home())?;
+    let troubles = Vec::from_iter(chores::troubles(machine.home()).read::<String>()?.into_values());
+    if context.json {
+        let mut data = json!(status);
+        data["alerts"] = json!(alerts);
+        data["warnings"] = json!(troubles);
+        output::json("status", &data)?;
+        return Ok(ExitCode::SUCCESS);
+    }
+    let mut lines = describe(machine, &status)?;
+    lines.extend(Duties::read(&machine.default_call())?.iter().flat_map(report::internal::duties));
+    lines.extend(troubles.iter().map(|text| format!("warning    {text}")));
+    lines.extend(alerts.iter().take(ALERTS_SHOWN_MAX).map(|text| format!("alert      {text}")));
+    lines.iter().try_for_each(|line| output::say(&output::plain(line)))?;
+    if !alerts.is_empty() {
+        context.tell(&format!(
+            "{} in all; run `assize audit list`",
+            output::count(alerts.len(), "disagreement")
+        ));
+    }
+    Ok(ExitCode::SUCCESS)
+}
+
+fn describe(machine: &Machine, status: &NodeStatus) -> Result<Vec<String>, CliError> {
+    let NodeStatus { node, addresses, reachable, peers, absent, neighbours, feeds, .. } = status;
+    let label = network::peer_labels(machine);
+    let mut lines = vec![format!("node       {node}")];
+    lines.extend(addresses.iter().map(|address| format!("address    {address}")));
+    lines.push(format!("reachable  {}", network::reachable(reachable)));
+    lines.push(format!("visible    {}", network::shared(machine)?));
+    lines.extend(peers.iter().map(|(id, address)| format!("connected  {}  {address}", label(id))));
+    lines.extend(absent.iter().map(|id| format!("offline    {}", label(id))));
+    let nearby = neighbours.iter().filter(|(id, _)| !peers.contains_key(*id));
+    lines.extend(nearby.map(|(id, address)| format!("nearby     {id}  {address}")));
+    let missing = match feeds.missing {
+        0 => String::new(),
+        n => format!(", {n} missing"),
+    };
+    let statements = output::count(feeds.statements, "statement");
+    lines.push(format!(
+        "feeds      {}, with {statements}{missing}; {} followed",
+        feeds.feeds, feeds.followed
+    ));
+    if feeds.downloads > 0 {
+        lines.push(format!("downloads  {}", output::count(feeds.downloads, "archive")));
+    }
+    Ok(lines)
+}

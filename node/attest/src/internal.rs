@@ -1,0 +1,4 @@
+//! Items that only the other crates of Assize need. Any release may change them.
+
+pub mod audience;
+pub mod ties;

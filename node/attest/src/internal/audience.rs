@@ -1,0 +1,62 @@
+//! Decides which nodes may read what a store shares (SPEC §24.4).
+
+use std::{
+    io,
+    path::{Path, PathBuf},
+};
+
+use local::records::Records;
+use protocol::internal::secret::Secret;
+
+use super::ties::Ties;
+use crate::group::{GroupFile, Membership};
+
+/// The readers of a store's shared archives, actions and logs, and of its group's documents.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Audience {
+    Everyone,
+    /// The nodes that know this secret, and those that the document lists.
+    Group(Secret),
+    /// The store cannot tell whether its group is private.
+    Nobody,
+}
+
+/// Returns the file with the secrets of private mirrors, by their addresses.
+pub fn logins(home: &Path) -> Records {
+    Records(home.join("logins.json"))
+}
+
+/// Returns `true` if one of a group's mirrors is below the address of a login.
+fn is_login_for(address: &str, group: &Membership) -> bool {
+    let mut mirrors = group.chain.current().terms().mirrors.iter().chain(&group.address);
+    mirrors.any(|mirror| mirror.starts_with(address))
+}
+
+impl Audience {
+    /// Returns the files on which the audience depends.
+    pub fn files(home: &Path) -> [PathBuf; 3] {
+        [GroupFile::new(home).path().into(), Ties::path(home), logins(home).0]
+    }
+
+    pub fn read(home: &Path) -> Self {
+        Self::try_read(home).unwrap_or(Self::Nobody)
+    }
+
+    fn try_read(home: &Path) -> io::Result<Self> {
+        let is_marked = Ties::read(home)?.private.is_some();
+        let Some(group) = GroupFile::new(home).read().map_err(io::Error::other)? else {
+            return Ok(if is_marked { Self::Nobody } else { Self::Everyone });
+        };
+        let document = group.chain.current();
+        if let Some(secret) = trust::internal::secret(document) {
+            return Ok(Self::Group(secret));
+        }
+        let logins = logins(home).read::<String>()?;
+        Ok(match is_marked || logins.keys().any(|address| is_login_for(address, &group)) {
+            true => {
+                trust::internal::secret_from_signature(document).map_or(Self::Nobody, Self::Group)
+            }
+            false => Self::Everyone,
+        })
+    }
+}

@@ -1,0 +1,193 @@
+//! The connected peers, and what each has said about itself.
+
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
+
+use futures::StreamExt as _;
+use libp2p::{
+    Multiaddr, PeerId,
+    core::ConnectedPoint,
+    identify,
+    swarm::{ConnectionId, FromSwarm, NetworkBehaviour as _, behaviour::ConnectionEstablished},
+};
+use protocol::limits::TICKET_ADDRESSES_MAX;
+use replication::{Input, internal::peering::Direction};
+use tokio::sync::Semaphore;
+
+use super::{Driver, NodeEvent, dials::Sighting, greetings::Conversation, own_feed::Report};
+use crate::{addresses, node_id, peers::without_node};
+
+/// Maximum number of concurrent requests from one peer.
+const REQUESTS_PER_PEER_MAX: usize = 16;
+
+/// Maximum number of concurrent uploads to one peer. Peers request the next piece before the
+/// previous one has arrived.
+const UPLOADS_PER_PEER_MAX: usize = 16;
+
+/// Maximum number of open requests for executions from one peer.
+const EXECUTIONS_MAX: usize = 64;
+
+/// Maximum time for closing all connections when the node stops.
+const CLOSE_TIMEOUT: Duration = Duration::from_millis(300);
+
+pub(super) struct ConnectedPeer {
+    pub(super) address: Multiaddr,
+    pub(super) connections: BTreeMap<ConnectionId, Connection>,
+    /// The addresses at which the peer says that it accepts connections.
+    pub(super) listens_at: Vec<Multiaddr>,
+    pub(super) is_relay: bool,
+    pub(super) conversation: Conversation,
+    pub(super) report: Option<Report>,
+    /// Slots for requests from this peer, and for uploads to it.
+    pub(super) request_slots: Arc<Semaphore>,
+    pub(super) upload_slots: Arc<Semaphore>,
+    pub(super) execution_slots: Arc<Semaphore>,
+}
+
+pub(super) struct Connection {
+    pub(super) endpoint: ConnectedPoint,
+    /// `true` if the peer has reached this node without its help, unlike in hole punching.
+    pub(super) is_unsolicited: bool,
+    /// This node's address, as the peer sees it on a direct connection.
+    pub(super) observed: Option<Multiaddr>,
+}
+
+impl ConnectedPeer {
+    fn new(address: Multiaddr) -> Self {
+        Self {
+            address,
+            connections: BTreeMap::new(),
+            listens_at: Vec::new(),
+            is_relay: false,
+            conversation: Conversation::default(),
+            report: None,
+            request_slots: Arc::new(Semaphore::new(REQUESTS_PER_PEER_MAX)),
+            upload_slots: Arc::new(Semaphore::new(UPLOADS_PER_PEER_MAX)),
+            execution_slots: Arc::new(Semaphore::new(EXECUTIONS_MAX)),
+        }
+    }
+
+    /// Returns the address at which this node has reached the peer directly, or else could.
+    pub(super) fn dialable(&self) -> Option<Multiaddr> {
+        let mut endpoints = self.connections.values().map(|connection| &connection.endpoint);
+        let dialled = endpoints.find(|endpoint| endpoint.is_dialer() && !endpoint.is_relayed());
+        dialled
+            .map(ConnectedPoint::get_remote_address)
+            .or(self.listens_at.first())
+            .map(without_node)
+    }
+
+    /// Returns events that introduce this peer to a protocol as if it had just connected.
+    pub(super) fn replay(&self, peer_id: PeerId) -> impl Iterator<Item = FromSwarm<'_>> {
+        self.connections.iter().enumerate().map(move |(other_established, (id, connection))| {
+            FromSwarm::ConnectionEstablished(ConnectionEstablished {
+                peer_id,
+                connection_id: *id,
+                endpoint: &connection.endpoint,
+                failed_addresses: &[],
+                other_established,
+            })
+        })
+    }
+}
+
+impl Driver {
+    pub(super) fn on_opened(&mut self, peer: PeerId, id: ConnectionId, endpoint: ConnectedPoint) {
+        let address = endpoint.get_remote_address().clone();
+        let is_direct = !endpoint.is_relayed();
+        let is_incoming = endpoint.is_listener();
+        let link =
+            self.connected.entry(peer).or_insert_with(|| ConnectedPeer::new(address.clone()));
+        let is_first = link.connections.is_empty();
+        let is_unsolicited = is_first && is_incoming && is_direct;
+        link.connections.insert(id, Connection { endpoint, is_unsolicited, observed: None });
+        if !is_first {
+            // After hole punching, the direct connection replaces the relayed one.
+            if is_direct {
+                link.address = address;
+            }
+            return self.start_over(peer);
+        }
+        let group = addresses::group(&address);
+        let direction = if is_incoming { Direction::Incoming(group) } else { Direction::Outgoing };
+        self.dials.peering.connected(peer, direction, self.now());
+        self.shed_peers();
+        self.emit(NodeEvent::Connected { node: peer.to_string(), address });
+        // A peer whose key is not an Ed25519 key can receive gossip, but is unknown to the
+        // replicator.
+        if let Some(node) = node_id::from_peer_id(&peer) {
+            self.greet(peer);
+            self.input(Input::Connected { node, address: group });
+        }
+    }
+
+    pub(super) fn on_closed(&mut self, peer: PeerId, id: ConnectionId, has_failed: bool) {
+        let Some(link) = self.connected.get_mut(&peer) else { return };
+        link.connections.remove(&id);
+        let endpoints = link.connections.values().map(|connection| &connection.endpoint);
+        if let Some(best) = endpoints.max_by_key(|endpoint| !endpoint.is_relayed()) {
+            link.address = best.get_remote_address().clone();
+            if has_failed {
+                self.start_over(peer);
+            }
+            return;
+        }
+        self.connected.remove(&peer);
+        self.dials.peering.disconnected(&peer, self.now());
+        self.emit(NodeEvent::Disconnected { node: peer.to_string() });
+        if let Some(node) = node_id::from_peer_id(&peer) {
+            self.input(Input::Disconnected { node });
+        }
+    }
+
+    /// Repeats what a peer gets on its first connection. After a restart or a move, the peer knows
+    /// nothing, while this node still counts the dead connection.
+    fn start_over(&mut self, peer: PeerId) {
+        let Some(link) = self.connected.get_mut(&peer) else { return };
+        link.conversation.start_over();
+        link.replay(peer).for_each(|event| self.swarm.behaviour_mut().gossip.on_swarm_event(event));
+    }
+
+    pub(super) fn on_identified(&mut self, peer: PeerId, id: ConnectionId, info: identify::Info) {
+        let is_server = self.add_to_table(peer, &info);
+        let Some(link) = self.connected.get_mut(&peer) else { return };
+        link.is_relay = info.protocols.contains(&crate::RELAY_HOP);
+        link.listens_at = info.listen_addrs.iter().map(without_node).collect();
+        link.listens_at
+            .retain(|address| is_server && addresses::is_credible(address, &link.address));
+        link.listens_at.sort_by_key(|address| (!addresses::is_public(address), address.clone()));
+        link.listens_at.dedup();
+        link.listens_at.truncate(TICKET_ADDRESSES_MAX);
+        if let Some(connection) =
+            link.connections.get_mut(&id).filter(|connection| !connection.endpoint.is_relayed())
+        {
+            connection.observed = Some(without_node(&info.observed_addr));
+            if connection.is_unsolicited {
+                self.on_reached_at(without_node(&info.observed_addr));
+            }
+        }
+        self.remember_peer(peer);
+        self.update_reach();
+    }
+
+    pub(super) fn remember_peer(&mut self, node: PeerId) {
+        let Some(link) = self.connected.get(&node) else { return };
+        let group = self.group.first().filter(|_| self.is_fellow(&node));
+        self.dials.remember(Sighting {
+            node,
+            addresses: link.listens_at.clone(),
+            group,
+            is_first_hand: true,
+        });
+    }
+
+    /// Closes all connections. With QUIC, peers would otherwise keep asking this node for a while.
+    pub(super) async fn close_all(&mut self) {
+        self.connected.keys().for_each(|peer| _ = self.swarm.disconnect_peer_id(*peer));
+        let closed = async {
+            while self.connected.keys().any(|peer| self.swarm.is_connected(peer)) {
+                self.swarm.next().await;
+            }
+        };
+        let _ = tokio::time::timeout(CLOSE_TIMEOUT, closed).await;
+    }
+}

@@ -1,0 +1,134 @@
+//! Decides which peers may read what the store shares, and exchanges the versions of its group
+//! (SPEC §24.4). The machine decides which versions to adopt.
+
+use std::{cmp::Reverse, path::Path, time::Duration};
+
+use attest::{group::GroupFile, internal::audience::Audience};
+use futures::future::join_all;
+use libp2p::PeerId;
+use protocol::{
+    id::GroupId,
+    internal::{
+        secret::{Pass, Secret},
+        swarm::Message,
+    },
+};
+use trust::{group::Chain, limits::GROUP_LIST_MAX};
+
+use super::{Driver, dials::parse_tickets};
+use crate::{
+    peers::{Peers, key_of},
+    query::Company,
+};
+
+/// Maximum time that a silent peer delays a command which asks for a version.
+const VERSION_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The store's group, as last read from its files.
+pub(super) struct Group {
+    pub(super) audience: Audience,
+    chain: Option<Chain>,
+    /// The nodes in the current document.
+    pub(super) listed: Peers,
+}
+
+impl Group {
+    pub(super) fn read(home: &Path) -> Self {
+        // In this order, a concurrent change cannot pair a private document with a public audience.
+        let chain = GroupFile::new(home).read().ok().flatten().map(|group| group.chain);
+        let listed =
+            parse_tickets(chain.as_ref().map_or(&[], |chain| &chain.current().terms().peers));
+        Self { audience: Audience::read(home), chain, listed }
+    }
+
+    pub(super) fn first(&self) -> Option<GroupId> {
+        Some(self.chain.as_ref()?.current().first())
+    }
+
+    pub(super) fn version(&self) -> u64 {
+        self.chain.as_ref().map_or(0, |chain| chain.current().terms().number)
+    }
+
+    /// Returns the secret of the group's passes. Anyone can compute that of a public group.
+    pub(super) fn secret(&self) -> Option<Secret> {
+        match self.audience {
+            Audience::Everyone => Some(Secret::derive(self.first()?.as_bytes())),
+            Audience::Group(secret) => Some(secret),
+            Audience::Nobody => None,
+        }
+    }
+}
+
+pub(super) fn pass(secret: Option<Secret>, sender: &PeerId, receiver: &PeerId) -> Option<Pass> {
+    Some(secret?.pass(&key_of(sender)?, &key_of(receiver)?))
+}
+
+impl Driver {
+    fn is_valid(&self, peer: &PeerId, shown: Option<Pass>) -> bool {
+        shown.is_some() && shown == pass(self.group.secret(), peer, &self.id())
+    }
+
+    /// Returns `true` if a peer has joined the same group as this node.
+    pub(super) fn is_fellow(&self, peer: &PeerId) -> bool {
+        self.connected.get(peer).is_some_and(|link| self.is_valid(peer, link.conversation.pass))
+    }
+
+    /// Returns `true` if a peer may read archives, actions, logs and the group's documents.
+    pub(super) fn is_reader(&self, peer: &PeerId) -> bool {
+        self.group.audience == Audience::Everyone
+            // With `peersOnly`, the owner has chosen each peer as a reader.
+            || self.swarm.behaviour().allowed.is_enabled()
+            || self.group.listed.peers.contains_key(peer)
+            || self.is_fellow(peer)
+    }
+
+    pub(super) fn company(&self) -> Company {
+        let is_released = |peer| {
+            self.group.listed.peers.contains_key(peer)
+                && self.connected[peer].conversation.is_mute()
+        };
+        let nodes = self.connected.keys().filter(|peer| self.is_fellow(peer) || is_released(*peer));
+        Company {
+            nodes: nodes.map(ToString::to_string).collect(),
+            announcements: self.announcements,
+        }
+    }
+
+    pub(super) fn answer_version(
+        &self,
+        peer: &PeerId,
+        number: u64,
+        shown: Option<Pass>,
+    ) -> Message {
+        let chain =
+            self.group.chain.iter().filter(|_| self.is_reader(peer) || self.is_valid(peer, shown));
+        let found =
+            chain.flat_map(Chain::versions).find(|version| version.terms().number == number);
+        found.map_or(Message::Absent, |version| Message::Document(version.to_string().into()))
+    }
+
+    /// Asks the peers that have announced a version for its file. Other peers cannot take the
+    /// places of the named ones.
+    pub(super) fn request_version(
+        &mut self,
+        number: u64,
+        secret: Option<Secret>,
+    ) -> impl Future<Output = Vec<String>> + use<> {
+        let announcers =
+            self.connected.iter().filter(|(_, link)| link.conversation.version >= number);
+        let mut peers = Vec::from_iter(announcers.map(|(peer, _)| *peer));
+        peers.sort_by_cached_key(|peer| {
+            Reverse((self.dials.peering.origin(peer), self.is_fellow(peer)))
+        });
+        let ask = |peer| {
+            let pass = pass(secret.or(self.group.secret()), &self.id(), &peer);
+            self.exchange(peer, Message::Version { number, pass }, VERSION_TIMEOUT)
+        };
+        let responses = join_all(peers.into_iter().take(2 * GROUP_LIST_MAX).map(ask));
+        let text = |response| match response {
+            Message::Document(file) => String::from_utf8(file).ok(),
+            _ => None,
+        };
+        async move { responses.await.into_iter().flatten().filter_map(text).collect() }
+    }
+}

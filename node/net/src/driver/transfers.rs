@@ -1,0 +1,163 @@
+//! Starts and ends downloads and uploads, and exchanges holdings with peers (SPEC §18.3).
+
+use std::time::Instant;
+
+use futures::future::join_all;
+use libp2p::{PeerId, Stream, multiaddr::Protocol};
+use protocol::{id::NarHash, internal::swarm::Message, message::PieceRequest};
+use replication::{
+    DownloadError, NodeId,
+    internal::{Signal, Swarming as _},
+};
+use tokio::{
+    sync::{oneshot, watch},
+    task::spawn_blocking,
+};
+
+use super::{
+    DownloadState, Driver, Event, NodeEvent, STREAM_TIMEOUT,
+    blobs::{self, PartialFile},
+    requests,
+    uploads::{self, Supply},
+};
+use crate::node_id;
+
+/// Maximum number of archives whose holdings one peer gets at once.
+const HOLDINGS_AT_ONCE_MAX: usize = 4;
+
+impl Driver {
+    pub(super) fn start_download(
+        &mut self,
+        nar: NarHash,
+        size: u64,
+        reply: oneshot::Sender<watch::Receiver<DownloadState>>,
+    ) {
+        if let Some(watch) = self.downloads.watch(&nar) {
+            let _ = reply.send(watch);
+            return;
+        }
+        let _ = reply.send(self.downloads.begin(nar, size));
+        if self.store.contains(&nar) {
+            return self.downloads.end(&nar, DownloadState::Done);
+        }
+        let store = self.store.clone();
+        let events = self.sender.clone();
+        spawn_blocking(move || {
+            let open = PartialFile::new(&store, &nar, size).map_err(|e| e.to_string());
+            let _ = events.blocking_send(Event::Opened { nar, size, open });
+        });
+    }
+
+    pub(super) fn start_piece(&mut self, task: u64, node: NodeId, request: PieceRequest) {
+        let Some(peer) = node_id::to_peer_id(&node) else { return };
+        let Some(file) = self.downloads.file(&request.nar) else { return };
+        self.keep_for_transfer(peer);
+        self.downloads.provider_found(&request.nar, peer);
+        // Others that download the archive can now find this node.
+        self.table.provide([request.nar]);
+        let stream = self.open(peer, crate::BLOB);
+        let events = self.sender.clone();
+        let fetching = tokio::spawn(async move {
+            let piece = blobs::download_piece(stream, request, file).await;
+            let _ = events.send(Event::Piece { task, nar: request.nar, piece }).await;
+        });
+        self.downloads.add_task(task, peer, fetching.abort_handle());
+    }
+
+    pub(super) fn download_failed(&mut self, nar: NarHash, reason: DownloadError) {
+        self.metrics.download_failed(reason);
+        self.downloads.explain(nar, &self.connected.keys().copied().collect());
+        self.downloads.end(&nar, DownloadState::Failed { reason });
+        self.emit(NodeEvent::NotFetched { nar, reason });
+    }
+
+    /// Keeps a peer, and the relay through which it is connected, from being shed.
+    fn keep_for_transfer(&mut self, peer: PeerId) {
+        let now = self.now();
+        self.dials.peering.used(&peer, now);
+        for part in self.connected.get(&peer).iter().flat_map(|link| &link.address) {
+            if let Protocol::P2p(relay) = part {
+                self.dials.peering.used(&relay, now);
+            }
+        }
+    }
+
+    /// Sends the holdings that are due, and looks for further sources.
+    pub(super) fn tend_downloads(&mut self) {
+        if self.downloads.is_empty() {
+            return;
+        }
+        self.signal(Signal::Widen);
+        self.downloads.senders().into_iter().for_each(|peer| self.keep_for_transfer(peer));
+        let ready = self.connected.iter().filter(|(peer, link)| {
+            !link.conversation.awaits_holdings
+                && !link.conversation.is_mute()
+                && self.uploads_to(peer)
+        });
+        Vec::from_iter(ready.map(|(peer, _)| *peer))
+            .into_iter()
+            .for_each(|peer| self.send_holdings(peer));
+    }
+
+    fn send_holdings(&mut self, peer: PeerId) {
+        let Some(node) = node_id::from_peer_id(&peer) else { return };
+        let due = self.replicator.due_holdings(node).into_iter().take(HOLDINGS_AT_ONCE_MAX);
+        let exchanges = Vec::from_iter(due.filter_map(|nar| {
+            let ours = Message::Holdings(nar, self.replicator.holdings_for(node, &nar)?);
+            let response = self.exchange(peer, ours, STREAM_TIMEOUT);
+            Some(async move {
+                let holdings = match response.await.ok()? {
+                    Message::Holdings(about, theirs) if about == nar => Some(theirs),
+                    _ => None,
+                };
+                Some(Signal::Holdings { node, nar, holdings })
+            })
+        }));
+        let Some(link) = self.connected.get_mut(&peer).filter(|_| !exchanges.is_empty()) else {
+            return;
+        };
+        link.conversation.awaits_holdings = true;
+        let events = self.sender.clone();
+        tokio::spawn(async move {
+            let signals = join_all(exchanges).await.into_iter().flatten().collect();
+            let _ = events.send(Event::HoldingsReceived { peer, signals }).await;
+        });
+    }
+
+    /// Returns `false` if this node must seem to have no archives.
+    pub(super) fn uploads_to(&self, peer: &PeerId) -> bool {
+        self.upload.is_enabled() && self.is_reader(peer)
+    }
+
+    /// Handles a request for a piece of an archive. If there are too many uploads, responds that
+    /// this node is busy.
+    pub(super) fn handle_piece_request(&mut self, peer: PeerId, mut stream: Stream) {
+        let Some(link) = self.connected.get(&peer) else { return };
+        let is_allowed = self.uploads_to(&peer);
+        let peer_slot = link.upload_slots.clone().try_acquire_owned().ok();
+        let slots = peer_slot.zip(self.upload_slots.clone().try_acquire_owned().ok());
+        let Some(slots) = slots.filter(|_| is_allowed && self.upload.reserve(Instant::now()))
+        else {
+            if let Ok(slot) = self.refusal_slots.clone().try_acquire_owned() {
+                tokio::spawn(uploads::refuse(stream, is_allowed, slot));
+            }
+            return;
+        };
+        self.keep_for_transfer(peer);
+        let store = self.store.clone();
+        let trees = self.tree_cache.clone();
+        let events = self.sender.clone();
+        tokio::spawn(async move {
+            let upload = async {
+                let request = uploads::read_request(&mut stream).await?;
+                let partial =
+                    requests::ask(&events, |reply| Event::FindPartial { nar: request.nar, reply })
+                        .await?;
+                Supply { store, trees, partial }.send(&mut stream, request).await.ok()
+            };
+            let bytes = upload.await.unwrap_or(0);
+            drop(slots);
+            let _ = events.send(Event::Sent { bytes }).await;
+        });
+    }
+}

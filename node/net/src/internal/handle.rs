@@ -1,0 +1,49 @@
+//! Asks a node about its group and its downloads.
+
+use std::path::PathBuf;
+
+use protocol::{id::NarHash, internal::secret::Secret, ticket::Ticket};
+use serde::de::DeserializeOwned;
+
+use crate::{
+    control,
+    driver::execute::Requester,
+    query::{Company, Query, Shortage},
+};
+
+/// A running node. If it has stopped, or is of an earlier release, all answers are empty.
+#[derive(Clone)]
+pub enum Handle {
+    /// Contains the node's store directory.
+    Socket(PathBuf),
+    InProcess(Requester),
+}
+
+impl Handle {
+    async fn ask<T: DeserializeOwned + Default>(&self, query: Query) -> T {
+        let answer = match self {
+            Self::Socket(home) => control::send_query(home, &query).await.ok(),
+            Self::InProcess(requester) => requester.query(query).await,
+        };
+        answer.and_then(|answer| serde_json::from_value(answer).ok()).unwrap_or_default()
+    }
+
+    /// Dials nodes that the user has named.
+    pub async fn introduce(&self, nodes: &[Ticket]) {
+        self.ask(Query::Introduce(nodes.iter().map(ToString::to_string).collect())).await
+    }
+
+    /// Returns the unverified files that peers offer as a version of their group.
+    pub async fn versions(&self, number: u64, secret: Option<Secret>) -> Vec<String> {
+        self.ask(Query::Versions { number, secret: secret.map(|secret| secret.0) }).await
+    }
+
+    pub async fn company(&self) -> Company {
+        self.ask(Query::Company).await
+    }
+
+    /// Returns the reason why a recent download has failed, unless no node has the archive.
+    pub async fn shortage(&self, nar: NarHash) -> Option<Shortage> {
+        self.ask(Query::Shortage(nar)).await
+    }
+}

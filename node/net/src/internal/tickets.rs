@@ -1,0 +1,118 @@
+//! Makes the tickets of a store's own node, and of the other nodes of its group.
+
+use std::{cmp::Reverse, collections::BTreeMap, path::Path, time::Duration};
+
+use attest::{group::GroupFile, internal::ties::Ties, key::Keys};
+use futures::StreamExt as _;
+use libp2p::{Multiaddr, PeerId};
+use protocol::{limits::TICKET_ADDRESSES_MAX, ticket::Ticket};
+use trust::group::Document;
+
+use crate::{
+    Config,
+    addresses::is_public,
+    book,
+    driver::{DriverError, NodeStatus, Reachable},
+    peers::{PeersError, PeersFile, is_loopback, key_of, without_node},
+    relay_rate::RelayRate,
+};
+
+/// Time in which the system lists its interfaces.
+const INTERFACES_TIME: Duration = Duration::from_millis(300);
+
+/// Returns the ticket of a running node, without its owner's key. A node that does not listen has none.
+pub fn from_status(status: &NodeStatus) -> Option<Ticket> {
+    let confirmed = match &status.reachable {
+        Reachable::Yes { at } | Reachable::Relayed { at } => Vec::from_iter(at),
+        Reachable::Unknown | Reachable::No { .. } => Vec::new(),
+    };
+    from_addresses(&status.node.parse().ok()?, confirmed.into_iter().chain(&status.addresses))
+}
+
+/// Returns the ticket that the node of the store in `home` will have once it runs.
+pub async fn predict(home: &Path, config: &Config) -> Result<Option<Ticket>, DriverError> {
+    let config = Config { mdns: Some(false), peers_only: true, ..config.clone() };
+    let mut swarm = crate::swarm(&Keys::new(home).node()?, &config, RelayRate::new(None))?;
+    while tokio::time::timeout(INTERFACES_TIME, next_address(&mut swarm)).await.is_ok() {}
+    let mut listeners = Vec::from_iter(swarm.listeners());
+    listeners.sort();
+    Ok(from_addresses(swarm.local_peer_id(), config.external.iter().chain(listeners)))
+}
+
+async fn next_address(swarm: &mut libp2p::Swarm<crate::Behaviour>) {
+    while !matches!(swarm.select_next_some().await, libp2p::swarm::SwarmEvent::NewListenAddr { .. })
+    {
+    }
+}
+
+fn from_addresses<'a>(
+    node: &PeerId,
+    all: impl IntoIterator<Item = &'a Multiaddr>,
+) -> Option<Ticket> {
+    let mut addresses = Vec::new();
+    for address in all.into_iter().map(without_node) {
+        if !addresses.contains(&address) {
+            addresses.push(address);
+        }
+    }
+    // Loopback addresses are useless on other machines. Keep them only if there are no other
+    // addresses, so that nodes on the same machine can connect.
+    if !addresses.iter().all(is_loopback) {
+        addresses.retain(|address| !is_loopback(address));
+    }
+    addresses.sort_by_key(|address| !is_public(address));
+    let addresses =
+        Vec::from_iter(addresses.iter().take(TICKET_ADDRESSES_MAX).map(ToString::to_string));
+    let node = key_of(node).filter(|_| !addresses.is_empty())?;
+    Some(Ticket { node, attester: None, addresses })
+}
+
+/// Returns `true` if a node has an address of its own that is valid beyond its local network.
+pub fn has_public_address(ticket: &Ticket) -> bool {
+    let mut addresses = ticket.addresses.iter().flat_map(|address| address.parse());
+    addresses.any(|address| is_public(&address) && !crate::addresses::is_relayed(&address))
+}
+
+/// Returns the attester key in the ticket of each named node, by its peer id.
+pub fn owners(home: &Path) -> Result<BTreeMap<String, String>, PeersError> {
+    let mut peers = PeersFile::new(home).read()?;
+    if let Ok(Some(group)) = GroupFile::new(home).read() {
+        let listed = group.chain.current().terms().peers.iter().flat_map(|ticket| ticket.parse());
+        listed.for_each(|ticket| _ = peers.add_ticket(&ticket));
+    }
+    Ok(peers.owners)
+}
+
+/// Returns the known nodes of a group, with the most useful for a link first. `own` is the store's
+/// node if that is running.
+pub fn in_group(home: &Path, document: &Document, own: Option<Ticket>) -> Vec<Ticket> {
+    /// A node, with the last hour in which it was online.
+    struct Sighting {
+        ticket: Ticket,
+        hour: u64,
+    }
+    let linked = Ties::read(home).unwrap_or_default().nodes;
+    let named = document.terms().peers.iter().chain(&linked).flat_map(|ticket| ticket.parse());
+    let named =
+        named.map(|ticket| Sighting { ticket: Ticket { attester: None, ..ticket }, hour: 0 });
+    let own = own.map(|ticket| Sighting { ticket, hour: book::this_hour() });
+    let remembered =
+        book::read(home).into_iter().filter(|(_, entry)| entry.group == Some(document.first()));
+    let remembered = remembered.filter_map(|(node, entry)| {
+        Some(Sighting { ticket: from_addresses(&node, &entry.addresses)?, hour: entry.seen })
+    });
+
+    let mut all = Vec::<Sighting>::new();
+    for mut new in named.chain(own).chain(remembered) {
+        let Some(known) = all.iter_mut().find(|known| known.ticket.node == new.ticket.node) else {
+            all.push(new);
+            continue;
+        };
+        new.ticket.addresses.retain(|address| !known.ticket.addresses.contains(address));
+        known.ticket.addresses.splice(..0, new.ticket.addresses);
+        known.ticket.addresses.truncate(TICKET_ADDRESSES_MAX);
+        known.hour = known.hour.max(new.hour);
+    }
+    all.sort_by_key(|node| Reverse((has_public_address(&node.ticket), node.hour)));
+    all.into_iter().map(|node| node.ticket).collect()
+}
