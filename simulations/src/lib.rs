@@ -27,6 +27,8 @@ pub mod builds;
 mod disk;
 mod faults;
 pub mod figures;
+#[doc(hidden)]
+pub mod internal;
 pub mod invariants;
 mod judge;
 pub mod measures;

@@ -18,6 +18,7 @@ use std::{
 use clap::{Parser, Subcommand};
 use simulations::{
     figures::{Extent, Figure},
+    internal::swarm,
     scenario::{Scenario, ScenarioError},
     trace::Trace,
     variant::Variant,
@@ -50,6 +51,18 @@ enum Command {
         /// Inject this deliberate bug into all nodes
         #[arg(long, value_parser = parse_variant)]
         variant: Option<Variant>,
+    },
+    /// Run a large group whose nodes choose their peers, and whose members take turns
+    Swarm {
+        /// Number of nodes
+        #[arg(long, default_value_t = 10_000, value_parser = clap::value_parser!(u16).range(100..))]
+        nodes: u16,
+        /// Number of the five members that are away
+        #[arg(long, default_value_t = 0)]
+        absent: usize,
+        /// The seed
+        #[arg(long, default_value_t = 0)]
+        seed: u64,
     },
     /// Run the simulations for a figure, and print its tables
     Figure {
@@ -134,6 +147,11 @@ impl Command {
     fn run(self) -> Result<ExitCode, SimulateError> {
         match self {
             Self::Run { scenario, seeds, jobs, variant } => run(&scenario, seeds, jobs, variant),
+            Self::Swarm { nodes, absent, seed } => {
+                let outcome = swarm::run(nodes, absent, seed);
+                writeln!(io::stdout().lock(), "{outcome}")?;
+                Ok(if outcome.is_success() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+            }
             Self::Figure { figure, svg, small } => draw(figure, svg, small),
             Self::Replay { scenario, seed, from, until, variant } => {
                 replay(&scenario, seed, from, until, variant)

@@ -327,7 +327,8 @@ mod tests {
     #[tokio::test]
     async fn refused_address_is_not_dialled() {
         let (gate, peer) = (Gate::default(), PeerId::random());
-        let mut transport = Gated::new(&Keypair::generate_ed25519(), gate.clone()).unwrap();
+        let mut transport =
+            Gated::new(&Keypair::generate_ed25519(), gate.clone(), RelayRate::new(None)).unwrap();
         let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
         let port = listener.local_addr().unwrap().port();
         let address: Multiaddr = format!("/ip4/127.0.0.1/tcp/{port}/p2p/{peer}").parse().unwrap();

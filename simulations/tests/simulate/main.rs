@@ -3,6 +3,7 @@
 //! * `scenarios.rs`: every scenario gives the expected result.
 //! * `variants.rs`: the scenarios detect deliberate bugs.
 //! * `groups.rs`: a hostile mirror cannot hide anything for longer than `fresh`.
+//! * `swarm.rs`: nodes that choose their own peers stay connected.
 //! * `replays.rs`: the same seed always gives the same world.
 //! * `figures.rs`: the figures can be reproduced.
 //! * `manual.rs`: the examples in `docs/contributing/simulations.md` are correct.
@@ -12,6 +13,7 @@ mod groups;
 mod manual;
 mod replays;
 mod scenarios;
+mod swarm;
 mod variants;
 
 use std::{

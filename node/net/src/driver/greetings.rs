@@ -10,12 +10,12 @@ use libp2p::PeerId;
 use protocol::{
     internal::{
         secret::{Pass, Secret},
-        swarm::{GREETING_NODES_MAX, Greeting, HeadsDigest, Message},
+        swarm::{Greeting, HeadsDigest, Message},
     },
     ticket::Ticket,
 };
 use replication::{
-    internal::{Signal, Swarming as _},
+    internal::{Signal, Swarming as _, peering::unmentioned},
     limits::{HEADS_INTERVAL, REQUEST_TIMEOUT},
 };
 
@@ -96,18 +96,6 @@ impl Conversation {
         self.is_waiting && !self.has_tried
     }
 
-    /// Returns the servers that a peer should learn of. It needs only a few that are online.
-    fn unmentioned(&self, peer: &PeerId, servers: &BTreeSet<PeerId>) -> Vec<PeerId> {
-        let wanted =
-            GREETING_NODES_MAX.saturating_sub(self.mentioned.intersection(servers).count());
-        // Each peer gets other servers, which spreads the load.
-        let ring = servers.range(peer..).chain(servers.range(..peer));
-        ring.filter(|server| *server != peer && !self.mentioned.contains(server))
-            .take(wanted)
-            .copied()
-            .collect()
-    }
-
     fn is_due(&self, state: State, has_new_servers: bool, interval: Duration) -> bool {
         let has_passed =
             |time: Option<Instant>, pause| time.is_none_or(|time| time.elapsed() >= pause);
@@ -147,7 +135,7 @@ impl Driver {
             Some(Ticket { node: key_of(&server)?, attester: None, addresses: addresses.collect() })
         };
         let servers = if self.is_reader(peer) { self.servers() } else { BTreeSet::new() };
-        let nodes = self.connected[peer].conversation.unmentioned(peer, &servers);
+        let nodes = unmentioned(peer, &servers, &self.connected[peer].conversation.mentioned);
         let pass = group::pass(secret, &self.id(), peer);
         Greeting { pass, version, heads, nodes: nodes.into_iter().filter_map(ticket).collect() }
     }
@@ -159,8 +147,8 @@ impl Driver {
         let interval = NEWS_INTERVAL.max(NEWS_INTERVAL_PER_PEER * self.connected.len() as u32);
         for peer in Vec::from_iter(self.connected.keys().copied()) {
             let conversation = &self.connected[&peer].conversation;
-            let has_new_servers =
-                !conversation.unmentioned(&peer, &servers).is_empty() && self.is_reader(&peer);
+            let has_new_servers = !unmentioned(&peer, &servers, &conversation.mentioned).is_empty()
+                && self.is_reader(&peer);
             if conversation.deadline.is_some_and(|deadline| deadline <= Instant::now()) {
                 let _ = self.swarm.disconnect_peer_id(peer);
             } else if conversation.is_due(state, has_new_servers, interval)

@@ -3,13 +3,13 @@
 
 use std::{
     cmp::Reverse,
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     hash::{DefaultHasher, Hash, Hasher as _},
     net::IpAddr,
     time::Duration,
 };
 
-use protocol::time::Time;
+use protocol::{internal::swarm::GREETING_NODES_MAX, time::Time};
 
 /// Number of peers that a node dials by its own choice. Incoming peers do not replace them, because
 /// an attacker can supply any number of those.
@@ -80,6 +80,8 @@ pub struct Peering<N> {
     salt: u64,
     known: BTreeMap<N, Known>,
     peers: BTreeMap<N, Peer>,
+    /// Number of connections so far.
+    arrivals: u64,
 }
 
 #[derive(Debug, Clone)]
@@ -100,6 +102,8 @@ struct Known {
 #[derive(Debug, Clone)]
 struct Peer {
     direction: Direction,
+    /// The place in the order of arrival. Many peers can arrive within one tick of the clock.
+    arrival: u64,
     since: Time,
     used_at: Time,
 }
@@ -113,7 +117,7 @@ impl Origin {
 
 impl<N: Copy + Ord + Hash> Peering<N> {
     pub fn new(salt: u64) -> Self {
-        Self { salt, known: BTreeMap::new(), peers: BTreeMap::new() }
+        Self { salt, known: BTreeMap::new(), peers: BTreeMap::new(), arrivals: 0 }
     }
 
     pub fn origin(&self, node: &N) -> Option<Origin> {
@@ -166,7 +170,9 @@ impl<N: Copy + Ord + Hash> Peering<N> {
     }
 
     pub fn connected(&mut self, node: N, direction: Direction, now: Time) {
-        self.peers.insert(node, Peer { direction, since: now, used_at: now });
+        self.arrivals += 1;
+        self.peers
+            .insert(node, Peer { direction, arrival: self.arrivals, since: now, used_at: now });
         let Some(known) = self.known.get_mut(&node) else { return };
         known.dialled_at = None;
         known.failures = 0;
@@ -266,7 +272,7 @@ impl<N: Copy + Ord + Hash> Peering<N> {
 
     fn surplus_outgoing(&self, now: Time) -> Option<N> {
         let mut peers = Vec::from_iter(self.outgoing());
-        peers.sort_by_key(|(node, peer)| (!self.known.contains_key(node), peer.since));
+        peers.sort_by_key(|(node, peer)| (!self.known.contains_key(node), peer.arrival));
         let (node, peer) = peers.iter().skip(CHOSEN_PEERS).min_by_key(|(_, peer)| peer.used_at)?;
         let is_unused = peer.used_at.after(UNUSED_TIMEOUT) <= now;
         (is_unused || peers.len() > OUTGOING_PEERS_MAX).then_some(**node)
@@ -291,7 +297,7 @@ impl<N: Copy + Ord + Hash> Peering<N> {
         }
         let mut peers =
             Vec::from_iter(by_address.into_values().filter(|peers| peers.len() == most).flatten());
-        peers.sort_by_key(|(_, peer)| peer.since);
+        peers.sort_by_key(|(_, peer)| peer.arrival);
         // The latest peer is the one that needs the room.
         peers.pop();
         peers[peers.len() / 2..].iter().min_by_key(|(_, peer)| peer.used_at).map(|(node, _)| **node)
@@ -306,6 +312,21 @@ impl<N: Copy + Ord + Hash> Peering<N> {
         let remembered = self.known.values().filter(|known| !known.origin.is_named()).count();
         assert!(remembered <= 2 * REMEMBERED_MAX, "{remembered} remembered nodes");
     }
+}
+
+/// Returns the connected servers that `peer` should learn of. It needs only a few that are online.
+pub fn unmentioned<N: Copy + Ord>(
+    peer: &N,
+    servers: &BTreeSet<N>,
+    mentioned: &BTreeSet<N>,
+) -> Vec<N> {
+    let wanted = GREETING_NODES_MAX.saturating_sub(mentioned.intersection(servers).count());
+    // Each peer gets other servers, which spreads the load.
+    let ring = servers.range(peer..).chain(servers.range(..peer));
+    ring.filter(|server| *server != peer && !mentioned.contains(server))
+        .take(wanted)
+        .copied()
+        .collect()
 }
 
 impl Known {

@@ -439,8 +439,8 @@ fn source_is_dropped_after_repeated_failures() {
     ] {
         let (mut peer, effects) = downloading(1000, &[2]);
         let (mut asked, mut now, mut failed) = (tasks(&effects), 0, 0);
-        while let Some(task) = asked.pop() {
-            now += millis(limits::RETRY_DELAY);
+        while !asked.is_empty() {
+            let task = asked.remove(0);
             asked.extend(tasks(
                 &peer.handle(Input::PieceFinished { task, result: piece }, Time(now)),
             ));

@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use protocol::{
     evidence::{Equivocation, Evidence, Revocation, UnverifiedEvidence},
     id::{ActionId, NarHash, StatementId},
+    internal::swarm::HeadsDigest,
     key::{AttesterKey, SigningKey},
     message::{FeedHead, Gossip, ProofsDigest, Request, Response},
     name::Name,
@@ -15,6 +16,7 @@ use protocol::{
 };
 use replication::{
     DownloadError, Effect, IngestResult, Input, LookupKey, Misbehaviour, NodeId, Relay, Serve,
+    internal::{Signal, Swarming as _},
     limits,
 };
 
@@ -934,4 +936,29 @@ fn feeds_of_peers_without_strikes_come_first() {
         requested_feeds(&peer.handle(Input::Tick, Time(millis(limits::REQUEST_TIMEOUT)))),
         expected
     );
+}
+
+#[test]
+fn only_a_new_digest_causes_a_request_for_heads() {
+    let (mut peer, mut effects) = connected_replicator();
+    let ours = peer.0.heads_digest();
+    let last = StatementId::from_bytes([1; 32]);
+    let head = FeedHead { attester: key(7), len: 1, last, proofs: ProofsDigest::from_proofs(&[]) };
+    let theirs = HeadsDigest::from_heads([&head]);
+    for (second, digest, requests) in
+        [(50, ours, 0), (100, ours, 0), (110, theirs, 1), (120, theirs, 0)]
+    {
+        let now = Time(second * 1000);
+        for effect in effects {
+            let Effect::SendRequest { request_id, request: Request::Heads { .. }, .. } = effect
+            else {
+                panic!("{effect:?}")
+            };
+            let response = Some(Response::Heads { heads: Vec::new(), more: false });
+            peer.handle(Input::ResponseReceived { request_id, response }, now);
+        }
+        effects = peer.0.signal(Signal::Digest { node: node(2), digest }, now);
+        effects.extend(peer.handle(Input::Tick, Time(now.0 + 1000)));
+        assert_eq!(effects.len(), requests, "at {second} s");
+    }
 }
