@@ -22,6 +22,8 @@ TYPES = {
     ".request": "query-request",
     ".answer": "query-response",
     ".gossip": "gossip-message",
+    ".swarm": "swarm-message",
+    ".heads": "heads-response",
     ".range": "piece-request",
     ".of": "piece-request",
     ".offer": "piece-response",

@@ -4,6 +4,7 @@
 //! With `ASSIZE_BLESS=1`, the test writes missing `.expect` files. Review these files before you
 //! commit them.
 mod mirror_vectors;
+mod swarm_vectors;
 
 use std::{error::Error, fs, path::Path, str::FromStr};
 
@@ -92,6 +93,7 @@ fn decode(path: &Path, kind: &str, bytes: Vec<u8>) -> Option<String> {
             return Some(format!("ok\n{}", blake3::hash(&node::mirror::index::write(&feed))));
         }
         "mirror" | "home" | "excerpt" => return Some(mirror_vectors::result(kind, &bytes)),
+        "swarm" | "heads" | "pass" | "link" => return Some(swarm_vectors::result(kind, &bytes)),
         "id" => parse::<NarHash>(&bytes),
         "key" => parse::<AttesterKey>(&bytes),
         "location" => parse::<Location>(&bytes),

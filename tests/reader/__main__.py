@@ -20,6 +20,7 @@ import groups
 import mirrors
 import misreadings
 import statements
+import swarm
 from encoding import Rejected, id_text, parse_id, parse_key
 from hashes import blake3, derive
 from policies import policy_case, roster
@@ -65,6 +66,10 @@ READERS = {
     "request": statements.request,
     "answer": statements.response,
     "gossip": statements.gossip,
+    "swarm": swarm.message,
+    "heads": swarm.digest,
+    "pass": swarm.passes,
+    "link": swarm.link,
     "range": statements.piece_request,
     "offer": statements.piece_response,
     "ticket": statements.ticket,

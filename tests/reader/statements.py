@@ -277,7 +277,11 @@ def ticket(data):
     need(lower.startswith("peer:"), "no ticket")
     content = from_base32(lower[5:])
     need(content[-4:] == derive("ticket check", content[:-4])[:4], "check bytes")
-    version, node, attester, addresses = array(decode(content[:-4], 4096), 4)
+    ticket_value(decode(content[:-4], 4096))
+
+
+def ticket_value(value):
+    version, node, attester, addresses = array(value, 4)
     need(version == 1 and not isinstance(version, bool), "another version")
     raw(node, 32)
     need(attester is None or not curve.weak(raw(attester, 32)), "a weak key")

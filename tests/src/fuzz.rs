@@ -117,7 +117,7 @@ pub const TARGETS: &[Target] = &[
     Target {
         name: "message",
         check: message,
-        seeds: &["vectors/message"],
+        seeds: &["vectors/message", "vectors/swarm"],
         mutations: FAST_MUTATIONS,
     },
     Target { name: "range", check: range, seeds: &["vectors/blob"], mutations: FAST_MUTATIONS },
@@ -222,7 +222,8 @@ pub fn message(data: &[u8]) -> bool {
     // No message has two types, because even a `heads` request and a `heads` response have
     // different lengths.
     assert!(written.len() <= 1);
-    !written.is_empty()
+    let swarm = protocol::internal::swarm::Message::from_bytes(data);
+    swarm.inspect(|message| assert_eq!(message.to_bytes(), data)).is_ok() || !written.is_empty()
 }
 
 /// Asserts that a valid message about a piece has only one encoding and only one type.
