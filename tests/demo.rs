@@ -1,7 +1,27 @@
 //! Tests that `assize demo` prints the expected results, deletes all of its files, and stops all of
 //! its processes.
 
-use tests::Sandbox;
+use tests::{Sandbox, manual, repository};
+
+#[test]
+fn readme_runs_nodes_publishes_fetches_and_audits() {
+    let sandbox = Sandbox::new(env!("CARGO_BIN_EXE_assize"));
+    let readme = std::fs::read_to_string(repository().join("README.md")).expect("the README");
+    let block =
+        manual::blocks(&readme, "console").into_iter().find(|block| block.contains("node start"));
+    let block = format!("```console\n{}```", block.expect("an example"));
+    let mut directory = ".";
+    // The last command stops the nodes, so it must also run after a failure.
+    let mut failures = Vec::new();
+    for command in manual::commands(&block, &[""]) {
+        let output = sandbox.shell(&format!("cd {directory} && {}", command.line));
+        directory = command.line.strip_prefix("cd ").unwrap_or(directory);
+        if !command.matches(output.code, &output.out) {
+            failures.push((command.line, output));
+        }
+    }
+    assert!(failures.is_empty(), "{failures:#?}");
+}
 
 #[test]
 fn demo_prints_expected_results_and_cleans_up() {

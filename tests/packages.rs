@@ -579,7 +579,7 @@ fn access_manual_has_documented_output() {
 #[test]
 fn tutorial_has_documented_output() {
     let read = |path| fs::read_to_string(repository().join(path)).expect("the page");
-    follow_in_home(&read("docs/tutorial.md"), 19);
+    follow_in_home(&read("docs/tutorial.md"), 26);
     let readme = read("README.md");
     let example = blocks(&readme, "console").into_iter().find(|it| it.contains("assize verify"));
     follow_in_home(&format!("```console\n{}```\n", example.expect("an example")), 2);
@@ -630,7 +630,7 @@ fn readme_commands_have_documented_output() {
         assert!(is_documented, "{line}\n{}{}", output.out, output.err);
         subcommands.push(args[0].clone());
     }
-    assert_eq!(subcommands, ["run", "demo", "build"]);
+    assert_eq!(subcommands, ["run", "build"]);
 }
 
 /// Splits a command line as a shell would, but supports only single quotes.

@@ -1,17 +1,16 @@
 //! `assize demo`: runs a real group on this machine to show why verified builds matter.
 //!
-//! Simulates four machines, each with its own store and key. They communicate through mirrors on
+//! Simulates four machines, each with its own store and key. Their nodes communicate on
 //! the loopback interface. The demonstration shows the output of real commands. Only
 //! the false statements are signed by calling library functions, because no command can sign a lie.
 
 mod machine;
-mod server;
 
 use std::{
     fs,
     path::{Path, PathBuf},
     process::ExitCode,
-    sync::mpsc,
+    sync::mpsc::{self, Sender},
     time::Instant,
 };
 
@@ -31,7 +30,7 @@ use report::{
     output::{self, Style, duration},
 };
 
-use self::machine::{Built, Machine};
+use self::machine::{Built, Machine, Node};
 
 /// The demo's project files. Building these packages requires no downloads.
 const PROJECT_FILES: [(&str, &[u8]); 4] = [
@@ -65,8 +64,8 @@ local cc = assize.c { clang:: compiler.clang, sysroot:: compiler.sysroot, tools:
 
 /// Join a group, and see what happens when builders agree, lie and copy
 ///
-/// Runs a group on this machine, builds real packages, and removes everything at the end. Does
-/// not need a network connection.
+/// Runs a group of real nodes on this machine, builds real packages, and removes everything at the
+/// end. Does not need a network connection.
 #[derive(clap::Args, Debug)]
 #[command(after_help = examples!("assize demo"))]
 pub(crate) struct Demo {
@@ -98,9 +97,11 @@ impl Demo {
         let path = kept.as_deref().unwrap_or(dir.path()).to_owned();
         let (done, ended) = mpsc::sync_channel(1);
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+        // The nodes stay in this channel, so that this thread can stop them at any time.
+        let (started, nodes) = mpsc::channel();
         let story = std::thread::spawn(move || {
-            let result =
-                Story::begin(&path, self.with_clang).and_then(|story| story.run_chapters());
+            let result = Story::begin(&path, self.with_clang, &started)
+                .and_then(|story| story.run_chapters());
             let _ = done.send(());
             result
         });
@@ -111,6 +112,7 @@ impl Demo {
                 _ = tokio::signal::ctrl_c() => true,
             }
         });
+        nodes.try_iter().for_each(drop);
         if interrupted {
             output::print_error("interrupted");
 
@@ -142,7 +144,7 @@ struct Story {
 }
 
 impl Story {
-    fn begin(dir: &Path, with_clang: bool) -> Result<Self, CliError> {
+    fn begin(dir: &Path, with_clang: bool, nodes: &Sender<Node>) -> Result<Self, CliError> {
         let begun = Instant::now();
         let project = dir.join("project");
         let files =
@@ -152,7 +154,6 @@ impl Story {
             fs::create_dir_all(path.parent().unwrap_or(&project))?;
             fs::write(path, content)?;
         }
-        let url = server::start(dir.join("mirrors"))?;
         let [alice, bob, carol, dave] =
             ["alice", "bob", "carol", "dave"].map(|name| Machine::new(name, dir));
         let first = if with_clang { "hello" } else { "numbers" };
@@ -165,7 +166,7 @@ impl Story {
             first,
             link: String::new(),
         };
-        story.link = story.found(dir, &url)?;
+        story.link = story.found(nodes)?;
         Ok(story)
     }
 
@@ -173,24 +174,36 @@ impl Story {
         [&self.alice, &self.bob, &self.carol]
     }
 
-    /// Starts the group, and returns its link.
-    fn found(&self, dir: &Path, url: &str) -> Result<String, CliError> {
-        print_line("A group has three members. Each has a key, and a directory on a web server:")?;
+    /// Starts the group and its nodes, and returns its link.
+    fn found(&self, nodes: &Sender<Node>) -> Result<String, CliError> {
+        print_line("A group has three members. Each has a key, and runs a node:")?;
         print_line("")?;
-        let mut draft = "group draft club --packages .".to_owned();
+        let mut start = format!("group start club --packages . --only {} --yes", self.first);
         for machine in self.members() {
             let name = machine.name;
             let key = machine.key()?;
             print_line(&format!("  {name:<6} {key}"))?;
-            draft += &format!(" --member {name}={key} --mirror {url}{name}");
+            start += &format!(" --member {name}={key}");
         }
-        fs::write(dir.join("club.group"), self.alice.ok(&Vec::from_iter(draft.split(' ')))?)?;
-        self.alice.ok(&["group", "sign", "../club.group", "--yes"])?;
-        self.alice.ok(&["join", "../club.group", "--yes"])?;
-        let link = self.alice.push()?;
-        self.bob.ok(&["join", &link, "--yes"])?;
-        self.carol.ok(&["join", &link, "--yes"])?;
-        Ok(link)
+        let group = self.alice.json(&Vec::from_iter(start.split(' ')))?;
+        let link = group["link"].as_str().unwrap_or_default();
+        for machine in self.members() {
+            if machine.name != self.alice.name {
+                machine.ok(&["join", link, "--yes"])?;
+            }
+            let _ = nodes.send(machine.spawn_node()?);
+            machine.wait("start", || Ok(machine.run(&["node", "status"])?.status.success()))?;
+        }
+        Ok(link.into())
+    }
+
+    /// Waits until every member's node has all statements of `author`.
+    fn spread(&self, author: &Machine) -> Result<(), CliError> {
+        let key = author.key()?;
+        let signed = author.store()?.head(&key)?.len();
+        self.members().iter().try_for_each(|member| {
+            member.wait("receive a vote", || Ok(member.store()?.head(&key)?.len() >= signed))
+        })
     }
 
     fn run_chapters(&self) -> Result<(), CliError> {
@@ -198,6 +211,9 @@ impl Story {
         let squares = self.lie()?;
         self.equivocate(&squares)?;
         self.copy()?;
+        for member in self.members() {
+            member.ok(&["node", "stop"])?;
+        }
         self.end()
     }
 
@@ -206,7 +222,7 @@ impl Story {
         chapter(1, "Three machines build the same package, and get the same bytes.")?;
         for machine in self.members() {
             let Built { nar, took, .. } = machine.build(first)?;
-            machine.push()?;
+            self.spread(machine)?;
             print_line(&format!(
                 "  {:<6} {nar}  {first}  {}",
                 machine.name,
@@ -238,7 +254,7 @@ impl Story {
             attest::now(),
             [Body::Built(lie)],
         )?;
-        self.members().iter().try_for_each(|it| it.push().map(drop))?;
+        self.members().iter().try_for_each(|member| self.spread(member))?;
         self.show_command(&self.dave, &["fetch", "squares"], |_| false)?;
         print_line(
             "  Dave does not download disputed outputs. Builds are deterministic, so he can find out who is right by building the package himself.",
@@ -274,9 +290,10 @@ impl Story {
             body,
         };
         let other = other.sign(&secret).map_err(|e| CliError::from_error(Code::Failed, &e))?;
-        self.bob.ok(&["group", "show"])?;
         self.bob.store()?.ingest([Evidence::Statement(other)])?;
-        self.bob.push()?;
+        self.alice.wait("receive the proof", || {
+            Ok(self.alice.ok(&["audit", "list"])?.contains("equivocation"))
+        })?;
         self.show_command(&self.dave, &["why", "squares"], |line| line.contains("not counted"))?;
         print_line(
             "  Both statements are signed, and both claim to be the same entry in her feed. Every member keeps this proof and passes it on.",
@@ -303,11 +320,10 @@ impl Story {
     }
 
     fn bob_copies(&self, cubes: &Built) -> Result<(), CliError> {
-        self.alice.push()?;
         let copied =
             self.alice.store()?.claims(&cubes.action)?.pop().map(|it| it.statement().body.clone());
         self.bob.store()?.append_signed(&self.bob.secret()?, attest::now(), copied)?;
-        self.bob.push().map(drop)
+        self.spread(&self.bob)
     }
 
     fn end(&self) -> Result<(), CliError> {

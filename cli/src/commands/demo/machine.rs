@@ -3,7 +3,7 @@
 
 use std::{
     path::{Path, PathBuf},
-    process::{Command, Output, Stdio},
+    process::{Child, Command, Output, Stdio},
     time::{Duration, Instant},
 };
 
@@ -16,6 +16,16 @@ use report::exit::{CliError, Code};
 use serde_json::Value;
 use store::Store;
 
+/// Keeps the demonstration off the real network.
+const SETTINGS: &str = "{ network: { listen: ['/ip4/127.0.0.1/tcp/0'], mdns: false } }\n";
+
+/// Maximum time for which the demonstration waits for a node.
+const WAIT_MAX: Duration = Duration::from_mins(2);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+/// A running node, which stops when it is dropped.
+pub(super) struct Node(Child);
+
 pub(super) struct Machine {
     pub(super) name: &'static str,
     home: PathBuf,
@@ -27,7 +37,7 @@ impl Machine {
     pub(super) fn new(name: &'static str, dir: &Path) -> Result<Self, CliError> {
         let home = dir.join(name);
         std::fs::create_dir_all(&home)?;
-        std::fs::write(home.join("config.jsonnet"), "{}\n")?;
+        std::fs::write(home.join("config.jsonnet"), SETTINGS)?;
         Ok(Self { name, home, project: dir.join("project") })
     }
 
@@ -41,8 +51,6 @@ impl Machine {
             .stderr(Stdio::piped())
             .env("ASSIZE_CACHE", self.home.with_file_name("cache"))
             .env("XDG_CONFIG_HOME", &self.home)
-            .env("no_proxy", "127.0.0.1")
-            .env("NO_PROXY", "127.0.0.1")
             .env("NO_COLOR", "1");
         command
     }
@@ -69,25 +77,42 @@ impl Machine {
         Err(error)
     }
 
-    /// Updates this machine's mirror, and returns the link to the group.
-    pub(super) fn push(&self) -> Result<String, CliError> {
-        let printed = self.ok(&["--json", "push", &format!("../mirrors/{}", self.name)])?;
-        let response: Value = serde_json::from_str(&printed).unwrap_or_default();
-        Ok(response["data"]["link"].as_str().unwrap_or_default().into())
+    /// Runs a command that must succeed, and returns the data of its JSON.
+    pub(super) fn json(&self, args: &[&str]) -> Result<Value, CliError> {
+        let printed = self.ok(&[&["--json"], args].concat())?;
+        Ok(serde_json::from_str::<Value>(&printed).unwrap_or_default()["data"].clone())
+    }
+
+    /// Starts the node as a child, so that it also ends if the terminal is closed.
+    pub(super) fn spawn_node(&self) -> Result<Node, CliError> {
+        let mut command = self.command(&["node", "run", "--no-dashboard"]);
+        Ok(Node(command.stdout(Stdio::null()).stderr(Stdio::null()).spawn()?))
+    }
+
+    /// Waits until the node has done what `task` describes.
+    pub(super) fn wait(
+        &self,
+        task: &str,
+        is_done: impl Fn() -> Result<bool, CliError>,
+    ) -> Result<(), CliError> {
+        let begun = Instant::now();
+        while !is_done()? {
+            if begun.elapsed() > WAIT_MAX {
+                return Err(CliError::new(
+                    Code::Failed,
+                    format!("the node of {} does not {task}", self.name),
+                ));
+            }
+            std::thread::sleep(POLL_INTERVAL);
+        }
+        Ok(())
     }
 
     /// Builds a package and measures how long it takes.
     pub(super) fn build(&self, package: &str) -> Result<Built, CliError> {
         let begun = Instant::now();
-        let response: Value = serde_json::from_str(&self.ok(&[
-            "--json",
-            "build",
-            "--share",
-            "--no-substitute",
-            package,
-        ])?)
-        .unwrap_or_default();
-        let text = |field: &str| response["data"][0][field].as_str().unwrap_or_default();
+        let built = self.json(&["build", "--share", "--no-substitute", package])?;
+        let text = |field: &str| built[0][field].as_str().unwrap_or_default();
         let failed = |e: IdError| CliError::from_error(Code::Failed, &e);
         let action = text("action").parse().map_err(failed)?;
         Ok(Built { action, nar: text("nar").parse().map_err(failed)?, took: begun.elapsed() })
@@ -103,6 +128,13 @@ impl Machine {
 
     pub(super) fn store(&self) -> Result<Store, CliError> {
         Store::open(&self.home, |_| true).map_err(|e| CliError::from_error(Code::Failed, &e))
+    }
+}
+
+impl Drop for Node {
+    fn drop(&mut self) {
+        let _ = self.0.kill();
+        let _ = self.0.wait();
     }
 }
 
