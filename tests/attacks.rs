@@ -28,7 +28,10 @@ use protocol::{
     output::{Output, Outputs},
     statement::{Attestation, Body, Platform, Signed, Statement},
 };
-use replication::limits::{UNKNOWN_BYTES_MAX, UNKNOWN_FEED_BYTES_MAX, UNKNOWN_RATE};
+use replication::{
+    internal::peering::{INCOMING_PEERS_MAX, PEERS_PER_ADDRESS_MAX},
+    limits::{UNKNOWN_BYTES_MAX, UNKNOWN_FEED_BYTES_MAX, UNKNOWN_RATE},
+};
 use tests::{
     hostile::{HostilePeer, Keypair, Responses},
     machine::{Machine, STEP_TIMEOUT},
@@ -47,8 +50,8 @@ const FRIEND: &str = "127.0.0.1";
 /// Loopback addresses for an attacker with enough addresses to exhaust the node's connection slots.
 const ATTACKERS: [&str; 5] = ["127.0.0.3", "127.0.0.4", "127.0.0.5", "127.0.0.6", "127.0.0.7"];
 
-/// Number of connections from each of [`ATTACKERS`]. This is more than the node accepts.
-const CONNECTIONS: usize = 40;
+/// Number of connections from each of [`ATTACKERS`]. This is more than the node keeps.
+const CONNECTIONS: usize = PEERS_PER_ADDRESS_MAX + 8;
 
 /// Node resources that an attack could exhaust.
 #[derive(Clone, Copy)]
@@ -335,8 +338,8 @@ async fn flood_with_revocations(victim: &Victim) -> u64 {
     peer.sent()
 }
 
-/// Silent connections from one address do not lock out other peers. Fully established connections
-/// from several addresses fill every slot except the one reserved for the configured peer.
+/// Silent connections from one address do not lock out other peers. Neither do established
+/// connections from several addresses, of which the node keeps a bounded number.
 async fn flood_with_connections(victim: &Victim) -> u64 {
     let port = victim.machine.address.split('/').nth(4).expect("a TCP address");
     let port = port.parse().expect("a port");
@@ -345,15 +348,18 @@ async fn flood_with_connections(victim: &Victim) -> u64 {
     victim.check_service().await;
     drop(sockets);
     let mut peers = Vec::new();
-    for address in ATTACKERS {
-        let before = peers.len();
+    let kept = || {
+        victim.machine.sandbox.json(&["node", "status"])["peers"].as_object().expect("a map").len()
+    };
+    for (addresses, address) in (1..).zip(ATTACKERS) {
         for _ in 0..CONNECTIONS {
             peers.extend(HostilePeer::connect(&victim.address, address, nothing()).await);
         }
-        assert!(peers.len() < before + CONNECTIONS, "the connections from {address} are limited");
+        let bound = INCOMING_PEERS_MAX.min(addresses * PEERS_PER_ADDRESS_MAX);
+        wait_until("the node has dropped the surplus peers", || kept() == bound).await;
     }
-    let stranger = HostilePeer::connect(&victim.address, FRIEND, nothing()).await;
-    assert!(stranger.is_none(), "the attackers have not taken all connections");
+    let newcomer = HostilePeer::connect(&victim.address, FRIEND, nothing()).await;
+    assert!(newcomer.is_some(), "the attackers have taken all connections");
     victim.check_service().await;
     peers.iter().map(HostilePeer::sent).sum()
 }

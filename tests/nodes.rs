@@ -278,9 +278,10 @@ fn node_notifies_supervisor_and_serves_metrics() {
     for socket in ["node.sock", "store.sock"] {
         assert!(!machine.sandbox.home().join(socket).exists(), "{socket} still exists");
     }
-    // The systemd unit uses only commands and flags that exist.
-    let unit = std::fs::read_to_string(repository().join("docs/assize.service")).expect("the unit");
-    for line in unit.lines().filter(|line| line.starts_with("Exec")) {
+    // The systemd units use only commands and flags that exist.
+    let read = |path| std::fs::read_to_string(repository().join(path)).expect("the unit");
+    let units = read("docs/assize.service") + &read("docs/assize@.service");
+    for line in units.lines().filter(|line| line.starts_with("Exec")) {
         let words =
             line.split_once("/assize ").expect("our program").1.split(' ').chain(["--help"]);
         machine.sandbox.ok(words);

@@ -113,6 +113,11 @@ fn later_files_are_refused_by_name() {
     for (file, content, command) in [
         ("../home/version", "assize store 9\n", "assize trust list"),
         ("../home/peers.json", json, "assize peer list"),
+        (
+            "../home/ties.json",
+            json,
+            "assize group start club --as me --packages . --mirror https://a.example --push www -y",
+        ),
         ("../home/trust.json", json, "assize trust list"),
         ("../home/keys/attester", "assize key 9\n", "assize key show"),
         ("assize.lock", json, "assize add packages builtin"),

@@ -131,9 +131,11 @@ fn commands_of_the_guides_work() {
     let people = ["alice", "bob", "carol", "dave"];
     for page in ["start-group", "join"] {
         let text = fs::read_to_string(repository().join(format!("docs/guides/{page}.md"))).unwrap();
-        for command in manual::commands(&text, &people) {
+        // `tests/lab` follows the sections about nodes.
+        let text = text.rsplit("## Use mirrors").next().unwrap();
+        for command in manual::commands(text, &people) {
             let line = command.line.replace(
-                "'https://example.org/alice/#1-…'",
+                "'https://example.org/alice/…#1-…'",
                 "$(alice -q --json group show | jq -r .data.link)",
             );
             let line = line.replace("https://example.org", "$URL").replace("/var/www", "$DEST");

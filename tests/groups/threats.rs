@@ -37,6 +37,9 @@ fn changed_files_are_rejected(club: &Club) {
         .has("/bob/ sent an invalid `group/2`")
         .has("member    bob");
     club.ok("get alice/group/1 | sed 's/3 days/9 days/' >edited; put alice/group/1 edited");
+    club.ok("erin join $(cat link) -y; erin group leave; delete bob/group/1; delete carol/group/1")
+        .has("/alice/ sent an invalid `group/1`")
+        .lacks("9 days");
     club.exits(102, "join erin").has("/alice/ sent an invalid `group/1`");
     club.ok("job1 group draft club --as alice --packages set --mirror $URL >own; job1 group sign own -y; put alice/group/1 own");
     club.exits(102, "join erin").has("the link has another hash");

@@ -1,0 +1,15 @@
+"""Tests real nodes in a private internet. Needs `assize` on the PATH, iproute2, nftables, procps and curl.
+
+`Guide` takes the downloads for jq from the store of `.ci/prove jq`. `Released` needs the executable of release 600daadf
+in the variable ASSIZE_RELEASED.
+"""
+
+import unittest
+
+from audits import Audits  # noqa: F401
+from groups import Groups  # noqa: F401
+from guide import Guide  # noqa: F401
+from peers import Peers  # noqa: F401
+from released import Released  # noqa: F401
+
+unittest.main()

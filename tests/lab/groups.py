@@ -1,0 +1,146 @@
+"""Groups that live on nodes, on mirrors, or on both."""
+
+import re
+
+from case import LabCase
+from network import until
+
+# The evaluation of `reader` needs the output of `plan`.
+PACKAGES = """{
+  a: text('a'), b: text('b'), plan:: text('plan'),
+  reader: text('reader', assize.read($.plan, 'text')),
+}"""
+
+
+def is_done(member):
+    return "; 0 left" in member.log()
+
+
+class Groups(LabCase):
+    def test_seed_serves_while_all_laptops_are_closed(self):
+        self.lab.write_set(PACKAGES)
+        seed = self.lab.server("seed").start()
+        alice, bob, dave = map(self.lab.laptop, ["alice", "bob", "dave"])
+        link = self.lab.found(alice, [alice, bob], f"--node {seed.ticket()}")
+        for machine in (seed, bob):
+            machine.join(link)
+        self.assertIn("3 packages as bob", bob.run("node start"))
+        until(lambda: seed.can("fetch --offline a b reader"))
+        for laptop in (alice, bob):
+            laptop.kill()
+        dave.join(link)
+        dave.run("fetch a b reader")
+        self.assertEqual(dave.json("store ls") + seed.json("store ls"), [])
+        seed.kill()
+        dave.run("store gc")
+        self.assertIn("no node of the group answers", dave.run("build a", 20))
+
+    def test_members_build_their_shares_first_and_cover_for_the_absent(self):
+        names = [f"p{n}" for n in range(10)]
+        self.lab.write_set(f"{{ [name]: text(name) for name in {names} }}")
+        members = [self.lab.server("m0"), *(self.lab.laptop(f"m{n}") for n in range(1, 5))]
+        link = self.lab.found(members[0], members)
+        for member in members[1:4]:
+            member.join(link)
+            member.start()
+        until(lambda: all(map(is_done, members[:4])))
+        for place, member in enumerate(members[:4]):
+            built = re.findall(r"built `p(\d)`", member.log())
+            self.assertEqual(built[:6], [str(n) for n in range(10) if (place - n) % 5 < 3])
+            self.assertEqual(len(set(built)), 10)
+        members[4].join(link)
+        self.assertEqual(re.findall(r"built p(\d)", members[4].run("group build"))[:6], list("234789"))
+
+    def test_private_group_answers_only_its_current_link(self):
+        self.lab.write_set(PACKAGES)
+        alice = self.lab.server("alice")
+        dave, eve = map(self.lab.laptop, ["dave", "eve"])
+        link = self.lab.found(alice, [alice], "--private")
+        dave.join(link)
+        a = dave.json("fetch a --wait 60")
+        action = alice.json("build a")[0]["action"]
+        self.assertIn("no node in the link", eve.run(f"join {link.rpartition('.')[0]} --yes", 20))
+        eve.connect(alice).trust(alice)
+        self.assertIn("is absent", eve.run("fetch -f set a", 20), a)
+        self.assertFalse(eve.can(f"attest rebuild {action}"))
+        self.assertEqual(eve.json("store df")["archives"]["files"], 0)
+
+        new_link = alice.json("group change --private --yes")["link"]
+        self.assertIn("current link", dave.run("fetch b", 10))
+        dave.join(new_link)
+        dave.run("fetch b")
+
+        self.assertIn("node stop", alice.run("group leave", 1))
+        alice.run("node stop")
+        alice.run("group leave")
+        alice.start()
+        self.assertIn("is absent", eve.run("fetch -f set a", 20))
+
+    def test_login_of_a_mirror_makes_nodes_private(self):
+        self.lab.write_set(PACKAGES)
+        web = self.lab.mirror("web")
+        alice = self.lab.server("alice")
+        dave, eve = map(self.lab.laptop, ["dave", "eve"])
+        for machine in (alice, dave):
+            machine.run(f"group login http://{web.ip}/ <<<token")
+        link = self.lab.found(alice, [alice], f"--node self --mirror http://{web.ip} --push web/www")
+        dave.join(link)
+        until(lambda: is_done(alice))
+        web.kill()
+        dave.run("fetch a")
+        self.assertIn("is absent", eve.connect(alice).trust(alice).run("fetch -f set a", 20))
+
+    def test_link_survives_the_loss_of_any_source(self):
+        self.lab.write_set(PACKAGES)
+        first, second = self.lab.mirror("first"), self.lab.mirror("second")
+        alice, bob = self.lab.server("alice"), self.lab.laptop("bob")
+        sources = f"--node self --mirror http://{first.ip} http://{second.ip} --push first/www"
+        link = self.lab.found(alice, [alice, bob], sources)
+        self.assertEqual(alice.json("group show")["document"]["format"], 1)
+        bob.join(link)
+        bob.start("--push second/www")
+        until(lambda: is_done(alice) and is_done(bob) and bob.can("why a"))
+        first.kill()
+        alice.kill()
+        dave = self.lab.laptop("dave")
+        dave.join(link)
+        until(lambda: dave.can("fetch a"))
+        second.kill()
+        alice.start()
+        erin = self.lab.laptop("erin")
+        erin.join(link)
+        erin.run("fetch b")
+
+    def test_member_with_only_a_mirror_goes_on_after_a_reboot(self):
+        self.lab.write_set("{ a: text('a') }")
+        web = self.lab.mirror("web")
+        alice, dave = map(self.lab.laptop, ["alice", "dave"])
+        dave.join(self.lab.found(alice, [alice], f"--mirror http://{web.ip} --push web/www"))
+        until(lambda: dave.can("fetch a"))
+        alice.reboot()
+        alice.start()
+        self.lab.write_set("{ b: text('b') }")
+        alice.run("group change --packages set --delay 0s --yes")
+        until(lambda: dave.can("fetch b"))
+
+    def test_seed_stays_within_its_size_and_keeps_what_is_its_own(self):
+        alice, seed = map(self.lab.server, ["alice", "seed"])
+        self.lab.write_set("{ own: text('own'), secret: text('secret') }")
+        kept = [seed.json(f"build -f set {arguments}")[0]["nar"] for arguments in ("own --share", "secret")]
+        packages = "{ big: filled('big'), small: text('small', '%d') }"
+        self.lab.write_set(packages % 0, big=2)
+        seed.configure("{ seed: { bytes: 7 * 1024 * 1024 } }")
+        seed.join(self.lab.found(alice, [alice]))
+        seed.start()
+        until(lambda: seed.can("fetch --offline big small"))
+        kept.append(seed.json("build small --pin mine")[0]["nar"])
+        oldest = alice.json("build big")[0]["nar"]
+        for version in (1, 2):
+            self.lab.write_set(packages % version, big=2)
+            alice.run("group change --packages set --delay 0s --yes")
+            newest = alice.json("build big")[0]["nar"]
+            until(lambda nar=newest: seed.has(nar))
+            self.assertLessEqual(seed.json("store df")["archives"]["bytes"], 7 << 20)
+        self.assertTrue(all(map(seed.has, kept)))
+        self.assertFalse(seed.has(oldest))
+        self.assertTrue(alice.has(oldest), "a store without a stated size loses nothing")

@@ -1,0 +1,42 @@
+"""Nodes of this release and of an earlier one serve each other."""
+
+import os
+
+from case import LabCase
+from network import until
+
+
+class Released(LabCase):
+    def setUp(self):
+        super().setUp()
+        self.lab.write_set("{ a: filled('a'), b: filled('b') }", a=3, b=3)
+        self.released = os.environ["ASSIZE_RELEASED"]
+
+    def test_old_node_exchanges_builds_with_a_group_of_nodes(self):
+        alice, dave = self.lab.server("alice"), self.lab.laptop("dave")
+        link = self.lab.found(alice, [alice], "--only a")
+        old = self.lab.server("old", assize=self.released).connect(alice).trust(alice).start()
+        old.run("fetch -f set a --wait 60")
+        old.run("build --share -f set b")
+        dave.join(link)
+        dave.trust(old)
+        until(lambda: dave.can("fetch -f set b"))
+        self.assertNotIn("banned", self.lab.logs())
+
+    def test_old_member_joins_by_the_new_link_and_upgrades(self):
+        web = self.lab.mirror("web")
+        alice, dave = self.lab.server("alice"), self.lab.laptop("dave")
+        old = self.lab.laptop("old", assize=self.released)
+        link = self.lab.found(alice, [alice, old], f"--node self --mirror http://{web.ip} --push web/www")
+        old.join(link)
+        old.start().run("group build")
+        web.kill()
+        dave.join(link)
+        dave.run("fetch a --wait 60")
+
+        old.run("node stop")
+        old.assize = alice.assize
+        old.start()
+        self.lab.write_set("{ c: text('c') }")
+        alice.run("group change --packages set --delay 0s --yes")
+        until(lambda: dave.can("fetch c"))
