@@ -57,6 +57,7 @@ class Audits(LabCase):
         inbox = hub.directory / "mail/inbox"
         hub.trust(eve).configure(f"{{ alert: ['sh', '-c', 'cat >>{inbox}'] }}")
         hub.run("build --share -f set a")
+        (hub.store / "alerts.json").write_text("damaged")
         lie(eve, self.action, hub.start())
         until(lambda: "`sh` failed" in str(hub.status()["warnings"]))
         self.assertRegex(hub.run("node status"), "alert +dissent")

@@ -90,6 +90,35 @@ class Groups(LabCase):
         dave.run("fetch a")
         self.assertIn("is absent", eve.connect(alice).trust(alice).run("fetch -f set a", 20))
 
+    def test_group_that_becomes_private_leaves_its_open_mirrors(self):
+        self.lab.write_set("{ a: text('a') }")
+        first, second = self.lab.mirror("first"), self.lab.mirror("second")
+        alice, bob = map(self.lab.server, ["alice", "bob"])
+        mirrors = f"http://{first.ip} http://{second.ip}"
+        bob.join(self.lab.found(alice, [alice, bob], f"--node self --mirror {mirrors} --push first/www"))
+        bob.start("--push second/www").run("node stop")
+        self.assertIn("second/www", bob.run("node start"))
+        until(lambda: (second.directory / "www/heads").exists())
+        bob.join(alice.json(f"group change --private --remove {mirrors} --yes")["link"])
+        self.assertNotIn("pushes to", bob.run("node status"))
+        self.assertIn("may be public", bob.run("group build --push second/www", 1))
+        self.assertEqual(list(self.lab.directory.glob("*/www/group/2")), [])
+
+    def test_member_without_a_node_asks_for_its_feed_after_a_reboot(self):
+        self.lab.write_set("{ a: text('a'), b: text('b') }")
+        hub, bob = self.lab.server("hub"), self.lab.laptop("bob")
+        bob.join(self.lab.found(hub, [bob]))
+        bob.run("group build a")
+        until(lambda: hub.can("why a"))
+        hub.kill()
+        bob.reboot()
+        feed = bob.run("--json attest list self")
+        bob.can("group build b")
+        self.assertEqual(bob.run("--json attest list self"), feed)
+        hub.start()
+        bob.run("group build b")
+        until(lambda: hub.can("why b"))
+
     def test_link_survives_the_loss_of_any_source(self):
         self.lab.write_set(PACKAGES)
         first, second = self.lab.mirror("first"), self.lab.mirror("second")

@@ -22,7 +22,8 @@ def downloads():
     graph = subprocess.check_output([*assize, "--json", "why", "--all", "--builtin", "jq"], env=environment)
     for node in json.loads(graph)["data"]["nodes"]:
         if node["fetch"]:
-            yield subprocess.check_output([*assize, "nar", "cat", node["outputs"]["out"]["nar"]], env=environment)
+            nar = node["state"]["accepted"]["outputs"]["out"]["nar"]
+            yield subprocess.check_output([*assize, "nar", "cat", nar], env=environment)
 
 
 def hand_over(content, machine):
@@ -65,8 +66,10 @@ class Guide(LabCase):
         laptop.kill()
         self.install_as_newcomer("at-night")
 
+        laptop.start()
         self.follow("Survive the loss of a server")
-        until(lambda: spare.can("fetch --offline jq") and spare.json("group show")["document"]["number"] == 2)
+        until(lambda: spare.can("fetch --offline jq"))
+        until(lambda: all("version 2" in node.run("node status") for node in (spare, laptop)))
         self.assertEqual(user.shell("mkdir project && cd project && assize use jq").returncode, 0)
         server.kill()
         self.install_as_newcomer("without-founder")
@@ -74,8 +77,6 @@ class Guide(LabCase):
         self.assertEqual(pinned.stdout, "1\n", pinned)
 
         # Only the laptop has this package, and only a relay can reach it.
-        laptop.start()
-        until(lambda: laptop.is_reachable("relayed"))
         laptop.move(Router(self.lab))
         laptop.run("build --share numbers.primes")
         until(lambda: user.can("fetch numbers.primes --policy bob"))

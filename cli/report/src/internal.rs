@@ -51,7 +51,9 @@ pub fn duties(duties: &Duties) -> Vec<String> {
             "the group's archives up to {size}, and deletes nothing until you set `seed.bytes`"
         ),
         Duties { seeds: false, .. } => {
-            format!("what you use; once it is reachable, also the group's archives up to {size}")
+            format!(
+                "only what you use; once it is reachable, also the group's archives up to {size}"
+            )
         }
     };
     let mut lines = vec![

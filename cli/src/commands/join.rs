@@ -39,7 +39,7 @@ impl Join {
                 )
                 .hint("pass it to `assize info` or `assize install`"));
             }
-            plan_link(context, &self.group.parse().map_err(Error::Link)?)?
+            plan_link(context, &self.group.parse()?)?
         } else {
             machine.plan_join(read_document(self.group.as_ref())?, None)?
         };

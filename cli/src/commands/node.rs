@@ -120,7 +120,7 @@ pub(crate) struct Run {
     watch: bool,
 
     /// Keep the group's mirror in this directory or s3://BUCKET/PREFIX up to date [default: the last
-    /// `--push` of `assize group`]
+    /// `--push`]
     #[arg(long, value_name = "DESTINATION")]
     push: Option<PathBuf>,
 
@@ -197,7 +197,8 @@ impl Run {
                 Control::bind(store.home(), self.metrics).await?.with_requester(driver.requester());
             stop_on_signal(commands.clone())?;
             tokio::spawn(notify_watchdog(commands.clone()));
-            let chores = chores::spawn(context, &store, &log, self.push);
+            self.push.iter().try_for_each(|place| super::push::Push::remember(place, context))?;
+            let chores = chores::spawn(context, &store, &log);
             let watches = watch.is_some();
             let monitor = Monitor::start(context.machine.clone(), store.clone());
             if let Some(watch) = watch {

@@ -71,9 +71,13 @@ impl Push {
     /// Like [`Push::run`]. From now on, this store's node also pushes to the destination.
     pub(super) fn run_and_remember(place: &Path, context: &Context) -> Result<(), CliError> {
         Self::to(place.into()).run(context)?;
-        // A bucket is no path, and the node runs in another directory.
-        let place =
-            std::path::absolute(place).ok().filter(|path| path.exists()).unwrap_or(place.into());
+        Self::remember(place, context)
+    }
+
+    pub(super) fn remember(place: &Path, context: &Context) -> Result<(), CliError> {
+        // A bucket is no path, and the node may run in another directory.
+        let is_bucket = Address::is_meant(&place.to_string_lossy());
+        let place = if is_bucket { place.into() } else { std::path::absolute(place)? };
         Ok(Ties::change(context.machine.home(), |ties| ties.mirror = Some(place.clone()))?)
     }
 

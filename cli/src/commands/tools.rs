@@ -3,10 +3,7 @@
 use std::{path::PathBuf, process::ExitCode};
 
 use node::{
-    machine::{
-        Error,
-        pinning::{self, Changes},
-    },
+    machine::pinning::{self, Changes},
     mirror::internal::Invitation,
     tools::{FILE, Tools},
 };
@@ -113,7 +110,7 @@ pub(super) fn get(
     if let Some(link) = wanted.and_then(|it| it.group.as_ref())
         && machine.group()?.is_none()
     {
-        let link: Invitation = link.parse().map_err(Error::Link)?;
+        let link: Invitation = link.parse()?;
         // Even the request needs consent, because the address may be in the user's own network.
         join::review(
             context,

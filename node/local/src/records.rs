@@ -37,6 +37,16 @@ impl Records {
         read().map_err(|error| self.failed("read", &error))
     }
 
+    /// Like [`Records::read`], for records that can be made again. Deletes a damaged file.
+    pub fn read_or_discard<T: DeserializeOwned>(&self) -> io::Result<BTreeMap<String, T>> {
+        match self.read() {
+            Err(error) if error.kind() != io::ErrorKind::Unsupported => {
+                crate::cache::remove(&self.0).map(|()| BTreeMap::new())
+            }
+            result => result,
+        }
+    }
+
     /// Updates the file atomically. Only one process at a time can do so.
     pub fn change<T: DeserializeOwned + Serialize, R>(
         &self,

@@ -2,4 +2,4 @@
 
 mod invitation;
 
-pub use self::invitation::Invitation;
+pub use self::invitation::{Invitation, InvitationError};

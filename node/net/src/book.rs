@@ -38,9 +38,7 @@ pub(crate) fn read(home: &Path) -> Book {
 
 pub(crate) fn write(home: &Path, book: &Book) -> io::Result<()> {
     let file = file(home);
-    if file.read::<Entry>().is_err_and(|error| error.kind() != io::ErrorKind::Unsupported) {
-        std::fs::remove_file(&file.0)?;
-    }
+    file.read_or_discard::<Entry>()?;
     file.change(|all| {
         *all = book.iter().map(|(id, entry)| (id.to_string(), entry.clone())).collect()
     })

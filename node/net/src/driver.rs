@@ -372,7 +372,7 @@ impl Driver {
         let unknown = UnknownFeeds::open(&store).map_err(DriverError::UnknownFeeds)?;
         let group_files = Audience::files(&home).map(|path| Watched::new((), path));
         let group = Group::read(&home);
-        let key = identity(&store, &unknown, config)?;
+        let key = identity(&store, &unknown, config, &group)?;
         let relay_rate = RelayRate::new(config.upload);
         let swarm =
             crate::swarm(&key, &with_listed_ports(config, &key, &group), relay_rate.clone())?;
@@ -445,8 +445,10 @@ impl Driver {
         let mut poll = time::interval(POLL_INTERVAL);
         poll.set_missed_tick_behavior(time::MissedTickBehavior::Delay);
         loop {
-            let wake =
-                self.replicator.next_tick().map_or(self.began + Duration::from_secs(3600), |at| {
+            let wake = self
+                .replicator
+                .next_tick()
+                .map_or(Instant::now() + Duration::from_secs(3600), |at| {
                     self.began + Duration::from_millis(at.0)
                 });
             tokio::select! {
@@ -1030,12 +1032,14 @@ fn identity(
     store: &Store,
     unknown: &UnknownFeeds,
     config: &crate::Config,
+    group: &Group,
 ) -> Result<SigningKey, KeyFileError> {
     let keys = Keys::new(store.home());
     // With a node key, a store stops signing after each reboot until a peer confirms its feed. A
     // command that only asks the group must not bring that upon a member that relies on mirrors.
     let only_asks = config.listen().is_empty()
         && !keys.has_node()
+        && !group.gets_votes_by_nodes(&keys.attesters().unwrap_or_default())
         && PeersFile::new(store.home()).read().is_ok_and(|file| file.peers.is_empty());
     if config.peers_only || !only_asks && (unknown.has_lock() || !store.is_client()) {
         return keys.node();

@@ -269,15 +269,18 @@ impl Machine {
             return Err(Further::NoSource.into());
         }
         let mut secret = current.and_then(trust::internal::secret);
-        let loses_login = secret.is_none()
-            && terms.mirrors.is_empty()
-            && Audience::read(self.home()) != Audience::Everyone;
+        let is_private = Audience::read(self.home()) != Audience::Everyone;
+        let loses_login = is_private && secret.is_none() && terms.mirrors.is_empty();
         if is_secret_new || loses_login {
             getrandom::fill(&mut secret.insert(Secret([0; 32])).0).map_err(KeyFileError::Random)?;
         }
-        for mirror in terms.mirrors.iter().filter(|_| secret.is_some()) {
-            if !logins::covers(self, mirror)? {
-                return Err(Further::OpenMirror(mirror.clone()).into());
+        for mirror in terms.mirrors.iter().filter(|_| is_private || secret.is_some()) {
+            let leak = Further::OpenMirror(mirror.clone());
+            match secret {
+                _ if logins::covers(self, mirror)? => {}
+                Some(_) => return Err(leak.into()),
+                // This is how a group that only its logins protect becomes public.
+                None => self.frontend.warn(&leak.to_string()),
             }
         }
         Ok(trust::internal::draft(terms, secret)?)

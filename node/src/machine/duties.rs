@@ -17,7 +17,6 @@ use std::{
     time::{Duration, Instant},
 };
 
-use attest::internal::ties::Ties;
 use net::driver::Reachable;
 use protocol::name::Name;
 use store::Store;
@@ -33,6 +32,12 @@ use crate::config::NodeSettings;
 
 /// Interval at which the mirrors are asked. Nodes announce their news.
 const MIRROR_INTERVAL: Duration = Duration::from_mins(1);
+
+/// Time for which announcements are ignored after one that has brought nothing. Any peer can make one.
+const FALSE_ALARM_PAUSE: Duration = Duration::from_secs(20);
+
+/// The disk space that work for others leaves free, in bytes.
+const FREE_BYTES_MIN: u64 = 1 << 30;
 
 /// The size up to which a node downloads for others unless its owner has stated one.
 const SEED_BYTES_DEFAULT: u64 = 10 << 30;
@@ -72,7 +77,7 @@ impl Duties {
             },
             seed_bytes: stated.unwrap_or(SEED_BYTES_DEFAULT),
             evicts: stated.is_some(),
-            mirror: Ties::read(machine.home())?.mirror,
+            mirror: super::pushing::remembered(machine)?,
             group,
             member,
         }))
@@ -84,20 +89,27 @@ impl Duties {
 pub struct Follower {
     asked_at: Option<Instant>,
     announcements: u64,
+    was_false_alarm: bool,
 }
 
 impl Follower {
     pub fn step(&mut self, call: &Call, store: &Arc<Store>) -> Result<()> {
-        if call.machine.group()?.is_none() {
-            return Ok(());
-        }
+        let Some(before) = call.machine.group()? else { return Ok(()) };
         let announcements = call.block_on(call.machine.handle().company())?.announcements;
-        let is_recent = self.asked_at.is_some_and(|time| time.elapsed() < MIRROR_INTERVAL);
-        if is_recent && announcements == self.announcements {
+        let is_announced = announcements != self.announcements;
+        let pause = match is_announced {
+            true if self.was_false_alarm => FALSE_ALARM_PAUSE,
+            true => Duration::ZERO,
+            false => MIRROR_INTERVAL,
+        };
+        if self.asked_at.is_some_and(|time| time.elapsed() < pause) {
             return Ok(());
         }
-        *self = Self { asked_at: Some(Instant::now()), announcements };
-        call.get_news(store, false)
+        *self =
+            Self { asked_at: Some(Instant::now()), announcements, was_false_alarm: is_announced };
+        call.get_news(store, false)?;
+        self.was_false_alarm &= call.machine.group()? == Some(before);
+        Ok(())
     }
 }
 

@@ -27,6 +27,8 @@ pub enum Further {
         "the mirror {0} would publish the private group, because this store has no login for it"
     )]
     OpenMirror(String),
+    #[error("nothing was pushed, because the group is private, and the destination may be public")]
+    PushMayLeak,
     #[error("the running node could make the private group's archives public")]
     LeavesWhileServing,
     #[error("you did not agree; nothing was built")]

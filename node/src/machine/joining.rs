@@ -119,6 +119,9 @@ impl Call {
         after.forget_removed_address();
         let store = self.machine.store()?;
         let first = after.chain.current().first();
+        if before.is_none() && Ties::read(store.home())?.private.is_some_and(|lost| lost != first) {
+            self.withhold_private()?;
+        }
         self.machine.group_file().change(|stored| match stored {
             Some(other) if Some(&other) != before.as_ref() && other.chain != after.chain => {
                 let terms = other.chain.current().terms();

@@ -195,10 +195,20 @@ impl Call {
             && machine.member_name()?.is_some()
             && !machine.group_has_nodes()?
             && net::peers::PeersFile::new(machine.home()).read()?.peers.is_empty()
+            && !self.is_node_catching_up()?
         {
             keys.change_doubt(|doubt| doubt.filter(|doubt| *doubt != Doubt::Rebooted))?;
         }
         Ok(())
+    }
+
+    /// Returns `true` while the peers of a running node may still supply entries of this key's feed.
+    fn is_node_catching_up(&self) -> Result<bool> {
+        let Ok(node) = net::control::NodeClient::connect(self.machine.home()) else {
+            return Ok(false);
+        };
+        let status = self.block_on(node.status())??;
+        Ok(status.synced_key.is_none() || status.feeds.missing > 0)
     }
 
     /// Returns a call that downloads even long feeds completely, to audit or to relay them.
@@ -353,6 +363,11 @@ impl Machine {
         for mirror in mirrors.iter().chain(&group.address) {
             is_private |= logins::covers(self, mirror)?;
         }
+        let ties = Ties::read(self.home())?;
+        if is_private && faults.is_none() && ties.private.is_none() && ties.mirror.is_some() {
+            Ties::change(self.home(), |ties| ties.mirror = None)?;
+            self.frontend.warn("the group has become private, so this machine pushes only after you give `--push` again");
+        }
         if is_private || faults.is_some_and(<[_]>::is_empty) {
             Ties::change(self.home(), |ties| ties.private = is_private.then(|| document.first()))?;
         }
@@ -369,6 +384,7 @@ impl Machine {
                 .iter()
                 .try_for_each(|it| stored.chain.adopt(it.clone(), attest::now()))?;
             stored.forget_removed_address();
+            self.mark_privacy(&stored, None)?;
             self.notify(Event::GroupChanged { old: &old, new: stored.chain.current() });
             Ok::<_, Error>(stored)
         })

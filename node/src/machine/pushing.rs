@@ -8,6 +8,7 @@ use std::{
     sync::Arc,
 };
 
+use attest::internal::{audience::Audience, ties::Ties};
 use attest::{key::KeyFile, summary::Summary};
 use eval::Evaluation;
 use mirror::{Destination, PushError, diskless, hosting, push};
@@ -24,7 +25,7 @@ use protocol::{
 use store::Store;
 use trust::{group::Document, roster::SELF};
 
-use super::{Call, Machine, MemberError, Reach, Result};
+use super::{Call, Machine, MemberError, Reach, Result, further::Further};
 
 /// The directory in the store with an empty file for each archive that users need.
 const OFFERED: &str = "offered";
@@ -66,6 +67,12 @@ pub fn push(
         true => call.write_mirror(place, archives, builder, splits),
         false => call.with_whole_feeds().write_mirror(place, archives, builder, splits),
     }
+}
+
+/// Returns the destination of the last `--push`, unless the group has no mirror any more.
+pub fn remembered(machine: &Machine) -> Result<Option<std::path::PathBuf>> {
+    let Some(place) = Ties::read(machine.home())?.mirror else { return Ok(None) };
+    Ok(machine.group()?.is_none_or(|group| !group.terms().mirrors.is_empty()).then_some(place))
 }
 
 /// Returns a value that changes whenever a push would write something new.
@@ -110,6 +117,8 @@ impl Call {
         builder: Option<KeyFile>,
         splits: bool,
     ) -> Result<Pushed> {
+        let is_public = || Audience::read(self.machine.home()) == Audience::Everyone;
+        let public_version = self.machine.group()?.filter(|_| is_public());
         let default = (!self.machine.config()?.network.peers_only).then_some(Archives::Outputs);
         let archives = archives.or(default).ok_or(MemberError::PeersOnly)?;
         let store = self.machine.store()?;
@@ -147,6 +156,14 @@ impl Call {
         let nars = self.archives(&store, archives, group.as_ref())?;
         let bytes_max = if builder.is_some() { COPIED_BYTES_MAX } else { usize::MAX };
         let membership = self.machine.group_file().read()?;
+        // The destination may be a mirror from the time when the group was public.
+        if let Some(current) = membership.as_ref().map(|group| group.chain.current())
+            && !is_public()
+            && (current.terms().mirrors.is_empty()
+                || public_version.is_some_and(|old| old != *current))
+        {
+            return Err(Further::PushMayLeak.into());
+        }
         let write = move || -> Result<Pushed, PushError> {
             let archives = push::archives_or_parts(&to, &store, &Vec::from_iter(nars), splits)?;
             hosting::protect_from_git(&to)?;

@@ -2,6 +2,7 @@
 
 use node::{
     machine::further::{Further, Instead},
+    mirror::internal::InvitationError,
     shell::quote,
     tools::FILE,
 };
@@ -12,6 +13,15 @@ use crate::output;
 
 pub(super) const TRY_LATER: &str =
     "run the command again later, or add `--no-substitute` to build everything here";
+
+impl From<InvitationError> for CliError {
+    fn from(error: InvitationError) -> Self {
+        match error {
+            InvitationError::Link(error) => node::machine::Error::Link(error).into(),
+            damage => Self::from_error(Code::Usage, &damage).hint("copy the whole link again"),
+        }
+    }
+}
 
 impl From<&Further> for CliError {
     fn from(error: &Further) -> Self {
@@ -33,6 +43,7 @@ impl From<&Further> for CliError {
             Further::NoSource => with(Code::Policy).hint("add `--mirror URL`, `--node TICKET` or `--node self`"),
             Further::NotListening => with(Code::Usage).hint("remove that setting"),
             Further::OpenMirror(_) => with(Code::Usage).hint("let its server demand a login, and run `assize group login URL`"),
+            Further::PushMayLeak => with(Code::Failed).hint("push only to a mirror that `assize group show` lists"),
             Further::LeavesWhileServing => with(Code::Failed).hint("run `assize node stop` first"),
             Further::NoBill(_) | Further::InactiveTools => with(Code::Failed),
             Further::NothingInstalled => with(Code::NotFound).hint("name a package or a release, or a project with `-f PATH`"),

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use node::{attest::internal::ties::Ties, machine::MemberError};
+use node::machine::{MemberError, pushing};
 use report::{
     Context,
     exit::{CliError, Code},
@@ -43,7 +43,7 @@ impl Change {
         review_draft(context, previous.as_ref(), &document, self.yes)?;
         machine.sign_group(&mut document)?;
         machine.join(machine.plan_join(document.clone(), None)?)?;
-        let Some(place) = self.push.or(Ties::read(machine.home())?.mirror) else {
+        let Some(place) = self.push.or(pushing::remembered(machine)?) else {
             tell_how_to_publish(context, &document);
             return join::print_link(context, &document);
         };

@@ -44,7 +44,7 @@ fn file(home: &Path) -> Records {
 }
 
 pub(super) fn open(home: &Path) -> io::Result<Vec<String>> {
-    Ok(file(home).read::<Alert>()?.into_values().map(|alert| alert.text).collect())
+    Ok(file(home).read_or_discard::<Alert>()?.into_values().map(|alert| alert.text).collect())
 }
 
 /// Brings the open alerts up to date. `log` gets the new ones.
@@ -57,7 +57,7 @@ pub(super) fn raise(
     let Some(trust) = lookout.step(&machine.default_call(), store)? else { return Ok(()) };
     let found = findings(store, &trust, lookout)?;
     let file = file(machine.home());
-    let known = file.read::<Alert>()?;
+    let known = file.read_or_discard::<Alert>()?;
     found.iter().filter(|(id, _)| !known.contains_key(*id)).for_each(|(_, text)| log(text));
     if !found.iter().eq(known.iter().map(|(id, alert)| (id, &alert.text))) {
         file.change::<Alert, _>(|all| {
@@ -96,7 +96,7 @@ fn findings(
 /// Runs the operator's command once for all alerts that it has not got yet.
 pub(super) fn deliver(machine: &Machine) -> Result<(), CliError> {
     let file = file(machine.home());
-    let mut due = file.read::<Alert>()?;
+    let mut due = file.read_or_discard::<Alert>()?;
     due.retain(|_, alert| !alert.is_delivered);
     if due.is_empty() {
         return Ok(());

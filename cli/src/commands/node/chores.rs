@@ -2,14 +2,13 @@
 
 use std::{
     collections::BTreeSet,
-    path::{Path, PathBuf},
+    path::Path,
     pin::Pin,
     sync::{Arc, Mutex, PoisonError},
     time::{Duration, Instant},
 };
 
 use node::{
-    attest::internal::ties::Ties,
     driver::NodeEvent,
     internal::{Follower, Lookout, Records, Seeded, Seeder, Worked, Worker, with_frontend},
     machine::{Error, Event, Frontend, Reach, pushing},
@@ -72,13 +71,7 @@ pub(super) fn troubles(home: &Path) -> Records {
     Records(home.join("troubles.json"))
 }
 
-/// `mirror` replaces the remembered destination of pushes.
-pub(super) fn spawn(
-    context: &Context,
-    store: &Arc<Store>,
-    log: &Arc<Mutex<Log>>,
-    mirror: Option<PathBuf>,
-) -> Chores {
+pub(super) fn spawn(context: &Context, store: &Arc<Store>, log: &Arc<Mutex<Log>>) -> Chores {
     let _ = std::fs::remove_file(troubles(store.home()).0);
     let background = Arc::new(Background {
         log: log.clone(),
@@ -95,9 +88,7 @@ pub(super) fn spawn(
     chores.repeat("there is no news from the group", Follower::default(), Shared::follow);
     chores.repeat("this member builds nothing", Worker::default(), Shared::build);
     chores.repeat("this node keeps nothing for the group", Seeder::default(), Shared::seed);
-    chores.repeat("the mirror gets no news", None, move |shared, pushed| {
-        shared.push(mirror.clone(), pushed)
-    });
+    chores.repeat("the mirror gets no news", None, Shared::push);
     chores.repeat("dissent may go unnoticed", Lookout::default(), Shared::look_out);
     chores.repeat("alerts are not delivered", (), |shared, ()| {
         alerts::deliver(&shared.context.machine).map(|()| Pace::Idle)
@@ -223,8 +214,8 @@ impl Shared {
     }
 
     /// `pushed` is the revision that the mirror has.
-    fn push(&self, mirror: Option<PathBuf>, pushed: &mut Option<String>) -> Step {
-        let Some(place) = mirror.or(Ties::read(self.store.home())?.mirror) else {
+    fn push(&self, pushed: &mut Option<String>) -> Step {
+        let Some(place) = pushing::remembered(&self.context.machine)? else {
             return Ok(Pace::Idle);
         };
         let revision = Some(pushing::revision(&self.context.machine, &self.store)?);

@@ -16,7 +16,8 @@ pub(super) fn print(context: &Context) -> Result<ExitCode, CliError> {
     let node = NodeClient::connect(machine.home())?;
     let status = machine.block_on(async move { node.status().await })??;
     let alerts = alerts::open(machine.home())?;
-    let troubles = Vec::from_iter(chores::troubles(machine.home()).read::<String>()?.into_values());
+    let troubles =
+        Vec::from_iter(chores::troubles(machine.home()).read_or_discard::<String>()?.into_values());
     if context.json {
         let mut data = json!(status);
         data["alerts"] = json!(alerts);
@@ -25,7 +26,9 @@ pub(super) fn print(context: &Context) -> Result<ExitCode, CliError> {
         return Ok(ExitCode::SUCCESS);
     }
     let mut lines = describe(machine, &status)?;
-    lines.extend(Duties::read(&machine.default_call())?.iter().flat_map(report::internal::duties));
+    // The node reports invalid settings among its troubles.
+    let duties = Duties::read(&machine.default_call()).unwrap_or_default();
+    lines.extend(duties.iter().flat_map(report::internal::duties));
     lines.extend(troubles.iter().map(|text| format!("warning    {text}")));
     lines.extend(alerts.iter().take(ALERTS_SHOWN_MAX).map(|text| format!("alert      {text}")));
     lines.iter().try_for_each(|line| output::say(&output::plain(line)))?;

@@ -12,7 +12,11 @@
 use std::{fmt, str::FromStr};
 
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
-use protocol::{id::bare, internal::secret::Secret, ticket::Ticket};
+use protocol::{
+    id::bare,
+    internal::secret::Secret,
+    ticket::{Ticket, TicketError},
+};
 use trust::group::{Acknowledgement, Document};
 
 use crate::link::{Address, LINK_BYTES_MAX, LinkError, parse_version};
@@ -34,6 +38,16 @@ pub struct Invitation {
     pub nodes: Vec<Ticket>,
     pub version: Acknowledgement,
     pub secret: Option<Secret>,
+}
+
+#[derive(Debug, thiserror::Error)]
+pub enum InvitationError {
+    #[error(transparent)]
+    Link(#[from] LinkError),
+    #[error("a ticket in the link is damaged")]
+    Ticket(#[from] TicketError),
+    #[error("the secret at the end of the link must have 52 letters and digits")]
+    Secret,
 }
 
 impl Invitation {
@@ -73,12 +87,12 @@ impl Invitation {
         self.mirrors.iter().map(ToString::to_string).chain(nodes).collect()
     }
 
-    fn add_sources(&mut self, list: &str) -> Result<(), LinkError> {
+    fn add_sources(&mut self, list: &str) -> Result<(), InvitationError> {
         for source in list.split(',') {
             let source = percent_decode_str(source).decode_utf8_lossy();
-            match source.parse() {
-                Ok(ticket) => self.nodes.push(ticket),
-                Err(_) => self.mirrors.push(source.parse()?),
+            match Address::is_meant(&source) {
+                true => self.mirrors.push(source.parse()?),
+                false => self.nodes.push(source.parse()?),
             }
         }
         Ok(())
@@ -86,12 +100,12 @@ impl Invitation {
 }
 
 impl FromStr for Invitation {
-    type Err = LinkError;
+    type Err = InvitationError;
 
-    fn from_str(text: &str) -> Result<Self, LinkError> {
+    fn from_str(text: &str) -> Result<Self, InvitationError> {
         // A mail may have added line breaks and marks of quotation.
         if text.len() > 2 * LINK_BYTES_MAX {
-            return Err(LinkError::Address);
+            return Err(LinkError::Address.into());
         }
         let text = protocol::text::pasted(text);
         let (sources, fragment) = text.split_once('#').unwrap_or((&text, ""));
@@ -105,7 +119,7 @@ impl FromStr for Invitation {
         };
         let (version, secret) = match fragment.split_once('.') {
             Some((version, secret)) => {
-                (version, Some(Secret::from_text(secret).ok_or(LinkError::Version)?))
+                (version, Some(Secret::from_text(secret).ok_or(InvitationError::Secret)?))
             }
             None => (fragment, None),
         };

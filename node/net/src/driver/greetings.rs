@@ -49,7 +49,7 @@ pub(super) struct Conversation {
     /// The state in this node's last request, unless that was lost.
     sent: Option<State>,
     sent_at: Option<Instant>,
-    /// The connected nodes of which the peer knows from this node.
+    /// The connected nodes that this node has mentioned to the peer.
     mentioned: BTreeSet<PeerId>,
     is_waiting: bool,
     /// `true` once the first request has ended.

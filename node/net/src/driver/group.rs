@@ -45,6 +45,12 @@ impl Group {
         Some(self.chain.as_ref()?.current().first())
     }
 
+    /// Returns `true` if the group has nodes, and a member with one of these keys.
+    pub(super) fn gets_votes_by_nodes(&self, own: &[protocol::key::AttesterKey]) -> bool {
+        !self.listed.peers.is_empty()
+            && self.chain.iter().any(|chain| chain.current().member(own).is_some())
+    }
+
     pub(super) fn version(&self) -> u64 {
         self.chain.as_ref().map_or(0, |chain| chain.current().terms().number)
     }

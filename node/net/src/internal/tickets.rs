@@ -86,6 +86,8 @@ pub fn owners(home: &Path) -> Result<BTreeMap<String, String>, PeersError> {
 /// Returns the known nodes of a group, with the most useful for a link first. `own` is the store's
 /// node if that is running.
 pub fn in_group(home: &Path, document: &Document, own: Option<Ticket>) -> Vec<Ticket> {
+    const ALIVE_HOURS: u64 = 24;
+
     /// A node, with the last hour in which it was online.
     struct Sighting {
         ticket: Ticket,
@@ -109,10 +111,20 @@ pub fn in_group(home: &Path, document: &Document, own: Option<Ticket>) -> Vec<Ti
             continue;
         };
         new.ticket.addresses.retain(|address| !known.ticket.addresses.contains(address));
+        new.ticket.addresses.truncate(TICKET_ADDRESSES_MAX / 2);
         known.ticket.addresses.splice(..0, new.ticket.addresses);
         known.ticket.addresses.truncate(TICKET_ADDRESSES_MAX);
         known.hour = known.hour.max(new.hour);
     }
-    all.sort_by_key(|node| Reverse((has_public_address(&node.ticket), node.hour)));
+    // Anyone can run nodes for a public group. They must not displace a listed one that is alive.
+    let listed =
+        Vec::<Ticket>::from_iter(document.terms().peers.iter().flat_map(|ticket| ticket.parse()));
+    let is_preferred = |node: &Sighting| {
+        book::this_hour().saturating_sub(node.hour) <= ALIVE_HOURS
+            && listed.iter().any(|listed| listed.node == node.ticket.node)
+    };
+    all.sort_by_key(|node| {
+        Reverse((has_public_address(&node.ticket), is_preferred(node), node.hour))
+    });
     all.into_iter().map(|node| node.ticket).collect()
 }

@@ -24,7 +24,7 @@ use trust::{
 };
 
 use super::{
-    Duties, Retry,
+    Duties, FREE_BYTES_MIN, Retry,
     shelf::{self, Stored},
 };
 use crate::machine::{Call, Error, Project, ProjectError, Result};
@@ -38,12 +38,12 @@ const DOWNLOADS_MAX: usize = 32;
 /// Interval at which the store is reviewed although no vote has arrived.
 const REVIEW_INTERVAL: Duration = Duration::from_mins(10);
 
+/// Time after which an accepted package is evaluated and judged again.
+const VERDICT_LIFETIME: Duration = Duration::from_hours(1);
+
 /// Maximum time to wait until no command uses the store, and the interval between the attempts.
 const EVICTION_TIMEOUT: Duration = Duration::from_secs(5);
 const EVICTION_INTERVAL: Duration = Duration::from_millis(10);
-
-/// The disk space that downloads for others leave free, in bytes.
-const FREE_BYTES_MIN: u64 = 1 << 30;
 
 #[derive(Default)]
 pub struct Seeder {
@@ -70,7 +70,8 @@ struct Needs {
     outputs: Vec<Output>,
     /// The fetched files, which builders need.
     sources: Vec<Output>,
-    is_complete: bool,
+    /// The time at which all of them were known. A dissent or a new policy can change them later.
+    completed_at: Option<Instant>,
 }
 
 /// The numbers of archives that one step has handled.
@@ -98,11 +99,12 @@ impl Seeder {
             Some((then, due)) if *then == now && Instant::now() < *due => {
                 return Ok(None);
             }
+            Some((then, _)) if then.version != now.version => *self = Self::default(),
             Some((then, _)) if !now.nodes.is_subset(&then.nodes) => self.failed.clear(),
             _ => {}
         }
         let mut wanted = self.wanted(&call.onlooker(&duties.group), store, &group.chain)?;
-        // An archive that is unavailable for now must not displace others.
+        // Until its next attempt, an unavailable archive leaves its room to others.
         wanted.retain(|archive| {
             store.contains(&archive.nar) || self.failed.get(&archive.nar).is_none_or(Retry::is_due)
         });
@@ -140,7 +142,7 @@ impl Seeder {
             }
             for attribute in &set.attributes {
                 let needs = self.accepted.entry((set.nar, attribute.clone())).or_default();
-                if !needs.is_complete {
+                if needs.completed_at.is_none_or(|time| time.elapsed() >= VERDICT_LIFETIME) {
                     // The members report a package that cannot be evaluated.
                     *needs =
                         find_needs(onlooker, store, &trust, set, attribute).unwrap_or_default();
@@ -203,10 +205,11 @@ fn find_needs(
         needs
             .sources
             .extend(known(|node| node.fetch).values().flat_map(|outputs| outputs.values()));
-        needs.is_complete = resolution.is_complete() && !evaluation.is_incomplete;
+        needs.completed_at =
+            (resolution.is_complete() && !evaluation.is_incomplete).then(Instant::now);
         let can_go_on = resolution.is_complete()
             && needs.outputs.iter().all(|output| store.contains(&output.nar));
-        if needs.is_complete || !can_go_on {
+        if needs.completed_at.is_some() || !can_go_on {
             break;
         }
         onlooker.machine.save_answers(store, &evaluation, &roots, true)?;
@@ -216,7 +219,7 @@ fn find_needs(
 
 fn plan(
     call: &Call,
-    store: &Store,
+    store: &Arc<Store>,
     duties: &Duties,
     chain: &Chain,
     wanted: &[Output],
@@ -239,13 +242,18 @@ fn plan(
 }
 
 /// Returns the archives that are neither installed, pinned nor private, and that do not exist only
-/// here: another builder has signed them, or they are sets of the group.
-fn evictable(call: &Call, store: &Store, chain: &Chain) -> Result<BTreeSet<NarHash>> {
+/// here. A local build needs the vote of another member, and an admin may be the source of a set.
+fn evictable(call: &Call, store: &Arc<Store>, chain: &Chain) -> Result<BTreeSet<NarHash>> {
     let own = call.machine.keys().attesters()?;
-    let mut foreign = BTreeSet::from_iter(sets(chain).map(|set| set.nar));
+    let is_admin = chain.current().terms().admins.iter().any(|admin| own.contains(admin));
+    let mut foreign = BTreeSet::from_iter(sets(chain).filter(|_| !is_admin).map(|set| set.nar));
+    let trust = call.onlooker(chain.current()).judgement(store, None)?;
     for attester in store.attesters()?.iter().filter(|attester| !own.contains(attester)) {
+        let is_voter = trust.voters().name_of(attester).is_some();
         for signed in store.statements(attester, 0) {
-            if let Body::Built(built) = &signed?.statement().body {
+            if let Body::Built(built) = &signed?.statement().body
+                && (is_voter || store.realisation(&built.action)?.is_none())
+            {
                 foreign.extend(built.outputs.values().map(|output| output.nar));
             }
         }

@@ -11,7 +11,7 @@ use trust::{
     resolve::{NodeState, OutputSource},
 };
 
-use super::{Duties, Retry};
+use super::{Duties, FREE_BYTES_MIN, Retry};
 use crate::{
     machine::{
         Call, Error, Reach, Result,
@@ -22,9 +22,6 @@ use crate::{
 
 /// Interval at which finished work is reviewed, because the owner may have retracted a vote.
 const REVIEW_INTERVAL: Duration = Duration::from_hours(24);
-
-/// Free disk space below which no package is begun, in bytes.
-const FREE_BYTES_MIN: u64 = 1 << 30;
 
 #[derive(Default)]
 pub struct Worker {
