@@ -119,6 +119,16 @@ class Groups(LabCase):
         bob.run("group build b")
         until(lambda: hub.can("why b"))
 
+    def test_server_with_a_new_address_asks_to_be_listed_again(self):
+        self.lab.write_set("{ a: text('a') }")
+        alice, dave = self.lab.server("alice"), self.lab.laptop("dave")
+        link = self.lab.found(alice, [alice])
+        alice.move(None)
+        until(lambda: "another address" in alice.run("node status"))
+        self.assertIn("can be reached", dave.run(f"join {link} --yes", 20))
+        dave.join(alice.json("group change --node self --yes")["link"])
+        self.assertNotIn("another address", alice.run("node status"))
+
     def test_link_survives_the_loss_of_any_source(self):
         self.lab.write_set(PACKAGES)
         first, second = self.lab.mirror("first"), self.lab.mirror("second")

@@ -92,7 +92,13 @@ fn settings(document: &Document) -> Vec<String> {
     );
     lines.extend(rules(document).iter().map(|it| format!("policy    {it}")));
     lines.extend(terms.mirrors.iter().map(|url| format!("mirror    {url}")));
-    lines.extend(terms.peers.iter().map(|ticket| format!("peer      {ticket}")));
+    lines.extend(terms.peers.iter().map(|text| {
+        let addresses = text
+            .parse()
+            .map(|ticket: protocol::ticket::Ticket| ticket.addresses)
+            .unwrap_or_default();
+        format!("peer      {text}  at {}", addresses.first().map_or("", String::as_str))
+    }));
     // The fingerprint shows a change of the secret, and does not reveal it.
     let fingerprint = |secret: Secret| Secret::derive(&secret.0).to_text();
     let fingerprint = trust::internal::secret(document).map(fingerprint);

@@ -40,6 +40,9 @@ impl Join {
                 .hint("pass it to `assize info` or `assize install`"));
             }
             plan_link(context, &self.group.parse()?)?
+        } else if self.group.starts_with("peer:") {
+            return Err(CliError::new(report::exit::Code::Usage, "this is a ticket, or only a part of a link")
+                .hint("copy the whole link, which begins with `assize://`, or pass a ticket to `assize peer add`"));
         } else {
             machine.plan_join(read_document(self.group.as_ref())?, None)?
         };

@@ -345,14 +345,18 @@ impl Run {
 /// Maximum time to wait for a new node to report a listening address.
 const ADDRESS_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Returns the status of a new node. If the node `listens`, waits until it has an address.
+/// Returns the status of a new node. If the node `listens`, waits for its addresses.
 async fn first_status(node: &NodeClient, listens: bool) -> Result<NodeStatus, ControlError> {
     let begun = Instant::now();
+    let mut known = 0;
     loop {
         let status = node.status().await?;
-        if !listens || !status.addresses.is_empty() || begun.elapsed() > ADDRESS_TIMEOUT {
+        // The system reports its interfaces one by one.
+        let is_complete = known > 0 && known == status.addresses.len();
+        if !listens || is_complete || begun.elapsed() > ADDRESS_TIMEOUT {
             return Ok(status);
         }
+        known = status.addresses.len();
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
 }

@@ -19,6 +19,8 @@ pub enum Further {
     NodesUnreached,
     #[error("no node in the link has supplied the group's document")]
     LinkUnanswered,
+    #[error("no node in the link can be reached; the addresses are {}", escape_line(&.0.join(", ")))]
+    LinkUnreachable(Vec<String>),
     #[error("the group would have neither a mirror nor a node")]
     NoSource,
     #[error("this machine's node accepts no connections, because `network.listen` is empty")]

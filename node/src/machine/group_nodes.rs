@@ -15,6 +15,8 @@ use crate::supplier::Supplier as _;
 /// Time that nodes get to connect if a mirror has already answered.
 const CONNECT_TIME: Duration = Duration::from_secs(2);
 
+const COMPANY_INTERVAL: Duration = Duration::from_millis(20);
+
 /// The result of asking the nodes.
 #[derive(Clone, Copy, Default)]
 pub(super) struct NodesAsked {
@@ -22,13 +24,16 @@ pub(super) struct NodesAsked {
     pub(super) has_answer: bool,
     /// `true` if not even another peer has connected.
     pub(super) is_alone: bool,
+    /// `true` if a named node has not connected.
+    pub(super) has_absent: bool,
 }
 
 impl Call {
     /// Waits until the store has the votes that the peers of `node` have.
     pub(super) fn ask_nodes(&self, node: &NodeClient, has_mirror: bool) -> Result<NodesAsked> {
         let is_synced = self.block_on(wait_for_votes(node, has_mirror))??;
-        let is_alone = self.block_on(node.status())??.peers.is_empty();
+        let status = self.block_on(node.status())??;
+        let is_alone = status.peers.is_empty();
         if !is_synced && !is_alone {
             self.machine.notify(Event::NotSynced);
         }
@@ -40,7 +45,30 @@ impl Call {
                 "no node of the group answers; if that lasts, join again with its current link",
             );
         }
-        Ok(NodesAsked { has_answer, is_alone })
+        Ok(NodesAsked { has_answer, is_alone, has_absent: !status.absent.is_empty() })
+    }
+
+    /// Returns `true` as soon as a node of the group is connected, if this call has just waited in
+    /// vain for another one. A command can start several temporary nodes, and should wait only once.
+    pub(super) fn reaches_survivor(&self, node: &NodeClient) -> Result<bool> {
+        if !self
+            .last_contact()
+            .is_some_and(|contact| contact.nodes.has_answer && contact.nodes.has_absent)
+        {
+            return Ok(false);
+        }
+        let handle = self.machine.handle();
+        let survivor = async {
+            while handle.company().await.nodes.is_empty() {
+                tokio::time::sleep(COMPANY_INTERVAL).await;
+            }
+        };
+        self.block_on(async {
+            tokio::select! {
+                () = survivor => true,
+                _ = node.statements() => false,
+            }
+        })
     }
 
     /// Adds the versions after `known` that peers have. They must agree with those that mirrors

@@ -73,7 +73,7 @@ async fn open(call: &Call, link: &Invitation) -> Result<Opened> {
     let handle = call.machine.handle();
     handle.introduce(&link.nodes).await;
     let mirrors = link.mirrors.iter().map(|mirror| from_mirror(call, mirror, link).boxed_local());
-    let nodes = (!link.nodes.is_empty()).then(|| from_nodes(&handle, link).boxed_local());
+    let nodes = (!link.nodes.is_empty()).then(|| from_nodes(call, &handle, link).boxed_local());
     let mut attempts = FuturesUnordered::from_iter(mirrors.chain(nodes).enumerate().map(
         async |(place, attempt)| {
             sleep(if place == 0 { Duration::ZERO } else { HEAD_START }).await;
@@ -103,7 +103,7 @@ async fn from_mirror(call: &Call, address: &Address, link: &Invitation) -> Resul
     Ok(Opened { document, mirror: Some(address.clone()) })
 }
 
-async fn from_nodes(handle: &Handle, link: &Invitation) -> Result<Opened> {
+async fn from_nodes(call: &Call, handle: &Handle, link: &Invitation) -> Result<Opened> {
     // A copy without enough signatures has the same hash, and must not hide a complete one.
     let is_pinned = |offer: &Document| {
         offer.acknowledgement() == link.version && offer.check_adoption(None, u64::MAX).is_ok()
@@ -117,5 +117,14 @@ async fn from_nodes(handle: &Handle, link: &Invitation) -> Result<Opened> {
             }
         }
     };
-    timeout(NODES_TIMEOUT, ask).await.map_err(|_| Further::LinkUnanswered.into())
+    if let Ok(opened) = timeout(NODES_TIMEOUT, ask).await {
+        return Ok(opened);
+    }
+    Err(match call.machine.client() {
+        Some(node) if node.status().await?.peers.is_empty() => {
+            Further::LinkUnreachable(link.addresses())
+        }
+        _ => Further::LinkUnanswered,
+    }
+    .into())
 }

@@ -33,7 +33,7 @@ pub(super) struct Contact {
     is_patient: bool,
     faults: Faults,
     light: Option<Arc<LightFeeds>>,
-    nodes: NodesAsked,
+    pub(super) nodes: NodesAsked,
     /// `false` if the group has only nodes.
     has_mirrors: bool,
 }

@@ -76,6 +76,9 @@ impl Call {
         if reach != Reach::Offline {
             self.ask_mirrors(store)?;
         }
+        if node.as_ref().map_or(Ok(false), |node| self.reaches_survivor(node))? {
+            return Ok((node, local));
+        }
         if let Some(node) = node.as_ref().filter(|_| !self.has_found_no_peer())
             && !self.block_on(node.statements())??
         {

@@ -61,7 +61,7 @@ impl From<MemberError> for CliError {
                 with(Code::Usage).hint("to build for a key file, add `--as NAME`")
             }
             MemberError::NotAdmin(_) => with(Code::Key)
-                .hint("if the document removes you as an admin, join the group first"),
+                .hint("ask an admin from `assize group show` to sign; if the document removes you as an admin, join the group first"),
             MemberError::Unknown { .. } => with(Code::NotFound).hint("run `assize group show`"),
             MemberError::NoQuorum(_) => with(Code::Pending)
                 .hint(format!("run `assize group show` to see each member's last news, and compare that with your clock; {BUILD_ANYWAY}")),

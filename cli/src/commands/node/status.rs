@@ -2,7 +2,9 @@
 
 use std::process::ExitCode;
 
-use node::{Machine, control::NodeClient, driver::NodeStatus, internal::Duties};
+use node::{
+    Machine, control::NodeClient, driver::NodeStatus, internal::Duties, net::internal::tickets,
+};
 use report::{Context, exit::CliError, network, output};
 use serde_json::json;
 
@@ -11,13 +13,20 @@ use super::{alerts, chores};
 /// Maximum number of disagreements in the text.
 const ALERTS_SHOWN_MAX: usize = 10;
 
+const MOVED: &str = "the group lists this node at another address; an admin must pass the ticket from \
+                     `assize peer invite` to `assize group change --node`";
+
 pub(super) fn print(context: &Context) -> Result<ExitCode, CliError> {
     let machine = &context.machine;
     let node = NodeClient::connect(machine.home())?;
     let status = machine.block_on(async move { node.status().await })??;
     let alerts = alerts::open(machine.home())?;
-    let troubles =
+    let mut troubles =
         Vec::from_iter(chores::troubles(machine.home()).read_or_discard::<String>()?.into_values());
+    if machine.group().unwrap_or_default().is_some_and(|group| tickets::has_moved(&group, &status))
+    {
+        troubles.push(MOVED.into());
+    }
     if context.json {
         let mut data = json!(status);
         data["alerts"] = json!(alerts);

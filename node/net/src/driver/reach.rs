@@ -187,7 +187,11 @@ impl Driver {
     }
 
     pub(super) fn announce_addresses(&mut self) {
-        let current = &self.reach.direct | &self.reach.relayed;
+        // A relay passes its addresses on to its clients, for which a relayed one is useless.
+        let is_needed =
+            |address: &&Multiaddr| !is_public(address) || self.reach.needs_relay(address);
+        let relayed = self.reach.relayed.iter().filter(is_needed);
+        let current = BTreeSet::from_iter(relayed.chain(&self.reach.direct).cloned());
         let announced = BTreeSet::from_iter(self.swarm.external_addresses().cloned());
         announced.difference(&current).for_each(|old| self.swarm.remove_external_address(old));
         current.difference(&announced).for_each(|new| self.swarm.add_external_address(new.clone()));

@@ -73,6 +73,15 @@ pub fn has_public_address(ticket: &Ticket) -> bool {
     addresses.any(|address| is_public(&address) && !crate::addresses::is_relayed(&address))
 }
 
+/// Returns `true` if a document lists a running node as a server, at none of its current addresses.
+pub fn has_moved(document: &Document, status: &NodeStatus) -> bool {
+    let Some(own) = from_status(status) else { return false };
+    let listed = document.terms().peers.iter().flat_map(|ticket| ticket.parse::<Ticket>());
+    listed
+        .filter(|listed| listed.node == own.node && has_public_address(listed))
+        .any(|listed| listed.addresses.iter().all(|address| !own.addresses.contains(address)))
+}
+
 /// Returns the attester key in the ticket of each named node, by its peer id.
 pub fn owners(home: &Path) -> Result<BTreeMap<String, String>, PeersError> {
     let mut peers = PeersFile::new(home).read()?;

@@ -38,7 +38,7 @@ const UNUSED_TIMEOUT: Duration = Duration::from_secs(20);
 const DIAL_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// Time for which a command waits for its group's nodes once it has another peer.
-const LISTED_GRACE: Duration = Duration::from_secs(2);
+const LISTED_GRACE: Duration = Duration::from_secs(1);
 
 /// Minimum duration of a connection after which the peer is dialled again without a pause.
 const LASTING: Duration = Duration::from_mins(10);
@@ -405,6 +405,6 @@ mod tests {
         assert_eq!(peering.dials(Time(0)), [0, 1]);
         assert!(!peering.is_settled(Time(3000)));
         peering.connected(1, Direction::Outgoing, Time(3000));
-        assert!(!peering.is_settled(Time(4000)) && peering.is_settled(Time(5000)));
+        assert!(!peering.is_settled(Time(3999)) && peering.is_settled(Time(4000)));
     }
 }
