@@ -2,9 +2,9 @@
 
 use std::path::PathBuf;
 
-use node::machine::{
-    RequestedOutput,
-    delivery::{self, DeliveryError},
+use node::{
+    internal::unpacking::{self, DeliveryError},
+    machine::RequestedOutput,
 };
 use report::{
     Context,
@@ -30,7 +30,7 @@ impl OutputArgs {
     pub(crate) fn check(&self, context: &Context) -> Result<(), CliError> {
         self.output
             .iter()
-            .try_for_each(|to| delivery::check(context.machine.home(), to))
+            .try_for_each(|to| unpacking::check(context.machine.home(), to))
             .map_err(explain)
     }
 
@@ -47,7 +47,7 @@ impl OutputArgs {
         if let Some(to) = &self.output {
             // A missing or damaged archive has an exit code of its own.
             outputs.iter().try_for_each(|it| store.open_nar(&it.nar).map(drop))?;
-            delivery::deliver(store, outputs, to).map_err(explain)?;
+            unpacking::deliver(store, outputs, to).map_err(explain)?;
         }
         print(context, outputs)
     }

@@ -2,6 +2,7 @@
 
 use std::{path::PathBuf, process::ExitCode};
 
+use ::node::internal::{self, Purpose};
 use clap::{
     CommandFactory as _, FromArgMatches as _,
     error::{ContextKind, ContextValue, ErrorKind},
@@ -180,8 +181,10 @@ impl Cli {
             // Clap reports `--help` as an error, too. Lay out the help only here, so that ordinary
             // commands avoid the cost.
             Err(error) => {
-                let mut error =
-                    manual::help_command().try_get_matches_from(&words).err().unwrap_or(error);
+                let mut error = manual::help_command(manual::Listing::from_words(&words))
+                    .try_get_matches_from(&words)
+                    .err()
+                    .unwrap_or(error);
                 let starts_program =
                     (words.iter().skip(1).find_map(|word| command.find_subcommand(word)))
                         .is_some_and(|found| found.get_arguments().any(clap::Arg::is_last_set));
@@ -204,23 +207,15 @@ impl Cli {
             context.hints = hints.clone();
             context.machine.offline = has_flag(matches, "offline");
             context.machine.reading.no_substitute = has_flag(matches, "no_substitute");
-            context.machine.will_build = !has_flag(matches, "dry_run")
-                && !has_flag(matches, "keep_going")
-                && matches!(
-                    self.command,
-                    Command::Build(_)
-                        | Command::Run(_)
-                        | Command::Install(_)
-                        | Command::Upgrade(_)
-                        | Command::Shell(_)
-                        | Command::Use(_)
-                );
-            check_layout(&self.command, &context)?;
+            let mut call = internal::with_purpose(&context.call(), purpose(&self.command, matches));
             if let Command::Audit(_) | Command::Node(_) | Command::Watch(_) = self.command {
-                context.machine = context.machine.with_whole_feeds();
+                call = call.with_whole_feeds();
             }
+            context.machine = internal::with_default_call(call);
+            check_layout(&self.command, &context)?;
+
             if matches!(self.command, Command::Audit(_)) && context.machine.group()?.is_some() {
-                context.machine.require_whole_feeds(&context.machine.store()?)?;
+                context.call().require_whole_feeds(&context.machine.store()?)?;
             }
             dispatch(self.command, &context)
         });
@@ -228,6 +223,20 @@ impl Cli {
             Ok(code) => code,
             Err(error) => error.complete_hint(hints).report(json),
         }
+    }
+}
+
+fn purpose(command: &Command, matches: &clap::ArgMatches) -> Purpose {
+    match command {
+        // A missing compiler must not end these commands early.
+        _ if has_flag(matches, "dry_run") || has_flag(matches, "keep_going") => Purpose::Evaluate,
+        Command::Build(_)
+        | Command::Run(_)
+        | Command::Install(_)
+        | Command::Upgrade(_)
+        | Command::Shell(_)
+        | Command::Use(_) => Purpose::Build,
+        _ => Purpose::Evaluate,
     }
 }
 

@@ -5,6 +5,7 @@ use std::{path::PathBuf, sync::Arc};
 use node::{
     Machine,
     builtin::Files,
+    internal::with_console,
     machine::{Builtin, Paths},
 };
 use report::{
@@ -56,6 +57,7 @@ pub(crate) fn with_cache(
         user_config: directories.map(|it| it.config.join("config.jsonnet")),
         executable: std::env::current_exe()?,
     };
-    let machine = Machine::new(paths, BUILTIN, Arc::new(Terminal { json, quiet }));
+    let terminal = Arc::new(Terminal { json, quiet });
+    let machine = with_console(Machine::new(paths, BUILTIN, terminal.clone()), terminal);
     Ok(Context { machine, json, quiet, hints: Hints::default() })
 }

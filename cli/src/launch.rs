@@ -22,8 +22,9 @@ use protocol::name::Name;
 use report::{
     Context,
     exit::{CliError, Code},
+    internal::refusals,
     output::{self, Colour},
-    program, refusals,
+    program,
 };
 
 /// The exit codes of a child that has trapped, and of one that could not start.

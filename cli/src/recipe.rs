@@ -2,7 +2,7 @@
 
 use std::{io, process::Command};
 
-use node::machine::recipes::Recipe;
+use node::internal::compiler_recipes::Recipe;
 use report::exit::{CliError, Code};
 
 pub(crate) fn run(recipe: &Recipe) -> Result<(), CliError> {

@@ -10,22 +10,24 @@ use std::{
 use node::{
     driver::NodeEvent,
     eval::BUILD_FILE,
-    machine::{Event, Frontend, Gap, recipes::Recipe},
+    internal::{BuildReason, Console, Notice, compiler_recipes::Recipe},
+    machine::{Event, Frontend, Gap},
     realise::Observer,
     release::Judged,
     shell::quote,
 };
-use protocol::id::ActionId;
+use protocol::{id::ActionId, plain::escape_line};
 use report::{
     exit::{CliError, Code},
     group,
     installed::FIRST_USE,
+    internal::notices::{self, Message, Weight},
     network::Log,
     output::{self, Style},
     progress::{Display, Meter},
     releases, verdict,
 };
-use store::{Notice, StoreEvent};
+use store::StoreEvent;
 
 use crate::{confirm, passphrase};
 
@@ -133,52 +135,6 @@ impl Frontend for Terminal {
         self.tell(&text);
     }
 
-    fn note(&self, text: &str) {
-        self.tell(&protocol::plain::escape_line(text));
-    }
-
-    fn warn(&self, text: &str) {
-        self.warn_once(protocol::plain::escape_line(text).to_string());
-    }
-
-    /// Even `--quiet` does not hide this.
-    fn doubt(&self, action: &ActionId, text: &str) {
-        static TOLD: Mutex<BTreeSet<ActionId>> = Mutex::new(BTreeSet::new());
-        if TOLD.lock().is_ok_and(|mut told| told.insert(*action)) {
-            Self { quiet: false, ..*self }.warn(text);
-        }
-    }
-
-    fn also_failed(&self, failed: &node::realise::Failed) {
-        report::exit::execution_error(failed).report(self.json);
-    }
-
-    fn offer(&self, recipe: &Recipe) {
-        let request = format!(
-            "No release or group provides the compiler for `{}`. Assize can make it now:",
-            recipe.name
-        );
-        let details = [format!("its own recipe runs outside the sandbox, {}", recipe.needs)];
-        if confirm::ask(self.json, &request, &details).is_ok()
-            && let Err(error) = crate::recipe::run(recipe)
-        {
-            error.report(self.json);
-        }
-    }
-
-    fn accepts_build(&self, seconds: f64, reasons: &[String]) -> bool {
-        let time =
-            output::duration(std::time::Duration::try_from_secs_f64(seconds).unwrap_or_default());
-        let request =
-            format!("building takes up to {time} of CPU time in all, and is needed because");
-        let reasons = Vec::from_iter(reasons.iter().map(|it| protocol::plain::escape_line(it)));
-        if confirm::can_ask(self.json) && confirm::HAS_AGREED.get() != Some(&true) {
-            return confirm::ask(self.json, &request, &reasons).is_ok();
-        }
-        self.tell(&format!("{request} {}", reasons.join(", and ")));
-        true
-    }
-
     fn building(&self, packages: &[String]) -> Arc<dyn Observer> {
         Display::start(packages, self.quiet, self.json)
     }
@@ -200,7 +156,61 @@ impl Frontend for Terminal {
     }
 }
 
+impl Console for Terminal {
+    fn notice(&self, notice: Notice<'_>) {
+        for Message { weight, text } in notices::describe(&notice) {
+            let text = escape_line(&text);
+            match weight {
+                Weight::Note => self.tell(&text),
+                Weight::Warning => self.warn_once(text),
+                Weight::Doubt(action) => self.doubt_once(action, text),
+            }
+        }
+    }
+
+    fn also_failed(&self, failed: &node::realise::Failed) {
+        report::exit::execution_error(failed).report(self.json);
+    }
+
+    fn offer(&self, recipe: &Recipe) {
+        let request = format!(
+            "No release or group provides the compiler for `{}`. Assize can make it now:",
+            recipe.name
+        );
+        let details = [format!("its own recipe runs outside the sandbox, {}", recipe.needs)];
+        if confirm::ask(self.json, &request, &details).is_ok()
+            && let Err(error) = crate::recipe::run(recipe)
+        {
+            error.report(self.json);
+        }
+    }
+
+    fn accepts_build(&self, seconds: f64, reasons: &[BuildReason]) -> bool {
+        let time =
+            output::duration(std::time::Duration::try_from_secs_f64(seconds).unwrap_or_default());
+        let request =
+            format!("building takes up to {time} of CPU time in all, and is needed because");
+        let mut reasons = Vec::from_iter(
+            reasons.iter().map(|reason| escape_line(&notices::build_reason(reason))),
+        );
+        reasons.dedup();
+        if confirm::can_ask(self.json) && confirm::HAS_AGREED.get() != Some(&true) {
+            return confirm::ask(self.json, &request, &reasons).is_ok();
+        }
+        self.tell(&format!("{request} {}", reasons.join(", and ")));
+        true
+    }
+}
+
 impl Terminal {
+    /// Even `--quiet` does not hide this warning.
+    fn doubt_once(&self, action: ActionId, text: String) {
+        static TOLD: Mutex<BTreeSet<ActionId>> = Mutex::new(BTreeSet::new());
+        if TOLD.lock().is_ok_and(|mut told| told.insert(action)) {
+            Self { quiet: false, ..*self }.warn_once(text);
+        }
+    }
+
     fn tell(&self, text: &str) {
         output::tell(self.quiet, self.json, text);
     }
@@ -228,10 +238,10 @@ impl Terminal {
     }
 
     /// Prints the problems that were found and repaired in the store.
-    pub(crate) fn tell_repairs(&self, notices: &[Notice]) {
+    pub(crate) fn tell_repairs(&self, notices: &[store::Notice]) {
         // A newer version may have written thousands of records.
         let (unknown, others): (Vec<_>, Vec<_>) =
-            notices.iter().partition(|notice| matches!(notice, Notice::UnknownFact { .. }));
+            notices.iter().partition(|notice| matches!(notice, store::Notice::UnknownFact { .. }));
         if !unknown.is_empty() {
             let records = output::count(unknown.len(), "record");
             self.tell(&format!("the journal has {records} of a newer version, which this version keeps but cannot use"));

@@ -25,8 +25,13 @@ pub fn main() -> Result<ExitCode, Box<dyn Error>> {
     let machine = Machine::new(paths, Builtin::default(), Arc::new(Unattended));
 
     let (root, evaluation) =
-        machine.evaluate(&Project::at(project), Some(attribute), Mode::Build)?;
-    let built = machine.build(&machine.store()?, &root, &evaluation, &BuildOptions::default())?;
+        machine.default_call().evaluate(&Project::at(project), Some(attribute), Mode::Build)?;
+    let built = machine.default_call().build(
+        &machine.store()?,
+        &root,
+        &evaluation,
+        &BuildOptions::default(),
+    )?;
     for output in machine::requested_outputs(&evaluation, &built.roots) {
         println!("{}  {}", output.nar, output.attribute);
     }

@@ -1,6 +1,9 @@
-//! Names of release `9ad8e62` that keep working, and the migration of its stores.
+//! Everything that exists only for the programs and the stores of released versions.
 
+pub(crate) mod call_request;
 mod migration;
+pub(crate) mod notices;
+mod wrappers;
 
 use serde_json::Value;
 

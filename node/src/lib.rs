@@ -29,12 +29,9 @@ pub mod sets;
 pub mod substitute;
 pub mod supplier;
 pub mod template;
-#[doc(hidden)]
-pub mod tools;
+mod tools;
 pub mod watch;
 
-#[doc(hidden)]
-pub use bom;
 #[doc(inline)]
 pub use machine::Machine;
 #[doc(inline)]

@@ -9,86 +9,32 @@
 //! A [`Machine`] never prints, prompts or exits. Fetching, installing and publishing each have one
 //! method that makes a plan for the user to review, and another that applies it.
 //!
-//! A machine has only what lasts: the store, the key and the settings. Whose votes count, and what
-//! may be built or downloaded, is in a [`CallRequest`]. The operations that depend on it are methods
-//! of [`Call`]. The machine's methods of the same names make the default request.
-//!
-//! Each file in `machine/` adds the methods for one task. They block, so asynchronous code must
+//! A machine has only what lasts: the store, the key and the settings. A [`Call`] adds a purpose, and
+//! says whose votes count. Most operations are its methods. They block, so asynchronous code must
 //! call them on a thread of its own.
 //!
 //! `examples/build.rs` is a complete program.
 
-mod addresses;
-#[doc(hidden)]
-pub mod adopting;
-#[doc(hidden)]
-pub mod advisories;
-mod agenda;
-mod authors;
-#[doc(hidden)]
-pub mod bills;
-mod building;
-mod cargo_settings;
-mod commits;
-#[doc(hidden)]
-pub mod delivery;
-mod dissent;
-#[doc(hidden)]
-pub mod drafting;
-pub(crate) mod duties;
-mod error;
-mod evaluation;
-#[doc(hidden)]
-pub mod failures;
-mod fetching;
-#[doc(hidden)]
-pub mod finding;
+// The subjects.
+pub(crate) mod build;
+pub(crate) mod group;
+pub(crate) mod inspect;
+pub(crate) mod install;
+pub(crate) mod project;
+pub(crate) mod release;
+pub(crate) mod votes;
+
+// The parts that all subjects use.
+pub(crate) mod console;
+pub(crate) mod error;
 mod frontend;
-#[doc(hidden)]
-pub mod further;
-pub(crate) mod group_building;
-mod group_nodes;
-mod helpers;
-mod installing;
-mod joining;
-mod judging;
-pub(crate) mod links;
-#[doc(hidden)]
-pub mod logins;
-#[doc(hidden)]
-pub mod long_builds;
-mod mirrors;
-mod network;
-mod opening;
-#[doc(hidden)]
-pub mod origins;
-mod outdated;
-mod outputs;
-#[doc(hidden)]
-pub mod pinning;
-mod programs;
-mod project;
-mod publishing;
-#[doc(hidden)]
-pub mod pushing;
-mod reads;
-#[doc(hidden)]
-pub mod recipes;
-mod releases;
-mod roster;
-mod saved_bills;
-mod sets;
+pub(crate) mod notice;
+pub(crate) mod package_name;
+pub(crate) mod purpose;
+pub(crate) mod request;
 mod settings;
-mod sharing;
-mod signing;
-mod space;
-#[doc(hidden)]
-pub mod splits;
-mod updating;
-#[doc(hidden)]
-pub mod verifying;
+mod store_files;
 mod worker;
-mod wrappers;
 
 use std::{
     path::{Path, PathBuf},
@@ -96,40 +42,57 @@ use std::{
 };
 
 use local::{builtin::Files, cache::Cache};
-use protocol::name::Name;
+
 use tokio::time::Instant;
 
 pub use self::{
-    authors::AuthorLink,
-    building::BuildOptions,
-    drafting::{Changes, Member},
+    build::{
+        building::BuildOptions,
+        downloading::{FetchPlan, FetchRequest},
+        ignored_files::Allowed,
+        outputs::{RequestedOutput, choose_output, requested_outputs},
+        remote_builders::ClusterResult,
+    },
     error::{
         Error, InstallError, MemberError, PackageError, ProjectError, PublishError, ReleaseError,
         Result, SetError,
     },
-    evaluation::{label, single_root},
-    fetching::{FetchPlan, FetchRequest},
-    finding::{Entry, Match, Supply},
     frontend::{Cost, Event, Frontend, Standing, Unattended},
-    group_building::GroupBuild,
-    helpers::ClusterResult,
-    installing::{InstallPlan, InstallRequest},
-    joining::JoinPlan,
-    judging::{ListedSource, Target, list_sources, ran_without_outputs},
-    network::{COMMAND_CAPACITY, LocalNode, Reach},
-    outdated::Outdated,
-    outputs::{RequestedOutput, choose_output, requested_outputs},
-    programs::{Compiled, Package},
-    project::Project,
-    publishing::{Draft, PublishOptions},
-    pushing::{Archives, Pushed},
-    releases::{Found, is_release_file},
+    group::{
+        drafting::{Changes, Member},
+        joining::JoinPlan,
+        member_builds::GroupBuild,
+        pushing::{Archives, Pushed},
+    },
+    inspect::{
+        catalogue::{Entry, Match, Supply},
+        outdated::Outdated,
+    },
+    install::{
+        installing::{InstallPlan, InstallRequest},
+        programs::{Compiled, Package},
+    },
+    package_name::{AuthorLink, is_release_file},
+    project::{
+        evaluation::{label, single_root},
+        locating::Project,
+        updating::{Change, Pinned},
+    },
+    release::{
+        publishing::{Draft, PublishOptions},
+        releases::Found,
+    },
     settings::{generate_config, is_generated_config},
-    sharing::Allowed,
-    signing::{SignedBuilds, decrypt_key, passphrase_line},
-    updating::{Change, Pinned},
+    votes::{
+        judging::{ListedSource, Target, list_sources, ran_without_outputs},
+        peers::{COMMAND_CAPACITY, LocalNode, Reach},
+        signing::{SignedBuilds, decrypt_key, passphrase_line},
+    },
     worker::worker,
 };
+use self::{console::Console, notice::Notice, request::Request};
+pub use crate::compat::call_request::CallRequest;
+use crate::compat::notices::AsText;
 pub use local::ignored::Gap;
 
 /// The files that a [`Machine`] uses. All paths are absolute.
@@ -167,97 +130,41 @@ pub struct Machine {
     pub reading: BuildOptions,
     pub policy: Option<serde_json::Value>,
     /// The other fields of the default request.
-    defaults: CallRequest,
+    pub(crate) defaults: Request,
     paths: Paths,
     builtin: Builtin,
     frontend: Arc<dyn Frontend>,
+    console: Arc<dyn Console>,
     config_file: PathBuf,
     cache: Arc<OnceLock<Cache>>,
     /// The temporary node. All clones share it, because a second node would have the same peer id.
-    local_node: Arc<Mutex<Option<network::LocalAccess>>>,
+    local_node: Arc<Mutex<Option<votes::peers::LocalAccess>>>,
 }
 
-/// The terms of one [`Call`]: its voters, and the ways in which it may get its result.
-#[derive(Clone)]
-#[non_exhaustive]
-pub struct CallRequest {
-    /// Replaces the configured policy and that of the group.
-    pub policy: Option<serde_json::Value>,
-    /// A further voter and mirror, for one package.
-    author: Option<AuthorLink>,
-    /// `true` if nothing may be requested from servers or peers.
-    pub offline: bool,
-    /// `false` if an evaluation must fail instead of fetching and unpacking crates.
-    pub may_build: bool,
-    /// `true` if evaluations are followed by builds, so that a missing compiler can end them early.
-    pub will_build: bool,
-    /// The options for the outputs that evaluations read.
-    pub reading: BuildOptions,
-    /// The absolute path of a directory that serves as a further mirror.
-    #[doc(hidden)]
-    pub mirror_copy: Option<PathBuf>,
-    /// `true` if a build must not replace the download of a requested package.
-    keeps_to_downloads: bool,
-    /// `true` if missing votes are no reason to wait for a mirror.
-    only_describes: bool,
-    /// The publisher of the release that is being evaluated.
-    publisher: Option<Name>,
-    /// `true` if a foreign source may name repositories that only this user can read.
-    reads_private_git: bool,
-    /// `false` if the builds are for a key that is not in the store.
-    signs: bool,
-    needs_whole_feeds: bool,
-    /// The time at which operations fail with [`Error::TimeUp`].
-    deadline: Option<Instant>,
-    /// The mirrors' last answers. Requests that ask for the same feeds share them.
-    contact: Arc<Mutex<Option<mirrors::Contact>>>,
-}
-
-impl Default for CallRequest {
-    fn default() -> Self {
-        Self {
-            policy: None,
-            author: None,
-            offline: false,
-            may_build: true,
-            will_build: false,
-            reading: BuildOptions::default(),
-            mirror_copy: None,
-            keeps_to_downloads: false,
-            only_describes: false,
-            publisher: None,
-            reads_private_git: false,
-            signs: true,
-            needs_whole_feeds: false,
-            deadline: None,
-            contact: Arc::default(),
-        }
-    }
-}
-
-/// The operations of a machine that depend on a [`CallRequest`].
+/// A machine, with the terms on which it evaluates, judges and builds.
 #[derive(Clone)]
 #[non_exhaustive]
 pub struct Call {
     pub machine: Machine,
-    request: CallRequest,
+    pub(crate) request: Request,
 }
 
 impl Machine {
     pub fn new(paths: Paths, builtin: Builtin, frontend: Arc<dyn Frontend>) -> Self {
         let own = paths.home.join("config.jsonnet");
         let config_file = paths.user_config.clone().filter(|_| !own.exists()).unwrap_or(own);
-        let defaults = CallRequest::default();
-        let CallRequest { offline, may_build, will_build, reading, policy, .. } = defaults.clone();
+        let CallRequest { offline, may_build, will_build, reading, policy, .. } =
+            CallRequest::default();
         Self {
             offline,
             may_build,
             will_build,
             reading,
             policy,
-            defaults,
+            defaults: Request::default(),
             paths,
             builtin,
+            console: Arc::new(AsText(frontend.clone())),
             frontend,
             config_file,
             cache: Arc::default(),
@@ -265,25 +172,18 @@ impl Machine {
         }
     }
 
-    /// Returns the request that the machine's own methods make.
-    pub fn default_request(&self) -> CallRequest {
-        let Self { offline, may_build, will_build, reading, policy, defaults, .. } = self.clone();
-        CallRequest { offline, may_build, will_build, reading, policy, ..defaults }
-    }
-
-    /// Returns the operations for a request, which affects no other call.
-    pub fn call(&self, request: CallRequest) -> Call {
-        Call { machine: self.clone(), request }
-    }
-
-    pub fn default_call(&self) -> Call {
-        self.call(self.default_request())
-    }
-
     /// Returns a clone for background work, which shows nothing and cannot be interrupted.
     #[must_use]
     pub fn unattended(&self) -> Self {
-        Self { frontend: Arc::new(Unattended), ..self.clone() }
+        Self {
+            frontend: Arc::new(Unattended),
+            console: Arc::new(AsText(Arc::new(Unattended))),
+            ..self.clone()
+        }
+    }
+
+    pub(crate) fn with_console(self, both: Arc<impl Frontend + Console + 'static>) -> Self {
+        Self { frontend: both.clone(), console: both, ..self }
     }
 
     pub fn paths(&self) -> &Paths {
@@ -298,13 +198,13 @@ impl Machine {
     fn notify(&self, event: Event<'_>) {
         self.frontend.notify(event);
     }
+
+    fn tell(&self, notice: Notice<'_>) {
+        self.console.notice(notice);
+    }
 }
 
 impl Call {
-    fn unattended(&self) -> Self {
-        self.machine.unattended().call(self.request.clone())
-    }
-
     /// Runs a future until it completes or the user interrupts it.
     pub fn block_on<T>(&self, work: impl Future<Output = T>) -> Result<T> {
         self.block_on_then(work, async {})

@@ -49,9 +49,11 @@ pub struct Substituter {
     accepts: Accepts,
     /// `true` if a vote must not name a private archive. The voter's build file could read it.
     pub(crate) hides_private: bool,
-    /// Returns `true` if no build may replace the failed download of a derivation.
-    pub(crate) needs_download: Arc<dyn Fn(&DerivationId) -> bool + Send + Sync>,
+    pub(crate) needs_download: NeedsDownload,
 }
+
+/// Returns `true` if no build may replace the failed download of a derivation.
+pub(crate) type NeedsDownload = Arc<dyn Fn(&DerivationId) -> bool + Send + Sync>;
 
 /// The actions for which votes replace an execution.
 #[derive(Clone, Copy, PartialEq, Eq)]

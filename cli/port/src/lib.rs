@@ -89,7 +89,10 @@ impl Port {
         }
         let set = Name::new("packages").expect("the name is valid");
         let pinned = sets::read(Path::new("."))?.remove(&set);
-        let pin = pinned.map_or_else(|| context.machine.pin_newest(&set, &Origin::Builtin), Ok)?;
+        let pin = pinned.map_or_else(
+            || context.machine.default_call().pin_newest(&set, &Origin::Builtin),
+            Ok,
+        )?;
         let pins = Pins::from([(set, pin)]);
 
         let mut temporary = tempfile::Builder::new().prefix("assize-port-").tempdir()?;
@@ -136,11 +139,20 @@ impl Port {
         pins: Option<&Pins>,
         attribute: &str,
     ) -> Result<Package, CliError> {
-        let request =
-            context.machine.request(project, pins.cloned(), Some(attribute), Mode::Build)?;
-        let evaluation = context.machine.evaluate_request(&request)?;
+        let request = context.machine.default_call().request(
+            project,
+            pins.cloned(),
+            Some(attribute),
+            Mode::Build,
+        )?;
+        let evaluation = context.machine.default_call().evaluate_request(&request)?;
         let store = context.machine.store()?;
-        Ok(context.machine.build_package(&store, &request.root, &evaluation, &self.building)?)
+        Ok(context.machine.default_call().build_package(
+            &store,
+            &request.root,
+            &evaluation,
+            &self.building,
+        )?)
     }
 
     /// Fills the work directory, and returns the expression for the sources.
@@ -180,7 +192,8 @@ impl Port {
         source::prepare(work)?;
         unpack("sysroot")?;
         let limits = context.machine.config()?.limits;
-        let code = context.machine.compile(&build("clang")?, &store, None, limits)?.code;
+        let code =
+            context.machine.default_call().compile(&build("clang")?, &store, None, limits)?.code;
         // The cache may replace its file while make runs.
         if fs::hard_link(&code, work.path("clang")).is_err() {
             fs::copy(&code, work.path("clang"))?;

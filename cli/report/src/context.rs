@@ -1,6 +1,6 @@
 //! A machine, together with the way in which its results are shown.
 
-use node::Machine;
+use node::{Machine, machine::Call};
 
 use crate::{hints::Hints, output};
 
@@ -14,6 +14,11 @@ pub struct Context {
 }
 
 impl Context {
+    /// Returns the machine's operations, on the terms of the command.
+    pub fn call(&self) -> Call {
+        self.machine.default_call()
+    }
+
     /// Prints a message on stderr, unless `--quiet` is given.
     pub fn tell(&self, text: &str) {
         output::tell(self.quiet, self.json, text);

@@ -1,7 +1,7 @@
 //! Turns errors into messages with causes, a hint and an exit code.
 
 mod execution;
-mod further;
+mod extra;
 mod group;
 mod machine;
 mod parts;

@@ -1,6 +1,9 @@
 //! Describes installed programs.
 
-use node::profile::{Installed, Selection};
+use node::{
+    internal::PackageName,
+    profile::{Installed, Selection},
+};
 use protocol::{name::Name, plain::escape_line};
 
 /// Returns the version of a program, or else the first few characters of its hash.
@@ -12,8 +15,12 @@ pub fn short(program: &Installed) -> String {
 pub fn describe(from: &Selection) -> String {
     escape_line(&match &from.file {
         Some(file) => format!("{} in {}", from.attribute, file.display()),
-        None if from.attribute.contains('/') => from.attribute.clone(),
-        None => format!("built-in {}", from.attribute),
+        None => match PackageName::parse(&from.attribute, None) {
+            Ok(PackageName::Attribute(_) | PackageName::ReleaseFile(_)) => {
+                format!("built-in {}", from.attribute)
+            }
+            _ => from.attribute.clone(),
+        },
     })
 }
 

@@ -11,6 +11,14 @@ use crate::{
     output::{self, Line},
 };
 
+pub mod notices {
+    pub use crate::notices::*;
+}
+
+pub mod refusals {
+    pub use crate::refusals::*;
+}
+
 /// Like [`group::describe`], with a link that also has the nodes which the store has found.
 pub fn describe_group(standing: &Standing, policy: &Policy, link: &Invitation) -> Vec<Line> {
     group::describe_with(standing, policy, link)

@@ -20,14 +20,14 @@ pub mod installed;
 pub mod internal;
 pub mod log_file;
 pub mod network;
+mod notices;
 pub mod output;
 pub mod policy;
 pub mod program;
 pub mod progress;
 pub mod provenance;
 pub mod rebuild;
-#[doc(hidden)]
-pub mod refusals;
+mod refusals;
 pub mod releases;
 pub mod statements;
 pub mod verdict;

@@ -82,7 +82,7 @@ pub fn reachable(reachable: &Reachable) -> String {
 pub fn peer_labels(machine: &Machine) -> impl Fn(&str) -> String + use<> {
     // If a file is invalid, just omit the names. The node reports the error.
     let owners = tickets::owners(machine.home()).unwrap_or_default();
-    let roster = machine.attesters().unwrap_or_default();
+    let roster = machine.default_call().attesters().unwrap_or_default();
     move |id| match owners.get(id).and_then(|key| roster.name_of(&key.parse().ok()?)) {
         Some(name) => format!("{name} ({id})"),
         None => id.to_owned(),

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, io, path::PathBuf, process::ExitCode};
 
-use node::machine::advisories::{self, Checked, Finding, Request};
+use node::internal::advisories::{self, Checked, Finding, Request};
 use protocol::plain::escape_line;
 use report::{
     Context,
@@ -64,7 +64,7 @@ impl Advisories {
         } = self;
         let request =
             Request { project: project.get(), names, data, download, days_max, ignored, all };
-        let report = advisories::check(&context.machine.default_call(), &request)?;
+        let report = advisories::check(&context.call(), &request)?;
         if context.json {
             output::json("advisories", &report)?;
         } else {

@@ -72,7 +72,7 @@ impl Allow {
             }
         }
         let mut profile = context.machine.profile()?;
-        if let Ok(Some(tools)) = node::tools::Tools::find()
+        if let Ok(Some(tools)) = node::internal::tools::Tools::find()
             && profile
                 .read(&tools.generation())
                 .is_ok_and(|it| it.programs.contains_key(&self.name))

@@ -27,7 +27,7 @@ pub(crate) enum AuditCommand {
 
 impl AuditCommand {
     pub(crate) fn run(self, context: &Context) -> Result<ExitCode, CliError> {
-        context.machine.latest_group()?;
+        context.call().latest_group()?;
         match self {
             Self::List(command) => command.run(context)?,
             Self::Show(command) => command.run(context)?,

@@ -2,7 +2,7 @@
 
 use std::process::ExitCode;
 
-use node::machine::recipes;
+use node::internal::compiler_recipes;
 use report::{
     Context,
     exit::{CliError, Code},
@@ -28,10 +28,11 @@ pub(crate) struct Bootstrap {
 
 impl Bootstrap {
     pub(crate) fn run(self, context: &Context) -> Result<ExitCode, CliError> {
-        let recipe = recipes::find(&context.machine, &self.compiler)?.ok_or_else(|| {
-            CliError::new(Code::NotFound, format!("no recipe makes `{}`", self.compiler))
-                .hint("name `rust` or `go`; a compiler of a newer release needs that release")
-        })?;
+        let recipe =
+            compiler_recipes::find(&context.machine, &self.compiler)?.ok_or_else(|| {
+                CliError::new(Code::NotFound, format!("no recipe makes `{}`", self.compiler))
+                    .hint("name `rust` or `go`; a compiler of a newer release needs that release")
+            })?;
         context.tell(&format!("the recipe {}", recipe.needs));
         if !self.dry_run {
             crate::recipe::run(&recipe)?;

@@ -66,7 +66,7 @@ impl Build {
             if self.attributes.is_empty() { &everything[..] } else { &self.attributes };
         let mode = if self.all { Mode::All } else { Mode::Build };
         let (root, evaluation) =
-            context.machine.evaluate_all(&self.project.get(), attributes, mode)?;
+            context.call().evaluate_all(&self.project.get(), attributes, mode)?;
         if evaluation.roots.is_empty() {
             return Err(CliError::new(Code::NotFound, "found nothing to build")
                 .hint("run `assize eval --list` to list the attributes"));
@@ -94,7 +94,7 @@ impl Build {
         let repeat = self.check.or(self.rebuild.then_some(1));
         let options = BuildOptions { repeat, ..self.building.options() };
         let Realised { roots, failed, private, executed, .. } =
-            context.machine.build_some(store, root, evaluation, &options)?;
+            context.call().build_some(store, root, evaluation, &options)?;
         let mut outputs = requested_outputs(evaluation, &roots);
         if let Some(failed) = failed.first() {
             if options.keep_going {
@@ -147,7 +147,7 @@ impl Build {
         store: &Arc<Store>,
         evaluation: &Evaluation,
     ) -> Result<(), CliError> {
-        let known = context.machine.known(store, evaluation)?;
+        let known = context.call().known(store, evaluation)?;
         let mut data = Vec::new();
         let mut missing = None;
         for root in &evaluation.roots {

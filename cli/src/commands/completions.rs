@@ -182,7 +182,7 @@ impl<'c> Line<'c> {
         )?;
         context.machine.offline = true;
         let attesters = || -> Result<Vec<_>, CliError> {
-            Ok(context.machine.attesters()?.iter().map(|(name, _)| name.to_string()).collect())
+            Ok(context.call().attesters()?.iter().map(|(name, _)| name.to_string()).collect())
         };
         Ok(match (self.command.get_bin_name().unwrap_or_default(), value_name(argument)) {
             (_, name) if name.starts_with("ATTR") => self.attributes(&context, word)?,
@@ -191,7 +191,7 @@ impl<'c> Line<'c> {
             }
             (_, "NAME|key:…") => [attesters()?, vec![SELF.into()]].concat(),
             (_, "GROUP" | "GROUPS") => {
-                context.machine.attesters()?.groups().iter().map(ToString::to_string).collect()
+                context.call().attesters()?.groups().iter().map(ToString::to_string).collect()
             }
             (
                 "assize trust remove"
@@ -226,10 +226,8 @@ impl<'c> Line<'c> {
             parser.try_get_matches_from(words).and_then(|it| ProjectArgs::from_arg_matches(&it));
         let project = project.map_err(|e| CliError::from_error(Code::Usage, &e))?;
         let parent = word.rsplit_once('.').map(|(parent, _)| parent);
-        let mut context = context.clone();
-        context.machine.may_build = false;
-        context.machine.offline = true;
-        let (_, listed) = context.machine.evaluate(&project.get(), parent, Mode::List)?;
+        let call = node::internal::within_store(&context.call());
+        let (_, listed) = call.evaluate(&project.get(), parent, Mode::List)?;
         Ok(listed.attributes.into_iter().map(|attribute| attribute.path).collect())
     }
 }

@@ -20,7 +20,7 @@ pub(crate) struct DashboardCommand {}
 impl DashboardCommand {
     pub(crate) fn run(self, context: &Context) -> Result<ExitCode, CliError> {
         let node = NodeClient::connect(context.machine.home())?;
-        let url = context.machine.block_on(async move { node.dashboard().await })??;
+        let url = context.call().block_on(async move { node.dashboard().await })??;
         let url = url.ok_or_else(|| {
             CliError::new(Code::NotFound, "the running node has no dashboard")
                 .hint("run `assize node stop`, then `assize node start` without `--no-dashboard`")

@@ -104,7 +104,7 @@ impl Doctor {
 }
 
 fn stale_group(machine: &node::Machine) -> Option<Check> {
-    let trust = machine.standing(&machine.store().ok()?).ok()??.trust;
+    let trust = machine.default_call().standing(&machine.store().ok()?).ok()??.trust;
     let found = "too few members have recent news, so nothing is accepted";
     (!trust.policy().has_quorum(trust.voters()))
         .then(|| Check::problem(State::Warning, "group", found, "run `assize group show`"))
@@ -112,9 +112,11 @@ fn stale_group(machine: &node::Machine) -> Option<Check> {
 
 fn network(machine: &node::Machine) -> Result<Vec<Check>, node::machine::Error> {
     let store = machine.store()?;
-    let (node, _local) = machine.node(&store, node::machine::Reach::Peers)?;
-    let absent = node.map(|it| machine.absent(&it)).transpose()?.filter(|it| !it.is_empty());
-    let faults = machine.standing(&store)?.and_then(|it| it.faults).unwrap_or_default();
+    let (node, _local) = machine.default_call().node(&store, node::machine::Reach::Peers)?;
+    let absent =
+        node.map(|it| machine.default_call().absent(&it)).transpose()?.filter(|it| !it.is_empty());
+    let faults =
+        machine.default_call().standing(&store)?.and_then(|it| it.faults).unwrap_or_default();
     let found = faults
         .iter()
         .map(|it| report::group::fault(it))

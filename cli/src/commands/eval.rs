@@ -30,7 +30,7 @@ impl Eval {
     pub(crate) fn run(self, context: &Context) -> Result<ExitCode, CliError> {
         let mode = if self.list { Mode::List } else { Mode::Json };
         let (_, evaluation) =
-            context.machine.evaluate(&self.project.get(), self.attribute.as_deref(), mode)?;
+            context.call().evaluate(&self.project.get(), self.attribute.as_deref(), mode)?;
         if !self.list {
             let json = evaluation.json.unwrap_or_default();
             if context.json {

@@ -70,12 +70,12 @@ impl Fetch {
         let store = context.machine.store()?;
         let actions = actions
             .iter()
-            .map(|text| context.machine.find_action(&store, &self.project.get(), text))
+            .map(|text| context.call().find_action(&store, &self.project.get(), text))
             .collect::<Result<Vec<_>, _>>()?;
         let policy = self.policy.as_deref().map(read_policy).transpose()?;
         let wait = Duration::from_secs(self.wait.unwrap_or(0).into());
         let request = FetchRequest { evaluation: Default::default(), actions, policy, wait };
-        let plan = context.machine.plan_fetch_of(
+        let plan = context.call().plan_fetch_of(
             &store,
             &self.project.get(),
             &attributes,
@@ -107,7 +107,7 @@ impl Fetch {
         }
         if !self.dry_run {
             let meter = Meter::new("downloading", bytes, context.quiet, context.json);
-            context.machine.fetch(&store, &plan, move |done| meter.set(done))?;
+            context.call().fetch(&store, &plan, move |done| meter.set(done))?;
             self.to.deliver(context, &store, outputs)?;
         }
         Ok(ExitCode::SUCCESS)

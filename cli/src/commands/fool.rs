@@ -55,11 +55,11 @@ pub(crate) struct WhoCanFoolMe {
 impl WhoCanFoolMe {
     pub(crate) fn run(self, context: &Context) -> Result<ExitCode, CliError> {
         let store = context.machine.store()?;
-        let admins = context.machine.latest_group()?.as_ref().map(Admins::new);
-        let judgement = context.machine.judgement(&store, None)?;
+        let admins = context.call().latest_group()?.as_ref().map(Admins::new);
+        let judgement = context.call().judgement(&store, None)?;
         if let Some(attester) = &self.attester {
-            context.machine.ask_mirrors(&store)?;
-            context.machine.require_whole_feeds(&store)?;
+            context.call().ask_mirrors(&store)?;
+            context.call().require_whole_feeds(&store)?;
             return print_impact(context, &store, &judgement, attester);
         }
         let ineligible = judgement.voters().ineligible();
@@ -79,7 +79,7 @@ impl WhoCanFoolMe {
         let mut answers = Vec::new();
         for attribute in &self.attributes {
             let (_, evaluation) =
-                context.machine.evaluate(&self.project.get(), Some(attribute), Mode::Build)?;
+                context.call().evaluate(&self.project.get(), Some(attribute), Mode::Build)?;
             let packages: BTreeSet<Name> = evaluation
                 .derivations
                 .values()

@@ -14,8 +14,8 @@ use std::{
 
 use node::{
     control::NodeClient,
-    internal::{self, GroupWork},
-    machine::{GroupBuild, MemberError, splits},
+    internal::{self, GroupWork, rival_versions},
+    machine::{GroupBuild, MemberError},
     shell::quote,
 };
 use platform::paths::Real as _;
@@ -100,7 +100,7 @@ impl GroupCommand {
         match self {
             Self::Show { .. } => show(context)?,
             Self::Leave => {
-                context.machine.leave()?;
+                context.call().leave()?;
                 context.tell("left the group; installed programs stay");
             }
             Self::Login(login) => login.run(context)?,
@@ -109,9 +109,8 @@ impl GroupCommand {
             Self::Draft(draft) => draft.run(context)?,
             Self::Sign { file, yes } => sign(context, &file, yes)?,
             Self::Build { attributes, member, time, jobs, push, from } => {
-                let mut request = context.machine.default_request();
-                request.mirror_copy = from.map(std::path::absolute).transpose()?;
-                let call = context.machine.call(request);
+                let copy = from.map(std::path::absolute).transpose()?;
+                let call = internal::with_mirror_copy(&context.call(), copy);
                 // The last push reports any error.
                 let publish =
                     || push.iter().for_each(|place| _ = Push::to(place.clone()).write(context));
@@ -160,8 +159,8 @@ fn tell_how_to_publish(context: &Context, group: &Document) {
 
 fn show(context: &Context) -> Result<(), CliError> {
     let store = context.machine.store()?;
-    if let Err(error) = context.machine.ask_mirrors(&store) {
-        let lines = splits::find(&context.machine)?.into_iter().flat_map(|[one, other]| {
+    if let Err(error) = context.call().ask_mirrors(&store) {
+        let lines = rival_versions::find(&context.machine)?.into_iter().flat_map(|[one, other]| {
             [format!("- document  {}", one.id()), format!("+ document  {}", other.id())]
                 .into_iter()
                 .chain(group::changes(&one, &other))
@@ -171,10 +170,10 @@ fn show(context: &Context) -> Result<(), CliError> {
     if context.json {
         return join::print_json(context);
     }
-    let standing = context.machine.standing(&store)?.ok_or(MemberError::NoGroup)?;
+    let standing = context.call().standing(&store)?.ok_or(MemberError::NoGroup)?;
     let link = join::link(context, &standing.document)?;
     let lines =
-        report::internal::describe_group(&standing, &context.machine.compiled_policy()?, &link);
+        report::internal::describe_group(&standing, &context.call().compiled_policy()?, &link);
     Ok(lines.iter().try_for_each(Line::print_data)?)
 }
 
@@ -186,7 +185,7 @@ fn review_draft(
 ) -> Result<(), CliError> {
     let lines =
         previous.map_or_else(|| group::facts(document), |old| group::changes(old, document));
-    if splits::has_signed_rival(&context.machine, document)? {
+    if rival_versions::has_signed_rival(&context.machine, document)? {
         // Even `--quiet` does not hide this.
         output::tell(
             false,
@@ -202,10 +201,10 @@ fn review_draft(
 
 fn sign(context: &Context, path: &Path, yes: bool) -> Result<(), CliError> {
     let mut document = read_document(path)?;
-    let previous = context.machine.predecessor(&document)?;
+    let previous = context.call().predecessor(&document)?;
     review_draft(context, previous.as_ref(), &document, yes)?;
     let reviewed = document.to_string();
-    context.machine.sign_group(&mut document)?;
+    context.call().sign_group(&mut document)?;
     if file::is_standard(path) {
         output::raw(document.to_string().as_bytes())?;
     } else {

@@ -9,13 +9,13 @@ use std::{
 };
 
 use node::{
-    machine::{
-        BuildOptions,
+    internal::{
         pinning::{self, Changes},
+        tools::Tools,
     },
+    machine::BuildOptions,
     profile::projects,
     shell::{find_command, quote, search_path},
-    tools::Tools,
 };
 use protocol::plain::escape_line;
 use report::{Context, exit::CliError, output};

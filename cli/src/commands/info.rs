@@ -3,8 +3,8 @@
 use std::process::ExitCode;
 
 use node::{
-    bom::bill::Contents,
-    machine::{Entry, Error, Supply, bills, finding, pinning},
+    internal::{PackageName, bills, bom::bill::Contents, pinning},
+    machine::{Entry, Error, Supply},
 };
 use protocol::{name::Name, plain::escape_line};
 use report::{
@@ -39,11 +39,11 @@ impl Info {
         let machine = &context.machine;
         let project = project.get();
         let describe = || -> Result<_, Error> {
-            let project = match node::mirror::Address::is_meant(attribute) {
-                true => project.clone(),
-                false => machine.project_for_program(&project, attribute)?,
+            let project = match PackageName::parse(attribute, project.file.as_deref())? {
+                PackageName::Link(_) => project.clone(),
+                _ => machine.default_call().project_for_program(&project, attribute)?,
             };
-            let (entry, supply) = machine.describe(&project, attribute)?;
+            let (entry, supply) = machine.default_call().describe(&project, attribute)?;
             Ok((entry, supply, bills::contents(&machine.default_call(), &project, attribute, None)))
         };
         let program = match pinning::pinned(machine, &project, attribute)? {
@@ -52,7 +52,7 @@ impl Info {
                 Err(error)
                     if error.is_missing()
                         && !project.is_named()
-                        && let Some(it) = finding::installed(machine, attribute) =>
+                        && let Some(it) = pinning::started_by(machine, attribute) =>
                 {
                     it
                 }
@@ -60,7 +60,8 @@ impl Info {
             },
         };
         // The package may have changed or vanished since the installation.
-        let package = machine.describe(&(&program.from).into(), &program.from.attribute);
+        let package =
+            machine.default_call().describe(&(&program.from).into(), &program.from.attribute);
         let contents =
             bills::contents(&machine.default_call(), &project, attribute, Some(program.clone()));
         let entry = Entry {
@@ -226,7 +227,7 @@ pub(crate) struct Outdated {
 
 impl Outdated {
     pub(crate) fn run(self, context: &Context) -> Result<ExitCode, CliError> {
-        let (found, is_complete) = context.machine.outdated(&self.names)?;
+        let (found, is_complete) = context.call().outdated(&self.names)?;
         if context.json {
             output::json("outdated", &found)?;
         } else if found.is_empty() && is_complete {

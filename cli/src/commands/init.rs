@@ -2,7 +2,7 @@
 
 use std::{path::PathBuf, process::ExitCode};
 
-use node::{machine::adopting, sets::Origin, shell::quote, template};
+use node::{internal::cargo_init, sets::Origin, shell::quote, template};
 use protocol::name::Name;
 use report::{
     Context,
@@ -34,17 +34,14 @@ impl Init {
         let name = name.replace(|c: char| !c.is_ascii_alphanumeric() && c != '_', "-");
         let name =
             Name::new(name.trim_matches('-')).or(Name::new("main")).expect("`main` is a name");
-        let packages = context.machine.pin_newest(&name, &Origin::Builtin)?;
-        if let Some(outer) = adopting::outer_workspace(&absolute) {
+        let packages = context.call().pin_newest(&name, &Origin::Builtin)?;
+        if let Some(outer) = cargo_init::outer_workspace(&absolute) {
             let outer = quote(&outer.to_string_lossy());
             return Err(CliError::new(Code::Failed, "the package is part of a larger workspace")
                 .hint(format!("run `assize init {outer}`, and build there")));
         }
-        let has_modules = adopting::create_for_modules(
-            &context.machine.default_call(),
-            &absolute,
-            packages.clone(),
-        )?;
+        let has_modules =
+            cargo_init::create_for_modules(&context.call(), &absolute, packages.clone())?;
         if !has_modules {
             template::create(&self.directory, &name, packages).map_err(|e| {
                 CliError::from_error(Code::Failed, &e)

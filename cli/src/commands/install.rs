@@ -56,12 +56,12 @@ impl Install {
         let Self { attributes, file, root, name, program, installing } = self;
         let explain = if file.is_none() { super::info::search_hint } else { CliError::from };
         let plan = context
-            .machine
+            .call()
             .plan_install(&InstallRequest { attributes, file, root, name, program })
             .map_err(explain)?;
         let names: Vec<_> = plan.commands().map(|(name, _)| name.clone()).collect();
         let options = installing.approve(context, &plan)?;
-        print_switch(context, &context.machine.install(plan, &options)?)?;
+        print_switch(context, &context.call().install(plan, &options)?)?;
         let profile = context.machine.profile()?;
         let mut seconds = profile.owners(node::profile::CURRENT)?;
         seconds.retain(|_, owner| names.contains(owner));
@@ -110,9 +110,9 @@ pub(crate) struct Upgrade {
 
 impl Upgrade {
     pub(crate) fn run(self, context: &Context) -> Result<ExitCode, CliError> {
-        let plan = context.machine.plan_upgrade(&self.names)?;
+        let plan = context.call().plan_upgrade(&self.names)?;
         let options = self.installing.approve(context, &plan)?;
-        print_switch(context, &context.machine.install(plan, &options)?)?;
+        print_switch(context, &context.call().install(plan, &options)?)?;
         Ok(ExitCode::SUCCESS)
     }
 }

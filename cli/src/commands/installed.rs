@@ -2,7 +2,7 @@
 
 use std::process::ExitCode;
 
-use node::tools::Tools;
+use node::internal::tools::Tools;
 use protocol::{name::Name, plain::escape_line};
 use report::{
     Context,
@@ -85,7 +85,7 @@ pub(crate) struct Rollback {
 
 impl Rollback {
     pub(crate) fn run(self, context: &Context) -> Result<ExitCode, CliError> {
-        print_switch(context, &context.machine.rollback(self.generation)?)?;
+        print_switch(context, &context.call().rollback(self.generation)?)?;
         Ok(ExitCode::SUCCESS)
     }
 }

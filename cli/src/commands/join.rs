@@ -44,7 +44,7 @@ impl Join {
             return Err(CliError::new(report::exit::Code::Usage, "this is a ticket, or only a part of a link")
                 .hint("copy the whole link, which begins with `assize://`, or pass a ticket to `assize peer add`"));
         } else {
-            machine.plan_join(read_document(self.group.as_ref())?, None)?
+            machine.default_call().plan_join(read_document(self.group.as_ref())?, None)?
         };
         let terms = plan.document().terms().clone();
         apply(context, plan, self.yes)?;
@@ -57,18 +57,18 @@ impl Join {
 }
 
 pub(super) fn plan_link(context: &Context, link: &Invitation) -> Result<JoinPlan, Error> {
-    node::internal::plan_invitation(&context.machine.default_call(), link)
+    node::internal::plan_invitation(&context.call(), link)
 }
 
 /// Returns the current link of a group.
 pub(super) fn link(context: &Context, group: &Document) -> Result<Invitation, Error> {
-    node::internal::link(&context.machine.default_call(), group, None)
+    node::internal::link(&context.call(), group, None)
 }
 
 /// Prints the state of the store's group.
 pub(super) fn print_json(context: &Context) -> Result<(), CliError> {
     let standing =
-        context.machine.standing(&context.machine.store()?)?.ok_or(MemberError::NoGroup)?;
+        context.call().standing(&context.machine.store()?)?.ok_or(MemberError::NoGroup)?;
     let link = link(context, &standing.document)?;
     Ok(output::json("group", &report::internal::group_json(&standing, &link))?)
 }
@@ -88,7 +88,7 @@ pub(super) fn apply(context: &Context, plan: JoinPlan, yes: bool) -> Result<(), 
     if plan.is_new() {
         consent(context, &plan, yes)?;
     }
-    Ok(context.machine.join(plan)?)
+    Ok(context.call().join(plan)?)
 }
 
 pub(super) fn consent(context: &Context, plan: &JoinPlan, yes: bool) -> Result<(), CliError> {

@@ -263,6 +263,7 @@ fn restore(context: &Context, dir: &Path) -> Result<(), CliError> {
         && let Err(error) =
             crate::context::create(Some(context.machine.home().into()), context.json, true)?
                 .machine
+                .default_call()
                 .compiled_policy()
     {
         new.iter().try_for_each(|(_, path)| fs::remove_file(path))?;
@@ -331,7 +332,7 @@ fn name_successor(
         return Err(CliError::new(Code::Key, format!("{successor} has already been used"))
             .hint("create a new key with `ssh-keygen -t ed25519`"));
     }
-    let mut attester = context.machine.attester(old, Reach::Peers);
+    let mut attester = context.call().attester(old, Reach::Peers);
     let counts = match attester.check(store) {
         Err(AttestError::Void { .. }) => false,
         result => result.map(|()| true)?,

@@ -10,7 +10,8 @@ use std::{
 };
 
 use node::{
-    machine::{Reach, failures},
+    internal::failed_inputs,
+    machine::Reach,
     running::{self, Activity, Running},
 };
 use protocol::id::ActionId;
@@ -54,7 +55,7 @@ pub(crate) struct Log {
 impl Log {
     pub(crate) fn run(self, context: &Context) -> Result<ExitCode, CliError> {
         let store = context.machine.store()?;
-        let target = context.machine.find_target(&store, &self.project.get(), &self.target)?;
+        let target = context.call().find_target(&store, &self.project.get(), &self.target)?;
         let action = match target.require_action() {
             Ok(action) => action,
             Err(error) => self.failed_input(context, &store)?.ok_or(error)?,
@@ -94,12 +95,8 @@ impl Log {
         context: &Context,
         store: &Arc<Store>,
     ) -> Result<Option<ActionId>, CliError> {
-        let inputs = failures::inputs(
-            &context.machine.default_call(),
-            store,
-            &self.project.get(),
-            &self.target,
-        )?;
+        let inputs =
+            failed_inputs::inputs(&context.call(), store, &self.project.get(), &self.target)?;
         let Some(((name, action), others)) = inputs.split_first() else { return Ok(None) };
         context.tell(&format!("this is the log of the input `{name}`, which has no result"));
         for (name, other) in others {
@@ -165,9 +162,9 @@ fn fetch_log_end(
     store: &Arc<Store>,
     action: &ActionId,
 ) -> Result<Vec<u8>, CliError> {
-    let (node, _local) = context.machine.node(store, Reach::LocalNetwork)?;
+    let (node, _local) = context.call().node(store, Reach::LocalNetwork)?;
     let response = match node {
-        Some(node) => context.machine.block_on(node.log(*action))??,
+        Some(node) => context.call().block_on(node.log(*action))??,
         None => None,
     };
     let Some((end, before)) = response else {

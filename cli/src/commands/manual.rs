@@ -4,12 +4,13 @@
 mod reference;
 
 use std::{
+    ffi::OsString,
     io::{self, Write},
     path::{Path, PathBuf},
     process::ExitCode,
 };
 
-use clap::{Command, CommandFactory as _};
+use clap::{Arg, ArgAction, Command, CommandFactory as _};
 use clap_mangen::roff::{Roff, roman};
 use report::{
     Context,
@@ -50,6 +51,31 @@ const GROUPS: [(&str, &[&str]); 7] = [
     ("Other", &["demo", "store", "nar", "doctor", "completions", "man"]),
 ];
 
+/// The commands that `assize --help` lists, in the order in which a newcomer needs them.
+const EVERYDAY: [(&str, &[&str]); 3] = [
+    ("Network", &["demo", "join", "group", "node", "fetch", "why", "audit"]),
+    ("Program", &["search", "install", "run", "upgrade", "use"]),
+    ("Package", &["init", "build", "verify"]),
+];
+
+/// The option that makes `--help` list all commands.
+const ALL: &str = "all";
+
+/// The commands in the help text of `assize` itself.
+#[derive(Clone, Copy)]
+pub(super) enum Listing {
+    Everyday,
+    All,
+}
+
+impl Listing {
+    pub(super) fn from_words(words: &[OsString]) -> Self {
+        let is_all =
+            |word: &OsString| word.to_str().and_then(|word| word.strip_prefix("--")) == Some(ALL);
+        if words.iter().any(is_all) { Self::All } else { Self::Everyday }
+    }
+}
+
 const GLOBAL_OPTIONS: &str =
     "Global options (see `assize --help`): --json, -q, --quiet, --color, --home";
 
@@ -74,22 +100,40 @@ assize.lock                        package sets of a project
 
 /// Returns the command definition used to render help. It lists the subcommands in groups, and
 /// describes the global options only once.
-pub(super) fn help_command() -> Command {
+pub(super) fn help_command(listing: Listing) -> Command {
     let root = Cli::command();
     let header = *root.get_styles().get_header();
-    let literal = *root.get_styles().get_literal();
-    let mut lists = GROUPS.map(|(title, _)| format!("{header}{title} commands:{header:#}\n"));
-    for command in root.get_subcommands().filter(|command| !command.is_hide_set()) {
-        let name = command.get_name();
-        let about = command.get_about().unwrap_or_default();
-        let group = GROUPS.iter().position(|(_, names)| names.contains(&name)).unwrap_or(0);
-        lists[group] += &format!("  {literal}{name:16}{literal:#} {about}\n");
-    }
-    let lists = lists.join("\n");
+    let lists = match listing {
+        Listing::All => list_commands(&root, &GROUPS),
+        Listing::Everyday => {
+            let lists = list_commands(&root, &EVERYDAY);
+            format!("{lists}\nRun `assize help --all` to list all commands.\n")
+        }
+    };
+    let all = Arg::new(ALL).long(ALL).action(ArgAction::SetTrue).hide(true);
     let globals: Vec<_> = root.get_arguments().map(|arg| arg.clone().hide(true)).collect();
-    root.mut_subcommands(|command| shorten(command.args(&globals))).help_template(format!(
+    root.arg(all).mut_subcommands(|command| shorten(command.args(&globals))).help_template(format!(
         "{{about-with-newline}}\n{{usage-heading}} {{usage}}\n\n{lists}\n{header}Options:{header:#}\n{{options}}{{after-help}}"
     ))
+}
+
+fn list_commands(root: &Command, groups: &[(&str, &[&str])]) -> String {
+    let header = root.get_styles().get_header();
+    let literal = root.get_styles().get_literal();
+    let line = |name: &&str| {
+        let about = root
+            .find_subcommand(name)
+            .and_then(Command::get_about)
+            .expect("a test compares the names");
+        format!("  {literal}{name:16}{literal:#} {about}\n")
+    };
+    let list = |(title, names): &(&str, &[&str])| {
+        format!(
+            "{header}{title} commands:{header:#}\n{}",
+            String::from_iter(names.iter().map(line))
+        )
+    };
+    Vec::from_iter(groups.iter().map(list)).join("\n")
 }
 
 fn shorten(command: Command) -> Command {
@@ -155,7 +199,7 @@ pub(crate) struct Man {
 
 impl Man {
     pub(crate) fn run(self, context: &Context) -> Result<ExitCode, CliError> {
-        let mut command = help_command();
+        let mut command = help_command(Listing::All);
         command.build();
         match self.directory {
             Some(directory) => {
@@ -175,5 +219,24 @@ impl Man {
             }
         }
         Ok(ExitCode::SUCCESS)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+
+    #[test]
+    fn groups_have_all_commands() {
+        let root = Cli::command();
+        let visible = root.get_subcommands().filter(|command| !command.is_hide_set());
+        let visible = BTreeSet::from_iter(visible.map(Command::get_name));
+        let names = |groups: &[(_, &'static [&'static str])]| {
+            BTreeSet::from_iter(groups.iter().flat_map(|(_, names)| names.iter().copied()))
+        };
+        assert_eq!(names(&GROUPS), visible);
+        assert!(names(&EVERYDAY).is_subset(&visible));
     }
 }

@@ -155,20 +155,20 @@ impl Run {
         let (commands, received) = mpsc::channel(COMMAND_CAPACITY);
         let file = self.log.as_deref().map(LogFile::open).transpose()?;
         let log = Arc::new(Mutex::new(Log { json: context.json, quiet: context.quiet, file }));
-        let builder = context.machine.builder_for_peers(
-            &store,
-            NodeClient::InProcess(commands.clone()),
-            {
+        let builder =
+            context.call().builder_for_peers(&store, NodeClient::InProcess(commands.clone()), {
                 let log = log.clone();
                 move |note| log.lock().unwrap_or_else(PoisonError::into_inner).write_event(&note)
-            },
-        )?;
+            })?;
         let watch = match self.watch {
             true => {
                 let node = Some(NodeClient::InProcess(commands.clone()));
-                let rebuilder = context.machine.rebuilder(&store, node, configured.watch.limits)?;
+                let rebuilder = context.call().rebuilder(&store, node, configured.watch.limits)?;
                 let watch = Watch::new(rebuilder, configured.watch);
-                Some(node::internal::follow_policy(watch, context.machine.unattended())?)
+                Some(node::internal::follow_policy(
+                    watch,
+                    context.machine.unattended().default_call(),
+                )?)
             }
             false => None,
         };
@@ -270,7 +270,7 @@ impl Run {
     /// Starts the node in another process, and waits until it responds.
     fn start(self, context: &Context) -> Result<ExitCode, CliError> {
         if let Ok(node) = NodeClient::connect(context.machine.home()) {
-            let status = context.machine.block_on(async move { node.status().await })??;
+            let status = context.call().block_on(async move { node.status().await })??;
             context.tell(&format!("{} is already running", status.node));
             if context.json {
                 output::json("status", &status)?;
@@ -279,7 +279,7 @@ impl Run {
         }
         let log = self.log.clone().unwrap_or_else(|| context.machine.home().join("node.log"));
         context.machine.create_home()?;
-        let mut duties = node::internal::Duties::read(&context.machine.default_call())?;
+        let mut duties = node::internal::Duties::read(&context.call())?;
         // A background process cannot prompt for a passphrase.
         if self.watch
             && !crate::passphrase::has_passphrase_file()
@@ -315,7 +315,7 @@ impl Run {
         };
         let listens =
             self.network_config(context.machine.config()?.network)?.listen != Some(Vec::new());
-        let status = context.machine.block_on(first_status(&node, listens))??;
+        let status = context.call().block_on(first_status(&node, listens))??;
         if context.json {
             output::json("status", &status)?;
             return Ok(ExitCode::SUCCESS);
@@ -432,7 +432,7 @@ fn stop(context: &Context) -> Result<ExitCode, CliError> {
     let node = NodeClient::connect(context.machine.home())?;
     // Opening the store names the node's process if that is suspended.
     drop(context.machine.store());
-    context.machine.block_on(async move { node.stop().await })??;
+    context.call().block_on(async move { node.stop().await })??;
     context.tell("stopped");
     Ok(ExitCode::SUCCESS)
 }

@@ -93,7 +93,7 @@ fn add_ticket(context: &Context, file: &PeersFile, ticket: &Ticket) -> Result<()
             .hint("run `assize node status` on the other machine, and add one of its addresses"));
     };
     context.tell(&format!("your node will connect to {node} whenever it runs"));
-    let roster = context.machine.attesters().unwrap_or_default();
+    let roster = context.call().attesters().unwrap_or_default();
     if let Some(key) = ticket.attester.filter(|key| roster.iter().all(|(_, it)| it.key != *key)) {
         context
             .tell(&format!("to trust the builds of its owner, run `assize trust add NAME {key}`"));
@@ -119,7 +119,7 @@ fn list(context: &Context, file: &PeersFile) -> Result<(), CliError> {
 /// Prints a ticket for the running node.
 fn invite(context: &Context, qr: bool) -> Result<(), CliError> {
     NodeClient::connect(context.machine.home())?;
-    let ticket = node::internal::own_ticket(&context.machine.default_call())?.to_string();
+    let ticket = node::internal::own_ticket(&context.call())?.to_string();
     context.recommend_backup();
     if context.json {
         return Ok(output::json("invite", &serde_json::json!({ "ticket": ticket }))?);

@@ -67,7 +67,7 @@ impl PolicyCommand {
 fn show(context: &Context) -> Result<(), CliError> {
     let store = context.machine.store()?;
     let configured = context.machine.config()?.policy;
-    let judgement = context.machine.judgement(&store, None)?;
+    let judgement = context.call().judgement(&store, None)?;
     let policy = judgement.policy();
     if context.json {
         let views: Vec<_> = policy
@@ -104,7 +104,7 @@ fn use_policy(context: &Context, text: &str) -> Result<(), CliError> {
     let policy = match (Preset::from_name(text), parse_threshold(text)) {
         (Some(preset), _) => format!("'{}'", preset.name()),
         (None, Some(policy)) => {
-            Policy::compile(&policy, &context.machine.attesters()?, node::attest::now()).map_err(
+            Policy::compile(&policy, &context.call().attesters()?, node::attest::now()).map_err(
                 |e| {
                     CliError::from_error(Code::Policy, &e)
                         .hint("run `assize trust list` to see the names; this machine is `self`")
@@ -143,10 +143,10 @@ fn use_policy(context: &Context, text: &str) -> Result<(), CliError> {
 
 fn diff(context: &Context, policy: &Value) -> Result<(), CliError> {
     let store = context.machine.store()?;
-    context.machine.ask_mirrors(&store)?;
-    context.machine.require_whole_feeds(&store)?;
-    let now = context.machine.judgement(&store, None)?;
-    let then = context.machine.judgement(&store, Some(policy.clone()))?;
+    context.call().ask_mirrors(&store)?;
+    context.call().require_whole_feeds(&store)?;
+    let now = context.call().judgement(&store, None)?;
+    let then = context.call().judgement(&store, Some(policy.clone()))?;
     let changes = changes(&store, store.attested_actions()?, &now, &then)?;
     if context.json {
         return Ok(output::json("policyDiff", &changes)?);

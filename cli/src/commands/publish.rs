@@ -53,12 +53,12 @@ impl Publish {
     pub(crate) fn run(self, context: &Context) -> Result<ExitCode, CliError> {
         let store = context.machine.store()?;
         let draft = match &self.set {
-            Some(name) => context.machine.draft_set(
+            Some(name) => context.call().draft_set(
                 &self.project.get(),
                 name,
                 self.ignored.allowed(self.hidden),
             )?,
-            None => context.machine.draft_package(&self.project.get(), &self.attribute)?,
+            None => context.call().draft_package(&self.project.get(), &self.attribute)?,
         };
         if self.dry_run {
             return print_files(context, &draft.files(&store)?);
@@ -66,7 +66,7 @@ impl Publish {
         let allowed = self.ignored.allowed(self.hidden);
         let options =
             PublishOptions { version: self.version, description: self.description, allowed };
-        let (release, signed) = context.machine.publish(&store, draft, options)?;
+        let (release, signed) = context.call().publish(&store, draft, options)?;
         let line = format!("published {} {}", release.name, release.version);
         match context.json {
             true => output::json("statement", &statements::to_json(&signed))?,

@@ -7,7 +7,8 @@ use std::{
 
 use node::{
     attest::internal::ties::Ties,
-    machine::{self, Pushed, finding, pushing},
+    internal::{catalogue, pushing},
+    machine::{self, Pushed},
     mirror::{Address, internal::Invitation},
     shell::quote,
 };
@@ -85,7 +86,7 @@ impl Push {
         &self,
         context: &Context,
     ) -> Result<(Pushed, Option<Invitation>), CliError> {
-        let call = &context.machine.default_call().with_whole_feeds();
+        let call = &context.call().with_whole_feeds();
         let kind = self.archives.map(|it| match it {
             Archives::Outputs => machine::Archives::Outputs,
             Archives::All => machine::Archives::All,
@@ -96,7 +97,7 @@ impl Push {
         let Some(group) = &pushed.group else { return Ok((pushed, None)) };
         let link = node::internal::link(call, group, self.url.clone())?;
         let page =
-            finding::group_packages(call).map(|it| web::group_page::render(group, &link, &it));
+            catalogue::group_packages(call).map(|it| web::group_page::render(group, &link, &it));
         // A job must still commit its votes.
         if let Err(error) = page.and_then(|it| pushing::write_page(call, &self.place, it)) {
             context

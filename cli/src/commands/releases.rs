@@ -2,10 +2,7 @@
 
 use std::{path::PathBuf, process::ExitCode};
 
-use node::{
-    machine::{Match, finding},
-    release::Reference,
-};
+use node::{internal::catalogue, machine::Match, release::Reference};
 use protocol::plain::escape_line;
 use report::{
     Context,
@@ -32,10 +29,10 @@ pub(crate) struct Search {
 
 impl Search {
     pub(crate) fn run(self, context: &Context) -> Result<ExitCode, CliError> {
-        let found = context.machine.search(&self.words)?;
+        let found = context.call().search(&self.words)?;
         if found.is_empty() {
             let words = self.words.join(" ");
-            let hint = match finding::nearest_package(&context.machine.default_call(), &words)? {
+            let hint = match catalogue::nearest_package(&context.call(), &words)? {
                 Some(name) => format!("did you mean `{name}`? `assize search` lists all packages"),
                 None => "run `assize search` to list all packages".into(),
             };
@@ -111,7 +108,7 @@ fn own_by_default(text: &str) -> Result<Reference, &'static str> {
 impl Release {
     pub(crate) fn run(self, context: &Context) -> Result<ExitCode, CliError> {
         let store = context.machine.store()?;
-        let found = context.machine.find_release(&self.release).map_err(CliError::from).map_err(
+        let found = context.call().find_release(&self.release).map_err(CliError::from).map_err(
             |error| match error.code {
                 Code::NotFound if self.release.publisher == SELF => {
                     error.hint("run `assize publish` in the project first")
@@ -119,7 +116,7 @@ impl Release {
                 _ => error,
             },
         )?;
-        let (judged, write) = context.machine.prepare_release_file(&store, &found)?;
+        let (judged, write) = context.call().prepare_release_file(&store, &found)?;
         file::write(&self.output, |to| Ok(write(to)?))?;
         context.tell(&format!("wrote {}, {}", found.label(), releases::reproduced_by(&judged)));
         Ok(ExitCode::SUCCESS)

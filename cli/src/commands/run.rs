@@ -6,7 +6,8 @@ use node::{
     access::Permission,
     build::Limits,
     eval::Mode,
-    machine::{Compiled, Package, long_builds, pinning, single_root},
+    internal::{announce_builds, pinning},
+    machine::{Compiled, Package, single_root},
     run::{Event, Grant, Grants, Rule},
     shell::quote,
 };
@@ -106,7 +107,7 @@ impl Run {
             Event::RequestFailed(error) => program::tell_failed_request(&teller, &error),
         }
         };
-        let ended = context.machine.block_on(node::run::run(&program.code, grants, on_event))?;
+        let ended = context.call().block_on(node::run::run(&program.code, grants, on_event))?;
         if let Some((file, directory)) = missing.filter(|_| program::has_failed(&ended)) {
             let directory = quote(&directory);
             context.tell(&hint(&format!(
@@ -127,12 +128,12 @@ impl Run {
         let store;
         let package = if self.attribute.starts_with("act:") {
             store = context.machine.store()?;
-            context.machine.accepted_package(&store, &self.attribute)?
+            context.call().accepted_package(&store, &self.attribute)?
         } else if let Some(pinned) =
             pinning::pinned(&context.machine, &self.project.get(), &self.attribute)?
         {
             store = context.machine.store()?;
-            pinning::check_dissent(&context.machine.default_call(), [&pinned]);
+            pinning::check_dissent(&context.call(), [&pinned]);
             check_arguments(&pinned.access, grants)?;
             Package {
                 label: self.attribute.clone(),
@@ -142,21 +143,21 @@ impl Run {
             }
         } else {
             let project =
-                context.machine.project_for_program(&self.project.get(), &self.attribute)?;
+                context.call().project_for_program(&self.project.get(), &self.attribute)?;
             let (root, evaluation) =
-                context.machine.evaluate(&project, Some(&self.attribute), Mode::Build)?;
+                context.call().evaluate(&project, Some(&self.attribute), Mode::Build)?;
             check_arguments(&single_root(&evaluation, &self.attribute)?.access, grants)?;
             store = context.machine.store()?;
             let options = self.building.options();
-            let _node = long_builds::announce(
-                &context.machine.default_call(),
+            let _node = announce_builds(
+                &context.call(),
                 &store,
                 [(root.as_path(), &evaluation)],
                 &options,
             )?;
-            context.machine.build_package(&store, &root, &evaluation, &options)?
+            context.call().build_package(&store, &root, &evaluation, &options)?
         };
-        let program = context.machine.compile(&package, &store, self.program.as_deref(), limits)?;
+        let program = context.call().compile(&package, &store, self.program.as_deref(), limits)?;
         if let Some(wrapper) = &program.wrapper {
             let open = || store.open_nar(&package.nar).map_err(std::io::Error::other);
             grants.mounts =

@@ -2,7 +2,7 @@
 
 use std::process::ExitCode;
 
-use node::{bom, machine::bills};
+use node::internal::{bills, bom};
 use report::{
     Context,
     exit::{CliError, Code},
@@ -53,8 +53,7 @@ impl Sbom {
         {
             return Err(unclear("no package is named".into()));
         }
-        let found =
-            bills::find(&context.machine.default_call(), &project, self.attribute.as_deref())?;
+        let found = bills::find(&context.call(), &project, self.attribute.as_deref())?;
         let [subject] = &found[..] else {
             return Err(unclear(format!("there are {} packages", found.len())));
         };

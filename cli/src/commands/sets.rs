@@ -51,7 +51,7 @@ impl Add {
             }
             (Source::Other(origin), _) => origin,
         };
-        let change = context.machine.add_set(&self.project.get(), &self.name, &origin)?;
+        let change = context.call().add_set(&self.project.get(), &self.name, &origin)?;
         report(context, &[change])?;
         context.tell(&format!("use the set with `import '@{}'`", self.name));
         Ok(ExitCode::SUCCESS)
@@ -81,7 +81,7 @@ pub(crate) struct Update {
 
 impl Update {
     pub(crate) fn run(self, context: &Context) -> Result<ExitCode, CliError> {
-        let changes = context.machine.update(&self.project.get(), &self.names, self.dry_run)?;
+        let changes = context.call().update(&self.project.get(), &self.names, self.dry_run)?;
         report(context, &changes)?;
         Ok(ExitCode::SUCCESS)
     }

@@ -11,12 +11,12 @@ use std::{
 
 use node::{
     eval::Mode,
-    machine::{
-        InstallPlan,
+    internal::{
         pinning::{self, Changes},
+        tools::Tools,
     },
+    machine::InstallPlan,
     shell::search_path,
-    tools::Tools,
 };
 use report::{
     Context,
@@ -76,8 +76,9 @@ impl Shell {
             is_default || self.attributes.iter().any(|name| it.tools.contains_key(name))
         });
         let has_shell = || {
-            let nearest = machine.project_for_program(&project, "shell");
-            let found = nearest.and_then(|it| machine.evaluate(&it, Some("shell"), Mode::List));
+            let nearest = machine.default_call().project_for_program(&project, "shell");
+            let found = nearest
+                .and_then(|it| machine.default_call().evaluate(&it, Some("shell"), Mode::List));
             !found.is_err_and(|error| error.is_missing())
         };
         if is_default && (tools.is_none() || has_shell()) {
@@ -101,7 +102,7 @@ impl Shell {
     fn prepare(&self, context: &Context) -> Result<(PathBuf, File), CliError> {
         let mut plan = InstallPlan::default();
         for attribute in &self.attributes {
-            let planned = context.machine.plan_lending(&mut plan, &self.project.get(), attribute);
+            let planned = context.call().plan_lending(&mut plan, &self.project.get(), attribute);
             planned.map_err(CliError::from).map_err(|error| match error.code {
                 Code::NotFound if attribute == "shell" => {
                     error.hint("name the packages, as in `assize shell jq`")
@@ -111,7 +112,7 @@ impl Shell {
         }
         let names: Vec<_> = plan.commands().map(|(name, _)| name.to_string()).collect();
         let options = self.installing.approve_once(context, &plan)?;
-        let lent = context.machine.lend(plan, &options)?;
+        let lent = context.call().lend(plan, &options)?;
         context.tell(&format!("added to the PATH: {}", names.join(", ")));
         Ok(lent)
     }

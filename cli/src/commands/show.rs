@@ -29,7 +29,7 @@ pub(crate) struct Show {
 impl Show {
     pub(crate) fn run(self, context: &Context) -> Result<ExitCode, CliError> {
         let store = context.machine.store()?;
-        let target = context.machine.find_target(&store, &self.project.get(), &self.target)?;
+        let target = context.call().find_target(&store, &self.project.get(), &self.target)?;
         let id = target.require_action()?;
         let realisation = store.realisation(&id)?;
         let Some(action) = store.action(&id)?.or(target.voted) else {

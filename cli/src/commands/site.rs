@@ -131,7 +131,7 @@ impl Site {
         let attributes =
             if self.attributes.is_empty() { &everything[..] } else { &self.attributes };
         let (root, evaluation) =
-            context.machine.evaluate_all(&self.project.get(), attributes, Mode::Build)?;
+            context.call().evaluate_all(&self.project.get(), attributes, Mode::Build)?;
         if evaluation.roots.is_empty() {
             return Err(CliError::new(Code::NotFound, "found nothing to show")
                 .hint("run `assize eval --list` to list the attributes"));
@@ -143,7 +143,7 @@ impl Site {
         let editable = self.text_files(&store, &root, &evaluation)?;
         let (roster, policy) = self.proposal(context)?;
         let outputs =
-            context.machine.share_all(&store, &evaluation, self.ignored.allowed(self.hidden))?;
+            context.call().share_all(&store, &evaluation, self.ignored.allowed(self.hidden))?;
         let packages = evaluation
             .roots
             .iter()
@@ -185,7 +185,7 @@ impl Site {
         if !self.no_traces {
             writer.write_traces(context, &store, &actions)?;
         }
-        context.machine.push_feeds(&store, &self.directory)?;
+        context.call().push_feeds(&store, &self.directory)?;
         let roots = Vec::from_iter(evaluation.roots.iter().map(|root| root.derivation));
         let graph = write_graph(in_order_of_use(&evaluation.derivations, &roots));
         writer.write_compressed(GRAPH, &graph)?;
@@ -303,7 +303,7 @@ impl Site {
             let roster = group.extend(&Roster::default(), &[]).map_err(|it| CliError::from(&it))?;
             return Ok((roster, group.terms().policy.clone()));
         }
-        let known = context.machine.attesters()?;
+        let known = context.call().attesters()?;
         let others =
             known.iter().map(|(name, it)| (name.clone(), Attester { note: None, ..it.clone() }));
         let own = match context.machine.config()?.attests() {

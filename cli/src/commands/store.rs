@@ -359,18 +359,17 @@ fn resolve_targets(
                     .map_err(|e: protocol::id::IdError| CliError::from_error(Code::Usage, &e))?,
             );
         } else if target.starts_with("act:") {
-            let action = context.machine.find_action(store, project, target)?;
+            let action = context.call().find_action(store, project, target)?;
             match store.realisation(&action)? {
                 Some(built) => nars.extend(built.outputs.values().map(|output| output.nar)),
                 None => context.tell(&format!("note: {action} has no outputs on this machine")),
             }
             actions.insert(action);
         } else {
-            let (root, evaluation) =
-                context.machine.evaluate(project, Some(target), Mode::Build)?;
+            let (root, evaluation) = context.call().evaluate(project, Some(target), Mode::Build)?;
             let allowed = ignored.allowed(false);
             let options = BuildOptions { no_substitute: true, allowed, ..BuildOptions::default() };
-            let realised = context.machine.build(store, &root, &evaluation, &options)?;
+            let realised = context.call().build(store, &root, &evaluation, &options)?;
             nars.extend(
                 requested_outputs(&evaluation, &realised.roots).iter().map(|output| output.nar),
             );

@@ -3,9 +3,11 @@
 use std::{path::PathBuf, process::ExitCode};
 
 use node::{
-    machine::pinning::{self, Changes},
+    internal::{
+        pinning::{self, Changes},
+        tools::{FILE, Tools},
+    },
     mirror::internal::Invitation,
-    tools::{FILE, Tools},
 };
 use protocol::plain::escape_line;
 use report::{
@@ -68,7 +70,7 @@ impl Use {
                 return Ok(ExitCode::SUCCESS);
             }
             // The news may have a dissent. Tools that were accepted do not depend on it.
-            _ => _ = context.machine.latest_group(),
+            _ => _ = context.call().latest_group(),
         }
         let (tools, bin) = get(context, old.clone(), &changes, &self.installing)?;
         if context.json {

@@ -162,7 +162,7 @@ impl TrustCommand {
 }
 
 fn print(context: &Context, wanted: impl Fn(&Name) -> bool) -> Result<(), CliError> {
-    let roster = context.machine.attesters()?;
+    let roster = context.call().attesters()?;
     let chosen: Vec<_> = roster.iter().filter(|(name, _)| wanted(name)).collect();
     if context.json {
         let data: Vec<_> =
@@ -177,10 +177,10 @@ fn print(context: &Context, wanted: impl Fn(&Name) -> bool) -> Result<(), CliErr
 
 /// Prints the notes about the policy, which may have changed with the roster.
 fn print_policy_notes(context: &Context, before: Option<String>) {
-    for name in context.machine.unknown_watched().unwrap_or_default() {
+    for name in context.call().unknown_watched().unwrap_or_default() {
         context.tell(&format!("note: the setting `watch.attesters` has the unknown name `{name}`"));
     }
-    match context.machine.compiled_policy() {
+    match context.call().compiled_policy() {
         Ok(policy) => policy.notes().iter().for_each(|note| context.tell(&format!("note: {note}"))),
         Err(error) => {
             context.tell(&format!("warning: {}", output::plain(&CliError::from(error).summary().0)))
@@ -194,19 +194,19 @@ fn print_policy_notes(context: &Context, before: Option<String>) {
 }
 
 fn general_rule(context: &Context) -> Option<String> {
-    Some(context.machine.compiled_policy().ok()?.package_policies().next()?.rule().to_string())
+    Some(context.call().compiled_policy().ok()?.package_policies().next()?.rule().to_string())
 }
 
 fn change<T>(
     context: &Context,
     change: impl FnOnce(&mut Roster) -> Result<T, RosterError>,
 ) -> Result<T, CliError> {
-    context.machine.change_roster(|roster| Ok(change(roster)?))
+    context.call().change_roster(|roster| Ok(change(roster)?))
 }
 
 /// Returns the actions whose outputs are accepted, with each name under which they are.
 fn accepted(context: &Context, store: &Arc<Store>) -> Result<BTreeSet<(ActionId, Name)>, CliError> {
-    let judgement = match context.machine.judgement(store, None).map_err(CliError::from) {
+    let judgement = match context.call().judgement(store, None).map_err(CliError::from) {
         Ok(judgement) => judgement,
         // An invalid policy accepts nothing.
         Err(error) if error.code == Code::Policy => return Ok(BTreeSet::new()),
@@ -234,7 +234,7 @@ fn remove(context: &Context, name: &Name) -> Result<(), CliError> {
         }
         context.tell(&format!("note: {what}"));
     }
-    if let Err(error) = context.machine.require_whole_feeds(&store) {
+    if let Err(error) = context.call().require_whole_feeds(&store) {
         context.tell(&output::plain(&format!("note: some outputs cannot be judged: {error}")));
     }
     let before = accepted(context, &store)?;
@@ -271,7 +271,7 @@ fn remove(context: &Context, name: &Name) -> Result<(), CliError> {
 fn export(context: &Context, own_name: Option<Name>) -> Result<(), CliError> {
     let mut roster = context.machine.roster().read()?;
     match own_name {
-        Some(name) => roster.add(name, Attester::new(context.machine.find_attester(SELF)?))?,
+        Some(name) => roster.add(name, Attester::new(context.call().find_attester(SELF)?))?,
         None => context.tell("note: to include this machine, add `--as NAME`"),
     }
     // Tickets travel in the notes, because earlier versions refuse a roster with another field.
@@ -313,7 +313,7 @@ fn import(context: &Context, path: &std::path::Path) -> Result<(), CliError> {
         .keys()
         .path()
         .exists()
-        .then(|| context.machine.find_attester(SELF))
+        .then(|| context.call().find_attester(SELF))
         .transpose()?;
     let before = general_rule(context);
     let mut tickets = Vec::new();

@@ -6,8 +6,9 @@ use std::{collections::BTreeSet, io::Read as _, path::Path, process::ExitCode};
 
 use node::{
     eval::Mode,
-    machine::{Found, is_release_file},
-    release::{Judged, Reference, ReleaseFile},
+    internal::{self, OpenedRelease, PackageName},
+    machine::{Error, Found},
+    release::{Judged, ReleaseFile},
 };
 use protocol::evidence::Evidence;
 use report::{
@@ -53,9 +54,15 @@ pub(crate) struct Verify {
 
 impl Verify {
     /// Returns `true` if the argument is a built file. No file can pose as a known publisher's release.
-    fn is_built_file(&self, context: &Context) -> bool {
+    fn is_built_file(&self, context: &Context, package: &PackageName) -> bool {
         let path = Path::new(&self.release);
-        let is_known = |it: Reference| context.machine.find_attester(&it.publisher).is_ok();
+        let is_release = match package {
+            PackageName::ReleaseFile(_) => true,
+            PackageName::Release(reference) => {
+                context.call().find_attester(&reference.publisher).is_ok()
+            }
+            PackageName::Attribute(_) | PackageName::Link(_) => false,
+        };
         let is_archive = || {
             let mut start = [0; RELEASE_START.len()];
             std::fs::File::open(path).and_then(|mut it| it.read_exact(&mut start)).is_ok()
@@ -65,31 +72,24 @@ impl Verify {
             || path.is_dir()
             || !path.exists() && path.parent().is_some_and(Path::is_dir);
         self.file != Default::default()
-            || (if path.is_file() { !is_archive() } else { is_path })
-                && !is_release_file(&self.release)
-                && !self.release.parse().is_ok_and(is_known)
+            || (if path.is_file() { !is_archive() } else { is_path }) && !is_release
     }
 
     pub(crate) fn run(self, context: &Context) -> Result<ExitCode, CliError> {
         let policy = self.policy.as_deref().map(read_policy).transpose()?;
-        if self.is_built_file(context) {
-            let mut request = context.machine.default_request();
-            request.policy = policy;
-            return self.file.run(context, &context.machine.call(request), self.release.as_ref());
+        let package = PackageName::parse(&self.release, None).map_err(Error::from)?;
+        if self.is_built_file(context, &package) {
+            let call = internal::with_policy(&context.call(), policy);
+            return self.file.run(context, &call, self.release.as_ref());
         }
-        let author = node::mirror::Address::is_meant(&self.release).then(|| self.release.parse());
-        let author: Option<node::machine::AuthorLink> =
-            author.transpose().map_err(node::machine::Error::from)?;
-        let mut call = context.machine.default_call();
-        if let Some(author) = &author {
-            call = call.trusting(author)?;
-        }
-        if author.is_some() && policy.is_none() {
+        if matches!(package, PackageName::Link(_)) && policy.is_none() {
             context.tell("note: with a link, the vote of its author suffices");
         }
-        let found = match author.map_or_else(|| self.release.parse(), |it| Ok(it.reference())) {
-            Ok(reference) if !is_release_file(&self.release) => call.find_release(&reference)?,
-            _ => call.open_release_file(self.release.as_ref())?,
+        let call = context.call();
+        let OpenedRelease { call, found } = match internal::open_release(&call, &package)? {
+            Some(release) => release,
+            // A release file can have any name.
+            None => OpenedRelease { found: call.open_release_file(self.release.as_ref())?, call },
         };
         let evaluation = call.evaluate_release(&found, Mode::Build)?;
         let judged = call.judge_release(&found, &call.machine.store()?, &evaluation, policy)?;

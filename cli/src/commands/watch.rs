@@ -101,11 +101,11 @@ impl From<Senders> for RequestSource {
 impl Watch {
     pub(crate) fn run(self, context: &Context) -> Result<ExitCode, CliError> {
         let store = context.machine.store()?;
-        let (node, _local) = context.machine.node(&store, Reach::LocalNetwork)?;
+        let (node, _local) = context.call().node(&store, Reach::LocalNetwork)?;
         let (once, named) = (self.once, !self.attesters.is_empty());
         let machine = Some(context.machine.clone()).filter(|_| self.votes.is_none());
         let config = self.override_config(context.machine.config()?.watch);
-        for name in context.machine.unknown_names(config.attesters.clone())? {
+        for name in context.call().unknown_names(config.attesters.clone())? {
             let what = format!("unknown attester or group `{name}`");
             if named {
                 return Err(CliError::new(Code::NotFound, what)
@@ -115,7 +115,7 @@ impl Watch {
             // later.
             context.tell(&what);
         }
-        let rebuilder = context.machine.rebuilder(&store, node, config.limits)?;
+        let rebuilder = context.call().rebuilder(&store, node, config.limits)?;
         let (json, quiet) = (context.json, context.quiet);
         let waiting = Arc::new(AtomicUsize::new(0));
         let counter = waiting.clone();
@@ -136,9 +136,9 @@ impl Watch {
         }
         let mut watch = watch::Watch::new(rebuilder, config);
         if let Some(machine) = machine {
-            watch = node::internal::follow_policy(watch, machine)?;
+            watch = node::internal::follow_policy(watch, machine.default_call())?;
         }
-        context.machine.block_on(watch.run(observe, once))??;
+        context.call().block_on(watch.run(observe, once))??;
         if let left @ 1.. = waiting.load(Ordering::Relaxed) {
             let left = output::count(left, "action");
             context.tell(&format!(

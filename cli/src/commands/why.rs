@@ -6,11 +6,11 @@ use std::{path::Path, process::ExitCode, sync::Arc};
 
 use node::{
     eval::Mode,
-    machine::{
-        Call, finding,
-        origins::{self, Wanted},
+    internal::{
         pinning,
+        producers::{self, Wanted},
     },
+    machine::Call,
     profile::Installed,
 };
 use protocol::id::NarHash;
@@ -73,9 +73,7 @@ impl Subject {
         all: bool,
     ) -> Result<ExitCode, CliError> {
         let store = context.machine.store()?;
-        let mut request = context.machine.default_request();
-        request.policy = policy;
-        let call = &context.machine.call(request);
+        let call = &node::internal::with_policy(&context.call(), policy);
         call.ask_mirrors(&store)?;
         let judgement = call.judgement(&store, None)?;
         if self.target.starts_with("act:") {
@@ -111,7 +109,7 @@ impl Subject {
             }
             Err(error)
                 if error.is_missing()
-                    && let Some(it) = finding::installed(&context.machine, &self.target) =>
+                    && let Some(it) = pinning::started_by(&context.machine, &self.target) =>
             {
                 return explain_installed(context, call, &store, &it, all);
             }
@@ -167,7 +165,7 @@ fn explain_output(
     wanted: &Wanted<'_>,
     all: bool,
 ) -> Result<ExitCode, CliError> {
-    let origin = origins::find(call, store, wanted)?.ok_or_else(|| {
+    let origin = producers::find(call, store, wanted)?.ok_or_else(|| {
         CliError::new(Code::NotFound, "no known build has produced these bytes")
             .hint("run `assize verify FILE SOURCE` to get the outputs of a file's source")
     })?;

@@ -294,7 +294,7 @@ async fn show_overview(State(shown): SharedState) -> Response {
     };
     let make = move |shown: &DashboardState, survey: &Survey| {
         let mut problems = shown.monitor.problems();
-        if let Ok(Some(standing)) = shown.machine.standing(&shown.store) {
+        if let Ok(Some(standing)) = shown.machine.default_call().standing(&shown.store) {
             problems.extend(standing.faults.iter().flatten().map(|it| report::group::fault(it)));
             problems.extend(report::group::warnings(&standing));
         }
@@ -366,8 +366,11 @@ async fn download(State(shown): SharedState, Path(action): Path<String>) -> Resp
         };
         let dispute = survey.judgement.dispute(&action)?;
         let missing = Pair::select(&dispute, None, None)?.missing(&shown.store);
-        comparison::download(shown.machine.suppliers(&shown.store, Some(&shown.node))?, &missing)
-            .await?;
+        comparison::download(
+            shown.machine.default_call().suppliers(&shown.store, Some(&shown.node))?,
+            &missing,
+        )
+        .await?;
         Ok(action)
     };
     match downloaded.await {
@@ -381,7 +384,8 @@ async fn download(State(shown): SharedState, Path(action): Path<String>) -> Resp
 
 async fn list_attesters(State(shown): SharedState) -> Response {
     let make = |shown: &DashboardState, survey: &Survey| {
-        let body = attesters::list(survey, shown.machine.standing(&shown.store)?.as_ref());
+        let body =
+            attesters::list(survey, shown.machine.default_call().standing(&shown.store)?.as_ref());
         Ok(Page { title: "Attesters".into(), section: "/attesters", live: false, body })
     };
     shown.page(make).await

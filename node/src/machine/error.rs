@@ -1,5 +1,7 @@
 //! The errors of a machine. Exit codes and hints are left to the front end.
 
+pub(crate) mod extra;
+
 use std::{io, path::PathBuf};
 
 use eval::BUILD_FILE;
@@ -18,7 +20,7 @@ use run::{
 };
 use store::{LookupError, OpenError};
 
-use super::further::Further;
+use self::extra::ExtraError;
 use crate::{
     config::ConfigError,
     realise::Failed,
@@ -129,7 +131,7 @@ impl Error {
     pub fn is_missing(&self) -> bool {
         match self {
             Self::Eval(error) => error.is_missing(),
-            Self::Io(error) => Further::inside(error).is_some_and(Further::is_missing),
+            Self::Io(error) => ExtraError::inside(error).is_some_and(ExtraError::is_missing),
             Self::Unreadable { source, .. }
             | Self::Project(ProjectError::Unreadable { source, .. }) => {
                 source.kind() == io::ErrorKind::NotFound
@@ -338,8 +340,8 @@ pub enum MemberError {
     KeyFile(PathBuf, #[source] io::Error),
 }
 
-impl From<Further> for Error {
-    fn from(error: Further) -> Self {
+impl From<ExtraError> for Error {
+    fn from(error: ExtraError) -> Self {
         Self::Io(io::Error::other(error))
     }
 }

@@ -35,20 +35,6 @@ pub trait Frontend: Send + Sync {
         self.warn(text);
     }
 
-    /// Shows a failure other than the first one, which becomes the error of the operation.
-    #[doc(hidden)]
-    fn also_failed(&self, _failed: &realise::Failed) {}
-
-    /// Runs the recipe of a missing compiler, if the user agrees.
-    #[doc(hidden)]
-    fn offer(&self, _recipe: &super::recipes::Recipe) {}
-
-    /// Returns `false` if the user declines a build with this CPU time, which they have not asked for.
-    #[doc(hidden)]
-    fn accepts_build(&self, _seconds: f64, _reasons: &[String]) -> bool {
-        true
-    }
-
     /// Returns the observer for one build of these packages. [`Observer::on_end`] is called last.
     fn building(&self, _packages: &[String]) -> Arc<dyn Observer> {
         Arc::new(Unattended)

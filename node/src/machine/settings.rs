@@ -71,13 +71,13 @@ impl Machine {
         Ok(self.whole_config()?.0)
     }
 
-    pub(super) fn whole_config(&self) -> Result<(Config, Remote)> {
+    pub(crate) fn whole_config(&self) -> Result<(Config, Remote)> {
         let (path, mut settings) = self.settings()?;
         let remote = Remote::take(&mut settings).map_err(|e| failed(path, e))?;
         Ok((Config::from_settings(settings).map_err(|e| failed(path, e))?, remote))
     }
 
-    pub(super) fn invalid_setting(&self, key: &str, why: impl std::fmt::Display) -> Error {
+    pub(crate) fn invalid_setting(&self, key: &str, why: impl std::fmt::Display) -> Error {
         self.settings()
             .map_or_else(|error| error, |(path, _)| failed(path, crate::config::invalid(key, why)))
     }

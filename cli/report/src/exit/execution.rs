@@ -22,7 +22,7 @@ pub fn execution_error(failed: &node::realise::Failed) -> CliError {
         );
         return CliError::new(Code::Unreachable, what)
             .caused_by(Some(error))
-            .hint(crate::exit::further::TRY_LATER);
+            .hint(crate::exit::extra::TRY_LATER);
     }
     let verb = if matches!(failed.error, RealiseError::Fetch(_)) { "fetch" } else { "build" };
     let code = match &failed.error {

@@ -3,9 +3,9 @@
 use node::{
     build::{ModuleError, Refused},
     eval::BUILD_FILE,
+    internal::ExtraError,
     machine::{
         Error, InstallError, PackageError, ProjectError, PublishError, ReleaseError, SetError,
-        further::Further,
     },
     release::ReleaseFileError,
     sets::LOCK_FILE,
@@ -68,7 +68,7 @@ impl From<Error> for CliError {
                 with(Code::Usage).hint("copy the whole link, and put it in single quotes")
             }
             Error::Mirror(fault) => super::group::mirror_error(&fault),
-            Error::Io(ref error) if let Some(further) = Further::inside(error) => further.into(),
+            Error::Io(ref error) if let Some(extra) = ExtraError::inside(error) => extra.into(),
             Error::Io(error) => error.into(),
             Error::Lookup(error) => error.into(),
             Error::Record(error) => error.into(),

@@ -53,11 +53,11 @@ impl Export {
         let attesters = if self.attesters.is_empty() { &own[..] } else { &self.attesters };
         let keys = attesters
             .iter()
-            .map(|text| context.machine.find_attester(text))
+            .map(|text| context.call().find_attester(text))
             .collect::<Result<Vec<_>, _>>()?;
         let store = context.machine.store()?;
         if !self.attesters.is_empty() {
-            context.machine.require_whole_feeds(&store)?;
+            context.call().require_whole_feeds(&store)?;
         }
         let count = file::write(&self.output, |file| export_feeds(&store, &keys, self.from, file))?;
         self.report(context, count)
@@ -65,8 +65,8 @@ impl Export {
 
     fn write_package(&self, context: &Context, target: &str) -> Result<(), CliError> {
         let store = context.machine.store()?;
-        let action = context.machine.find_action(&store, &self.project.get(), target)?;
-        context.machine.require_whole_feeds(&store)?;
+        let action = context.call().find_action(&store, &self.project.get(), target)?;
+        context.call().require_whole_feeds(&store)?;
         let items = node::evidence::collect(&store, [action], [])?;
         if items.is_empty() {
             let what = format!("there are no statements about {action}");
@@ -90,7 +90,7 @@ impl Export {
     fn write_in_toto(&self, context: &Context, target: &str) -> Result<(), CliError> {
         let key = context.machine.unlocked_key()?;
         let store = context.machine.store()?;
-        let action = context.machine.find_action(&store, &self.project.get(), target)?;
+        let action = context.call().find_action(&store, &self.project.get(), target)?;
         let own = key.attester();
         let claims = store.claims(&action)?;
         let found = claims.iter().rev().find_map(|signed| match &signed.statement().body {

@@ -28,7 +28,7 @@ impl Forget {
             self.key.parse().map_err(|e: KeyError| CliError::from_error(Code::Key, &e))?;
         let store = context.machine.store()?;
         let own = context.machine.keys().attester()?;
-        let trust = TrustState::new(store.clone(), context.machine.attesters()?, None, own)?;
+        let trust = TrustState::new(store.clone(), context.call().attesters()?, None, own)?;
         if let Some(voter) = trust.voters().name_of(&key) {
             let error = CliError::new(Code::Usage, format!("{key} belongs to `{voter}`"));
             return Err(match voter.as_str() {

@@ -37,7 +37,7 @@ impl List {
 
 fn list_feeds(context: &Context) -> Result<(), CliError> {
     let store = context.machine.store()?;
-    let roster = context.machine.attesters()?;
+    let roster = context.call().attesters()?;
     let own = context.machine.keys().attester()?;
     let attesters = store.attesters()?;
     let statuses = attest::key_statuses(&store, attesters.iter().copied())?;
@@ -74,7 +74,7 @@ fn list_feeds(context: &Context) -> Result<(), CliError> {
 }
 
 fn list_statements(context: &Context, attester: &str, from: u64) -> Result<(), CliError> {
-    let key = context.machine.find_attester(attester)?;
+    let key = context.call().find_attester(attester)?;
     let store = context.machine.store()?;
     let status = attest::key_status(&store, &key)?;
     for signed in store.statements(&key, from) {

@@ -28,7 +28,7 @@ pub(crate) struct Publish {
 impl Publish {
     pub(super) fn run(self, context: &Context) -> Result<(), CliError> {
         let SignedBuilds { statements, contradictions, private } =
-            context.machine.sign_builds(self.force, self.retracted)?;
+            context.call().sign_builds(self.force, self.retracted)?;
         for (action, seq) in &contradictions {
             context.tell(&format!(
                 "{action} is not signed: entry {seq} of this machine's feed has a different result"

@@ -23,7 +23,7 @@ impl Retract {
     pub(super) fn run(self, context: &Context) -> Result<(), CliError> {
         let first = self.first;
         let last = self.last.unwrap_or(first);
-        let key = context.machine.attester(context.machine.unlocked_key()?, Reach::Peers);
+        let key = context.call().attester(context.machine.unlocked_key()?, Reach::Peers);
         let store = context.machine.store()?;
         let attester = key.public();
         let len = store.head(&attester)?.len();

@@ -50,8 +50,8 @@ pub(crate) struct Diff {
 impl Diff {
     pub(super) fn run(self, context: &Context) -> Result<(), CliError> {
         let store = context.machine.store()?;
-        let action = context.machine.find_action(&store, &self.project.get(), &self.target)?;
-        let judgement = context.machine.judgement(&store, None)?;
+        let action = context.call().find_action(&store, &self.project.get(), &self.target)?;
+        let judgement = context.call().judgement(&store, None)?;
         let dispute = judgement.dispute(&action)?;
         let between = match &self.between[..] {
             [one, other] => Some((
@@ -63,13 +63,12 @@ impl Diff {
         let pair = Pair::select(&dispute, between, self.output)?;
         let missing = pair.missing(&store);
         if !missing.is_empty() {
-            let (node, _local) = context.machine.node(&store, Reach::LocalNetwork)?;
+            let (node, _local) = context.call().node(&store, Reach::LocalNetwork)?;
             let bytes = output::bytes(substitute::total(&missing));
             context.tell(&format!("downloading {bytes} to compare"));
-            context.machine.block_on(download(
-                context.machine.suppliers(&store, node.as_ref())?,
-                &missing,
-            ))??;
+            context
+                .call()
+                .block_on(download(context.call().suppliers(&store, node.as_ref())?, &missing))??;
         }
         let difference = pair.compare(&store)?;
         let [left, right] = [pair.left.1, pair.right.1].map(|result| {
@@ -102,7 +101,7 @@ fn claimed_result<'d>(
 ) -> Result<&'d ActionResult, CliError> {
     let key = match attester {
         SELF => None,
-        attester => Some(context.machine.find_attester(attester)?),
+        attester => Some(context.call().find_attester(attester)?),
     };
     let name = key.and_then(|key| judgement.voters().name_of(&key));
     let is_selected = |claimant: &Claimant| match (key, name) {

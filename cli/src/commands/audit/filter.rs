@@ -80,7 +80,7 @@ impl Filter {
         context: &Context,
         store: &Arc<Store>,
     ) -> Result<Findings, CliError> {
-        let judgement = context.machine.judgement(store, None)?;
+        let judgement = context.call().judgement(store, None)?;
         let mut disputes = Vec::new();
         for action in suspects(store)? {
             let dispute = judgement.dispute(&action)?;
@@ -91,7 +91,7 @@ impl Filter {
         }
         let mut found = Findings { equivocations: equivocations(&judgement, store)?, disputes };
         let attester =
-            self.attester.as_deref().map(|text| context.machine.find_attester(text)).transpose()?;
+            self.attester.as_deref().map(|text| context.call().find_attester(text)).transpose()?;
         self.retain_matching(&judgement, attester, &mut found);
         found.disputes.sort_by_key(Disagreement::order);
         Ok(found)

@@ -70,11 +70,11 @@ pub(crate) struct Reproduce {
 impl Reproduce {
     pub(super) fn run(self, context: &Context, kind: &str) -> Result<ExitCode, CliError> {
         let store = context.machine.store()?;
-        let action = context.machine.find_action(&store, &self.project.get(), &self.target)?;
-        let (node, _local) = context.machine.node(&store, Reach::LocalNetwork)?;
+        let action = context.call().find_action(&store, &self.project.get(), &self.target)?;
+        let (node, _local) = context.call().node(&store, Reach::LocalNetwork)?;
         if let (true, Some(node)) = (self.ask, &node) {
             let request = context.machine.rebuild_request([action])?;
-            context.machine.block_on(node.publish_rebuild_request(request))??;
+            context.call().block_on(node.publish_rebuild_request(request))??;
         }
         let traces = self
             .trace
@@ -82,11 +82,11 @@ impl Reproduce {
             .map(|path| Ok((path.as_path(), read_trace(path, &action)?)))
             .collect::<Result<Vec<_>, CliError>>()?;
         let rebuilder =
-            context.machine.rebuilder(&store, node, context.machine.config()?.watch.limits)?;
+            context.call().rebuilder(&store, node, context.machine.config()?.watch.limits)?;
         // An attribute belongs to the user's own project, so its sources may be private.
         let is_own = !self.target.starts_with("act:");
         let (subject, result) = execute(context, &rebuilder, &action, is_own, self.times)?;
-        let dispute = context.machine.judgement(&store, None)?.dispute(&action)?;
+        let dispute = context.call().judgement(&store, None)?.dispute(&action)?;
         let tracer = Tracer { context, rebuilder: &rebuilder, subject: &subject, action: &action };
         let comparisons = self.compare_traces(&tracer, &traces)?;
         if let Some(to) = &self.output {
@@ -134,7 +134,7 @@ fn execute(
     times: u32,
 ) -> Result<(Subject, Option<ActionResult>), CliError> {
     let (subject, rebuilt) = context
-        .machine
+        .call()
         .block_on(async {
             let found = rebuilder.find(*action).await?;
             let subject = if is_own { found.into_own() } else { found };
@@ -246,7 +246,7 @@ impl Tracer<'_> {
     /// Records a trace, and the arguments of one call if requested.
     fn trace(&self, call: Option<usize>) -> Result<(Trace, Option<Call>), CliError> {
         let traced =
-            self.context.machine.block_on(self.rebuilder.trace(self.subject, call, &|_| ()))?;
+            self.context.call().block_on(self.rebuilder.trace(self.subject, call, &|_| ()))?;
         traced.map_err(|e| rebuild_error(self.action, &e))
     }
 

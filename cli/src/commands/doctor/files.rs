@@ -54,10 +54,7 @@ const PROBES: [(&str, Probe); 12] = [
 ];
 
 pub(super) fn checks(context: &Context) -> Vec<Check> {
-    let mut request = context.machine.default_request();
-    request.offline = true;
-    request.may_build = false;
-    let call = context.machine.call(request);
+    let call = node::internal::within_store(&context.call());
     // One broken file makes several probes fail.
     let mut reported = Vec::from_iter(
         [call.machine.config().err(), call.machine.store().err()]

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use node::machine::{MemberError, pushing};
+use node::{internal::pushing, machine::MemberError};
 use report::{
     Context,
     exit::{CliError, Code},
@@ -35,14 +35,14 @@ impl Change {
         let machine = &context.machine;
         machine.group()?.ok_or(MemberError::NoGroup)?;
         let mut document = self.draft.document(context)?;
-        let previous = machine.predecessor(&document)?;
+        let previous = machine.default_call().predecessor(&document)?;
         if previous.iter().chain([&document]).any(|it| it.terms().threshold > 1) {
             return Err(CliError::new(Code::Failed, "further admins must sign this change")
                 .hint("pass the options to `assize group draft`, and let the admins run `assize group sign`"));
         }
         review_draft(context, previous.as_ref(), &document, self.yes)?;
-        machine.sign_group(&mut document)?;
-        machine.join(machine.plan_join(document.clone(), None)?)?;
+        machine.default_call().sign_group(&mut document)?;
+        machine.default_call().join(machine.default_call().plan_join(document.clone(), None)?)?;
         let Some(place) = self.push.or(pushing::remembered(machine)?) else {
             tell_how_to_publish(context, &document);
             return join::print_link(context, &document);

@@ -105,7 +105,7 @@ fn node(text: &str) -> Result<Node, protocol::ticket::TicketError> {
 impl Node {
     fn into_ticket(self, context: &Context) -> Result<Ticket, CliError> {
         let ticket = match self {
-            Self::Own => internal::own_ticket(&context.machine.default_call())?,
+            Self::Own => internal::own_ticket(&context.call())?,
             Self::Other(ticket) => ticket,
         };
         if !node::net::internal::tickets::has_public_address(&ticket) {
@@ -169,6 +169,6 @@ impl Draft {
             .collect::<Result<_, _>>()?;
         let additions =
             Additions { nodes, is_secret_new: self.private, is_delay_new: delay.is_some() };
-        Ok(internal::draft(&context.machine.default_call(), &changes, &additions)?)
+        Ok(internal::draft(&context.call(), &changes, &additions)?)
     }
 }

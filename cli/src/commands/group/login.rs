@@ -2,11 +2,7 @@
 
 use std::io::{self, IsTerminal as _};
 
-use node::{
-    fetch::logins::SECRET_BYTES_MAX,
-    machine::{Error, logins},
-    mirror::Address,
-};
+use node::{fetch::logins::SECRET_BYTES_MAX, internal::logins, machine::Error, mirror::Address};
 use report::{
     Context,
     exit::{CliError, Code},

@@ -89,11 +89,11 @@ impl Start {
         calm.machine.offline = true;
         // The signature stays in memory unless the user agrees.
         let joined = self.draft.document(context).and_then(|mut document| {
-            machine.sign_group(&mut document)?;
-            let plan = calm.machine.plan_join(document, None)?;
+            machine.default_call().sign_group(&mut document)?;
+            let plan = calm.machine.default_call().plan_join(document, None)?;
             join::consent(context, &plan, self.yes)?;
             let document = plan.document().clone();
-            Ok(calm.machine.join(plan).map(|()| document)?)
+            Ok(calm.machine.default_call().join(plan).map(|()| document)?)
         });
         let document =
             joined.inspect_err(|_| job.iter().for_each(|_| _ = fs::remove_file(KEY_FILE)))?;

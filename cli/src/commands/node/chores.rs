@@ -10,10 +10,19 @@ use std::{
 
 use node::{
     driver::NodeEvent,
-    internal::{Follower, Lookout, Records, Seeded, Seeder, Worked, Worker, with_frontend},
-    machine::{Error, Event, Frontend, Reach, pushing},
+    internal::{
+        Console, Follower, Lookout, Notice, Records, Seeded, Seeder, Worked, Worker, pushing,
+        with_console,
+    },
+    machine::{Error, Event, Frontend, Reach},
 };
-use report::{Context, exit::CliError, network::Log, output};
+use report::{
+    Context,
+    exit::CliError,
+    internal::notices::{self, Weight},
+    network::Log,
+    output,
+};
 use serde_json::json;
 use store::Store;
 use tokio::{sync::watch, task::JoinSet, time::timeout};
@@ -78,8 +87,10 @@ pub(super) fn spawn(context: &Context, store: &Arc<Store>, log: &Arc<Mutex<Log>>
         warned: Mutex::default(),
         is_stopping: watch::Sender::new(false),
     });
-    let context =
-        Context { machine: with_frontend(&context.machine, background.clone()), ..context.clone() };
+    let context = Context {
+        machine: with_console(context.machine.clone(), background.clone()),
+        ..context.clone()
+    };
     let mut chores = Chores {
         shared: Arc::new(Shared { context, store: store.clone(), background }),
         tasks: JoinSet::new(),
@@ -164,8 +175,10 @@ impl Shared {
         {
             // A mirror may know entries of this key that the store has lost. Another chore reports
             // the failure to ask.
-            let _ = machine.ask_mirrors(store);
-            let attester = machine.attester(machine.unlock_silently(machine.key()?)?, Reach::Peers);
+            let _ = machine.default_call().ask_mirrors(store);
+            let attester = machine
+                .default_call()
+                .attester(machine.unlock_silently(machine.key()?)?, Reach::Peers);
             if let Some(group) = machine.unacknowledged(store)? {
                 attester.append(store, group.acknowledge())?;
             }
@@ -175,12 +188,12 @@ impl Shared {
     }
 
     fn follow(&self, follower: &mut Follower) -> Step {
-        follower.step(&self.context.machine.default_call(), &self.store)?;
+        follower.step(&self.context.call(), &self.store)?;
         Ok(Pace::Idle)
     }
 
     fn build(&self, worker: &mut Worker) -> Step {
-        let worked = worker.step(&self.context.machine.default_call(), &self.store)?;
+        let worked = worker.step(&self.context.call(), &self.store)?;
         let Some(Worked { attribute, duty, result, left }) = worked else { return Ok(Pace::Idle) };
         let name = protocol::plain::escape_line(&attribute);
         let reason = match duty {
@@ -201,7 +214,7 @@ impl Shared {
     }
 
     fn seed(&self, seeder: &mut Seeder) -> Step {
-        let seeded = seeder.step(&self.context.machine.default_call(), &self.store)?;
+        let seeded = seeder.step(&self.context.call(), &self.store)?;
         let Some(Seeded { downloaded, evicted, left_out }) = seeded else { return Ok(Pace::Idle) };
         if evicted > 0 {
             self.background
@@ -250,9 +263,29 @@ impl Background {
         }
     }
 
+    fn warn_once(&self, text: &str) {
+        let mut warned = self.warned.lock().unwrap_or_else(PoisonError::into_inner);
+        if warned.len() >= WARNINGS_MAX {
+            warned.clear();
+        }
+        if warned.insert(text.into()) {
+            self.write_warning(text);
+        }
+    }
+
     fn write_warning(&self, message: &str) {
         let warning = NodeEvent::Warning { message: message.into() };
         self.log.lock().unwrap_or_else(PoisonError::into_inner).write_event(&warning);
+    }
+}
+
+impl Console for Background {
+    fn notice(&self, notice: Notice<'_>) {
+        for message in notices::describe(&notice) {
+            if !matches!(message.weight, Weight::Note) {
+                self.warn_once(&message.text);
+            }
+        }
     }
 }
 
@@ -262,21 +295,11 @@ impl Frontend for Background {
             Event::GroupChanged { old, new } => report::group::changes(old, new)
                 .iter()
                 .for_each(|line| self.write("groupChanged", line)),
-            Event::Mirror(fault) => self.warn(&report::group::fault(fault)),
+            Event::Mirror(fault) => self.warn_once(&report::group::fault(fault)),
             Event::Standing(standing) => {
-                report::group::warnings(standing).iter().for_each(|text| self.warn(text))
+                report::group::warnings(standing).iter().for_each(|text| self.warn_once(text))
             }
             _ => {}
-        }
-    }
-
-    fn warn(&self, text: &str) {
-        let mut warned = self.warned.lock().unwrap_or_else(PoisonError::into_inner);
-        if warned.len() >= WARNINGS_MAX {
-            warned.clear();
-        }
-        if warned.insert(text.into()) {
-            self.write_warning(text);
         }
     }
 

@@ -19,7 +19,7 @@ const MOVED: &str = "the group lists this node at another address; an admin must
 pub(super) fn print(context: &Context) -> Result<ExitCode, CliError> {
     let machine = &context.machine;
     let node = NodeClient::connect(machine.home())?;
-    let status = machine.block_on(async move { node.status().await })??;
+    let status = machine.default_call().block_on(async move { node.status().await })??;
     let alerts = alerts::open(machine.home())?;
     let mut troubles =
         Vec::from_iter(chores::troubles(machine.home()).read_or_discard::<String>()?.into_values());

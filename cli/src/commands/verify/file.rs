@@ -9,10 +9,8 @@ use difference::Difference;
 use node::{
     eval::BUILD_FILE,
     fetch::FetchError,
-    machine::{
-        Call, Error, ProjectError,
-        verifying::{self, Check, Checked, Source, sha256},
-    },
+    internal::verifying::{self, Check, Checked, Source, sha256},
+    machine::{Call, Error, ProjectError},
 };
 use protocol::plain::escape_line;
 use report::{

@@ -66,7 +66,7 @@ fn print_json(
     action: &ActionId,
     mut data: Value,
 ) -> Result<(), CliError> {
-    if let Some(url) = context.machine.executor_of(store, action)? {
+    if let Some(url) = context.call().executor_of(store, action)? {
         data["executor"] = url.into();
     }
     Ok(output::json("why", &data)?)
@@ -82,7 +82,7 @@ fn print_next_step(
     action: &ActionId,
     verdict: &Verdict,
 ) -> Result<(), CliError> {
-    if let Some(url) = context.machine.executor_of(store, action)? {
+    if let Some(url) = context.call().executor_of(store, action)? {
         output::say(&by_cluster(&url))?;
     } else if verdict.accepted().is_none() && ran_without_outputs(store, action)? {
         context.tell(&format!(
@@ -98,7 +98,7 @@ fn print_next_step(
     {
         NodeClient::connect(context.machine.home())
             .iter()
-            .try_for_each(|it| context.machine.report_absent(it))?;
+            .try_for_each(|it| context.call().report_absent(it))?;
         let next = context.hints.complete(&next);
         output::print_error(&format!("{}: {next}", Style::Hint.paint("hint")));
     }

@@ -38,7 +38,10 @@ impl Monitor {
         if !self.machine.keys().path().exists() {
             return Ok(None);
         }
-        Ok(attest::invalidation_of_next(&self.store, &self.machine.find_attester(SELF)?)?)
+        Ok(attest::invalidation_of_next(
+            &self.store,
+            &self.machine.default_call().find_attester(SELF)?,
+        )?)
     }
 
     fn gauges(&self) -> [Gauge; 4] {

@@ -116,7 +116,7 @@ impl Survey {
     fn take(machine: &Machine, store: &Arc<Store>) -> Result<Self, CliError> {
         let begun = Instant::now();
         let time = attest::now();
-        let judgement = machine.judgement(store, None)?;
+        let judgement = machine.default_call().judgement(store, None)?;
         let mut actions = store.attested_actions()?;
         for built in store.realisations()? {
             actions.push(built?.action);

@@ -135,7 +135,7 @@ impl<'w> Writer<'w> {
         let write = |(path, trace): (String, protocol::trace::Trace)| {
             std::future::ready(self.write(&path, &trace.to_bytes()))
         };
-        context.machine.block_on(traces.buffer_unordered(config.jobs()).try_for_each(write))?
+        context.call().block_on(traces.buffer_unordered(config.jobs()).try_for_each(write))?
     }
 
     /// Removes the files that only the last version had. Returns the size of the new version.

@@ -60,7 +60,7 @@ pub(in crate::dashboard) fn policy(
     let changes = match tried {
         None => None,
         Some(policy) => {
-            let then = machine.judgement(store, Some(policy))?;
+            let then = machine.default_call().judgement(store, Some(policy))?;
             let (begun, trial) =
                 (Instant::now(), if wanted.all { LONG_TRIAL_TIME_MAX } else { TRIAL_TIME_MAX });
             let mut tried = 0;

@@ -1,0 +1,59 @@
+//! The exit codes and hints for [`ExtraError`].
+
+use node::{
+    internal::{ExtraError, Instead, tools::FILE},
+    mirror::internal::InvitationError,
+    shell::quote,
+};
+use protocol::plain::escape_line;
+
+use super::{CliError, Code};
+use crate::output;
+
+pub(super) const TRY_LATER: &str =
+    "run the command again later, or add `--no-substitute` to build everything here";
+
+impl From<InvitationError> for CliError {
+    fn from(error: InvitationError) -> Self {
+        match error {
+            InvitationError::Link(error) => node::machine::Error::Link(error).into(),
+            damage => Self::from_error(Code::Usage, &damage).hint("copy the whole link again"),
+        }
+    }
+}
+
+impl From<&ExtraError> for CliError {
+    fn from(error: &ExtraError) -> Self {
+        let with = |code| Self::new(code, error);
+        match error {
+            ExtraError::NoPackage { instead, name } => with(Code::NotFound).hint(escape_line(&match instead {
+                Instead::Project => format!("to use the project in that directory, add `-f {}`", quote(name)),
+                Instead::Spelling(Some(similar)) => format!("{similar} Otherwise, run `assize search WORD` to find a package"),
+                Instead::Spelling(None) => "run `assize search WORD` to find a package".into(),
+                Instead::Version { name, version } => format!("a set has one version of each package; write `{}` to get {version}", quote(name)),
+                Instead::Later(time) => format!("your group's next set has it; run the command again after {}", output::time(*time)),
+                Instead::Newer => "your group's current set has it; run `assize use --update` first".into(),
+            })),
+            ExtraError::NoProject => with(Code::NotFound).hint(
+                "run `assize init`, or name a project with `-f PATH`; `assize upgrade` renews installed programs, and `assize use --update` pinned tools",
+            ),
+            ExtraError::Unreached(_) | ExtraError::NodesUnreached => with(Code::Unreachable).hint(TRY_LATER),
+            ExtraError::LinkUnanswered => with(Code::Unreachable).hint("ask a member for the link in `assize group show`, and pass it to `assize join`; a private group needs its current secret, which a project's pins lack"),
+            ExtraError::LinkUnreachable(_) => with(Code::Unreachable).hint("check your network, and ask a member to run `assize node start`, or for the current link"),
+            ExtraError::NoSource => with(Code::Policy).hint("add `--mirror URL`, `--node TICKET` or `--node self`"),
+            ExtraError::NotListening => with(Code::Usage).hint("remove that setting"),
+            ExtraError::OpenMirror(_) => with(Code::Usage).hint("let its server demand a login, and run `assize group login URL`"),
+            ExtraError::PushMayLeak => with(Code::Failed).hint("push only to a mirror that `assize group show` lists"),
+            ExtraError::LeavesWhileServing => with(Code::Failed).hint("run `assize node stop` first"),
+            ExtraError::NoBill(_) | ExtraError::InactiveTools => with(Code::Failed),
+            ExtraError::NothingInstalled => with(Code::NotFound).hint("name a package or a release, or a project with `-f PATH`"),
+            ExtraError::Advisories(_) => Self::from_error(Code::Failed, error).hint("nothing was checked; try again, or get a copy with `--data DIRECTORY --download`"),
+            ExtraError::Declined => with(Code::Failed),
+            ExtraError::NotPinned(_) => with(Code::NotFound).hint("run `assize use` to list the tools"),
+            ExtraError::OtherTool { .. } => with(Code::HashMismatch).hint(format!(
+                "if `{FILE}` was edited or merged, restore it or run `assize use --update`; otherwise, run `assize audit list`"
+            )),
+            ExtraError::OtherGroup => with(Code::Failed).hint("a store joins one group; set ASSIZE_HOME to another directory for this project"),
+        }
+    }
+}

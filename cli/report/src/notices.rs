@@ -1,0 +1,165 @@
+//! The texts of a machine's notices.
+
+use node::internal::{BuildReason, ExtraError, HiddenCommand, Notice, Omission};
+use protocol::id::ActionId;
+
+/// A line for the user. It may contain texts of other people, so it must be escaped.
+pub struct Message {
+    pub weight: Weight,
+    pub text: String,
+}
+
+pub enum Weight {
+    Note,
+    Warning,
+    /// The output of this action may be the wrong one.
+    Doubt(ActionId),
+}
+
+fn note(text: impl Into<String>) -> Message {
+    Message { weight: Weight::Note, text: text.into() }
+}
+
+fn warning(text: impl Into<String>) -> Message {
+    Message { weight: Weight::Warning, text: text.into() }
+}
+
+fn dispute(action: &ActionId, fact: &str) -> Message {
+    let text = format!("{fact}; run `assize audit show {action}`");
+    Message { weight: Weight::Doubt(*action), text }
+}
+
+/// Returns the lines for a notice.
+#[allow(clippy::too_many_lines, reason = "one arm for each notice")]
+pub fn describe(notice: &Notice<'_>) -> Vec<Message> {
+    vec![match notice {
+        Notice::FromBuildFile(text) => warning(*text),
+        Notice::UsingProjectAbove { attribute, file } => {
+            note(format!("using `{attribute}` from `{}`", file.display()))
+        }
+        Notice::BrokenProjectAbove { file, cause } => {
+            warning(format!("ignoring `{}`: {cause}", file.display()))
+        }
+        Notice::FetchingCommit { repository, revision } => {
+            note(format!("fetching {repository} at {revision}"))
+        }
+        Notice::IgnoredCargoVariable(name) => {
+            warning(format!("the variable `{name}` is ignored; use `.cargo/config.toml`"))
+        }
+        Notice::IgnoredCargoFile { file, reason } => {
+            warning(format!("`{}` is ignored, because {}", file.display(), omission(*reason)))
+        }
+        Notice::LockedCrates => note("locked the dependencies in `Cargo.lock`"),
+        Notice::CratesNotLocked(cause) => warning(format!("cannot write `Cargo.lock`: {cause}")),
+        Notice::NoSecurityArchive => warning(
+            "Debian's security archive is left out, because `fetch.mirrors.debian` is set; \
+             add a mirror of `https://deb.debian.org/debian-security/` to `fetch.mirrors.url`",
+        ),
+        Notice::UnconfirmedFetch { action, name, cause } => Message {
+            weight: Weight::Doubt(**action),
+            text: format!(
+                "`{name}` has changed but its hash has not, so the old file is used: {cause}"
+            ),
+        },
+        Notice::Disputed { action, name, verdict } => {
+            dispute(action, &format!("`{name}` is {verdict}"))
+        }
+        Notice::Dissent { action, name, voters } => {
+            let voters = voters.join(", ");
+            let fact = format!(
+                "`{name}` is disputed: {voters} got other outputs than those that are used here"
+            );
+            dispute(action, &fact)
+        }
+        Notice::DissentUnknown(cause) => warning(format!("cannot look for dissent: {cause}")),
+        Notice::HidesCommand(hidden) => return hidden_command(hidden),
+        Notice::SecurityGap { program, gap } => {
+            warning(format!("`{program}` may lack security fixes for {gap}"))
+        }
+        Notice::ShadowsInstalled(name) => warning(format!(
+            "using the project's `{name}`, which may differ from the installed one"
+        )),
+        Notice::UnreadablePins(cause) => warning(cause.to_string()),
+        Notice::InactivePin { tool, file } => warning(format!(
+            "ignoring the `{tool}` in `{}` until you run `assize use`",
+            file.display()
+        )),
+        Notice::AskingForAdvisories(address) => {
+            note(format!("sending the names and versions of the components to {address}"))
+        }
+        Notice::UpgradeNotChecked { program, cause } => {
+            warning(format!("cannot tell whether an upgrade of `{program}` helps: {cause}"))
+        }
+        Notice::IgnoredGitAttribute(rule) => warning(format!(
+            "`{rule}` in `.gitattributes` is ignored; if the file differs, verify against a clone"
+        )),
+        Notice::UnknownBuiltinSet(name) => warning(format!(
+            "`{name}` is from a newer or unreleased Assize, so this version's packages are used; \
+             a difference may be due to that"
+        )),
+        Notice::ForeignSet(name) => warning(format!(
+            "the package set `{name}` is not part of this Assize, \
+             so it belongs to the source that you must review"
+        )),
+        Notice::SourceContainsText => {
+            warning("the source contains this text itself, so the build may only have copied it")
+        }
+        Notice::SourceContainsFile => note(
+            "the source contains the file itself, so it is built without that copy; \
+             `--attribute` can leave out another output that needs it",
+        ),
+        Notice::WaitingForMirror(mirror) => note(format!("waiting for the mirror {mirror}")),
+        Notice::NoNodeAnswers => {
+            warning("no node of the group answers; if that lasts, join again with its current link")
+        }
+        Notice::FalseIndex { key, name } => {
+            let voter = name.map_or(key.to_string(), ToString::to_string);
+            warning(format!("{voter} has signed a false index, so their whole feed is used"))
+        }
+        Notice::UselessDelay => {
+            warning("the delay has no effect, because no new package set is waiting")
+        }
+        Notice::OpenMirror(mirror) => warning(ExtraError::OpenMirror((*mirror).into()).to_string()),
+        Notice::PushesStopped => warning(
+            "the group has become private, so this machine pushes only after you give `--push` again",
+        ),
+        Notice::DiskNeededForPush => {
+            warning("stopped early, because the push needs the rest of the disk")
+        }
+    }]
+}
+
+fn omission(reason: Omission) -> &'static str {
+    match reason {
+        Omission::OutsideProject => "it is outside the project",
+        Omission::Symlink => "it is a symlink",
+        Omission::IgnoredByGit => "Git ignores it",
+    }
+}
+
+fn hidden_command(hidden: &HiddenCommand<'_>) -> Vec<Message> {
+    let HiddenCommand { name, other, attribute, description, is_effective } = hidden;
+    let about = description.map(|text| format!(": {text}")).unwrap_or_default();
+    let text = format!(
+        "`{name}` can hide `{}` from you and from other programs, unless you add `--as`. \
+         The package is `{attribute}`{about}",
+        other.display(),
+    );
+    if !is_effective {
+        return vec![note(text)];
+    }
+    let remembered = format!(
+        "a shell that has already run `{name}` keeps the other one, without a sandbox, \
+         until you run `hash -r`"
+    );
+    vec![warning(text), note(remembered)]
+}
+
+/// Returns the end of a sentence that begins with "because".
+pub fn build_reason(reason: &BuildReason) -> String {
+    match reason {
+        BuildReason::NoGroup => "you have joined no group that could supply the result".into(),
+        BuildReason::Unaccepted { step, verdict } => format!("`{step}` is {verdict}"),
+        BuildReason::Undelivered(cause) => cause.to_string(),
+    }
+}

@@ -1,0 +1,12 @@
+//! Makes outputs available, by downloading or by building them.
+
+pub(crate) mod building;
+pub(crate) mod compiler_recipes;
+pub(crate) mod downloading;
+pub(crate) mod ignored_files;
+pub(crate) mod moved_fetches;
+pub(crate) mod outputs;
+pub(crate) mod remote_builders;
+pub(crate) mod supply;
+pub(crate) mod supply_checks;
+pub(crate) mod unpacking;

@@ -1,0 +1,76 @@
+//! Finds the scripts that make the compilers which no registry has.
+//!
+//! A recipe runs outside the sandbox. It therefore comes only from the sets in this executable,
+//! never from a set that a project has pinned.
+
+use std::{fs, path::PathBuf};
+
+use eval::Evaluation;
+use protocol::id::NarHash;
+use store::Store;
+
+use crate::{
+    machine::{Call, Machine, Result},
+    realise::Realised,
+    schedule::peer_archive,
+};
+
+/// The directory of each recipe, with its needs and its cost.
+const RECIPES: [(&str, &str); 2] = [
+    ("rust", "needs rustup on x86-64 Linux, and takes 10 to 20 minutes on two cores"),
+    ("go", "needs x86-64 Linux, and takes about three minutes on two cores"),
+];
+
+pub struct Recipe {
+    pub name: &'static str,
+    pub needs: &'static str,
+    pub script: PathBuf,
+    /// The directory for its files. An interrupted run continues there.
+    pub work: PathBuf,
+    pub paths: crate::machine::Paths,
+}
+
+/// Returns the recipe with this name, or the one that makes the archive with this hash.
+pub fn find(machine: &Machine, wanted: &str) -> Result<Option<Recipe>> {
+    let cache = machine.cache();
+    let released = machine.builtin.released.iter();
+    let released =
+        released.map(|(_, archive)| Ok(local::builtin::unpack_released(cache, archive)?));
+    for set in [machine.builtin_set()].into_iter().chain(released) {
+        let set = set?.path;
+        for (name, needs) in RECIPES {
+            let pins = fs::read_to_string(set.join(name).join("files.json")).unwrap_or_default();
+            if name == wanted || wanted.parse::<NarHash>().is_ok() && pins.contains(wanted) {
+                let script = set.join(name).join("rebuild");
+                let work = cache.directory().join("recipes").join(name);
+                return Ok(Some(Recipe {
+                    name,
+                    needs,
+                    script,
+                    work,
+                    paths: machine.paths.clone(),
+                }));
+            }
+        }
+    }
+    Ok(None)
+}
+
+impl Call {
+    /// Offers to make a file that could not be fetched. Returns `true` if the store now has it.
+    pub(crate) fn offer_recipe(
+        &self,
+        store: &Store,
+        evaluation: &Evaluation,
+        realised: &Realised,
+    ) -> Result<bool> {
+        let failed =
+            realised.failed.iter().filter_map(|it| evaluation.derivations.get(&it.derivation));
+        let missing = failed.filter_map(peer_archive).find(|it| !store.contains(it));
+        let Some(nar) = missing.filter(|_| !self.request.offline) else { return Ok(false) };
+        if let Some(recipe) = find(&self.machine, &nar.to_string())? {
+            self.machine.console.offer(&recipe);
+        }
+        Ok(store.contains(&nar))
+    }
+}

@@ -1,0 +1,228 @@
+//! Sets up the machines that build for this one, and builds for others.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::{Duration, Instant},
+};
+
+use attest::Attested;
+use cluster::Cluster;
+use eval::Evaluation;
+use net::{
+    control::NodeClient,
+    driver::{
+        NodeEvent,
+        execute::{Answer, Handler},
+    },
+};
+use protocol::{
+    graph::Graph,
+    id::{ActionId, DerivationId},
+    name::Name,
+    output::Outputs,
+};
+use serde::Serialize;
+use store::Store;
+use tokio::sync::{Semaphore, SetOnce};
+
+use crate::{
+    builders::Builders,
+    machine::{Call, Event, Machine, Result},
+    realise::{Helpers, OwnCluster},
+    rebuild::{RebuildError, Rebuilder, Rebuilt},
+    running,
+};
+
+/// Maximum time for a requester's statement to arrive, which names the file of a fetch.
+const STATEMENT_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// A result that builds use, although no vote and no local execution supports it.
+#[derive(Debug, Serialize)]
+pub struct ClusterResult {
+    pub derivation: DerivationId,
+    pub name: Name,
+    pub action: ActionId,
+    /// The URL of the cluster.
+    pub executor: String,
+}
+
+impl Call {
+    /// Checks the settings for clusters and builders.
+    pub fn check_helpers(&self) -> Result<()> {
+        self.with(|request| request.offline = false)
+            .helpers(&self.machine.store()?, false)
+            .map(drop)
+    }
+
+    /// A shared build needs votes, which a cluster cannot give. Builders must not see a private one.
+    pub(crate) fn helpers(&self, store: &Arc<Store>, is_shared: bool) -> Result<Arc<Helpers>> {
+        let (config, remote) = self.machine.whole_config()?;
+        let is_offline = self.request.offline || config.fetch.offline;
+        if let Some(settings) = remote.executor.filter(|_| !is_shared) {
+            let cluster = Cluster::new(store.clone(), settings, &self.machine.paths.executable)
+                .map_err(|why| self.machine.invalid_setting("executor", why))?;
+            let own = OwnCluster {
+                cluster,
+                trust: self.judgement(store, None)?,
+                stopped: SetOnce::new_with(is_offline.then_some(())),
+            };
+            return Ok(Helpers::Cluster(own.into()).into());
+        }
+        if !is_shared || is_offline || self.request.author.is_some() || remote.builders.is_empty() {
+            return Ok(Arc::default());
+        }
+        let trust = self.judgement(store, None)?;
+        if let Some(name) =
+            remote.builders.keys().find(|name| trust.roster().iter().all(|(it, _)| it != *name))
+        {
+            return Err(self
+                .machine
+                .invalid_setting("builders", format!("`{name}` is not in the roster")));
+        }
+        if NodeClient::connect(self.machine.home()).is_err() {
+            self.machine.notify(Event::BuildersNeedNode);
+            return Ok(Arc::default());
+        }
+        let (call, store) = (self.unattended(), store.clone());
+        let builders =
+            Builders::new(self.machine.home().into(), remote.builders, trust, move || {
+                call.judgement(&store, None).ok()
+            });
+        Ok(Helpers::Builders(builders.into()).into())
+    }
+
+    /// Returns the URL of the cluster if it has executed an action.
+    pub fn executor_of(&self, store: &Arc<Store>, action: &ActionId) -> Result<Option<String>> {
+        let Helpers::Cluster(own) = &*self.helpers(store, false)? else { return Ok(None) };
+        Ok(own.cluster.results.get(action).map(|_| own.cluster.settings().url.clone()))
+    }
+
+    /// Returns the results of the cluster that a build of this evaluation would use, inputs first.
+    pub fn cluster_results(
+        &self,
+        store: &Arc<Store>,
+        evaluation: &Evaluation,
+    ) -> Result<Vec<ClusterResult>> {
+        let helpers = self.helpers(store, false)?;
+        let mut results = Vec::new();
+        let Helpers::Cluster(own) = &*helpers else { return Ok(results) };
+        let roots = BTreeSet::from_iter(evaluation.roots.iter().map(|it| it.derivation));
+        let graph = Graph::new(&evaluation.derivations, &roots)
+            .map_err(crate::schedule::ScheduleError::<store::LookupError>::from)?;
+        let nodes = graph.nodes();
+        let mut unknown = Vec::from_iter(nodes.iter().map(|it| it.dependencies.len()));
+        let mut ready = Vec::from_iter(nodes.iter().filter(|it| it.dependencies.is_empty()));
+        let mut known = BTreeMap::<DerivationId, Outputs>::new();
+        while let Some(node) = ready.pop() {
+            let Ok(action) =
+                node.derivation.resolve(|id, name| Some(known.get(id)?.get(name)?.nar))
+            else {
+                continue;
+            };
+            let name = node.derivation.name();
+            let mut outputs =
+                own.trust.outputs(&action.id(), Some(&action), name)?.0.map(|(outputs, _)| outputs);
+            if outputs.is_none() {
+                outputs = helpers.result(&action, name)?;
+                results.extend(outputs.is_some().then(|| ClusterResult {
+                    derivation: node.id,
+                    name: name.clone(),
+                    action: action.id(),
+                    executor: own.cluster.settings().url.clone(),
+                }));
+            }
+            known.extend(outputs.map(|it| (node.id, it)));
+            for &next in &node.dependents {
+                unknown[next] -= 1;
+                ready.extend((unknown[next] == 0).then(|| &nodes[next]));
+            }
+        }
+        Ok(results)
+    }
+
+    /// Returns the handler with which a node builds for the peers in `buildFor`, if there are any.
+    pub fn builder_for_peers(
+        &self,
+        store: &Arc<Store>,
+        node: NodeClient,
+        log: impl Fn(NodeEvent) + Send + Sync + 'static,
+    ) -> Result<Option<Handler>> {
+        let (config, remote) = self.machine.whole_config()?;
+        if remote.build_for.is_empty() {
+            return Ok(None);
+        }
+        let rebuilder = self.rebuilder(store, Some(node.clone()), config.watch.limits)?;
+        let shared = Arc::new((
+            rebuilder,
+            Semaphore::new(config.watch.jobs.min(Semaphore::MAX_PERMITS)),
+            node,
+            log,
+        ));
+        Ok(Some(Arc::new(move |peer, action| {
+            let (is_listed, shared) = (remote.build_for.contains(&peer), shared.clone());
+            Box::pin(async move {
+                let (rebuilder, slots, node, log) = &*shared;
+                if !is_listed {
+                    return Answer::Refused;
+                }
+                let Ok(_slot) = slots.try_acquire() else { return Answer::Busy };
+                // A command that has locked the action may be waiting for this very peer.
+                if let Ok(Some(other)) = running::find(rebuilder.store().home(), &action)
+                    && other.pid != std::process::id()
+                {
+                    return Answer::Failed;
+                }
+                let why = match rebuild(rebuilder, action).await {
+                    Ok(Rebuilt::Built { attested: Attested::Private, .. }) => {
+                        "the build is private here".into()
+                    }
+                    Ok(Rebuilt::Built { .. }) => {
+                        // This makes the node announce the vote at once.
+                        let _ = node.status().await;
+                        return Answer::Done;
+                    }
+                    Ok(Rebuilt::Failed { failure, .. }) => failure.to_string(),
+                    Err(error) => error.to_string(),
+                };
+                log(NodeEvent::Warning {
+                    message: format!("cannot build {action} for {peer}: {why}"),
+                });
+                Answer::Failed
+            })
+        })))
+    }
+}
+
+impl Machine {
+    /// Discards the cluster's results if one of these local executions contradicts them.
+    pub(crate) fn check_cluster(&self, store: &Store, executed: &[ActionId]) -> Result<()> {
+        if executed.is_empty() {
+            return Ok(());
+        }
+        let Some(settings) = self.whole_config()?.1.executor else { return Ok(()) };
+        let results = cluster::Results::open(self.home(), &settings)?;
+        for action in executed {
+            if let Some(local) = store.realisation(action)?
+                && results.get(action).is_some_and(|it| it != local.outputs)
+            {
+                results.discard()?;
+                self.notify(Event::ClusterRefuted(&local.name));
+            }
+        }
+        Ok(())
+    }
+}
+
+async fn rebuild(rebuilder: &Rebuilder, action: ActionId) -> Result<Rebuilt, RebuildError> {
+    let _inputs = running::inhibit_gc(rebuilder.store()).await?;
+    let (subject, begun) = (rebuilder.find(action).await?, Instant::now());
+    loop {
+        match rebuilder.rebuild(subject.clone(), &|_| ()).await {
+            Err(RebuildError::NoFile { .. }) if begun.elapsed() < STATEMENT_TIMEOUT => {
+                tokio::time::sleep(Duration::from_millis(100)).await
+            }
+            result => return result,
+        }
+    }
+}

@@ -1,0 +1,80 @@
+//! Errors for which the released enums have no variant. They travel inside [`crate::machine::Error::Io`].
+
+use std::io;
+
+use mirror::Address;
+use protocol::plain::escape_line;
+
+/// An error that [`crate::machine::Error`] cannot list, because programs match its variants.
+#[derive(Debug, thiserror::Error)]
+pub enum ExtraError {
+    #[error("there is no package `{}`", escape_line(.name))]
+    NoPackage { name: String, instead: Instead },
+    #[error("this command changes a project, and the current directory has none")]
+    NoProject,
+    #[error(
+        "nothing was built, because the mirror {0} may have the result, and cannot be read now"
+    )]
+    Unreached(Address),
+    #[error("nothing was built, because the group's nodes may have the result, and none answers")]
+    NodesUnreached,
+    #[error("no node in the link has supplied the group's document")]
+    LinkUnanswered,
+    #[error("no node in the link can be reached; the addresses are {}", escape_line(&.0.join(", ")))]
+    LinkUnreachable(Vec<String>),
+    #[error("the group would have neither a mirror nor a node")]
+    NoSource,
+    #[error("this machine's node accepts no connections, because `network.listen` is empty")]
+    NotListening,
+    #[error(
+        "the mirror {0} would publish the private group, because this store has no login for it"
+    )]
+    OpenMirror(String),
+    #[error("nothing was pushed, because the group is private, and the destination may be public")]
+    PushMayLeak,
+    #[error("the running node could make the private group's archives public")]
+    LeavesWhileServing,
+    #[error("you did not agree; nothing was built")]
+    Declined,
+    #[error("the project does not pin `{}`", escape_line(.0))]
+    NotPinned(String),
+    #[error("the project pins `{name}` as {pinned}, but its package set gives {found}")]
+    OtherTool { name: String, pinned: String, found: String },
+    #[error("the project's tools come from a group that this store has not joined")]
+    OtherGroup,
+    #[error("the contents of `{}` are unknown: its installation has not saved them, and its package has changed since; run `assize upgrade`", escape_line(.0))]
+    NoBill(String),
+    #[error("there is nothing to check, because no program is installed or pinned")]
+    NothingInstalled,
+    #[error("the project's pinned tools are unknown until you run `assize use`")]
+    InactiveTools,
+    #[error(transparent)]
+    Advisories(#[from] bom::osv::DataError),
+}
+
+/// The nearest thing to a package that does not exist.
+#[derive(Debug)]
+pub enum Instead {
+    /// A question about similar names.
+    Spelling(Option<String>),
+    Version {
+        name: String,
+        version: String,
+    },
+    /// The group's next set has the package, and applies from this time on.
+    Later(u64),
+    /// The group's current set has the package, unlike the pinned one.
+    Newer,
+    /// A directory of that name has a build file.
+    Project,
+}
+
+impl ExtraError {
+    pub fn inside(error: &io::Error) -> Option<&Self> {
+        error.get_ref()?.downcast_ref()
+    }
+
+    pub(crate) fn is_missing(&self) -> bool {
+        matches!(self, Self::NoPackage { .. } | Self::NoProject)
+    }
+}

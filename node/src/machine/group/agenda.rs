@@ -1,0 +1,139 @@
+//! The packages that a member has yet to build, in the order of its turns (SPEC §24.5).
+
+use std::{
+    collections::BTreeSet,
+    hash::{BuildHasher as _, RandomState},
+    path::PathBuf,
+    sync::Arc,
+};
+
+use attest::judgement::TrustState;
+use eval::Mode;
+use protocol::name::Name;
+use store::Store;
+use trust::{
+    group::Document,
+    internal::turns::{Duty, SILENCE_MAX, Tally, Turns},
+    resolve::{NodeState, Resolution},
+    verdict::Verdict,
+};
+
+use crate::machine::{Call, Project, Result};
+
+/// One attribute of one of the group's sets.
+#[derive(Debug, Clone)]
+pub(crate) struct Job {
+    pub(crate) root: PathBuf,
+    pub(crate) attribute: String,
+    /// The attribute's position in its set.
+    position: usize,
+    is_share: bool,
+    tally: Tally,
+}
+
+pub(crate) struct Agenda {
+    pub(crate) group: Document,
+    pub(crate) member: Name,
+    pub(crate) jobs: Vec<Job>,
+    turns: Turns,
+    /// The time at which the work began. The others may have begun just then, too.
+    begun: u64,
+    /// Orders the checks, so that a liar cannot know which package comes last.
+    lots: RandomState,
+}
+
+/// The most urgent job, by its index.
+pub(crate) struct Turn {
+    pub(crate) index: usize,
+    pub(crate) duty: Duty,
+}
+
+impl Agenda {
+    /// Lists the packages of the current and the next set. `only` replaces their attributes.
+    pub(crate) fn new(call: &Call, group: Document, member: Name, only: &[String]) -> Result<Self> {
+        let begun = attest::now();
+        let turns = Turns::from_document(&group);
+        let mut jobs = Vec::new();
+        for set in group.terms().packages.iter().skip_while(|set| *set != group.packages(begun)) {
+            let root = call.set_directory(set)?;
+            let attributes = if only.is_empty() { &set.attributes } else { only };
+            jobs.extend(attributes.iter().enumerate().map(|(position, attribute)| Job {
+                root: root.clone(),
+                attribute: attribute.clone(),
+                position,
+                is_share: !only.is_empty() || turns.is_share(&member, position),
+                tally: Tally::default(),
+            }));
+        }
+        Ok(Self { group, member, jobs, turns, begun, lots: RandomState::new() })
+    }
+
+    pub(crate) fn next(&mut self, call: &Call, store: &Arc<Store>) -> Result<Option<Turn>> {
+        if let Some(index) = self.jobs.iter().position(|job| job.is_share) {
+            return Ok(Some(Turn { index, duty: Duty::Share }));
+        }
+        let onlooker = call.onlooker(&self.group);
+        let trust = onlooker.judgement(store, None)?;
+        let is_at_work = |member: &Name| {
+            let last_news = trust.voters().as_of(member).unwrap_or(0).max(self.begun);
+            attest::now() < last_news + SILENCE_MAX.as_secs()
+        };
+        let urgency = |job: &Job| {
+            let duty = self.turns.duty(&self.member, job.position, &job.tally, is_at_work);
+            let place = (duty != Duty::Check).then(|| self.turns.place(&self.member, job.position));
+            (duty, place, self.lots.hash_one(&job.attribute))
+        };
+        // Counting votes needs an evaluation, so only the jobs that might be next are counted again.
+        let mut counted = BTreeSet::new();
+        while let Some((index, job)) =
+            self.jobs.iter_mut().enumerate().min_by_key(|(_, job)| urgency(job))
+        {
+            if job.tally.is_accepted || !counted.insert(index) {
+                return Ok(Some(Turn { index, duty: urgency(job).0 }));
+            }
+            job.tally = job.resolve(&onlooker, &trust).as_ref().map(tally).unwrap_or_default();
+        }
+        Ok(None)
+    }
+}
+
+impl Job {
+    /// Returns `None` if the package cannot be evaluated without a build, or not at all.
+    pub(crate) fn resolve(&self, onlooker: &Call, trust: &TrustState) -> Option<Resolution> {
+        let (_, evaluation) =
+            onlooker.evaluate(&Project::at(&self.root), Some(&self.attribute), Mode::Build).ok()?;
+        onlooker.machine.resolve(trust, &evaluation).ok()
+    }
+}
+
+impl Call {
+    /// Returns a silent call that judges by the group's policy, and builds nothing.
+    pub(crate) fn onlooker(&self, group: &Document) -> Self {
+        self.unattended().without_builds().with(|request| {
+            request.policy = Some(group.terms().policy.clone());
+            request.deadline = None;
+        })
+    }
+}
+
+/// Counts the members that have voted on all roots.
+fn tally(resolution: &Resolution) -> Tally {
+    let of_verdict = |verdict: &Verdict| {
+        let votes = verdict.reasoning.sides.iter().flat_map(|side| &side.votes);
+        Tally {
+            voters: votes.map(|vote| vote.voter.clone()).collect(),
+            is_accepted: verdict.accepted().is_some(),
+        }
+    };
+    let roots = resolution.nodes.iter().filter(|node| node.root).map(|node| match &node.state {
+        NodeState::Accepted { verdict, .. } | NodeState::Execute { verdict, .. } => {
+            of_verdict(verdict)
+        }
+        NodeState::Blocked { .. } => Tally::default(),
+    });
+    let both = |one: Tally, other: Tally| Tally {
+        voters: &one.voters & &other.voters,
+        is_accepted: one.is_accepted && other.is_accepted,
+    };
+    roots.reduce(both).unwrap_or_default()
+}

@@ -1,0 +1,54 @@
+//! Keeps enough of a builder's disk free for the next package, and for pushing the finished ones.
+
+use std::time::SystemTime;
+
+use platform::files::free_space;
+use store::{GcOptions, LookupError, Store};
+
+use crate::machine::{Machine, Result};
+
+pub(crate) struct Space {
+    begun: SystemTime,
+    /// The free bytes at the start, or after the last collection.
+    free: u64,
+    /// `true` if the push needs the remaining space.
+    pub(crate) is_used_up: bool,
+}
+
+impl Space {
+    pub(crate) fn new(store: &Store) -> Self {
+        Self {
+            begun: SystemTime::now(),
+            free: free_space(store.home()).unwrap_or(0),
+            is_used_up: false,
+        }
+    }
+
+    /// Removes the results of this run's steps if they have taken a third of the space, or if the disk
+    /// `was_full`. Their votes need no archives. Returns `true` if anything was removed.
+    pub(crate) fn reclaim(
+        &mut self,
+        machine: &Machine,
+        store: &Store,
+        was_full: bool,
+    ) -> Result<bool> {
+        if !was_full && free_space(store.home()).is_none_or(|it| it >= self.free / 3 * 2) {
+            return Ok(false);
+        }
+        let mut options = GcOptions { dry_run: true, keep: [].into(), older_than: None };
+        let (new, old): (Vec<_>, Vec<_>) =
+            store.gc(&options)?.nars.into_iter().partition(|it| it.added_at >= self.begun);
+        options.dry_run = false;
+        options.keep.extend(machine.offered().chain(old.iter().map(|it| it.hash)));
+        let finished: u64 =
+            new.iter().filter(|it| options.keep.contains(&it.hash)).map(|it| it.size).sum();
+        let removed = match store.gc(&options) {
+            Err(LookupError::InUse) => 0,
+            report => report?.nars.len(),
+        };
+        self.free = free_space(store.home()).unwrap_or(0);
+        // A checkout has each archive twice.
+        self.is_used_up = self.free < 2 * finished;
+        Ok(removed > 0)
+    }
+}

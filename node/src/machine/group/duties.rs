@@ -1,0 +1,142 @@
+//! The work that a running node does by itself. Each duty has a method `step`, which the node calls
+//! again and again on a thread of its own, and which returns quickly if nothing has changed.
+//!
+//! * [`Follower`] adopts the group's versions.
+//! * `working.rs` builds the group's packages, if the machine is a member.
+//! * `seeding.rs` keeps the accepted archives, and `shelf.rs` decides which of them fit.
+//! * `lookout.rs` notices disagreements.
+
+mod lookout;
+mod seeding;
+mod shelf;
+mod working;
+
+use std::{
+    path::PathBuf,
+    sync::Arc,
+    time::{Duration, Instant},
+};
+
+use net::driver::Reachable;
+use protocol::name::Name;
+use store::Store;
+use trust::group::Document;
+
+pub use self::{
+    lookout::Lookout,
+    seeding::{Seeded, Seeder},
+    working::{Worked, Worker},
+};
+use crate::{
+    config::NodeSettings,
+    machine::{Call, Machine, Result},
+};
+
+/// Interval at which the mirrors are asked. Nodes announce their news.
+const MIRROR_INTERVAL: Duration = Duration::from_mins(1);
+
+/// Time for which announcements are ignored after one that has brought nothing. Any peer can make one.
+const FALSE_ALARM_PAUSE: Duration = Duration::from_secs(20);
+
+/// The disk space that work for others leaves free, in bytes.
+const FREE_BYTES_MIN: u64 = 1 << 30;
+
+/// The size up to which a node downloads for others unless its owner has stated one.
+const SEED_BYTES_DEFAULT: u64 = 10 << 30;
+
+/// The duties of a store's node in its group.
+pub struct Duties {
+    pub group: Document,
+    /// This machine's name, if it is a member.
+    pub member: Option<Name>,
+    /// `true` for a member whose settings allow it to build and to sign.
+    pub builds: bool,
+    pub seeds: bool,
+    /// Maximum size of the store's archives while the node seeds.
+    pub seed_bytes: u64,
+    /// `true` if the owner has stated that size. Otherwise, nothing is removed.
+    pub evicts: bool,
+    pub mirror: Option<PathBuf>,
+}
+
+impl Duties {
+    /// Returns `None` if the store has joined no group.
+    pub fn read(call: &Call) -> Result<Option<Self>> {
+        let machine = &call.machine;
+        let Some(group) = machine.group()? else { return Ok(None) };
+        let (config, remote) = machine.whole_config()?;
+        let member = machine.member_name()?;
+        let stated = remote.node.seed_bytes;
+        let is_reachable = || {
+            let status = machine.client().and_then(|node| call.block_on(node.status()).ok()?.ok());
+            status.is_some_and(|status| matches!(status.reachable, Reachable::Yes { .. }))
+        };
+        Ok(Some(Self {
+            builds: member.is_some() && config.attests() && config.watch.seconds_per_day != Some(0),
+            seeds: match stated {
+                Some(bytes) => bytes > 0,
+                None => machine.is_listed()? || is_reachable(),
+            },
+            seed_bytes: stated.unwrap_or(SEED_BYTES_DEFAULT),
+            evicts: stated.is_some(),
+            mirror: crate::machine::group::pushing::remembered(machine)?,
+            group,
+            member,
+        }))
+    }
+}
+
+/// Gets the news of the group.
+#[derive(Default)]
+pub struct Follower {
+    asked_at: Option<Instant>,
+    announcements: u64,
+    was_false_alarm: bool,
+}
+
+impl Follower {
+    pub fn step(&mut self, call: &Call, store: &Arc<Store>) -> Result<()> {
+        let Some(before) = call.machine.group()? else { return Ok(()) };
+        let announcements = call.block_on(call.machine.handle().company())?.announcements;
+        let is_announced = announcements != self.announcements;
+        let pause = match is_announced {
+            true if self.was_false_alarm => FALSE_ALARM_PAUSE,
+            true => Duration::ZERO,
+            false => MIRROR_INTERVAL,
+        };
+        if self.asked_at.is_some_and(|time| time.elapsed() < pause) {
+            return Ok(());
+        }
+        *self =
+            Self { asked_at: Some(Instant::now()), announcements, was_false_alarm: is_announced };
+        call.get_news(store, false)?;
+        self.was_false_alarm &= call.machine.group()? == Some(before);
+        Ok(())
+    }
+}
+
+/// The time of the next attempt at something that has failed.
+#[derive(Clone, Copy)]
+struct Retry {
+    at: Instant,
+    pause: Duration,
+}
+
+impl Retry {
+    const PAUSE_MIN: Duration = Duration::from_secs(10);
+    const PAUSE_MAX: Duration = Duration::from_hours(24);
+
+    fn after(earlier: Option<Self>) -> Self {
+        let pause =
+            earlier.map_or(Self::PAUSE_MIN, |earlier| (earlier.pause * 4).min(Self::PAUSE_MAX));
+        Self { at: Instant::now() + pause, pause }
+    }
+
+    fn is_due(&self) -> bool {
+        self.at <= Instant::now()
+    }
+}
+
+pub fn node_settings(machine: &Machine) -> Result<NodeSettings> {
+    Ok(machine.whole_config()?.1.node)
+}

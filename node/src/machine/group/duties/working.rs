@@ -1,0 +1,150 @@
+//! Builds the group's packages one at a time: the member's share first, and then all others.
+
+use std::{
+    sync::Arc,
+    time::{Duration, Instant},
+};
+
+use store::{LookupError, Store};
+use trust::{
+    internal::turns::{Duty, WAIT_MAX},
+    resolve::{NodeState, OutputSource},
+};
+
+use super::{Duties, FREE_BYTES_MIN, Retry};
+use crate::{
+    machine::{
+        Call, Error, Reach, Result,
+        group::agenda::{Agenda, Job},
+    },
+    watch::Schedule,
+};
+
+/// Interval at which finished work is reviewed, because the owner may have retracted a vote.
+const REVIEW_INTERVAL: Duration = Duration::from_hours(24);
+
+#[derive(Default)]
+pub struct Worker {
+    round: Option<Round>,
+    schedule: Option<Schedule>,
+}
+
+/// The work for one version of the group.
+struct Round {
+    agenda: Agenda,
+    begun: Instant,
+    /// The time since which this member leaves packages to others.
+    waits_since: Option<Instant>,
+    failed: Vec<Job>,
+    retry: Option<Retry>,
+}
+
+/// The result of building one package.
+pub struct Worked {
+    pub attribute: String,
+    pub duty: Duty,
+    pub result: Result<()>,
+    /// The number of packages that remain.
+    pub left: usize,
+}
+
+impl Worker {
+    /// Builds the next package. Returns `None` if none is due.
+    pub fn step(&mut self, call: &Call, store: &Arc<Store>) -> Result<Option<Worked>> {
+        let version = call.machine.group()?.map(|group| group.id());
+        self.round.take_if(|round| {
+            Some(round.agenda.group.id()) != version || round.begun.elapsed() >= REVIEW_INTERVAL
+        });
+        if self.round.as_mut().is_some_and(|round| !round.has_work())
+            || call.machine.member_name()?.is_none()
+        {
+            return Ok(None);
+        }
+        let Some(Duties { group, member: Some(member), builds: true, .. }) = Duties::read(call)?
+        else {
+            return Ok(None);
+        };
+        let budget = call.machine.config()?.watch;
+        let schedule = self.schedule.get_or_insert_with(|| Schedule::new(&budget));
+        if !schedule.may_begin() {
+            return Ok(None);
+        }
+        group.check_expiry(attest::now())?;
+        let _protected = store.inhibit_gc().map_err(LookupError::from)?;
+        let round = match &mut self.round {
+            Some(round) => round,
+            none => none.insert(Round::new(call, store, Agenda::new(call, group, member, &[])?)?),
+        };
+        let begun = Instant::now();
+        let deadline = schedule.time_left().and_then(|left| begun.checked_add(left));
+        let builder =
+            call.as_member(&round.agenda.member, Some(budget.jobs), deadline.map(Into::into));
+        Ok(round.build_next(&builder, store)?.inspect(|_| _ = schedule.spend(begun.elapsed())))
+    }
+}
+
+impl Round {
+    /// Leaves out the finished packages. Their archives may be gone, but their votes stand.
+    fn new(call: &Call, store: &Arc<Store>, mut agenda: Agenda) -> Result<Self> {
+        let onlooker = call.onlooker(&agenda.group);
+        let trust = onlooker.judgement(store, None)?;
+        let own = call.machine.keys().attesters()?;
+        let is_signed = |state: &NodeState| {
+            let NodeState::Accepted { action, by: OutputSource::Local, .. } = state else {
+                return false;
+            };
+            let claims = store.claims(action).unwrap_or_default();
+            store.is_shared_action(action)
+                && claims.iter().any(|claim| own.contains(&claim.statement().attester))
+        };
+        agenda.jobs.retain(|job| {
+            let graph = job.resolve(&onlooker, &trust);
+            !graph.is_some_and(|graph| graph.nodes.iter().all(|node| is_signed(&node.state)))
+        });
+        Ok(Self {
+            agenda,
+            begun: Instant::now(),
+            waits_since: None,
+            failed: Vec::new(),
+            retry: None,
+        })
+    }
+
+    /// Failed packages get another attempt once all others are done.
+    fn has_work(&mut self) -> bool {
+        if self.agenda.jobs.is_empty() && self.retry.is_some_and(|retry| retry.is_due()) {
+            self.agenda.jobs.append(&mut self.failed);
+        }
+        !self.agenda.jobs.is_empty()
+    }
+
+    fn build_next(&mut self, builder: &Call, store: &Arc<Store>) -> Result<Option<Worked>> {
+        let Some(turn) = self.agenda.next(builder, store)? else { return Ok(None) };
+        if turn.duty == Duty::Reserve
+            && self.waits_since.get_or_insert_with(Instant::now).elapsed() < WAIT_MAX
+        {
+            return Ok(None);
+        }
+        check_ready(builder, store)?;
+        let job = self.agenda.jobs.remove(turn.index);
+        let attribute = job.attribute.clone();
+        let result = builder.build_attribute(store, job.root.clone(), &attribute);
+        if result.is_err() {
+            if self.failed.is_empty() {
+                self.retry = Some(Retry::after(self.retry));
+            }
+            self.failed.push(job);
+        }
+        let left = self.agenda.jobs.len() + self.failed.len();
+        Ok(Some(Worked { attribute, duty: turn.duty, result, left }))
+    }
+}
+
+/// Fails if a build would be unsafe, or could not be signed.
+fn check_ready(call: &Call, store: &Arc<Store>) -> Result<()> {
+    call.machine.check_confined()?;
+    if platform::files::free_space(store.home()).is_some_and(|free| free < FREE_BYTES_MIN) {
+        return Err(Error::from(std::io::Error::other("the disk has less than 1 GiB free")));
+    }
+    Ok(call.attester(call.machine.unlocked_key()?, Reach::Peers).check(store)?)
+}

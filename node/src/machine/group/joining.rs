@@ -1,0 +1,209 @@
+//! Joins a group in two steps. Between them, the user reviews who could deceive them.
+
+use std::path::{Path, PathBuf};
+
+use attest::{
+    group::Membership,
+    internal::{audience::Audience, ties::Ties},
+    judgement::TrustStateError,
+};
+use local::tree::Tree;
+use mirror::{Address, Link, internal::Invitation};
+use net::control::NodeClient;
+use store::LookupError;
+use trust::{
+    group::{Chain, Document, PackageSet},
+    policy::Policy,
+};
+
+use crate::{
+    machine::{
+        Call, Error, MemberError, Result, error::extra::ExtraError, group::news::advance,
+        group::rival_versions,
+    },
+    release,
+};
+
+pub struct JoinPlan {
+    before: Option<Membership>,
+    after: Membership,
+    /// The tickets in the link.
+    nodes: Vec<String>,
+    /// The policy that will apply.
+    pub policy: Policy,
+    /// `true` if the user's settings replace the group's policy.
+    pub has_own_policy: bool,
+}
+
+impl JoinPlan {
+    pub fn document(&self) -> &Document {
+        self.after.chain.current()
+    }
+
+    /// Returns `false` if the user has already agreed to this group.
+    pub fn is_new(&self) -> bool {
+        self.before.is_none()
+    }
+}
+
+impl Call {
+    /// Downloads the version that a link pins.
+    pub fn open_link(&self, link: Link) -> Result<Document> {
+        let mirrors =
+            self.mirrors_of(Some(link.address.clone()), None)?.ok_or(MemberError::Offline)?;
+        Ok(self.block_on_thread(move || mirrors.pinned(&link))??)
+    }
+
+    /// Finds the latest version that follows from `chosen`. `address` is that of the link.
+    pub fn plan_join(&self, chosen: Document, address: Option<Address>) -> Result<JoinPlan> {
+        self.plan_join_by(chosen, address, None)
+    }
+
+    /// Like [`Call::plan_join`], and also asks the nodes of a link, which must be connected.
+    pub(crate) fn plan_join_by(
+        &self,
+        chosen: Document,
+        address: Option<Address>,
+        link: Option<&Invitation>,
+    ) -> Result<JoinPlan> {
+        let now = attest::now();
+        let before = self.machine.group_file().read()?;
+        rival_versions::check(&self.machine)?;
+        // A file stands for the link that `push` would print.
+        let implied =
+            before.as_ref().map_or(chosen.terms().mirrors.first(), |it| it.address.as_ref());
+        let implied: Option<Address> = implied.and_then(|it| it.parse().ok());
+        // Until the user has agreed, a file must not direct requests into a private network.
+        let address = address.or(implied.clone().filter(|_| before.is_some()));
+        let asker = if address.is_some() { self.clone() } else { self.unattended() };
+        let mut chain =
+            before.clone().map_or_else(|| Chain::new(chosen.clone(), now), |it| Ok(it.chain))?;
+        let known = chain.current().terms().number;
+        while let Some(mirrors) = asker.mirrors_of(address.clone(), Some(&chain))? {
+            let known = chain.clone();
+            let (longer, split) =
+                self.block_on_thread(move || (advance(&mirrors, known), mirrors.split()))?;
+            if let Some(both) = split.filter(|_| before.is_some()) {
+                rival_versions::remember(&self.machine, both)?;
+            }
+            let Some(longer) = longer? else { break };
+            chain = longer;
+        }
+        if let Some(link) = link {
+            self.advance_by_nodes(&mut chain, known, link.secret)?;
+        }
+        if chosen.follows(chain.current()) {
+            chain.adopt(chosen.clone(), now)?;
+        }
+        let current = chain.current();
+        let terms = current.terms();
+        if chosen.first() != current.first() || chain.lacks(&chosen.acknowledgement()) {
+            return Err(
+                MemberError::OtherGroup { name: terms.name.clone(), number: terms.number }.into()
+            );
+        }
+        current.check_expiry(now)?;
+        let roster =
+            current.extend(&self.machine.roster().read()?, &self.machine.keys().attesters()?)?;
+        let own = self.machine.config()?.policy;
+        let policy = Policy::compile(own.as_ref().unwrap_or(&terms.policy), &roster, now);
+        Ok(JoinPlan {
+            before,
+            nodes: link.iter().flat_map(|link| &link.nodes).map(ToString::to_string).collect(),
+            policy: policy.map_err(|error| match own {
+                Some(_) => Error::BreaksPolicy(error.into()),
+                None => TrustStateError::Policy(error).into(),
+            })?,
+            has_own_policy: own.is_some(),
+            after: Membership { chain, address: address.or(implied).map(|it| it.to_string()) },
+        })
+    }
+
+    /// Joins the group, and downloads the votes of its members.
+    pub fn join(&self, JoinPlan { before, mut after, nodes, .. }: JoinPlan) -> Result<()> {
+        after.forget_removed_address();
+        let store = self.machine.store()?;
+        let first = after.chain.current().first();
+        if before.is_none() && Ties::read(store.home())?.private.is_some_and(|lost| lost != first) {
+            self.withhold_private()?;
+        }
+        self.machine.group_file().change(|stored| match stored {
+            Some(other) if Some(&other) != before.as_ref() && other.chain != after.chain => {
+                let terms = other.chain.current().terms();
+                Err(Error::from(MemberError::OtherGroup {
+                    name: terms.name.clone(),
+                    number: terms.number,
+                }))
+            }
+            _ => self.machine.mark_privacy(&after, None).map(|()| after),
+        })?;
+        if !nodes.is_empty() {
+            Ties::change(self.machine.home(), |ties| ties.nodes.clone_from(&nodes))?;
+        }
+        store::internal::share_again(self.machine.home(), &first).map_err(LookupError::from)?;
+        self.forget_mirrors();
+        self.ask_mirrors(&store)
+    }
+
+    /// Leaves the group, even if its file is damaged. Installed programs and statements stay.
+    pub fn leave(&self) -> Result<()> {
+        if let (Ok(config), Ok(roster)) = (self.machine.config(), self.machine.roster().read()) {
+            self.keep_policy_valid(config.policy, &roster)?;
+        }
+        self.forget_mirrors();
+        self.withhold_private()?;
+        local::cache::remove(&Ties::path(self.machine.home()))?;
+        local::cache::remove(&rival_versions::proofs(&self.machine).0)?;
+        match std::fs::remove_file(self.machine.group_file().path()) {
+            Err(error) if error.kind() == std::io::ErrorKind::NotFound => {
+                Err(MemberError::NoGroup.into())
+            }
+            result => Ok(result?),
+        }
+    }
+
+    /// Without its private group, a store would serve to everyone what it has shared in the group.
+    fn withhold_private(&self) -> Result<()> {
+        let home = self.machine.home();
+        let joined = self
+            .machine
+            .group()
+            .ok()
+            .flatten()
+            .filter(|_| Audience::read(home) != Audience::Everyone);
+        let marked = Ties::read(home).unwrap_or_default().private;
+        let Some(group) = joined.map(|group| group.first()).or(marked) else { return Ok(()) };
+        if NodeClient::connect(home).is_ok() {
+            return Err(ExtraError::LeavesWhileServing.into());
+        }
+        Ok(store::internal::withhold(home, &group).map_err(LookupError::from)?)
+    }
+
+    /// Like [`Machine::group`], but asks the mirrors first.
+    pub fn latest_group(&self) -> Result<Option<Document>> {
+        if self.machine.group()?.is_some() {
+            self.ask_mirrors(&self.machine.store()?)?;
+        }
+        self.machine.group()
+    }
+
+    /// Returns the project directory of a group's set.
+    pub(crate) fn set_directory(&self, set: &PackageSet) -> Result<PathBuf> {
+        let tree: Tree =
+            self.tree_from_peers(set.archive()).map_err(|it| MemberError::Set(it.into()))?;
+        Ok(release::request(&tree, "", eval::Mode::List)?.root)
+    }
+
+    /// Returns `true` if `root` is a set of a group, and the request leaves the policy as it is.
+    pub(crate) fn is_judged_by_group(&self, root: &Path) -> bool {
+        self.request.policy.is_none() && self.group_tree(root).is_some()
+    }
+
+    /// Returns the source tree if `root` is the project of a group's set, which may be an earlier one.
+    pub(crate) fn group_tree<'r>(&self, root: &'r Path) -> Option<&'r Path> {
+        let is_cached = |tree: &&Path| tree.parent() == Some(&self.machine.cache().trees());
+        root.parent().filter(is_cached).filter(|it| {
+            self.request.authorship.publisher().is_none() && crate::sets::is_source_tree(it)
+        })
+    }
+}

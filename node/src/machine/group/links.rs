@@ -1,0 +1,132 @@
+//! Makes the link of a group, and gets the document of a link from any of its sources.
+
+use std::time::Duration;
+
+use futures::{FutureExt as _, StreamExt as _, stream::FuturesUnordered};
+use mirror::{Address, Link, internal::Invitation};
+use net::{
+    control::NodeClient,
+    driver::Reachable,
+    internal::{Handle, tickets},
+};
+use protocol::ticket::Ticket;
+use tokio::time::{sleep, timeout};
+use trust::group::Document;
+
+use crate::{
+    machine::{Call, Error, Event, JoinPlan, MemberError, Result, error::extra::ExtraError},
+    supplier::on_thread,
+};
+
+/// Time for which only the first mirror of a link is asked.
+const HEAD_START: Duration = Duration::from_secs(1);
+
+/// Maximum time for the nodes of a link to connect and to answer.
+const NODES_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Interval at which those nodes are asked.
+const NODES_INTERVAL: Duration = Duration::from_millis(100);
+
+/// The version that a link pins, and the mirror that has supplied it.
+struct Opened {
+    document: Document,
+    mirror: Option<Address>,
+}
+
+/// Returns the link to a version, with the mirrors and the nodes that this store knows now.
+pub fn link(call: &Call, document: &Document, first: Option<Address>) -> Result<Invitation> {
+    let home = call.machine.home();
+    let running = NodeClient::connect(home).ok();
+    let status = running.map(|node| call.block_on(node.status())).transpose()?.and_then(Result::ok);
+    let is_reached =
+        status.as_ref().is_some_and(|status| matches!(status.reachable, Reachable::Yes { .. }));
+    let is_listed = call.machine.is_listed()?;
+    let own = status.as_ref().and_then(tickets::from_status);
+    let own = own.filter(|own| is_reached || is_listed || tickets::has_public_address(own));
+    Ok(Invitation::new(document, first, tickets::in_group(home, document, own)))
+}
+
+/// Returns the ticket of this store's node, which need not be running.
+pub fn own_ticket(call: &Call) -> Result<Ticket> {
+    let machine = &call.machine;
+    machine.create_home()?;
+    let attester = Some(machine.key()?.attester());
+    let ticket = match NodeClient::connect(machine.home()) {
+        Ok(node) => tickets::from_status(&call.block_on(node.status())??),
+        Err(_) => call.block_on(tickets::predict(machine.home(), &machine.config()?.network))??,
+    };
+    Ok(Ticket { attester, ..ticket.ok_or(ExtraError::NotListening)? })
+}
+
+/// Like [`Call::plan_join`], for the version that a link pins.
+pub fn plan_invitation(call: &Call, link: &Invitation) -> Result<JoinPlan> {
+    let machine = &call.machine;
+    if call.request.offline || machine.config()?.fetch.offline {
+        return Err(MemberError::Offline.into());
+    }
+    let needs_node = !link.nodes.is_empty() && machine.client().is_none();
+    let _temporary = needs_node.then(|| machine.start_node(&machine.store()?)).transpose()?;
+    let Opened { document, mirror } = call.block_on(open(call, link))??;
+    call.plan_join_by(document, mirror.or(link.mirrors.first().cloned()), Some(link))
+}
+
+/// Returns the first answer. If there is none, the error is that of the first source.
+async fn open(call: &Call, link: &Invitation) -> Result<Opened> {
+    let handle = call.machine.handle();
+    handle.introduce(&link.nodes).await;
+    let mirrors = link.mirrors.iter().map(|mirror| from_mirror(call, mirror, link).boxed_local());
+    let nodes = (!link.nodes.is_empty()).then(|| from_nodes(call, &handle, link).boxed_local());
+    let mut attempts = FuturesUnordered::from_iter(mirrors.chain(nodes).enumerate().map(
+        async |(place, attempt)| {
+            sleep(if place == 0 { Duration::ZERO } else { HEAD_START }).await;
+            (place, attempt.await)
+        },
+    ));
+    let mut first_error = Error::from(ExtraError::LinkUnanswered);
+    while let Some((place, result)) = attempts.next().await {
+        match result {
+            Ok(opened) => {
+                if let Error::Mirror(fault) = &first_error {
+                    call.machine.notify(Event::Mirror(fault));
+                }
+                return Ok(opened);
+            }
+            Err(error) if place == 0 => first_error = error,
+            Err(_) => {}
+        }
+    }
+    Err(first_error)
+}
+
+async fn from_mirror(call: &Call, address: &Address, link: &Invitation) -> Result<Opened> {
+    let mirrors = call.mirrors_of(Some(address.clone()), None)?.ok_or(MemberError::Offline)?;
+    let single = Link { address: address.clone(), version: link.version };
+    let document = on_thread(move || mirrors.pinned(&single)).await?;
+    Ok(Opened { document, mirror: Some(address.clone()) })
+}
+
+async fn from_nodes(call: &Call, handle: &Handle, link: &Invitation) -> Result<Opened> {
+    // A copy without enough signatures has the same hash, and must not hide a complete one.
+    let is_pinned = |offer: &Document| {
+        offer.acknowledgement() == link.version && offer.check_adoption(None, u64::MAX).is_ok()
+    };
+    let ask = async {
+        loop {
+            let files = handle.versions(link.version.number, link.secret).await;
+            match files.iter().flat_map(|file| Document::parse(file.as_bytes())).find(is_pinned) {
+                Some(document) => return Opened { document, mirror: None },
+                None => sleep(NODES_INTERVAL).await,
+            }
+        }
+    };
+    if let Ok(opened) = timeout(NODES_TIMEOUT, ask).await {
+        return Ok(opened);
+    }
+    Err(match call.machine.client() {
+        Some(node) if node.status().await?.peers.is_empty() => {
+            ExtraError::LinkUnreachable(link.addresses())
+        }
+        _ => ExtraError::LinkUnanswered,
+    }
+    .into())
+}

@@ -1,0 +1,218 @@
+//! Builds a group's packages for one member. Only that member's own votes replace an execution, so
+//! a job can continue in an empty store, and never copies another member's result.
+
+use std::{collections::BTreeSet, path::PathBuf, sync::Arc, time::Duration};
+
+use eval::Mode;
+use protocol::name::Name;
+use serde_json::json;
+use store::Store;
+use tokio::time::Instant;
+use trust::{
+    internal::turns::Duty,
+    resolve::{NodeState, OutputSource},
+};
+
+use crate::machine::{
+    BuildOptions, Call, Error, MemberError, Project, Reach, Result,
+    group::agenda::{Agenda, Job},
+    group::disk_space::Space,
+    notice::Notice,
+    purpose::Purpose,
+};
+
+/// The attributes of the group's sets, by their result.
+#[derive(Default)]
+pub struct GroupBuild {
+    pub done: Vec<String>,
+    pub failed: Vec<(String, Error)>,
+    /// The attributes for which there was no time, or no space on the disk.
+    pub left: Vec<String>,
+}
+
+/// The arguments of [`Call::build_group`], and a way to publish votes early.
+pub struct GroupWork<'w> {
+    pub member: Option<&'w Name>,
+    pub only: &'w [String],
+    pub time: Option<Duration>,
+    pub jobs: Option<usize>,
+    /// Called before less urgent packages follow, so that users need not wait for those.
+    pub publish: &'w dyn Fn(),
+}
+
+/// Like [`Call::build_group`].
+pub fn build_group(call: &Call, work: &GroupWork<'_>) -> Result<GroupBuild> {
+    call.work_for_group(work)
+}
+
+impl Call {
+    /// Builds what `member`, or else this machine, has not voted for. `only` replaces the attributes
+    /// in the document.
+    pub fn build_group(
+        &self,
+        member: Option<&Name>,
+        only: &[String],
+        time: Option<Duration>,
+        jobs: Option<usize>,
+    ) -> Result<GroupBuild> {
+        self.work_for_group(&GroupWork { member, only, time, jobs, publish: &|| {} })
+    }
+
+    fn work_for_group(&self, work: &GroupWork<'_>) -> Result<GroupBuild> {
+        let GroupWork { member, only, time, jobs, publish } = *work;
+        self.machine.check_confined()?;
+        let deadline = time.and_then(|time| Instant::now().checked_add(time));
+        let store = self.machine.store()?;
+        // Each package would otherwise connect to the group's nodes anew.
+        let _connected = self.connect(&store, Reach::Peers)?;
+        let group = self.latest_group()?.ok_or(MemberError::NoGroup)?;
+        group.check_expiry(attest::now())?;
+        let own = group.member(&self.machine.keys().attesters()?);
+        let member =
+            member.or(own).ok_or_else(|| MemberError::NotMember(group.terms().name.clone()))?;
+        if group.members().get(member).is_none() {
+            return Err(MemberError::Unknown { kind: "member", name: member.to_string() }.into());
+        }
+        // Without its feed, a job would build everything again.
+        if Some(member) != own
+            && self.insist(&store)?
+            && let Some(contact) = self.last_contact().filter(|contact| contact.is_cut_off())
+            && let Some(unreached) = contact.unreached()
+        {
+            return Err(unreached.into());
+        }
+        let mut agenda = Agenda::new(self, group.clone(), member.clone(), only)?;
+        let all = agenda.jobs.clone();
+        // A package that never finishes in time must not block the same others every day.
+        if time.is_some() && only.is_empty() && !all.is_empty() {
+            agenda.jobs.rotate_left((attest::now() / 86_400 * 7919) as usize % all.len());
+        }
+        let mut builder = self.as_member(member, jobs, deadline);
+        if Some(member) != own {
+            builder.request.purpose = Purpose::BuildForKeyFile;
+        }
+        let key = format!("group build {:?} {member}", self.machine.home());
+        if self.machine.cache().get(key.as_bytes()) == Some(builder.progress(&store, &all)?) {
+            return Ok(GroupBuild {
+                done: all.into_iter().map(|job| job.attribute).collect(),
+                ..GroupBuild::default()
+            });
+        }
+        let mut result = builder.build_each(&store, agenda, publish)?;
+        if result.done.len() == all.len() {
+            self.machine.cache().put(key.as_bytes(), &builder.progress(&store, &all)?);
+        }
+        let position = |attribute: &String| all.iter().position(|job| job.attribute == *attribute);
+        result.done.sort_by_key(position);
+        result.left.sort_by_key(position);
+        result.failed.sort_by_key(|(attribute, _)| position(attribute));
+        Ok(result)
+    }
+
+    /// Returns a call that shares its builds, and counts only the votes of `member`.
+    pub(crate) fn as_member(
+        &self,
+        member: &Name,
+        jobs: Option<usize>,
+        deadline: Option<Instant>,
+    ) -> Self {
+        self.with(|request| {
+            request.policy = Some(json!({ "rule": member, "dissent": "ignore" }));
+            request.reading = BuildOptions { share: true, jobs, ..BuildOptions::default() };
+            request.deadline = deadline;
+        })
+    }
+
+    /// Returns everything whose change can make finished work unfinished.
+    fn progress(&self, store: &Arc<Store>, jobs: &[Job]) -> Result<Vec<u8>> {
+        let work = jobs.iter().map(|job| (&job.root, &job.attribute));
+        let trust = self.judgement(store, None)?;
+        let feeds: Vec<_> = trust
+            .voters()
+            .keys()
+            .map(|(key, _)| store.head(key).map(|it| (key, it.last())))
+            .collect::<Result<_, _>>()?;
+        let present = BTreeSet::from_iter(self.machine.offered().filter(|it| store.contains(it)));
+        let may_sign = (self.machine.config()?.attests(), self.machine.keys().doubt()?);
+        let all =
+            (BTreeSet::from_iter(work), feeds, trust.voters().ineligible(), present, may_sign);
+        Ok(format!("{all:?}").into())
+    }
+
+    fn build_each(
+        &self,
+        store: &Arc<Store>,
+        mut agenda: Agenda,
+        publish: &dyn Fn(),
+    ) -> Result<GroupBuild> {
+        let collector = self.without_builds().with(|request| request.deadline = None);
+        let mut space = Space::new(store);
+        let mut result = GroupBuild::default();
+        let mut last_duty = Duty::Share;
+        while let Some(turn) = agenda.next(self, store)? {
+            if std::mem::replace(&mut last_duty, turn.duty) < turn.duty && result.left.is_empty() {
+                publish();
+            }
+            let Job { root, attribute, .. } = agenda.jobs.remove(turn.index);
+            let build = |space: &Space| match space.is_used_up
+                || self.request.deadline.is_some_and(|end| end <= Instant::now())
+            {
+                true => Err(Error::TimeUp),
+                false => self.build_attribute(store, root.clone(), &attribute),
+            };
+            let mut built = build(&space);
+            if built.as_ref().is_err_and(is_full_disk)
+                && space.reclaim(&self.machine, store, true)?
+            {
+                built = build(&space);
+            }
+            if built.is_err() {
+                // Another package may have needed this one. The next job will take it as finished,
+                // so its archives must be pushed now. Without a complete evaluation, there are none.
+                let _ = collector.build_attribute(store, root, &attribute);
+            }
+            space.reclaim(&self.machine, store, built.as_ref().is_err_and(is_full_disk))?;
+            match built {
+                Ok(()) => result.done.push(attribute),
+                Err(Error::TimeUp) => result.left.push(attribute),
+                Err(Error::Interrupted) => return Err(Error::Interrupted),
+                Err(error) => result.failed.push((attribute, error)),
+            }
+        }
+        if space.is_used_up && !result.left.is_empty() {
+            self.machine.tell(Notice::DiskNeededForPush);
+        }
+        Ok(result)
+    }
+
+    pub(crate) fn build_attribute(
+        &self,
+        store: &Arc<Store>,
+        root: PathBuf,
+        attribute: &str,
+    ) -> Result<()> {
+        let (root, mut evaluation) =
+            self.evaluate(&Project::at(root), Some(attribute), Mode::Build)?;
+        let resolution = self.machine.resolve(&self.judgement(store, None)?, &evaluation)?;
+        let mut present = Vec::new();
+        for node in resolution.nodes.iter().filter(|node| node.root) {
+            present.extend(node.state.outputs());
+            if let NodeState::Accepted { by: OutputSource::Quorum, .. } = node.state {
+                evaluation.roots.retain(|root| root.derivation != node.derivation);
+            }
+        }
+        self.machine.offer(store, &evaluation, present)?;
+        if self.request.purpose.may_build() && !evaluation.roots.is_empty() {
+            self.build(store, &root, &evaluation, &self.request.reading)?;
+        }
+        Ok(())
+    }
+}
+
+fn is_full_disk(error: &Error) -> bool {
+    let first: &dyn std::error::Error =
+        if let Error::Failed(it) = error { &it.error } else { error };
+    // Errors from other processes arrive as text.
+    std::iter::successors(Some(first), |it| it.source())
+        .any(|it| platform::files::mentions_full_disk(&it.to_string()))
+}

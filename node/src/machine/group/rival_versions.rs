@@ -1,0 +1,51 @@
+//! Remembers the proof that a group has split, and the versions that an admin has signed (SPEC §24.2).
+
+use std::collections::BTreeSet;
+
+use local::records::Records;
+use protocol::id::GroupId;
+use trust::group::{Document, GroupError};
+
+use crate::machine::{Machine, Result};
+
+pub(crate) fn proofs(machine: &Machine) -> Records {
+    Records(machine.home().join("splits.json"))
+}
+
+fn signed(machine: &Machine) -> Records {
+    Records(machine.home().join("signed.json"))
+}
+
+/// Returns the two versions with one number that follow the store's version, if it has seen such.
+pub fn find(machine: &Machine) -> Result<Option<[Document; 2]>> {
+    let Some(group) = machine.group()? else { return Ok(None) };
+    let Some(texts) = proofs(machine).read::<[String; 2]>()?.remove(&group.first().to_string())
+    else {
+        return Ok(None);
+    };
+    let [one, other] = texts.map(|it| Document::parse(it.as_bytes()));
+    Ok(Some([one?, other?]))
+}
+
+pub(crate) fn check(machine: &Machine) -> Result<()> {
+    find(machine)?.map_or(Ok(()), |[it, _]| Err(GroupError::Fork(it.terms().number).into()))
+}
+
+pub(crate) fn remember(machine: &Machine, both: [Document; 2]) -> Result<()> {
+    let group = both[0].first().to_string();
+    Ok(proofs(machine).change(|all| _ = all.insert(group, both.map(|it| it.to_string())))?)
+}
+
+/// Returns `true` if this store has signed another successor of the same version.
+pub fn has_signed_rival(machine: &Machine, draft: &Document) -> Result<bool> {
+    let mut all = signed(machine).read::<BTreeSet<GroupId>>()?;
+    let rivals = draft.terms().previous.and_then(|it| all.remove(&it.to_string()));
+    Ok(rivals.into_iter().flatten().any(|it| it != draft.id()))
+}
+
+pub(crate) fn remember_signature(machine: &Machine, draft: &Document) -> Result<()> {
+    let Some(previous) = draft.terms().previous else { return Ok(()) };
+    Ok(signed(machine).change::<BTreeSet<_>, _>(|all| {
+        _ = all.entry(previous.to_string()).or_default().insert(draft.id())
+    })?)
+}

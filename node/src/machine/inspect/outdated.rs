@@ -1,0 +1,82 @@
+//! Finds the installed programs that an upgrade would change.
+
+use protocol::{id::NarHash, name::Name};
+use run::profile::{Installed, ProfileError};
+use serde::Serialize;
+
+use crate::machine::{
+    Call, Error, Event, Result, Supply,
+    package_name::PackageName,
+    release::by_name::{OpenedRelease, open_release},
+};
+
+/// An installed program whose package has changed. The versions are equal if only its build has.
+#[derive(Serialize)]
+pub struct Outdated {
+    pub name: Name,
+    pub installed: Option<Name>,
+    pub current: Option<String>,
+}
+
+/// The package that an upgrade would install.
+struct Current {
+    version: Option<String>,
+    /// `None` if the package has to be built.
+    output: Option<NarHash>,
+}
+
+impl Current {
+    fn differs_from(&self, program: &Installed) -> bool {
+        let installed = program.version.as_ref().map(Name::as_str);
+        installed.is_some() && installed != self.version.as_deref()
+            || self.output != Some(program.nar)
+    }
+}
+
+impl Call {
+    /// Checks the named programs, or else all. Also returns `false` if any could not be checked.
+    pub fn outdated(&self, names: &[Name]) -> Result<(Vec<Outdated>, bool)> {
+        let mut programs = self.machine.profile()?.programs()?;
+        if let Some(name) = names.iter().find(|name| !programs.contains_key(*name)) {
+            return Err(ProfileError::NotInstalled(name.clone()).into());
+        }
+        programs.retain(|name, _| names.is_empty() || names.contains(name));
+        let mut found = Vec::new();
+        let mut is_complete = true;
+        for (name, program) in programs {
+            match self.current(&program) {
+                Ok(Some(current)) if current.differs_from(&program) => found.push(Outdated {
+                    name,
+                    installed: program.version,
+                    current: current.version,
+                }),
+                Ok(_) => {}
+                Err(Error::Interrupted) => return Err(Error::Interrupted),
+                Err(cause) => {
+                    self.machine.notify(Event::NotChecked { name: &name, cause: &cause });
+                    is_complete = false;
+                }
+            }
+        }
+        Ok((found, is_complete))
+    }
+
+    /// Returns `None` for a program from a release file, which has no later versions.
+    fn current(&self, program: &Installed) -> Result<Option<Current>> {
+        let package = PackageName::from_installed(program)?;
+        if let PackageName::ReleaseFile(_) = package {
+            return Ok(None);
+        }
+        if let Some(OpenedRelease { found, .. }) = open_release(self, &package)? {
+            let version = Some(found.release().version.to_string());
+            return Ok(Some(Current { version, output: Some(found.package()?.output.nar) }));
+        }
+        let (entry, supply) = self.describe(&(&program.from).into(), &program.from.attribute)?;
+        let output = match supply {
+            Supply::Store { nar } | Supply::Download { nar, .. } => Some(nar),
+            Supply::Build { .. } => None,
+            Supply::Refused { reason } => return Err(std::io::Error::other(reason).into()),
+        };
+        Ok(Some(Current { version: entry.version, output }))
+    }
+}

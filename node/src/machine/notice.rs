@@ -1,0 +1,136 @@
+//! The facts that a machine tells its user beside [`super::Event`], which cannot grow. The crate
+//! `report` has their texts.
+
+use std::{io, path::Path};
+
+use fetch::FetchError;
+use protocol::{id::ActionId, key::AttesterKey, name::Name};
+use trust::verdict::Verdict;
+
+use super::Error;
+use crate::realise::RealiseError;
+
+/// Something that the user should know, and that does not make an operation fail. All texts may
+/// come from other people.
+pub enum Notice<'n> {
+    // Projects.
+    /// A warning of the build file.
+    FromBuildFile(&'n str),
+    /// The build file in a directory above the current one has the attribute.
+    UsingProjectAbove {
+        attribute: &'n str,
+        file: &'n Path,
+    },
+    BrokenProjectAbove {
+        file: &'n Path,
+        cause: &'n Error,
+    },
+    FetchingCommit {
+        repository: &'n str,
+        revision: &'n str,
+    },
+    /// Cargo would use this variable, but a build does not.
+    IgnoredCargoVariable(&'n str),
+    /// Cargo would use this file, but the source lacks it.
+    IgnoredCargoFile {
+        file: &'n Path,
+        reason: Omission,
+    },
+    LockedCrates,
+    CratesNotLocked(&'n Error),
+    /// An update does not consult Debian's security archive, because it has no mirror.
+    NoSecurityArchive,
+
+    // Builds and votes.
+    /// A fetch has new locations, none of which has confirmed its old hash.
+    UnconfirmedFetch {
+        action: &'n ActionId,
+        name: &'n Name,
+        cause: &'n FetchError,
+    },
+    Disputed {
+        action: &'n ActionId,
+        name: &'n Name,
+        verdict: &'n Verdict,
+    },
+    /// These voters have got other outputs than those that a command uses.
+    Dissent {
+        action: &'n ActionId,
+        name: &'n Name,
+        voters: &'n [&'n str],
+    },
+    DissentUnknown(&'n Error),
+
+    // Programs.
+    /// A new command has the name of another program on the `PATH`.
+    HidesCommand(HiddenCommand<'n>),
+    SecurityGap {
+        program: &'n Name,
+        gap: &'n str,
+    },
+    /// The project's package is described instead of the installed program with its name.
+    ShadowsInstalled(&'n str),
+    UnreadablePins(&'n io::Error),
+    /// The project pins a tool, but the user has not approved the pins.
+    InactivePin {
+        tool: &'n str,
+        file: &'n Path,
+    },
+    /// The components of packages are about to be sent to this address.
+    AskingForAdvisories(&'n str),
+    UpgradeNotChecked {
+        program: &'n str,
+        cause: &'n Error,
+    },
+
+    // Verification.
+    /// A commit's `.gitattributes` has a rule that would change the files of a clone.
+    IgnoredGitAttribute(&'n str),
+    /// This version's packages replace a built-in set that it does not know.
+    UnknownBuiltinSet(&'n Name),
+    /// A foreign source pins a set that is not part of Assize.
+    ForeignSet(&'n Name),
+    SourceContainsText,
+    SourceContainsFile,
+
+    // Groups.
+    WaitingForMirror(&'n mirror::Address),
+    NoNodeAnswers,
+    FalseIndex {
+        key: &'n AttesterKey,
+        name: Option<&'n Name>,
+    },
+    /// A draft has a delay, but no new package set.
+    UselessDelay,
+    /// A draft makes a private group public through this mirror.
+    OpenMirror(&'n str),
+    /// The group has become private, so the remembered mirror is forgotten.
+    PushesStopped,
+    /// A member stops building, because the push needs the rest of the disk.
+    DiskNeededForPush,
+}
+
+/// The reason why a file is not in a project's source.
+#[derive(Debug, Clone, Copy)]
+pub enum Omission {
+    OutsideProject,
+    Symlink,
+    IgnoredByGit,
+}
+
+/// A program that a new command can hide.
+pub struct HiddenCommand<'h> {
+    pub name: &'h Name,
+    pub other: &'h Path,
+    pub attribute: &'h str,
+    pub description: Option<&'h str>,
+    /// `false` while the installed commands are not on the `PATH`.
+    pub is_effective: bool,
+}
+
+/// The reason why a program must be built.
+pub enum BuildReason {
+    NoGroup,
+    Unaccepted { step: Name, verdict: Verdict },
+    Undelivered(RealiseError),
+}

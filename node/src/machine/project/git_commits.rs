@@ -1,0 +1,57 @@
+//! Provides the files of commits, for Git dependencies and for the sources of foreign files.
+
+use eval::{Request, checkout::Wanted};
+use fetch::git;
+use local::tree::{self, Tree};
+
+use crate::machine::{Call, Error, Result, notice::Notice, purpose::Authorship};
+
+impl Call {
+    /// Returns a commit with its files. Fetches them unless they are in the cache.
+    pub(crate) fn commit_tree(&self, request: git::Request) -> Result<(String, Tree)> {
+        // The key has the whole request, so that a foreign one never gets a private repository.
+        let key = format!("{request:?}");
+        let find =
+            |nar| Tree::find(self.machine.cache(), &String::from_utf8(nar).ok()?.parse().ok()?);
+        if request.is_exact()
+            && let Some(tree) = self.machine.cache().get(key.as_bytes()).and_then(find)
+        {
+            return Ok((request.revision, tree));
+        }
+        self.machine.create_home()?;
+        let repository = &git::shown(&request.url).to_string();
+        self.machine.tell(Notice::FetchingCommit { repository, revision: &request.revision });
+        let ((commit, archive), _scratch) = self.fetching(move |config, scratch| {
+            git::export(&request, tree::BYTES_MAX, config, scratch)
+        })?;
+        let tree = Tree::unpack(self.machine.cache(), &archive)?;
+        self.machine.cache().put(key.as_bytes(), tree.archive.nar.to_string().as_bytes());
+        Ok((commit, tree))
+    }
+
+    /// Adds the commit that an evaluation lacks to its request. Returns any other error.
+    pub(crate) fn supply_commit(
+        &self,
+        request: &mut Request,
+        error: eval::EvalError,
+    ) -> Result<()> {
+        let wanted = Wanted::from_error(&error).filter(|it| !request.sets.contains_key(&it.key()));
+        let wanted = wanted.ok_or(Error::Eval(error))?;
+        let may_read_private = match self.request.authorship {
+            Authorship::Own => !self.machine.cache().has_tree_with(&request.root),
+            Authorship::Foreign(_) => false,
+            Authorship::Confidant(_) => true,
+        };
+        let is_foreign = !(wanted.is_named_by_project && may_read_private);
+        let key = wanted.key();
+        let Wanted { url, commit: revision, .. } = wanted;
+        let found = self.commit_tree(git::Request {
+            url,
+            revision,
+            is_foreign,
+            has_foreign_submodules: is_foreign,
+        });
+        request.sets.insert(key, platform::paths::Real::real(&*found?.1.path)?);
+        Ok(())
+    }
+}

@@ -1,0 +1,226 @@
+//! Finds the project to evaluate: a named one, the one in the current directory, or the built-in
+//! packages. The set of a group replaces the built-in one.
+
+use std::path::{Path, PathBuf};
+
+use eval::{BUILD_FILE, Mode, Request};
+use platform::paths::Real as _;
+use run::profile::Selection;
+
+use crate::{
+    machine::{
+        Call, Error, Event, Machine, ProjectError, Result, error::extra::ExtraError,
+        notice::Notice, package_name::PackageName,
+    },
+    release, sets,
+};
+
+/// The project to evaluate. The default is the current directory if it has a build file, and
+/// otherwise the built-in packages.
+#[derive(Debug, Clone, Default)]
+pub struct Project {
+    /// A Jsonnet file, or a directory with a build file.
+    pub file: Option<PathBuf>,
+    /// The directory that contains all imports and sources. The default is that of the file.
+    pub root: Option<PathBuf>,
+    /// `true` to ignore the current directory.
+    pub builtin: bool,
+}
+
+impl Project {
+    pub fn builtin() -> Self {
+        Self { builtin: true, ..Self::default() }
+    }
+
+    pub fn at(path: impl Into<PathBuf>) -> Self {
+        Self { file: Some(path.into()), ..Self::default() }
+    }
+
+    /// Returns `false` if the current directory decides.
+    pub fn is_named(&self) -> bool {
+        self.file.is_some() || self.root.is_some() || self.builtin
+    }
+}
+
+/// Returns the root that stands for code which is no project of the user's, such as a release. No
+/// setting covers it, and it is no package set.
+pub(crate) fn foreign_root() -> &'static Path {
+    Path::new("")
+}
+
+impl From<&Selection> for Project {
+    fn from(from: &Selection) -> Self {
+        Self { file: from.file.clone(), root: from.root.clone(), builtin: from.file.is_none() }
+    }
+}
+
+impl Call {
+    /// Returns the project in a directory above the current one, if it has this attribute.
+    fn project_above(&self, attribute: &str) -> Result<Option<Project>> {
+        let file = crate::tools::nearest(BUILD_FILE).map(|it| it.join(BUILD_FILE));
+        let is_own =
+            |it: &PathBuf| it.symlink_metadata().is_ok_and(|it| !platform::files::is_foreign(&it));
+        let Some(file) = file.filter(is_own) else { return Ok(None) };
+        let project = Project::at(file.with_file_name(""));
+
+        match self.evaluate(&project, Some(attribute), Mode::List) {
+            Ok(_) => {
+                self.machine.tell(Notice::UsingProjectAbove { attribute, file: &file });
+                return Ok(Some(project));
+            }
+            Err(Error::Interrupted) => return Err(Error::Interrupted),
+            Err(error) if error.is_missing() => {}
+            Err(cause) => {
+                self.machine.tell(Notice::BrokenProjectAbove { file: &file, cause: &cause })
+            }
+        }
+        Ok(None)
+    }
+
+    /// Returns the file or directory to evaluate. `is_everything` is `true` for a request to build
+    /// all packages. Such a request never falls back to the built-in packages.
+    pub(crate) fn project_path(&self, project: &Project, is_everything: bool) -> Result<PathBuf> {
+        if let Some(file) = &project.file {
+            return Ok(file.clone());
+        }
+        if !project.builtin && (has_build_file()? || is_everything || project.root.is_some()) {
+            return Ok(".".into());
+        }
+        self.machine.create_home()?;
+        if let Some(group) = self.latest_group()? {
+            return self.set_directory(group.packages(attest::now()));
+        }
+        self.machine
+            .builtin
+            .files
+            .in_cache(self.machine.cache())
+            .map_err(|e| ProjectError::Builtin(e).into())
+    }
+
+    /// Returns the canonical root directory, and the file to evaluate relative to it.
+    fn locate(&self, project: &Project, is_everything: bool) -> Result<(PathBuf, PathBuf)> {
+        let canonical = |path: &Path| {
+            path.real().map_err(|source| ProjectError::Unreadable { path: path.into(), source })
+        };
+        let mut file = canonical(&self.project_path(project, is_everything)?)?;
+        if file.is_dir() {
+            file = canonical(&file.join(BUILD_FILE))?;
+        }
+        let root = match &project.root {
+            Some(root) => canonical(root)?,
+            None => file.parent().unwrap_or(Path::new("/")).to_owned(),
+        };
+        let Ok(relative) = file.strip_prefix(&root) else {
+            return Err(ProjectError::OutsideRoot { file, root }.into());
+        };
+        Ok((root, platform::paths::with_slashes(relative).into()))
+    }
+
+    /// Returns the root directory, for a command that changes or publishes the whole project.
+    pub(crate) fn own_root(&self, project: &Project) -> Result<PathBuf> {
+        if project.builtin {
+            return Err(ProjectError::NotOwn.into());
+        }
+        if !project.is_named() && !has_build_file()? {
+            return Err(ExtraError::NoProject.into());
+        }
+        Ok(self.locate(project, true)?.0)
+    }
+
+    /// Returns the request that evaluates an attribute. Downloads missing package sets. `pins`
+    /// replaces the lock file.
+    pub fn request(
+        &self,
+        project: &Project,
+        pins: Option<sets::Pins>,
+        attribute: Option<&str>,
+        mode: Mode,
+    ) -> Result<Request> {
+        // An empty attribute and `.` both mean the top-level value of the file.
+        let attribute = attribute.filter(|a| !matches!(*a, "" | ".")).map(str::to_owned);
+        let (root, file) = self.locate(project, attribute.is_none() && mode == Mode::Build)?;
+        if let Some(tree) = self.group_tree(&root) {
+            return Ok(Request { attribute, ..release::request_at(tree, "", mode)? });
+        }
+        let pins = pins.map_or_else(|| sets::read(&root), Ok)?;
+        let sets = sets::directories(&root, pins, |name, pin| self.pinned_set(name, pin))?;
+        Ok(Request { root, sets, outlines: None, file, attribute, mode })
+    }
+
+    /// Returns `true` if the build file in the current directory has an attribute that is named
+    /// like a release. The project cannot shadow a release without a warning.
+    pub(crate) fn defines(&self, project: &Project, attribute: Option<&str>) -> Result<bool> {
+        let list = || self.evaluate_request(&self.request(project, None, attribute, Mode::List)?);
+        let is_defined =
+            !project.builtin && has_build_file().unwrap_or(false) && succeeded(list())?;
+        if let Some(name) = attribute.filter(|_| is_defined) {
+            self.machine.notify(Event::ShadowsRelease(name));
+        }
+        Ok(is_defined)
+    }
+
+    /// Returns the project for running `attribute`. Built-in programs remain available inside a
+    /// project directory, and the project cannot shadow them without a warning.
+    pub fn project_for_program(&self, project: &Project, attribute: &str) -> Result<Project> {
+        if project.is_named() {
+            return Ok(project.clone());
+        }
+        let first = attribute.split('.').next().unwrap_or_default();
+        if !has_build_file()? {
+            let above = match PackageName::parse(attribute, None) {
+                Ok(PackageName::Attribute(_) | PackageName::ReleaseFile(_)) => {
+                    self.project_above(first)?
+                }
+                Ok(PackageName::Release(_) | PackageName::Link(_)) | Err(_) => None,
+            };
+            return Ok(above.unwrap_or_default());
+        }
+        let (_, builtin) = self.evaluate(&Project::builtin(), None, Mode::List)?;
+        if builtin.attributes.iter().all(|attribute| attribute.path != first) {
+            // The list omits hidden packages, such as those that need the Rust compiler.
+            let found = |project| self.evaluate(project, Some(first), Mode::List).map(drop);
+            let builtin = Project::builtin();
+            let is_hidden = match found(project) {
+                Err(error) if error.is_missing() => succeeded(found(&builtin))?,
+                other => succeeded(other).map(|_| false)?,
+            };
+            return Ok(if is_hidden { builtin } else { project.clone() });
+        }
+
+        match self.evaluate(project, Some(first), Mode::List) {
+            Ok(_) => self.machine.notify(Event::ShadowsBuiltin(first)),
+            Err(error) if error.is_missing() => return Ok(Project::builtin()),
+            Err(error) => {
+                return Err(
+                    ProjectError::Shadowing { name: first.into(), source: error.into() }.into()
+                );
+            }
+        }
+        Ok(project.clone())
+    }
+}
+
+impl Machine {
+    /// Returns `true` for the root of a package set, whose files the user does not see.
+    pub(crate) fn is_set(&self, root: &Path) -> bool {
+        self.cache().has_tree_with(root)
+    }
+}
+
+/// Returns `true` if the current directory has a build file. Fails if another user created the
+/// file, which anyone can do in `/tmp`.
+fn has_build_file() -> Result<bool> {
+    let Ok(metadata) = Path::new(BUILD_FILE).symlink_metadata() else { return Ok(false) };
+    if !platform::files::is_foreign(&metadata) {
+        return Ok(true);
+    }
+    Err(ProjectError::Foreign.into())
+}
+
+/// Returns `true` if a trial has succeeded. An interruption is no answer, so it stays an error.
+fn succeeded<T>(trial: Result<T>) -> Result<bool> {
+    match trial {
+        Err(Error::Interrupted) => Err(Error::Interrupted),
+        other => Ok(other.is_ok()),
+    }
+}

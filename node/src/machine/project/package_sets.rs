@@ -1,0 +1,199 @@
+//! Gets the files of package sets: the pinned version for an evaluation, or the newest one.
+
+use std::path::Path;
+
+use fetch::{FetchError, newest};
+use local::tree::{self, Tree};
+use protocol::{id::NarHash, location::Location, name::Name, output::Output};
+
+use crate::{
+    machine::{Call, Error, Event, Machine, Result, SetError},
+    release::Reference,
+    sets::{Origin, Pin, archive},
+};
+
+/// The tool that unpacks archives, in the built-in packages.
+const UNPACK: &str = "stage0/seeds/unpack.wasm";
+
+impl Call {
+    /// Returns the files of a pinned set. Downloads them unless they are in the cache.
+    pub(crate) fn pinned_set(&self, name: &Name, pin: &Pin) -> Result<Tree> {
+        if pin.origin == Origin::Builtin && Tree::find(self.machine.cache(), &pin.nar).is_none() {
+            self.machine.create_home()?;
+            match self.machine.builtin.released.iter().find(|(nar, _)| *nar == pin.nar.to_string())
+            {
+                Some((_, archive)) => {
+                    local::builtin::unpack_released(self.machine.cache(), archive)?
+                }
+                None => self.machine.builtin_set()?,
+            };
+        }
+        if let Some(tree) = Tree::find(self.machine.cache(), &pin.nar) {
+            return Ok(tree);
+        }
+
+        if pin.locations.is_empty() {
+            return self.tree_from_peers(Output { nar: pin.nar, size: pin.size }).map_err(
+                |error| {
+                    SetError::Unavailable {
+                        name: name.clone(),
+                        origin: pin.origin.clone().into(),
+                        source: error.into(),
+                    }
+                    .into()
+                },
+            );
+        }
+        let tree = self.download_set(name, &pin.locations, Some(pin.nar))?;
+        if tree.archive.nar != pin.nar {
+            return Err(SetError::Changed {
+                name: name.clone(),
+                pin: pin.clone().into(),
+                found: tree.archive.nar,
+            }
+            .into());
+        }
+        Ok(tree)
+    }
+
+    /// Downloads the newest version of a set, and returns its pin.
+    pub fn pin_newest(&self, name: &Name, origin: &Origin) -> Result<Pin> {
+        let of_archive = |location: Location| {
+            (
+                newest::package(&location).map(|(_, version)| version.into()),
+                vec![location.to_string()],
+            )
+        };
+        let (version, locations) = match origin.clone() {
+            Origin::Builtin => {
+                let version = Some(env!("CARGO_PKG_VERSION").into());
+                return Ok(Pin::new(
+                    Origin::Builtin,
+                    version,
+                    vec![],
+                    &self.machine.builtin_set()?,
+                ));
+            }
+            Origin::Release(_)
+                if let Some(group) = self.latest_group()?.filter(|it| origin.is_of(it)) =>
+            {
+                self.check_quorum(&self.machine.store()?)?;
+                let tree = self.tree_from_peers(group.packages(attest::now()).archive())?;
+                return Ok(Pin::new(origin.clone(), None, vec![], &tree));
+            }
+            Origin::Release(reference) => return self.pin_release(reference),
+            Origin::Archive(location) => of_archive(location),
+            Origin::Registry(any) => of_archive(
+                self.fetching(move |config, scratch| {
+                    newest::location(&any, None, config, scratch)
+                })?
+                .0,
+            ),
+            Origin::Git { repository, reference } => {
+                let missing = SetError::NoReference {
+                    repository: repository.clone(),
+                    reference: reference.clone(),
+                };
+                let url = repository.clone();
+                let (commit, _) =
+                    self.fetching(move |config, _| newest::commit(&url, &reference, config))?;
+                let commit = commit.ok_or(missing)?;
+                (Some(commit.clone()), archive::forge_locations(&repository, &commit))
+            }
+        };
+        let tree = self.download_set(name, &locations, None)?;
+        Ok(Pin::new(origin.clone(), version, locations, &tree))
+    }
+
+    fn pin_release(&self, reference: Reference) -> Result<Pin> {
+        let found = self.find_release(&reference)?;
+        if found.release().package.is_some() {
+            return Err(SetError::IsPackage(reference).into());
+        }
+        // Other users of the lock file may know the publisher by another name.
+        let publisher = found.published.signed.statement().attester.to_string();
+        let origin = Origin::Release(Reference { publisher, ..reference });
+        Ok(Pin::new(origin, Some(found.release().version.to_string()), vec![], &found.source))
+    }
+
+    /// Tries each location, because a server may answer a wrong address with a page to sign in. If none
+    /// has the `pinned` files, other files are preferred to an error.
+    fn download_set(
+        &self,
+        name: &Name,
+        locations: &[String],
+        pinned: Option<NarHash>,
+    ) -> Result<Tree> {
+        self.machine.notify(Event::DownloadingSet(name));
+        let mut attempts = Vec::new();
+        let mut closest = None;
+        for location in locations {
+            match self.set_at(name, location, pinned) {
+                Ok(tree) if pinned.is_none_or(|it| it == tree.archive.nar) => return Ok(tree),
+                Ok(other) => closest = Some(Ok(other)),
+                Err(error @ Error::Set(_)) => _ = closest.get_or_insert(Err(error)),
+                Err(Error::Fetch(error))
+                    if locations.len() > 1 && !matches!(*error, FetchError::Offline { .. }) =>
+                {
+                    attempts.push((fetch::redacted(location), *error))
+                }
+                Err(error) => return Err(error),
+            }
+        }
+        closest.unwrap_or_else(|| {
+            Err(Error::Fetch(FetchError::AllFailed { name: name.to_string(), attempts }.into()))
+        })
+    }
+
+    fn set_at(&self, name: &Name, location: &str, pinned: Option<NarHash>) -> Result<Tree> {
+        let builder = self.machine.builder(&self.machine.store()?);
+        let label = name.clone();
+        let locations = vec![location.into()];
+        let (file, _scratch) = self.fetching(move |config, scratch| {
+            newest::download(locations, &label, config, scratch)
+        })?;
+        let unpack = |packages: &Path, litter| {
+            self.block_on(archive::unpack_with(&builder, &packages.join(UNPACK), &file, litter))
+        };
+        let unpacked = unpack(
+            &self.machine.builtin.files.in_cache(self.machine.cache())?,
+            &archive::FOLDER_SETTINGS[..],
+        )?;
+        if pinned.is_some() && pinned != unpacked.as_ref().ok().map(|(tree, _)| tree.archive.nar) {
+            // The pin may be from a release that unpacked this archive differently.
+            for (_, packages) in self.machine.builtin.released {
+                let packages = local::builtin::unpack_released(self.machine.cache(), packages)?;
+                if let Ok((tree, _)) = unpack(&packages.path, &[])?
+                    && pinned == Some(tree.archive.nar)
+                {
+                    return Ok(tree);
+                }
+            }
+        }
+        let (tree, notices) =
+            unpacked.map_err(|source| SetError::Unpack { name: name.clone(), source })?;
+        notices.iter().for_each(|it| self.machine.notify(Event::Unpacked(it)));
+        Ok(tree)
+    }
+
+    /// Calls a function with the settings for fetches and an empty directory. Also returns that
+    /// directory, which is removed when it is dropped.
+    pub fn fetching<T: Send + 'static>(
+        &self,
+        work: impl FnOnce(&fetch::Config, &Path) -> Result<T, FetchError> + Send + 'static,
+    ) -> Result<(T, tempfile::TempDir)> {
+        let mut config = self.machine.config()?.fetch;
+        config.offline |= self.request.offline;
+        let scratch = tree::scratch(self.machine.cache())?;
+        let result =
+            self.block_on_thread(move || work(&config, scratch.path()).map(|it| (it, scratch)))?;
+        result.map_err(|error| Error::Fetch(error.into()))
+    }
+}
+
+impl Machine {
+    pub(crate) fn builtin_set(&self) -> Result<Tree> {
+        self.create_home()?;
+        Ok(Tree::assemble(self.cache(), &self.builtin.files.assembly()?)?)
+    }
+}

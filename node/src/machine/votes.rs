@@ -1,0 +1,8 @@
+//! Collects, judges and signs votes.
+
+pub(crate) mod dissent;
+pub(crate) mod judging;
+pub(crate) mod peers;
+pub(crate) mod producers;
+pub(crate) mod roster;
+pub(crate) mod signing;

@@ -1,0 +1,132 @@
+//! Reports the voters that have got other outputs than those that a command uses (SPEC §16).
+
+use std::{collections::BTreeSet, sync::Arc};
+
+use eval::Evaluation;
+use protocol::{
+    id::{ActionId, DerivationId},
+    name::Name,
+    output::Outputs,
+};
+use run::profile::Switch;
+use store::Store;
+use trust::{
+    resolve::{NodeState, OutputSource, Resolution},
+    verdict::{Outcome, Verdict},
+};
+
+use crate::{
+    machine::{
+        Call, Machine, Result,
+        notice::Notice,
+        votes::producers::{self, Wanted},
+    },
+    provenance::JudgedProvenance,
+};
+
+impl Call {
+    /// Reports the known dissent about a finished build and its dependencies. Asks nobody.
+    pub(crate) fn check_dissent(
+        &self,
+        store: &Arc<Store>,
+        evaluation: &Evaluation,
+        roots: &BTreeSet<DerivationId>,
+    ) {
+        if self.attesters().is_ok_and(|it| it.is_empty()) {
+            return;
+        }
+        // Without a mirror, a light client would warn about each vote that it has never needed.
+        let resolve = || -> Result<_> {
+            Ok(self.unattended().judgement(store, None)?.resolve(&evaluation.derivations, roots)?)
+        };
+        match resolve() {
+            Ok(resolution) => self.machine.report_dissent(&resolution),
+            // A local build stands without a valid policy.
+            Err(cause) => self.machine.tell(Notice::DissentUnknown(&cause)),
+        }
+    }
+
+    /// Switches to an earlier generation. Dissent may have arrived since its programs were installed.
+    pub fn rollback(&self, generation: Option<u32>) -> Result<Switch> {
+        let switch = self.machine.profile()?.rollback(generation)?;
+        let check = || -> Result<()> {
+            let restored =
+                switch.after.iter().filter(|(name, it)| switch.before.get(*name) != Some(it));
+            for (name, program) in
+                restored.filter(|_| self.attesters().is_ok_and(|it| !it.is_empty()))
+            {
+                let store = self.machine.store()?;
+                let Some(origin) = producers::find(self, &store, &Wanted::Output(program.nar))?
+                else {
+                    continue;
+                };
+                let trust = self.judgement(&store, None)?;
+                let (known, verdict) = trust.outputs(&origin.action, None, name)?;
+                let mut all = known
+                    .iter()
+                    .map(|it| &it.0)
+                    .chain(verdict.reasoning.sides.iter().map(|it| &it.outputs));
+                let used = all.find(|it| it.values().any(|it| it.nar == program.nar));
+                self.machine.report_verdict(name, &origin.action, used, &verdict);
+                self.machine.report_provenance(
+                    &store,
+                    &self.judge_provenance(&store, None, &trust, origin.action)?,
+                )?;
+            }
+            Ok(())
+        };
+        // A rollback must also work when nothing else does.
+        check().unwrap_or_else(|cause| self.machine.tell(Notice::DissentUnknown(&cause)));
+        Ok(switch)
+    }
+}
+
+impl Machine {
+    pub(crate) fn report_dissent(&self, resolution: &Resolution) {
+        for node in &resolution.nodes {
+            match &node.state {
+                NodeState::Accepted { by, action, outputs, verdict }
+                    if *by == OutputSource::Local || verdict.reasoning.alarm =>
+                {
+                    self.report_verdict(&node.name, action, Some(outputs), verdict);
+                }
+                NodeState::Execute { action, verdict } => {
+                    self.report_verdict(&node.name, action, None, verdict)
+                }
+                NodeState::Accepted { .. } | NodeState::Blocked { .. } => {}
+            }
+        }
+    }
+
+    /// Like [`Machine::report_dissent`], for an action that was requested by its id.
+    pub(crate) fn report_provenance(&self, store: &Store, judged: &JudgedProvenance) -> Result<()> {
+        for (action, verdict) in &judged.verdicts {
+            if let Some(built) = store.realisation(action)? {
+                self.report_verdict(&built.name, action, Some(&built.outputs), verdict);
+            } else if verdict.reasoning.alarm || verdict.accepted().is_none() {
+                self.report_verdict(&Name::unknown(), action, verdict.accepted(), verdict);
+            }
+        }
+        Ok(())
+    }
+
+    fn report_verdict(
+        &self,
+        name: &Name,
+        action: &ActionId,
+        used: Option<&Outputs>,
+        verdict: &Verdict,
+    ) {
+        let others = verdict
+            .reasoning
+            .sides
+            .iter()
+            .filter(|it| used.is_some_and(|used| *used != it.outputs));
+        let voters = Vec::from_iter(others.flat_map(|it| &it.votes).map(|it| it.voter.as_str()));
+        if !voters.is_empty() {
+            self.tell(Notice::Dissent { action, name, voters: &voters });
+        } else if verdict.outcome == Outcome::Disputed {
+            self.tell(Notice::Disputed { action, name, verdict });
+        }
+    }
+}

@@ -1,0 +1,77 @@
+//! Finds the action that has produced an output, or a file in one.
+
+use std::sync::Arc;
+
+use protocol::{
+    id::{ActionId, NarHash},
+    name::Name,
+    nar::Node,
+    output::Output,
+    statement::Body,
+};
+use store::{Archive, Store};
+
+use crate::machine::{Call, Result};
+
+pub enum Wanted<'w> {
+    Output(NarHash),
+    /// A file with this content. Votes name only whole outputs, so the output must be in the store.
+    File(&'w [u8]),
+}
+
+pub struct Origin {
+    pub action: ActionId,
+    pub nar: NarHash,
+    /// `true` if the output is the one that this machine uses for the action.
+    pub is_used: bool,
+}
+
+/// Returns the path and the content of each regular file in an archive.
+pub(crate) fn files(archive: &Archive) -> impl Iterator<Item = (String, &[u8])> {
+    let index = archive.index();
+    index.walk(archive.bytes()).into_iter().filter_map(|(path, id)| {
+        let Node::File { .. } = index.node_of(id) else { return None };
+        Some((String::from_utf8_lossy(&path).into(), index.content(id, archive.bytes())?))
+    })
+}
+
+/// Searches the builds of this machine and all known votes. Prefers an output that is accepted.
+pub fn find(call: &Call, store: &Arc<Store>, wanted: &Wanted<'_>) -> Result<Option<Origin>> {
+    call.require_whole_feeds(store)?;
+    let trust = call.judgement(store, None)?;
+    let contains = |nar: &NarHash, file: &[u8]| {
+        store.contains(nar) && store.open_nar(nar).is_ok_and(|it| files(&it).any(|it| it.1 == file))
+    };
+    let is_wanted = |output: &&Output| match wanted {
+        Wanted::Output(nar) => output.nar == *nar,
+        Wanted::File(file) => output.size > file.len() as u64 && contains(&output.nar, file),
+    };
+    let mut claimed = Vec::new();
+    for built in store.realisations()? {
+        let built = built?;
+        claimed.extend(built.outputs.values().find(is_wanted).map(|it| (built.action, *it)));
+    }
+    for action in store.attested_actions()? {
+        for claim in store.claims(&action)? {
+            if let Body::Built(vote) = &claim.statement().body {
+                claimed.extend(vote.outputs.values().find(is_wanted).map(|it| (action, *it)));
+            }
+        }
+    }
+    let mut found = Vec::new();
+    for (action, output) in claimed {
+        let (known, verdict) = trust.outputs(&action, None, &Name::unknown())?;
+        let is_used = known.is_some_and(|(all, _)| all.values().any(|it| *it == output));
+        // A committed file also passes through the steps that only copy sources.
+        let is_passed_on = matches!(
+            (wanted, store.action(&action)?),
+            (Wanted::File(file), Some(protocol::action::Action::Build(build)))
+                if build.sources.iter().any(|it| contains(&build.inputs[it], file))
+        );
+        if !is_passed_on {
+            let rank = (!is_used, verdict.accepted().is_none(), verdict.reasoning.sides.is_empty());
+            found.push((rank, Origin { action, nar: output.nar, is_used }));
+        }
+    }
+    Ok(found.into_iter().min_by_key(|(rank, _)| *rank).map(|(_, origin)| origin))
+}
