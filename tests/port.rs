@@ -2,11 +2,7 @@
 
 use std::{fs, path::PathBuf, sync::OnceLock};
 
-use tests::{
-    Sandbox, cache, copy_dir,
-    manual::{blocks, commands},
-    repository,
-};
+use tests::{Sandbox, cache, copy_dir, manual::commands, repository};
 
 /// A configure script that tests the compiler as those of Autoconf do.
 const CONFIGURE: &str = r##"#!/bin/sh
@@ -171,17 +167,51 @@ fn unusable_builds_are_explained() {
     assert_eq!(sandbox.script("ls"), "tally-1.0\n");
 }
 
+/// A program that writes a packet to a page and reads it back.
+const OGG_PROGRAM: &str = r#"#include <ogg/ogg.h>
+#include <stdio.h>
+
+int main(void) {
+  ogg_stream_state writer, reader;
+  ogg_packet in = { .packet = (unsigned char *)"hello", .bytes = 6 }, out;
+  ogg_page page;
+  ogg_stream_init(&writer, 1);
+  ogg_stream_init(&reader, 1);
+  ogg_stream_packetin(&writer, &in);
+  ogg_stream_flush(&writer, &page);
+  if (ogg_stream_pagein(&reader, &page) || ogg_stream_packetout(&reader, &out) != 1) return 1;
+  printf("%.4s %s\n", page.header, out.packet);
+}
+"#;
+
+/// A project that uses and checks the library which the manual ports.
+const OGG_PROJECT: &str = "local assize = import 'assize.libsonnet';
+local packages = import '@packages';
+local cc = packages.cc;
+{
+  libogg: (import 'ports/libogg/package.libsonnet')(assize, packages) {
+    description:: 'A library for Ogg streams',
+    license:: 'BSD-3-Clause',
+    check:: packages.tools.expect({ name: 'libogg-check', tool: $.pages, contains: ['OggS hello'] }),
+  },
+  pages: cc.program({
+    name: 'pages',
+    objects: cc.units({ name: 'pages', src: assize.source('pages'), files: ['*.c'], dependencies: [$.libogg] }),
+    libraries: [$.libogg],
+  }),
+}
+";
+
 #[test]
 fn manual_has_documented_output() {
     let manual =
         fs::read_to_string(repository().join("docs/packaging/porting.md")).expect("the manual");
     let sandbox = sandbox();
     for command in commands(&manual, &[""]) {
-        if command.line.starts_with("assize run") {
-            sandbox.write("pages/pages.c", blocks(&manual, "c").concat());
-            sandbox.write("build.jsonnet", blocks(&manual, "jsonnet").concat());
-        }
         let output = sandbox.shell(command.line);
         assert!(command.matches(output.code, &output.out), "{command:?}\n{output:?}");
     }
+    sandbox.write("pages/pages.c", OGG_PROGRAM).write("build.jsonnet", OGG_PROJECT);
+    assert_eq!(sandbox.ok(["run", "pages"]), "OggS hello\n");
+    sandbox.build("libogg.check");
 }
