@@ -619,7 +619,7 @@ fn readme_commands_have_documented_output() {
     let mut subcommands = Vec::new();
     for command in commands(&readme, &[""]) {
         // Skip the other command, which would run the whole test suite, including this test.
-        let Some(line) = command.line.strip_prefix("cargo run -q -p cli -- ") else {
+        let Some(line) = command.line.strip_prefix("cargo run -p cli -- ") else {
             continue;
         };
         let args = words(line);
