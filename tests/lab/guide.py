@@ -62,7 +62,7 @@ class Guide(LabCase):
         for content in downloads():
             for member in (server, laptop):
                 hand_over(content, member)
-        self.follow("Found it")
+        self.follow("Create the group")
         laptop.kill()
         self.install_as_newcomer("at-night")
 
