@@ -385,7 +385,7 @@ fn false_origin_is_not_used() {
 }
 
 /// Outputs that differ only in their last byte are downloaded and compared. Their size is 48 MiB,
-/// or `AUDIT_MIB` MiB if this variable is set. docs/performance.md lists the memory usage.
+/// or `AUDIT_MIB` MiB if this variable is set. tests/benches/README.md has the figures.
 #[test]
 fn large_outputs_are_compared() {
     let mib = std::env::var("AUDIT_MIB").map_or(48, |mib| mib.parse().expect("a number"));

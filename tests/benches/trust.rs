@@ -6,7 +6,7 @@
 //! ```
 //!
 //! Unless stated otherwise, all figures are CPU time, summed over this process's threads.
-//! docs/performance.md has more details.
+//! README.md beside this file has the results.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
