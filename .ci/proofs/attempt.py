@@ -26,7 +26,7 @@ class Tally:
             self.results += results
             skipped = sorted(set(skips.read().splitlines()))
             self.skips += skipped
-            if failed := [it.program for it in results if it.failed]:
+            if failed := [result.suite for result in results if result.failed]:
                 raise Failure(f"tests fail in {', '.join(failed)}")
             bash = ["bash", "-euo", "pipefail", "-c"]
             if claim and claim.run and (code := process.run([*bash, claim.run], deadline, env)):

@@ -32,6 +32,10 @@ class Claim:
     inputs: list[str] = field(default_factory=lambda: ["."])
     store: str = ""
 
+    def patterns(self, suite: str) -> list[str]:
+        """Returns the entries of `tests` that name single tests of a suite."""
+        return [entry for entry in self.tests if entry.startswith(f"{suite}::")]
+
 
 class Claims:
     def __init__(self, root: Path = ROOT) -> None:
@@ -47,10 +51,10 @@ class Claims:
             claims += [Claim(it, needs=row.get("needs", []), store=row["directory"]) for it in names]
         whole_set = [it.name for it in claims if it.store == self.file["stores"]["set"]["directory"]]
         claims = [replace(it, needs=whole_set) if it.needs == ["@set"] else it for it in claims]
-        for name, row in tomllib.loads((self.root / "tests/twins/tasks.toml").read_text()).items():
+        for name, row in tomllib.loads((self.root / "tests/packages/twins/tasks.toml").read_text()).items():
             if "twin" in row:
                 packages = [name, *row.get("with", [])]
-                claims.append(Claim(f"twins/{name}", run=f"python3 -B tests/twins {name}", needs=packages,
+                claims.append(Claim(f"twins/{name}", run=f"python3 -B tests/packages/twins {name}", needs=packages,
                                     **self.file["twins"]))
         return {claim.name: claim for claim in claims}
 

@@ -20,23 +20,50 @@ DOCS = "workspace/docs"
 
 
 @dataclass
-class Result:
+class Suite:
+    """Tests that run in one process: a whole test program, or one module of a program `tests/FOLDER/main.rs`."""
+
+    # `CRATE/TEST` or `CRATE/lib`.
     program: str
+    # The option with which Cargo compiles the program.
+    option: str
+    # `MODULE::`, or nothing for a whole program.
+    prefix: str = ""
+
+
+@dataclass
+class Result:
+    suite: str
     seconds: float
     passed: int
     failed: int
 
 
-def programs() -> dict[str, str]:
-    """Returns the option with which Cargo compiles each test program. Its name is `CRATE/TEST` or `CRATE/lib`."""
+def find_suites() -> dict[str, Suite]:
+    """A whole program keeps its name, and a module is called `FOLDER/MODULE`."""
     metadata = subprocess.check_output(["cargo", "metadata", "--no-deps", "--format-version=1"], cwd=ROOT)
-    found = {DOCS: "--lib"}
+    suites = {DOCS: Suite(DOCS, "--lib")}
     for crate in json.loads(metadata)["packages"]:
-        for target in filter(lambda it: it["test"], crate["targets"]):
+        for target in (target for target in crate["targets"] if target["test"]):
             [kind] = target["kind"]
-            name = f"{crate['name']}/{'lib' if kind == 'lib' else target['name']}"
-            found[name] = "--lib" if kind == "lib" else f"--{kind}={target['name']}"
-    return found
+            program = f"{crate['name']}/{'lib' if kind == 'lib' else target['name']}"
+            option = "--lib" if kind == "lib" else f"--{kind}={target['name']}"
+            source = Path(target["src_path"]).resolve()
+            if source == ROOT / "tests" / target["name"] / "main.rs":
+                for module in read_modules(source):
+                    suites[f"{target['name']}/{module}"] = Suite(program, option, f"{module}::")
+            else:
+                suites[program] = Suite(program, option)
+    return suites
+
+
+def read_modules(source: Path) -> list[str]:
+    declaration = re.compile(r"^mod (\w+);$", re.M)
+    code = re.sub(r"//.*", "", source.read_text())
+    # A test outside the modules would belong to no suite, and would never run.
+    if declaration.sub("", code).strip():
+        raise Failure(f"{source} may only have lines of the form `mod NAME;`")
+    return declaration.findall(code)
 
 
 def cargo(command: list[str], deadline: float | None) -> list[dict[str, Any]]:
@@ -45,7 +72,7 @@ def cargo(command: list[str], deadline: float | None) -> list[dict[str, Any]]:
         if process.run([*command, "--message-format=json-render-diagnostics"], deadline, stdout=messages):
             raise Failure("the code does not compile")
         messages.seek(0)
-        return [it for it in map(json.loads, messages) if it.get("executable")]
+        return [message for message in map(json.loads, messages) if message.get("executable")]
 
 
 def compile_assize(deadline: float | None) -> str:
@@ -64,60 +91,65 @@ def compile_programs(options: list[str], deadline: float | None) -> dict[str, tu
     return compiled
 
 
-def select(program: str, tests: list[str], owner: Claim | None, claims: list[Claim]) -> tuple[list[str], list[str]]:
-    """Returns the tests that `owner` names with patterns, and those that it has as the rest of the program.
+def select(suite: str, tests: list[str], owner: Claim | None, claims: list[Claim]) -> tuple[list[str], list[str]]:
+    """Returns the tests that `owner` names with patterns, and those that it has as the rest of the suite.
 
-    The rest belongs to the claim that names the whole program, and otherwise to the first tier, which is `None`.
+    The rest belongs to the claim that names the whole suite, and otherwise to the first tier, which is `None`.
     """
     named, taken = set(), set()
     for claim in claims:
-        for pattern in (it for it in claim.tests if it.startswith(f"{program}::")):
-            matches = {it for it in tests if fnmatchcase(f"{program}::{it}", pattern)}
+        for pattern in claim.patterns(suite):
+            matches = {test for test in tests if fnmatchcase(f"{suite}::{test}", pattern)}
             if not matches:
                 raise Failure(f"no test matches `{pattern}` of {claim.name}")
             taken |= matches
             named |= matches if claim is owner else set()
-    return sorted(named), sorted(set(tests) - taken) * has_rest(program, owner, claims)
+    return sorted(named), sorted(set(tests) - taken) if has_rest(suite, owner, claims) else []
 
 
-def has_rest(program: str, owner: Claim | None, claims: list[Claim]) -> bool:
-    return program in owner.tests if owner else not any(program in it.tests for it in claims)
+def has_rest(suite: str, owner: Claim | None, claims: list[Claim]) -> bool:
+    return suite in owner.tests if owner else not any(suite in claim.tests for claim in claims)
+
+
+def plan_calls(name: str, prefix: str, command: list[str], owner: Claim | None, claims: list[Claim]) -> list[list[str]]:
+    """Returns the calls of a test program that run the tests which `owner` has in the suite `name`."""
+    # Programs with a harness of their own cannot list their tests, and no pattern divides them.
+    if not prefix and not any(claim.patterns(name) for claim in claims):
+        return [command]
+    listed = subprocess.check_output([*command, "--list", "--format=terse"], text=True)
+    named, rest = select(name, re.findall(rf"^{prefix}(.*): test$", listed, re.M), owner, claims)
+    parts = [(["--include-ignored"], named), ([], rest)]
+    return [[*command, *options, "--exact", *(prefix + test for test in tests)] for options, tests in parts if tests]
 
 
 def run(owner: Claim | None, claims: list[Claim], env: dict[str, str], deadline: float | None = None) -> list[Result]:
-    """Runs the tests of `owner`. Prints one line for each program, and the whole output of those that fail."""
-    known = programs()
-    if unknown := {it.partition("::")[0] for claim in claims for it in claim.tests} - known.keys():
-        raise Failure(f"tests/proofs.toml names test programs that do not exist: {' '.join(unknown)}")
-    named = {it.partition("::")[0] for it in owner.tests} if owner else set()
-    chosen = [it for it in known if it in named or has_rest(it, owner, claims)]
-    compiled = compile_programs(sorted({known[it] for it in chosen}), deadline)
+    """Runs the tests of `owner`. Prints one line for each suite, and the whole output of those that fail."""
+    suites = find_suites()
+    if unknown := {entry.partition("::")[0] for claim in claims for entry in claim.tests} - suites.keys():
+        raise Failure(f"tests/proofs.toml names suites that do not exist: {' '.join(unknown)}")
+    chosen = [name for name in suites if has_rest(name, owner, claims) or (owner and owner.patterns(name))]
+    compiled = compile_programs(sorted({suites[name].option for name in chosen}), deadline)
 
-    def run_program(program: str) -> Result:
-        command, directory = compiled[program]
-        calls = [command]
-        # Programs with a harness of their own cannot list their tests, and no pattern divides them.
-        if any(it.startswith(f"{program}::") for claim in claims for it in claim.tests):
-            listed = subprocess.check_output([*command, "--list", "--format=terse"], text=True)
-            own, rest = select(program, re.findall(r"^(.*): test$", listed, re.M), owner, claims)
-            calls = [[*command, "--include-ignored", "--exact", *own]] * bool(own)
-            calls += [[*command, "--exact", *rest]] * bool(rest)
+    def run_suite(name: str) -> Result:
+        command, directory = compiled[suites[name].program]
+        calls = plan_calls(name, suites[name].prefix, command, owner, claims)
         variables = env | {"CARGO_MANIFEST_DIR": str(directory), "ASSIZE_TEST_STRICT": "1"}
         start = time.monotonic()
         with tempfile.TemporaryFile() as log:
-            codes = [process.run(it, deadline, variables, directory, log, log) for it in calls]
+            codes = [process.run(call, deadline, variables, directory, log, log) for call in calls]
             log.seek(0)
-            return report(program, time.monotonic() - start, any(codes), log.read().decode(errors="replace"))
+            return report(name, time.monotonic() - start, any(codes), log.read().decode(errors="replace"))
 
-    return list(map(run_program, chosen))
+    return list(map(run_suite, chosen))
 
 
-def report(program: str, seconds: float, has_failed: bool, output: str) -> Result:
+def report(suite: str, seconds: float, has_failed: bool, output: str) -> Result:
     totals = re.findall(r"^test result: \w+\. (\d+) passed; (\d+) failed", output, re.M)
-    passed = sum(int(it) for it, _ in totals) if totals else len(re.findall(r"^test .* \.\.\. ok", output, re.M))
-    forgotten = re.findall(r"^test (.*) \.\.\. ignored", output, re.M) * (program != DOCS)
-    failed = max(sum(int(it) for _, it in totals), has_failed) + len(forgotten)
-    lines = [output] * has_failed + [f"error: `{it}` is ignored, and tests/proofs.toml lacks it" for it in forgotten]
-    lines.append(f"{'FAILED' if failed else 'ok':6} {program:26} {passed:4} tests {seconds:6.1f} s")
-    print("\n".join(lines), flush=True)
-    return Result(program, seconds, passed, failed)
+    passed = sum(int(n) for n, _ in totals) if totals else len(re.findall(r"^test .* \.\.\. ok", output, re.M))
+    forgotten = [] if suite == DOCS else re.findall(r"^test (.*) \.\.\. ignored", output, re.M)
+    failed = max(sum(int(n) for _, n in totals), has_failed) + len(forgotten)
+    lines = [output] if has_failed else []
+    lines += [f"error: `{test}` is ignored, and tests/proofs.toml lacks it" for test in forgotten]
+    lines.append(f"{'FAILED' if failed else 'ok':6} {suite:26} {passed:4} tests {seconds:6.1f} s")
+    print("".join(f"{line}\n" for line in lines), end="", flush=True)
+    return Result(suite, seconds, passed, failed)

@@ -30,7 +30,7 @@ def main() -> None:
                 failures.append(f"error: {claim.name + ': ' if claim else ''}{failure}")
 
     slowest = sorted(tally.results, key=lambda it: -it.seconds)[:10]
-    print("\nslowest:", ", ".join(f"{it.program} {it.seconds:.0f} s" for it in slowest))
+    print("\nslowest:", ", ".join(f"{it.suite} {it.seconds:.0f} s" for it in slowest))
     if not options.all:
         print("\nleft out; `.ci/test --all` runs these groups, and `.ci/prove NAME` one of them:")
         print(*(f"  {it.name:22} {it.about}" for it in groups), sep="\n")

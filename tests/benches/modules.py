@@ -12,7 +12,7 @@ import sys
 import tempfile
 from pathlib import Path
 
-PROJECT = Path(__file__).resolve().parents[1] / "modules/projects/app"
+PROJECT = Path(__file__).resolve().parents[1] / "packages/modules/projects/app"
 STORE = Path(os.environ.get("XDG_CACHE_HOME", Path.home() / ".cache"), "assize-tests/rust/home")
 # Beside an `rlib`, Cargo would leave out LTO.
 BUILDS = ["assize -q build module", "cargo rustc -q --crate-type=cdylib --release --target wasm32-unknown-unknown"]

@@ -4,7 +4,7 @@
 usage: races.py [NAME...]
 
 A name selects the races that begin with it. The `assize` of `cli/dist/make` must be on the PATH. The programs
-are built in the stores of the tests, and their twins are installed as for tests/twins.
+are built in the stores of the tests, and their twins are installed as for tests/packages/twins.
 A ratio is the median for pairs of runs, in CPU time.
 """
 
@@ -23,7 +23,7 @@ import tomllib
 from pathlib import Path
 
 HERE = Path(__file__).resolve().parent
-sys.path.append(str(HERE.parent / "twins"))
+sys.path.append(str(HERE.parent / "packages/twins"))
 import sides  # noqa: E402
 
 # Minimum number of runs of each side, and minimum CPU time of all runs.
@@ -31,7 +31,7 @@ RUNS = 5
 SECONDS = 2
 
 RACES = tomllib.loads((HERE / "races.toml").read_text())
-TWINS = tomllib.loads((HERE.parent / "twins/tasks.toml").read_text())
+TWINS = tomllib.loads((HERE.parent / "packages/twins/tasks.toml").read_text())
 
 
 def write_inputs():
@@ -91,7 +91,7 @@ def ratio(name, race):
 
 
 def llvm():
-    prefix = sides.CACHE / "twins/llvm-22"
+    prefix = sides.CACHE / "packages/twins/llvm-22"
     if not (prefix / "bin/llvm-ar").exists():
         packages = ["clang=22", "lld=22", "llvm-tools=22"]
         sides.run("micromamba", "create", "-y", "-p", prefix, "-c", "conda-forge", *packages)

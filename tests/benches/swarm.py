@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Measures real nodes in the private internet of tests/lab.
+"""Measures real nodes in the private internet of tests/network/lab.
 
 usage: swarm.py [crowd|turns|move|idle|memory]...
 
@@ -11,7 +11,7 @@ import sys
 import time
 from pathlib import Path
 
-sys.path.append(str(Path(__file__).resolve().parents[1] / "lab"))
+sys.path.append(str(Path(__file__).resolve().parents[1] / "network/lab"))
 
 from network import Lab, Router, until  # noqa: E402
 

@@ -16,7 +16,7 @@ from typing import Any
 import group
 from machine import Place, workplace
 
-sys.path.append(str(Path(__file__).parent.parent / "reader"))
+sys.path.append(str(Path(__file__).parent.parent / "spec/reader"))
 import curve  # noqa: E402
 from encoding import encode, parse_id, parse_key  # noqa: E402
 

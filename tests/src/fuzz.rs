@@ -2,9 +2,9 @@
 //! function that panics if a property does not hold.
 //!
 //! ```text
-//! tests/fuzz/targets/<name>.rs   libFuzzer searches for inputs that break a property (docs/contributing/testing.md)
-//! tests/replay.rs                every test run checks all seeds and a fixed number of corrupted inputs
-//! tests/fuzz/seeds/<name>/       initial inputs, and every input that once broke a property
+//! tests/spec/fuzz/targets/<name>.rs   libFuzzer searches for inputs that break a property
+//! tests/spec/replay.rs                every test run checks all seeds and a fixed number of corrupted inputs
+//! tests/spec/fuzz/seeds/<name>/       initial inputs, and every input that once broke a property
 //! ```
 //!
 //! A decoder may reject any input, but must never panic. Accepted data must round-trip through
@@ -81,7 +81,7 @@ pub const TARGETS: &[Target] = &[
     Target {
         name: "nar_lookup",
         check: nar_lookup,
-        seeds: &["fuzz/seeds/nar_lookup"],
+        seeds: &["spec/fuzz/seeds/nar_lookup"],
         mutations: FAST_MUTATIONS,
     },
     Target {
@@ -91,17 +91,32 @@ pub const TARGETS: &[Target] = &[
         mutations: FAST_MUTATIONS,
     },
     Target { name: "action", check: action, seeds: &["vectors/action"], mutations: FAST_MUTATIONS },
-    Target { name: "name", check: name, seeds: &["fuzz/seeds/name"], mutations: FAST_MUTATIONS },
-    Target { name: "glob", check: glob, seeds: &["fuzz/seeds/glob"], mutations: FAST_MUTATIONS },
-    Target { name: "sri", check: sri, seeds: &["fuzz/seeds/sri"], mutations: FAST_MUTATIONS },
+    Target {
+        name: "name",
+        check: name,
+        seeds: &["spec/fuzz/seeds/name"],
+        mutations: FAST_MUTATIONS,
+    },
+    Target {
+        name: "glob",
+        check: glob,
+        seeds: &["spec/fuzz/seeds/glob"],
+        mutations: FAST_MUTATIONS,
+    },
+    Target { name: "sri", check: sri, seeds: &["spec/fuzz/seeds/sri"], mutations: FAST_MUTATIONS },
     Target {
         name: "location",
         check: location,
-        seeds: &["fuzz/seeds/location"],
+        seeds: &["spec/fuzz/seeds/location"],
         mutations: FAST_MUTATIONS,
     },
-    Target { name: "id", check: id, seeds: &["fuzz/seeds/id"], mutations: FAST_MUTATIONS },
-    Target { name: "fact", check: fact, seeds: &["fuzz/seeds/fact"], mutations: FAST_MUTATIONS },
+    Target { name: "id", check: id, seeds: &["spec/fuzz/seeds/id"], mutations: FAST_MUTATIONS },
+    Target {
+        name: "fact",
+        check: fact,
+        seeds: &["spec/fuzz/seeds/fact"],
+        mutations: FAST_MUTATIONS,
+    },
     Target {
         name: "statement",
         check: statement,
@@ -131,61 +146,66 @@ pub const TARGETS: &[Target] = &[
     Target { name: "graph", check: graph, seeds: &["vectors/graph"], mutations: FAST_MUTATIONS },
     Target { name: "trace", check: trace, seeds: &["vectors/trace"], mutations: FAST_MUTATIONS },
     Target { name: "ticket", check: ticket, seeds: &["vectors/ticket"], mutations: FAST_MUTATIONS },
-    Target { name: "key", check: key, seeds: &["fuzz/seeds/key"], mutations: FAST_MUTATIONS },
+    Target { name: "key", check: key, seeds: &["spec/fuzz/seeds/key"], mutations: FAST_MUTATIONS },
     Target { name: "roster", check: roster, seeds: &["vectors/roster"], mutations: FAST_MUTATIONS },
     Target {
         name: "policy",
         check: policy,
-        seeds: &["fuzz/seeds/policy"],
+        seeds: &["spec/fuzz/seeds/policy"],
         mutations: FAST_MUTATIONS,
     },
     Target {
         name: "ledger",
         check: ledger,
-        seeds: &["fuzz/seeds/ledger"],
+        seeds: &["spec/fuzz/seeds/ledger"],
         mutations: FAST_MUTATIONS,
     },
     Target {
         name: "journal",
         check: journal,
-        seeds: &["fuzz/seeds/journal"],
+        seeds: &["spec/fuzz/seeds/journal"],
         mutations: SLOW_MUTATIONS,
     },
     Target {
         name: "bundle",
         check: bundle,
-        seeds: &["fuzz/seeds/bundle"],
+        seeds: &["spec/fuzz/seeds/bundle"],
         mutations: SLOW_MUTATIONS,
     },
     Target {
         name: "frames",
         check: frames,
-        seeds: &["fuzz/seeds/frames"],
+        seeds: &["spec/fuzz/seeds/frames"],
         mutations: FAST_MUTATIONS,
     },
     Target {
         name: "answer",
         check: answer,
-        seeds: &["fuzz/seeds/answer"],
+        seeds: &["spec/fuzz/seeds/answer"],
         mutations: FAST_MUTATIONS,
     },
-    Target { name: "paths", check: paths, seeds: &["fuzz/seeds/paths"], mutations: FAST_MUTATIONS },
+    Target {
+        name: "paths",
+        check: paths,
+        seeds: &["spec/fuzz/seeds/paths"],
+        mutations: FAST_MUTATIONS,
+    },
     Target {
         name: "jsonnet",
         check: jsonnet,
-        seeds: &["fuzz/seeds/jsonnet"],
+        seeds: &["spec/fuzz/seeds/jsonnet"],
         mutations: FAST_MUTATIONS,
     },
     Target {
         name: "index_page",
         check: index_page,
-        seeds: &["fuzz/seeds/index_page"],
+        seeds: &["spec/fuzz/seeds/index_page"],
         mutations: FAST_MUTATIONS,
     },
     Target {
         name: "module",
         check: module,
-        seeds: &["fuzz/seeds/module"],
+        seeds: &["spec/fuzz/seeds/module"],
         mutations: FAST_MUTATIONS,
     },
 ];

@@ -1,4 +1,4 @@
-//! Python with the packages in `tests/requirements.txt`, which are independent implementations of
+//! Python with the packages in `tests/spec/requirements.txt`, which are independent implementations of
 //! file formats. pip installs them into a directory that persists between test runs.
 //! `requirements.txt` pins them by hash.
 
@@ -17,7 +17,7 @@ pub fn python() -> &'static Path {
     PYTHON.get_or_init(|| {
         let home = cache().join("python");
         let python = home.join("bin/python");
-        let requirements = repository().join("tests/requirements.txt");
+        let requirements = repository().join("tests/spec/requirements.txt");
         // This file is copied last, so its existence shows that the installation is complete. Also
         // check that the interpreter still works, because a system update may have replaced it.
         let installed_requirements = home.join("requirements.txt");

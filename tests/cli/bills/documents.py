@@ -1,0 +1,126 @@
+import json
+import re
+import tomllib
+from urllib.parse import unquote
+
+from cyclonedx.schema import SchemaVersion
+from cyclonedx.validation.json import JsonStrictValidator
+from project import ROOT, Project
+from spdx_tools.spdx.parser.parse_anything import parse_file
+from spdx_tools.spdx.validation.document_validator import validate_full_spdx_document
+
+MIXED = r"""{ app: assize.run({ name: 'app', tool: fetch({ npm: 'run@1.0.0' }), inputs: {
+  a: fetch({ npm: '@s/a@1.0.0' }), b: fetch({ pypi: 'Python_B@2.0' }), c: fetch({ crate: 'c@1.0.0+x' }),
+  d: fetch({ url: 'https://example.org/d.tar?token=s3cret' }), e: assize.asTool(fetch({ crate: 'marked@1.0.0' })),
+  f: program('f', [
+    { name: 'é "\u001b[2J\u009b', license: 'see <LICENSE>', patches: { 'a b.patch': [] }, gaps: ['\u001b]0;x'] },
+    { purl: 'pkg:cargo/old@1.0.0', license: 'MIT/Apache-2.0' }, { name: 'plus', license: 'GPL-2.0+ AND MPL-1.1+' },
+  ]),
+} }) }"""
+
+
+def names(components):
+    return sorted(it["name"] for it in components)
+
+
+class Documents(Project):
+    def validate(self, name):
+        """Returns the document in CycloneDX."""
+        text = self.run_(f"assize sbom {name} --format spdx >../a.spdx.json; assize sbom {name} | tee ../a.cdx.json")
+        self.assertIsNone(JsonStrictValidator(SchemaVersion.V1_6).validate_str(text))
+        self.assertEqual(validate_full_spdx_document(parse_file(str(self.top / "a.spdx.json"))), [])
+        document = json.loads(text)
+        for file in ["a.cdx.json", "a.spdx.json"]:
+            found = json.loads(self.run_(f"SYFT_CHECK_FOR_APP_UPDATE=false syft convert ../{file} -o syft-json"))
+            listed = {unquote(it["purl"]) for it in document["components"]}
+            self.assertEqual(listed - {unquote(it["purl"]) for it in found["artifacts"]}, set())
+        return document
+
+    def test_bundled_code_is_contained_and_the_compiler_is_not(self):
+        jq = self.validate("jq --offline")
+        self.assertEqual(names(jq["components"]), ["decNumber", "jq", "llvm-runtimes", "oniguruma", "wasi-libc"])
+        self.assertEqual(names(jq["formulation"][0]["components"]), ["clang"])
+        self.assertEqual(self.data("--home ../other sbom --builtin jq"), jq)
+
+    def test_debians_fixes_and_own_ones_are_listed(self):
+        self.write("cve-2099-0001.patch", "")
+        self.define("{ it: packages { zlib+: { patches+:: [assize.source('cve-2099-0001.patch')] } }.minigzip }")
+        zlib = self.validate("it --offline")["components"][0]
+        self.assertRegex(zlib["purl"], "^pkg:deb/debian/zlib@1:1.*deb13u")
+        fixes = {fix["id"] for it in zlib["pedigree"]["patches"] for fix in it.get("resolves", [])}
+        self.assertLessEqual({"CVE-2026-27171", "CVE-2099-0001"}, fixes)
+
+    def test_lock_file_gives_components_with_licences(self):
+        components = self.validate("prettier")["components"]
+        self.assertLessEqual({"prettier", "quickjs", "buffer", "wasi-libc"}, set(names(components)))
+        self.assertEqual([it["name"] for it in components if "licenses" not in it], ["querystring-es3"])
+
+    def test_downloads_need_no_declaration_and_foreign_text_is_harmless(self):
+        self.define(MIXED)
+        app = self.validate("")
+        expected = {"pkg:npm/%40s/a@1.0.0", "pkg:pypi/python-b@2.0", "pkg:cargo/c@1.0.0%2Bx"}
+        self.assertLessEqual(expected, {it["purl"] for it in app["components"]})
+        self.assertEqual(names(app["formulation"][0]["components"]), ["marked", "run"])
+        self.assertNotRegex(self.run_("assize sbom; assize sbom --format spdx; assize info app"), "s3cret|[\x1b\x9b]")
+
+    def test_declarations_lose_no_component(self):
+        self.write("vendor/file", "")
+        self.define("""local describe = packages.sources.describe, crate(it) = fetch({ crate: it + '@1.0.0' });
+        local use(inputs, more={}) = assize.run({ name: 'use', tool: tools.files, inputs: inputs } + more);
+        { app: use({
+          output: program('a', [{ name: 'a' }]).out,
+          source: describe(assize.source('vendor'), { name: 'b' }),
+          added: crate('c') { billOfMaterials:: { components: [{ name: 'd' }] } },
+          several: describe(use({ e: crate('e'), f: crate('f') }), { name: 'g' }),
+          copied: use({}, { tool: crate('h'), env: { DATA: '/in/tool' } }),
+          patched: describe(use({ it: crate('c') }), { patches: { 'CVE-2099-0001': [] } }),
+        }) }""")
+        self.assertEqual(names(self.data("sbom")["components"]), list("abcdefgh"))
+        self.assertNotIn("CVE", self.said)
+
+    def test_unapproved_pin_is_not_taken_for_the_sets_package(self):
+        self.run_("assize use numbers.numbers; assize sbom numbers.numbers")
+        self.run_("assize --home ../other sbom numbers.numbers", 1)
+        self.assertIn("assize use", self.said)
+
+    def test_wrong_declaration_is_named(self):
+        self.define("{ app: program('app', [{ licence: 'MIT' }]) }")
+        self.run_("assize sbom", 3)
+        self.assertIn("`billOfMaterials`: unknown field `licence`", self.said)
+
+    def test_installation_and_release_outlive_their_project(self):
+        self.define("{ app: program('app', [{ name: 'tea', gaps: ['nobody maintains it'] }]) }")
+        self.run_("assize install -y -f . app")
+        self.assertIn("may lack security fixes for tea: nobody maintains it", self.said)
+        before = self.data("sbom app")
+        self.run_("assize publish app; assize release app -o ../app.assize; rm build.jsonnet")
+        self.assertEqual(self.data("sbom app"), before)
+        self.assertEqual(self.validate("../app.assize")["components"], before["components"])
+        self.assertRegex(self.run_("assize info app"), "security gap +tea: nobody")
+
+    def test_saved_bill_of_version_1_is_read_and_a_missing_one_is_not_guessed(self):
+        self.define("{ app: program('app', [{ name: 'coffee' }]) }")
+        self.run_("assize install -y -f . app")
+        [saved] = self.top.glob("ASSIZE_HOME/profile/bills/*")
+        saved.write_bytes((ROOT / "tests/cli/bills/saved-1.json").read_bytes())
+        self.assertIn("pkg:generic/tea", self.run_("cd ..; assize sbom app"))
+        saved.unlink()
+        self.assertIn("pkg:generic/coffee", self.run_("cd ..; assize sbom app"))
+        self.define("{ app: tools.write({ name: 'app', file: 'a', text: '' }) }")
+        self.run_("cd ..; assize sbom app", 1)
+        self.assertIn("contents of `app` are unknown", self.said)
+
+    def test_info_needs_no_download(self):
+        black = self.data("info --offline black")["contents"]
+        self.assertLessEqual({"cpython", "click", "expat", "wasi-libc"}, set(black["components"]))
+        self.assertIn("PSF-2.0", black["licenses"])
+
+    def test_set_declares_each_debian_source_and_each_wheel(self):
+        packages = ROOT / "packages"
+        recipes = "".join(it.read_text() for it in packages.rglob("*.libsonnet"))
+        revised = set(re.findall(r"debian: '(\S+)-[^-]+\.(?:debian\.tar|diff)\.", recipes))
+        self.assertEqual(set(re.findall(r"debian: '(\S+)\.orig", recipes)), revised)
+        self.assertNotIn("declares none", (packages / "contents.json").read_text())
+        locked = tomllib.loads((packages / "python/uv.lock").read_text())["package"]
+        licenses = json.loads((packages / "python/licenses.json").read_text())
+        self.assertEqual([it["name"] for it in locked if "wheels" in it and it["name"] not in licenses], [])

@@ -1,0 +1,18 @@
+//! Tests of the commands on one machine.
+
+mod basics;
+mod cache;
+mod daily;
+mod data;
+mod docs;
+mod help;
+mod hostile;
+mod inputs;
+mod install;
+mod intoto;
+mod listening;
+mod locks;
+mod sets;
+mod snapshots;
+mod spec;
+mod verify;

@@ -1,0 +1,132 @@
+//! People with their own stores in one directory, who are driven by shell scripts.
+
+use std::fs;
+
+use tests::{Sandbox, machine::Machine, repository};
+
+use super::servers::Host;
+
+pub(crate) const ASSIZE: &str = env!("CARGO_BIN_EXE_assize");
+
+/// `app` reads `plan` during its evaluation, but has it not as an input.
+pub(crate) const SET: &str = "local assize = import 'assize.libsonnet';
+local write(name, text) = assize.tools(assize.source('files.wasm'), null).write({ name: name, file: 'text', text: text });
+{
+  a: write('a', 'first'),
+  b: write('b', 'second'),
+  plan:: write('plan', 'bin/app.wasm'),
+  app: assize.derivation({
+    name: 'app',
+    version: '1.0',
+    description: 'exits',
+    inputs: { files: assize.source('files.wasm'), program: assize.source('app.wasm'), part: write('part', 'third') },
+    steps: [{ run: '/in/files', args: ['files', 'copy', '/in/program', '/out/' + assize.read($.plan, 'text')] }],
+  }),
+}";
+
+/// `alice build` runs `assize build` as Alice, and `later=+4d alice build` does so in four days.
+const PEOPLE: &str = r#"
+as() { ASSIZE_HOME=$TOP/$1 ASSIZE_CACHE=${cache-$TOP/$1} ${later:+faketime -f $later} assize "${@:2}"; }
+for who in alice bob carol dave erin job1 job2 job3; do
+  eval "$who() { as $who \"\$@\"; }"
+  mkdir -p $who $ASSIZE_CACHE/modules && ln -sfn $ASSIZE_CACHE/modules $who/modules
+done
+TOP=$PWD
+get() { curl -fsS "$URL/$1"; }
+feed() { echo feeds/$($1 key show | cut -d: -f2); }
+archive() { echo archives/$(alice -q build $1 | cut -c5-56).zst; }
+push() { for who; do $who -q push $DEST/$who >/dev/null; done; }
+change() { alice -q group draft "$@" >club.group; alice -q group sign club.group -y; alice -q join club.group -y; }
+join() { $1 -q join "$(cat link)" -y; }
+save() { for path in heads $(feed alice; feed bob; feed carol); do get $1/$path | install -D /dev/stdin saved/$path; done; }
+restore() { for who; do for path in saved/heads saved/feeds/*; do put $who/${path#*/} $path; done; done; }
+"#;
+
+pub(crate) struct Club {
+    pub(crate) sandbox: Sandbox,
+    pub(crate) host: Host,
+}
+
+/// The output of a script, with stderr.
+pub(crate) struct Said(pub(crate) String);
+
+impl Club {
+    pub(crate) fn new(host: Host) -> Self {
+        let sandbox = Sandbox::new(ASSIZE);
+        sandbox.configure("{ share: [], fetch: { privateHosts: ['127.0.0.1'] }, network: { listen: ['/ip4/127.0.0.1/tcp/0'], mdns: false } }");
+        let program = r#"(module (import "wasi_snapshot_preview1" "proc_exit" (func $exit (param i32)))
+            (memory (export "memory") 1) (func (export "_start") (call $exit (i32.const 42))))"#;
+        sandbox
+            .write("set/build.jsonnet", SET)
+            .write("set/app.wasm", wat::parse_str(program).unwrap())
+            .write(
+                "set/files.wasm",
+                fs::read(repository().join("packages/stage0/seeds/files.wasm")).unwrap(),
+            );
+        Self { sandbox, host }
+    }
+
+    /// Starts a group in which two of Alice, Bob and Carol must agree. Alice is the admin, and Carol
+    /// has not built `b`.
+    pub(crate) fn found(&self) -> &Self {
+        self.ok("change club --as alice --member bob=$(bob key show) carol=$(carol key show) \\
+                   --packages set --mirror $URL/{alice,bob,carol}
+                 alice group build; alice --json push $DEST/alice | jq -r .data.link >link
+                 join bob; bob group build; join carol; carol group build a app; push bob carol alice bob");
+        self
+    }
+
+    #[track_caller]
+    pub(crate) fn ok(&self, script: &str) -> Said {
+        self.exits(0, script)
+    }
+
+    /// Runs a script, which ends at the first command that fails.
+    #[track_caller]
+    pub(crate) fn exits(&self, code: i32, script: &str) -> Said {
+        let output = self
+            .sandbox
+            .shell(&format!("{}\n{PEOPLE}exec 2>&1; set -e\n{script}", self.host.prelude));
+        assert_eq!(output.code, code, "{script}\n{}{}", output.out, output.err);
+        Said(output.out)
+    }
+
+    pub(crate) fn machine(&self, name: &str) -> Machine {
+        let mut machine = Machine::new(ASSIZE);
+        machine.sandbox = Sandbox::new(ASSIZE).with_home(&self.sandbox.project().join(name));
+        machine
+    }
+
+    /// Lets a member sign that `b` has the output of `a`.
+    pub(crate) fn lie(&self, name: &str) {
+        let [a, b] = ["a", "b"].map(|it| {
+            self.ok(&format!("alice -q build {it} --json | jq -j .data[0].action"))
+                .0
+                .parse()
+                .unwrap()
+        });
+        let outputs = self.machine("alice").store().realisation(&a).unwrap().unwrap().outputs;
+        self.machine(name).attest(b, outputs, None);
+    }
+}
+
+impl Drop for Club {
+    fn drop(&mut self) {
+        self.sandbox
+            .shell("for socket in */node.sock; do assize --home ${socket%/*} node stop; done");
+    }
+}
+
+impl Said {
+    #[track_caller]
+    pub(crate) fn has(&self, text: &str) -> &Self {
+        assert!(self.0.contains(text), "`{text}` is not in:\n{}", self.0);
+        self
+    }
+
+    #[track_caller]
+    pub(crate) fn lacks(&self, text: &str) -> &Self {
+        assert!(!self.0.contains(text), "`{text}` is in:\n{}", self.0);
+        self
+    }
+}

@@ -1,0 +1,33 @@
+//! Tests of groups and mirrors, with real web servers and buckets on the loopback interface.
+
+/// Makes two tests of each function: one with nginx, and one with MinIO.
+macro_rules! on_each_host {
+    ($($test:ident),*) => {$(
+        mod $test {
+            use $crate::groups::{club::Club, servers::Host};
+
+            #[test]
+            fn nginx() {
+                super::$test(&Club::new(Host::nginx("")));
+            }
+
+            #[test]
+            fn minio() {
+                super::$test(&Club::new(Host::minio()));
+            }
+        }
+    )*};
+}
+
+mod authors;
+mod builders;
+mod club;
+mod documents;
+mod evaluation;
+mod long_feeds;
+mod nodes;
+mod servers;
+mod threats;
+mod tools;
+mod upkeep;
+mod web;

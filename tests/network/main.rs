@@ -1,0 +1,17 @@
+//! Tests with several machines: nodes, groups, mirrors, clusters and browsers.
+
+mod attacks;
+mod audit;
+mod dashboard;
+mod demo;
+mod fetch;
+mod groups;
+mod js;
+mod keys;
+mod nodes;
+mod releases;
+mod remote;
+mod site;
+mod storms;
+mod trust;
+mod watch;
