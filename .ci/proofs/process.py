@@ -5,6 +5,7 @@ import os
 import signal
 import subprocess
 import sys
+import threading
 import time
 from collections.abc import Sequence
 from pathlib import Path
@@ -14,6 +15,11 @@ from claims import ROOT, Failure
 
 # Maximum time in which a command can stop its servers, in seconds.
 GRACE_SECONDS = 10
+# Interval at which a thread that waits for a command checks the time and `_interrupted`, in seconds.
+POLL_SECONDS = 0.1
+
+# Signals reach only the main thread, which tells the others through this event.
+_interrupted = threading.Event()
 
 
 def run(
@@ -28,9 +34,12 @@ def run(
     child = subprocess.Popen(command, cwd=cwd, env=os.environ | (env or {}), stdin=subprocess.DEVNULL,
                              stdout=stdout, stderr=stderr, start_new_session=True)
     try:
-        return child.wait(deadline and deadline - time.monotonic())
-    except subprocess.TimeoutExpired:
-        raise Failure("the time is up") from None
+        while not _interrupted.is_set():
+            with contextlib.suppress(subprocess.TimeoutExpired):
+                return child.wait(POLL_SECONDS)
+            if deadline and time.monotonic() > deadline:
+                raise Failure("the time is up")
+        raise Failure("the run is interrupted")
     finally:
         _stop(child)
 
@@ -44,8 +53,12 @@ def _stop(child: subprocess.Popen[bytes]) -> None:
 
 def exit_on_signals() -> None:
     """The commands have sessions of their own, so Ctrl-C does not reach them. The exit stops them instead."""
+    def interrupt(number: int, _frame: object) -> None:
+        _interrupted.set()
+        sys.exit(128 + number)
+
     for number in (signal.SIGHUP, signal.SIGINT, signal.SIGTERM):
-        signal.signal(number, lambda it, _: sys.exit(128 + it))
+        signal.signal(number, interrupt)
 
 
 def install(kits: list[str]) -> None:

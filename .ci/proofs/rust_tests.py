@@ -5,6 +5,7 @@ import re
 import subprocess
 import tempfile
 import time
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from fnmatch import fnmatchcase
 from pathlib import Path
@@ -17,6 +18,11 @@ from claims import ROOT, Claim, Failure
 CARGO_TEST = ["cargo", "test", "--locked", "--workspace"]
 # The examples in the doc comments of all crates.
 DOCS = "workspace/docs"
+# Maximum number of suites that the first tier runs at once. The second one uses the cores while the tests of the
+# first wait for nodes, servers and disks. More would slow every test, and bring some near their timeouts.
+PARALLEL_SUITES_MAX = 2
+# These suites test time limits of a few seconds, so no other suite runs beside them.
+TIMED_SUITES = {"cli/hostile", "eval/hostile_jsonnet"}
 
 
 @dataclass
@@ -127,6 +133,8 @@ def run(owner: Claim | None, claims: list[Claim], env: dict[str, str], deadline:
     suites = find_suites()
     if unknown := {entry.partition("::")[0] for claim in claims for entry in claim.tests} - suites.keys():
         raise Failure(f"tests/proofs.toml names suites that do not exist: {' '.join(unknown)}")
+    if unknown := TIMED_SUITES - suites.keys():
+        raise Failure(f"`TIMED_SUITES` names suites that do not exist: {' '.join(unknown)}")
     chosen = [name for name in suites if has_rest(name, owner, claims) or (owner and owner.patterns(name))]
     compiled = compile_programs(sorted({suites[name].option for name in chosen}), deadline)
 
@@ -140,7 +148,11 @@ def run(owner: Claim | None, claims: list[Claim], env: dict[str, str], deadline:
             log.seek(0)
             return report(name, time.monotonic() - start, any(codes), log.read().decode(errors="replace"))
 
-    return list(map(run_suite, chosen))
+    # The suites of a claim share servers and persistent stores, so they run in turn.
+    parallel = [] if owner else [name for name in chosen if name not in TIMED_SUITES]
+    with ThreadPoolExecutor(PARALLEL_SUITES_MAX) as pool:
+        results = list(pool.map(run_suite, parallel))
+    return results + [run_suite(name) for name in chosen if name not in parallel]
 
 
 def report(suite: str, seconds: float, has_failed: bool, output: str) -> Result:
