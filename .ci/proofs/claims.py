@@ -1,16 +1,17 @@
-"""Reads what is to be proved from tests/proofs.toml, and hashes the files on which a claim depends."""
+"""Reads what is to be proved from tests/proofs.toml, and computes the keys of compilers and twins."""
 
 import hashlib
+import json
 import os
 import subprocess
 import tomllib
 from dataclasses import dataclass, field, replace
 from pathlib import Path
+from typing import Any
 
 ROOT = Path(__file__).resolve().parents[2]
 CACHE = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache", "assize-tests")
-# Proofs write these files, so they are no inputs.
-RECORDS = ["tests/proved.txt", "packages/costs.json", "packages/contents.json"]
+TWINS = "tests/packages/twins"
 
 
 class Failure(Exception):
@@ -19,7 +20,7 @@ class Failure(Exception):
 
 @dataclass
 class Claim:
-    """tests/proofs.toml describes the fields. A package has only its name, `store` and `needs`."""
+    """docs/contributing/proofs.md describes the fields that tests/proofs.toml can set."""
 
     name: str
     about: str = ""
@@ -29,8 +30,15 @@ class Claim:
     env: dict[str, str] = field(default_factory=dict)
     kits: list[str] = field(default_factory=list)
     needs: list[str] = field(default_factory=list)
-    inputs: list[str] = field(default_factory=lambda: ["."])
+    inputs: list[str] = field(default_factory=list)
+    # For a package, the directory of the store in which it is built.
     store: str = ""
+    # For a twin, the name of its row in `tasks.toml`.
+    twin: str = ""
+
+    @property
+    def has_key(self) -> bool:
+        return bool(self.store or self.twin or self.inputs)
 
     def patterns(self, suite: str) -> list[str]:
         """Returns the entries of `tests` that name single tests of a suite."""
@@ -40,35 +48,44 @@ class Claim:
 class Claims:
     def __init__(self, root: Path = ROOT) -> None:
         self.root = root
-        self.file = tomllib.loads((root / "tests/proofs.toml").read_text())
+        self.file = self.read("tests/proofs.toml")
         self.written = [Claim(name, **fields) for name, fields in self.file["proofs"].items()]
+
+    def read(self, path: str) -> dict[str, Any]:
+        return tomllib.loads((self.root / path).read_text())
 
     def all(self, listed: list[str]) -> dict[str, Claim]:
         """Adds a claim for each package and each twin. `listed` has the packages that are not hidden."""
         claims = list(self.written)
         for store, row in self.file["stores"].items():
-            names = listed * (store == "set") + row["packages"]
-            claims += [Claim(it, needs=row.get("needs", []), store=row["directory"]) for it in names]
-        whole_set = [it.name for it in claims if it.store == self.file["stores"]["set"]["directory"]]
-        claims = [replace(it, needs=whole_set) if it.needs == ["@set"] else it for it in claims]
-        for name, row in tomllib.loads((self.root / "tests/packages/twins/tasks.toml").read_text()).items():
+            names = [*(listed if store == "set" else []), *row["packages"]]
+            claims += [Claim(name, needs=row.get("needs", []), store=row["directory"]) for name in names]
+        whole_set = [claim.name for claim in claims if claim.store == self.file["stores"]["set"]["directory"]]
+        claims = [replace(claim, needs=whole_set) if claim.needs == ["@set"] else claim for claim in claims]
+        for name, row in self.read(f"{TWINS}/tasks.toml").items():
             if "twin" in row:
-                packages = [name, *row.get("with", [])]
-                claims.append(Claim(f"twins/{name}", run=f"python3 -B tests/packages/twins {name}", needs=packages,
-                                    **self.file["twins"]))
+                claims.append(Claim(f"twins/{name}", twin=name, run=f"python3 -B {TWINS} {name}",
+                                    needs=[name, *row.get("with", [])], **self.file["twins"]))
         return {claim.name: claim for claim in claims}
 
-    def hash_inputs(self, claim: Claim) -> str:
-        """Covers the claim's definition, and the files that Git has or would add."""
-        paths = [path for it in claim.inputs for path in self.file["inputs"].get(it, [it])]
-        command = ["git", "ls-files", "-z", "--cached", "--others", "--exclude-standard", "--", *paths]
-        names = set(subprocess.check_output(command, cwd=self.root, text=True).split("\0")) - {"", *RECORDS}
+    def hash_files(self, claim: Claim) -> str:
+        """Covers the files among the claim's `inputs` that Git has or would add."""
+        command = ["git", "ls-files", "-z", "--cached", "--others", "--exclude-standard", "--", *claim.inputs]
+        names = set(subprocess.check_output(command, cwd=self.root, text=True).split("\0")) - {""}
         if not names:
             raise Failure(f"no file matches the inputs of {claim.name}")
-        digest = hashlib.sha256(repr(claim).encode())
+        digest = hashlib.sha256()
         for name in sorted(names):
             path = self.root / name
             if path.is_symlink() or path.is_file():
                 content = os.fsencode(os.readlink(path)) if path.is_symlink() else path.read_bytes()
                 digest.update(f"{name}\0{len(content)}\0".encode() + content)
         return digest.hexdigest()[:16]
+
+    def hash_twin(self, claim: Claim, outputs: list[str]) -> str:
+        """Covers the twin's tasks, its suite, and the `outputs` of the packages that it needs."""
+        tasks = self.read(f"{TWINS}/tasks.toml")
+        row = tasks[claim.twin]
+        shared = [tasks["kinds"][kind] for kind in row.get("kinds", [])]
+        suite = self.read(f"{TWINS}/suites.toml").get(claim.twin)
+        return hashlib.sha256(json.dumps([outputs, row, shared, suite], sort_keys=True).encode()).hexdigest()[:16]

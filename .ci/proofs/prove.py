@@ -1,6 +1,7 @@
-"""Proves the claims that are not fresh, groups of tests and cheap ones first, and records them in tests/proved.txt.
+"""Proves claims, and records the results in tests/proved.txt.
 
-After an interruption, the same command continues the work. docs/contributing/proofs.md has the rules.
+Without names, takes the claims that have changed, have failed or were never proved. After an interruption, the same
+command continues the work. docs/contributing/proofs.md has the rules.
 """
 
 import argparse
@@ -12,6 +13,7 @@ import tempfile
 import textwrap
 import time
 from dataclasses import replace
+from enum import StrEnum
 from fnmatch import fnmatchcase
 from pathlib import Path
 
@@ -21,11 +23,27 @@ import table
 from attempt import Tally, provide_assize
 from claims import CACHE, ROOT, Claim, Claims, Failure
 from package_set import Store
-from table import Row
+from table import EMPTY, Row
 
 TABLE = ROOT / "tests/proved.txt"
 # With `--for` or `--list`, the maximum time for evaluating packages. In an empty store, some need long builds for that.
 EVALUATION_SECONDS = 180
+# The number of digits of a commit in the table.
+COMMIT_DIGITS = 8
+
+
+class State(StrEnum):
+    FRESH = "fresh"
+    # The last attempt of a claim without a key has succeeded.
+    PASSED = "passed"
+    FAILED = "failed"
+    CHANGED = "changed"
+    NOT_EVALUATED = "not evaluated"
+    NEVER_PROVED = "never proved"
+
+
+# The states that call for a proof.
+DUE = [State.FAILED, State.CHANGED, State.NOT_EVALUATED, State.NEVER_PROVED]
 
 
 class Prover:
@@ -34,33 +52,68 @@ class Prover:
         self.source = Claims()
         self.claims = self.source.all(self.store(Claim("", store="set")).names())
         self.tally = Tally()
+        # The table at the start of this run, and the states that have been derived from it.
+        self.rows = table.read(TABLE)
+        self.states: dict[str, State] = {}
         # The result of each claim that this run has attempted.
         self.attempted: dict[str, bool] = {}
 
     def store(self, claim: Claim) -> Store:
         return Store(CACHE / claim.store, CACHE / claim.store, self.deadline)
 
-    def state(self, claim: Claim, row: Row | None, deadline: float | None) -> str:
-        if not row:
-            return "never proved"
-        try:
-            if not claim.store:
-                inputs = self.source.hash_inputs(claim)
-            elif deadline and time.monotonic() > deadline:
-                return "not evaluated"
-            else:
-                inputs = replace(self.store(claim), deadline=deadline).hash_inputs(claim.name)
-        except Failure:
-            return "not evaluated"
-        return "changed" if inputs != row.inputs else "fresh" if row.result == "ok" else "failed"
+    def key(self, claim: Claim, deadline: float | None) -> str:
+        """The key of a twin has the recorded outputs of its packages, so those must be fresh."""
+        if claim.store:
+            if deadline and time.monotonic() > deadline:
+                raise Failure("the time is up")
+            return replace(self.store(claim), deadline=deadline).hash_inputs(claim.name)
+        if claim.twin:
+            rows = table.read(TABLE)
+            return self.source.hash_twin(claim, [rows[package].output for package in claim.needs])
+        return self.source.hash_files(claim) if claim.inputs else EMPTY
 
-    def cost(self, name: str, rows: dict[str, Row], may_estimate: bool = False) -> float:
+    def state(self, name: str, deadline: float | None) -> State:
+        """Evaluates a package only once, although its twins ask for its state too."""
+        if name not in self.states:
+            self.states[name] = self.compare_with_row(self.claims[name], deadline)
+        return self.states[name]
+
+    def compare_with_row(self, claim: Claim, deadline: float | None) -> State:
+        row = self.rows.get(claim.name)
+        if not row:
+            return State.NEVER_PROVED
+        if not claim.has_key:
+            return State.PASSED if row.result == "ok" else State.FAILED
+        if claim.twin and (unsure := {self.state(package, deadline) for package in claim.needs} - {State.FRESH}):
+            return State.NOT_EVALUATED if unsure == {State.NOT_EVALUATED} else State.CHANGED
+        try:
+            if self.key(claim, deadline) != row.key:
+                return State.CHANGED
+        except Failure:
+            return State.NOT_EVALUATED
+        return State.FRESH if row.result == "ok" else State.FAILED
+
+    def cost(self, name: str, may_estimate: bool = False) -> float:
         """Returns the recorded seconds of a claim and of those that it needs."""
         if name in self.attempted:
             return 0
+        row = self.rows.get(name)
         estimate = package_set.estimate(name) if may_estimate else None
-        own = rows[name].seconds if name in rows else math.inf if estimate is None else estimate
-        return own + sum(self.cost(it, rows, may_estimate) for it in self.claims[name].needs)
+        own = row.seconds if row and row.has_succeeded else math.inf if estimate is None else estimate
+        return own + sum(self.cost(need, may_estimate) for need in self.claims[name].needs)
+
+    def in_order(self, names: list[str]) -> list[str]:
+        """Puts the groups of tests first. In both parts, the claims that are due precede the oldest."""
+        commits = git("rev-list", "HEAD").split()
+        ages = {commit[:COMMIT_DIGITS]: age for age, commit in enumerate(commits)}
+
+        def last_success(name: str) -> tuple[str, int]:
+            # Many proofs share a date, so the older commit decides among them.
+            return self.rows[name].date, -ages.get(self.rows[name].commit, len(commits))
+
+        due = [name for name in names if self.states[name] in DUE]
+        oldest = sorted((name for name in names if name not in due), key=last_success)
+        return sorted(due + oldest, key=lambda name: not self.claims[name].group)
 
     def prove(self, name: str, from_scratch: bool = False) -> bool:
         """A needed claim runs even if it is fresh, because this machine may lack its results."""
@@ -68,7 +121,7 @@ class Prover:
             return self.attempted[name]
         claim = self.claims[name]
         try:
-            if missing := next((it for it in claim.needs if not self.prove(it)), None):
+            if missing := next((need for need in claim.needs if not self.prove(need)), None):
                 raise Failure(f"it needs {missing}")
             print(f"proving {name}", flush=True)
             row = self.attempt(claim, from_scratch)
@@ -80,26 +133,25 @@ class Prover:
         return self.attempted[name]
 
     def attempt(self, claim: Claim, from_scratch: bool) -> Row:
-        """Records a success, or that the inputs of the last success have failed."""
-        old = table.read(TABLE).get(claim.name)
-        inputs = self.store(claim).hash_inputs(claim.name) if claim.store else self.source.hash_inputs(claim)
-        same = old if old and old.inputs == inputs else None
+        """Records a success. Records a failure too, unless the claim has a key that differs from its row's."""
+        old = table.read(TABLE).get(claim.name, Row(claim.name, "failed"))
+        key = self.key(claim, self.deadline)
         try:
-            after, output, seconds = self.build(claim, from_scratch) if claim.store else self.execute(claim)
-            if same and after == inputs and output != same.output:
-                raise Failure(f"the same inputs give {output}, but have given {same.output}")
+            key_after, output, seconds = self.build(claim, from_scratch) if claim.store else self.execute(claim)
+            if old.key == key == key_after and output != old.output:
+                raise Failure(f"the same inputs give {output}, but have given {old.output}")
         except Failure:
-            if same:
-                table.write(TABLE, replace(same, result="failed"))
+            if not claim.has_key or key == old.key:
+                table.write(TABLE, replace(old, result="failed"))
             raise
-        commit = subprocess.check_output(["git", "rev-parse", "HEAD"], cwd=ROOT, text=True)[:8]
+        commit = git("rev-parse", "HEAD")[:COMMIT_DIGITS]
         today = datetime.datetime.now(datetime.UTC).date().isoformat()
-        # A run with filled caches says nothing about one without.
-        seconds = max(math.ceil(seconds), old.seconds if old else 0)
-        # After an edit during the run, the date and the cost hold, but for no known inputs.
-        row = Row(claim.name, "ok", today, commit, seconds, inputs if after == inputs else "unknown", output)
+        # A proof is faster when it finds results in the caches, but the next machine may have none.
+        seconds = max(math.ceil(seconds), old.seconds)
+        # After an edit during the run, the date and the cost hold, but for no known key.
+        row = Row(claim.name, "ok", today, commit, seconds, key if key_after == key else "unknown", output)
         table.write(TABLE, row)
-        if after != inputs:
+        if key_after != key:
             raise Failure("its inputs have changed meanwhile")
         return row
 
@@ -114,27 +166,39 @@ class Prover:
         start = time.monotonic()
         if skips := self.tally.attempt(claim, self.source.written, self.deadline):
             raise Failure(f"tests are skipped: {'; '.join(skips)}")
-        return self.source.hash_inputs(claim), "-", time.monotonic() - start
+        return self.key(claim, self.deadline), EMPTY, time.monotonic() - start
 
 
-def print_states(states: dict[str, str]) -> None:
-    rows = table.read(TABLE)
-    for state in ["failed", "changed", "not evaluated", "never proved"]:
-        names = [it + (f"@{rows[it].date}" if it in rows else "") for it in sorted(states) if states[it] == state]
-        if names:
-            text = f"{state} ({len(names)}): {' '.join(names)}"
+def git(*arguments: str) -> str:
+    return subprocess.check_output(["git", *arguments], cwd=ROOT, text=True)
+
+
+def matches(name: str, patterns: list[str]) -> bool:
+    return any(fnmatchcase(name, pattern) for pattern in patterns)
+
+
+def print_states(states: dict[str, State]) -> None:
+    dates = {name: row.date for name, row in table.read(TABLE).items() if row.has_succeeded}
+    names = {state: [name for name in sorted(states) if states[name] == state] for state in State}
+    for state in DUE:
+        if dated := [f"{name}@{dates[name]}" if name in dates else name for name in names[state]]:
+            text = f"{state} ({len(dated)}): {' '.join(dated)}"
             print(textwrap.fill(text, 120, subsequent_indent="  ", break_on_hyphens=False))
     for patterns, reason in table.reasons(TABLE):
-        if any(state != "fresh" and fnmatchcase(name, it) for name, state in states.items() for it in patterns):
+        if any(matches(name, patterns) for state in DUE for name in names[state]):
             print(textwrap.fill(f"why {' '.join(patterns)}: {reason}", 120, subsequent_indent="  "))
-    print(f"{list(states.values()).count('fresh')} of {len(states)} proofs are fresh")
+    if names[State.PASSED]:
+        oldest = min(names[State.PASSED], key=lambda name: dates[name])
+        print(f"oldest success without a key: {oldest}@{dates[oldest]}")
+    print(f"of {len(states)} claims, {len(names[State.FRESH])} are fresh and {len(names[State.PASSED])} have passed")
 
 
 def parse_options() -> argparse.Namespace:
     parser = argparse.ArgumentParser(prog=".ci/prove", description=__doc__)
-    parser.add_argument("names", nargs="*", metavar="NAME", help="a claim, or a pattern like 'go/*' [default: all]")
-    parser.add_argument("--list", action="store_true", help="only list the claims that are not fresh")
-    parser.add_argument("--again", action="store_true", help="also repeat fresh proofs, and packages in an empty store")
+    parser.add_argument("names", nargs="*", metavar="NAME",
+                        help="a claim, or a pattern like 'go/*'; it runs unless it is fresh")
+    parser.add_argument("--list", action="store_true", help="only list the claims that need a proof")
+    parser.add_argument("--again", action="store_true", help="also repeat all others, and packages in an empty store")
     parser.add_argument("--for", dest="budget", type=float, metavar="SECONDS",
                         help="begin only proofs whose recorded cost fits")
     parser.add_argument("--timeout", type=float, metavar="SECONDS", help="fail if a proof still runs after this time")
@@ -142,30 +206,32 @@ def parse_options() -> argparse.Namespace:
 
 
 def main(work: Path) -> bool:
-    options, start = parse_options(), time.monotonic()
+    options = parse_options()
+    start = time.monotonic()
     deadline = None if options.timeout is None else start + options.timeout
     provide_assize(work, deadline)
-    prover, rows = Prover(deadline), table.read(TABLE)
-    claims, patterns = prover.claims, options.names or ["*"]
-    if unknown := [it for it in patterns if not any(fnmatchcase(name, it) for name in claims)]:
+    prover = Prover(deadline)
+    claims = prover.claims
+    if unknown := [pattern for pattern in options.names if not any(fnmatchcase(name, pattern) for name in claims)]:
         raise Failure(f"no claim matches `{unknown[0]}`\nhint: tests/proofs.toml has the names, apart from packages")
-    names = [name for name in claims if any(fnmatchcase(name, it) for it in patterns)]
-    names.sort(key=lambda it: (not claims[it].group, prover.cost(it, rows, may_estimate=True)))
+    names = [name for name in claims if matches(name, options.names or ["*"])]
+    names.sort(key=lambda name: prover.cost(name, may_estimate=True))
     limit = time.monotonic() + EVALUATION_SECONDS if options.list or options.budget is not None else deadline
-    states = {it: prover.state(claims[it], rows.get(it), limit) for it in names}
+    states = {name: prover.state(name, limit) for name in names}
 
-    stale = [it for it in names if states[it] != "fresh"]
-    oldest = sorted((it for it in names if states[it] == "fresh"), key=lambda it: rows[it].date)
-    for name in [] if options.list else stale + oldest * options.again:
-        if options.budget is None or time.monotonic() + prover.cost(name, rows) <= start + options.budget:
-            prover.prove(name, from_scratch=states[name] in ("fresh", "failed"))
+    # Nothing shows whether a claim without a key still holds, so its name is reason enough to repeat it.
+    wanted = list(State) if options.again else [*DUE, State.PASSED] if options.names else DUE
+    for name in [] if options.list else prover.in_order([name for name in names if states[name] in wanted]):
+        if options.budget is None or time.monotonic() + prover.cost(name) <= start + options.budget:
+            prover.prove(name, from_scratch=states[name] in (State.FRESH, State.FAILED))
             if deadline and time.monotonic() > deadline:
                 break
-    states |= {name: "fresh" if is_proved else "failed" for name, is_proved in prover.attempted.items()}
+    for name, is_proved in prover.attempted.items():
+        states[name] = State.FAILED if not is_proved else State.FRESH if claims[name].has_key else State.PASSED
     print_states(states)
     if prover.tally.results:
         prover.tally.print_total()
-    return options.list or "failed" not in states.values()
+    return options.list or State.FAILED not in states.values()
 
 
 process.exit_on_signals()

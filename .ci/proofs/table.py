@@ -6,22 +6,28 @@ from dataclasses import astuple, dataclass
 from pathlib import Path
 
 HEADER = "# `.ci/prove` writes this table. docs/contributing/proofs.md describes it."
-COLUMNS = ("# name", "result", "date", "commit", "seconds", "inputs", "output")
+COLUMNS = ("# name", "result", "date", "commit", "seconds", "key", "output")
 # A person writes these lines, as `# why PATTERN...: REASON`.
 REASON = "# why "
 WIDTHS = (30, 6, 10, 8, 7, 16, 0)
+# The content of a cell that has no value.
+EMPTY = "-"
 
 
 @dataclass
 class Row:
     name: str
-    # `failed` means that a later attempt with the same inputs has failed.
+    # `ok`, or `failed` if the last attempt has failed. The other fields describe the last success.
     result: str
-    date: str
-    commit: str
-    seconds: int
-    inputs: str
-    output: str = "-"
+    date: str = EMPTY
+    commit: str = EMPTY
+    seconds: int = 0
+    key: str = EMPTY
+    output: str = EMPTY
+
+    @property
+    def has_succeeded(self) -> bool:
+        return self.date != EMPTY
 
 
 def read(path: Path) -> dict[str, Row]:
@@ -30,8 +36,8 @@ def read(path: Path) -> dict[str, Row]:
         match line.split():
             case [] | ["#", *_]:
                 pass
-            case [name, result, date, commit, seconds, inputs, output] if seconds.isdigit():
-                rows[name] = Row(name, result, date, commit, int(seconds), inputs, output)
+            case [name, result, date, commit, seconds, key, output] if seconds.isdigit():
+                rows[name] = Row(name, result, date, commit, int(seconds), key, output)
             case _:
                 raise SystemExit(f"error: {path}:{number} is not a row\nhint: delete the line, and prove it again")
     return rows
@@ -39,8 +45,12 @@ def read(path: Path) -> dict[str, Row]:
 
 def reasons(path: Path) -> list[tuple[list[str], str]]:
     """Returns patterns for claims, each with the reason why those claims are left unproved."""
-    parts = [it.removeprefix(REASON).partition(": ") for it in path.read_text().splitlines() if it.startswith(REASON)]
+    parts = [line.removeprefix(REASON).partition(": ") for line in _reason_lines(path)]
     return [(patterns.split(), reason) for patterns, _, reason in parts]
+
+
+def _reason_lines(path: Path) -> list[str]:
+    return [line for line in path.read_text().splitlines() if line.startswith(REASON)]
 
 
 def write(path: Path, row: Row) -> None:
@@ -50,10 +60,9 @@ def write(path: Path, row: Row) -> None:
         fcntl.flock(directory, fcntl.LOCK_EX)
         rows = read(path) | {row.name: row}
         cells = [COLUMNS, *(astuple(rows[name]) for name in sorted(rows))]
-        lines = [" ".join(str(it).ljust(width) for it, width in zip(line, WIDTHS, strict=True)) for line in cells]
-        kept = [it for it in path.read_text().splitlines() if it.startswith(REASON)]
+        lines = [" ".join(str(cell).ljust(width) for cell, width in zip(line, WIDTHS, strict=True)) for line in cells]
         new = path.with_suffix(".new")
-        new.write_text("\n".join([HEADER, *kept, *lines, ""]))
+        new.write_text("\n".join([HEADER, *_reason_lines(path), *lines, ""]))
         new.replace(path)
     finally:
         os.close(directory)

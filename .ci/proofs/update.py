@@ -98,7 +98,7 @@ def main(work: Path) -> bool:
         process.run([".ci/prove", *(it.name for it in changed)], None, {})
     rows = table.read(ROOT / "tests/proved.txt")
     passed = [it.name for it in changed
-              if (row := rows.get(it.name)) and (row.result, row.inputs) == ("ok", inputs(it))]
+              if (row := rows.get(it.name)) and (row.result, row.key) == ("ok", inputs(it))]
     failed = [it.name for it in changed if it.name not in passed]
     sections = {"Failed": failed, "Sources": state["Sources"], "Patches": state["Patches"], "Built and checked": passed}
     summary = "\n".join(f"## {title}\n\n" + "".join(f"* {it}\n" for it in dict.fromkeys(lines))

@@ -89,7 +89,7 @@ class Updates(Project):
             shutil.copytree(ROOT / it, self.work / it)
         shutil.copy(ROOT / "packages/update", self.work / "packages")
         for path, text in {
-            "tests/proofs.toml": 'inputs = {}\ntwins = {}\nproofs = {}\nstores.set = {directory="set", packages=[]}',
+            "tests/proofs.toml": 'twins = {}\nproofs = {}\nstores.set = {directory="set", packages=[]}',
             "tests/proved.txt": "", "tests/packages/twins/tasks.toml": "", "docs/catalogue.md": "",
             "packages/build.jsonnet": SET, "packages/tea.libsonnet": json.dumps(self.release),
             "packages/costs.json": "{}", "packages/contents.json": "{}", "packages/sources/series.json": "{}",
