@@ -34,7 +34,9 @@ class Tally:
             return skipped
 
     def print_total(self) -> None:
-        print(f"{sum(it.passed for it in self.results)} passed, {sum(it.failed for it in self.results)} failed")
+        passed = sum(result.passed for result in self.results)
+        failed = sum(result.failed for result in self.results)
+        print(f"{passed} passed, {failed} failed")
 
 
 def provide_assize(work: Path, deadline: float | None = None) -> None:

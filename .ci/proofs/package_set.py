@@ -42,7 +42,7 @@ class Store:
             return json.loads((work / "out").read_text())["data"]
 
     def names(self) -> list[str]:
-        return [it["path"].strip('"') for it in self.assize("eval", "--list")]
+        return [package["path"].strip('"') for package in self.assize("eval", "--list")]
 
     def hash_inputs(self, name: str) -> str:
         """Builds only what the evaluation reads."""
@@ -56,9 +56,11 @@ class Store:
             self.record_contents(name)
         own = self.usage(outputs[0]["attribute"])
         if None not in own.values():
-            save_cost(name, [it for it in own.values() if it], outputs[0]["size"])
-        used = own | {action: it for output in outputs[1:] for action, it in self.usage(output["attribute"]).items()}
-        seconds = sum(it["cpuSeconds"] for it in used.values() if it)
+            save_cost(name, [build for build in own.values() if build], outputs[0]["size"])
+        used = dict(own)
+        for output in outputs[1:]:
+            used |= self.usage(output["attribute"])
+        seconds = sum(build["cpuSeconds"] for build in used.values() if build)
         # Builds outside a proof have no measurement.
         if None in used.values():
             seconds = max(seconds, estimate(name) or 0)
@@ -71,8 +73,8 @@ class Store:
         found = self.assize("info", name)["contents"]
         if not found or not found["components"]:
             return
-        row = {field: it for field, it in found.items() if it}
-        row["components"] = {it: [] for it in found["components"]}
+        row = {field: value for field, value in found.items() if value}
+        row["components"] = {component: [] for component in found["components"]}
         write_rows(CONTENTS, json.loads(CONTENTS.read_text()) | {name: row})
 
     def usage(self, attribute: str) -> dict[str, dict[str, Any] | None]:
@@ -80,28 +82,29 @@ class Store:
         lines = MEASURED.read_text().splitlines() if MEASURED.exists() else []
         measured = dict(map(json.loads, lines))
         nodes = self.assize("why", "--all", attribute)["nodes"]
-        actions = {it["state"]["accepted"]["action"] for it in nodes if not it["fetch"]}
-        return {it: measured.get(it) for it in actions}
+        actions = {node["state"]["accepted"]["action"] for node in nodes if not node["fetch"]}
+        return {action: measured.get(action) for action in actions}
 
 
 def hash_derivations(rows: list[dict[str, Any]]) -> str:
-    return hashlib.sha256(" ".join(sorted({it["derivation"] for it in rows})).encode()).hexdigest()[:16]
+    return hashlib.sha256(" ".join(sorted({row["derivation"] for row in rows})).encode()).hexdigest()[:16]
 
 
 def measure(lines: list[str]) -> None:
-    events = [json.loads(it) for it in lines if it.startswith("{") and it.endswith("}")]
-    progress = [it["data"] for it in events if it["kind"] == "progress"]
-    actions = {it["derivation"]: it["action"] for it in progress if it["event"] == "began"}
-    used = [(actions[it["derivation"]], it) for it in progress if it["event"] == "used"]
+    events = [json.loads(line) for line in lines if line.startswith("{") and line.endswith("}")]
+    progress = [event["data"] for event in events if event["kind"] == "progress"]
+    actions = {event["derivation"]: event["action"] for event in progress if event["event"] == "began"}
+    used = [(actions[event["derivation"]], event) for event in progress if event["event"] == "used"]
     CACHE.mkdir(parents=True, exist_ok=True)
     with MEASURED.open("ab", buffering=0) as file:
-        file.write("".join(f"{json.dumps(it)}\n" for it in used).encode())
+        file.write("".join(f"{json.dumps(row)}\n" for row in used).encode())
 
 
 def save_cost(name: str, used: list[dict[str, Any]], size: int) -> None:
     """Updates the estimate of `assize info`. The file is compiled into Assize, so noise leaves it alone."""
     costs = json.loads(COSTS.read_text())
-    cpu, memory = sum(it["cpuSeconds"] for it in used), max((it["memory"] for it in used), default=0)
+    cpu = sum(build["cpuSeconds"] for build in used)
+    memory = max((build["memory"] for build in used), default=0)
     old = costs.get(name, {})
     if "." in name or (old.get("builds") == len(used) and abs(old["cpuSeconds"] - cpu) <= cpu / 4 + 1):
         return
@@ -111,7 +114,7 @@ def save_cost(name: str, used: list[dict[str, Any]], size: int) -> None:
 
 
 def write_rows(path: Path, rows: dict[str, Any]) -> None:
-    text = "{\n" + ",\n".join(f'  "{it}": {json.dumps(rows[it])}' for it in sorted(rows)) + "\n}\n"
+    text = "{\n" + ",\n".join(f'  "{name}": {json.dumps(rows[name])}' for name in sorted(rows)) + "\n}\n"
     # A new time would make Cargo compile Assize again.
     if text != path.read_text():
         path.write_text(text)

@@ -32,15 +32,16 @@ def describe(directory: Path) -> dict[str, Any]:
         fixes = set() if "revert" in name.lower() else advisories(name) or advisories(header)
         patches.append(" ".join([name, *sorted(fixes)]))
     # Only the updates of a stable release are sure to speak of fixes.
-    updates = [text for it, text in entries if "deb" in it and it.rpartition("-")[0] == version.rpartition("-")[0]]
+    upstream = version.rpartition("-")[0]
+    updates = [text for revision, text in entries if "deb" in revision and revision.rpartition("-")[0] == upstream]
     others = sorted(advisories(" ".join(updates)) - advisories(" ".join(patches)))
     optional = {"changelog": others, "creates": re.findall(r"(?m)^\+\+\+ [^/]*/(.*)\n@@ -0,0 ", diff)}
-    return {"version": version, "patches": patches} | {field: it for field, it in optional.items() if it}
+    return {"version": version, "patches": patches} | {field: value for field, value in optional.items() if value}
 
 
 def record(store: Store) -> list[str]:
     """Returns a line for each patch that is new or gone."""
-    old = {(it["source"], patch) for it in json.loads(RECORD.read_text()).values() for patch in it["patches"]}
+    old = {(row["source"], patch) for row in json.loads(RECORD.read_text()).values() for patch in row["patches"]}
     recipes = "".join(map(read, (ROOT / "packages").rglob("*.libsonnet")))
     rows, lines = {}, []
     with tempfile.TemporaryDirectory() as work:

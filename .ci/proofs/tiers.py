@@ -17,9 +17,10 @@ def main() -> None:
     options = parser.parse_args()
     process.exit_on_signals()
     claims = Claims().written
-    groups = [it for it in claims if it.group]
+    groups = [claim for claim in claims if claim.group]
     chosen: list[Claim | None] = [None, *(groups if options.all else [])]
-    tally, failures = Tally(), []
+    tally = Tally()
+    failures = []
     with tempfile.TemporaryDirectory() as work:
         for claim in chosen:
             try:
@@ -29,11 +30,11 @@ def main() -> None:
             except Failure as failure:
                 failures.append(f"error: {claim.name + ': ' if claim else ''}{failure}")
 
-    slowest = sorted(tally.results, key=lambda it: -it.seconds)[:10]
-    print("\nslowest:", ", ".join(f"{it.suite} {it.seconds:.0f} s" for it in slowest))
+    slowest = sorted(tally.results, key=lambda result: -result.seconds)[:10]
+    print("\nslowest:", ", ".join(f"{result.suite} {result.seconds:.0f} s" for result in slowest))
     if not options.all:
         print("\nleft out; `.ci/test --all` runs these groups, and `.ci/prove NAME` one of them:")
-        print(*(f"  {it.name:22} {it.about}" for it in groups), sep="\n")
+        print(*(f"  {group.name:22} {group.about}" for group in groups), sep="\n")
     print("\n`.ci/prove --list` has the larger claims: packages, compilers, twins, other systems and artefacts")
     for skip in tally.skips:
         print(f"skipped: {skip}")

@@ -42,16 +42,17 @@ def inputs(claim: Claim) -> str | None:
 def move_pins(base: Store, names: list[str]) -> list[str]:
     lines = []
     if not names:
-        names = sorted({it["name"] for it in base.assize("update", "--dry-run", *PINS)})
-        lines = [f"{it} has a new version, but is held: {HELD[it]}" for it in names if it in HELD]
-        names = [it for it in names if it not in HELD]
+        names = sorted({change["name"] for change in base.assize("update", "--dry-run", *PINS)})
+        lines = [f"{name} has a new version, but is held: {HELD[name]}" for name in names if name in HELD]
+        names = [name for name in names if name not in HELD]
     changes = base.assize("update", *names, *PINS) if names else []
-    return [f"{it['name']}: `{it['before']['version']}` → `{it['after']['version']}`" for it in changes] + lines
+    return [f"{change['name']}: `{change['before']['version']}` → `{change['after']['version']}`"
+            for change in changes] + lines
 
 
 def renew_lock(name: str) -> list[str]:
     def versions() -> set[tuple[str, str]]:
-        text = "".join((ROOT / "packages" / it).read_text() for it in LOCKS[name])
+        text = "".join((ROOT / "packages" / path).read_text() for path in LOCKS[name])
         return set(re.findall(r'(?:name = "|"node_modules/)([^"]+)"(?:\nversion = |:\{"version":)"([^"]+)"', text))
 
     before = versions()
@@ -74,14 +75,14 @@ def main(work: Path) -> bool:
     options = parse_options()
     provide_assize(work)
     base = store(Claim("", store="set"))
-    claims = [it for it in Claims().all(base.names()).values()
-              if it.store and any(fnmatchcase(it.name, pattern) for pattern in options.packages)]
+    claims = [claim for claim in Claims().all(base.names()).values()
+              if claim.store and any(fnmatchcase(claim.name, pattern) for pattern in options.packages)]
     # An interrupted update has moved the pins, but must still compare with the packages before it.
     unfinished = CACHE / "update.json"
     state = json.loads(unfinished.read_text()) if unfinished.exists() else {"inputs": {}, "Sources": [], "Patches": []}
-    state["inputs"] |= {it.name: inputs(it) for it in claims if it.name not in state["inputs"]}
+    state["inputs"] |= {claim.name: inputs(claim) for claim in claims if claim.name not in state["inputs"]}
     try:
-        pins = [it for it in options.names if it not in LOCKS]
+        pins = [name for name in options.names if name not in LOCKS]
         if pins or not options.names:
             state["Sources"] += move_pins(base, pins)
         for name in LOCKS:
@@ -93,15 +94,15 @@ def main(work: Path) -> bool:
 
     base.assize("build", "catalogue", "-o", str(work / "page"))
     (ROOT / "docs/catalogue.md").write_text((work / "page/catalogue.md").read_text())
-    changed = [it for it in claims if (now := inputs(it)) is None or now != state["inputs"][it.name]]
+    changed = [claim for claim in claims if (now := inputs(claim)) is None or now != state["inputs"][claim.name]]
     if changed:
-        process.run([".ci/prove", *(it.name for it in changed)], None, {})
+        process.run([".ci/prove", *(claim.name for claim in changed)], None, {})
     rows = table.read(ROOT / "tests/proved.txt")
-    passed = [it.name for it in changed
-              if (row := rows.get(it.name)) and (row.result, row.key) == ("ok", inputs(it))]
-    failed = [it.name for it in changed if it.name not in passed]
+    passed = [claim.name for claim in changed
+              if (row := rows.get(claim.name)) and (row.result, row.key) == ("ok", inputs(claim))]
+    failed = [claim.name for claim in changed if claim.name not in passed]
     sections = {"Failed": failed, "Sources": state["Sources"], "Patches": state["Patches"], "Built and checked": passed}
-    summary = "\n".join(f"## {title}\n\n" + "".join(f"* {it}\n" for it in dict.fromkeys(lines))
+    summary = "\n".join(f"## {title}\n\n" + "".join(f"* {line}\n" for line in dict.fromkeys(lines))
                         for title, lines in sections.items() if lines) or "All sources are current.\n"
     print(summary, end="")
     if options.summary:

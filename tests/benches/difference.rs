@@ -50,8 +50,8 @@ fn main() {
         if wanted.is_empty() || wanted.iter().any(|wanted| name.contains(wanted.as_str())) {
             let (left, right) = make();
             let (found, time, memory) = measured(&left, &right);
-            let (json, text) =
-                (serde_json::to_string(&found).unwrap().len(), found.to_string().len());
+            let json = serde_json::to_string(&found).unwrap().len();
+            let text = found.to_string().len();
             println!("{name}: {time:.2?}, {memory} MiB; {json} bytes of JSON, {text} of text");
             black_box(found);
         }
@@ -94,8 +94,8 @@ fn modules(named: bool, changed: &dyn Fn(u32) -> i32, inserted: u32) -> Pair {
     let module = |inserted: u32, changed: &dyn Fn(u32) -> i32| {
         let body = |n: u32| {
             let mut body = vec![0];
-            for i in 0..360 {
-                let constant = if i == 180 { changed(n) } else { (n * 7 + i) as i32 };
+            for position in 0..360 {
+                let constant = if position == 180 { changed(n) } else { (n * 7 + position) as i32 };
                 body.extend([&[0x41][..], &leb128(constant as u32 & 0x1f_ffff), &[0x1a]].concat());
             }
             body.extend([&[0x10][..], &leb128((n + 1) % FUNCTIONS + inserted), &[0x0b]].concat());
@@ -126,7 +126,9 @@ fn modules_of_tiny_functions(functions: u32) -> Pair {
 
 /// Returns an archive with a module whose functions have the type `func ()`.
 fn assemble(functions: impl Iterator<Item = (String, Vec<u8>)>, named: bool) -> Vec<u8> {
-    let (mut code, mut names, mut count) = (Vec::new(), Vec::new(), 0);
+    let mut code = Vec::new();
+    let mut names = Vec::new();
+    let mut count = 0;
     for (name, body) in functions {
         code.extend([leb128(body.len() as u32), body].concat());
         names.extend([leb128(count), leb128(name.len() as u32), name.into_bytes()].concat());

@@ -103,7 +103,7 @@ fn main() {
         assert!(script.current_dir(&directory).status().unwrap().success());
     };
     step("found");
-    for statements in std::env::args().flat_map(|it| it.parse::<u64>()) {
+    for statements in std::env::args().flat_map(|argument| argument.parse::<u64>()) {
         println!("{statements} statements:");
         (1..=3).for_each(|member| fill(directory.path(), member, statements / 3));
         step("measure");

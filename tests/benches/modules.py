@@ -39,7 +39,7 @@ def cpu_time(command):
 
 
 def race(name, commands, runs, before=":"):
-    times = [[cpu_time(it) for it in [before, *commands]][1:] for _ in range(runs)]
+    times = [[cpu_time(command) for command in [before, *commands]][1:] for _ in range(runs)]
     show(name, *map(statistics.median, zip(*times, strict=True)))
 
 
@@ -55,6 +55,6 @@ with tempfile.TemporaryDirectory() as work:
     race("first build", BUILDS, 1)
     race("rebuild", BUILDS, 3, before="sed -i s/EUR/EURO/ src/lib.rs")
     sides = ["ours", "theirs"]
-    cpu_time(" && ".join(f"assize -q build {it} -o ../{it}" for it in sides))
-    show("size", *(Path(work, it, "app_bg.wasm").stat().st_size for it in sides))
-    race("V8", [f'node -e "{CALLS % it}"' for it in sides], 7)
+    cpu_time(" && ".join(f"assize -q build {side} -o ../{side}" for side in sides))
+    show("size", *(Path(work, side, "app_bg.wasm").stat().st_size for side in sides))
+    race("V8", [f'node -e "{CALLS % side}"' for side in sides], 7)

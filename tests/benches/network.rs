@@ -52,8 +52,11 @@ async fn catch_up() {
     for from in (0..STATEMENTS).step_by(10_000) {
         store.append_signed(&key, 0, (from..from + 10_000).map(attestation)).unwrap();
     }
-    let bytes: Vec<_> =
-        store.statements(&attester, 0).take(20_000).map(|s| s.unwrap().bytes().to_vec()).collect();
+    let bytes: Vec<_> = store
+        .statements(&attester, 0)
+        .take(20_000)
+        .map(|signed| signed.unwrap().bytes().to_vec())
+        .collect();
     let start = cpu();
     for bytes in &bytes {
         black_box(Unverified::from_bytes(bytes).unwrap().verify().unwrap());
@@ -61,10 +64,12 @@ async fn catch_up() {
     let verify_rate = bytes.len() as f64 / (cpu() - start);
     drop(store);
     let full = LocalNode::start_in(home, &[], Config::default()).await;
-    let (time, used) = (Instant::now(), cpu());
+    let time = Instant::now();
+    let used = cpu();
     let empty = LocalNode::start(&[attester], std::slice::from_ref(&full.address)).await;
     wait_until(|| empty.store.head(&attester).unwrap().len() == STATEMENTS).await;
-    let (time, used) = (time.elapsed().as_secs_f64(), cpu() - used);
+    let time = time.elapsed().as_secs_f64();
+    let used = cpu() - used;
     let rate = STATEMENTS as f64;
     println!(
         "catch-up: {STATEMENTS} statements in {time:.1} s, {:.0}/s; {:.0} per CPU second of both ends; reading and verifying alone: {verify_rate:.0}/s: {:.2} of that rate in wall time",
@@ -91,14 +96,17 @@ async fn gossip() {
         nodes.push(LocalNode::start(&attesters, &peers).await);
     }
     tokio::time::sleep(Duration::from_secs(3)).await;
-    let (time, used) = (Instant::now(), cpu());
+    let time = Instant::now();
+    let used = cpu();
     for (n, (key, node)) in keys.iter().zip(&nodes).enumerate() {
-        let (key, store) = (key.clone(), node.store.clone());
+        let key = key.clone();
+        let store = node.store.clone();
         std::thread::spawn(move || {
-            for m in 0..STATEMENTS_PER_NODE / 10 {
+            for batch in 0..STATEMENTS_PER_NODE / 10 {
                 let next = time + Duration::from_millis(100 * m);
                 std::thread::sleep(next.saturating_duration_since(Instant::now()));
-                let bodies = (0..10).map(|k| attestation(((n as u64) << 32) + m * 10 + k));
+                let bodies =
+                    (0..10).map(|entry| attestation(((n as u64) << 32) + batch * 10 + entry));
                 store.append_signed(&key, 0, bodies).unwrap();
             }
         });
@@ -109,7 +117,8 @@ async fn gossip() {
             .all(|attester| node.store.head(attester).unwrap().len() == STATEMENTS_PER_NODE)
     };
     wait_until(|| nodes.iter().all(all)).await;
-    let (time, used) = (time.elapsed().as_secs_f64(), cpu() - used);
+    let time = time.elapsed().as_secs_f64();
+    let used = cpu() - used;
     println!(
         "gossip: {NODES} nodes, {} statements offered over {} s, all received by all nodes after {time:.1} s; {used:.1} CPU seconds",
         NODES as u64 * STATEMENTS_PER_NODE,
@@ -130,9 +139,11 @@ async fn transfer() {
         node.store.share(None, [&nar]).unwrap();
         providers.push(node);
     }
-    let (time, used) = (Instant::now(), cpu());
+    let time = Instant::now();
+    let used = cpu();
     transfer_by_tcp(archive.clone());
-    let (plain, used) = (time.elapsed().as_secs_f64(), cpu() - used);
+    let plain = time.elapsed().as_secs_f64();
+    let used = cpu() - used;
     let rate = |time: f64| size as f64 / time / 1e6;
     println!("plain TCP into a synced file: {:.0} MB/s, {used:.2} CPU seconds", rate(plain));
     match transfer_by_nginx(&archive) {
@@ -153,7 +164,8 @@ async fn transfer() {
         for _ in 0..times {
             let node = LocalNode::start(&[], &peers).await;
             node.client.wait_for_sync(Duration::from_secs(10)).await.unwrap();
-            let (time, used) = (Instant::now(), cpu());
+            let time = Instant::now();
+            let used = cpu();
             assert_eq!(node.client.download(nar, size, |_| {}).await.unwrap(), DownloadState::Done);
             runs.push((rate(time.elapsed().as_secs_f64()), cpu() - used));
         }
@@ -221,7 +233,8 @@ fn transfer_by_nginx(bytes: &[u8]) -> Option<f64> {
 async fn start_slow_proxy(address: &Multiaddr, rate: u64) -> Multiaddr {
     let text = address.to_string();
     let parts: Vec<&str> = text.split('/').collect();
-    let (port, id) = (parts[4].parse::<u16>().unwrap(), parts[6]);
+    let port = parts[4].parse::<u16>().unwrap();
+    let id = parts[6];
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let proxy_port = listener.local_addr().unwrap().port();
     tokio::spawn(async move {
@@ -238,7 +251,8 @@ async fn start_slow_proxy(address: &Multiaddr, rate: u64) -> Multiaddr {
 
 async fn forward(mut from: OwnedReadHalf, mut to: OwnedWriteHalf, rate: u64) {
     let mut buffer = vec![0; 32 << 10];
-    let (start, mut passed) = (Instant::now(), 0);
+    let start = Instant::now();
+    let mut passed = 0;
     while let Ok(n @ 1..) = from.read(&mut buffer).await {
         passed += n as u64;
         let due = Duration::from_millis(passed * 1000 / rate);
@@ -258,7 +272,7 @@ async fn spread() {
     let mut nodes: Vec<LocalNode> = Vec::new();
     for n in 0..NODES {
         let peers: BTreeSet<_> =
-            (1..=3).filter(|_| n > 0).map(|k| (n * 7919 / k + k * 31) % n).collect();
+            (1..=3).filter(|_| n > 0).map(|link| (n * 7919 / link + link * 31) % n).collect();
         let peers: Vec<_> = peers.into_iter().map(|n| nodes[n].address.clone()).collect();
         nodes.push(LocalNode::start(&[attester], &peers).await);
     }
@@ -275,7 +289,8 @@ async fn spread() {
     };
     let mut times = Vec::new();
     for n in 0..5_u64 {
-        let (time, used) = (Instant::now(), cpu());
+        let time = Instant::now();
+        let used = cpu();
         nodes[(n as usize * 41) % NODES].store.append_signed(&key, 0, [attestation(n)]).unwrap();
         for node in &nodes {
             wait_until(|| node.store.head(&attester).unwrap().len() == n + 1).await;

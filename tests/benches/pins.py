@@ -44,6 +44,6 @@ with tempfile.TemporaryDirectory() as work:
         "idle build": "assize -q group build",
         "idle push": "assize -q push ../www",
     }
-    times = [[run(it) for it in tasks.values()] for _ in range(9)]
+    times = [[run(command) for command in tasks.values()] for _ in range(9)]
     for name, own in zip(tasks, zip(*times, strict=True), strict=True):
         print(f"{name:14}{statistics.median(own) * 1000:7.1f} ms")

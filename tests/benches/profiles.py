@@ -63,7 +63,7 @@ def prepare(name, executable):
 def main():
     if len(sys.argv) < 3:
         sys.exit(__doc__)
-    executables, wanted = [Path(it).resolve() for it in sys.argv[1:3]], tuple(sys.argv[3:] or [""])
+    executables, wanted = [Path(path).resolve() for path in sys.argv[1:3]], tuple(sys.argv[3:] or [""])
     with tempfile.TemporaryDirectory(dir=STORE.parent) as work:
         os.chdir(work)
         shutil.copytree(ROOT / "packages", "packages", ignore=shutil.ignore_patterns("target"))
@@ -74,11 +74,11 @@ def main():
             shutil.copy("packages/stage0/seeds/files.wasm", count)
             Path(count, "graph.jsonnet").write_text(GRAPH.format(count=count))
             Path(count, "build.jsonnet").write_text(ALL.format(count=count))
-        sides = [prepare(*it) for it in zip(["default", "released"], executables, strict=True)]
+        sides = [prepare(*side) for side in zip(["default", "released"], executables, strict=True)]
         for name, (preparation, command) in TASKS.items():
             runs = []
             while name.startswith(wanted) and (len(runs) < RUNS or sum(map(sum, runs)) < SECONDS):
-                runs.append([[cpu_time(it, env) for it in (preparation, command)][1] for env in sides])
+                runs.append([[cpu_time(line, env) for line in (preparation, command)][1] for env in sides])
             if runs:
                 default, released = map(statistics.median, zip(*runs, strict=True))
                 ratio = statistics.median(one / other for one, other in runs)

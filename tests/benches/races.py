@@ -95,7 +95,7 @@ def llvm():
     if not (prefix / "bin/llvm-ar").exists():
         packages = ["clang=22", "lld=22", "llvm-tools=22"]
         sides.run("micromamba", "create", "-y", "-p", prefix, "-c", "conda-forge", *packages)
-    return [prefix / "bin" / it for it in ("clang", "wasm-ld", "llvm-ar")]
+    return [prefix / "bin" / tool for tool in ("clang", "wasm-ld", "llvm-ar")]
 
 
 def main():
@@ -108,7 +108,7 @@ def main():
     groups = [RACES["large"], RACES["others"]]
     names = [name for group in [*groups, scripts] for name in group]
     wanted = tuple(sys.argv[1:] or [""])
-    if not all(any(name.startswith(it) for name in names) for it in wanted):
+    if not all(any(name.startswith(prefix) for name in names) for prefix in wanted):
         sys.exit(f"{__doc__}\nThe races: {' '.join(names)}")
     with tempfile.TemporaryDirectory() as work:
         os.chdir(work)

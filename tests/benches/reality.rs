@@ -95,7 +95,7 @@ async fn measure_real_nodes() -> Measurement {
     let mut nodes: Vec<LocalNode> = Vec::new();
     for n in 0..NODES {
         let peers: BTreeSet<_> =
-            (1..=3).filter(|_| n > 0).map(|k| (n * 7919 / k + k * 31) % n).collect();
+            (1..=3).filter(|_| n > 0).map(|link| (n * 7919 / link + link * 31) % n).collect();
         let peers: Vec<_> = peers.into_iter().map(|n| nodes[n].address.clone()).collect();
         nodes.push(LocalNode::start(&attesters, &peers).await);
     }
@@ -121,8 +121,8 @@ async fn measure_real_nodes() -> Measurement {
     {
         while next < all && begun.elapsed().as_millis() as u64 >= next * ACTIVE_SECONDS * 1000 / all
         {
-            let (action, builder) =
-                ((next / BUILDERS as u64) as usize, (next % BUILDERS as u64) as usize);
+            let action = (next / BUILDERS as u64) as usize;
+            let builder = (next % BUILDERS as u64) as usize;
             nodes[builder]
                 .store
                 .append_signed(&keys[builder], 0, [attestation(action as u64)])
@@ -136,8 +136,11 @@ async fn measure_real_nodes() -> Measurement {
                     .iter()
                     .map(|attester| node.store.head(attester).expect("a head").len());
                 let least = heads.min().unwrap_or(0) as usize;
-                for (action, action_received_at) in
-                    node_received_at.iter_mut().enumerate().take(least).filter(|(_, h)| h.is_none())
+                for (action, action_received_at) in node_received_at
+                    .iter_mut()
+                    .enumerate()
+                    .take(least)
+                    .filter(|(_, received_at)| received_at.is_none())
                 {
                     let now = begun.elapsed().as_millis() as u64;
                     *action_received_at = Some(now);

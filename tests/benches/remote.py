@@ -27,7 +27,7 @@ FILES = 100
 
 
 def run(*words: object) -> str:
-    return subprocess.check_output([str(it) for it in words], text=True).strip()
+    return subprocess.check_output([str(word) for word in words], text=True).strip()
 
 
 def assize(home: str, *words: str) -> str:
@@ -46,8 +46,8 @@ def build(*words: str) -> tuple[float, float, int, list[dict[str, Any]]]:
         command = [str(ASSIZE), "--json", "--home", "client", "build", "-f", "project", *words]
         _, status, usage = os.wait4(subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=log).pid, 0)
         log.seek(0)
-        events = [it["data"] for it in map(json.loads, log) if it["kind"] in ("progress", "error")]
-    warnings = [it for it in events if it.get("event") == "warning" or it.get("place") == "here"]
+        events = [line["data"] for line in map(json.loads, log) if line["kind"] in ("progress", "error")]
+    warnings = [event for event in events if event.get("event") == "warning" or event.get("place") == "here"]
     if status or warnings:
         sys.exit(f"the build has not run elsewhere: {warnings[:3] or events[-1:]}")
     return time.monotonic() - begun, usage.ru_utime + usage.ru_stime, usage.ru_maxrss >> 10, events
@@ -80,7 +80,7 @@ def compile_files(count: int, *words: str) -> float:
         "{ p: cc.program({ name: 'p', objects: cc.units({ name: 'p', src: src, files: ['*.c'] }) }) }"
     )
     seconds, cpu, memory, events = build("p", *words)
-    used = [it["cpuSeconds"] for it in events if it.get("event") == "used"]
+    used = [event["cpuSeconds"] for event in events if event.get("event") == "used"]
     print(f"{count} files: {seconds:.1f} s; client: {cpu:.1f} CPU s, {memory} MiB", flush=True)
     if used:
         # The sources are split first, and the objects are linked last.
@@ -110,7 +110,7 @@ def cluster(stack: ExitStack) -> float:
     run("env", f"WORKERS={WORKERS}", CLUSTER, "start", "run")
     configure("client", executor=EXECUTOR)
     compile_files(3 * WORKERS)
-    pids = [int(it.read_text()) for it in Path("run").glob("worker*.pid")]
+    pids = [int(file.read_text()) for file in Path("run").glob("worker*.pid")]
     for pid in pids:
         stack.enter_context(slowed(pid))
     many = compile_files(FILES)

@@ -238,7 +238,8 @@ fn cpu(work: impl FnOnce()) -> (Duration, Duration) {
         let time = clock_gettime(ClockId::ProcessCPUTime);
         Duration::new(time.tv_sec as u64, time.tv_nsec as u32)
     };
-    let (before, start) = (used(), Instant::now());
+    let before = used();
+    let start = Instant::now();
     work();
     (used() - before, start.elapsed())
 }
@@ -308,7 +309,9 @@ fn feed(n: u64) -> impl Iterator<Item = Signed> {
     let key = signing_key(n);
     let mut head = Head::empty(attester(n));
     std::iter::from_fn(move || {
-        let (attester, seq, prev) = (head.attester(), head.len(), head.last());
+        let attester = head.attester();
+        let seq = head.len();
+        let prev = head.last();
         let honest = n > 0 || seq % 100 > 0;
         let body = Body::Built(attestation(action(seq), honest));
         let signed = Statement { attester, seq, prev, time: NOW, body }.sign(&key).unwrap();

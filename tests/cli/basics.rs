@@ -48,7 +48,8 @@ fn write_project(sandbox: &Sandbox, body: &str) {
 #[test]
 fn unchanged_build_is_cached_and_reproducible() {
     let body = "a: write('a', 'hello\\n')";
-    let (one, other) = (sandbox(body), sandbox(body));
+    let one = sandbox(body);
+    let other = sandbox(body);
     let nar = one.build("a");
     assert_eq!(one.cat(&nar, "text"), "hello\n");
     assert_eq!(one.executed("a"), [""; 0]);
@@ -71,7 +72,8 @@ fn two_users_get_the_same_hashes() {
     use std::os::unix::process::CommandExt as _;
     const NOBODY: u32 = 65_534;
     let body = "all: join('all', [write('a', '1'), write('b', '2')]), src: join('src', [assize.source('src')])";
-    let (one, other) = (sandbox(body), sandbox(body));
+    let one = sandbox(body);
+    let other = sandbox(body);
     for sandbox in [&one, &other] {
         sandbox.write("src/text", "Ä\n").write("src/deep/I", "i");
     }
@@ -189,7 +191,8 @@ fn changed_output_directory_is_not_overwritten() {
 
 #[test]
 fn exported_bundle_imports_and_damage_is_detected() {
-    let (one, other) = (sandbox("a: write('a', 'hello\\n')"), sandbox("a: write('a', 'hello\\n')"));
+    let one = sandbox("a: write('a', 'hello\\n')");
+    let other = sandbox("a: write('a', 'hello\\n')");
     let nar = one.build("a");
     one.ok(["store", "export", "a", "-o", "bundle"]);
     let bundle = one.project().join("bundle");
@@ -198,7 +201,7 @@ fn exported_bundle_imports_and_damage_is_detected() {
     // An imported output does not count as a local build, so `a` is still executed.
     assert_eq!(other.executed("a"), ["a"]);
     let mut bytes = fs::read(&bundle).expect("the bundle");
-    let at = bytes.windows(6).position(|w| w == b"hello\n").expect("the text");
+    let at = bytes.windows(6).position(|window| window == b"hello\n").expect("the text");
     bytes[at] ^= 1;
     other.write("bad", bytes);
     other.fails(&["store", "import", "bad"], 102, &["hint: "]);
@@ -317,7 +320,7 @@ fn json_flag_applies_to_results_and_errors() {
         assert!(
             error["data"]["message"]
                 .as_str()
-                .is_some_and(|m| !m.is_empty() && !m.starts_with("error"))
+                .is_some_and(|message| !message.is_empty() && !message.starts_with("error"))
         );
     }
     let output = sandbox.run(["build", "--no-such-flag", "--", "--json"]);

@@ -277,7 +277,7 @@ fn commands_in_operating_manual_work() {
     let machines = people.map(|_| machine());
     let config =
         "{ fetch: { offline: true }, network: { listen: ['/ip4/127.0.0.1/tcp/0'], mdns: false } }";
-    machines.iter().for_each(|it| _ = it.sandbox.configure(config));
+    machines.iter().for_each(|machine| _ = machine.sandbox.configure(config));
     let project = machines[0].sandbox.project();
     for command in manual::commands(&page("guides/operate.md"), &people) {
         let at = people.iter().position(|person| *person == command.person).expect("a person");

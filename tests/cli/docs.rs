@@ -51,7 +51,8 @@ impl Document {
 
     /// Returns the words in the document's code spans and code blocks, with punctuation stripped.
     fn words(&self) -> BTreeSet<&str> {
-        let is_separator = |c: char| c.is_whitespace() || "'\"(),;:".contains(c);
+        let is_separator =
+            |character: char| character.is_whitespace() || "'\"(),;:".contains(character);
         let words = self.code.iter().flat_map(|line| line.split(is_separator));
         // A comment may end with a file name and a full stop.
         words.map(|word| word.trim_end_matches('.')).filter(|word| !word.is_empty()).collect()
@@ -60,7 +61,9 @@ impl Document {
 
 /// Returns the anchor of a heading.
 fn anchor(heading: &str) -> String {
-    let kept = heading.chars().filter(|c| c.is_alphanumeric() || " -_".contains(*c));
+    let kept = heading
+        .chars()
+        .filter(|character| character.is_alphanumeric() || " -_".contains(*character));
     kept.collect::<String>().to_lowercase().replace(' ', "-")
 }
 
@@ -88,7 +91,7 @@ fn files() -> BTreeSet<PathBuf> {
 fn documents(files: &BTreeSet<PathBuf>) -> Vec<&Path> {
     let all = files.iter().map(PathBuf::as_path);
     let documents: Vec<_> =
-        all.filter(|path| path.extension().is_some_and(|e| e == "md")).collect();
+        all.filter(|path| path.extension().is_some_and(|extension| extension == "md")).collect();
     assert!(documents.len() > 15, "only {documents:?}");
     documents
 }
@@ -123,7 +126,9 @@ fn links_lead_to_existing_files_and_headings() {
 fn named_files_exist() {
     let files = files();
     let is_path = |word: &str| {
-        let is_plain = word.chars().all(|c| c.is_ascii_alphanumeric() || "_-./".contains(c));
+        let is_plain = word
+            .chars()
+            .all(|character| character.is_ascii_alphanumeric() || "_-./".contains(character));
         let first = word.split_once('/').map(|(first, _)| Path::new(first));
         is_plain && (word.ends_with(".rs") || first.is_some_and(|first| files.contains(first)))
     };
@@ -153,7 +158,9 @@ fn command_error(line: &str) -> Option<String> {
     let (_, command) = line.split_once("$ ").unwrap_or(("", line));
     let words: Vec<_> = command.strip_prefix("assize ")?.split_whitespace().collect();
     let words = words.split(|word| ["--", "#", "|", ">"].contains(word)).next()?;
-    let is_name = |word: &&str| word.chars().all(|c| c.is_ascii_lowercase() || c == '-');
+    let is_name = |word: &&str| {
+        word.chars().all(|character| character.is_ascii_lowercase() || character == '-')
+    };
     // This is not a command but the first line of a file format, such as `assize trace 1`.
     if words.get(1).is_some_and(|word| word.parse::<u32>().is_ok()) {
         return None;
@@ -170,7 +177,9 @@ fn command_error(line: &str) -> Option<String> {
     }
     let options = words.iter().filter(|word| word.starts_with('-') && word.len() > 1);
     let mut options = options.map(|option| option.split('=').next().unwrap_or(option));
-    let known: BTreeSet<_> = text.split(|c: char| c.is_whitespace() || ",[".contains(c)).collect();
+    let known: BTreeSet<_> = text
+        .split(|character: char| character.is_whitespace() || ",[".contains(character))
+        .collect();
     options.find(|option| !known.contains(option)).map(|option| format!("no option `{option}`"))
 }
 
@@ -193,7 +202,7 @@ fn commands_and_options_exist() {
 fn all_kinds_of_json_output_are_documented() {
     let text = |path: &Path| fs::read_to_string(repository().join(path)).unwrap_or_default();
     let code: String =
-        files().iter().filter(|it| it.starts_with("cli")).map(|it| text(it)).collect();
+        files().iter().filter(|path| path.starts_with("cli")).map(|path| text(path)).collect();
     let calls = ["output::json(", "output::envelope("].map(|call| code.split(call).skip(1));
     let kinds: BTreeSet<_> = calls
         .into_iter()
@@ -211,12 +220,14 @@ fn all_kinds_of_json_output_are_documented() {
 fn messages_of_the_troubleshooting_page_exist() {
     let text = |path: &Path| std::fs::read_to_string(repository().join(path)).unwrap_or_default();
     let is_source = |path: &PathBuf| {
-        !path.starts_with("tests") && path.extension().is_some_and(|it| it == "rs" || it == "sh")
+        !path.starts_with("tests")
+            && path.extension().is_some_and(|kind| kind == "rs" || kind == "sh")
     };
     let sources: String = files().into_iter().filter(is_source).map(|path| text(&path)).collect();
     let page = text("docs/troubleshooting.md".as_ref());
-    let messages =
-        Vec::from_iter(page.lines().filter_map(|it| it.strip_prefix("| \"")?.split('"').next()));
+    let messages = Vec::from_iter(
+        page.lines().filter_map(|line| line.strip_prefix("| \"")?.split('"').next()),
+    );
     assert!(messages.len() > 20);
     for message in messages {
         assert!(sources.contains(message), "no program says `{message}`");
@@ -237,7 +248,7 @@ fn anchors_are_those_of_github() {
 fn crates_import_only_later_rows_of_the_architecture() {
     let page = fs::read_to_string(repository().join("docs/contributing/architecture.md")).unwrap();
     let rows =
-        Vec::from_iter(page.lines().filter_map(|it| it.strip_prefix("| `")?.split('`').next()));
+        Vec::from_iter(page.lines().filter_map(|line| line.strip_prefix("| `")?.split('`').next()));
     let order = [&["tests", "simulations"][..], &rows].concat();
     let mut cargo = std::process::Command::new("cargo");
     cargo.args(["metadata", "--no-deps", "--format-version=1"]).current_dir(repository());
@@ -247,14 +258,17 @@ fn crates_import_only_later_rows_of_the_architecture() {
             Path::new(path).strip_prefix(metadata["workspace_root"].as_str().unwrap()).unwrap();
         order
             .iter()
-            .position(|it| Path::new(it) == path)
+            .position(|directory| Path::new(directory) == path)
             .unwrap_or_else(|| panic!("no row for {path:?}"))
     };
     for package in metadata["packages"].as_array().unwrap() {
         let own = row(package["manifest_path"].as_str().unwrap().trim_end_matches("/Cargo.toml"));
-        let needed =
-            package["dependencies"].as_array().unwrap().iter().filter(|it| it["kind"].is_null());
-        for other in needed.filter_map(|it| it["path"].as_str()).map(row) {
+        let needed = package["dependencies"]
+            .as_array()
+            .unwrap()
+            .iter()
+            .filter(|dependency| dependency["kind"].is_null());
+        for other in needed.filter_map(|dependency| dependency["path"].as_str()).map(row) {
             assert!(own < other, "{} imports {}", order[own], order[other]);
         }
     }

@@ -176,7 +176,8 @@ fn examples_in_help_texts_succeed() {
     let member = Shell::new();
     member.0.configure("{ fetch: { offline: true } }");
     for command in IN_GROUP {
-        let (_, lines) = examples.extract_if(.., |it| it.0 == command).next().expect("a command");
+        let (_, lines) =
+            examples.extract_if(.., |(name, _)| *name == command).next().expect("a command");
         lines.iter().for_each(|line| _ = member.ok(line));
     }
     let position = |list: &[&str], command: &str| list.iter().position(|name| *name == command);

@@ -454,8 +454,11 @@ fn files(directory: &Path, extension: &str, content: &[u8]) -> BTreeSet<PathBuf>
         let path = entry.path();
         if path.is_dir() {
             found.append(&mut files(&path, extension, content));
-        } else if path.extension().is_some_and(|e| e == extension)
-            && std::fs::read(&path).expect("a file").windows(content.len()).any(|w| w == content)
+        } else if path.extension().is_some_and(|kind| kind == extension)
+            && std::fs::read(&path)
+                .expect("a file")
+                .windows(content.len())
+                .any(|window| window == content)
         {
             found.insert(path);
         }

@@ -86,7 +86,8 @@ fn independent_tools_verify_envelope() {
     let sandbox = sandbox();
     let hex =
         |attribute: &str| sandbox.build(attribute).parse::<NarHash>().expect("a hash").to_hex();
-    let (a, b) = (hex("a"), hex("b"));
+    let a = hex("a");
+    let b = hex("b");
     let key = sandbox.ok(["key", "show"]).trim_end().to_owned();
     let envelope: Value =
         serde_json::from_str(&sandbox.ok(["attest", "export", "--in-toto", "b", "-o", "-"]))

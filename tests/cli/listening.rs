@@ -134,7 +134,8 @@ impl Running {
         let stdin = child.stdin.take();
         let stdout = child.stdout.take().expect("a pipe");
         let mut stderr = BufReader::new(child.stderr.take().expect("a pipe"));
-        let (mut addresses, mut printed) = (vec![], String::new());
+        let mut addresses = vec![];
+        let mut printed = String::new();
         while addresses.len() < listeners {
             let mut line = String::new();
             assert_ne!(

@@ -24,7 +24,9 @@ fn without_ids(text: &str, prefix: &str) -> String {
     parts.fold(first, |text, part| {
         text + prefix
             + "…"
-            + part.trim_start_matches(|c: char| c.is_ascii_alphanumeric() || c == '…')
+            + part.trim_start_matches(|character: char| {
+                character.is_ascii_alphanumeric() || character == '…'
+            })
     })
 }
 
@@ -46,7 +48,7 @@ fn transcript(script: &str) -> String {
     let root = sandbox.home().parent().expect("a directory").to_string_lossy();
     ["key:", "act:", "drv:"]
         .iter()
-        .fold(text.replace(&*root, "…"), |text, it| without_ids(&text, it))
+        .fold(text.replace(&*root, "…"), |text, prefix| without_ids(&text, prefix))
 }
 
 #[test]

@@ -83,10 +83,10 @@ ivan fetch --builtin two
 """
 RULE = {"atLeast": 1, "of": ["self"]}
 SETTINGS: list[dict[str, Any]] = [
-    *({"policy": {"rule": RULE, it: "known", "overrides": [{"package": "a*", "rule": RULE, it: "verified"}]}}
-      for it in ["witness", "executionProof"]),
-    *({"watch": {it: "nobody"}} for it in ["wishes", "acceptRequests"]),
-    *({"policy": it} for it in ["local-only", "solo", "one", "majority", "two-thirds", "strict"]),
+    *({"policy": {"rule": RULE, field: "known", "overrides": [{"package": "a*", "rule": RULE, field: "verified"}]}}
+      for field in ["witness", "executionProof"]),
+    *({"watch": {field: "nobody"}} for field in ["wishes", "acceptRequests"]),
+    *({"policy": preset} for preset in ["local-only", "solo", "one", "majority", "two-thirds", "strict"]),
     {"policy": {"preset": "one", "fresh": "7 days"}},
     {"policy": {"preset": "one", "exemptions": [{"package": "a", "rule": RULE, "until": "2999-01-01", "why": "x"}]}},
 ]

@@ -41,7 +41,8 @@ def lie(place: Place, name: str, bodies: list[Any]) -> None:
     key = place.data(name, "key show")["key"]
     secret = parse_key((place.files / name / "keys/attester").read_text().strip(), "secret")
     statements = [encode([1, parse_key(key), 0, bytes(32), int(time.time()), body]) for body in bodies]
-    items = [encode(["statement", curve.sign(secret, b"assize 2026-11 statement\n" + it) + it]) for it in statements]
+    items = [encode(["statement", curve.sign(secret, b"assize 2026-11 statement\n" + statement) + statement])
+             for statement in statements]
     (place.files / "lie").write_bytes(b"".join([b"assize evidence 1\n", *items]))
     place.ok("bob", f"trust add {name} {key}")
     place.ok("bob", "attest import lie")
@@ -53,8 +54,9 @@ def create(assize: Path, source: Path, archive: Path, interface: set[str], sets:
         (place.files / "build.jsonnet").write_text(PROJECT)
         shutil.copy(source / "packages/stage0/seeds/files.wasm", place.files)
         share = "--share" * ("assize build --share" in interface)
-        built = {it: place.data("alice", f"build {share} {it}")[0] for it in ["retracted", "one", "two", "disputed"]}
-        ids = {name: it["action"] for name, it in built.items()}
+        built = {name: place.data("alice", f"build {share} {name}")[0]
+                 for name in ["retracted", "one", "two", "disputed"]}
+        ids = {name: output["action"] for name, output in built.items()}
         ids |= {"nar": built["two"]["nar"], "key": place.data("alice", "key show")["key"]}
         (place.files / "ids.json").write_text(json.dumps(ids))
         for command in ["attest retract 0", "store pin kept two", "store export two -o bundle"]:
@@ -79,7 +81,8 @@ def create(assize: Path, source: Path, archive: Path, interface: set[str], sets:
         place.ok("gina", "policy use one")
         with tarfile.open(archive, "w:xz") as tar:
             # Machine code and the link to the executable are of no use on another machine.
-            tar.add(place.files, ".", filter=lambda it: None if it.name.endswith(("/modules", "/assize")) else it)
+            tar.add(place.files, ".",
+                    filter=lambda entry: None if entry.name.endswith(("/modules", "/assize")) else entry)
 
 
 def publish(place: Place, sets: Path) -> None:

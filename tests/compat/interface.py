@@ -63,7 +63,7 @@ def collect(place: Place, source: Path) -> set[str]:
     routes = {"/metrics", "/health", "/ready", *re.findall(r'"(/v1/[a-z-]+)"', code)}
     with place.node("me"):
         lines.update(f"route {route}" for route in routes if place.get("me", route)[0] != 404)
-        lines.update(f"metric {it}" for it in re.findall(r"# TYPE (assize_.*)", place.get("me", "/metrics")[1]))
+        lines.update(f"metric {metric}" for metric in re.findall(r"# TYPE (assize_.*)", place.get("me", "/metrics")[1]))
     assert {line.split()[0] for line in lines} >= {"assize", "setting", "jsonnet", "route", "metric"}
     return lines
 

@@ -181,9 +181,9 @@ fn key(n: u64) -> SigningKey {
 fn long_feed(n: u64, len: u64) -> Vec<Signed> {
     let attester = AttesterKey::from_signing_key(&key(n));
     let name = |text: String| Name::new(&text).expect("a name");
-    let output = |m| {
+    let output = |number| {
         let output = Output { nar: NarHash::from_bytes([1; 32]), size: 1 };
-        (name(format!("{m:0>120}")), output)
+        (name(format!("{number:0>120}")), output)
     };
     let outputs: Outputs = (0..OUTPUTS_MAX).map(output).collect();
     let mut head = Head::empty(attester);
@@ -235,10 +235,10 @@ fn with_false_heads(n: u8) -> Responses {
     Arc::new(move |request| {
         let Request::Heads { after } = request else { return None };
         let page = after.map_or(0, |after| after.as_bytes()[0] + 1);
-        let head = |m: usize| {
+        let head = |number: usize| {
             let mut bytes = [n; 32];
             bytes[0] = page;
-            bytes[1..9].copy_from_slice(&(m as u64).to_be_bytes());
+            bytes[1..9].copy_from_slice(&(number as u64).to_be_bytes());
             let last = StatementId::from_bytes(bytes);
             let attester = AttesterKey::from_bytes(bytes);
             FeedHead { attester, len: 1000, last, proofs: ProofsDigest::default() }

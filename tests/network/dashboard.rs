@@ -45,7 +45,7 @@ impl HttpClient {
         let (host, token) = url
             .trim()
             .strip_prefix("http://")
-            .and_then(|u| u.split_once("/?token="))
+            .and_then(|url| url.split_once("/?token="))
             .expect("a URL");
         let mut this = Self { host: host.into(), cookie: String::new() };
         let response = this.get(&format!("/?token={token}"));
@@ -70,7 +70,8 @@ impl HttpClient {
     }
 
     fn get(&self, page: &str) -> String {
-        let (host, cookie) = (format!("Host: {}", self.host), format!("Cookie: {}", self.cookie));
+        let host = format!("Host: {}", self.host);
+        let cookie = format!("Cookie: {}", self.cookie);
         self.send(&format!("GET {page}"), &[&host, &cookie])
     }
 
@@ -240,7 +241,8 @@ fn browser_shows_all_pages_without_errors() {
 fn unauthorized_requests_are_refused() {
     let machine = Machine::new(ASSIZE).start();
     let asker = HttpClient::new(&machine);
-    let (host, cookie) = (format!("Host: {}", asker.host), format!("Cookie: {}", asker.cookie));
+    let host = format!("Host: {}", asker.host);
+    let cookie = format!("Cookie: {}", asker.cookie);
     let page = asker.get("/");
     assert!(page.starts_with("HTTP/1.1 200") && page.contains("Overview"), "{page}");
     for header in [

@@ -36,8 +36,9 @@ fn demo_prints_expected_results_and_cleans_up() {
     let nar = lines.iter().find_map(|line| line.strip_prefix("alice  nar:")).expect("alice builds");
     let nar = nar.split(' ').next().expect("a hash");
     for builder in ["bob    nar:", "carol  nar:"] {
-        let same =
-            lines.iter().any(|line| line.strip_prefix(builder).is_some_and(|l| l.starts_with(nar)));
+        let same = lines
+            .iter()
+            .any(|line| line.strip_prefix(builder).is_some_and(|rest| rest.starts_with(nar)));
         assert!(same, "{}", output.out);
     }
     let assert_shows =
@@ -51,7 +52,7 @@ fn demo_prints_expected_results_and_cleans_up() {
     assert_shows("alice       4  honest");
     assert_eq!(output.err, "");
     // No files or processes are left.
-    assert_eq!(std::fs::read_dir(temp.path()).expect("it").count(), 0);
+    assert_eq!(std::fs::read_dir(temp.path()).expect("a directory").count(), 0);
     let belongs_to_demo = |process: &std::fs::DirEntry| {
         let command = std::fs::read(process.path().join("cmdline")).unwrap_or_default();
         String::from_utf8_lossy(&command).contains(&*temp.path().to_string_lossy())

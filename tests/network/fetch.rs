@@ -129,8 +129,8 @@ fn build_downloads_accepted_outputs() {
     let output = dave.sandbox.run(["build", "small"]);
     assert_eq!(output.code, 0, "{}", output.err);
     assert!(output.out.starts_with(&nar), "{}", output.out);
-    let (downloaded, built) =
-        (output.err.contains("✔ downloaded large"), output.err.contains("✔ built small"));
+    let downloaded = output.err.contains("✔ downloaded large");
+    let built = output.err.contains("✔ built small");
     assert!(downloaded && built && !output.err.contains("built large"), "{}", output.err);
     // Only the executed build is signed.
     let list = dave.sandbox.ok(["attest", "list"]);

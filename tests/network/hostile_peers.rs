@@ -180,13 +180,13 @@ async fn flood_libp2p_protocols(mut streams: libp2p_stream::Control, to: PeerId,
             continue;
         };
         let send_messages = async {
-            for m in 0..50 {
+            for round in 0..50 {
                 let data = match () {
-                    () if protocol == PING => vec![m; 32],
+                    () if protocol == PING => vec![round; 32],
                     () if protocol == IDENTIFY => return Ok(()),
                     () if protocol == IDENTIFY_PUSH => {
-                        let address = |k: u64| {
-                            let address = format!("/ip4/10.0.{}.{}/tcp/1", n % 250, k % 250);
+                        let address = |host: u64| {
+                            let address = format!("/ip4/10.0.{}.{}/tcp/1", n % 250, host % 250);
                             field(2, &address.parse::<Multiaddr>().unwrap().to_vec())
                         };
                         delimited(&(0..200).flat_map(address).collect::<Vec<_>>())
@@ -209,7 +209,8 @@ async fn flood_libp2p_protocols(mut streams: libp2p_stream::Control, to: PeerId,
 async fn run_hostile_node(honest: Vec<Multiaddr>, about: AttesterKey, nar: NarHash, size: u64) {
     let mut swarm = hostile_swarm("127.0.0.1");
     let mut control = swarm.behaviour().stream.new_control();
-    let (mut queries, mut blobs) = (control.accept(QUERY).unwrap(), control.accept(BLOB).unwrap());
+    let mut queries = control.accept(QUERY).unwrap();
+    let mut blobs = control.accept(BLOB).unwrap();
     for address in honest {
         let peer = address.iter().last();
         if let Some(libp2p::multiaddr::Protocol::P2p(peer)) = peer {
@@ -269,7 +270,8 @@ async fn hostile_nodes_do_not_stop_replication() {
         honest.push(LocalNode::start(&[alice], &peers).await);
     }
     // The first two nodes have the archive.
-    let (first, last) = (&honest[0], &honest[HONEST - 1]);
+    let first = &honest[0];
+    let last = &honest[HONEST - 1];
     let archive = archive(12 << 20);
     let nar = first.store.add_archive(&archive[..], None, u64::MAX).unwrap().hash;
     let size = archive.len() as u64;
@@ -411,7 +413,9 @@ fn record_build(store: &Store, source: &[u8]) -> (Action, Realisation) {
         let nar = nar::dump_file(Vec::new(), false, content.len() as u64, content).unwrap();
         store.add_archive(&nar[..], None, u64::MAX).unwrap()
     };
-    let (source, output) = (add(source), add(&[source, b" built"].concat()));
+    let output = [source, b" built"].concat();
+    let source = add(source);
+    let output = add(&output);
     let name = Name::new("src").unwrap();
     let run = GuestPath::new("/in/src").unwrap();
     let recipe = Recipe {
@@ -497,7 +501,8 @@ fn proofs_share_nothing() {
         Body::Built(node::attest::attestation(&built, &AttesterKey::from_signing_key(&other)));
     store.append_signed(&other, NOW, [claim]).unwrap();
     assert!(matches!(attest(&store, &key, &built).unwrap(), Attested::New(_)));
-    let (source, output) = (*action.inputs().next().unwrap(), built.outputs[&Name::out()].nar);
+    let source = *action.inputs().next().unwrap();
+    let output = built.outputs[&Name::out()].nar;
     assert!(!store.is_shared_nar(&output) && !store.is_shared_nar(&source));
     // The result belongs to no project, so a peer may have chosen its name.
     assert_eq!(package_name(&store, &action.id()).unwrap(), Name::unknown());

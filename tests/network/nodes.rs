@@ -19,7 +19,9 @@ const ASSIZE: &str = env!("CARGO_BIN_EXE_assize");
 /// output because both of the required votes agree.
 #[test]
 fn third_node_accepts_matching_builds() {
-    let (alice, bob, carol) = (Machine::new(ASSIZE), Machine::new(ASSIZE), Machine::new(ASSIZE));
+    let alice = Machine::new(ASSIZE);
+    let bob = Machine::new(ASSIZE);
+    let carol = Machine::new(ASSIZE);
     alice.sandbox.build("a");
     let alice = alice.start();
     let bob = bob.start();
@@ -58,7 +60,9 @@ fn third_node_accepts_matching_builds() {
 /// node. Together, the statements prove the equivocation, and the key loses its votes.
 #[test]
 fn equivocation_is_detected_by_all_nodes() {
-    let (alice, bob, carol) = (Machine::new(ASSIZE), Machine::new(ASSIZE), Machine::new(ASSIZE));
+    let alice = Machine::new(ASSIZE);
+    let bob = Machine::new(ASSIZE);
+    let carol = Machine::new(ASSIZE);
     let mallory = Machine::new(ASSIZE);
     // Restore the key in a second store. From then on, each store extends the feed independently.
     mallory.sandbox.build("a");
@@ -72,10 +76,12 @@ fn equivocation_is_detected_by_all_nodes() {
     for machine in [&alice, &bob, &carol] {
         machine.trust("mallory", &mallory);
     }
-    let (mallory, twin) = (mallory.start(), twin.start());
+    let mallory = mallory.start();
+    let twin = twin.start();
     alice.sandbox.ok(["peer", "add", &mallory.address]);
     bob.sandbox.ok(["peer", "add", &twin.address]);
-    let (alice, bob) = (alice.start(), bob.start());
+    let alice = alice.start();
+    let bob = bob.start();
     alice.sandbox.configure("{ policy: 'one' }");
     bob.sandbox.configure("{ policy: 'one' }");
     alice.wait_for_verdict("b", 0);
@@ -139,12 +145,15 @@ fn manual_commands_connect_two_machines() {
     let machines = [("alice$ ", Machine::new(ASSIZE)), ("bob$ ", Machine::new(ASSIZE))];
     // By default, all projects are private.
     machines.iter().for_each(|(_, machine)| _ = machine.sandbox.configure("{ share: [] }"));
-    let (mut command_count, mut ticket) = (0, String::new());
+    let mut command_count = 0;
+    let mut ticket = String::new();
     let mut lines = manual.lines().peekable();
     while let Some(line) = lines.next() {
         let command_on_machine = |(prompt, machine)| Some((line.strip_prefix(prompt)?, machine));
-        let Some((command, machine)) =
-            machines.iter().map(|(p, m)| (*p, m)).find_map(command_on_machine)
+        let Some((command, machine)) = machines
+            .iter()
+            .map(|(prompt, machine)| (*prompt, machine))
+            .find_map(command_on_machine)
         else {
             continue;
         };

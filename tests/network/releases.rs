@@ -41,7 +41,8 @@ fn forge(machine: &Machine, entry: &str, version: &str, change: impl FnOnce(&mut
 
 #[test]
 fn upgrade_follows_highest_valid_version() {
-    let (alice, bob) = (machine().start(), machine());
+    let alice = machine().start();
+    let bob = machine();
     let runs =
         |command: &str| bob.sandbox.script(&format!("assize {command} >&2; tool || echo $?"));
     publish(&alice, "1.9", 9);
@@ -69,7 +70,8 @@ fn upgrade_follows_highest_valid_version() {
 
 #[test]
 fn lying_publisher_is_refused() {
-    let (alice, bob) = (machine().start(), machine());
+    let alice = machine().start();
+    let bob = machine();
     let entry = publish(&alice, "1", 0);
     follow(&bob, "alice", &alice);
     forge(&alice, &entry, "2", |release| release.package.as_mut().unwrap().output = release.source);
@@ -101,7 +103,9 @@ fn lying_publisher_is_refused() {
 fn only_builders_of_all_steps_have_reproduced() {
     let alice = machine().start();
     alice.sandbox.ok(["publish", "small", "--version", "1"]);
-    let (lazy, watcher, user) = (machine().start(), machine().with_flag("--watch"), machine());
+    let lazy = machine().start();
+    let watcher = machine().with_flag("--watch");
+    let user = machine();
     follow(&watcher, "alice", &alice);
     let watcher = watcher.start();
     follow(&lazy, "alice", &alice);
@@ -119,7 +123,8 @@ fn only_builders_of_all_steps_have_reproduced() {
 
 #[test]
 fn release_file_needs_known_key_and_intact_content() {
-    let (alice, bob) = (machine(), machine());
+    let alice = machine();
+    let bob = machine();
     let old_key = alice.key();
     alice.sandbox.ok(["key", "rotate"]);
     let entry = publish(&alice, "1", 7);
@@ -182,7 +187,9 @@ fn only_used_files_are_published() {
 
 #[test]
 fn published_set_is_pinned_by_key() {
-    let (alice, bob, carol) = (machine().start(), machine(), machine());
+    let alice = machine().start();
+    let bob = machine();
+    let carol = machine();
     let publish = |n: &str| {
         alice.sandbox.write("set/build.jsonnet", n).ok([
             "publish",

@@ -105,12 +105,14 @@ fn browse(scenario: &str, directory: &Path, arguments: &[&str]) -> String {
 fn rebuild_in(browser: &str, sandbox: &Sandbox, seconds: &str) -> (Vec<Value>, usize) {
     let lines = browse("engines", &sandbox.project(), &[browser, seconds]);
     let packages = lines.lines().map(|line| serde_json::from_str::<Value>(line).unwrap());
-    let (failed, built): (Vec<_>, Vec<_>) = packages.partition(|it| it["error"].is_string());
-    let builds: Vec<_> = built.iter().flat_map(|it| it["builds"].as_array().unwrap()).collect();
+    let (failed, built): (Vec<_>, Vec<_>) =
+        packages.partition(|package| package["error"].is_string());
+    let builds: Vec<_> =
+        built.iter().flat_map(|package| package["builds"].as_array().unwrap()).collect();
     for build in &builds {
         assert_eq!(build["proven"], json!(["publisher"]), "{browser}: {build}");
     }
-    let names: Vec<_> = built.iter().map(|it| it["name"].as_str().unwrap()).collect();
+    let names: Vec<_> = built.iter().map(|package| package["name"].as_str().unwrap()).collect();
     println!("{browser}: {} builds of {} packages: {}", builds.len(), names.len(), names.join(" "));
     (failed, builds.len())
 }
@@ -285,8 +287,10 @@ fn engines_agree_on_generated_guests() {
         sandbox.write(&format!("{name}.wasm"), wasm);
         let source =
             |input: &&str| if *input == "tree" { "tree".into() } else { format!("{name}.wasm") };
-        let inputs: String =
-            inputs.iter().map(|it| format!("{it}: assize.source('{}'),", source(it))).collect();
+        let inputs: String = inputs
+            .iter()
+            .map(|input| format!("{input}: assize.source('{}'),", source(input)))
+            .collect();
         packages.push(format!(
             "{name}: assize.derivation({fields} + {{ name: '{name}', inputs: {{ {inputs} }} }}),"
         ));
@@ -307,10 +311,10 @@ fn engines_agree_on_generated_guests() {
         let Ok(Action::Build(build)) = Action::from_bytes(&fs::read(&path).unwrap()) else {
             panic!("{path:?}")
         };
-        let steps = build.recipe.steps.iter().map(|it| {
-            let mut step = json!({ "run": it.run, "args": it.args, "stdin": it.stdin, "stdout": it.stdout, "cwd": it.cwd });
-            step.as_object_mut().unwrap().retain(|_, value| !value.is_null());
-            step
+        let steps = build.recipe.steps.iter().map(|step| {
+            let mut fields = json!({ "run": step.run, "args": step.args, "stdin": step.stdin, "stdout": step.stdout, "cwd": step.cwd });
+            fields.as_object_mut().unwrap().retain(|_, value| !value.is_null());
+            fields
         });
         let fields = json!({ "steps": Value::from_iter(steps), "abi": build.recipe.abi.name(), "env": build.recipe.env, "outputs": build.recipe.outputs });
         let inputs: Vec<_> = build.inputs.keys().map(|name| name.as_str()).collect();
@@ -325,7 +329,8 @@ fn engines_agree_on_generated_guests() {
     for browser in ["chromium", "firefox"] {
         let (failed, builds) = rebuild_in(browser, &sandbox, "300");
         // A limit of the browser ends the build, and does not change its result.
-        let names: BTreeSet<_> = failed.iter().map(|it| it["name"].as_str().unwrap()).collect();
+        let names: BTreeSet<_> =
+            failed.iter().map(|package| package["name"].as_str().unwrap()).collect();
         assert_eq!(
             (names, builds),
             (["deep", "wide"].into(), packages.len() - 2),
@@ -360,10 +365,14 @@ fn engines_agree(store: &str, attributes: &[&str], seconds: &str) -> bool {
     let seconds = std::env::var("ASSIZE_BROWSER_SECONDS").unwrap_or(seconds.into());
     let builds = ["chromium", "firefox"].map(|browser| {
         let (failed, builds) = rebuild_in(browser, &machine.sandbox, &seconds);
-        let is_limit =
-            |it: &&Value| LIMITS.iter().any(|text| it["error"].as_str().unwrap().contains(text));
-        failed.iter().filter(is_limit).for_each(|it| println!("{browser} cannot build {it}"));
-        assert!(failed.iter().all(|it| is_limit(&it)), "{browser}: {failed:#?}");
+        let is_limit = |package: &&Value| {
+            LIMITS.iter().any(|text| package["error"].as_str().unwrap().contains(text))
+        };
+        failed
+            .iter()
+            .filter(is_limit)
+            .for_each(|package| println!("{browser} cannot build {package}"));
+        assert!(failed.iter().all(|package| is_limit(&package)), "{browser}: {failed:#?}");
         builds
     });
     !builds.contains(&0)
@@ -389,8 +398,8 @@ fn set_gives_the_same_results_in_browsers() {
         return;
     }
     let listed = Sandbox::new(ASSIZE).json(&["eval", "--list"]);
-    let paths = listed.as_array().unwrap().iter().filter_map(|it| it["path"].as_str());
-    let names: Vec<_> = paths.map(|it| it.trim_matches('"')).collect();
+    let paths = listed.as_array().unwrap().iter().filter_map(|package| package["path"].as_str());
+    let names: Vec<_> = paths.map(|path| path.trim_matches('"')).collect();
     // Each day has other packages. They need not fit the time, but they must not differ.
     let others = names.iter().cycle().skip(today() as usize * 3 % names.len()).take(6);
     engines_agree("set", &Vec::from_iter(others.copied()), "60");
@@ -403,10 +412,10 @@ fn set_runs_scripts_in_browsers() {
     sandbox.configure("{ baselineCompiler: false, share: [] }");
     // As sources, these programs are not compiled again.
     sandbox.write("build.jsonnet", "local assize = import 'assize.libsonnet';
-        local check = ((import '@packages') { [it]: assize.source(it) for it in ['awk', 'figlet', 'lua'] } + {
+        local check = ((import '@packages') { [name]: assize.source(name) for name in ['awk', 'figlet', 'lua'] } + {
           sh+: { inputs: { shell: assize.source('shell') }, make: assize.source('make') } }).sh.check;
         { language: check.language, programs: check.programs }");
-    sandbox.script("for it in awk figlet lua sh.make sh.inputs.shell; do assize build --builtin $it -o ${it##*.}; done
+    sandbox.script("for name in awk figlet lua sh.make sh.inputs.shell; do assize build --builtin $name -o ${name##*.}; done
         assize add packages builtin; assize site site --hidden --no-traces");
     for browser in ["chromium", "firefox"] {
         let (failed, builds) = rebuild_in(browser, &sandbox, "900");
@@ -421,12 +430,12 @@ fn set_saves_the_same_states_in_browsers() {
     sandbox.configure("{ baselineCompiler: false, share: [] }");
     sandbox.write("build.jsonnet", "local assize = import 'assize.libsonnet', set = import '@packages';
         local add(name, file) = (import 'state.libsonnet')(assize, set).add(name, assize.source(name), 'bin/' + name, file);
-        { without:: { [it]: set[it] { savesState:: false } for it in ['marked', 'pyflakes'] },
+        { without:: { [name]: set[name] { savesState:: false } for name in ['marked', 'pyflakes'] },
           marked: add('marked', 'runtime/state'), pyflakes: add('pyflakes', 'app/bin/pyflakes.state') }");
     let library = repository().join("packages/state/state.libsonnet");
     sandbox.script(&format!(
         "cp {library:?} .; assize add packages builtin
-        for it in marked pyflakes; do assize build without.$it -o $it; done
+        for name in marked pyflakes; do assize build without.$name -o $name; done
         assize site site marked pyflakes --hidden --no-traces"
     ));
     for browser in ["chromium", "firefox"] {

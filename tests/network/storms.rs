@@ -35,7 +35,8 @@ fn repeated_kills_lose_no_data() {
         dave.sandbox.ok(["peer", "add", &builder.address]);
     }
     dave.sandbox.configure("{ policy: { rule: { atLeast: 2, of: ['alice', 'bob'] } } }");
-    let (mut fetched, mut packages) = (0, ["a", "b", "c"].into_iter());
+    let mut fetched = 0;
+    let mut packages = ["a", "b", "c"].into_iter();
     for n in 0..KILLS {
         dave = dave.start();
         let mut fetch = dave.sandbox.command(["fetch", "large", "--wait", "60"]);
@@ -98,7 +99,8 @@ impl Hosts {
                 ip(&["-n", switch, "link", "set", bridge, "up"])?;
             }
             for (n, name) in hosts.names.iter().enumerate() {
-                let (n, port) = (n + 1, format!("port{}", n + 1));
+                let n = n + 1;
+                let port = format!("port{n}");
                 ip(&["netns", "add", name])?;
                 ip(&[
                     "-n", switch, "link", "add", &port, "type", "veth", "peer", "name", "eth0",
@@ -221,14 +223,18 @@ fn healed_network_delivers_all_statements() {
     machines = machines.into_iter().map(Machine::start).collect();
     let names = ["alice", "bob", "carol", "dave"];
     for (n, one) in machines.iter().enumerate() {
-        for (m, other) in machines.iter().enumerate().filter(|(m, _)| *m != n) {
-            one.trust(names[m], other);
-            if m < n {
+        for (index, other) in machines.iter().enumerate().filter(|(index, _)| *index != n) {
+            one.trust(names[index], other);
+            if index < n {
                 one.sandbox.ok(["peer", "add", &other.address]);
             }
         }
-        let others: Vec<_> =
-            names.iter().enumerate().filter(|(m, _)| *m != n).map(|(_, name)| name).collect();
+        let others: Vec<_> = names
+            .iter()
+            .enumerate()
+            .filter(|(index, _)| *index != n)
+            .map(|(_, name)| name)
+            .collect();
         one.sandbox
             .configure(&format!("{{ policy: {{ rule: {{ atLeast: 1, of: {others:?} }} }} }}"));
     }

@@ -87,11 +87,11 @@ impl Workspace {
             Evidence::Statement(signed) => Some(signed),
             _ => None,
         };
-        items.filter_map(|i| item(i.unwrap())).collect()
+        items.filter_map(|read| item(read.unwrap())).collect()
     }
 
     fn write(&self, file: &str, statements: &[Signed]) {
-        let items = statements.iter().map(|s| Evidence::Statement(s.clone()).to_bytes());
+        let items = statements.iter().map(|signed| Evidence::Statement(signed.clone()).to_bytes());
         fs::write(
             self.path(file),
             [evidence::MAGIC.to_vec()].into_iter().chain(items).collect::<Vec<_>>().concat(),
@@ -146,7 +146,8 @@ fn manual_commands_have_documented_output() {
     let commands = commands(&manual, &["alice", "bob", "carol", "dave"]);
     assert!(commands.len() > 30, "only {} commands were found", commands.len());
     for command in commands {
-        let (person, line) = (command.person, command.line);
+        let person = command.person;
+        let line = command.line;
         if let Some(forged) = line.strip_prefix("forge ") {
             let words: Vec<_> = forged.split(' ').collect();
             let shown: serde_json::Value = serde_json::from_str(
@@ -233,7 +234,7 @@ fn attested_graph_is_resolved_without_builds() {
 }
 
 /// Returns an attribute's action, as seen by `person`.
-fn action_of(workspace: &Workspace, person: &str, attribute: &str) -> ActionId {
+fn action_id(workspace: &Workspace, person: &str, attribute: &str) -> ActionId {
     let why = workspace.shell(person, &format!("assize why {attribute} --json"));
     let why: serde_json::Value = serde_json::from_str(&why.out).unwrap();
     why["data"]["action"].as_str().unwrap().parse().unwrap()
@@ -244,7 +245,7 @@ fn action_of(workspace: &Workspace, person: &str, attribute: &str) -> ActionId {
 fn statement_about_other_output_does_not_stop_build() {
     let workspace = Workspace::new(PROJECT);
     let key = workspace.ok("mallory", "assize key show");
-    let action = action_of(&workspace, "alice", "a");
+    let action = action_id(&workspace, "alice", "a");
     let doc = Name::new("doc").unwrap();
     workspace.forge_output("mallory", action, "mallory.evidence", vec![], (doc, "doc"));
     workspace.ok("alice", &format!("assize trust add mallory {key}"));
@@ -266,7 +267,7 @@ fn build_reports_dissent() {
     }
     workspace.ok("alice", "assize store export b -o b.archive");
     workspace.ok("mallory", "assize key show");
-    let action = action_of(&workspace, "alice", "a");
+    let action = action_id(&workspace, "alice", "a");
     workspace.forge_output("mallory", action, "mallory.evidence", vec![], (Name::out(), "lie"));
     for person in ["alice", "bob", "mallory"] {
         let key = workspace.ok(person, "assize key show");

@@ -30,7 +30,7 @@ fn machine(others: &[(&str, &Machine)]) -> Machine {
     machine
 }
 
-fn action_of(machine: &Machine, attribute: &str) -> String {
+fn action_id(machine: &Machine, attribute: &str) -> String {
     let shown = machine.sandbox.json(&["why", attribute]);
     shown["action"].as_str().expect("an action").to_owned()
 }
@@ -73,7 +73,7 @@ fn rebuild_request_gets_missing_votes() {
 fn rebuild_command_adds_vote() {
     let alice = machine(&[]).start();
     alice.sandbox.build("small");
-    let action = action_of(&alice, "small");
+    let action = action_id(&alice, "small");
     let bob = machine(&[("alice", &alice)]);
     let output = bob.sandbox.run(["attest", "rebuild", &action]);
     assert_eq!(output.code, 0, "{}", output.err);
@@ -152,7 +152,8 @@ fn false_attestations_are_detected() {
     let alice = machine(&[]).start();
     alice.sandbox.build("a");
     alice.sandbox.build("b");
-    let (a, b) = (action_of(&alice, "a"), action_of(&alice, "b"));
+    let a = action_id(&alice, "a");
+    let b = action_id(&alice, "b");
     let mallory = machine(&[]);
     let parse_action = |text: &str| text.parse::<ActionId>().expect("an action");
     // The first result is fabricated, and the second is copied.
@@ -288,7 +289,8 @@ fn with_input(action: Action, name: &str, nar: NarHash, is_source: bool) -> Acti
 /// action that reveals the archive's contents.
 #[test]
 fn action_with_private_input_is_refused() {
-    let (bob, mallory) = (machine(&[]), machine(&[]));
+    let bob = machine(&[]);
+    let mallory = machine(&[]);
     bob.sandbox.configure("{ share: [] }");
     let secret = nar::dump_file(Vec::new(), false, 6, &b"secret"[..]).expect("an archive");
     let secret = bob.store().add_archive(&*secret, None, u64::MAX).expect("admitted").hash;
@@ -316,7 +318,8 @@ fn action_with_private_input_is_refused() {
 /// budget.
 #[test]
 fn false_origins_only_delay_an_action() {
-    let (alice, mallory) = (machine(&[]), machine(&[]));
+    let alice = machine(&[]);
+    let mallory = machine(&[]);
     for body in ["(loop $l (br $l))", "(loop $l (nop) (br $l))"] {
         attest_false_output(&mallory, |store| store_action(store, &program_with_body(body)));
     }
@@ -324,7 +327,8 @@ fn false_origins_only_delay_an_action() {
         let action = store_action(store, &program_with_body("unreachable"));
         with_input(action, "of", NarHash::from_archive(b"a lie"), false)
     });
-    let (alice, mallory) = (alice.start(), mallory.start());
+    let alice = alice.start();
+    let mallory = mallory.start();
     let bob = machine(&[("alice", &alice), ("mallory", &mallory)]);
     let watch = ["watch", "alice", "--once", "--seconds", "1"];
     let output = bob.sandbox.run([&watch[..], &["--seconds-per-day", "1"]].concat());
@@ -367,7 +371,8 @@ fn fetch_refuses_wrong_file_despite_votes() {
         NarHash::from_archive(&archive) < right
     });
     let wrong = attest_content(&mallory, &wrong.expect("a smaller hash"));
-    let (mallory, alice) = (mallory.start(), alice.start());
+    let mallory = mallory.start();
+    let alice = alice.start();
     let dave = machine(&[("mallory", &mallory), ("alice", &alice)]);
     dave.sandbox.write("build.jsonnet", project);
     let dave = dave.start();

@@ -117,7 +117,8 @@ fn only_granted_names_are_resolved() {
 
 #[test]
 fn http_server_survives_traps() {
-    let (handler, tool) = (project("handler"), project("tool"));
+    let handler = project("handler");
+    let tool = project("tool");
     let page = "0123456789".repeat(100_000);
     handler.write("site/a", &page).fails(&["run", "p"], 2, &["--net 127.0.0.1:8080"]);
     let server = Server::start(&handler, "--net 127.0.0.1:0 --dir site=/:ro");
@@ -151,7 +152,8 @@ fn https_uses_certificates_of_the_system() {
         for socket in listener.incoming() {
             let connection = rustls::ServerConnection::new(config.clone()).unwrap();
             let mut stream = rustls::StreamOwned::new(connection, socket.unwrap());
-            if BufReader::new(&mut stream).lines().map_while(Result::ok).any(|it| it.is_empty()) {
+            if BufReader::new(&mut stream).lines().map_while(Result::ok).any(|line| line.is_empty())
+            {
                 stream.write_all(b"HTTP/1.1 200 OK\r\ncontent-length: 2\r\n\r\nok").unwrap();
             }
         }

@@ -140,7 +140,8 @@ fn legacy_exceptions_keep_their_behaviour() {
         (drop (call $print (i32.const 1) (i32.const 0) (i32.const 1) (i32.const 8))))"#
         .to_owned();
     let mut start = String::new();
-    let [x, newline] = ['x', '\n'].map(|it| format!("i32.const {} call $digit", it as i32 - 48));
+    let [x, newline] =
+        ['x', '\n'].map(|character| format!("i32.const {} call $digit", character as i32 - 48));
     for (n, (body, _)) in LEGACY.iter().enumerate() {
         let body = (0..3).fold(body.to_string(), |body, digit| {
             body.replace(&format!("{digit}!"), &format!("i32.const {digit} call $digit"))
@@ -152,7 +153,10 @@ fn legacy_exceptions_keep_their_behaviour() {
     module += &format!(r#"(func (export "_start") {start}))"#);
     let sandbox = project("(module)", "--import host.print fd_write");
     sandbox.write("src/reactor", wat::parse_str(module).expect("a module"));
-    assert_eq!(Vec::from_iter(sandbox.ok(["run", "p"]).lines()), LEGACY.map(|(_, it)| it));
+    assert_eq!(
+        Vec::from_iter(sandbox.ok(["run", "p"]).lines()),
+        LEGACY.map(|(_, expected)| expected)
+    );
 }
 
 #[test]

@@ -14,8 +14,9 @@ fn follow(path: &str, store: &str) {
     let mut executed = 0;
     for [text, block] in parts.as_chunks().0 {
         let request = text.trim_end().lines().last().unwrap_or_default();
-        let file = ["Create `", "Replace `"].into_iter().find_map(|it| request.strip_prefix(it));
-        if let Some(file) = file.and_then(|it| it.strip_suffix("`:")) {
+        let file =
+            ["Create `", "Replace `"].into_iter().find_map(|verb| request.strip_prefix(verb));
+        if let Some(file) = file.and_then(|rest| rest.strip_suffix("`:")) {
             sandbox.write(file, block.split_once('\n').expect("a language").1);
         }
         for command in commands(&format!("```{block}```"), &[""]) {

@@ -73,7 +73,8 @@ fn directories_above_a_mount_exist() {
     sandbox.write("stat.wasm", stat.unwrap());
     sandbox.ok(["install", "--yes", "-f", ".", "w"]);
     let errno = |rest| sandbox.shell(&format!("printf {}{rest} | w", &top[1..])).code;
-    let (access, missing) = (2, 44);
+    let access = 2;
+    let missing = 44;
     assert_eq!(["", "/lib", "/li", "/secret"].map(errno), [0, 0, missing, access]);
 }
 
@@ -123,11 +124,11 @@ fn wrapper_cannot_grant_itself_access() {
          none: tools.wrap({{ name: 'none', programs: {{}} }}),
          missing: wrap('missing', {{ mounts: {{ '/x': 'nothing' }} }}),
          cycle: wrap('cycle', {{ module: 'bin/cycle' }}),
-         run: {{ [it]: assize.run({{ name: 'run', tool: $[it] }}) for it in ['reserved', 'missing', 'cycle'] }}"
+         run: {{ [name]: assize.run({{ name: 'run', tool: $[name] }}) for name in ['reserved', 'missing', 'cycle'] }}"
     ));
     std::os::unix::fs::symlink(outside.path(), sandbox.project().join("data/link")).unwrap();
     assert_eq!(sandbox.shell("assize install -f . argument && argument").code, 1);
-    assert!(!fs::read(sandbox.project().join("stolen")).is_ok_and(|it| it == b"secret"));
+    assert!(!fs::read(sandbox.project().join("stolen")).is_ok_and(|content| content == b"secret"));
     sandbox.fails(&["run", "none"], 3, &["`programs` is empty"]);
     sandbox.fails(&["run", "link"], 1, &["mounts `data/link`, which is not a directory"]);
     for (name, message) in [

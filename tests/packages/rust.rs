@@ -59,7 +59,7 @@ fn write_package(sandbox: &Sandbox, manifest: &str, main: &str) {
 fn assert_panics(sandbox: &Sandbox, args: &[&str], code: i32, messages: &[&str]) {
     let output = sandbox.run(args);
     assert!(
-        output.code == code && messages.iter().all(|it| output.err.contains(it)),
+        output.code == code && messages.iter().all(|message| output.err.contains(message)),
         "{}",
         output.err
     );
@@ -123,7 +123,7 @@ fn macros_and_build_dependencies_are_tools_in_the_bill() {
     let bill: serde_json::Value =
         serde_json::from_str(&copy_workspace(&sandbox).ok(["sbom", "app"])).unwrap();
     let find = |list: &serde_json::Value, name| {
-        list.as_array().unwrap().iter().find(|it| it["name"] == name).cloned()
+        list.as_array().unwrap().iter().find(|entry| entry["name"] == name).cloned()
     };
     assert_eq!(
         find(&bill["components"], "serde_json").unwrap()["licenses"][0]["expression"],
@@ -203,7 +203,7 @@ fn generated_code_runs_and_has_debug_information() {
         sandbox.ok(["build", "one", "-o", "result"]);
         let entry = sandbox.script("llvm-dwarfdump -c --name=out_of_bounds result/bin/one.wasm");
         assert!(
-            ["src/main.rs", "(40)", "\"index\"", "usize"].iter().all(|it| entry.contains(it)),
+            ["src/main.rs", "(40)", "\"index\"", "usize"].iter().all(|part| entry.contains(part)),
             "{entry}"
         );
     }
@@ -308,7 +308,7 @@ fn votes_replace_the_compiler_and_a_rebuilder_gets_it_from_a_peer() {
     assert!(!user.sandbox.ok(["store", "ls"]).contains("rustc"));
     rebuilder.sandbox.ok(["attest", "rebuild", action.trim()]);
     let built = rebuilder.sandbox.ok(["store", "ls"]);
-    assert!(["rustc", "itoa", &nar].iter().all(|it| built.contains(it)), "{built}");
+    assert!(["rustc", "itoa", &nar].iter().all(|part| built.contains(part)), "{built}");
 }
 
 /// These tests keep their builds in [`STORE`], so that an interrupted run can be continued.

@@ -29,10 +29,8 @@ fn peaks() -> [u64; 2] {
 /// Returns corrupted statement number `n`. In every tenth statement, only the signature is
 /// corrupted.
 fn damaged(n: usize, random: &mut Random) -> Vec<u8> {
-    let (seed, other) = (
-        VALID_STATEMENTS[n / 10 % VALID_STATEMENTS.len()],
-        VALID_STATEMENTS[n / 10 / VALID_STATEMENTS.len() % VALID_STATEMENTS.len()],
-    );
+    let seed = VALID_STATEMENTS[n / 10 % VALID_STATEMENTS.len()];
+    let other = VALID_STATEMENTS[n / 10 / VALID_STATEMENTS.len() % VALID_STATEMENTS.len()];
     if !n.is_multiple_of(10) {
         return mutated(seed, other, random);
     }
@@ -44,8 +42,11 @@ fn damaged(n: usize, random: &mut Random) -> Vec<u8> {
 #[test]
 fn no_damaged_statement_verifies() {
     let mut random = Random::new(1_000_000);
-    let (mut malformed, mut forged, mut genuine) = (0, 0, 0);
-    let (before, started) = (peaks(), Instant::now());
+    let mut malformed = 0;
+    let mut forged = 0;
+    let mut genuine = 0;
+    let before = peaks();
+    let started = Instant::now();
     for n in 0..MUTANTS {
         let bytes = damaged(n, &mut random);
         let Ok(unverified) = Unverified::from_bytes(&bytes) else {

@@ -84,7 +84,8 @@ fn decode_hex(hex: &str) -> [u8; 32] {
 
 fn parse_outputs(value: &Value) -> Option<Outputs> {
     let parse_output = |value: &Value| {
-        let (name, nar) = (value[0].as_str().unwrap(), value[1].as_str().unwrap());
+        let name = value[0].as_str().unwrap();
+        let nar = value[1].as_str().unwrap();
         let output = Output { nar: nar.parse().unwrap(), size: value[2].as_u64().unwrap() };
         (Name::new(name).unwrap(), output)
     };
@@ -138,7 +139,9 @@ fn head(statements: &[Signed], by: &Value, len: u64, last: &Value) -> Head {
 }
 
 fn entry<'s>(statements: &'s [Signed], by: &AttesterKey, seq: u64) -> Option<&'s Signed> {
-    statements.iter().find(|s| s.statement().attester == *by && s.statement().seq == seq)
+    statements
+        .iter()
+        .find(|signed| signed.statement().attester == *by && signed.statement().seq == seq)
 }
 
 fn voters(case: &Value, roster: &Roster, statements: &[Signed]) -> Voters {
@@ -189,8 +192,8 @@ fn earlier_checks(case: &Value, voters: &Voters) -> CheckedProofs {
     let mut checked = CheckedProofs::default();
     let transcript = TranscriptHash::from_bytes([9; 32]);
     for (n, check) in list_field(case, "checked").enumerate() {
-        let (action, attester) =
-            (ActionId::from_bytes([n as u8; 32]), find_key(text_field(check, "by")).0);
+        let action = ActionId::from_bytes([n as u8; 32]);
+        let attester = find_key(text_field(check, "by")).0;
         let outputs = parse_outputs(&check["built"]).unwrap();
         let proof_key =
             if check["right"] == true { attester } else { find_key(text_field(case, "self")).0 };
@@ -243,7 +246,8 @@ fn check_verdict(case: &Value) -> String {
         lines.push(format!("{voter} cannot vote: {}", serde_json::to_string(reason).unwrap()));
     }
     for excluded in &verdict.reasoning.excluded {
-        let (seq, why) = (excluded.seq.unwrap(), serde_json::to_string(&excluded.reason).unwrap());
+        let seq = excluded.seq.unwrap();
+        let why = serde_json::to_string(&excluded.reason).unwrap();
         lines.push(format!("{} at {seq} does not count: {why}", excluded.voter));
     }
     lines.join("\n")

@@ -31,7 +31,8 @@ fn seeds(target: &Target) -> Vec<(String, Vec<u8>)> {
     {
         let Ok(entries) = fs::read_dir(tests_dir().join(directory)) else { continue };
         let paths = entries.map(|entry| entry.unwrap().path());
-        let inputs = paths.filter(|path| path.extension().is_none_or(|e| e != "expect"));
+        let inputs =
+            paths.filter(|path| path.extension().is_none_or(|extension| extension != "expect"));
         seeds.extend(inputs.map(|path| (path.display().to_string(), fs::read(path).unwrap())));
     }
     seeds.sort();

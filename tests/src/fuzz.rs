@@ -238,7 +238,9 @@ pub fn message(data: &[u8]) -> bool {
     // Items of unknown kinds are left out.
     let has_items = Gossip::from_bytes(data).is_ok()
         || matches!(Response::from_bytes(data), Ok(Response::Items(_)));
-    assert!(written.iter().all(|it| it == data || has_items && it.len() < data.len()));
+    assert!(
+        written.iter().all(|encoded| encoded == data || has_items && encoded.len() < data.len())
+    );
     // No message has two types, because even a `heads` request and a `heads` response have
     // different lengths.
     assert!(written.len() <= 1);
@@ -301,7 +303,8 @@ pub fn nar_lookup(data: &[u8]) -> bool {
     for (path, id) in &tree {
         assert_eq!(index.lookup(path, archive), Some(*id));
     }
-    let components: Vec<_> = path.split(|b| *b == b'/').filter(|c| !c.is_empty()).collect();
+    let components: Vec<_> =
+        path.split(|byte| *byte == b'/').filter(|component| !component.is_empty()).collect();
     let found = index.lookup(path, archive);
     assert_eq!(found, tree.get(&components.join(&b'/')).copied());
     found.is_some()
@@ -347,7 +350,8 @@ pub fn action(data: &[u8]) -> bool {
 /// components of a path gives the same path.
 pub fn name(data: &[u8]) -> bool {
     let Ok(text) = std::str::from_utf8(data) else { return false };
-    let (name, path) = (Name::new(text), GuestPath::new(text));
+    let name = Name::new(text);
+    let path = GuestPath::new(text);
     let accepted = name.is_ok() || path.is_ok();
     if let Ok(name) = name {
         assert_eq!(name.to_string(), text);
@@ -358,9 +362,9 @@ pub fn name(data: &[u8]) -> bool {
     }
     if let Ok(path) = path {
         assert_eq!(path.to_string(), text);
-        let joined: String = path.components().map(|c| format!("/{c}")).collect();
+        let joined: String = path.components().map(|component| format!("/{component}")).collect();
         assert!(joined == text || text == "/", "{text}");
-        assert!(path.components().all(|c| c != "." && c != ".."));
+        assert!(path.components().all(|component| component != "." && component != ".."));
         if let Some((input, below)) = path.in_input() {
             assert_eq!(format!("/in/{input}/{below}").trim_end_matches('/'), text);
         }
@@ -375,12 +379,14 @@ pub fn glob(data: &[u8]) -> bool {
     let Some((pattern, path)) = text.split_once('\n') else { return false };
     let Ok(glob) = Glob::new(pattern) else { return false };
     assert_eq!(glob.as_str(), pattern);
-    let pattern: Vec<&[u8]> = pattern.as_bytes().split(|b| *b == b'/').collect();
-    let components: Vec<&[u8]> = path.as_bytes().split(|b| *b == b'/').collect();
-    let matches_component = |p: &&[u8], c: &&[u8]| {
-        matches_by_definition(p, c, |b| *b == b'*', |p, c| *p == b'?' || p == c)
+    let pattern: Vec<&[u8]> = pattern.as_bytes().split(|byte| *byte == b'/').collect();
+    let components: Vec<&[u8]> = path.as_bytes().split(|byte| *byte == b'/').collect();
+    let matches_component = |part: &&[u8], component: &&[u8]| {
+        let matches_byte = |wanted: &u8, found: &u8| *wanted == b'?' || wanted == found;
+        matches_by_definition(part, component, |byte| *byte == b'*', matches_byte)
     };
-    let expected = matches_by_definition(&pattern, &components, |p| *p == b"**", matches_component);
+    let expected =
+        matches_by_definition(&pattern, &components, |part| *part == b"**", matches_component);
     assert_eq!(glob.matches(path.as_bytes()), expected, "{pattern:?} on {path:?}");
     expected
 }
@@ -399,7 +405,7 @@ fn matches_by_definition<T>(
     reached[0] = true;
     for element in pattern {
         if any(element) {
-            let first = reached.iter().position(|r| *r).unwrap_or(reached.len());
+            let first = reached.iter().position(|is_reached| *is_reached).unwrap_or(reached.len());
             reached[first..].fill(true);
         } else {
             for n in (0..text.len()).rev() {
@@ -437,7 +443,9 @@ pub fn location(data: &[u8]) -> bool {
         }
     };
     for word in words {
-        let safe = |c: char| c.is_ascii_graphic() && !"\"'\\`$;&|<>(){}[]*?".contains(c);
+        let safe = |character: char| {
+            character.is_ascii_graphic() && !"\"'\\`$;&|<>(){}[]*?".contains(character)
+        };
         let word = word.as_str();
         assert!(!word.is_empty() && !word.starts_with('-') && word.chars().all(safe), "{word:?}");
         assert!(!word.split('/').any(|part| part == ".." || part == "."), "{word:?}");
@@ -542,7 +550,8 @@ pub fn rebuild_request(data: &[u8]) -> bool {
 pub fn graph(data: &[u8]) -> bool {
     use protocol::site::{GraphFile, write_graph};
     let read_graph = |bytes: Vec<u8>| {
-        let (mut file, mut all) = (GraphFile::new(bytes)?, Default::default());
+        let mut file = GraphFile::new(bytes)?;
+        let mut all = Default::default();
         let ids = file.ids();
         file.decode(&ids, &mut all).map(|()| all)
     };
@@ -572,7 +581,8 @@ pub fn ticket(data: &[u8]) -> bool {
 /// Asserts that a valid key has only one text form.
 pub fn key(data: &[u8]) -> bool {
     let Ok(text) = std::str::from_utf8(data) else { return false };
-    let (key, secret) = (text.parse::<AttesterKey>(), parse_secret(text));
+    let key = text.parse::<AttesterKey>();
+    let secret = parse_secret(text);
     let again = key.iter().map(AttesterKey::to_string).chain(secret.iter().map(secret_text));
     again.inspect(|again| assert_eq!(again, text)).count() > 0
 }
@@ -656,7 +666,8 @@ pub fn ledger(data: &[u8]) -> bool {
         Evidence::Revocation(_) | Evidence::Head(_) | Evidence::Equivocation(_) => None,
     });
     let statements: Vec<ActionClaim> = statements.collect();
-    let (action, names) = (ActionId::from_bytes([7; 32]), BTreeSet::from([Name::out()]));
+    let action = ActionId::from_bytes([7; 32]);
+    let names = BTreeSet::from([Name::out()]);
     let own = Execution {
         outputs: outputs(0),
         platform: Platform::current(Name::out()),
@@ -679,7 +690,8 @@ fn evidence_from_digits(digits: &[u8; 4]) -> Option<Evidence> {
     let [kind, attester, seq, argument] = digits.map(|digit| digit & 7);
     let (key, attester) = &ATTESTERS[usize::from(attester)];
     let sign = |body| sign(*attester, seq.into(), body);
-    let (action, platform) = (ActionId::from_bytes([7; 32]), Platform::current(Name::out()));
+    let action = ActionId::from_bytes([7; 32]);
+    let platform = Platform::current(Name::out());
     let built = |argument: u8| {
         let proof_key =
             if argument & 4 == 0 { *attester } else { AttesterKey::from_bytes([1; 32]) };
@@ -694,7 +706,8 @@ fn evidence_from_digits(digits: &[u8; 4]) -> Option<Evidence> {
     let statement = match kind {
         0..=2 => sign(built(argument)),
         3 => {
-            let (step, kind) = (argument.into(), FailureKind::Trap);
+            let step = argument.into();
+            let kind = FailureKind::Trap;
             sign(statement::Body::Failed(Failure { action, step, kind, platform }))
         }
         4 => sign(statement::Body::Retract { first: argument.into(), last: argument.into() }),
@@ -889,7 +902,8 @@ pub fn paths(data: &[u8]) -> bool {
     }
     // If the archive has no symlinks, and the path has no `.` or `..`, the result is the same as
     // that of a plain lookup.
-    let plain = path.split(|b| *b == b'/').all(|c| !matches!(c, b"" | b"." | b".."));
+    let plain =
+        path.split(|byte| *byte == b'/').all(|component| !matches!(component, b"" | b"." | b".."));
     if plain
         && path.len() < 255
         && !path.contains(&0)
@@ -922,7 +936,8 @@ pub fn jsonnet(data: &[u8]) -> bool {
 /// Credentials for the index must be sent only to the index's own origin.
 pub fn index_page(data: &[u8]) -> bool {
     // If the page happens to contain the password, finding it in a URL is not a leak.
-    let may_contain_secret = data.contains(&b'\\') || data.windows(6).any(|w| w == b"secret");
+    let may_contain_secret =
+        data.contains(&b'\\') || data.windows(6).any(|window| window == b"secret");
     let urls = fetch::probe::index_page(data);
     for url in &urls {
         assert!(url.starts_with("https://") || url.starts_with("http://"), "{url}");

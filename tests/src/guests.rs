@@ -49,7 +49,8 @@ impl Dice {
     }
 
     fn float(&mut self, shape: &str, depth: u8) -> String {
-        let (one, other) = (self.pick(&FLOATS), self.pick(&FLOATS));
+        let one = self.pick(&FLOATS);
+        let other = self.pick(&FLOATS);
         if depth == 0 {
             return match shape {
                 "f32" => format!("(f32.reinterpret_i32 (i32.const {}))", one as u32),
@@ -81,7 +82,7 @@ impl Dice {
     fn call(&mut self) -> String {
         let common = self.pick(&["path_open", "fd_write", "fd_read", "", "", ""]);
         let any = self.pick(FUNCTIONS);
-        let (name, arguments) = FUNCTIONS.iter().find(|it| it.0 == common).unwrap_or(&any);
+        let (name, arguments) = FUNCTIONS.iter().find(|(name, _)| *name == common).unwrap_or(&any);
         let mut length = None;
         let argument = |(argument, bytes): &(&str, usize)| {
             let value = length.take().unwrap_or_else(|| match *argument {
@@ -89,7 +90,7 @@ impl Dice {
                 "path" | "new_path" | "target" => {
                     let path = self.pick(&PATHS);
                     length = Some(path.len() as i64);
-                    16 * PATHS.iter().position(|it| *it == path).unwrap_or(0) as i64
+                    16 * PATHS.iter().position(|known| *known == path).unwrap_or(0) as i64
                 }
                 "fd" | "new_fd" if name.starts_with("path") => self.pick(&[3, 3, 3, 5]),
                 "fd" | "from" => self.pick(&[0, 2, 4, 4, 5, 5, 6, 7]),
@@ -120,8 +121,8 @@ pub fn generate(seed: u64) -> Vec<u8> {
     }
     let mut results = String::new();
     for at in (RESULTS..RESULTS + 3200).step_by(16) {
-        let (shape, delta) =
-            (dice.pick(&["f32", "f64", "f32x4", "f64x2", ""]), dice.pick(&[0, 1, 3, -1]));
+        let shape = dice.pick(&["f32", "f64", "f32x4", "f64x2", ""]);
+        let delta = dice.pick(&[0, 1, 3, -1]);
         let (kind, value) = match (shape, dice.pick(&[0, 1, 2])) {
             ("", 0) => ("i32", format!("(memory.grow (i32.const {delta}))")),
             ("", 1) => ("i64", format!("(memory.grow $wide (i64.const {}))", delta & 7)),

@@ -64,7 +64,7 @@ impl Sandbox {
         let home = directory.path().join("home");
         fs::create_dir(directory.path().join("project")).expect("a directory for the project");
         // A fetch that fails on purpose must not turn to public servers.
-        let variables = ["ASSIZE_NO_FALLBACK", STRICT].map(|it| (it.into(), "1".into())).into();
+        let variables = ["ASSIZE_NO_FALLBACK", STRICT].map(|name| (name.into(), "1".into())).into();
         let sandbox = Self { executable: executable.into(), directory, home, variables };
         sandbox.configure("{}");
         sandbox
@@ -230,7 +230,8 @@ impl Sandbox {
 pub fn run_command(mut command: Command) -> CommandOutput {
     use std::os::unix::process::ExitStatusExt as _;
     let output = command.output().expect("the program starts");
-    let code = output.status.code().or(output.status.signal().map(|s| 128 + s)).unwrap_or(-1);
+    let code =
+        output.status.code().or(output.status.signal().map(|signal| 128 + signal)).unwrap_or(-1);
     CommandOutput {
         code,
         out: String::from_utf8_lossy(&output.stdout).into_owned(),
@@ -270,8 +271,9 @@ pub fn cache() -> PathBuf {
 /// Returns the output of each package in `tests/proved.txt`.
 pub fn proved() -> BTreeMap<String, String> {
     let table = fs::read_to_string(repository().join("tests/proved.txt")).expect("the table");
-    let rows = table.lines().filter_map(|it| Some((it.split(' ').next()?, it.rsplit(' ').next()?)));
-    rows.filter(|it| it.1.starts_with("nar:"))
+    let rows =
+        table.lines().filter_map(|line| Some((line.split(' ').next()?, line.rsplit(' ').next()?)));
+    rows.filter(|(_, output)| output.starts_with("nar:"))
         .map(|(name, nar)| (name.into(), nar.into()))
         .collect()
 }
@@ -282,7 +284,8 @@ pub fn copy_dir(from: &Path, to: &Path) {
     fs::create_dir_all(to).expect("a directory");
     for entry in fs::read_dir(from).expect("a directory") {
         let entry = entry.expect("an entry");
-        let (source, target) = (entry.path(), to.join(entry.file_name()));
+        let source = entry.path();
+        let target = to.join(entry.file_name());
         if let Ok(link) = fs::read_link(&source) {
             std::os::unix::fs::symlink(link, &target).expect("a symlink");
             continue;
@@ -295,7 +298,7 @@ pub fn copy_dir(from: &Path, to: &Path) {
         if !source.is_file() {
             continue;
         }
-        let fixed = source.extension().is_some_and(|e| e == "nar" || e == "cwasm");
+        let fixed = source.extension().is_some_and(|kind| kind == "nar" || kind == "cwasm");
         if !fixed || fs::hard_link(&source, &target).is_err() {
             fs::copy(&source, &target).expect("a copy");
         }

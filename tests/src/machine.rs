@@ -135,7 +135,7 @@ impl Machine {
         let mut last = String::new();
         loop {
             let line = log.recv_timeout(end.saturating_duration_since(Instant::now()));
-            last = line.unwrap_or_else(|e| panic!("no `{event}`: {e}, after {last}"));
+            last = line.unwrap_or_else(|error| panic!("no `{event}`: {error}, after {last}"));
             let line: Value = serde_json::from_str(&last).unwrap_or_default();
             if line["data"]["event"] == event {
                 return line["data"].clone();

@@ -12,9 +12,10 @@ use std::{
 pub fn skip(reason: &str) {
     let line = format!("{}: {reason}\n", thread::current().name().unwrap_or("a test"));
     let written = match env::var_os("ASSIZE_SKIPS") {
-        Some(path) => {
-            File::options().append(true).open(path).and_then(|mut it| it.write_all(line.as_bytes()))
-        }
+        Some(path) => File::options()
+            .append(true)
+            .open(path)
+            .and_then(|mut file| file.write_all(line.as_bytes())),
         // The test runner hides the output of `eprintln!`, but not this.
         None => write!(io::stderr(), "skipped: {line}"),
     };

@@ -28,8 +28,8 @@ def record(id, ecosystem="npm", name="tea", days=0, entry=None, end=None, start=
 def archive(records):
     file = io.BytesIO()
     with zipfile.ZipFile(file, "w", zipfile.ZIP_DEFLATED) as out:
-        for it in records:
-            out.writestr(it["id"] + ".json", json.dumps(it))
+        for entry in records:
+            out.writestr(entry["id"] + ".json", json.dumps(entry))
     return file.getvalue()
 
 
@@ -42,13 +42,13 @@ class Advisories(Project):
         self.declare("pkg:npm/tea@1.0.0")
 
     def declare(self, *purls, **more):
-        self.define(f"{{ app: program('app', {json.dumps([{'purl': it} | more for it in purls])}) }}")
+        self.define(f"{{ app: program('app', {json.dumps([{'purl': purl} | more for purl in purls])}) }}")
 
     def found(self, arguments="app --data osv.zip", code=30):
         return self.data(f"advisories {arguments}", code)["packages"][0]["advisories"]
 
     def ids(self, *arguments):
-        return [it["id"] for it in self.found(*arguments)]
+        return [finding["id"] for finding in self.found(*arguments)]
 
     def test_answers_equal_those_of_osv_scanner(self):
         numbers = itertools.count()
@@ -61,12 +61,13 @@ class Advisories(Project):
                         record("OTHER-1", ecosystem, "other"),
                         record("LISTED-1", ecosystem, name, entry={"ranges": [], "versions": [first, f"v{first}"]})]
             self.write(f"../db/osv-scanner/{ecosystem.split(':')[0]}/all.zip", archive(records))
-            self.declare(*(purl % it for it in versions.split()))
+            self.declare(*(purl % version for version in versions.split()))
             theirs = json.loads(self.run_("assize sbom >../a.cdx.json; OSV_SCANNER_LOCAL_DB_CACHE_DIRECTORY=../db "
                                           "osv-scanner scan source --offline --format json -L ../a.cdx.json", 1))
-            expected = {(it["package"]["version"].lstrip("v"), fault["id"])
-                        for it in theirs["results"][0]["packages"] for fault in it["vulnerabilities"]}
-            self.assertEqual({(it["version"].lstrip("v"), it["id"]) for it in self.found("app --data ../db")}, expected)
+            expected = {(scanned["package"]["version"].lstrip("v"), fault["id"])
+                        for scanned in theirs["results"][0]["packages"] for fault in scanned["vulnerabilities"]}
+            findings = self.found("app --data ../db")
+            self.assertEqual({(finding["version"].lstrip("v"), finding["id"]) for finding in findings}, expected)
         self.assertEqual(self.server.asked, [])
 
     def test_fixed_faults_are_left_out(self):
@@ -99,9 +100,9 @@ class Advisories(Project):
     def test_upgrade_is_said_to_help_only_if_it_does(self):
         self.write("osv.zip", archive([record("A", end={"fixed": "2.0.0"}), record("B", end={"fixed": "3.0.0"})]))
         self.run_("assize install -y -f . app")
-        self.assertEqual([it["upgradeHelps"] for it in self.found("--data osv.zip")], [False, False])
+        self.assertEqual([finding["upgradeHelps"] for finding in self.found("--data osv.zip")], [False, False])
         self.declare("pkg:npm/tea@2.0.0")
-        self.assertEqual([it["upgradeHelps"] for it in self.found("--data osv.zip")], [True, False])
+        self.assertEqual([finding["upgradeHelps"] for finding in self.found("--data osv.zip")], [True, False])
         self.assertIn("fixed in tea 2.0.0; `assize upgrade` helps", self.run_("assize advisories --data osv.zip", 30))
         self.assertNotIn("\x1b", self.said)
         self.run_("assize upgrade")
@@ -134,14 +135,15 @@ class Advisories(Project):
         self.assertEqual(self.server.asked, ["/npm/all.zip"] * 2)
 
     def test_service_is_asked_in_batches_and_pages(self):
-        self.declare("pkg:generic/private@1", "pkg:npm/tea@1.0.0", *(f"pkg:npm/a{it}@1.0.0" for it in range(1200)))
+        self.declare("pkg:generic/private@1", "pkg:npm/tea@1.0.0", *(f"pkg:npm/a{n}@1.0.0" for n in range(1200)))
         pages = {None: {"vulns": [{"id": "A"}], "next_page_token": "1"}, "1": {"next_page_token": "2"},
                  "2": {"vulns": [{"id": "B"}]}}
         sizes = []
 
         def answer(body):
             sizes.append(len(body["queries"]))
-            results = [pages[it.get("page_token")] if it["package"]["name"] == "tea" else {} for it in body["queries"]]
+            results = [pages[query.get("page_token")] if query["package"]["name"] == "tea" else {}
+                       for query in body["queries"]]
             return 503 if len(sizes) == 1 else {"results": results}
 
         self.server.files |= {"/v1/querybatch": answer, "/v1/vulns/A": record("A"), "/v1/vulns/B": record("B")}
@@ -151,6 +153,6 @@ class Advisories(Project):
     def test_faulty_service_is_no_success(self):
         endless, lost = {"results": [{"next_page_token": "a"}]}, {"results": [{"vulns": [{"id": "A"}]}]}
         for answer in [500, b"<html>", {}, {"results": []}, endless, lost]:
-            self.server.files["/v1/querybatch"] = lambda _, it=answer: it
+            self.server.files["/v1/querybatch"] = lambda _, reply=answer: reply
             self.assertEqual(self.run_("assize advisories app", 1), "")
             self.assertIn("names and versions", self.said)

@@ -20,7 +20,7 @@ MIXED = r"""{ app: assize.run({ name: 'app', tool: fetch({ npm: 'run@1.0.0' }), 
 
 
 def names(components):
-    return sorted(it["name"] for it in components)
+    return sorted(component["name"] for component in components)
 
 
 class Documents(Project):
@@ -32,8 +32,8 @@ class Documents(Project):
         document = json.loads(text)
         for file in ["a.cdx.json", "a.spdx.json"]:
             found = json.loads(self.run_(f"SYFT_CHECK_FOR_APP_UPDATE=false syft convert ../{file} -o syft-json"))
-            listed = {unquote(it["purl"]) for it in document["components"]}
-            self.assertEqual(listed - {unquote(it["purl"]) for it in found["artifacts"]}, set())
+            listed = {unquote(component["purl"]) for component in document["components"]}
+            self.assertEqual(listed - {unquote(artifact["purl"]) for artifact in found["artifacts"]}, set())
         return document
 
     def test_bundled_code_is_contained_and_the_compiler_is_not(self):
@@ -47,19 +47,20 @@ class Documents(Project):
         self.define("{ it: packages { zlib+: { patches+:: [assize.source('cve-2099-0001.patch')] } }.minigzip }")
         zlib = self.validate("it --offline")["components"][0]
         self.assertRegex(zlib["purl"], "^pkg:deb/debian/zlib@1:1.*deb13u")
-        fixes = {fix["id"] for it in zlib["pedigree"]["patches"] for fix in it.get("resolves", [])}
+        fixes = {fix["id"] for patch in zlib["pedigree"]["patches"] for fix in patch.get("resolves", [])}
         self.assertLessEqual({"CVE-2026-27171", "CVE-2099-0001"}, fixes)
 
     def test_lock_file_gives_components_with_licences(self):
         components = self.validate("prettier")["components"]
         self.assertLessEqual({"prettier", "quickjs", "buffer", "wasi-libc"}, set(names(components)))
-        self.assertEqual([it["name"] for it in components if "licenses" not in it], ["querystring-es3"])
+        unlicensed = [component["name"] for component in components if "licenses" not in component]
+        self.assertEqual(unlicensed, ["querystring-es3"])
 
     def test_downloads_need_no_declaration_and_foreign_text_is_harmless(self):
         self.define(MIXED)
         app = self.validate("")
         expected = {"pkg:npm/%40s/a@1.0.0", "pkg:pypi/python-b@2.0", "pkg:cargo/c@1.0.0%2Bx"}
-        self.assertLessEqual(expected, {it["purl"] for it in app["components"]})
+        self.assertLessEqual(expected, {component["purl"] for component in app["components"]})
         self.assertEqual(names(app["formulation"][0]["components"]), ["marked", "run"])
         self.assertNotRegex(self.run_("assize sbom; assize sbom --format spdx; assize info app"), "s3cret|[\x1b\x9b]")
 
@@ -117,10 +118,11 @@ class Documents(Project):
 
     def test_set_declares_each_debian_source_and_each_wheel(self):
         packages = ROOT / "packages"
-        recipes = "".join(it.read_text() for it in packages.rglob("*.libsonnet"))
+        recipes = "".join(file.read_text() for file in packages.rglob("*.libsonnet"))
         revised = set(re.findall(r"debian: '(\S+)-[^-]+\.(?:debian\.tar|diff)\.", recipes))
         self.assertEqual(set(re.findall(r"debian: '(\S+)\.orig", recipes)), revised)
         self.assertNotIn("declares none", (packages / "contents.json").read_text())
         locked = tomllib.loads((packages / "python/uv.lock").read_text())["package"]
         licenses = json.loads((packages / "python/licenses.json").read_text())
-        self.assertEqual([it["name"] for it in locked if "wheels" in it and it["name"] not in licenses], [])
+        wheels = [package["name"] for package in locked if "wheels" in package]
+        self.assertEqual([name for name in wheels if name not in licenses], [])

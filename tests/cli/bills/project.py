@@ -48,7 +48,8 @@ class Project(unittest.TestCase):
     def setUp(self):
         self.top = Path(self.enterContext(tempfile.TemporaryDirectory()))
         self.work = self.top / "work"
-        self.env = os.environ | {it: str(self.top / it) for it in ["ASSIZE_HOME", "XDG_CACHE_HOME", "XDG_CONFIG_HOME"]}
+        directories = ["ASSIZE_HOME", "XDG_CACHE_HOME", "XDG_CONFIG_HOME"]
+        self.env = os.environ | {name: str(self.top / name) for name in directories}
         self.env |= {"ASSIZE_CACHE": str(self.top / "cache"), "ASSIZE_NO_FALLBACK": "1"}
         self.server = self.enterContext(http.server.ThreadingHTTPServer(("127.0.0.1", 0), Handler))
         self.server.files, self.server.asked = {}, []

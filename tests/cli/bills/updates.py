@@ -55,9 +55,9 @@ class Updates(Project):
 
     def revise(self, revision, patches):
         files = {"changelog": f"tea (2:1.0-{revision}) stable\n\n -- a\n", "patches/series": "#off\n"}
-        files["patches/series"] += "".join(f"{it}\t-p1 # a remark\n" for it in patches)
+        files["patches/series"] += "".join(f"{patch}\t-p1 # a remark\n" for patch in patches)
         files |= {f"patches/{name}": text for name, text in patches.items()}
-        return self.publish(f"tea_1.0-{revision}.debian.tar.xz", tar({f"debian/{it}": files[it] for it in files}))
+        return self.publish(f"tea_1.0-{revision}.debian.tar.xz", tar({f"debian/{name}": files[name] for name in files}))
 
     def use(self, revision):
         package = {"name": "tea", "archive": self.release, "debianRevision": revision}
@@ -85,8 +85,8 @@ class Updates(Project):
             self.assertIn(reason, self.said)
 
     def test_update_of_a_set_builds_what_has_changed(self):
-        for it in [".ci", "packages/sources"]:
-            shutil.copytree(ROOT / it, self.work / it)
+        for directory in [".ci", "packages/sources"]:
+            shutil.copytree(ROOT / directory, self.work / directory)
         shutil.copy(ROOT / "packages/update", self.work / "packages")
         for path, text in {
             "tests/proofs.toml": 'twins = {}\nproofs = {}\nstores.set = {directory="set", packages=[]}',

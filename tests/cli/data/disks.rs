@@ -73,10 +73,10 @@ fn one_of_concurrent_publishers_succeeds() {
     let sandbox = project();
     sandbox.write(
         "build.jsonnet",
-        format!("{PRELUDE} {{ [it]: text(it) for it in std.stringChars('abcd') }}"),
+        format!("{PRELUDE} {{ [name]: text(name) for name in std.stringChars('abcd') }}"),
     );
-    let output =
-        sandbox.shell("for it in a b c d; do assize --json publish $it --version 1 & done; wait");
+    let output = sandbox
+        .shell("for name in a b c d; do assize --json publish $name --version 1 & done; wait");
     assert_eq!(output.err.matches("already published").count(), 3, "{output:?}");
     sandbox
         .write("release", output.out)

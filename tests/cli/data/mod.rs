@@ -13,7 +13,7 @@ const ASSIZE: &str = env!("CARGO_BIN_EXE_assize");
 const PRELUDE: &str = "local assize = import 'assize.libsonnet';
     local files = assize.source('files.wasm');
     local tools = assize.tools(files, null);
-    local text(it) = tools.write({ name: 'text', file: 'text', text: it });";
+    local text(content) = tools.write({ name: 'text', file: 'text', text: content });";
 
 /// Returns a project with the texts `a` and `b`, the program `tool`, and the source `all`.
 fn project() -> Sandbox {

@@ -60,7 +60,7 @@ fn feeds_continue_after_unknown_entries() {
         bob.wait_for_verdict(package, code);
     }
     bob.kill();
-    assert!([&alice, &bob].iter().all(|it| it.sandbox.home().join(GUARD).is_dir()));
+    assert!([&alice, &bob].iter().all(|machine| machine.sandbox.home().join(GUARD).is_dir()));
     bob.sandbox
         .configure("{}")
         .script(&format!("assize trust remove alice; assize attest forget {}", alice.key()));
@@ -130,7 +130,7 @@ fn later_files_are_refused_by_name() {
         sandbox.ok(["key", "show"]);
         let output = sandbox.write(file, content).shell(command);
         assert!(
-            output.code != 0 && NEWER.iter().all(|it| output.err.contains(it)),
+            output.code != 0 && NEWER.iter().all(|message| output.err.contains(message)),
             "{file}: {output:?}"
         );
         assert_eq!(fs::read_to_string(sandbox.project().join(file)).unwrap(), content);

@@ -100,7 +100,7 @@ fn marks_lose_their_colons_and_still_count() {
             "assize store 4\n"
         );
         let swept = sandbox.json(&["store", "gc", "--dry-run"]);
-        sandbox.script("cd ../home/profile/1; for it in nar-*; do mv $it ${it/-/:}; done");
+        sandbox.script("cd ../home/profile/1; for link in nar-*; do mv $link ${link/-/:}; done");
         assert_eq!(sandbox.json(&["store", "gc", "--dry-run"])["nars"], swept["nars"]);
     }
 }

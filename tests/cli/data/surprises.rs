@@ -89,7 +89,8 @@ fn suggested_commands_run_nothing_else() {
     let sandbox = project();
     sandbox.write("build.jsonnet", format!("{PRELUDE} {{ '$(touch marker)': text('a') }}"));
     let hint = sandbox.run(["build", "--dry-run"]).err;
-    let pasted = sandbox.shell(hint.split('`').find(|it| it.starts_with("assize why")).unwrap());
+    let pasted =
+        sandbox.shell(hint.split('`').find(|span| span.starts_with("assize why")).unwrap());
     assert_eq!(pasted.code, 10, "{pasted:?}");
     assert!(!sandbox.project().join("marker").exists());
 }

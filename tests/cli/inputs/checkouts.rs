@@ -114,20 +114,20 @@ fn release_has_named_and_forced_files_but_no_other_ignored_ones() {
 fn workspace_has_the_programs_and_vendored_crates_of_cargo() {
     let sandbox = project(
         "local src = assize.source('w'),
-         programs:: [std.objectFields(packages.rust.workspace({ src: it })) for it in [src, tools.tree({ name: 'w', src: src })]]",
+         programs:: [std.objectFields(packages.rust.workspace({ src: tree })) for tree in [src, tools.tree({ name: 'w', src: src })]]",
     );
     sandbox.configure("{ fetch: { offline: true } }").script(r#"
         mkdir -p w/.cargo w/third/tide/src; cd w
-        for it in app extra; do cargo new -q --vcs none $it; done; touch {extra,third/tide}/src/lib.rs
+        for name in app extra; do cargo new -q --vcs none $name; done; touch {extra,third/tide}/src/lib.rs
         printf '[workspace]\nmembers = ["app"]\nresolver = "3"' >Cargo.toml
         printf '[package]\nname = "tide"\nversion = "1.0.0"' >third/tide/Cargo.toml
         printf '{"files":{},"package":"%064d"}' 0 >third/tide/.cargo-checksum.json
         printf '[source]\ncrates-io.replace-with = "v"\nv.directory = "third"' >.cargo/config.toml; ln -s config.toml .cargo/config
         printf '[features]\non = []\noff = []' >>extra/Cargo.toml
         printf 'tide = "1"\nextra = { path = "../extra", features = ["on"] }\n' >>app/Cargo.toml
-        for it in on off; do
-          echo 'fn main() {}' >app/$it.rs
-          printf '[[bin]]\nname = "%s"\npath = "%s.rs"\nrequired-features = ["extra/%s"]\n' $it $it $it >>app/Cargo.toml
+        for feature in on off; do
+          echo 'fn main() {}' >app/$feature.rs
+          printf '[[bin]]\nname = "%s"\npath = "%s.rs"\nrequired-features = ["extra/%s"]\n' $feature $feature $feature >>app/Cargo.toml
         done
         cargo build -q --offline --target-dir ../target; test -f ../target/debug/on -a -f ../target/debug/extra -a ! -e ../target/debug/off"#);
     assert_eq!(
@@ -173,7 +173,10 @@ fn empty_submodule_is_reported() {
         "1".repeat(40)
     ));
     assert_eq!(
-        ["a", "b"].map(|it| sandbox.run(["build", it]).err.contains("git submodule update")),
+        ["a", "b"].map(|attribute| sandbox
+            .run(["build", attribute])
+            .err
+            .contains("git submodule update")),
         [true, false]
     );
 }

@@ -10,9 +10,10 @@ fn search_has_the_whole_catalogue_with_versions_and_other_names() {
     let sandbox = Sandbox::new(ASSIZE);
     let read = |path| std::fs::read_to_string(repository().join(path)).unwrap();
     let all = sandbox.json(&["search"]);
-    let find =
-        |name: &Value| all.as_array().unwrap().iter().find(|it| it["name"] == *name).unwrap();
-    for row in read("docs/catalogue.md").lines().filter_map(|it| it.strip_prefix("| [`")) {
+    let find = |name: &Value| {
+        all.as_array().unwrap().iter().find(|package| package["name"] == *name).unwrap()
+    };
+    for row in read("docs/catalogue.md").lines().filter_map(|line| line.strip_prefix("| [`")) {
         assert_eq!(
             find(&row.split('`').next().into())["version"],
             row.split(" | ").nth(1).unwrap()

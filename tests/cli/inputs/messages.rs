@@ -32,7 +32,7 @@ fn peer_is_named_only_while_it_is_down() {
 #[test]
 fn no_change_of_the_roster_breaks_the_policy() {
     let sandbox = project("");
-    let [old, new] = [""; 2].map(|it| project(it).ok(["key", "show"]));
+    let [old, new] = [""; 2].map(|fields| project(fields).ok(["key", "show"]));
     sandbox.ok(["trust", "add", "alice", &old, "-g", "friends"]);
     sandbox.configure("{ policy: { rule: { atLeast: 2, of: ['alice', 'self'] } } }");
     sandbox.fails(&["trust", "remove", "alice"], 12, &["nothing was changed", "alice"]);

@@ -94,7 +94,7 @@ fn pasted_ticket_equals_the_printed_one() {
     let added = |text: &str| {
         let sandbox = project("");
         [&["peer", "add", text][..], &["trust", "add", "a", text], &["peer", "list"]]
-            .map(|it| sandbox.ok(it))
+            .map(|arguments| sandbox.ok(arguments))
     };
     for pasted in [
         format!(" {start}\r\n {end}\r"),

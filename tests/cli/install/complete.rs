@@ -28,7 +28,8 @@ fn second_commands_and_documents_follow_their_program() {
     let all = "bin/retool bin/tool bin/untool share/completions/bash/tool share/licenses/tool/COPYING share/man/man1/retool.1 share/man/man1/tool.1\n";
     assert_eq!(sandbox.script(list), all);
     assert_eq!(
-        ["retool", "untool"].map(|it| sandbox.shell(&format!("$ASSIZE_HOME/bin/{it}")).code),
+        ["retool", "untool"]
+            .map(|command| sandbox.shell(&format!("$ASSIZE_HOME/bin/{command}")).code),
         [1, 2]
     );
     sandbox.ok(["remove", "tool"]);

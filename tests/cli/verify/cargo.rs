@@ -48,7 +48,7 @@ fn init_recognizes_the_kind_of_module() {
 fn planned_flags(sandbox: &Sandbox) -> String {
     sandbox.script(
         r"assize init; sed -i 's/rust\.[a-zA-Z]*(/rust.linkedModules(/' build.jsonnet
-          echo '[it.flags for module in import @build.jsonnet@ for it in module.plan.units]' | tr @ '\042' >plan.jsonnet
+          echo '[unit.flags for module in import @build.jsonnet@ for unit in module.plan.units]' | tr @ '\042' >plan.jsonnet
           assize eval -f plan.jsonnet",
     )
 }
@@ -70,7 +70,10 @@ fn member_is_built_and_not_its_namesake() {
     );
     let flags = planned_flags(&sandbox);
     let expected = ["member/src/lib.rs", "overflow-checks=true", "-Clto", "-Copt-level=z"];
-    assert!(expected.iter().all(|it| flags.contains(it)) && !flags.contains("outer"), "{flags}");
+    assert!(
+        expected.iter().all(|flag| flags.contains(flag)) && !flags.contains("outer"),
+        "{flags}"
+    );
 }
 
 #[test]
@@ -81,7 +84,7 @@ fn bindings_outside_the_workspace_get_their_library_and_their_feature() {
     sandbox.script("mkdir wasm; cp -r Cargo.toml src wasm");
     let flags = planned_flags(sandbox.write("Cargo.toml", "[package]\nname = 'extism-pdk'"));
     let expected = ["/in/src/src/lib.rs", "/in/src/wasm/src/lib.rs", r#"feature=\"wasm"#];
-    assert!(expected.iter().all(|it| flags.contains(it)), "{flags}");
+    assert!(expected.iter().all(|flag| flags.contains(flag)), "{flags}");
 }
 
 #[test]
@@ -114,7 +117,7 @@ fn ignored_settings_are_named_each_time() {
     ];
     for _ in 0..2 {
         let text = sandbox.run(["build", "--offline"]).err;
-        assert!(names.iter().all(|it| text.contains(it)) && !text.contains('\x1b'), "{text}");
+        assert!(names.iter().all(|name| text.contains(name)) && !text.contains('\x1b'), "{text}");
         assert_eq!(text.matches("warning:").count(), names.len(), "{text}");
     }
 }
@@ -166,7 +169,8 @@ fn pinned_projects_keep_their_derivations() {
            second: second.units({ src: assize.source('mixed'), modules: true, target: 'wasm32v1-none' })[0].builds.whole.drv,
          }",
     );
-    let ids = ["first", "second"].map(|it| sandbox.ok(["eval", it]).trim().replace('"', ""));
+    let ids = ["first", "second"]
+        .map(|attribute| sandbox.ok(["eval", attribute]).trim().replace('"', ""));
     assert_eq!(
         ids,
         [

@@ -57,11 +57,16 @@ fn each_command_reports_dissent_about_a_local_build() {
         assert!(said.contains("is disputed: carol"), "{line}\n{said}");
     }
     let help = user.sandbox.ok(["--help"]);
-    let rows =
-        help.lines().take_while(|it| *it != "Options:").filter_map(|it| it.strip_prefix("  "));
-    for command in rows.filter_map(|it| it.split(' ').next()) {
-        let mut known = USES.iter().chain([&OTHERS]).flat_map(|it| it.split_whitespace());
-        assert!(command.is_empty() || known.any(|it| it == command), "add `{command}` to a list");
+    let rows = help
+        .lines()
+        .take_while(|line| *line != "Options:")
+        .filter_map(|line| line.strip_prefix("  "));
+    for command in rows.filter_map(|row| row.split(' ').next()) {
+        let mut known = USES.iter().chain([&OTHERS]).flat_map(|names| names.split_whitespace());
+        assert!(
+            command.is_empty() || known.any(|name| name == command),
+            "add `{command}` to a list"
+        );
     }
 }
 

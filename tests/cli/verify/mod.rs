@@ -26,7 +26,7 @@ fn write_modules(sandbox: &Sandbox) -> &Sandbox {
          assize.derivation({
            name: 'app',
            inputs: { wat: (import '@packages').stage0.wat, src: assize.source('.') },
-           steps: [{ run: '/in/wat', args: ['wat', '/in/src/%s.wat' % it, '/out/%s.wasm' % it] } for it in ['a', 'b']],
+           steps: [{ run: '/in/wat', args: ['wat', '/in/src/%s.wat' % name, '/out/%s.wasm' % name] } for name in ['a', 'b']],
          })",
     );
     sandbox.ok(["add", "packages", "builtin"]);
@@ -64,7 +64,7 @@ fn other_file_is_explained_by_section_and_function() {
     build_modules(&sandbox).script("cp pkg/b.wasm pkg/a.wasm");
     let found = sandbox.run(["verify", "pkg/a.wasm"]);
     let words = ["code", "answer", "i32.const 42", "i32.const 7"];
-    assert!(found.code == 102 && words.iter().all(|it| found.out.contains(it)), "{found:?}");
+    assert!(found.code == 102 && words.iter().all(|word| found.out.contains(word)), "{found:?}");
     assert_eq!(sandbox.write("pkg/a.wasm", "").run(["verify", "pkg/a.wasm"]).code, 102);
     sandbox.fails(&["verify", "pkg/none.wasm"], 4, &["cannot read"]);
 

@@ -107,7 +107,11 @@ fn steps(workflow: &str) -> Vec<String> {
     let script = |rest: &str| {
         let (first, later) = rest.split_once('\n').unwrap();
         let block = later.lines().take_while(|line| line.starts_with("          "));
-        [first.trim_start_matches('|')].into_iter().chain(block).flat_map(|it| [it, "\n"]).collect()
+        [first.trim_start_matches('|')]
+            .into_iter()
+            .chain(block)
+            .flat_map(|line| [line, "\n"])
+            .collect()
     };
     workflow.split("        run: ").skip(1).map(script).collect()
 }

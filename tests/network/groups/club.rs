@@ -99,8 +99,8 @@ impl Club {
 
     /// Lets a member sign that `b` has the output of `a`.
     pub(crate) fn lie(&self, name: &str) {
-        let [a, b] = ["a", "b"].map(|it| {
-            self.ok(&format!("alice -q build {it} --json | jq -j .data[0].action"))
+        let [a, b] = ["a", "b"].map(|attribute| {
+            self.ok(&format!("alice -q build {attribute} --json | jq -j .data[0].action"))
                 .0
                 .parse()
                 .unwrap()

@@ -50,7 +50,7 @@ impl Host {
 
     pub(crate) fn nginx(directives: &str) -> Self {
         let temporary = ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"]
-            .map(|it| format!("{it}_temp_path .;"))
+            .map(|kind| format!("{kind}_temp_path .;"))
             .concat();
         let script = format!(
             r#"echo 'daemon off; master_process off; pid pid; events {{}} http {{ {temporary}

@@ -152,9 +152,9 @@ fn watcher_sees_only_paths(club: &Club) {
         let mut lines = Vec::from_iter(
             watcher.log("access.log")[before..]
                 .lines()
-                .map(|it| it.replace("GET /club/alice/", "")),
+                .map(|line| line.replace("GET /club/alice/", "")),
         );
-        assert!(lines.iter().all(|it| it.ends_with("--")), "{lines:?}");
+        assert!(lines.iter().all(|line| line.ends_with("--")), "{lines:?}");
         lines.sort();
         lines
     };

@@ -60,9 +60,9 @@ fn hooks_activate_only_what_was_approved() {
     ] {
         let club = team();
         let visit = |places: &str| {
-            let steps = places
-                .split(' ')
-                .map(|it| format!("cd $TOP/{it} && sh -c 'app 2>/dev/null; echo {it}: $?'\n"));
+            let steps = places.split(' ').map(|directory| {
+                format!("cd $TOP/{directory} && sh -c 'app 2>/dev/null; echo {directory}: $?'\n")
+            });
             club.sandbox.write("visit", format!("{start}\n{}", String::from_iter(steps)));
             club.ok(&format!("export TOP HOME=$TOP/home XDG_DATA_HOME=$TOP/home ASSIZE_HOME=$TOP/dave ASSIZE_CACHE=$TOP/dave; {shell} visit"))
         };

@@ -90,7 +90,7 @@ fn fix_reaches_a_user_after_one_change_and_one_build() {
     club.exits(1, change).has("--yes");
     club.exits(1, &format!("{change} -y --admin $(bob key show)")).has("further admins");
     club.ok(&format!(
-        "{change} -y; for it in alice bob; do $it group build --push $DEST/$it; done"
+        "{change} -y; for member in alice bob; do $member group build --push $DEST/$member; done"
     ));
     club.ok("dave upgrade").has("1.1").lacks("built");
 }
@@ -98,7 +98,7 @@ fn fix_reaches_a_user_after_one_change_and_one_build() {
 #[test]
 fn split_is_announced_and_remembered() {
     let club = club();
-    club.found().ok("join dave; for it in one two; do alice group draft $it >$it; done; alice group sign one -y; alice group sign one -y").lacks("warning");
+    club.found().ok("join dave; for draft in one two; do alice group draft $draft >$draft; done; alice group sign one -y; alice group sign one -y").lacks("warning");
     club.ok("alice -q group sign two -y").has("already signed another version 2");
     club.exits(11, "put alice/group/2 one; put bob/group/2 two; dave fetch a");
     club.exits(11, "delete bob/group/2; dave group show")

@@ -26,7 +26,7 @@ fn votes_and_pushes_pass_squid() {
     club.found().ok("dave join $(cat link) -y; dave install app").lacks("built").lacks("warning");
     let log = proxy.log("access.log");
     assert!(
-        ["GET 200", "HEAD 404", "PUT 200"].iter().all(|it| log.contains(it))
+        ["GET 200", "HEAD 404", "PUT 200"].iter().all(|request| log.contains(request))
             && !log.contains(" 400"),
         "{log}"
     );
@@ -41,7 +41,7 @@ fn unreliable(server: SocketAddr) -> SocketAddr {
     thread::spawn(move || {
         for client in listener.incoming().flatten() {
             let server = TcpStream::connect(server).unwrap();
-            let [mut from, mut to] = [&client, &server].map(|it| it.try_clone().unwrap());
+            let [mut from, mut to] = [&client, &server].map(|stream| stream.try_clone().unwrap());
             thread::spawn(move || io::copy(&mut from, &mut to));
             let breaks = breaks.clone();
             thread::spawn(move || {
@@ -129,7 +129,7 @@ fn login_reaches_only_its_mirror() {
     club.exits(1, "ASSIZE_LOGINS=t0ken erin fetch a").has("line 1").lacks("t0ken");
     club.ok("dave group login $URL/alice --remove; dave search").has("needs a login");
     let log = other.log("access.log");
-    assert!(log.contains(".zst 200") && log.lines().all(|it| it.ends_with("--")), "{log}");
+    assert!(log.contains(".zst 200") && log.lines().all(|line| line.ends_with("--")), "{log}");
 }
 
 #[test]

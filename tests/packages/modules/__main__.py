@@ -176,8 +176,8 @@ class C(Project):
         self.write("src/sum.c", re.search(r"```c\n(.*?)```", MANUAL, re.S)[1])
         self.write("build.jsonnet", re.findall(r"```jsonnet\n(.*?)```", MANUAL, re.S)[-1])
         self.shell("assize add packages builtin && assize build -o pkg")
-        seen = {it[:2] for it in interface(self.read("pkg/sum.wasm")) if it[0] != "custom"}
-        self.assertEqual(seen, {("export", it) for it in ["_initialize", "checksum", "free", "malloc", "memory"]})
+        seen = {item[:2] for item in interface(self.read("pkg/sum.wasm")) if item[0] != "custom"}
+        self.assertEqual(seen, {("export", name) for name in ["_initialize", "checksum", "free", "malloc", "memory"]})
         self.assertEqual(self.call("sum", "it.checksum(8, 4).toString(16)"), "2144df1c\n")
 
     def test_cxx_needs_wasi_only_for_the_system(self):
@@ -282,9 +282,9 @@ class Hosts(Project):
 
     def test_soroban_runs_a_contract(self):
         self.adopt("soroban")
-        [spec] = [it.data for kind, it in sections(self.read("pkg/soroban.wasm"))
-                  if kind == 0 and it.sized() == b"contractspecv0"]
-        self.assertEqual([spec.count(it) for it in (b"split", b"Halves", b"Unused")], [1, 2, 0])
+        [spec] = [section.data for kind, section in sections(self.read("pkg/soroban.wasm"))
+                  if kind == 0 and section.sized() == b"contractspecv0"]
+        self.assertEqual([spec.count(name) for name in (b"split", b"Halves", b"Unused")], [1, 2, 0])
         self.assertIn("1 passed", self.shell("cargo test --locked --config profile.dev.debug=0 --test host"))
 
 

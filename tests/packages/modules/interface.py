@@ -63,4 +63,4 @@ def interface(wasm):
 
 
 def differences(one, other):
-    return sorted({f"{it[0]} {it[1]}" for it in interface(one) ^ interface(other)})
+    return sorted({f"{item[0]} {item[1]}" for item in interface(one) ^ interface(other)})

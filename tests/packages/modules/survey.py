@@ -43,7 +43,7 @@ def run(directory, *line):
     """Returns the first error of a command, or None."""
     done = subprocess.run(line, cwd=directory, capture_output=True, text=True)
     (directory.parent / f"{directory.name}.{line[0]}.log").write_text(done.stderr)
-    errors = [it for it in done.stderr.splitlines() if it.startswith("error")]
+    errors = [message for message in done.stderr.splitlines() if message.startswith("error")]
     return (errors or ["failed"])[0] if done.returncode else None
 
 

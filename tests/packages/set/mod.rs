@@ -88,7 +88,8 @@ fn store_with_packages() -> &'static Path {
         args.extend(known.iter().map(|(attribute, _)| (*attribute).to_owned()));
         let result: serde_json::Value = serde_json::from_str(&sandbox.ok(&args)).expect("JSON");
         let outputs = result["data"].as_array().expect("outputs").iter();
-        let found: Vec<_> = outputs.map(|o| (o["attribute"].as_str(), o["nar"].as_str())).collect();
+        let found: Vec<_> =
+            outputs.map(|output| (output["attribute"].as_str(), output["nar"].as_str())).collect();
         let known: Vec<_> = known.into_iter().map(|(a, nar)| (Some(a), Some(nar))).collect();
         assert_eq!(found, known, "after a change, run `.ci/prove {used}`");
         home
@@ -357,7 +358,7 @@ fn changed_system_layer_repeats_only_links() {
     ));
     let others = |attribute| {
         let mut names = sandbox.executed(attribute);
-        names.retain(|it| !it.starts_with("system"));
+        names.retain(|name| !name.starts_with("system"));
         names
     };
     // The shell needs awk, which needs yacc and a generator of its own.
@@ -593,7 +594,8 @@ fn tutorial_has_documented_output() {
     let read = |path| fs::read_to_string(repository().join(path)).expect("the page");
     follow_in_home(&read("docs/tutorial.md"), 26);
     let readme = read("README.md");
-    let example = blocks(&readme, "console").into_iter().find(|it| it.contains("assize verify"));
+    let example =
+        blocks(&readme, "console").into_iter().find(|block| block.contains("assize verify"));
     follow_in_home(&format!("```console\n{}```\n", example.expect("an example")), 2);
 }
 
@@ -610,7 +612,7 @@ fn follow_in_home(manual: &str, commands_min: usize) {
     for command in commands {
         let mut process = shell.command(["-c", &format!("{profile}{}", command.line)]);
         process.current_dir(&directory);
-        directory.extend(command.line.strip_prefix("cd ").filter(|it| !it.contains(' ')));
+        directory.extend(command.line.strip_prefix("cd ").filter(|path| !path.contains(' ')));
         process.env("PATH", &path).env("HOME", shell.project());
         process.env("ASSIZE_CACHE", shell.project().join(".local/share/assize"));
         process.env_remove("ASSIZE_HOME").env_remove("XDG_DATA_HOME");

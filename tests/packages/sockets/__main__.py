@@ -190,7 +190,7 @@ class Set(unittest.TestCase):
             get = f"{self.curl} --fail {HOST}:{port}"
             self.assertIn(b"large", run(f"{get}/ --retry 6 --retry-connrefused"))
             run(f"{get}/'large?[1-8]' --parallel --parallel-immediate -o 'part#1'")
-            self.assertEqual([it.read_bytes() == DATA for it in Path().glob("part?")], [True] * 8)
+            self.assertEqual([part.read_bytes() == DATA for part in Path().glob("part?")], [True] * 8)
             run(f"{get}/large | head -c 1", 23)
             run(f"truncate -s 1000 part1; {get}/large -C - -o part1; cmp part1 part2")
             self.assertIn(DATA[50:60], run(f"{get}/large -r 0-9,50-59"))

@@ -58,10 +58,11 @@ class States(unittest.TestCase):
         before = time.time() - 1
         one, other = probe("a", TZ="UTC"), probe("-b", "ü", cwd="below", PROBE_A="x", TZ="JST-9", LANG="de_DE.UTF-8")
         fields = ["saved", "args", "variable", "cwd", "zone", "input"]
-        self.assertEqual([one[it] for it in fields], [True, ["a"], None, os.getcwd(), 0, "ä"])
-        self.assertEqual([other[it] for it in fields], [True, ["-b", "ü"], "x", os.path.abspath("below"), -32400, "ä"])
-        for it in (one, other):
-            self.assertTrue(all(before < it[field] < time.time() + 1 for field in ("start", "time")), it)
+        self.assertEqual([one[field] for field in fields], [True, ["a"], None, os.getcwd(), 0, "ä"])
+        self.assertEqual([other[field] for field in fields],
+                         [True, ["-b", "ü"], "x", os.path.abspath("below"), -32400, "ä"])
+        for seen in (one, other):
+            self.assertTrue(all(before < seen[field] < time.time() + 1 for field in ("start", "time")), seen)
         self.assertFalse(set(one["random"]) & set(other["random"]))
         self.assertEqual(assize("build", "probe"), assize("build", "--rebuild", "probe"))
 
@@ -134,7 +135,7 @@ class States(unittest.TestCase):
             terminal = start("-c", "import sys; sys.exit(4 + sys.stdout.line_buffering)", stdout=pty.openpty()[1])
             self.assertEqual(terminal.returncode, 5)
             locales = [{}, {"LC_ALL": "C"}, {"LANG": "C.UTF-8"}, {"LANG": "de_DE.UTF-8"}]
-            runs = [start("-c", f"import os, sys\n{it}", "ü", **env) for it in scripts for env in locales]
+            runs = [start("-c", f"import os, sys\n{script}", "ü", **env) for script in scripts for env in locales]
             results.append(map(vars, runs))
         self.maxDiff = None
         for saved, plain in zip(*results, strict=True):

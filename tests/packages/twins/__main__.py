@@ -44,16 +44,16 @@ def shell(script, side, directory, **variables):
         finally:
             if child.returncode is None:
                 os.killpg(child.pid, signal.SIGKILL)
-        return child.returncode, *(it.seek(0) or it.read().decode(errors="backslashreplace") for it in [out, err])
+        return child.returncode, *(file.seek(0) or file.read().decode(errors="backslashreplace") for file in [out, err])
 
 
 def files(top):
     for path in sorted(top.rglob("*")):
-        it = path.lstat()
+        status = path.lstat()
         content = os.readlink(path) if path.is_symlink() else ""
-        if stat.S_ISREG(it.st_mode):
-            content = f"{it.st_nlink} {it.st_size} {hashlib.sha256(path.read_bytes()).hexdigest()[:12]}"
-        yield f"{stat.filemode(it.st_mode)} {path.relative_to(top)!s} {content}"
+        if stat.S_ISREG(status.st_mode):
+            content = f"{status.st_nlink} {status.st_size} {hashlib.sha256(path.read_bytes()).hexdigest()[:12]}"
+        yield f"{stat.filemode(status.st_mode)} {path.relative_to(top)!s} {content}"
 
 
 def attempt(task, side):

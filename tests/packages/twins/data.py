@@ -61,7 +61,8 @@ def make_media(top):
     (top / "photo.ppm").write_bytes(b"P6\n%d %d\n255\n" % (width, height) + b"".join(rows))
     chunks = [b"IHDR" + struct.pack(">IIB4B", width, height, 8, 2, 0, 0, 0),
               b"IDAT" + zlib.compress(b"\0" + b"\0".join(rows), 1), b"IEND"]
-    body = b"".join(struct.pack(">I", len(it) - 4) + it + struct.pack(">I", zlib.crc32(it)) for it in chunks)
+    body = b"".join(struct.pack(">I", len(chunk) - 4) + chunk + struct.pack(">I", zlib.crc32(chunk))
+                    for chunk in chunks)
     (top / "photo.png").write_bytes(b"\x89PNG\r\n\x1a\n" + body)
     # A reset before each pair of pixels keeps every code at 8 bits.
     codes = b"".join(b"\3\x80" + bytes([strip[n % 5000] // 2] * 2) for n in range(320 * 120))

@@ -16,8 +16,9 @@ ESCAPES = {"n": "\n", "t": "\t", "0": "\0"}
 def words(code):
     """Returns the string literals in Rust code, quoted for the shell."""
     return shlex.join(
-        it[2:-1] if it[0] == "r" else re.sub(r"\\(\n\s*|.)", lambda m: ESCAPES.get(m[1], m[1].strip()), it[1:-1])
-        for it in re.findall(STRING, code)
+        literal[2:-1] if literal[0] == "r"
+        else re.sub(r"\\(\n\s*|.)", lambda m: ESCAPES.get(m[1], m[1].strip()), literal[1:-1])
+        for literal in re.findall(STRING, code)
     )
 
 

@@ -34,7 +34,7 @@ def unpack_from_testing(package, prefix):
     with tempfile.TemporaryDirectory() as name:
         state = Path(name)
         mirrors = run("apt-get", "indextargets", "--no-release-info", "--format", "$(REPO_URI)").split()
-        mirror = next((it for it in mirrors if it.endswith("/debian/")), None)
+        mirror = next((url for url in mirrors if url.endswith("/debian/")), None)
         if not mirror:
             sys.exit(f"cannot download `{package}`: apt has no mirror of Debian")
         (state / "sources.list").write_text(f"deb {mirror} testing main\n")

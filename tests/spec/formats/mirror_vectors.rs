@@ -59,7 +59,9 @@ pub(crate) fn result(kind: &str, list: &[u8]) -> String {
 }
 
 fn ingest(store: &Store, file: &[u8]) {
-    store.ingest(evidence::read(file).unwrap().map(|it| it.unwrap().verify().unwrap())).unwrap();
+    store
+        .ingest(evidence::read(file).unwrap().map(|item| item.unwrap().verify().unwrap()))
+        .unwrap();
 }
 
 fn sign(home: &Path, store: &Store, chosen: &Document) -> String {
@@ -78,7 +80,7 @@ fn ask(root: &Path, store: &Arc<Store>, chosen: Document) -> String {
     let (faults, reported) = mpsc::channel();
     let report = Arc::new(move |fault: Fault| faults.send(fault.mirror.to_string()).unwrap());
     let mut mirrors = Mirrors::new(&Config::default(), None, &[], report);
-    for directory in MIRRORS.map(|it| root.join(it)).iter().filter(|it| it.exists()) {
+    for directory in MIRRORS.map(|name| root.join(name)).iter().filter(|path| path.exists()) {
         mirrors = mirrors.with(&Logins::default(), Some(directory), false);
     }
     let mut chain = Chain::new(chosen, 0).unwrap();
@@ -97,8 +99,8 @@ fn ask(root: &Path, store: &Arc<Store>, chosen: Document) -> String {
     let trust = TrustState::new(store.clone(), group.members().clone(), None, None).unwrap();
     let trust = trust.in_group(&chain, &cache).unwrap();
     let is_stale = trust.voters().as_of(trust.voters().name_of(&member()).unwrap()).is_none();
-    let has_archive = fs::read(root.join("wanted")).is_ok_and(|it| {
-        let archive = Output { nar: NarHash::from_archive(&it), size: it.len() as u64 };
+    let has_archive = fs::read(root.join("wanted")).is_ok_and(|bytes| {
+        let archive = Output { nar: NarHash::from_archive(&bytes), size: bytes.len() as u64 };
         mirrors.archive(store, archive, &|_| {}).unwrap()
     });
     let named = BTreeSet::from_iter(reported.try_iter());

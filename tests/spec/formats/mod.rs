@@ -28,37 +28,42 @@ use protocol::{
 use tests::{check_vectors, error_chain, repository};
 use trust::group::{Document, GroupError};
 
+fn describe(error: impl Error) -> String {
+    error_chain(&error)
+}
+
+/// Returns the result of a vector, or `None` if another test reads its kind.
 fn decode(path: &Path, kind: &str, bytes: Vec<u8>) -> Option<String> {
     let result = match kind {
-        "nar" => Index::read(&bytes).map(drop).map_err(|e| error_chain(&e)),
+        "nar" => Index::read(&bytes).map(drop).map_err(describe),
         "drv" => Derivation::from_bytes(&bytes)
-            .map(|d| assert_eq!(d.to_bytes(), bytes))
-            .map_err(|e| error_chain(&e)),
+            .map(|derivation| assert_eq!(derivation.to_bytes(), bytes))
+            .map_err(describe),
         "act" => Action::from_bytes(&bytes)
-            .map(|a| assert_eq!(a.to_bytes(), bytes))
-            .map_err(|e| error_chain(&e)),
+            .map(|action| assert_eq!(action.to_bytes(), bytes))
+            .map_err(describe),
         "stm" => {
-            let read = Unverified::from_bytes(&bytes).map_err(|e| error_chain(&e));
-            read.and_then(|s| s.verify().map_err(|e| error_chain(&e)))
-                .map(|s| assert_eq!(s.bytes(), bytes))
+            let read = Unverified::from_bytes(&bytes).map_err(describe);
+            read.and_then(|statement| statement.verify().map_err(describe))
+                .map(|statement| assert_eq!(statement.bytes(), bytes))
         }
         "evidence" => check_evidence(&bytes),
         "request" => Request::from_bytes(&bytes)
-            .map(|m| assert_eq!(m.to_bytes(), bytes))
-            .map_err(|e| error_chain(&e)),
+            .map(|request| assert_eq!(request.to_bytes(), bytes))
+            .map_err(describe),
         "answer" => Response::from_bytes(&bytes)
-            .map(|m| assert_eq!(m.to_bytes(), without_unknown_item(&bytes)))
-            .map_err(|e| error_chain(&e)),
+            .map(|response| assert_eq!(response.to_bytes(), without_unknown_item(&bytes)))
+            .map_err(describe),
         "gossip" => Gossip::from_bytes(&bytes)
-            .inspect(|m| assert_eq!(m.is_understood(&bytes), m.to_bytes() == bytes))
-            .map(|m| assert_eq!(m.to_bytes(), without_unknown_item(&bytes)))
-            .map_err(|e| error_chain(&e)),
+            .inspect(|gossip| assert_eq!(gossip.is_understood(&bytes), gossip.to_bytes() == bytes))
+            .map(|gossip| assert_eq!(gossip.to_bytes(), without_unknown_item(&bytes)))
+            .map_err(describe),
         "range" => PieceRequest::from_bytes(&bytes)
-            .map(|m| assert_eq!(m.to_bytes(), bytes))
-            .map_err(|e| error_chain(&e)),
+            .map(|request| assert_eq!(request.to_bytes(), bytes))
+            .map_err(describe),
         "offer" => PieceResponse::from_bytes(&bytes)
-            .map(|m| assert_eq!(m.to_bytes(), bytes))
-            .map_err(|e| error_chain(&e)),
+            .map(|response| assert_eq!(response.to_bytes(), bytes))
+            .map_err(describe),
         "body" => {
             let request =
                 PieceRequest::from_bytes(&fs::read(path.with_extension("of")).unwrap()).unwrap();
@@ -66,28 +71,28 @@ fn decode(path: &Path, kind: &str, bytes: Vec<u8>) -> Option<String> {
             piece.map(drop).ok_or_else(|| "not the requested piece".into())
         }
         "rebuild" => {
-            let read = UnverifiedRebuildRequest::from_bytes(&bytes).map_err(|e| error_chain(&e));
-            read.and_then(|w| w.verify().map_err(|e| error_chain(&e)))
-                .map(|w| assert_eq!(w.to_bytes(), bytes))
+            let read = UnverifiedRebuildRequest::from_bytes(&bytes).map_err(describe);
+            read.and_then(|request| request.verify().map_err(describe))
+                .map(|request| assert_eq!(request.to_bytes(), bytes))
         }
         "trace" => Trace::from_bytes(&bytes)
-            .map(|t| assert_eq!(t.to_bytes(), bytes))
-            .map_err(|e| error_chain(&e)),
+            .map(|trace| assert_eq!(trace.to_bytes(), bytes))
+            .map_err(describe),
         "graph" => protocol::site::GraphFile::new(bytes.clone())
             .and_then(|mut file| {
                 let ids = file.ids();
                 file.decode(&ids, &mut Default::default())
             })
-            .map_err(|e| error_chain(&e)),
+            .map_err(describe),
         "ticket" => {
             let text = str::from_utf8(&bytes).unwrap();
-            let read = text.parse::<Ticket>().map_err(|e| error_chain(&e));
+            let read = text.parse::<Ticket>().map_err(describe);
             read.map(|ticket| assert_eq!(ticket.to_string(), text.to_lowercase()))
         }
-        "group" => return Some(adopt(path, &bytes).unwrap_or_else(|e| error_chain(&e))),
+        "group" => return Some(adopt(path, &bytes).unwrap_or_else(describe)),
         "feed" => {
             let statement = |item| match item {
-                Ok(UnverifiedEvidence::Statement(it)) => it.verify().unwrap(),
+                Ok(UnverifiedEvidence::Statement(statement)) => statement.verify().unwrap(),
                 other => panic!("{other:?}"),
             };
             let feed = Vec::from_iter(protocol::evidence::read(&bytes).unwrap().map(statement));
@@ -99,11 +104,9 @@ fn decode(path: &Path, kind: &str, bytes: Vec<u8>) -> Option<String> {
         "key" => parse::<AttesterKey>(&bytes),
         "location" => parse::<Location>(&bytes),
         "wrapper" => {
-            Wrapper::parse(&bytes).map(|it| assert!(it.is_some())).map_err(|e| error_chain(&e))
+            Wrapper::parse(&bytes).map(|wrapper| assert!(wrapper.is_some())).map_err(describe)
         }
-        "secret" => {
-            parse_secret(str::from_utf8(&bytes).unwrap()).map(drop).map_err(|e| error_chain(&e))
-        }
+        "secret" => parse_secret(str::from_utf8(&bytes).unwrap()).map(drop).map_err(describe),
         _ => return None,
     };
     Some(match result {
@@ -114,7 +117,8 @@ fn decode(path: &Path, kind: &str, bytes: Vec<u8>) -> Option<String> {
 
 /// Adopts a group's document at the time 0, after the version in the `.of` file if there is one.
 fn adopt(path: &Path, bytes: &[u8]) -> Result<String, GroupError> {
-    let previous = fs::read(path.with_extension("of")).ok().map(|it| Document::parse(&it).unwrap());
+    let previous =
+        fs::read(path.with_extension("of")).ok().map(|earlier| Document::parse(&earlier).unwrap());
     let document = Document::parse(bytes)?;
     assert_eq!(Document::parse(document.to_string().as_bytes())?, document);
     document.check_adoption(previous.as_ref(), 0).map(|()| format!("ok\n{}", document.id()))
@@ -123,7 +127,7 @@ fn adopt(path: &Path, bytes: &[u8]) -> Result<String, GroupError> {
 /// Removes `["praise", 0]` from the start of a list of two items.
 fn without_unknown_item(message: &[u8]) -> Vec<u8> {
     let start = b"\x82\x82\x66praise\x00";
-    match message.windows(start.len()).position(|it| it == start) {
+    match message.windows(start.len()).position(|window| window == start) {
         Some(at) => [&message[..at], b"\x81", &message[at + start.len()..]].concat(),
         None => message.into(),
     }
@@ -131,7 +135,7 @@ fn without_unknown_item(message: &[u8]) -> Vec<u8> {
 
 fn parse<T: FromStr<Err: Error>>(text: &[u8]) -> Result<(), String> {
     let text = str::from_utf8(text).unwrap();
-    text.parse::<T>().map(drop).map_err(|e| error_chain(&e))
+    text.parse::<T>().map(drop).map_err(describe)
 }
 
 /// Returns the id of a valid vector, if values of this type have ids.
@@ -148,10 +152,10 @@ fn id(kind: &str, bytes: &[u8]) -> Option<String> {
 /// Returns an error if an item in an evidence file is invalid. The error contains the number of
 /// valid items that precede the invalid one.
 fn check_evidence(bytes: &[u8]) -> Result<(), String> {
-    let items = protocol::evidence::read_all(bytes).map_err(|e| error_chain(&e))?;
+    let items = protocol::evidence::read_all(bytes).map_err(describe)?;
     for (n, item) in items.enumerate() {
         let checked = item.and_then(|item| item.map(UnverifiedEvidence::verify).transpose());
-        checked.map_err(|e| format!("after {n} valid items: {}", error_chain(&e)))?;
+        checked.map_err(|error| format!("after {n} valid items: {}", describe(error)))?;
     }
     Ok(())
 }

@@ -57,7 +57,7 @@ def covers(feed: list[Statement], file: bytes) -> bool:
 
 
 def acknowledgements(feed: list[Statement], group: Version) -> Iterator[tuple[int, bytes]]:
-    retracted = {seq for it in feed if it.body[0] == "retract" for seq in range(it.body[1], it.body[2] + 1)}
+    retracted = {seq for entry in feed if entry.body[0] == "retract" for seq in range(entry.body[1], entry.body[2] + 1)}
     for entry in feed:
         if entry.body[:2] != ["release", "group-" + base32(group.first or group.id)[:16]]:
             continue
@@ -74,8 +74,8 @@ def is_stale(feed: list[Statement], chain: list[Version]) -> bool:
     if not found:
         return not feed
     as_text = len(found) > 1 and misread("ids ordered as text")
-    highest = max(found, key=lambda it: (it[0], base32(it[1]) if as_text else it[1]))
-    return highest[0] >= chain[0].number and highest not in [(it.number, it.id) for it in chain]
+    highest = max(found, key=lambda version: (version[0], base32(version[1]) if as_text else version[1]))
+    return highest[0] >= chain[0].number and highest not in [(document.number, document.id) for document in chain]
 
 
 def decompressed(frame: bytes) -> bytes:
@@ -98,7 +98,7 @@ class Client:
             self.named.add(mirror)
 
     def copies(self, path: str) -> list[tuple[str, bytes]]:
-        return [(it, self.files[f"{it}/{path}"]) for it in self.mirrors if f"{it}/{path}" in self.files]
+        return [(mirror, self.files[f"{mirror}/{path}"]) for mirror in self.mirrors if f"{mirror}/{path}" in self.files]
 
     def chain(self, document: bytes) -> list[Version]:
         last = version(document)
@@ -149,7 +149,7 @@ def home(data: bytes) -> list[str]:
     need(all(covers(feed, file) for file in sources), "a feed that was rolled back")
     known = [item for file in sources for item in items(file)]
     need(all(item[0] != "revocation" for item in known), "a revoked key")
-    is_ahead = any(it[0] == "head" and it[2] == len(feed) and it[3] > CLOCK_SKEW_SECONDS_MAX for it in known)
+    is_ahead = any(item[0] == "head" and item[2] == len(feed) and item[3] > CLOCK_SKEW_SECONDS_MAX for item in known)
     group = version(files["chosen"])
     is_due = is_ahead or (group.number, group.id) not in acknowledgements(feed, group)
     return ["ok", f"entries {len(feed) + is_due}"]

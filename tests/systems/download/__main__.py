@@ -107,7 +107,7 @@ class Shell(Release):
         ]:
             fault()
             self.assertIn(message, self.shell("sh", "-c", self.line("sh"), code=1))
-            self.assertEqual({it.name: it.read_text() for it in self.bin.iterdir()}, {"assize": "old"})
+            self.assertEqual({file.name: file.read_text() for file in self.bin.iterdir()}, {"assize": "old"})
 
     def test_cut_script_does_nothing(self):
         script = (self.files / "install.sh").read_text()
@@ -139,7 +139,7 @@ class PowerShell(Release):
     def test_line_installs_and_replaces(self):
         for _ in range(2):
             self.assertIn("to your Path", self.install())
-            self.assertEqual({it.name: it.read_text() for it in self.bin.iterdir()}, {"assize.exe": "new" * 1000})
+            self.assertEqual({file.name: file.read_text() for file in self.bin.iterdir()}, {"assize.exe": "new" * 1000})
             (self.bin / "assize.exe").write_text("old")
 
     def test_faults_keep_the_old_executable(self):
@@ -149,7 +149,7 @@ class PowerShell(Release):
         for fault, message in [(lambda: self.damage(self.zip), "checksum"), (self.zip.unlink, "404")]:
             fault()
             self.assertIn(message, self.install(1))
-            self.assertEqual({it.name: it.read_text() for it in self.bin.iterdir()}, {"assize.exe": "old"})
+            self.assertEqual({file.name: file.read_text() for file in self.bin.iterdir()}, {"assize.exe": "old"})
 
 
 class WithAssize(Release):
@@ -256,7 +256,7 @@ class Crates(unittest.TestCase):
     def test_default_template_leads_to_a_locked_crate(self):
         template = runpy.run_path(ROOT / "cli/dist/make")["crates_template"]()
         locked = tomllib.loads((ROOT / "Cargo.lock").read_text())["package"]
-        crate = next(it for it in locked if it["name"] == "strsim")
+        crate = next(package for package in locked if package["name"] == "strsim")
         with urllib.request.urlopen(template.format_map(crate), timeout=60) as answer:
             self.assertEqual(hashlib.sha256(answer.read()).hexdigest(), crate["checksum"])
 

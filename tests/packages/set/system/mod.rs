@@ -146,7 +146,7 @@ fn directory_above_lists_only_declared_settings() {
         #include <stdio.h>
         int main(void) {
           DIR *above = opendir("..");
-          for (struct dirent *it; (it = readdir(above));) puts(it->d_name);
+          for (struct dirent *entry; (entry = readdir(above));) puts(entry->d_name);
         }"#;
     let sandbox = sandbox();
     write_c_project(

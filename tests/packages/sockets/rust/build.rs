@@ -1,4 +1,4 @@
 fn main() {
-    let values = ["HOST", "TARGET", "CARGO_CFG_TARGET_ENV"].map(|it| std::env::var(it).unwrap());
+    let values = ["HOST", "TARGET", "CARGO_CFG_TARGET_ENV"].map(|name| std::env::var(name).unwrap());
     println!("cargo::rustc-env=PLATFORMS={}", values.join(" "));
 }

@@ -18,5 +18,5 @@ pub fn total(order: &str) -> Result<String, JsError> {
 
 #[wasm_bindgen]
 pub fn adder(step: u32) -> JsValue {
-    Closure::<dyn Fn(u32) -> u32>::new(move |it| it + step).into_js_value()
+    Closure::<dyn Fn(u32) -> u32>::new(move |n| n + step).into_js_value()
 }
