@@ -106,7 +106,7 @@ class Prove(unittest.TestCase):
             self.write(files)
             self.assertIn("1 are fresh" if is_fresh else "changed (1)", self.prove("twins/one", "--list"), files)
         self.prove("one")
-        self.assertIn("1 are fresh", self.prove("twins/one"))
+        self.assertIn("proved twins/one", self.prove("twins/one"))
         self.assertEqual(self.ran, ["twin"])
 
     def test_reason_is_kept_and_shown_until_its_claims_are_proved(self):
