@@ -49,24 +49,30 @@ fn main() {
     for (name, make) in BENCHES {
         if wanted.is_empty() || wanted.iter().any(|wanted| name.contains(wanted.as_str())) {
             let (left, right) = make();
-            let (found, time, memory) = measured(&left, &right);
+            let Measurement { found, time, memory_mib } = measure(&left, &right);
             let json = serde_json::to_string(&found).unwrap().len();
             let text = found.to_string().len();
-            println!("{name}: {time:.2?}, {memory} MiB; {json} bytes of JSON, {text} of text");
+            println!("{name}: {time:.2?}, {memory_mib} MiB; {json} bytes of JSON, {text} of text");
             black_box(found);
         }
     }
 }
 
-/// Compares two archives. Returns the difference, the time taken, and the increase in peak memory
-/// usage in MiB.
-fn measured(left: &[u8], right: &[u8]) -> (Difference, Duration, u64) {
+struct Measurement {
+    found: Difference,
+    time: Duration,
+    /// The increase in peak memory usage.
+    memory_mib: u64,
+}
+
+/// Compares two archives.
+fn measure(left: &[u8], right: &[u8]) -> Measurement {
     // Reset the peak memory that the kernel reports.
     fs::write("/proc/self/clear_refs", "5").unwrap();
     let before = peak();
     let start = Instant::now();
     let found = difference::compare(left, right).unwrap();
-    (found, start.elapsed(), peak() - before)
+    Measurement { found, time: start.elapsed(), memory_mib: peak() - before }
 }
 
 /// Returns this process's peak memory usage in MiB.

@@ -52,6 +52,7 @@ fn forward(mut from: TcpStream, mut to: TcpStream, handshake: Duration) {
     });
 }
 
+/// Returns the address of a proxy that delays and throttles connections to `server`.
 fn slow_link(server: SocketAddr) -> SocketAddr {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = listener.local_addr().unwrap();
@@ -65,6 +66,7 @@ fn slow_link(server: SocketAddr) -> SocketAddr {
     address
 }
 
+/// Appends invented statements to a member's feed on the mirror, until it has `entries` of them.
 fn fill(directory: &Path, member: u8, entries: u64) {
     let key = KeyFile::parse(&fs::read_to_string(directory.join(format!("{member}.key"))).unwrap())
         .unwrap();

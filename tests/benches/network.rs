@@ -103,7 +103,7 @@ async fn gossip() {
         let store = node.store.clone();
         std::thread::spawn(move || {
             for batch in 0..STATEMENTS_PER_NODE / 10 {
-                let next = time + Duration::from_millis(100 * m);
+                let next = time + Duration::from_millis(100 * batch);
                 std::thread::sleep(next.saturating_duration_since(Instant::now()));
                 let bodies =
                     (0..10).map(|entry| attestation(((n as u64) << 32) + batch * 10 + entry));
@@ -169,7 +169,7 @@ async fn transfer() {
             assert_eq!(node.client.download(nar, size, |_| {}).await.unwrap(), DownloadState::Done);
             runs.push((rate(time.elapsed().as_secs_f64()), cpu() - used));
         }
-        runs.sort_by(|a, b| a.0.total_cmp(&b.0));
+        runs.sort_by(|(a, ..), (b, ..)| a.total_cmp(b));
         let (median, used) = runs[runs.len() / 2];
         println!(
             "transfer of 1 GiB from {count}{}, {when}: {median:.0} MB/s ({:.0} to {:.0}), {used:.2} CPU seconds; \
@@ -297,7 +297,7 @@ async fn spread() {
         }
         times.push((time.elapsed().as_secs_f64(), cpu() - used));
     }
-    times.sort_by(|a, b| a.0.total_cmp(&b.0));
+    times.sort_by(|(a, ..), (b, ..)| a.total_cmp(b));
     let (time, used) = times[times.len() / 2];
     let worst = times.last().map_or(0.0, |(time, _)| *time);
     println!(

@@ -89,16 +89,22 @@ async fn sum_metric(nodes: &[LocalNode], name: &str) -> u64 {
     sum
 }
 
-async fn measure_real_nodes() -> Measurement {
-    let keys: Vec<_> = (1..=BUILDERS as u8).map(|n| SigningKey::from_bytes(&[n; 32])).collect();
-    let attesters: Vec<_> = keys.iter().map(AttesterKey::from_signing_key).collect();
+/// Starts all nodes. Each dials up to three earlier ones.
+async fn start_nodes(attesters: &[AttesterKey]) -> Vec<LocalNode> {
     let mut nodes: Vec<LocalNode> = Vec::new();
     for n in 0..NODES {
         let peers: BTreeSet<_> =
             (1..=3).filter(|_| n > 0).map(|link| (n * 7919 / link + link * 31) % n).collect();
         let peers: Vec<_> = peers.into_iter().map(|n| nodes[n].address.clone()).collect();
-        nodes.push(LocalNode::start(&attesters, &peers).await);
+        nodes.push(LocalNode::start(attesters, &peers).await);
     }
+    nodes
+}
+
+async fn measure_real_nodes() -> Measurement {
+    let keys: Vec<_> = (1..=BUILDERS as u8).map(|n| SigningKey::from_bytes(&[n; 32])).collect();
+    let attesters: Vec<_> = keys.iter().map(AttesterKey::from_signing_key).collect();
+    let nodes = start_nodes(&attesters).await;
     // Give the nodes a minute to find each other.
     sleep(Duration::from_secs(60)).await;
     let count = async |nodes: &[LocalNode]| {
@@ -140,7 +146,7 @@ async fn measure_real_nodes() -> Measurement {
                     .iter_mut()
                     .enumerate()
                     .take(least)
-                    .filter(|(_, received_at)| received_at.is_none())
+                    .filter(|(_, time)| time.is_none())
                 {
                     let now = begun.elapsed().as_millis() as u64;
                     *action_received_at = Some(now);

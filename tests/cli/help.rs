@@ -59,7 +59,9 @@ const WITH_CLANG: [&str; 1] = ["port"];
 
 /// A shell in a project with the package `lua`, whose program ignores its arguments and does
 /// nothing.
-struct Shell(Sandbox);
+struct Shell {
+    sandbox: Sandbox,
+}
 
 impl Shell {
     fn new() -> Self {
@@ -76,11 +78,11 @@ impl Shell {
         sandbox.set_env("HOME", home.to_str().expect("UTF-8"));
         sandbox.write("passphrase", "secret");
         sandbox.set_env("ASSIZE_PASSPHRASE_FILE", "passphrase");
-        Self(sandbox)
+        Self { sandbox }
     }
 
     fn command(&self, line: &str) -> Command {
-        self.0.command(["-c", line])
+        self.sandbox.command(["-c", line])
     }
 
     #[track_caller]
@@ -104,7 +106,7 @@ impl Shell {
         }
         let mut example = self.command(line);
         if IN_EMPTY_HOME.contains(&command) {
-            let home = self.0.project().join(command);
+            let home = self.sandbox.project().join(command);
             example.env("ASSIZE_HOME", &home).env("XDG_CONFIG_HOME", &home);
         }
         check(line, run_command(example));
@@ -174,7 +176,7 @@ fn examples_in_help_texts_succeed() {
     assert!(examples.len() > 60, "only {examples:?}");
     examples.retain(|(command, _)| !WITH_CLANG.contains(&command.as_str()));
     let member = Shell::new();
-    member.0.configure("{ fetch: { offline: true } }");
+    member.sandbox.configure("{ fetch: { offline: true } }");
     for command in IN_GROUP {
         let (_, lines) =
             examples.extract_if(.., |(name, _)| *name == command).next().expect("a command");
@@ -189,7 +191,7 @@ fn examples_in_help_texts_succeed() {
     shell.ok("assize nar dump build.jsonnet > old.nar && cp old.nar new.nar");
     for (command, lines) in &examples {
         if command == "audit diff" {
-            dispute_package(shell.0.home());
+            dispute_package(shell.sandbox.home());
         }
         lines.iter().for_each(|line| shell.run_example(command, line));
     }

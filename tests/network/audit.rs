@@ -101,6 +101,7 @@ fn run_until_documented(machine: &Machine, command: &Command<'_>, action: &str) 
 }
 
 #[test]
+#[allow(clippy::too_many_lines, reason = "the steps follow the manual")]
 fn manual_commands_have_documented_output() {
     let manual = fs::read_to_string(repository().join("docs/guides/audit.md")).expect("the manual");
     let machines = connected_machines();

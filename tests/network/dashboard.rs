@@ -145,6 +145,7 @@ fn action(machine: &Machine, attribute: &str) -> ActionId {
 }
 
 #[test]
+#[allow(clippy::too_many_lines, reason = "one visit checks all pages")]
 fn browser_shows_all_pages_without_errors() {
     let ([_alice, _mallory, carol], hostile_action) = machines_with_disputes();
     let asker = HttpClient::new(&carol);

@@ -191,7 +191,7 @@ async fn flood_libp2p_protocols(mut streams: libp2p_stream::Control, to: PeerId,
                         };
                         delimited(&(0..200).flat_map(address).collect::<Vec<_>>())
                     }
-                    () => hash_table_message(n * 50 + u64::from(m), own_id),
+                    () => hash_table_message(n * 50 + u64::from(round), own_id),
                 };
                 stream.write_all(&data).await?;
                 stream.flush().await?;
@@ -258,6 +258,7 @@ async fn wait_until(description: &str, condition: impl Fn() -> bool) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[allow(clippy::too_many_lines, reason = "each step needs the earlier ones")]
 async fn hostile_nodes_do_not_stop_replication() {
     let key = SigningKey::from_bytes(&[7; 32]);
     let alice = AttesterKey::from_signing_key(&key);

@@ -148,6 +148,7 @@ fn single_output(nar: NarHash, size: u64) -> Outputs {
 /// Fabricated and copied results are detected. Failures are attested, but never accepted.
 /// Executions that exceed the limits are not attested.
 #[test]
+#[allow(clippy::too_many_lines, reason = "each step needs the earlier ones")]
 fn false_attestations_are_detected() {
     let alice = machine(&[]).start();
     alice.sandbox.build("a");

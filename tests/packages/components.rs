@@ -43,8 +43,11 @@ fn assert_refused(sandbox: &Sandbox, line: &str, rule: &str) {
     assert!(output.code == 1 && has_hint, "{line}: {output:?}");
 }
 
-/// A running server, and its port.
-struct Server(Child, u16);
+/// A running server.
+struct Server {
+    child: Child,
+    port: u16,
+}
 
 impl Server {
     fn start(sandbox: &Sandbox, line: &str) -> Self {
@@ -52,14 +55,14 @@ impl Server {
         let mut lines = BufReader::new(child.stderr.as_mut().unwrap()).lines().map(Result::unwrap);
         let port =
             lines.find_map(|line| line.strip_prefix("listening on 127.0.0.1:")?.parse().ok());
-        Self(child, port.expect("the server listens"))
+        Self { child, port: port.expect("the server listens") }
     }
 }
 
 impl Drop for Server {
     fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
+        let _ = self.child.kill();
+        let _ = self.child.wait();
     }
 }
 
@@ -82,7 +85,7 @@ fn sockets_need_matching_rules() {
     for kind in ["tcp", "udp"] {
         let server =
             Server::start(&tool, &format!("--net {kind}:127.0.0.1:0 -- serve-{kind} 127.0.0.1:0"));
-        let to = format!("127.0.0.1:{}", server.1);
+        let to = format!("127.0.0.1:{}", server.port);
         for host in [&to, "127.0.0.1", "*"] {
             assert_prints(&tool, &format!("--net connect:{host} -- {kind} {to}"), "pong");
         }
@@ -99,7 +102,7 @@ fn sockets_need_matching_rules() {
 fn only_granted_names_are_resolved() {
     let tool = project("tool");
     let server = Server::start(&tool, "--net 127.0.0.1:0 -- serve-tcp 127.0.0.1:0");
-    let port = server.1;
+    let port = server.port;
     assert_prints(&tool, &format!("--net connect:localhost -- tcp localhost:{port}"), "pong");
     assert_refused(
         &tool,
@@ -123,10 +126,10 @@ fn http_server_survives_traps() {
     handler.write("site/a", &page).fails(&["run", "p"], 2, &["--net 127.0.0.1:8080"]);
     let server = Server::start(&handler, "--net 127.0.0.1:0 --dir site=/:ro");
     handler.write("site/b", "a".repeat(1 << 20) + "trap");
-    let cut_off = run(&tool, &format!("--net connect:* -- http localhost:{} /b", server.1));
+    let cut_off = run(&tool, &format!("--net connect:* -- http localhost:{} /b", server.port));
     assert!(cut_off.code == 1 && cut_off.out.starts_with("200 a"), "{}", cut_off.err);
     for host in ["localhost", "127.0.0.1"] {
-        let to = format!("{host}:{}", server.1);
+        let to = format!("{host}:{}", server.port);
         assert_refused(&tool, &format!("-- http {to} /a"), &format!("connect:{to}"));
         assert_prints(&tool, &format!("--net connect:{to} -- http {to} /../build.jsonnet"), "500 ");
         assert_prints(
@@ -170,7 +173,7 @@ fn installed_component_has_declared_access_only() {
     let tool = project("tool");
     let server = Server::start(&tool, "--net 127.0.0.1:0 -- serve-tcp 127.0.0.1:0");
     let shell = |line: &str| tool.run(["shell", "--yes", "p", "--", "sh", "-c", line]);
-    let connect = format!("p tcp 127.0.0.1:{}", server.1);
+    let connect = format!("p tcp 127.0.0.1:{}", server.port);
     assert!(shell(&connect).err.contains("does not declare"));
     shell("sed -i \"s/name:/access: { connect: ['127.0.0.1'] }, &/\" build.jsonnet");
     assert_eq!(shell(&connect).out, "pong");

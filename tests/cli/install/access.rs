@@ -5,7 +5,7 @@ use super::{Shell, files};
 #[test]
 fn files_and_pipes_in_arguments_can_be_used() {
     let shell = Shell::with("files", &files());
-    shell.0.write("work/a", "a").write("other/b", "b").write("other/tree/sub/c", "c");
+    shell.sandbox.write("work/a", "a").write("other/b", "b").write("other/tree/sub/c", "c");
     let ok = |line: &str| shell.ok(&format!("cd work; {line}"));
     assert_eq!(
         ok("files concat ~/other/new a ./a ~/work/a ../other/b ~/other/b; cat ~/other/new"),
@@ -97,6 +97,7 @@ pub(super) const PERM: i32 = 63;
 const BARE: &str = r#"env -i PATH="$PATH" HOME="$HOME" ASSIZE_CACHE="$ASSIZE_CACHE""#;
 
 #[test]
+#[allow(clippy::too_many_lines, reason = "most lines are one table of cases")]
 fn other_files_cannot_be_reached() {
     let shell = Shell::with("x", &intruder());
     shell.ok(
@@ -198,7 +199,7 @@ fn program_that_declares_pwd_passes_absolute_paths() {
 #[test]
 fn declared_access_needs_agreement() {
     let shell = Shell::new();
-    shell.0.write(".notes/a", "");
+    shell.sandbox.write(".notes/a", "");
     let call = |call: &str| shell.run(&format!("printf %s {call} | {BARE} x")).code;
     shell.declare("x", &intruder(), "{ read: ['~/.notes'], env: ['HOME', 'NOT_SET'] }");
     shell.fails("echo y | assize install -f . x", 1, "read ~/.notes");
@@ -335,7 +336,7 @@ fn user_adds_access_until_it_is_revoked() {
 fn stored_permissions_are_read() {
     let shell = Shell::with("x", &intruder());
     let list = |version: u32| {
-        let program = serde_json::json!({ "package": [shell.0.project(), "x"], "access": [{ "kind": "env", "value": "A" }] });
+        let program = serde_json::json!({ "package": [shell.sandbox.project(), "x"], "access": [{ "kind": "env", "value": "A" }] });
         format!(
             r#"echo '{{"version":{version},"programs":{{"x":{program}}}}}' >"$ASSIZE_HOME/profile/allowed.json"; assize allow x"#
         )

@@ -131,7 +131,9 @@ fn action_runs_only_while_accepted() {
 
 /// A shell with `assize` and the installed programs on its `PATH`. The project directory doubles as
 /// the user's home directory. It contains the store, whose name must be quoted in shell commands.
-struct Shell(Sandbox);
+struct Shell {
+    sandbox: Sandbox,
+}
 
 impl Shell {
     fn new() -> Self {
@@ -143,19 +145,19 @@ impl Shell {
         let path = format!("{}/bin:{directory}:{}", home.display(), env::var("PATH").unwrap());
         sandbox.set_env("PATH", &path);
         sandbox.set_env("HOME", user.to_str().unwrap());
-        Self(sandbox)
+        Self { sandbox }
     }
 
     /// Creates a shell with the given program already installed.
     fn with(name: &str, wasm: &[u8]) -> Self {
         let shell = Self::new();
-        shell.0.write_program(name, wasm);
+        shell.sandbox.write_program(name, wasm);
         shell.ok(&format!("assize install -f . {name}"));
         shell
     }
 
     fn run(&self, line: &str) -> CommandOutput {
-        self.0.run(["-ec", line])
+        self.sandbox.run(["-ec", line])
     }
 
     #[track_caller]
@@ -173,9 +175,10 @@ impl Shell {
 
     /// Writes a project whose program declares `access`.
     fn declare(&self, name: &str, wasm: &[u8], access: &str) {
-        self.0.write_program(name, wasm);
-        let text = fs::read_to_string(self.0.project().join("build.jsonnet")).unwrap();
-        self.0.write("build.jsonnet", text.replace("steps:", &format!("access: {access}, steps:")));
+        self.sandbox.write_program(name, wasm);
+        let text = fs::read_to_string(self.sandbox.project().join("build.jsonnet")).unwrap();
+        self.sandbox
+            .write("build.jsonnet", text.replace("steps:", &format!("access: {access}, steps:")));
     }
 }
 
@@ -184,7 +187,7 @@ fn generations_protect_archives_until_deleted() {
     let shell = Shell::with("x", &exiting(1));
     shell.fails("assize rollback", 4, "no earlier generation");
     let upgrade = |code| {
-        shell.0.write("program.wasm", exiting(code));
+        shell.sandbox.write("program.wasm", exiting(code));
         shell.ok("assize upgrade")
     };
     assert_eq!(upgrade(1), "");
@@ -209,9 +212,9 @@ fn generations_protect_archives_until_deleted() {
 #[test]
 fn installed_programs_need_neither_store_nor_evaluation() {
     let shell = Shell::with("x", &exiting(7));
-    shell.0.configure("error 'evaluated'").write("build.jsonnet", "error 'evaluated'");
+    shell.sandbox.configure("error 'evaluated'").write("build.jsonnet", "error 'evaluated'");
     // No other process can open the store, because this process holds it open without serving it.
-    let _store = Store::open(shell.0.home(), |_| true).unwrap();
+    let _store = Store::open(shell.sandbox.home(), |_| true).unwrap();
     let line = "timeout 300 sh -ec 'assize list; assize remove x; assize rollback; x --help'";
     assert_eq!(shell.run(line).code, 7);
 }
@@ -242,7 +245,7 @@ fn concurrent_and_killed_changes_lose_nothing() {
     let duration = begun.elapsed();
     for n in 0..30 {
         shell.ok("assize rollback 5");
-        let mut child = shell.0.command(["-c", "exec assize remove a b"]).spawn().unwrap();
+        let mut child = shell.sandbox.command(["-c", "exec assize remove a b"]).spawn().unwrap();
         thread::sleep(duration * n / 25);
         child.kill().unwrap();
         let is_acknowledged = !child.wait_with_output().unwrap().stdout.is_empty();
@@ -258,12 +261,12 @@ fn concurrent_and_killed_changes_lose_nothing() {
 #[test]
 fn project_cannot_take_over_commands() {
     let shell = Shell::new();
-    shell.0.write_program("numbers", &exiting(7));
+    shell.sandbox.write_program("numbers", &exiting(7));
     assert!(shell.ok("assize install numbers.numbers; numbers cubes").ends_with("1 8 27 64\n"));
     shell.fails("assize install -f . numbers", 1, "already installed");
     shell.fails("assize install -f . numbers --as assize", 2, "is taken");
     shell.fails("assize install -f . numbers --as ../x", 2, "invalid character");
-    shell.0.write_program("x", &exiting(7));
+    shell.sandbox.write_program("x", &exiting(7));
     shell.fails("assize install x", 4, "assize install -f . x");
     shell.ok(r#"assize install -f . x; sed -i "s/name: 'x'/name: 'ls'/" build.jsonnet"#);
     shell.fails("assize install -f . x", 1, "would hide the command");
@@ -273,7 +276,7 @@ fn project_cannot_take_over_commands() {
 #[test]
 fn new_project_replaces_no_files() {
     let shell = Shell::new();
-    shell.0.write("my tool.2/src/main.c", "mine");
+    shell.sandbox.write("my tool.2/src/main.c", "mine");
     assert_eq!(shell.ok("cd my*; assize init; assize eval my-tool-2 >&2; cat src/main.c"), "mine");
     shell.fails("assize init my*", 1, "build.jsonnet` already exists");
 }
@@ -281,7 +284,7 @@ fn new_project_replaces_no_files() {
 #[test]
 fn programs_of_shell_are_kept_while_it_runs() {
     let shell = Shell::new();
-    shell.0.write_program("x", &exiting(7));
+    shell.sandbox.write_program("x", &exiting(7));
     let sweep = "assize generations --keep 1; assize store gc --older-than 0 >&2";
     assert_eq!(shell.run(&format!("assize shell x -- sh -ec '{sweep}; x'")).code, 7);
     assert_eq!(shell.run("x").code, 127);
@@ -291,7 +294,7 @@ fn programs_of_shell_are_kept_while_it_runs() {
 #[test]
 fn launchers_survive_an_upgrade_behind_a_symlink() {
     let shell = Shell::new();
-    shell.0.write_program("x", &exiting(7));
+    shell.sandbox.write_program("x", &exiting(7));
     shell.ok("mkdir -p bin 1; cp \"$(type -P assize)\" 1; ln -s ../1/assize bin; bin/assize install -f . x");
     let upgraded = "mv 1 2; ln -sf ../2/assize bin; PATH=/nowhere \"$ASSIZE_HOME/bin/x\"";
     assert_eq!(shell.run(upgraded).code, 7);

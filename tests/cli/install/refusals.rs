@@ -104,7 +104,7 @@ fn own_output_can_be_replaced_until_it_is_edited() {
 fn script_without_its_variable_destroys_nothing() {
     let shell = Shell::with("python", &intruder());
     shell
-        .0
+        .sandbox
         .write("clean", "'DRY' in os.environ")
         .write("part.py", "os.getenv('DRY')")
         .write("old", "");
@@ -178,7 +178,7 @@ fn start_needs_neither_its_directory_nor_its_home() {
 #[test]
 fn installation_warns_before_it_hides_a_command() {
     let shell = Shell::new();
-    shell.0.write_program("sort", &files());
+    shell.sandbox.write_program("sort", &files());
     shell.fails("assize install -f . sort", 0, "/sort` from you and from other programs");
     let renamed = shell.run("assize install -f . sort --as order");
     assert!(renamed.code == 0 && !renamed.err.contains("warning"), "{}", renamed.err);

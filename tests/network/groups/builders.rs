@@ -121,8 +121,8 @@ fn second_of_two_workflow_runs_is_refused_by_git() {
     let club = Club::new(Host::nginx(""));
     found(&club);
     let workflow = club.ok("alice -q group workflow --as ci | tee own.yml; actionlint own.yml");
-    workflow.has(club.ok("cat link").0.trim());
-    let [_, join, build, sign] = &steps(&workflow.0)[..] else { panic!("{}", workflow.0) };
+    workflow.has(club.ok("cat link").text.trim());
+    let [_, join, build, sign] = &steps(&workflow.text)[..] else { panic!("{}", workflow.text) };
     club.ok("cd $DEST/ci; git init -qb mirror; git config receive.denyCurrentBranch updateInstead
         git add .; git -c user.name=a -c user.email=a@example.org commit -qm start
         git clone -q . $TOP/one; git clone -q . $TOP/two");
@@ -142,5 +142,5 @@ fn second_of_two_workflow_runs_is_refused_by_git() {
     let committed = repository().join(".github/workflows/builder.yml");
     let general =
         club.ok("erin group workflow --compilers | tee general.yml; actionlint general.yml");
-    assert_eq!(general.0, fs::read_to_string(committed).unwrap());
+    assert_eq!(general.text, fs::read_to_string(committed).unwrap());
 }

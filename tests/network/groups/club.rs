@@ -48,7 +48,9 @@ pub(crate) struct Club {
 }
 
 /// The output of a script, with stderr.
-pub(crate) struct Said(pub(crate) String);
+pub(crate) struct Said {
+    pub(crate) text: String,
+}
 
 impl Club {
     pub(crate) fn new(host: Host) -> Self {
@@ -88,7 +90,7 @@ impl Club {
             .sandbox
             .shell(&format!("{}\n{PEOPLE}exec 2>&1; set -e\n{script}", self.host.prelude));
         assert_eq!(output.code, code, "{script}\n{}{}", output.out, output.err);
-        Said(output.out)
+        Said { text: output.out }
     }
 
     pub(crate) fn machine(&self, name: &str) -> Machine {
@@ -101,7 +103,7 @@ impl Club {
     pub(crate) fn lie(&self, name: &str) {
         let [a, b] = ["a", "b"].map(|attribute| {
             self.ok(&format!("alice -q build {attribute} --json | jq -j .data[0].action"))
-                .0
+                .text
                 .parse()
                 .unwrap()
         });
@@ -119,14 +121,14 @@ impl Drop for Club {
 
 impl Said {
     #[track_caller]
-    pub(crate) fn has(&self, text: &str) -> &Self {
-        assert!(self.0.contains(text), "`{text}` is not in:\n{}", self.0);
+    pub(crate) fn has(&self, part: &str) -> &Self {
+        assert!(self.text.contains(part), "`{part}` is not in:\n{}", self.text);
         self
     }
 
     #[track_caller]
-    pub(crate) fn lacks(&self, text: &str) -> &Self {
-        assert!(!self.0.contains(text), "`{text}` is in:\n{}", self.0);
+    pub(crate) fn lacks(&self, part: &str) -> &Self {
+        assert!(!self.text.contains(part), "`{part}` is in:\n{}", self.text);
         self
     }
 }

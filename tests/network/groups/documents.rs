@@ -144,7 +144,7 @@ fn commands_of_the_guides_work() {
                 command.person
             ));
             let out = said
-                .0
+                .text
                 .replace(&format!("http://{}/club", club.host.address), "https://example.org");
             assert!(command.matches(0, &out), "{command:?}\n{out}");
         }

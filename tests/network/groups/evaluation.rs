@@ -38,7 +38,7 @@ fn builder_gets_a_compiler_from_a_mirror_and_a_user_does_not() {
         sed -i "s/assize.source('files.wasm')/$fetch/" set/build.jsonnet; echo $nar >compiler"#);
     club.found()
         .ok("join dave; dave install app; dave store ls")
-        .lacks(club.ok("cat compiler").0.trim());
+        .lacks(club.ok("cat compiler").text.trim());
     club.ok("join erin; erin build app --no-substitute").has("built app");
 }
 

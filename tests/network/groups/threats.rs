@@ -158,8 +158,8 @@ fn watcher_sees_only_paths(club: &Club) {
         lines.sort();
         lines
     };
-    let archive = club.ok("archive a").0;
-    let key = club.ok("feed dave").0;
+    let archive = club.ok("archive a").text;
+    let key = club.ok("feed dave").text;
     let first = requests("join dave; dave fetch a").concat();
     assert!(first.contains(archive.trim()) && !first.contains(key.trim()), "{first}");
     let idle = requests("dave fetch a");

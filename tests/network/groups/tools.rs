@@ -89,7 +89,7 @@ fn pinned_tool_reports_later_dissent() {
     let other =
         protocol::output::Output { nar: protocol::id::NarHash::from_bytes([7; 32]), size: 200 };
     club.machine("erin").attest(
-        action.0.parse().unwrap(),
+        action.text.parse().unwrap(),
         [(protocol::name::Name::out(), other)].into(),
         None,
     );
@@ -119,6 +119,6 @@ fn commands_of_the_guide_work() {
             "cd guide; export ASSIZE_HOME=$TOP/{}; {{ {}; }} 2>errors || ! cat errors",
             command.person, command.line
         ));
-        assert!(command.matches(0, &said.0), "{command:?}\n{}", said.0);
+        assert!(command.matches(0, &said.text), "{command:?}\n{}", said.text);
     }
 }

@@ -144,7 +144,7 @@ fn mirror_suits_static_hosts() {
         .has("404.html");
     club.ok("dave join $(cat link) -y; dave fetch big -o out; cmp out/it set/noise")
         .lacks("warning");
-    let link = club.ok("cat link").0;
+    let link = club.ok("cat link").text;
     club.ok("get alice/")
         .has(link.trim())
         .has("alice must agree")

@@ -14,7 +14,7 @@ local run(name) = assize.derivation({ name: name, inputs: { tool: assize.source(
 local join(name, parts) = assize.derivation({
   name: name,
   inputs: parts { files: files },
-  steps: [{ run: '/in/files', args: ['files', 'copy', '/in/' + name, '/out/' + name] } for name in std.objectFields(parts)],
+  steps: [{ run: '/in/files', args: ['files', 'copy', '/in/' + part, '/out/' + part] } for part in std.objectFields(parts)],
 });
 {
   a: write('a'),

@@ -34,6 +34,7 @@ fn member() -> AttesterKey {
     AttesterKey::from_signing_key(&secret())
 }
 
+/// Returns the text that the vector's `.expect` file must have.
 pub(crate) fn result(kind: &str, list: &[u8]) -> String {
     let directory = tempfile::tempdir().unwrap();
     let root = directory.path();

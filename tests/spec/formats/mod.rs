@@ -33,6 +33,7 @@ fn describe(error: impl Error) -> String {
 }
 
 /// Returns the result of a vector, or `None` if another test reads its kind.
+#[allow(clippy::too_many_lines, reason = "one arm for each kind of vector")]
 fn decode(path: &Path, kind: &str, bytes: Vec<u8>) -> Option<String> {
     let result = match kind {
         "nar" => Index::read(&bytes).map(drop).map_err(describe),

@@ -11,6 +11,7 @@ use protocol::{
 };
 use tests::error_chain;
 
+/// Returns the text that the vector's `.expect` file must have.
 pub(crate) fn result(kind: &str, bytes: &[u8]) -> String {
     let lines = match kind {
         "swarm" => message(bytes),
