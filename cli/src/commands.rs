@@ -14,7 +14,7 @@ use report::{
     output::Colour,
 };
 
-/// Formats the examples at the end of a help text. `tests/help.rs` runs them.
+/// Formats the examples at the end of a help text. `tests/cli/help.rs` runs them.
 macro_rules! examples {
     ($($command:literal),+) => { concat!("Examples:", $("\n  ", $command),+) };
 }

@@ -104,10 +104,14 @@ fn compare(workspace: &str, command: &str, options: Value) {
 
 #[test]
 fn units_equal_those_of_cargo() {
-    compare("tests/rust", "build --release", json!({}));
-    compare("tests/rust", "build -p app", json!({ "packages": ["app"], "profile": "dev" }));
+    compare("tests/packages/rust", "build --release", json!({}));
     compare(
-        "tests/rust",
+        "tests/packages/rust",
+        "build -p app",
+        json!({ "packages": ["app"], "profile": "dev" }),
+    );
+    compare(
+        "tests/packages/rust",
         "build --release -p shapes --no-default-features -F derive",
         json!({ "packages": ["shapes"], "noDefaultFeatures": true, "features": ["derive"] }),
     );

@@ -49,7 +49,7 @@ fn examples_give_documented_results() {
                 }
                 policy = policy.filter(Result::is_ok);
             }
-            // `tests/trust.rs` runs the commands.
+            // `tests/network/trust.rs` runs the commands.
             "console" => {}
             other => panic!("unexpected block with the language `{other}`"),
         }
