@@ -19,7 +19,7 @@ use trust::{
     limits::GROUP_BYTES_MAX,
 };
 
-use self::requests::Pace;
+use self::requests::{Outcome, Pace};
 pub use self::{excerpts::LightFeeds, feeds::Wanted};
 use crate::{Address, Link, document_path, in_parallel};
 
@@ -55,9 +55,10 @@ pub enum Problem {
 }
 
 impl Problem {
+    /// Returns a function that blames an error on the file at `path`, or else on its transfer.
     fn invalid<E: Into<Box<dyn Error + Send + Sync>>>(path: &str) -> impl Fn(E) -> Self {
         move |error| match error.into() {
-            error if requests::is_of_transfer(&*error) => Self::Broken(path.into(), error),
+            error if requests::is_transfer_error(&*error) => Self::Broken(path.into(), error),
             error => Self::Invalid(path.into(), error),
         }
     }
@@ -74,7 +75,9 @@ impl Problem {
 
 /// A list of mirrors, with open connections.
 pub struct Mirrors {
+    /// The client with short timeouts and without retries.
     brisk: Web,
+    /// The client with the timeouts and retries of a fetch.
     patient: Web,
     /// `true` if the command cannot go on without news.
     is_patient: bool,
@@ -86,6 +89,7 @@ pub struct Mirrors {
     abandoned: Mutex<BTreeSet<Address>>,
     /// The mirrors that have answered with status 403.
     forbidding: Mutex<BTreeSet<Address>>,
+    /// Two different versions of the group with the same number.
     split: Mutex<Option<[Document; 2]>>,
     report: Arc<dyn Fn(Fault) + Send + Sync>,
 }
@@ -101,8 +105,8 @@ impl Mirrors {
     pub fn with(mut self, logins: &Logins, copy: Option<&Path>, is_patient: bool) -> Self {
         self.brisk.log_in(logins);
         self.patient.log_in(logins);
-        lock(&self.answering)
-            .extend(copy.and_then(|it| url::Url::from_directory_path(it).ok()).map(Address));
+        let url = copy.and_then(|directory| url::Url::from_directory_path(directory).ok());
+        lock(&self.answering).extend(url.map(Address));
         Self { is_patient, ..self }
     }
 
@@ -114,7 +118,8 @@ impl Mirrors {
     /// Returns `true` if no mirror works.
     pub fn is_cut_off(&self) -> bool {
         let unreached = lock(&self.unreached).clone();
-        !unreached.is_empty() && lock(&self.answering).iter().all(|it| unreached.contains(it))
+        !unreached.is_empty()
+            && lock(&self.answering).iter().all(|mirror| unreached.contains(mirror))
     }
 
     /// Returns the two versions for which [`Mirrors::advance`] has failed.
@@ -138,9 +143,10 @@ impl Mirrors {
             retries: 0,
             ..config.clone()
         };
-        let [brisk, patient] =
-            [&brisk, config].map(|it| Web::new(it, typed.iter().map(|it| &it.0)));
-        let mut all = Vec::from_iter(listed.iter().flat_map(|it| it.parse()));
+        let web = |config| Web::new(config, typed.iter().map(|Address(url)| url));
+        let brisk = web(&brisk);
+        let patient = web(config);
+        let mut all = Vec::from_iter(listed.iter().flat_map(|text| text.parse()));
         all.extend(typed.filter(|typed| !all.contains(typed)));
         Self {
             brisk,
@@ -160,42 +166,46 @@ impl Mirrors {
         let document = Document::parse(&self.read(mirror, &path, GROUP_BYTES_MAX as u64, pace)?)
             .map_err(Problem::invalid(&path))?;
         // An old fork must not stop the group.
-        Some(document)
-            .filter(|it| it.terms().number == number)
-            .ok_or_else(|| Problem::invalid(&path)("it has another number"))
+        if document.terms().number != number {
+            return Err(Problem::invalid(&path)("it has another number"));
+        }
+        Ok(document)
     }
 
     /// Returns the version that a link pins.
     pub fn pinned(&self, Link { address, version }: &Link) -> Result<Document, Box<Fault>> {
-        let checked = self.document(address, version.number, Pace::Patient).and_then(|document| {
-            let other =
-                || Problem::invalid(&document_path(version.number))("the link has another hash");
-            Some(document).filter(|it| it.acknowledgement() == *version).ok_or_else(other)
-        });
-        let checked = checked.map_err(|problem| match problem {
-            Problem::Missing(path) => self.lacking(address, path),
-            problem => problem,
-        });
-        checked.map_err(|problem| Fault { mirror: address.clone(), problem }.into())
+        let problem = match self.document(address, version.number, Pace::Patient) {
+            Ok(document) if document.acknowledgement() == *version => return Ok(document),
+            Ok(_) => Problem::invalid(&document_path(version.number))("the link has another hash"),
+            Err(Problem::Missing(path)) => self.lacking(address, path),
+            Err(problem) => problem,
+        };
+        Err(Fault { mirror: address.clone(), problem }.into())
     }
 
     /// Asks every mirror for the next version. Returns `true` if the chain has grown.
     pub fn advance(&self, chain: &mut Chain) -> Result<bool, GroupError> {
         let number = chain.current().terms().number + 1;
         let mirrors = lock(&self.answering).clone();
-        for (mirror, offer) in in_parallel(&mirrors, usize::MAX, |it| {
-            (it.clone(), self.document(it, number, Pace::News))
-        }) {
-            match offer.map(|offer| (chain.adopt(offer.clone(), attest::now()), offer)) {
-                Ok((Ok(()), _)) | Err(Problem::Missing(_)) => {}
-                Ok((Err(fork @ GroupError::Fork(_)), offer)) => {
-                    *lock(&self.split) = Some([chain.current().clone(), offer]);
+        let offers = in_parallel(&mirrors, usize::MAX, |mirror| {
+            (mirror.clone(), self.document(mirror, number, Pace::News))
+        });
+        for (mirror, offer) in offers {
+            let document = match offer {
+                Ok(document) => document,
+                Err(Problem::Missing(_)) => continue,
+                Err(problem) => {
+                    self.blame(&mirror, problem);
+                    continue;
+                }
+            };
+            match chain.adopt(document.clone(), attest::now()) {
+                Ok(()) => {}
+                Err(fork @ GroupError::Fork(_)) => {
+                    *lock(&self.split) = Some([chain.current().clone(), document]);
                     return Err(fork);
                 }
-                Ok((Err(error), _)) => {
-                    self.blame(&mirror, Problem::invalid(&document_path(number))(error))
-                }
-                Err(problem) => self.blame(&mirror, problem),
+                Err(error) => self.blame(&mirror, Problem::invalid(&document_path(number))(error)),
             }
         }
         Ok(chain.current().terms().number >= number)

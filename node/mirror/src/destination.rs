@@ -44,11 +44,17 @@ pub enum PushError {
     Get(#[from] store::GetError),
 }
 
+/// The content of a file, and a tag that changes with the content.
+struct Tagged {
+    content: Vec<u8>,
+    tag: String,
+}
+
 trait Storage: Send + Sync {
     fn exists(&self, path: &str) -> io::Result<bool>;
 
-    /// Returns a file, and a tag that changes with its content.
-    fn read(&self, path: &str) -> io::Result<Option<(Vec<u8>, String)>>;
+    /// Returns `None` for a missing file.
+    fn read(&self, path: &str) -> io::Result<Option<Tagged>>;
 
     /// Writes a file atomically if it has the tag `old`. `None` stands for a missing file.
     fn replace(&self, path: &str, old: Option<&str>, content: &[u8]) -> io::Result<bool>;
@@ -60,7 +66,7 @@ trait Storage: Send + Sync {
 /// A directory, or a prefix in an S3 bucket.
 pub struct Destination(Box<dyn Storage>);
 
-fn failed(path: &str) -> impl FnOnce(io::Error) -> PushError {
+fn io_error(path: &str) -> impl FnOnce(io::Error) -> PushError {
     move |error| PushError::Io(path.into(), error)
 }
 
@@ -68,28 +74,32 @@ impl Destination {
     pub fn open(place: &Path, store: &Store, config: &fetch::Config) -> Result<Self, PushError> {
         Ok(Self(match place.to_string_lossy().split_once("://") {
             Some(("s3", path)) => {
-                Box::new(bucket::Bucket::new(path, config, |it| std::env::var(it).ok())?)
+                Box::new(bucket::Bucket::new(path, config, |name| std::env::var(name).ok())?)
             }
             Some(_) => return Err(PushError::Destination),
-            None => Box::new(directory::Directory::new(place, store).map_err(failed("."))?),
+            None => Box::new(directory::Directory::new(place, store).map_err(io_error("."))?),
         }))
     }
 
     pub(crate) fn check_conditional(&self) -> Result<(), PushError> {
-        self.0.is_conditional().map_err(failed("."))?.then_some(()).ok_or(PushError::Unconditional)
+        self.0
+            .is_conditional()
+            .map_err(io_error("."))?
+            .then_some(())
+            .ok_or(PushError::Unconditional)
     }
 
     pub(crate) fn exists(&self, path: &str) -> Result<bool, PushError> {
-        self.0.exists(path).map_err(failed(path))
+        self.0.exists(path).map_err(io_error(path))
     }
 
     pub(crate) fn read(&self, path: &str) -> Result<Option<Vec<u8>>, PushError> {
-        Ok(self.0.read(path).map_err(failed(path))?.map(|(content, _)| content))
+        Ok(self.0.read(path).map_err(io_error(path))?.map(|file| file.content))
     }
 
     /// Writes a file unless it exists.
     pub(crate) fn create(&self, path: &str, content: &[u8]) -> Result<(), PushError> {
-        self.0.replace(path, None, content).map(drop).map_err(failed(path))
+        self.0.replace(path, None, content).map(drop).map_err(io_error(path))
     }
 
     /// Replaces a file with a function of its content. If another writer is faster, the result is
@@ -100,10 +110,11 @@ impl Destination {
         change: impl Fn(Option<&[u8]>) -> Result<(Vec<u8>, T), PushError>,
     ) -> Result<T, PushError> {
         for _ in 0..ATTEMPTS_MAX {
-            let (old, tag) = self.0.read(path).map_err(failed(path))?.unzip();
+            let old = self.0.read(path).map_err(io_error(path))?;
+            let (old, tag) = old.map(|file| (file.content, file.tag)).unzip();
             let (new, result) = change(old.as_deref())?;
             if old.as_ref() == Some(&new)
-                || self.0.replace(path, tag.as_deref(), &new).map_err(failed(path))?
+                || self.0.replace(path, tag.as_deref(), &new).map_err(io_error(path))?
             {
                 return Ok(result);
             }

@@ -48,7 +48,7 @@ pub fn sign(
     let mut known = FeedFile::from_store(store, key)?;
     known.proofs.extend(
         announced(to.read(HEADS)?.as_deref())
-            .filter(|it| it.attester() == key && !matches!(it, Evidence::Statement(_))),
+            .filter(|item| item.attester() == key && !matches!(item, Evidence::Statement(_))),
     );
     let mut builds = store.realisations()?.collect::<Result<Vec<_>, _>>()?;
     builds.retain(|built| store.is_shared_action(&built.action));
@@ -59,33 +59,38 @@ pub fn sign(
         }
         file.merge(&known);
         let statuses = KeyStatuses::from_iter(&file.ends());
-        if let Some(why) = statuses.get(&key).and_then(|it| it.invalidation(u64::MAX)) {
+        if let Some(why) = statuses.get(&key).and_then(|status| status.invalidation(u64::MAX)) {
             return Err(AttestError::Void { attester: key, why }.into());
         }
 
         let claims = file.statements.iter().filter_map(ActionClaim::from_statement);
         let mut claimed = BTreeSet::from_iter(claims.map(|claim| claim.action));
         let is_ahead =
-            statuses.get(&key).is_some_and(|it| attest::news::is_ahead(it, &file.head()));
-        let is_new =
-            |body: &Body| is_ahead || file.statements.iter().all(|it| it.statement().body != *body);
+            statuses.get(&key).is_some_and(|status| attest::news::is_ahead(status, &file.head()));
+        let is_new = |body: &Body| {
+            is_ahead || file.statements.iter().all(|signed| signed.statement().body != *body)
+        };
         let mut bodies = Vec::from_iter(group.map(Document::acknowledge).filter(is_new));
         let unsigned = builds.iter().filter(|built| claimed.insert(built.action));
         bodies.extend(unsigned.map(|built| Body::Built(attest::attestation(built, &key))));
         let count = bodies.len();
-        let time = attest::now();
-        let mut bodies = bodies.into_iter();
-        while let Some(body) = bodies.next().or_else(|| crate::index::checkpoint(&file.statements))
-        {
-            let head = file.head();
-            file.statements.push(
-                Statement { attester: key, seq: head.len(), prev: head.last(), time, body }
-                    .sign(signer)?,
-            );
-        }
-        let head = SignedHead::sign(signer, &file.head(), time).map_err(SignError::from)?;
-        file.proofs.push(Evidence::Head(head));
+        append(&mut file, bodies, signer)?;
         Ok((file.to_bytes(), (count, file)))
     })?;
     Ok((count, finish(to, &file)?))
+}
+
+/// Signs the bodies, a checkpoint if one is due, and the new head.
+fn append(file: &mut FeedFile, bodies: Vec<Body>, signer: &dyn Signer) -> Result<(), SignError> {
+    let time = attest::now();
+    let mut bodies = bodies.into_iter();
+    while let Some(body) = bodies.next().or_else(|| crate::index::checkpoint(&file.statements)) {
+        let head = file.head();
+        let statement =
+            Statement { attester: file.key, seq: head.len(), prev: head.last(), time, body };
+        file.statements.push(statement.sign(signer)?);
+    }
+    let head = SignedHead::sign(signer, &file.head(), time)?;
+    file.proofs.push(Evidence::Head(head));
+    Ok(())
 }

@@ -21,6 +21,9 @@ use crate::{
 /// Maximum number of entries from the checkpoint on. With fewer missing entries, no excerpt is made.
 pub(crate) const TAIL_ENTRIES_MAX: u64 = 8192;
 
+/// Maximum number of statements in an excerpt that are no claims. Every command verifies them.
+const OTHERS_MAX: usize = 1024;
+
 pub(crate) struct Excerpt {
     pub(crate) index_file: Vec<u8>,
     pub(crate) index: Index,
@@ -34,8 +37,8 @@ pub(crate) struct Excerpt {
 pub(crate) fn statements(key: &AttesterKey, range: &[u8]) -> Vec<Signed> {
     let file = [MAGIC, range].concat();
     let statement = |item| match item {
-        Ok(UnverifiedEvidence::Statement(it)) if it.statement().attester == *key => {
-            Some(it.assume_verified())
+        Ok(UnverifiedEvidence::Statement(entry)) if entry.statement().attester == *key => {
+            Some(entry.assume_verified())
         }
         _ => None,
     };
@@ -49,11 +52,10 @@ pub(crate) fn successor(
     excerpt: Option<&Excerpt>,
 ) -> Result<Option<AttesterKey>, LookupError> {
     let mut statuses = attest::key_statuses(store, [*key])?;
-    excerpt
-        .iter()
-        .flat_map(|it| &it.others)
-        .for_each(|it| statuses.apply(&Evidence::Statement(it.clone())));
-    Ok(statuses.get(key).and_then(|it| it.successor()))
+    for signed in excerpt.iter().flat_map(|excerpt| &excerpt.others) {
+        statuses.apply(&Evidence::Statement(signed.clone()));
+    }
+    Ok(statuses.get(key).and_then(|status| status.successor()))
 }
 
 /// Returns `false` if a thief may have signed the index, which could then invent early entries.
@@ -61,7 +63,8 @@ pub(crate) fn is_sound(proofs: &KeyProofs) -> bool {
     proofs.revoked_since.is_none() && !proofs.has_equivocated
 }
 
-/// Not in the cache, because an excerpt keeps mirrors from going back to an older one.
+/// Returns the file of an excerpt. It is not in the cache, because an excerpt keeps mirrors from
+/// going back to an older one.
 fn path(store: &Store, key: &AttesterKey) -> PathBuf {
     store.home().join("excerpts").join(bare(key))
 }
@@ -73,16 +76,18 @@ impl Excerpt {
         let tail = statements(key, range);
         let (checkpoint, later) = tail.split_first()?;
         let signed = (checkpoint.statement().seq, index::signed_hash(checkpoint)?);
-        (signed == (index.entries(), NarHash::from_archive(&index_file))).then_some(())?;
+        if signed != (index.entries(), NarHash::from_archive(&index_file)) {
+            return None;
+        }
         // Each id covers all earlier entries, so the last signature covers the index too.
         later.iter().try_fold(Head::after(checkpoint), |head, next| head.follow(next)).ok()?;
         Unverified::from(tail.last()?.clone()).verify().ok()?;
         let recent = later
             .iter()
-            .filter(|it| index::action(it).is_none())
-            .map(|it| Evidence::Statement(it.clone()).into());
+            .filter(|entry| index::action(entry).is_none())
+            .map(|entry| Evidence::Statement(entry.clone()).into());
         let own = |item| match item {
-            Ok(Evidence::Statement(it)) if it.statement().attester == *key => Some(it),
+            Ok(Evidence::Statement(signed)) if signed.statement().attester == *key => Some(signed),
             _ => None,
         };
         let others = index
@@ -105,7 +110,7 @@ impl Excerpt {
 
     /// Returns the tail as it is in the feed's file.
     pub(crate) fn range(&self) -> Vec<u8> {
-        self.tail.iter().flat_map(|it| Evidence::Statement(it.clone()).to_bytes()).collect()
+        self.tail.iter().flat_map(|entry| Evidence::Statement(entry.clone()).to_bytes()).collect()
     }
 
     pub(crate) fn head(&self) -> Head {
@@ -122,14 +127,14 @@ impl Excerpt {
     /// Removes the excerpt if the store has all its entries. It is ignored then, so this may fail.
     pub(crate) fn retire(&self, store: &Store) {
         let key = self.head().attester();
-        if store.head(&key).is_ok_and(|it| it.len() >= self.head().len()) {
+        if store.head(&key).is_ok_and(|stored| stored.len() >= self.head().len()) {
             let _ = fs::remove_file(path(store, &key));
         }
     }
 
     /// Returns `false` if using this excerpt would slow every command.
     pub(crate) fn is_light(&self) -> bool {
-        self.others.len() <= 1024
+        self.others.len() <= OTHERS_MAX
             && self.tail.len() as u64 <= TAIL_ENTRIES_MAX
             && self.index.is_light()
     }
@@ -137,8 +142,9 @@ impl Excerpt {
     /// Returns `false` if the index hides a statement that an earlier excerpt has shown.
     pub(crate) fn keeps(&self, old: &Self) -> bool {
         let mut others = self.others.iter().map(Signed::id);
-        let mut shown = old.others.iter().filter(|it| index::signed_hash(it).is_none());
-        self.index.extends(&old.index, &old.tail) && shown.all(|it| others.any(|id| id == it.id()))
+        let mut shown = old.others.iter().filter(|signed| index::signed_hash(signed).is_none());
+        self.index.extends(&old.index, &old.tail)
+            && shown.all(|signed| others.any(|id| id == signed.id()))
     }
 }
 

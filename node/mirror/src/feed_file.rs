@@ -11,6 +11,20 @@ use protocol::{
 };
 use store::{LookupError, Store};
 
+/// The end of a copy of a feed. A longer copy has a greater tip.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Tip {
+    pub(crate) len: u64,
+    /// The id of the last entry.
+    pub(crate) last: StatementId,
+}
+
+impl From<Head> for Tip {
+    fn from(head: Head) -> Self {
+        Self { len: head.len(), last: head.last() }
+    }
+}
+
 #[derive(Debug, Clone)]
 pub(crate) struct FeedFile {
     pub(crate) key: AttesterKey,
@@ -37,16 +51,16 @@ impl FeedFile {
         let mut verify = attest::verifier();
         for item in evidence::read_all(file)? {
             let unknown = || format!("an item {}", protocol::format::Newer::WORDS);
-            let item =
-                match (item?.ok_or_else(unknown)?, self.statements.get(copy.statements.len())) {
-                    (UnverifiedEvidence::Statement(it), Some(known))
-                        if it.bytes() == known.bytes() =>
-                    {
-                        Evidence::Statement(known.clone())
-                    }
-                    (item, _) if item.attester() == self.key => verify(item)?,
-                    _ => return Err("it has an item of another key".into()),
-                };
+            let item = item?.ok_or_else(unknown)?;
+            let item = match (item, self.statements.get(copy.statements.len())) {
+                (UnverifiedEvidence::Statement(found), Some(known))
+                    if found.bytes() == known.bytes() =>
+                {
+                    Evidence::Statement(known.clone())
+                }
+                (item, _) if item.attester() == self.key => verify(item)?,
+                _ => return Err("it has an item of another key".into()),
+            };
             match item {
                 Evidence::Statement(signed) => {
                     copy.head().follow(&signed)?;
@@ -64,24 +78,27 @@ impl FeedFile {
 
     /// Returns `true` if this copy has every entry that `other` has or proves.
     pub(crate) fn covers(&self, other: &Self) -> bool {
-        other.ends().iter().all(|it| self.has_end_of(it))
+        other.ends().iter().all(|end| self.has_end_of(end))
     }
 
     fn has_end_of(&self, item: &Evidence) -> bool {
-        tip(item).is_none_or(|(len, last)| {
-            len == 0 || self.statements.get(len as usize - 1).is_some_and(|it| it.id() == last)
+        tip(item).is_none_or(|Tip { len, last }| {
+            len == 0
+                || self.statements.get(len as usize - 1).is_some_and(|entry| entry.id() == last)
         })
     }
 
     /// Returns the first statements. Drops a head beyond them, for which clients would ask in vain.
-    pub(crate) fn start(mut self, bytes_max: usize) -> Self {
+    pub(crate) fn truncated(mut self, bytes_max: usize) -> Self {
         let mut bytes = 0;
-        self.statements.retain(|it| {
-            bytes += it.bytes().len();
+        self.statements.retain(|entry| {
+            bytes += entry.bytes().len();
             bytes <= bytes_max
         });
-        let proofs =
-            std::mem::take(&mut self.proofs).into_iter().filter(|it| self.has_end_of(it)).collect();
+        let proofs = std::mem::take(&mut self.proofs)
+            .into_iter()
+            .filter(|proof| self.has_end_of(proof))
+            .collect();
         Self { proofs, ..self }
     }
 
@@ -110,11 +127,13 @@ impl FeedFile {
     }
 }
 
-/// Returns the length of the feed that an item proves, and the id of its last entry.
-pub(crate) fn tip(item: &Evidence) -> Option<(u64, StatementId)> {
+/// Returns the end of the feed that an item proves.
+pub(crate) fn tip(item: &Evidence) -> Option<Tip> {
     match item {
-        Evidence::Statement(signed) => Some((Head::after(signed).len(), signed.id())),
-        Evidence::Head(head) => Some((head.entries(), head.last())),
+        Evidence::Statement(signed) => {
+            Some(Tip { len: Head::after(signed).len(), last: signed.id() })
+        }
+        Evidence::Head(head) => Some(Tip { len: head.entries(), last: head.last() }),
         Evidence::Revocation(_) | Evidence::Equivocation(_) => None,
     }
 }
@@ -123,16 +142,20 @@ pub(crate) fn tip(item: &Evidence) -> Option<(u64, StatementId)> {
 pub(crate) fn essential(items: impl IntoIterator<Item = Evidence>) -> Vec<Evidence> {
     let mut proofs = KeyProofs::default();
     let (statements, mut kept): (Vec<_>, Vec<_>) =
-        items.into_iter().partition(|it| matches!(it, Evidence::Statement(_)));
+        items.into_iter().partition(|item| matches!(item, Evidence::Statement(_)));
     kept.retain(|item| proofs.add(item) && !matches!(item, Evidence::Head(_)));
     // Clients read only the last items, so superseded revocations must not displace other proofs.
-    let lacks_anchor =
-        |it: &Evidence| matches!(it, Evidence::Revocation(it) if it.anchor().is_none());
-    let widest = kept.iter().rfind(|it| lacks_anchor(it)).cloned();
-    kept.retain(|it| !lacks_anchor(it) || Some(it) == widest.as_ref());
+    let lacks_anchor = |item: &Evidence| match item {
+        Evidence::Revocation(revocation) => revocation.anchor().is_none(),
+        _ => false,
+    };
+    let widest = kept.iter().rfind(|proof| lacks_anchor(proof)).cloned();
+    kept.retain(|proof| !lacks_anchor(proof) || Some(proof) == widest.as_ref());
     let head = proofs.head.map(Evidence::Head);
-    let last =
-        statements.into_iter().max_by_key(tip).filter(|it| tip(it) > head.as_ref().and_then(tip));
+    let last = statements
+        .into_iter()
+        .max_by_key(tip)
+        .filter(|statement| tip(statement) > head.as_ref().and_then(tip));
     kept.into_iter().chain(head).chain(last).collect()
 }
 

@@ -13,8 +13,8 @@ pub fn protect_from_git(to: &Destination) -> Result<(), PushError> {
     to.change(".gitattributes", |old| {
         let mut file = old.unwrap_or_default().to_vec();
         for line in ATTRIBUTES {
-            if !String::from_utf8_lossy(&file).lines().any(|it| it == line) {
-                file.extend(file.last().is_some_and(|it| *it != b'\n').then_some(b'\n'));
+            if !String::from_utf8_lossy(&file).lines().any(|present| present == line) {
+                file.extend(file.last().is_some_and(|byte| *byte != b'\n').then_some(b'\n'));
                 file.extend(line.bytes().chain(*b"\n"));
             }
         }
@@ -25,7 +25,7 @@ pub fn protect_from_git(to: &Destination) -> Result<(), PushError> {
 /// Writes the page that a link opens, unless the mirror is part of another site.
 pub fn write_page(to: &Destination, page: &str) -> Result<(), PushError> {
     let is_ours = to.change("index.html", |old| {
-        let foreign = old.filter(|it| !String::from_utf8_lossy(it).contains(GENERATOR));
+        let foreign = old.filter(|content| !String::from_utf8_lossy(content).contains(GENERATOR));
         Ok((foreign.unwrap_or(page.as_bytes()).into(), foreign.is_none()))
     })?;
     // Without these, hosts send the page instead of missing files, or run a generator.

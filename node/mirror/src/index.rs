@@ -32,14 +32,15 @@ pub(crate) const BYTES_MAX: u64 = 32 << 20;
 /// Returns the action of a claim.
 pub(crate) fn action(signed: &Signed) -> Option<&ActionId> {
     match &signed.statement().body {
-        Body::Built(it) => Some(&it.action),
-        Body::Failed(it) => Some(&it.action),
+        Body::Built(built) => Some(&built.action),
+        Body::Failed(failed) => Some(&failed.action),
         _ => None,
     }
 }
 
+/// Returns the start of an action's id, or zeros for an entry that is no claim.
 fn tag(action: Option<&ActionId>) -> [u8; TAG_BYTES] {
-    action.and_then(|it| it.as_bytes().first_chunk().copied()).unwrap_or_default()
+    action.and_then(|action| action.as_bytes().first_chunk().copied()).unwrap_or_default()
 }
 
 /// Returns the hash that a checkpoint signs.
@@ -50,23 +51,26 @@ pub(crate) fn signed_hash(signed: &Signed) -> Option<NarHash> {
 
 /// Returns the index of the first entries of a feed.
 pub fn write(entries: &[Signed]) -> Vec<u8> {
-    let file = |it: &mut dyn Iterator<Item = &Signed>| encode(it.cloned().map(Evidence::Statement));
     let mut index = [LABEL, &(entries.len() as u32).to_le_bytes()].concat();
     for block in entries.chunks(BLOCK_ENTRIES) {
-        let bytes = &file(&mut block.iter())[MAGIC.len()..];
+        let bytes = &encode_statements(block.iter())[MAGIC.len()..];
         index.extend((bytes.len() as u32).to_le_bytes());
         index.extend(blake3::hash(bytes).as_bytes());
     }
-    index.extend(entries.iter().flat_map(|it| tag(action(it))));
-    index.extend(file(
-        &mut entries.iter().filter(|it| action(it).is_none() && signed_hash(it).is_none()),
-    ));
+    index.extend(entries.iter().flat_map(|entry| tag(action(entry))));
+    let others =
+        entries.iter().filter(|entry| action(entry).is_none() && signed_hash(entry).is_none());
+    index.extend(encode_statements(others));
     index
+}
+
+fn encode_statements<'s>(statements: impl Iterator<Item = &'s Signed>) -> Vec<u8> {
+    encode(statements.cloned().map(Evidence::Statement))
 }
 
 /// Returns the checkpoint that should be the next entry of a feed, if one is due.
 pub fn checkpoint(feed: &[Signed]) -> Option<Body> {
-    let since = feed.iter().rev().take_while(|it| signed_hash(it).is_none()).count();
+    let since = feed.iter().rev().take_while(|entry| signed_hash(entry).is_none()).count();
     let index = (since >= CHECKPOINT_INTERVAL).then(|| write(feed))?;
     Some(Body::Release(Box::new(Release {
         name: Name::new(CHECKPOINT).ok()?,
@@ -79,9 +83,9 @@ pub fn checkpoint(feed: &[Signed]) -> Option<Body> {
 
 /// Returns the index for the last checkpoint of a feed, unless that checkpoint is wrong.
 pub(crate) fn latest(feed: &[Signed]) -> Option<Vec<u8>> {
-    let seq = feed.iter().rposition(|it| signed_hash(it).is_some())?;
+    let seq = feed.iter().rposition(|entry| signed_hash(entry).is_some())?;
     Some(write(&feed[..seq]))
-        .filter(|it| Some(NarHash::from_archive(it)) == signed_hash(&feed[seq]))
+        .filter(|index| Some(NarHash::from_archive(index)) == signed_hash(&feed[seq]))
 }
 
 /// A part of a feed's file.
@@ -131,13 +135,13 @@ impl Index {
         let mut places = Vec::from_iter(all.filter(|(tag, _)| *tag != 0));
         places.sort_unstable();
         places.dedup();
-        places.chunk_by(|a, b| a.0 == b.0).all(|it| it.len() <= 8)
-            && self.blocks.iter().all(|it| it.bytes.end - it.bytes.start <= 1 << 20)
+        places.chunk_by(|(a, _), (b, _)| a == b).all(|blocks| blocks.len() <= 8)
+            && self.blocks.iter().all(|block| block.bytes.end - block.bytes.start <= 1 << 20)
     }
 
     /// Returns `true` if this index agrees with an earlier one, and with the entries after that.
     pub(crate) fn extends(&self, old: &Self, later: &[Signed]) -> bool {
-        let tags = old.tags.iter().copied().chain(later.iter().map(|it| tag(action(it))));
+        let tags = old.tags.iter().copied().chain(later.iter().map(|entry| tag(action(entry))));
         self.blocks.starts_with(&old.blocks[..old.tags.len() / BLOCK_ENTRIES])
             && tags.zip(&self.tags).all(|(old, new)| old == *new)
     }

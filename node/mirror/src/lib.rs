@@ -46,6 +46,8 @@ const HEADS_BYTES_MAX: u64 = 16 << 20;
 
 /// The size of a full part of an archive. Some static hosts refuse files over 25 MiB.
 const PART_BYTES: u64 = 24 << 20;
+
+/// The suffix of the first part of an archive.
 const FIRST_PART: &str = ".zst.0";
 
 /// Returns the path of the file that distinguishes the home from mirrors with a copy of the feed.
@@ -71,10 +73,10 @@ fn document_path(number: u64) -> String {
 
 fn read_limited(from: impl Read, limit: u64) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
-    match from.take(limit + 1).read_to_end(&mut bytes)? as u64 > limit {
-        true => Err(io::Error::other(format!("the file is longer than {limit} bytes"))),
-        false => Ok(bytes),
+    if from.take(limit + 1).read_to_end(&mut bytes)? as u64 > limit {
+        return Err(io::Error::other(format!("the file is longer than {limit} bytes")));
     }
+    Ok(bytes)
 }
 
 /// Applies `work` to all items on at most `threads` threads. Faster items come first in the result.

@@ -38,7 +38,9 @@ impl Address {
 
     /// Parses a link as a mail may wrap it. Also returns the text after the `#`.
     pub fn with_fragment(text: &str) -> Result<(Self, String), LinkError> {
-        let text = Some(text).filter(|it| it.len() <= LINK_BYTES_MAX).ok_or(LinkError::Address)?;
+        if text.len() > LINK_BYTES_MAX {
+            return Err(LinkError::Address);
+        }
         let text = protocol::text::pasted(text);
         let (address, fragment) = text.split_once('#').unwrap_or((&text, ""));
         Ok((address.parse()?, fragment.into()))
@@ -53,7 +55,9 @@ impl FromStr for Address {
     type Err = LinkError;
 
     fn from_str(text: &str) -> Result<Self, LinkError> {
-        let text = text.trim_matches(|c: char| c.is_whitespace() || "<>\u{feff}".contains(c));
+        let text = text.trim_matches(|character: char| {
+            character.is_whitespace() || "<>\u{feff}".contains(character)
+        });
         let url = Url::parse(&format!("{}/", text.trim_end_matches('/'))).ok();
         let is_plain = |url: &Url| {
             matches!(url.scheme(), "http" | "https")

@@ -95,19 +95,25 @@ pub fn feeds(
     mut ends: Vec<Evidence>,
     bytes_max: usize,
 ) -> Result<(), PushError> {
-    let results = Vec::from_iter(
-        keys.into_iter().map(|key| feed(to, store, key, bytes_max).map(|it| ends.extend(it))),
-    );
-    heads(to, &ends).and(results.into_iter().collect())
+    let mut first_error = None;
+    for key in keys {
+        match feed(to, store, key, bytes_max) {
+            Ok(items) => ends.extend(items),
+            Err(error) => first_error = first_error.or(Some(error)),
+        }
+    }
+    heads(to, &ends)?;
+    first_error.map_or(Ok(()), Err)
 }
 
+/// Merges the store's copy of a feed into the destination's. Returns the items for `heads`.
 fn feed(
     to: &Destination,
     store: &Store,
     key: AttesterKey,
     bytes_max: usize,
 ) -> Result<Vec<Evidence>, PushError> {
-    let known = FeedFile::from_store(store, key)?.start(bytes_max);
+    let known = FeedFile::from_store(store, key)?.truncated(bytes_max);
     let file = to.change(&feed_path(&key), |old| {
         let mut file = old.map_or(Ok(FeedFile::empty(key)), |old| parse_copy(&known, old))?;
         // A builder would take a copy that has been restored from this store for its whole feed.

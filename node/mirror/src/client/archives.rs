@@ -5,8 +5,28 @@ use std::io::{self, Read};
 use protocol::output::Output;
 use store::{AddArchiveError, DiskError, Store};
 
-use super::{Mirrors, Pace, Problem};
+use super::{Mirrors, Outcome, Pace, Problem};
 use crate::{Address, FIRST_PART, PART_BYTES, archive_path};
+
+/// The form in which a mirror has an archive.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Form {
+    Compressed,
+    /// Compressed, and cut into files of [`PART_BYTES`].
+    Parts,
+    Plain,
+}
+
+impl Form {
+    /// Returns the suffix of the only file, or of the first part.
+    fn suffix(self) -> &'static str {
+        match self {
+            Self::Compressed => ".zst",
+            Self::Parts => FIRST_PART,
+            Self::Plain => "",
+        }
+    }
+}
 
 impl Mirrors {
     /// Adds an archive to the store. Returns `false` if no mirror has it. `progress` receives the
@@ -17,47 +37,70 @@ impl Mirrors {
         archive: Output,
         progress: &dyn Fn(u64),
     ) -> Result<bool, DiskError> {
-        // A stream can have any number of frames without content.
-        let limit = archive.size.saturating_add(archive.size / 128 + 1024);
-        let base = archive_path(&archive.nar);
-        let suffixes = [".zst", FIRST_PART, ""];
-        for suffix in suffixes.into_iter().filter(|it| *it != FIRST_PART || limit >= PART_BYTES) {
-            let path = format!("{base}{suffix}");
-            let attempt = |mirror: &Address, pace| {
-                let open = |path: &str| Ok(self.open(mirror, path, 0..u64::MAX, pace)?.body);
-                let next = |number| open(&format!("{base}.zst.{number}"));
-                let add = |body: Box<dyn Read>| {
-                    let body: Box<dyn Read> = match suffix {
-                        FIRST_PART => {
-                            Box::new(Parts { part: body.take(PART_BYTES), number: 0, next: &next })
-                        }
-                        _ => body,
-                    };
-                    let from: Box<dyn Read> = match suffix {
-                        "" => Box::new(body.take(limit)),
-                        _ => Box::new(
-                            zstd::Decoder::new(body.take(limit))
-                                .map_err(AddArchiveError::Source)?,
-                        ),
-                    };
-                    store.add_archive(
-                        Counted { from, bytes: 0, progress },
-                        Some(archive.nar),
-                        archive.size,
-                    )
-                };
-                match open(&path).map(add) {
-                    Ok(Err(AddArchiveError::Disk(error))) => Err(error),
-                    Ok(added) => Ok(added.map(|_| true).map_err(Problem::invalid(&path))),
-                    Err(Problem::Missing(_)) => Ok(Ok(false)),
-                    Err(problem) => Ok(Err(problem)),
-                }
-            };
-            if self.each(Pace::Patient, attempt)? {
-                return store.share(None, [&archive.nar]).map(|()| true);
+        let download = Download { mirrors: self, store, archive, progress };
+        for form in [Form::Compressed, Form::Parts, Form::Plain] {
+            if form == Form::Parts && download.bytes_max() < PART_BYTES {
+                continue;
+            }
+            if self.try_each(Pace::Patient, |mirror, pace| download.attempt(mirror, pace, form))? {
+                store.share(None, [&archive.nar])?;
+                return Ok(true);
             }
         }
         Ok(false)
+    }
+}
+
+/// The download of one archive into a store.
+struct Download<'d> {
+    mirrors: &'d Mirrors,
+    store: &'d Store,
+    archive: Output,
+    progress: &'d dyn Fn(u64),
+}
+
+impl Download<'_> {
+    /// Returns the maximum number of bytes that are read from a mirror. The archive's size alone is
+    /// no limit, because a compressed stream can have any number of frames without content.
+    fn bytes_max(&self) -> u64 {
+        self.archive.size.saturating_add(self.archive.size / 128 + 1024)
+    }
+
+    /// Asks one mirror for one form of the archive.
+    fn attempt(&self, mirror: &Address, pace: Pace, form: Form) -> Result<Outcome, DiskError> {
+        let base = archive_path(&self.archive.nar);
+        let path = format!("{base}{}", form.suffix());
+        let open = |path: &str| Ok(self.mirrors.open(mirror, path, 0..u64::MAX, pace)?.body);
+        let body = match open(&path) {
+            Ok(body) => body,
+            Err(Problem::Missing(_)) => return Ok(Outcome::Continue),
+            Err(problem) => return Ok(Outcome::Failed(problem)),
+        };
+        let added = match form {
+            Form::Compressed => self.add_compressed(body),
+            Form::Parts => self.add_compressed(Parts {
+                part: body.take(PART_BYTES),
+                number: 0,
+                open_part: &|number| open(&format!("{base}.zst.{number}")),
+            }),
+            Form::Plain => self.add(Box::new(body.take(self.bytes_max()))),
+        };
+        match added {
+            Ok(()) => Ok(Outcome::Done),
+            Err(AddArchiveError::Disk(error)) => Err(error),
+            Err(error) => Ok(Outcome::Failed(Problem::invalid(&path)(error))),
+        }
+    }
+
+    fn add_compressed(&self, body: impl Read) -> Result<(), AddArchiveError> {
+        let decoder = zstd::Decoder::new(body.take(self.bytes_max()));
+        self.add(Box::new(decoder.map_err(AddArchiveError::Source)?))
+    }
+
+    fn add(&self, from: Box<dyn Read + '_>) -> Result<(), AddArchiveError> {
+        let counted = Counted { from, bytes: 0, progress: self.progress };
+        self.store.add_archive(counted, Some(self.archive.nar), self.archive.size)?;
+        Ok(())
     }
 }
 
@@ -65,19 +108,20 @@ impl Mirrors {
 struct Parts<'n> {
     part: io::Take<Box<dyn Read>>,
     number: u64,
-    next: &'n dyn Fn(u64) -> Result<Box<dyn Read>, Problem>,
+    open_part: &'n dyn Fn(u64) -> Result<Box<dyn Read>, Problem>,
 }
 
 impl Read for Parts<'_> {
     fn read(&mut self, to: &mut [u8]) -> io::Result<usize> {
         if self.part.limit() == 0 {
             self.number += 1;
-            self.part = (self.next)(self.number).map_err(io::Error::other)?.take(PART_BYTES);
+            self.part = (self.open_part)(self.number).map_err(io::Error::other)?.take(PART_BYTES);
         }
         self.part.read(to)
     }
 }
 
+/// Reports the number of bytes that have been read so far.
 struct Counted<'p> {
     from: Box<dyn Read + 'p>,
     bytes: u64,

@@ -13,17 +13,18 @@ use local::cache::Cache;
 use protocol::{
     evidence::{KeyProofs, MAGIC},
     feed::Head,
-    id::{ActionId, StatementId},
+    id::ActionId,
     key::AttesterKey,
     statement::Signed,
 };
 use store::{LookupError, Store};
 use trust::limits::SUCCESSIONS_MAX;
 
-use super::{Mirrors, Pace, Problem, lock};
+use super::{Mirrors, Outcome, Pace, Problem, lock};
 use crate::{
     Address,
     excerpt::{Excerpt, is_sound, statements, successor},
+    feed_file::Tip,
     feed_path, in_parallel,
     index::{self, Block, Index},
     index_path, read_limited,
@@ -36,6 +37,7 @@ const RANGE_BYTES_MAX: u64 = 8 << 20;
 const THREADS_MAX: usize = 8;
 
 impl Mirrors {
+    /// Downloads a range of a feed's file. A mirror that cannot send ranges counts as lacking it.
     fn range(
         &self,
         mirror: &Address,
@@ -45,12 +47,11 @@ impl Mirrors {
     ) -> Result<Vec<u8>, Problem> {
         let path = feed_path(key);
         let limit = RANGE_BYTES_MAX.min(part.end - part.start);
-        match self.open(mirror, &path, part, pace)? {
-            reply if reply.is_partial => {
-                read_limited(reply.body, limit).map_err(Problem::invalid(&path))
-            }
-            _ => Err(Problem::Missing(path)),
+        let reply = self.open(mirror, &path, part, pace)?;
+        if !reply.is_partial {
+            return Err(Problem::Missing(path));
         }
+        read_limited(reply.body, limit).map_err(Problem::invalid(&path))
     }
 
     /// Returns a mirror's excerpt of a feed. With `known`, only the new entries are downloaded.
@@ -73,71 +74,87 @@ impl Mirrors {
     }
 
     /// Returns `true` if an excerpt has the end of another copy of its feed, and may continue it.
-    pub(super) fn covers(
-        &self,
-        cache: &Cache,
-        excerpt: &Excerpt,
-        (len, last): (u64, StatementId),
-    ) -> bool {
+    pub(super) fn covers(&self, cache: &Cache, excerpt: &Excerpt, Tip { len, last }: Tip) -> bool {
         let Some(seq) = len.checked_sub(1) else { return true };
         if let Some(at) = seq.checked_sub(excerpt.index.entries()) {
-            return excerpt.tail.get(at as usize).is_some_and(|it| it.id() == last);
+            return excerpt.tail.get(at as usize).is_some_and(|entry| entry.id() == last);
         }
         excerpt.index.locate(seq).is_some_and(|(block, at)| {
-            let entries =
-                load(Some(self), cache, &excerpt.head().attester(), block).unwrap_or_default();
-            entries.get(at).is_some_and(|it| it.id() == last && !Head::after(it).has_ended())
+            let entries = load_block(Some(self), cache, &excerpt.head().attester(), block)
+                .unwrap_or_default();
+            entries
+                .get(at)
+                .is_some_and(|entry| entry.id() == last && !Head::after(entry).has_ended())
         })
     }
 
+    /// Downloads a block from the first mirror whose copy has the hash that the index names.
     fn block(&self, key: &AttesterKey, block: &Block) -> Option<Vec<u8>> {
         let mut found = None;
         let mut suspects = Vec::new();
-        let Ok(_) = self.each::<Infallible>(Pace::Slow, |mirror, pace| {
+        let Ok(_) = self.try_each::<Infallible>(Pace::Slow, |mirror, pace| {
             match self.range(mirror, key, block.bytes.clone(), pace) {
-                Ok(bytes) if blake3::hash(&bytes) == block.hash => found = Some(bytes),
+                Ok(bytes) if blake3::hash(&bytes) == block.hash => {
+                    found = Some(bytes);
+                    return Ok(Outcome::Done);
+                }
                 Ok(bytes) if block.bytes.start + bytes.len() as u64 == block.bytes.end => {
                     suspects.push(mirror.clone())
                 }
                 // The mirror's copy ends earlier.
                 Ok(_) | Err(Problem::Missing(_)) => {}
-                Err(problem) => return Ok(Err(problem)),
+                Err(problem) => return Ok(Outcome::Failed(problem)),
             }
-            Ok(Ok(found.is_some()))
+            Ok(Outcome::Continue)
         });
-        // Unless a mirror has the block, the index may be false.
-        found.inspect(|_| suspects.iter().for_each(|it| self.blame(it, other_hash(key))))
+        // Unless a mirror has the block, the index may be false, and the suspects may be right.
+        let bytes = found?;
+        for mirror in &suspects {
+            self.blame(mirror, hash_mismatch(key));
+        }
+        Some(bytes)
     }
 
     /// Returns the entries before an excerpt. Its checkpoint covers them, so the index plays no part.
-    fn start(&self, key: &AttesterKey, excerpt: &Excerpt) -> Loaded {
-        let path = feed_path(key);
-        let read = |mirror: &Address, pace| {
-            let mut file = Vec::new();
-            let body = self.open(mirror, &path, 0..u64::MAX, pace)?.body;
-            body.take(excerpt.index.end).read_to_end(&mut file).map_err(Problem::invalid(&path))?;
-            if (file.len() as u64) < excerpt.index.end {
-                return Err(Problem::Missing(path.clone()));
-            }
-            let entries = statements(key, &file[MAGIC.len()..]);
-            let end = entries
-                .iter()
-                .chain(&excerpt.tail)
-                .try_fold(Head::empty(*key), |head, next| head.follow(next).ok());
-            end.map(|_| entries.into()).ok_or_else(|| other_hash(key))
-        };
+    fn early_entries(&self, key: &AttesterKey, excerpt: &Excerpt) -> Loaded {
         let mut found = None;
-        let Ok(_) = self.each::<Infallible>(Pace::Slow, |mirror, pace| {
-            Ok(match read(mirror, pace).map(|it| found = Some(it)) {
-                Err(Problem::Missing(_)) => Ok(false),
-                result => result.map(|()| true),
+        let Ok(_) = self.try_each::<Infallible>(Pace::Slow, |mirror, pace| {
+            Ok(match self.read_early_entries(mirror, pace, key, excerpt) {
+                Ok(entries) => {
+                    found = Some(entries.into());
+                    Outcome::Done
+                }
+                Err(Problem::Missing(_)) => Outcome::Continue,
+                Err(problem) => Outcome::Failed(problem),
             })
         });
         found
     }
+
+    fn read_early_entries(
+        &self,
+        mirror: &Address,
+        pace: Pace,
+        key: &AttesterKey,
+        excerpt: &Excerpt,
+    ) -> Result<Vec<Signed>, Problem> {
+        let path = feed_path(key);
+        let mut file = Vec::new();
+        let body = self.open(mirror, &path, 0..u64::MAX, pace)?.body;
+        body.take(excerpt.index.end).read_to_end(&mut file).map_err(Problem::invalid(&path))?;
+        if (file.len() as u64) < excerpt.index.end {
+            return Err(Problem::Missing(path));
+        }
+        let entries = statements(key, &file[MAGIC.len()..]);
+        let mut head = Head::empty(*key);
+        for entry in entries.iter().chain(&excerpt.tail) {
+            head = head.follow(entry).map_err(|_| hash_mismatch(key))?;
+        }
+        Ok(entries)
+    }
 }
 
-fn other_hash(key: &AttesterKey) -> Problem {
+fn hash_mismatch(key: &AttesterKey) -> Problem {
     Problem::invalid(&feed_path(key))("a block has another hash")
 }
 
@@ -149,9 +166,15 @@ pub(super) fn distrust_key(key: &AttesterKey) -> Vec<u8> {
 /// The statements of a block, or `None` if no mirror has supplied it.
 type Loaded = Option<Arc<[Signed]>>;
 
-fn load(mirrors: Option<&Mirrors>, cache: &Cache, key: &AttesterKey, block: &Block) -> Loaded {
+/// Returns a block from the cache, or else from the mirrors.
+fn load_block(
+    mirrors: Option<&Mirrors>,
+    cache: &Cache,
+    key: &AttesterKey,
+    block: &Block,
+) -> Loaded {
     let name = [b"block ", &block.hash[..]].concat();
-    let download = || mirrors?.block(key, block).inspect(|it| cache.put(&name, it));
+    let download = || mirrors?.block(key, block).inspect(|bytes| cache.put(&name, bytes));
     cache.get(&name).or_else(download).map(|bytes| statements(key, &bytes).into())
 }
 
@@ -163,9 +186,10 @@ pub struct LightFeeds {
     excerpts: BTreeMap<AttesterKey, Excerpt>,
     mirrors: Option<Arc<Mirrors>>,
     cache: Cache,
+    /// The blocks that have been asked for, by feed and hash.
     blocks: Mutex<BTreeMap<(AttesterKey, [u8; 32]), Loaded>>,
     /// The entries before the checkpoint, of each feed with an unavailable block.
-    starts: Mutex<BTreeMap<AttesterKey, Loaded>>,
+    early_entries: Mutex<BTreeMap<AttesterKey, Loaded>>,
     on_missing: OnMissing,
     /// Receives a key that has signed a false index.
     #[doc(hidden)]
@@ -186,10 +210,10 @@ impl LightFeeds {
             for _ in 0..=SUCCESSIONS_MAX {
                 let len = store.head(&key)?.len();
                 let is_sound = is_sound(&KeyProofs::from_iter(&store.key_evidence(&key)?));
-                let excerpt =
-                    Excerpt::load(store, &key).filter(|it| is_sound && it.head().len() > len);
+                let excerpt = Excerpt::load(store, &key)
+                    .filter(|excerpt| is_sound && excerpt.head().len() > len);
                 let next = successor(store, &key, excerpt.as_ref())?;
-                excerpts.extend(excerpt.map(|it| (key, it)));
+                excerpts.extend(excerpt.map(|excerpt| (key, excerpt)));
                 let Some(next) = next else { break };
                 key = next;
             }
@@ -199,46 +223,57 @@ impl LightFeeds {
             mirrors,
             cache: cache.clone(),
             blocks: Mutex::default(),
-            starts: Mutex::default(),
+            early_entries: Mutex::default(),
             on_missing,
             on_false_index: Box::new(|_| {}),
         })
     }
 
-    fn start(&self, key: &AttesterKey) -> Loaded {
+    /// Returns all entries before the checkpoint, and checks the index against them.
+    fn early_entries(&self, key: &AttesterKey) -> Loaded {
         let excerpt = &self.excerpts[key];
         let download = || {
-            let entries = self.mirrors.as_ref()?.start(key, excerpt)?;
+            let entries = self.mirrors.as_ref()?.early_entries(key, excerpt)?;
             if index::write(&entries) != excerpt.index_file {
                 self.cache.put(&distrust_key(key), &[]);
                 (self.on_false_index)(key);
             }
             Some(entries)
         };
-        lock(&self.starts).entry(*key).or_insert_with(download).clone()
+        lock(&self.early_entries).entry(*key).or_insert_with(download).clone()
     }
 
     /// Returns the claims of each feed, or `None` for a feed that has an unavailable one.
     fn claims_by_feed(&self, action: &ActionId) -> Vec<Option<Vec<Signed>>> {
         let mut loaded = lock(&self.blocks);
-        let all = self
-            .excerpts
-            .iter()
-            .flat_map(|(key, it)| it.index.blocks(action).map(move |it| (*key, it)));
-        let new =
-            Vec::from_iter(all.filter(|(key, block)| !loaded.contains_key(&(*key, block.hash))));
+        let mut new = Vec::new();
+        for (key, excerpt) in &self.excerpts {
+            for block in excerpt.index.blocks(action) {
+                if !loaded.contains_key(&(*key, block.hash)) {
+                    new.push((*key, block));
+                }
+            }
+        }
         loaded.extend(in_parallel(&new, THREADS_MAX, |(key, block)| {
-            ((*key, block.hash), load(self.mirrors.as_deref(), &self.cache, key, block))
+            ((*key, block.hash), load_block(self.mirrors.as_deref(), &self.cache, key, block))
         }));
         let claims = |(key, excerpt): (&AttesterKey, &Excerpt)| {
-            let blocks: Option<Vec<_>> =
-                excerpt.index.blocks(action).map(|it| loaded[&(*key, it.hash)].clone()).collect();
-            let Some(parts) = blocks.or_else(|| Some(vec![self.start(key)?])) else {
+            let blocks: Option<Vec<_>> = excerpt
+                .index
+                .blocks(action)
+                .map(|block| loaded[&(*key, block.hash)].clone())
+                .collect();
+            let Some(parts) = blocks.or_else(|| Some(vec![self.early_entries(key)?])) else {
                 (self.on_missing)(key);
                 return None;
             };
-            let statements = parts.iter().flat_map(|it| it.iter()).chain(&excerpt.tail);
-            Some(statements.filter(|it| index::action(it) == Some(action)).cloned().collect())
+            let statements = parts.iter().flat_map(|part| part.iter()).chain(&excerpt.tail);
+            Some(
+                statements
+                    .filter(|signed| index::action(signed) == Some(action))
+                    .cloned()
+                    .collect(),
+            )
         };
         self.excerpts.iter().map(claims).collect()
     }
@@ -246,7 +281,7 @@ impl LightFeeds {
 
 impl Excerpts for LightFeeds {
     fn feeds(&self) -> Vec<(Head, &[Signed])> {
-        self.excerpts.values().map(|it| (it.head(), &it.others[..])).collect()
+        self.excerpts.values().map(|excerpt| (excerpt.head(), &excerpt.others[..])).collect()
     }
 
     fn claims(&self, action: &ActionId) -> Option<Vec<Signed>> {

@@ -13,18 +13,17 @@ use attest::{
 use local::cache::Cache;
 use protocol::{
     evidence::{self, Evidence, EvidenceError, KeyProofs, MAGIC, UnverifiedEvidence},
-    id::StatementId,
     key::AttesterKey,
     limits::{EVIDENCE_BYTES_MAX, STATEMENT_BYTES_MAX},
 };
-use store::{IngestError, Kept, Store};
+use store::{IngestError, Kept, LookupError, Store};
 use trust::{group::Document, limits::SUCCESSIONS_MAX};
 
-use super::{Mirrors, Pace, Problem, excerpts::distrust_key, lock};
+use super::{Mirrors, Outcome, Pace, Problem, excerpts::distrust_key, lock};
 use crate::{
     Address, HEADS, HEADS_BYTES_MAX,
     excerpt::{Excerpt, TAIL_ENTRIES_MAX, is_sound, successor},
-    feed_file::tip,
+    feed_file::{Tip, tip},
     feed_path, in_parallel,
 };
 
@@ -38,11 +37,52 @@ const BATCH_BYTES: usize = 3 * STATEMENT_BYTES_MAX;
 /// decisive ones last.
 const ANNOUNCED_ITEMS_MAX: usize = 16;
 
-/// A mirror, with the content of its file `heads` if there is a valid one.
-type Offer = (Address, Option<Vec<UnverifiedEvidence>>);
+/// The news that a mirror announces.
+struct Offer {
+    mirror: Address,
+    /// The content of the file `heads`, if there is a valid one.
+    heads: Option<Vec<UnverifiedEvidence>>,
+}
 
-/// The outer error is that of this machine, and the inner one that of the mirror.
-type Attempt<T = ()> = Result<Result<T, Problem>, IngestError>;
+/// The reason why a step with one mirror has failed.
+enum Failure {
+    /// The other mirrors are still asked.
+    Mirror(Problem),
+    /// The whole update ends.
+    Store(IngestError),
+}
+
+impl From<Problem> for Failure {
+    fn from(problem: Problem) -> Self {
+        Self::Mirror(problem)
+    }
+}
+
+impl From<IngestError> for Failure {
+    fn from(error: IngestError) -> Self {
+        Self::Store(error)
+    }
+}
+
+impl From<LookupError> for Failure {
+    fn from(error: LookupError) -> Self {
+        Self::Store(error.into())
+    }
+}
+
+/// The part of a feed's file that is requested.
+#[derive(Clone, Copy)]
+enum Extent {
+    Whole,
+    AfterStored,
+}
+
+/// The result of updating one feed.
+struct Updated {
+    /// The mirrors that have supplied the feed without a fault.
+    suppliers: Vec<Address>,
+    successor: Option<AttesterKey>,
+}
 
 /// The feeds to ask for. Those of successors are included.
 #[derive(Clone)]
@@ -62,34 +102,28 @@ impl Mirrors {
         Wanted { mut keys, group, is_light }: Wanted,
     ) -> Result<(), IngestError> {
         let mirrors = lock(&self.answering).clone();
-        let offers = in_parallel(&mirrors, usize::MAX, |it| (it.clone(), self.heads(it)));
-        lock(&self.answering).sort_by_key(|it| offers.iter().position(|(mirror, _)| mirror == it));
+        let offers = in_parallel(&mirrors, usize::MAX, |mirror| Offer {
+            mirror: mirror.clone(),
+            heads: self.heads(mirror),
+        });
+        // The offers are in the order of their arrival, so the fastest mirror comes first.
+        lock(&self.answering)
+            .sort_by_key(|mirror| offers.iter().position(|offer| offer.mirror == *mirror));
         let mut seen = BTreeSet::new();
         let mut useful = BTreeSet::new();
         for _ in 0..=SUCCESSIONS_MAX {
             keys.retain(|key| seen.insert(*key));
-            let update = |&key: &AttesterKey| -> Result<_, IngestError> {
-                let feed = Feed { mirrors: self, store, cache, group: group.as_deref(), key };
-                if is_light && let Some(excerpt) = feed.skim(&offers)? {
-                    return Ok((Vec::new(), successor(store, &key, Some(&excerpt))?));
-                }
-                let suppliers = feed.update(&offers)?;
-                if let Some(excerpt) = Excerpt::load(store, &key) {
-                    // If the excerpt was of a fork, its last entry proves that.
-                    feed.keep(Vec::from_iter(
-                        excerpt.tail.last().cloned().map(Evidence::Statement),
-                    ))?;
-                    excerpt.retire(store);
-                }
-                Ok((suppliers, successor(store, &key, None)?))
-            };
-            for result in in_parallel(&keys, THREADS_MAX, update) {
-                let (suppliers, next) = result?;
+            let results = in_parallel(&keys, THREADS_MAX, |&key| {
+                Feed { mirrors: self, store, cache, group: group.as_deref(), key }
+                    .update(&offers, is_light)
+            });
+            for result in results {
+                let Updated { suppliers, successor } = result?;
                 useful.extend(suppliers);
-                keys.extend(next);
+                keys.extend(successor);
             }
         }
-        for (mirror, heads) in &offers {
+        for Offer { mirror, heads } in &offers {
             if heads.is_none() && !useful.contains(mirror) && lock(&self.answering).contains(mirror)
             {
                 self.blame(mirror, self.lacking(mirror, HEADS.into()));
@@ -111,6 +145,7 @@ impl Mirrors {
     }
 }
 
+/// The update of one feed.
 struct Feed<'f> {
     mirrors: &'f Mirrors,
     store: &'f Store,
@@ -120,19 +155,35 @@ struct Feed<'f> {
 }
 
 impl Feed<'_> {
+    fn update(&self, offers: &[Offer], is_light: bool) -> Result<Updated, IngestError> {
+        let Self { store, key, .. } = self;
+        if is_light && let Some(excerpt) = self.update_excerpt(offers)? {
+            let successor = successor(store, key, Some(&excerpt))?;
+            return Ok(Updated { suppliers: Vec::new(), successor });
+        }
+        let suppliers = self.update_store(offers)?;
+        if let Some(excerpt) = Excerpt::load(store, key) {
+            // If the excerpt was of a fork, its last entry proves that.
+            self.keep(Vec::from_iter(excerpt.tail.last().cloned().map(Evidence::Statement)))?;
+            excerpt.retire(store);
+        }
+        Ok(Updated { suppliers, successor: successor(store, key, None)? })
+    }
+
     /// Brings the excerpt up to date. Returns `None` if the whole feed is needed: it is short, no mirror
     /// has an index, or there is a contradiction or a revocation to check.
-    fn skim(&self, offers: &[Offer]) -> Result<Option<Excerpt>, IngestError> {
+    fn update_excerpt(&self, offers: &[Offer]) -> Result<Option<Excerpt>, IngestError> {
         let Self { mirrors, store, cache, key, .. } = self;
         let mut tips = BTreeMap::new();
-        for (mirror, heads) in offers {
-            match self.announced(heads.as_deref().unwrap_or_default())? {
-                Ok(end) => tips.extend(end.map(|it| (mirror, it))),
-                Err(problem) => mirrors.blame(mirror, problem),
+        for Offer { mirror, heads } in offers {
+            match self.store_announced(heads.as_deref().unwrap_or_default()) {
+                Ok(end) => tips.extend(end.map(|end| (mirror, end))),
+                Err(Failure::Mirror(problem)) => mirrors.blame(mirror, problem),
+                Err(Failure::Store(error)) => return Err(error),
             }
         }
         let proofs = KeyProofs::from_iter(&store.key_evidence(key)?);
-        let len = proofs.head.map_or(0, |it| it.entries());
+        let len = proofs.head.map_or(0, |head| head.entries());
         let stored = store.head(key)?;
         if !is_sound(&proofs)
             || len < stored.len() + TAIL_ENTRIES_MAX
@@ -141,18 +192,18 @@ impl Feed<'_> {
             return Ok(None);
         }
         let mut best = Excerpt::load(store, key);
-        let covers = |best: &Option<Excerpt>, end: &_| {
-            best.as_ref().is_some_and(|it| mirrors.covers(cache, it, *end))
+        let covers = |best: &Option<Excerpt>, end: Tip| {
+            best.as_ref().is_some_and(|excerpt| mirrors.covers(cache, excerpt, end))
         };
-        mirrors.each(Pace::Slow, |mirror, pace| -> Attempt<bool> {
-            let Some(end) = tips.get(mirror).filter(|end| !covers(&best, end)) else {
-                return Ok(Ok(false));
+        mirrors.try_each::<IngestError>(Pace::Slow, |mirror, pace| {
+            let Some(end) = tips.get(mirror).filter(|end| !covers(&best, **end)) else {
+                return Ok(Outcome::Continue);
             };
-            let known = best.as_ref().filter(|it| end.0 < it.index.entries() + TAIL_ENTRIES_MAX);
+            let known =
+                best.as_ref().filter(|old| end.len < old.index.entries() + TAIL_ENTRIES_MAX);
             let extends = |new: &Excerpt| {
-                let known =
-                    best.iter().map(Excerpt::head).chain([stored]).map(|it| (it.len(), it.last()));
-                let shorter = tips.values().copied().filter(|it| it.0 <= new.head().len());
+                let known = best.iter().map(Excerpt::head).chain([stored]).map(Tip::from);
+                let shorter = tips.values().copied().filter(|end| end.len <= new.head().len());
                 best.iter().all(|old| new.keeps(old))
                     && known.chain(shorter).all(|end| mirrors.covers(cache, new, end))
             };
@@ -161,110 +212,119 @@ impl Feed<'_> {
                     best = Some(new)
                 }
                 Ok(_) | Err(Problem::Missing(_)) => {}
-                Err(problem) => return Ok(Err(problem)),
+                Err(problem) => return Ok(Outcome::Failed(problem)),
             }
-            Ok(Ok(false))
+            Ok(Outcome::Continue)
         })?;
-        Ok(tips.values().all(|end| covers(&best, end)).then_some(best).flatten())
+        let is_complete = tips.values().all(|end| covers(&best, *end));
+        Ok(if is_complete { best } else { None })
     }
 
     /// Stores the items about this key in a file `heads`, and returns the end of the feed that they prove.
-    fn announced(&self, heads: &[UnverifiedEvidence]) -> Attempt<Option<(u64, StatementId)>> {
+    fn store_announced(&self, heads: &[UnverifiedEvidence]) -> Result<Option<Tip>, Failure> {
         let own = heads.iter().rev().filter(|item| item.attester() == self.key);
         let own = Vec::from_iter(own.take(ANNOUNCED_ITEMS_MAX).cloned());
-        let items: Vec<_> = match own.into_iter().rev().map(attest::verifier()).collect() {
-            Ok(items) => items,
-            Err(error) => return Ok(Err(Problem::invalid(HEADS)(error))),
-        };
+        let verified: Result<Vec<_>, _> = own.into_iter().rev().map(attest::verifier()).collect();
+        let items = verified.map_err(Problem::invalid(HEADS))?;
         let end = items.iter().filter_map(tip).max();
-        self.keep(items).map(|_| Ok(end))
+        self.keep(items)?;
+        Ok(end)
     }
 
-    /// Returns the mirrors that have not failed.
-    fn update(&self, offers: &[Offer]) -> Result<Vec<Address>, IngestError> {
+    /// Brings the stored feed up to date. Returns the mirrors that have not failed.
+    fn update_store(&self, offers: &[Offer]) -> Result<Vec<Address>, IngestError> {
         let mut useful = Vec::new();
-        self.mirrors.each(Pace::Slow, |mirror, pace| -> Attempt<bool> {
-            let attempt = match offers.iter().find(|(it, _)| it == mirror) {
-                Some((_, Some(heads))) => self.catch_up(mirror, pace, heads)?,
+        self.mirrors.try_each(Pace::Slow, |mirror, pace| {
+            let offer = offers.iter().find(|offer| offer.mirror == *mirror);
+            let result = match offer.and_then(|offer| offer.heads.as_ref()) {
+                Some(heads) => self.catch_up(mirror, pace, heads),
                 // Nothing proves that this mirror has news.
-                _ if pace == Pace::Slow && !useful.is_empty() => return Ok(Ok(false)),
-                _ => match self.download(mirror, pace, false)? {
-                    Err(Problem::Missing(_)) => return Ok(Ok(false)),
-                    attempt => attempt,
+                None if pace == Pace::Slow && !useful.is_empty() => return Ok(Outcome::Continue),
+                None => match self.download(mirror, pace, Extent::Whole) {
+                    Err(Failure::Mirror(Problem::Missing(_))) => return Ok(Outcome::Continue),
+                    result => result,
                 },
             };
-            useful.extend(attempt.is_ok().then(|| mirror.clone()));
-            Ok(attempt.map(|()| false))
+            match result {
+                Ok(()) => {
+                    useful.push(mirror.clone());
+                    Ok(Outcome::Continue)
+                }
+                Err(Failure::Mirror(problem)) => Ok(Outcome::Failed(problem)),
+                Err(Failure::Store(error)) => Err(error),
+            }
         })?;
         Ok(useful)
     }
 
     /// Gets the entries that `heads` announces, or the proof that they contradict the store.
-    fn catch_up(&self, mirror: &Address, pace: Pace, heads: &[UnverifiedEvidence]) -> Attempt {
-        let Self { store, key, .. } = self;
-        let (len, last) = match self.announced(heads)? {
-            Ok(end) => end.unzip(),
-            Err(problem) => return Ok(Err(problem)),
-        };
-        let is_done = || -> Result<bool, IngestError> {
-            let Some(seq) = len.and_then(|len| len.checked_sub(1)) else { return Ok(true) };
-            let stored = store.statements(key, seq).next().transpose()?;
-            let proofs = KeyProofs::from_iter(&store.key_evidence(key)?);
-            // The entries before an anchor count despite an equivocation.
-            let needed = proofs.anchor.map_or(0, |(seq, _)| seq + 1);
-            Ok(stored.map(|it| it.id()) == last
-                || proofs.has_equivocated && store.head(key)?.len() >= needed)
-        };
-        if is_done()? {
-            return Ok(Ok(()));
+    fn catch_up(
+        &self,
+        mirror: &Address,
+        pace: Pace,
+        heads: &[UnverifiedEvidence],
+    ) -> Result<(), Failure> {
+        let Some(end) = self.store_announced(heads)? else { return Ok(()) };
+        if self.has_reached(end)? {
+            return Ok(());
         }
+        if !self.store.head(&self.key)?.is_empty() {
+            match self.download(mirror, pace, Extent::AfterStored) {
+                Ok(()) if self.has_reached(end)? => return Ok(()),
+                // After a fork, the offset may be inside an item. Only the whole file shows the
+                // cause.
+                Ok(()) | Err(Failure::Mirror(_)) => {}
+                Err(failure @ Failure::Store(_)) => return Err(failure),
+            }
+        }
+        self.download(mirror, pace, Extent::Whole)?;
+        if !self.has_reached(end)? {
+            return Err(Problem::Lagging(feed_path(&self.key)).into());
+        }
+        Ok(())
+    }
 
-        // After a fork, the offset may be inside an item. Only the whole file shows the cause.
-        if !store.head(key)?.is_empty() && self.download(mirror, pace, true)?.is_ok() && is_done()?
-        {
-            return Ok(Ok(()));
-        }
-        Ok(match self.download(mirror, pace, false)? {
-            Ok(()) if !is_done()? => Err(Problem::Lagging(feed_path(key))),
-            result => result,
-        })
+    /// Returns `true` if the store has the feed up to `end`, or all that counts of a forked feed.
+    fn has_reached(&self, end: Tip) -> Result<bool, IngestError> {
+        let Self { store, key, .. } = self;
+        let Some(seq) = end.len.checked_sub(1) else { return Ok(true) };
+        let stored = store.statements(key, seq).next().transpose()?;
+        let proofs = KeyProofs::from_iter(&store.key_evidence(key)?);
+        // The entries before an anchor count despite an equivocation.
+        let needed = proofs.anchor.map_or(0, |(seq, _)| seq + 1);
+        Ok(stored.is_some_and(|entry| entry.id() == end.last)
+            || proofs.has_equivocated && store.head(key)?.len() >= needed)
     }
 
     /// Stores the valid start of a feed's file, or of its range after the stored entries.
-    fn download(&self, mirror: &Address, pace: Pace, is_range: bool) -> Attempt {
+    fn download(&self, mirror: &Address, pace: Pace, extent: Extent) -> Result<(), Failure> {
         let path = feed_path(&self.key);
         let offset = Summary::read(self.store, self.cache, &self.key, self.group)?.offset;
         let mut room = EVIDENCE_BYTES_MAX.saturating_sub(offset);
-        // Only new entries raise the limit, so a mirror cannot keep this machine busy with others.
-        let (mut reply, is_partial) = match self.mirrors.open(
-            mirror,
-            &path,
-            if is_range { offset } else { 0 }..u64::MAX,
-            pace,
-        ) {
-            Ok(it) => (it.body.take(offset + 3 * BATCH_BYTES as u64), it.is_partial),
-            Err(problem) => return Ok(Err(problem)),
+        let start = match extent {
+            Extent::Whole => 0,
+            Extent::AfterStored => offset,
         };
-        let mut buffer = if is_partial { MAGIC.to_vec() } else { Vec::new() };
+        let opened = self.mirrors.open(mirror, &path, start..u64::MAX, pace)?;
+        // Only new entries raise the limit, so a mirror cannot keep this machine busy with others.
+        let mut reply = opened.body.take(offset + 3 * BATCH_BYTES as u64);
+        let mut buffer = if opened.is_partial { MAGIC.to_vec() } else { Vec::new() };
         loop {
             let read = reply.by_ref().take(BATCH_BYTES as u64).read_to_end(&mut buffer);
             let has_more = matches!(read, Ok(BATCH_BYTES));
             let mut items = Vec::new();
             let parsed = evidence::read(&buffer)
-                .and_then(|mut all| all.try_for_each(|item| item.map(|it| items.push(it))));
-            let new = match self
-                .ingest(items)?
-                .and_then(|new| read.map(|_| new).map_err(Problem::invalid(&path)))
-            {
-                Ok(new) => new.min(room),
-                Err(problem) => return Ok(Err(problem)),
-            };
+                .and_then(|mut all| all.try_for_each(|item| item.map(|item| items.push(item))));
+            // The items before a damaged or missing part are stored in any case.
+            let new = self.ingest(items)?.min(room);
+            read.map_err(Problem::invalid(&path))?;
             room -= new;
             reply.set_limit(reply.limit() + new);
             let end = match parsed {
                 Ok(()) if has_more => buffer.len(),
                 Err(EvidenceError::Item { at, .. }) if has_more && at > MAGIC.len() => at,
-                result => return Ok(result.map_err(Problem::invalid(&path))),
+                Ok(()) => return Ok(()),
+                Err(error) => return Err(Problem::invalid(&path)(error).into()),
             };
             buffer.drain(MAGIC.len()..end);
         }
@@ -274,7 +334,7 @@ impl Feed<'_> {
     fn keep(&self, items: Vec<Evidence>) -> Result<Vec<Kept>, IngestError> {
         let keys = Keys::new(self.store.home());
         let seq = self.store.head(&self.key)?.len();
-        if items.iter().filter_map(tip).any(|(len, _)| len > seq)
+        if items.iter().filter_map(tip).any(|end| end.len > seq)
             && keys.attester().is_ok_and(|own| own == Some(self.key))
             && keys
                 .change_doubt(|known| Some(known.unwrap_or(Doubt::UsedElsewhere { seq })))
@@ -286,21 +346,24 @@ impl Feed<'_> {
         self.store.ingest(items)
     }
 
-    /// Returns the number of bytes by which the feed has grown.
-    fn ingest(&self, items: Vec<UnverifiedEvidence>) -> Attempt<u64> {
+    /// Verifies and stores items. Returns the number of bytes by which the feed has grown.
+    fn ingest(&self, items: Vec<UnverifiedEvidence>) -> Result<u64, Failure> {
         let path = feed_path(&self.key);
         if items.iter().any(|item| item.attester() != self.key) {
-            return Ok(Err(Problem::invalid(&path)("it has an item of another key")));
+            return Err(Problem::invalid(&path)("it has an item of another key").into());
         }
         let len = self.store.head(&self.key)?.len();
 
-        let is_old = |item: &_| matches!(item, UnverifiedEvidence::Statement(it) if it.statement().seq < len);
+        let is_old = |item: &_| match item {
+            UnverifiedEvidence::Statement(entry) => entry.statement().seq < len,
+            _ => false,
+        };
         let (mut old, new): (Vec<_>, Vec<_>) = items.into_iter().partition(is_old);
         // Each id covers all earlier entries, so the last of the old ones reveals any fork.
         let mut checked = old.pop().into_iter().chain(new).map(attest::verifier());
         let mut valid = Vec::<Evidence>::new();
-        let verified = checked.try_for_each(|item| item.map(|it| valid.push(it)));
-        let sizes = Vec::from_iter(valid.iter().map(|it| it.to_bytes().len() as u64));
+        let verified = checked.try_for_each(|item| item.map(|item| valid.push(item)));
+        let sizes = Vec::from_iter(valid.iter().map(|item| item.to_bytes().len() as u64));
         let kept = self.keep(valid)?;
         let new = kept
             .iter()
@@ -308,12 +371,15 @@ impl Feed<'_> {
             .filter(|(kept, _)| matches!(kept, Kept::New))
             .map(|(_, size)| size)
             .sum();
-        let refusal = kept.into_iter().find_map(|kept| match kept {
-            Kept::Refused(error) => Some(Err(Problem::invalid(&path)(error))),
-            // The key is to blame for the entries that do not fit after a fork.
-            Kept::Equivocation(_) => Some(Ok(())),
-            Kept::New | Kept::Known => None,
-        });
-        Ok(verified.map_err(Problem::invalid(&path)).and(refusal.unwrap_or(Ok(()))).map(|()| new))
+        verified.map_err(Problem::invalid(&path))?;
+        for result in kept {
+            match result {
+                Kept::Refused(error) => return Err(Problem::invalid(&path)(error).into()),
+                // The key is to blame for the entries that do not fit after a fork.
+                Kept::Equivocation(_) => break,
+                Kept::New | Kept::Known => {}
+            }
+        }
+        Ok(new)
     }
 }

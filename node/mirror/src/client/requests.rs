@@ -16,15 +16,26 @@ use crate::{Address, read_limited};
 /// The rate below which a download moves on to the other mirrors, in bytes per second.
 const BRISK_BYTES_PER_SECOND_MIN: u64 = 128 << 10;
 
+/// The time that a mirror may take for a file.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Pace {
     /// Every command waits for these files, so their length earns no time.
     News,
+    /// A slow mirror is given up in favour of the others.
     Brisk,
     /// Any rate will do, but no pause.
     Slow,
     /// The timeouts and retries of a fetch apply.
     Patient,
+}
+
+/// The result of an attempt on one mirror.
+pub(super) enum Outcome {
+    /// No further mirror is needed.
+    Done,
+    /// The mirror has done nothing wrong, but the next one is asked too.
+    Continue,
+    Failed(Problem),
 }
 
 pub(super) struct Opened {
@@ -34,13 +45,14 @@ pub(super) struct Opened {
 }
 
 impl Mirrors {
+    /// Reports a problem. A mirror that has not answered at all leaves the list of answering ones.
     pub(super) fn blame(&self, mirror: &Address, problem: Problem) {
         if problem.may_pass() {
             lock(&self.unreached).insert(mirror.clone());
         }
         if matches!(&problem, Problem::Silent(error) if !matches!(**error, FetchError::Status { .. }))
         {
-            lock(&self.answering).retain(|it| it != mirror);
+            lock(&self.answering).retain(|other| other != mirror);
         }
         (self.report)(Fault { mirror: mirror.clone(), problem });
     }
@@ -89,10 +101,10 @@ impl Mirrors {
         let is_partial = reply.is_partial();
         // The middle of a file can look like anything.
         let is_middle = is_partial && offset > 0 || is_later_part(path);
-        match !is_middle && is_page(reply.fill_buf().map_err(Problem::invalid(path))?) {
-            true => Err(missing()),
-            false => Ok(Opened { body: Box::new(reply), is_partial }),
+        if !is_middle && is_page(reply.fill_buf().map_err(Problem::invalid(path))?) {
+            return Err(missing());
         }
+        Ok(Opened { body: Box::new(reply), is_partial })
     }
 
     pub(super) fn read(
@@ -106,22 +118,24 @@ impl Mirrors {
             .map_err(Problem::invalid(path))
     }
 
-    /// Tries the mirrors until an attempt returns `true`. One whose fault may pass gets a second
-    /// attempt after all others, at the pace `last`.
-    pub(super) fn each<E>(
+    /// Tries the mirrors, and returns `true` as soon as an attempt is [`Outcome::Done`]. A mirror
+    /// whose fault may pass gets a second attempt after all others, at the pace `last`.
+    ///
+    /// An error of `attempt` is a failure of this machine, and ends the search.
+    pub(super) fn try_each<E>(
         &self,
         last: Pace,
-        mut attempt: impl FnMut(&Address, Pace) -> Result<Result<bool, Problem>, E>,
+        mut attempt: impl FnMut(&Address, Pace) -> Result<Outcome, E>,
     ) -> Result<bool, E> {
         let is_patient = self.is_patient || last == Pace::Patient;
         let mirrors = lock(&self.answering).clone();
         let first = if mirrors.len() == 1 { last } else { Pace::Brisk };
-        let mut queue = VecDeque::from_iter(mirrors.iter().map(|it| (it.clone(), first)));
+        let mut queue = VecDeque::from_iter(mirrors.iter().map(|mirror| (mirror.clone(), first)));
         queue.extend(
             lock(&self.unreached)
                 .iter()
-                .filter(|it| !mirrors.contains(it))
-                .map(|it| (it.clone(), last)),
+                .filter(|mirror| !mirrors.contains(mirror))
+                .map(|mirror| (mirror.clone(), last)),
         );
         while let Some((mirror, pace)) = queue.pop_front() {
             let is_gone = pace != Pace::Patient && !lock(&self.answering).contains(&mirror);
@@ -130,11 +144,12 @@ impl Mirrors {
             }
             let begun = Instant::now();
             let problem = match attempt(&mirror, pace)? {
-                Ok(true) => return Ok(true),
-                Ok(false) => continue,
-                Err(problem) => problem,
+                Outcome::Done => return Ok(true),
+                Outcome::Continue => continue,
+                Outcome::Failed(problem) => problem,
             };
-            lock(&self.answering).sort_by_key(|it| *it == mirror);
+            // The sort is stable, so it only moves this mirror to the end.
+            lock(&self.answering).sort_by_key(|other| *other == mirror);
             // The user's own connection may be the slow one.
             let is_slow = matches!(problem, Problem::Broken(..)) && begun.elapsed() >= TIMEOUT;
             if pace != last && problem.may_pass() && (is_patient || is_slow) {
@@ -154,17 +169,18 @@ impl Mirrors {
 /// only the content tells.
 fn is_page(start: &[u8]) -> bool {
     let start = start.strip_prefix(b"\xef\xbb\xbf").unwrap_or(start).trim_ascii_start();
-    let is_text =
-        |it: &[u8; 12]| it.iter().all(|it| it.is_ascii_graphic() || it.is_ascii_whitespace());
+    let is_text = |bytes: &[u8; 12]| {
+        bytes.iter().all(|byte| byte.is_ascii_graphic() || byte.is_ascii_whitespace())
+    };
     start.starts_with(b"<") && start.first_chunk().is_some_and(is_text)
 }
 
 /// Returns `true` if the connection has caused an error, and not the content.
-pub(super) fn is_of_transfer(error: &(dyn std::error::Error + 'static)) -> bool {
-    let inner = error.downcast_ref::<io::Error>().and_then(|it| Some(it.get_ref()? as _));
+pub(super) fn is_transfer_error(error: &(dyn std::error::Error + 'static)) -> bool {
+    let inner = error.downcast_ref::<io::Error>().and_then(|error| Some(error.get_ref()? as _));
     error.is::<FetchError>()
         || error.downcast_ref().is_some_and(Problem::may_pass)
-        || inner.or(error.source()).is_some_and(is_of_transfer)
+        || inner.or(error.source()).is_some_and(is_transfer_error)
 }
 
 fn is_later_part(path: &str) -> bool {

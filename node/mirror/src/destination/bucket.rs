@@ -11,7 +11,7 @@ use protocol::{limits::EVIDENCE_BYTES_MAX, name::Name};
 use rusty_s3::{Credentials, S3Action as _, UrlStyle};
 use url::Url;
 
-use super::{PushError, Storage};
+use super::{PushError, Storage, Tagged};
 
 /// Time for which a signed request is valid.
 const SIGNATURE_LIFE: Duration = Duration::from_mins(15);
@@ -38,12 +38,14 @@ impl Bucket {
         config: &fetch::Config,
         variable: impl Fn(&str) -> Option<String>,
     ) -> Result<Self, PushError> {
-        let optional =
-            |name| variable(name).map(|it| it.trim().to_owned()).filter(|it| !it.is_empty());
+        let optional = |name| {
+            variable(name).map(|value| value.trim().to_owned()).filter(|value| !value.is_empty())
+        };
         let required = |name| optional(name).ok_or(PushError::Variable(name));
         let mut parts = path.split('/').filter(|part| !part.is_empty());
-        let is_name =
-            |name: &&str| name.bytes().all(|it| it.is_ascii_alphanumeric() || b"-._".contains(&it));
+        let is_name = |name: &&str| {
+            name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-._".contains(&byte))
+        };
         let name = parts.next().filter(is_name).ok_or(PushError::Destination)?;
         let key = required("AWS_ACCESS_KEY_ID")?;
         let secret = required("AWS_SECRET_ACCESS_KEY")?;
@@ -98,7 +100,7 @@ impl Bucket {
 }
 
 /// Returns `None` for one of these statuses. Any other refusal becomes an error with S3's code.
-fn unless(statuses: &[u16], reply: Reply) -> io::Result<Option<Reply>> {
+fn success_unless(statuses: &[u16], reply: Reply) -> io::Result<Option<Reply>> {
     let status = match reply.status() {
         200..300 => return Ok(Some(reply)),
         status if statuses.contains(&status) => return Ok(None),
@@ -108,15 +110,20 @@ fn unless(statuses: &[u16], reply: Reply) -> io::Result<Option<Reply>> {
     let body = crate::read_limited(reply, REFUSAL_BYTES_MAX).unwrap_or_default();
     let body = String::from_utf8_lossy(&body);
     // The rest of the body can repeat the request with its token.
-    let field = |tag| Some(body.split_once(tag)?.1.split_once('<')?.0);
+    let field = |tag| {
+        let (_, rest) = body.split_once(tag)?;
+        let (value, _) = rest.split_once('<')?;
+        Some(value)
+    };
     let word = |text: Option<&str>| Name::new(text?).ok();
     let mut text = format!("the bucket answers with status {status}");
-    text.extend(word(field("<Code>")).map(|it| format!(", {it}")));
+    text.extend(word(field("<Code>")).map(|code| format!(", {code}")));
     text.extend(
         word(region.as_deref().or(field("<Region>")))
-            .map(|it| format!("; it needs AWS_REGION={it}")),
+            .map(|region| format!("; it needs AWS_REGION={region}")),
     );
-    if ["TimeTooSkewed", "has expired", "not valid yet"].iter().any(|it| body.contains(it)) {
+    if ["TimeTooSkewed", "has expired", "not valid yet"].iter().any(|phrase| body.contains(phrase))
+    {
         text += "; the credentials are too old, or your clock is wrong";
     }
     Err(io::Error::other(text))
@@ -136,15 +143,15 @@ impl Storage for Bucket {
         }
     }
 
-    fn read(&self, path: &str) -> io::Result<Option<(Vec<u8>, String)>> {
+    fn read(&self, path: &str) -> io::Result<Option<Tagged>> {
         let url = self
             .bucket
             .get_object(Some(&self.credentials), &self.object(path))
             .sign(SIGNATURE_LIFE);
         let reply = self.web.ask(&url, Vec::new(), None).map_err(io::Error::other)?;
-        let Some(reply) = unless(&[404], reply)? else { return Ok(None) };
+        let Some(reply) = success_unless(&[404], reply)? else { return Ok(None) };
         let tag = reply.tag().ok_or_else(|| io::Error::other("the response has no `ETag`"))?.into();
-        Ok(Some((crate::read_limited(reply, EVIDENCE_BYTES_MAX)?, tag)))
+        Ok(Some(Tagged { content: crate::read_limited(reply, EVIDENCE_BYTES_MAX)?, tag }))
     }
 
     fn replace(&self, path: &str, old: Option<&str>, content: &[u8]) -> io::Result<bool> {
@@ -153,10 +160,10 @@ impl Storage for Bucket {
         let written = match (reply.status(), old) {
             // Ceph accepts a tag only without its quotes, which other services may call malformed.
             (412, Some(tag)) => {
-                unless(&[400, 409, 412], put(Some(("if-match", tag.trim_matches('"'))))?)
+                success_unless(&[400, 409, 412], put(Some(("if-match", tag.trim_matches('"'))))?)
             }
-            (501, _) if !self.needs_conditions.load(SeqCst) => unless(&[], put(None)?),
-            _ => unless(&[409, 412], reply),
+            (501, _) if !self.needs_conditions.load(SeqCst) => success_unless(&[], put(None)?),
+            _ => success_unless(&[409, 412], reply),
         };
         Ok(written?.is_some())
     }
@@ -169,7 +176,7 @@ impl Storage for Bucket {
         self.needs_conditions.store(true, SeqCst);
         // Another job may be writing the same object.
         for _ in 0..3 {
-            if self.replace(PROBE, self.read(PROBE)?.map(|it| it.1).as_deref(), b"probe")? {
+            if self.replace(PROBE, self.read(PROBE)?.map(|probe| probe.tag).as_deref(), b"probe")? {
                 return Ok(true);
             }
         }
@@ -184,8 +191,8 @@ mod tests {
     #[test]
     fn default_endpoint_follows_the_region() {
         let variable = |name: &str| (!name.contains("ENDPOINT")).then(|| "eu-west-1\r\n".into());
-        let it = Bucket::new("club//a/", &fetch::Config::default(), variable).unwrap();
-        let url = it.bucket.object_url(&it.object("heads"));
+        let storage = Bucket::new("club//a/", &fetch::Config::default(), variable).unwrap();
+        let url = storage.bucket.object_url(&storage.object("heads"));
         assert_eq!(url.as_str(), "https://s3.eu-west-1.amazonaws.com/club/a/heads");
     }
 }

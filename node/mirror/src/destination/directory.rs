@@ -10,7 +10,7 @@ use protocol::limits::EVIDENCE_BYTES_MAX;
 use store::Store;
 use tempfile::TempDir;
 
-use super::Storage;
+use super::{Storage, Tagged};
 
 /// The private directory for new files, if the store is on another file system.
 const STAGING: &str = ".assize-tmp";
@@ -40,18 +40,18 @@ impl Storage for Directory {
         fs::exists(self.root.join(path))
     }
 
-    fn read(&self, path: &str) -> io::Result<Option<(Vec<u8>, String)>> {
+    fn read(&self, path: &str) -> io::Result<Option<Tagged>> {
         let content = match File::open(self.root.join(path)) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
             file => crate::read_limited(file?, EVIDENCE_BYTES_MAX)?,
         };
         let tag = blake3::hash(&content).to_string();
-        Ok(Some((content, tag)))
+        Ok(Some(Tagged { content, tag }))
     }
 
     fn replace(&self, path: &str, old: Option<&str>, content: &[u8]) -> io::Result<bool> {
         let _lock = self.lock()?;
-        if self.read(path)?.map(|(_, tag)| tag).as_deref() != old {
+        if self.read(path)?.map(|file| file.tag).as_deref() != old {
             return Ok(false);
         }
         let target = self.root.join(path);
@@ -59,8 +59,9 @@ impl Storage for Directory {
         fs::create_dir_all(parent)?;
         let write_through = |directory: &Path| {
             // A file gets its group and its ACL from the directory in which it is created.
-            let (mut file, empty) =
-                tempfile::Builder::new().make_in(parent, |it| File::create_new(it))?.into_parts();
+            let (mut file, empty) = tempfile::Builder::new()
+                .make_in(parent, |path| File::create_new(path))?
+                .into_parts();
             let hidden = directory.join("new");
             platform::files::rename(&empty, &hidden)?;
             file.write_all(content)?;
