@@ -194,7 +194,8 @@ pub(crate) fn verify(request: &PieceRequest, body: Body) -> Option<Verified> {
     let mut hashes: Vec<ChainingValue> = vec![*request.nar.as_bytes()];
     // The number of bytes that have been read from the body, and how many of them belong to the
     // piece. The bytes of the piece are moved to the start of the body.
-    let (mut read, mut piece) = (0, 0);
+    let mut read = 0;
+    let mut piece = 0;
     for part in
         BaoTree::new(request.size, GROUP).ranges_pre_order_chunks_iter_ref(&chunks(request), 0)
     {
@@ -202,12 +203,16 @@ pub(crate) fn verify(request: &PieceRequest, body: Body) -> Option<Verified> {
         match part {
             BaoChunk::Parent { is_root, left, right, .. } => {
                 let (pair, _) = body.get(read..)?.split_first_chunk::<64>()?;
-                let ([l, r], []) = pair.as_chunks::<32>() else { return None };
-                if parent(l, r, is_root) != expected {
+                let ([left_hash, right_hash], []) = pair.as_chunks::<32>() else { return None };
+                if parent(left_hash, right_hash, is_root) != expected {
                     return None;
                 }
-                hashes.extend([right.then_some(*r), left.then_some(*l)].into_iter().flatten());
-                proof.push([*l, *r]);
+                hashes.extend(
+                    [right.then_some(*right_hash), left.then_some(*left_hash)]
+                        .into_iter()
+                        .flatten(),
+                );
+                proof.push([*left_hash, *right_hash]);
                 read += pair.len();
             }
             BaoChunk::Leaf { start_chunk, size, is_root, .. } => {
@@ -215,7 +220,8 @@ pub(crate) fn verify(request: &PieceRequest, body: Body) -> Option<Verified> {
                     return None;
                 }
                 body.copy_within(read..read + size, piece);
-                (read, piece) = (read + size, piece + size);
+                read += size;
+                piece += size;
             }
         }
     }
@@ -314,7 +320,7 @@ mod tests {
 
     #[test]
     fn valid_pieces_restore_archive() {
-        let shelf = TreeCache::default();
+        let trees = TreeCache::default();
         for len in [
             0,
             1,
@@ -330,7 +336,7 @@ mod tests {
             let mut all = Vec::new();
             for piece in 0..piece_count(size) {
                 let request = PieceRequest { nar, size, piece, zstd: false };
-                let body = shelf.piece(&store, &request).unwrap();
+                let body = trees.piece(&store, &request).unwrap();
                 assert!(body.bytes.len() as u64 <= PIECE_BODY_BYTES_MAX);
                 all.extend(read(&request, body).unwrap());
             }
@@ -362,31 +368,32 @@ mod tests {
     fn altered_piece_is_refused() {
         let bytes = archive(3 * PIECE_BYTES / 2);
         let (_home, store, nar) = store_with(&bytes);
-        let (shelf, size) = (TreeCache::default(), bytes.len() as u64);
+        let trees = TreeCache::default();
+        let size = bytes.len() as u64;
         let request = PieceRequest { nar, size, piece: 1, zstd: false };
-        let good = shelf.piece(&store, &request).unwrap().bytes;
-        let takes = |request: &PieceRequest, bytes: Vec<u8>| {
+        let good = trees.piece(&store, &request).unwrap().bytes;
+        let accepts = |request: &PieceRequest, bytes: Vec<u8>| {
             read(request, Body { zstd: false, bytes }).is_some()
         };
-        assert!(takes(&request, good.clone()));
+        assert!(accepts(&request, good.clone()));
         for at in (0..good.len()).step_by(1009).chain(0..64) {
             let mut bad = good.clone();
             bad[at] ^= 1 << (at % 8);
-            assert!(!takes(&request, bad), "byte {at}");
+            assert!(!accepts(&request, bad), "byte {at}");
         }
         for cut in (0..good.len()).step_by(4099).chain([good.len() - 1]) {
-            assert!(!takes(&request, good[..cut].to_vec()), "{cut} bytes");
+            assert!(!accepts(&request, good[..cut].to_vec()), "{cut} bytes");
         }
-        assert!(!takes(&request, [&good[..], b"x"].concat()), "more");
-        assert!(!takes(&PieceRequest { piece: 0, ..request }, good.clone()));
+        assert!(!accepts(&request, [&good[..], b"x"].concat()), "more");
+        assert!(!accepts(&PieceRequest { piece: 0, ..request }, good.clone()));
         for other in [size - 1, size + 1, 2 * size] {
             let request = PieceRequest { size: other, ..request };
-            assert!(!takes(&request, good.clone()), "{other} bytes");
-            assert_eq!(shelf.piece(&store, &request), None);
+            assert!(!accepts(&request, good.clone()), "{other} bytes");
+            assert_eq!(trees.piece(&store, &request), None);
         }
         let other = NarHash::from_archive(b"another");
-        assert!(!takes(&PieceRequest { nar: other, ..request }, good));
-        assert_eq!(shelf.piece(&store, &PieceRequest { nar: other, ..request }), None);
+        assert!(!accepts(&PieceRequest { nar: other, ..request }, good));
+        assert_eq!(trees.piece(&store, &PieceRequest { nar: other, ..request }), None);
     }
 
     #[test]
@@ -394,12 +401,13 @@ mod tests {
         let content = vec![b'a'; 100_000];
         let bytes = nar::dump_file(Vec::new(), false, 100_000, &content[..]).unwrap();
         let (_home, store, nar) = store_with(&bytes);
-        let (shelf, size) = (TreeCache::default(), bytes.len() as u64);
+        let trees = TreeCache::default();
+        let size = bytes.len() as u64;
         let request = PieceRequest { nar, size, piece: 0, zstd: true };
-        let body = shelf.piece(&store, &request).unwrap();
+        let body = trees.piece(&store, &request).unwrap();
         assert!(body.zstd && body.bytes.len() < 10_000);
         assert_eq!(read(&request, body).unwrap(), bytes);
-        let plain = shelf.piece(&store, &PieceRequest { zstd: false, ..request }).unwrap();
+        let plain = trees.piece(&store, &PieceRequest { zstd: false, ..request }).unwrap();
         assert!(!plain.zstd);
         let bomb = zstd::bulk::compress(&vec![0; 1 << 30], 1).unwrap();
         assert_eq!(read(&request, Body { zstd: true, bytes: bomb }), None);
@@ -408,7 +416,7 @@ mod tests {
         let bytes = archive(100_000);
         let (_home, store, nar) = store_with(&bytes);
         let request = PieceRequest { nar, size: bytes.len() as u64, piece: 0, zstd: true };
-        assert!(!shelf.piece(&store, &request).unwrap().zstd);
+        assert!(!trees.piece(&store, &request).unwrap().zstd);
     }
 
     #[test]
@@ -428,13 +436,13 @@ mod tests {
     fn full_cache_drops_old_trees() {
         let home = tempfile::tempdir().unwrap();
         let store = Store::open(home.path(), |_| false).unwrap();
-        let shelf = TreeCache::default();
+        let trees = TreeCache::default();
         for n in 0..TREES_MAX as u64 + 10 {
             let bytes = archive(n);
             let nar = store.add_archive(&bytes[..], None, 10_000).unwrap().hash;
             let request = PieceRequest { nar, size: bytes.len() as u64, piece: 0, zstd: false };
-            assert!(shelf.piece(&store, &request).is_some());
+            assert!(trees.piece(&store, &request).is_some());
         }
-        assert_eq!(shelf.lock().len(), TREES_MAX);
+        assert_eq!(trees.lock().len(), TREES_MAX);
     }
 }

@@ -164,10 +164,10 @@ impl Control {
     /// must have opened the store. An existing socket therefore belongs to a node that is no longer
     /// running, and is replaced.
     pub async fn bind(home: &Path, metrics: Option<SocketAddr>) -> Result<Self, ControlError> {
-        let (listener, name) =
-            socket::listen(&socket_path(home)).map_err(|e| ControlError::Socket(e.into()))?;
-        let listener =
-            AsyncListener::from_std(listener).map_err(|e| ControlError::Socket(e.into()))?;
+        let (listener, name) = socket::listen(&socket_path(home))
+            .map_err(|error| ControlError::Socket(error.into()))?;
+        let listener = AsyncListener::from_std(listener)
+            .map_err(|error| ControlError::Socket(error.into()))?;
         let metrics = match metrics {
             Some(address) => {
                 let listening = TcpListener::bind(address).await;
@@ -205,15 +205,15 @@ impl Control {
             .route(FETCH, post(fetch))
             .route(
                 LOOKUP,
-                post(async |state, sought| lookup(state, sought, LookupKey::Action).await),
+                post(async |state, request| lookup(state, request, LookupKey::Action).await),
             )
-            .route(LOG, post(async |state, sought| lookup(state, sought, LookupKey::Log).await))
+            .route(LOG, post(async |state, request| lookup(state, request, LookupKey::Log).await))
             .route(REBUILD_REQUEST, post(publish_rebuild_request))
             .route(REBUILD_REQUESTS, get(rebuild_requests))
             .route(compat::SETTLED_ROUTE, get(synced))
             .route(
                 compat::SEEK_ROUTE,
-                post(async |state, sought| lookup(state, sought, LookupKey::Action).await),
+                post(async |state, request| lookup(state, request, LookupKey::Action).await),
             )
             .route(compat::WISH_ROUTE, post(publish_rebuild_request))
             .route(compat::WISHES_ROUTE, get(rebuild_requests))
@@ -224,10 +224,10 @@ impl Control {
             .with_state(commands.clone())
             .merge(monitoring.clone());
         let gone = commands.clone();
-        let owner = axum::serve(listener::Local(listener), control)
+        let control_server = axum::serve(listener::Local(listener), control)
             .with_graceful_shutdown(async move { gone.closed().await });
         let Some(metrics) = metrics else {
-            let served = owner.await;
+            let served = control_server.await;
             drop(name);
             return served;
         };
@@ -237,9 +237,10 @@ impl Control {
             // Remote clients may reach this machine under any host name.
             false => monitoring,
         };
-        let machines = axum::serve(metrics, monitoring)
+        let monitoring_server = axum::serve(metrics, monitoring)
             .with_graceful_shutdown(async move { commands.closed().await });
-        let served = tokio::try_join!(owner.into_future(), machines.into_future());
+        let served =
+            tokio::try_join!(control_server.into_future(), monitoring_server.into_future());
         drop(name);
         served.map(drop)
     }
@@ -268,10 +269,10 @@ async fn synced(State(commands): Commands) -> Result<Json<bool>, StatusCode> {
 
 async fn lookup(
     State(commands): Commands,
-    Json(about): Json<ActionRequest>,
+    Json(request): Json<ActionRequest>,
     to_key: fn(ActionId) -> LookupKey,
 ) -> Result<Vec<u8>, StatusCode> {
-    let key = to_key(about.action.parse().map_err(|_| StatusCode::BAD_REQUEST)?);
+    let key = to_key(request.action.parse().map_err(|_| StatusCode::BAD_REQUEST)?);
     let found = send_command(&commands, |reply| Command::Lookup { key, reply }).await?;
     Ok(found.unwrap_or(Response::Absent).to_bytes())
 }
@@ -397,11 +398,11 @@ async fn ready(State(commands): Commands) -> Result<&'static str, StatusCode> {
 
 async fn fetch(
     State(commands): Commands,
-    Json(wanted): Json<DownloadRequest>,
+    Json(request): Json<DownloadRequest>,
 ) -> Result<HttpResponse, StatusCode> {
-    let nar = wanted.nar.parse().map_err(|_| StatusCode::BAD_REQUEST)?;
+    let nar = request.nar.parse().map_err(|_| StatusCode::BAD_REQUEST)?;
     let watch =
-        send_command(&commands, |reply| Command::Download { nar, size: wanted.size, reply })
+        send_command(&commands, |reply| Command::Download { nar, size: request.size, reply })
             .await?;
     let lines = futures::stream::unfold(Some(watch), |watch| async {
         let mut watch = watch?;
@@ -485,15 +486,15 @@ impl NodeClient {
     ) -> Result<DownloadState, ControlError> {
         match self {
             Self::Socket(home) => {
-                let wanted = serde_json::to_vec(&DownloadRequest { nar: nar.to_string(), size });
-                let wanted = wanted.expect("two plain fields can be serialized");
+                let request = serde_json::to_vec(&DownloadRequest { nar: nar.to_string(), size });
+                let request = request.expect("two plain fields can be serialized");
                 let mut lines = Lines {
-                    body: send(home, Method::POST, FETCH, Some(wanted)).await?,
+                    body: send(home, Method::POST, FETCH, Some(request)).await?,
                     read: vec![],
                 };
                 loop {
                     match lines.next().await? {
-                        coming @ DownloadState::Running { .. } => progress(coming),
+                        running @ DownloadState::Running { .. } => progress(running),
                         end => return Ok(end),
                     }
                 }
@@ -504,7 +505,7 @@ impl NodeClient {
                 let mut watch: watch::Receiver<DownloadState> = watch.map_err(stopped)?;
                 loop {
                     match *watch.borrow_and_update() {
-                        coming @ DownloadState::Running { .. } => progress(coming),
+                        running @ DownloadState::Running { .. } => progress(running),
                         end => return Ok(end),
                     }
                     watch.changed().await.map_err(|_| stopped(StatusCode::SERVICE_UNAVAILABLE))?;
@@ -538,10 +539,10 @@ impl NodeClient {
     ) -> Result<Option<Response>, ControlError> {
         match self {
             Self::Socket(home) => {
-                let about = serde_json::to_vec(&ActionRequest { action: action.to_string() });
-                let about = about.expect("a plain field can be serialized");
+                let request = serde_json::to_vec(&ActionRequest { action: action.to_string() });
+                let request = request.expect("a plain field can be serialized");
                 // There is no timeout, because the peers are asked one after another.
-                let answer = send_and_read(home, Method::POST, path, Some(about), None).await?;
+                let answer = send_and_read(home, Method::POST, path, Some(request), None).await?;
                 Response::from_bytes(&answer).map(Some).map_err(failed)
             }
             Self::InProcess(commands) => {
@@ -659,8 +660,8 @@ async fn send_and_read(
         Ok(Limited::new(body, RESPONSE_BYTES_MAX).collect().await.map_err(failed)?.to_bytes())
     };
     match timeout {
-        Some(patience) => {
-            time::timeout(patience, exchange).await.unwrap_or_else(|late| Err(failed(late)))
+        Some(timeout) => {
+            time::timeout(timeout, exchange).await.unwrap_or_else(|late| Err(failed(late)))
         }
         None => exchange.await,
     }

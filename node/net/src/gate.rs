@@ -303,7 +303,8 @@ mod tests {
     /// A relay in a private network does not make its clients members of that network.
     #[test]
     fn relayed_peer_is_in_no_private_network() {
-        let (mut gate, peer) = (Gate::default(), PeerId::random());
+        let mut gate = Gate::default();
+        let peer = PeerId::random();
         let mut connect = |address: &str| {
             let address: Multiaddr = address.parse().unwrap();
             gate.on_swarm_event(FromSwarm::ConnectionEstablished(ConnectionEstablished {
@@ -326,7 +327,8 @@ mod tests {
 
     #[tokio::test]
     async fn refused_address_is_not_dialled() {
-        let (gate, peer) = (Gate::default(), PeerId::random());
+        let gate = Gate::default();
+        let peer = PeerId::random();
         let mut transport =
             Gated::new(&Keypair::generate_ed25519(), gate.clone(), RelayRate::new(None)).unwrap();
         let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();

@@ -153,15 +153,15 @@ pub(crate) fn swarm(
     let mut swarm = SwarmBuilder::with_existing_identity(node_id::keypair(key))
         .with_tokio()
         .with_other_transport(|key| Gated::new(key, gate.clone(), relay_rate))
-        .map_err(|e| failed(&e))?
+        .map_err(|error| failed(&error))?
         .with_dns_config(name_servers, dns_options)
         .with_relay_client(noise::Config::new, yamux::Config::default)
-        .map_err(|e| failed(&e))?
+        .map_err(|error| failed(&error))?
         .with_behaviour(|key, relay| {
             Behaviour::new(key, relay, gate, config)
-                .map_err(|e| e as Box<dyn std::error::Error + Send + Sync>)
+                .map_err(|error| error as Box<dyn std::error::Error + Send + Sync>)
         })
-        .map_err(|e| failed(&e))?
+        .map_err(|error| failed(&error))?
         .with_swarm_config(|config| {
             config
                 .with_idle_connection_timeout(IDLE_TIMEOUT)
@@ -170,7 +170,7 @@ pub(crate) fn swarm(
         .with_connection_timeout(CONNECT_TIMEOUT)
         .build();
     for topic in behaviour::topics() {
-        swarm.behaviour_mut().gossip.subscribe(&topic).map_err(|e| failed(&e))?;
+        swarm.behaviour_mut().gossip.subscribe(&topic).map_err(|error| failed(&error))?;
     }
     for address in config.listen() {
         let listening = swarm.listen_on(address.clone());

@@ -208,11 +208,11 @@ impl PeersFile {
 
     /// Reads the file. If it does not exist, there are no peers.
     pub fn read(&self) -> Result<Peers, PeersError> {
-        let text =
-            document::read(&self.path, FILE_BYTES_MAX).map_err(|e| self.failed("read", e))?;
+        let text = document::read(&self.path, FILE_BYTES_MAX)
+            .map_err(|error| self.failed("read", error))?;
         let Some(text) = text else { return Ok(Peers::default()) };
         let format = protocol::format::Format { name: "peers", version: 1 };
-        format.check_json(&text).map_err(|e| self.failed("read", e.into()))?;
+        format.check_json(&text).map_err(|error| self.failed("read", error.into()))?;
         protocol::json::from_str(&text)
             .map_err(|source| PeersError::Content { path: self.path.clone(), source })
     }
@@ -226,7 +226,7 @@ impl PeersFile {
         &self,
         change: impl FnOnce(&mut Peers) -> Result<T, PeersError>,
     ) -> Result<T, PeersError> {
-        let failed = |what, e| self.failed(what, e);
+        let failed = |what, error| self.failed(what, error);
         document::change(&self.path, "peers.lock", failed, || {
             let mut peers = self.read()?;
             let result = change(&mut peers)?;

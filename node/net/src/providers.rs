@@ -39,19 +39,21 @@ impl Providers {
     fn add_foreign(&mut self, record: ProviderRecord, now: Instant) -> Result<()> {
         if now >= self.next_sweep {
             self.next_sweep = now + SWEEP_INTERVAL;
-            self.foreign.values_mut().for_each(|all| all.retain(|it| !it.is_expired(now)));
-            self.foreign.retain(|_, all| !all.is_empty());
+            self.foreign
+                .values_mut()
+                .for_each(|records| records.retain(|known| !known.is_expired(now)));
+            self.foreign.retain(|_, records| !records.is_empty());
         }
         if self.foreign.len() >= PROVIDED_MAX && !self.foreign.contains_key(&record.key) {
             return Err(Error::MaxProvidedKeys);
         }
-        let all = self.foreign.entry(record.key.clone()).or_default();
-        all.retain(|it| it.provider != record.provider);
-        if all.len() == K_VALUE.get() {
+        let records = self.foreign.entry(record.key.clone()).or_default();
+        records.retain(|known| known.provider != record.provider);
+        if records.len() == K_VALUE.get() {
             // The older half stays, so that new identities cannot push out all honest providers.
-            all.remove(all.len() / 2);
+            records.remove(records.len() / 2);
         }
-        all.push(record);
+        records.push(record);
         Ok(())
     }
 }
@@ -98,8 +100,8 @@ impl RecordStore for Providers {
     fn remove_provider(&mut self, key: &RecordKey, provider: &PeerId) {
         if *provider == self.local {
             self.own.remove(key);
-        } else if let Some(all) = self.foreign.get_mut(key) {
-            all.retain(|it| it.provider != *provider);
+        } else if let Some(records) = self.foreign.get_mut(key) {
+            records.retain(|known| known.provider != *provider);
         }
     }
 }
@@ -127,8 +129,12 @@ mod tests {
         for _ in 0..50 {
             let new = record(0, PeerId::random());
             store.add_foreign(new.clone(), now).unwrap();
-            let all = store.providers(&new.key);
-            assert!(all.len() <= 20 && all.contains(&new) && all.contains(&record(0, first)));
+            let records = store.providers(&new.key);
+            assert!(
+                records.len() <= 20
+                    && records.contains(&new)
+                    && records.contains(&record(0, first))
+            );
         }
         store.add_foreign(record(PROVIDED_MAX, first), later).unwrap();
         assert_eq!((store.foreign.len(), store.provided().count()), (1, 1));

@@ -97,7 +97,7 @@ struct Download {
 /// An open partial file. While it exists, garbage collection is inhibited.
 pub(super) struct PartialFile {
     partial: Partial,
-    busy: FileLock,
+    gc_inhibitor: FileLock,
     /// The proofs of the pieces that this process has received.
     proofs: Mutex<HashMap<u64, Proof>>,
 }
@@ -110,10 +110,10 @@ impl PartialFile {
         nar: &NarHash,
         size: u64,
     ) -> Result<Option<Self>, DiskError> {
-        let busy = store.inhibit_gc()?;
+        let gc_inhibitor = store.inhibit_gc()?;
         Ok(store.partial(nar, size)?.map(|partial| Self {
             partial,
-            busy,
+            gc_inhibitor,
             proofs: Mutex::default(),
         }))
     }
@@ -138,9 +138,9 @@ impl PartialFile {
     /// Moves the complete archive into the store, and marks it as shared because it came from a
     /// peer. This function blocks.
     fn add_to_store(self, store: &Store) -> Result<(), AddArchiveError> {
-        let Self { partial, busy, .. } = self;
+        let Self { partial, gc_inhibitor, .. } = self;
         let added = store.add_partial_archive(partial)?;
-        drop(busy);
+        drop(gc_inhibitor);
         Ok(store.share(None, [&added.hash])?)
     }
 }
@@ -210,13 +210,13 @@ impl Downloads {
     /// download has ended.
     pub(super) fn opened(&mut self, nar: &NarHash, open: PartialFile) -> Option<BTreeSet<u64>> {
         // The download may have been replaced by one with a different size.
-        let fetching =
-            self.archives.get_mut(nar).filter(|fetching| fetching.size == open.partial.size())?;
+        let download =
+            self.archives.get_mut(nar).filter(|download| download.size == open.partial.size())?;
         let missing = open.partial.missing();
-        fetching.received = fetching.pieces - missing.len() as u64;
+        download.received = download.pieces - missing.len() as u64;
         // No piece is being written yet, so this does not block.
-        *fetching.partial.write().unwrap_or_else(PoisonError::into_inner) = Some(open);
-        fetching.report();
+        *download.partial.write().unwrap_or_else(PoisonError::into_inner) = Some(open);
+        download.report();
         Some(missing)
     }
 
@@ -226,14 +226,14 @@ impl Downloads {
     }
 
     /// Removes the download task for a piece, and counts the piece if it was received.
-    pub(super) fn task_ended(&mut self, task: u64, nar: &NarHash, piece: PieceResult) {
+    pub(super) fn task_ended(&mut self, task: u64, nar: &NarHash, result: PieceResult) {
         self.pieces.remove(&task);
-        self.archives.entry(*nar).and_modify(|download| download.last_result = Some(piece));
-        if let (Some(fetching), PieceResult::Received { .. }) = (self.archives.get_mut(nar), piece)
-        {
+        let Some(download) = self.archives.get_mut(nar) else { return };
+        download.last_result = Some(result);
+        if let PieceResult::Received { .. } = result {
             // The same piece may arrive from two peers.
-            fetching.received = fetching.pieces.min(fetching.received + 1);
-            fetching.report();
+            download.received = download.pieces.min(download.received + 1);
+            download.report();
         }
     }
 
@@ -250,23 +250,23 @@ impl Downloads {
 
     /// Ends a download, and sends its final state to the waiting callers.
     pub(super) fn end(&mut self, nar: &NarHash, state: DownloadState) {
-        if let Some(fetching) = self.archives.remove(nar) {
-            fetching.state.send_replace(state);
+        if let Some(download) = self.archives.remove(nar) {
+            download.state.send_replace(state);
             // Sync the partial file, so that a later download can resume from it.
-            spawn_blocking(move || sync(&fetching.partial));
+            spawn_blocking(move || sync(&download.partial));
         }
     }
 
     /// Returns the downloads that no caller is waiting for.
     pub(super) fn unwatched(&self) -> Vec<NarHash> {
-        let unwatched = |(_, fetching): &(&NarHash, &Download)| fetching.state.is_closed();
+        let unwatched = |(_, download): &(&NarHash, &Download)| download.state.is_closed();
         self.archives.iter().filter(unwatched).map(|(nar, _)| *nar).collect()
     }
 
     /// Syncs all partial files, so that a later process can resume the downloads. This function
     /// blocks.
     pub(super) fn sync(&self) {
-        self.archives.values().for_each(|fetching| sync(&fetching.partial));
+        self.archives.values().for_each(|download| sync(&download.partial));
     }
 }
 
@@ -302,20 +302,22 @@ pub(super) async fn download_piece(
     file: SharedFile,
 ) -> PieceResult {
     let body = match request_piece(stream, &request).await {
-        Ok(Ok(body)) => body,
-        Ok(Err(piece)) => return piece,
+        Ok(Reply::Body(body)) => body,
+        Ok(Reply::Absent) => return PieceResult::Absent,
+        Ok(Reply::Busy) => return PieceResult::Busy,
+        Ok(Reply::Invalid) => return PieceResult::Corrupt,
         Err(_) => return PieceResult::Failed,
     };
     let bytes = body.bytes.len() as u64;
-    let kept = spawn_blocking(move || {
+    let stored = spawn_blocking(move || {
         let Some(piece) = blob::verify(&request, body) else { return PieceResult::Corrupt };
         let written = match &*file.read().unwrap_or_else(PoisonError::into_inner) {
             Some(open) => open.write(request.piece, piece),
             None => return PieceResult::Failed,
         };
         match written {
-            Ok(due) => {
-                if due {
+            Ok(is_sync_due) => {
+                if is_sync_due {
                     // Sync in the background, so that the next piece need not wait.
                     spawn_blocking(move || sync(&file));
                 }
@@ -324,34 +326,44 @@ pub(super) async fn download_piece(
             Err(_) => PieceResult::Disk,
         }
     });
-    kept.await.unwrap_or(PieceResult::Failed)
+    stored.await.unwrap_or(PieceResult::Failed)
+}
+
+/// A peer's reply to a request for a piece.
+enum Reply {
+    /// The body has not been verified yet.
+    Body(Body),
+    Absent,
+    Busy,
+    /// The reply breaks the protocol.
+    Invalid,
 }
 
 async fn request_piece(
     stream: oneshot::Receiver<Stream>,
     request: &PieceRequest,
-) -> io::Result<Result<Body, PieceResult>> {
+) -> io::Result<Reply> {
     let exchange = async {
         let mut stream = stream.await.map_err(io::Error::other)?;
         frame::write(&mut stream, &request.to_bytes()).await?;
-        let answer = frame::read(&mut stream, PIECE_MESSAGE_BYTES_MAX).await?;
-        Ok::<_, io::Error>((stream, answer))
+        let response = frame::read(&mut stream, PIECE_MESSAGE_BYTES_MAX).await?;
+        Ok::<_, io::Error>((stream, response))
     };
-    let (mut stream, answer) = time::timeout(PIECE_RESPONSE_TIMEOUT, exchange).await??;
-    let (zstd, len) = match PieceResponse::from_bytes(&answer) {
+    let (mut stream, response) = time::timeout(PIECE_RESPONSE_TIMEOUT, exchange).await??;
+    let (zstd, len) = match PieceResponse::from_bytes(&response) {
         Ok(PieceResponse::Piece { zstd, len }) => (zstd, len),
-        Ok(PieceResponse::Absent) => return Ok(Err(PieceResult::Absent)),
-        Ok(PieceResponse::Busy) => return Ok(Err(PieceResult::Busy)),
-        Err(_) => return Ok(Err(PieceResult::Corrupt)),
+        Ok(PieceResponse::Absent) => return Ok(Reply::Absent),
+        Ok(PieceResponse::Busy) => return Ok(Reply::Busy),
+        Err(_) => return Ok(Reply::Invalid),
     };
     if zstd && !request.zstd {
-        return Ok(Err(PieceResult::Corrupt));
+        return Ok(Reply::Invalid);
     }
     let mut bytes = vec![0; len as usize];
     for step in bytes.chunks_mut(STEP_BYTES) {
         time::timeout(STALL_TIMEOUT, stream.read_exact(step)).await??;
     }
-    Ok(Ok(Body { zstd, bytes }))
+    Ok(Reply::Body(Body { zstd, bytes }))
 }
 
 #[cfg(test)]
@@ -367,10 +379,10 @@ mod tests {
         let store = Arc::new(Store::open(home.path(), |_| false).unwrap());
         let nar = NarHash::from_bytes([1; 32]);
         let open = |size| PartialFile::new(&store, &nar, size).unwrap().unwrap();
-        let mut fetches = Downloads::default();
-        assert_eq!(fetches.opened(&nar, open(PIECE_BYTES)), None);
-        let _watch = fetches.begin(nar, PIECE_BYTES);
-        assert_eq!(fetches.opened(&nar, open(3 * PIECE_BYTES)), None);
-        assert_eq!(fetches.opened(&nar, open(PIECE_BYTES)), Some(BTreeSet::from([0])));
+        let mut downloads = Downloads::default();
+        assert_eq!(downloads.opened(&nar, open(PIECE_BYTES)), None);
+        let _watch = downloads.begin(nar, PIECE_BYTES);
+        assert_eq!(downloads.opened(&nar, open(3 * PIECE_BYTES)), None);
+        assert_eq!(downloads.opened(&nar, open(PIECE_BYTES)), Some(BTreeSet::from([0])));
     }
 }

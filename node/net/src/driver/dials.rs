@@ -113,10 +113,9 @@ impl Dials {
 /// Returns the nodes of some tickets. Leaves out what a node cannot use.
 pub(super) fn parse_tickets(tickets: &[String]) -> Peers {
     let mut peers = Peers::default();
-    tickets
-        .iter()
-        .flat_map(|ticket| ticket.parse())
-        .for_each(|ticket| _ = peers.add_ticket(&ticket));
+    for ticket in tickets.iter().flat_map(|text| text.parse()) {
+        let _ = peers.add_ticket(&ticket);
+    }
     peers
 }
 

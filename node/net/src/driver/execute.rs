@@ -30,7 +30,7 @@ impl Answer {
     async fn read(stream: &mut (impl AsyncRead + Unpin)) -> io::Result<Self> {
         let bytes = frame::read(stream, 1).await?;
         let known = [Self::Done, Self::Busy, Self::Refused];
-        Ok(known.into_iter().find(|it| bytes == [*it as u8]).unwrap_or(Self::Failed))
+        Ok(known.into_iter().find(|answer| bytes == [*answer as u8]).unwrap_or(Self::Failed))
     }
 }
 
@@ -69,7 +69,8 @@ impl Driver {
 
     pub(super) fn handle_execution(&mut self, peer: PeerId, mut stream: Stream) {
         let link = self.connected.get(&peer);
-        let Some(slot) = link.and_then(|it| it.execution_slots.clone().try_acquire_owned().ok())
+        let Some(slot) =
+            link.and_then(|link| link.execution_slots.clone().try_acquire_owned().ok())
         else {
             return;
         };

@@ -23,7 +23,7 @@ use protocol::{
 use replication::{IngestResult, LookupKey, Replicator, Serve};
 use store::{Kept, LookupError, Store};
 
-use super::unknown::UnknownFeeds;
+use super::unknown::{FeedState, UnknownFeeds};
 
 /// Maximum number of statements that are published when a feed in the store has grown. Of a longer
 /// burst, only the last is published, and peers request the others.
@@ -31,9 +31,8 @@ const PUBLISHED_STATEMENTS_MAX: usize = 256;
 
 /// Returns the attesters whose feeds are replicated in full: those in the roster, their
 /// successors, and `own`.
-pub(super) fn follow(
+pub(super) fn followed_attesters(
     store: &Arc<Store>,
-
     own: Option<AttesterKey>,
 ) -> Result<BTreeSet<AttesterKey>, TrustStateError> {
     let trust = TrustState::new(store.clone(), attest::group::roster(store.home())?, None, own)?;
@@ -47,11 +46,11 @@ pub(super) fn replicator(
     unknown: &UnknownFeeds,
     own: Option<AttesterKey>,
 ) -> Result<Replicator, TrustStateError> {
-    let mut followed = follow(store, own)?;
+    let mut followed = followed_attesters(store, own)?;
     for attester in unknown.among(&followed) {
         // If this fails, peers will resend the feed.
         let _ = unknown.move_to_store(store, &attester);
-        followed = follow(store, own)?;
+        followed = followed_attesters(store, own)?;
     }
     let mut heads = Vec::new();
     let mut equivocators = BTreeSet::new();
@@ -59,37 +58,39 @@ pub(super) fn replicator(
     let sizes = unknown.sizes();
     for attester in BTreeSet::from_iter(store.attesters()?.into_iter().chain(sizes.keys().copied()))
     {
-        let (head, has_equivocated) = head(store, unknown, &attester)?;
+        let FeedState { head, has_equivocated } = feed_state(store, unknown, &attester)?;
         heads.push(head);
         equivocators.extend(has_equivocated.then_some(attester));
     }
     Ok(Replicator::new(followed, heads, equivocators).with_unknown(sizes))
 }
 
-/// Returns the head of a feed, and whether its key has equivocated.
-pub(super) fn head(
+/// Returns the state of a feed, whether its key is unknown or not.
+pub(super) fn feed_state(
     store: &Store,
     unknown: &UnknownFeeds,
     attester: &AttesterKey,
-) -> Result<(FeedHead, bool), LookupError> {
-    if let Some(found) = unknown.head(attester) {
+) -> Result<FeedState, LookupError> {
+    if let Some(found) = unknown.feed_state(attester) {
         return Ok(found);
     }
-    let (head, evidence) = (store.head(attester)?, store.key_evidence(attester)?);
-    let equivocated = evidence.iter().any(|proof| matches!(proof, Evidence::Equivocation(_)));
+    let head = store.head(attester)?;
+    let evidence = store.key_evidence(attester)?;
+    let has_equivocated = evidence.iter().any(|proof| matches!(proof, Evidence::Equivocation(_)));
     let proofs = ProofsDigest::from_proofs(&evidence);
-    Ok((FeedHead { attester: *attester, len: head.len(), last: head.last(), proofs }, equivocated))
+    let head = FeedHead { attester: *attester, len: head.len(), last: head.last(), proofs };
+    Ok(FeedState { head, has_equivocated })
 }
 
 /// Returns the evidence about `attester` that is new to the replicator, or `None` if there is none.
 pub(super) fn new_evidence(
     store: &Store,
     unknown: &UnknownFeeds,
-    peer: &Replicator,
+    replicator: &Replicator,
     attester: &AttesterKey,
 ) -> Result<Option<(Vec<UnverifiedEvidence>, FeedHead)>, LookupError> {
-    let (now, _) = head(store, unknown, attester)?;
-    let before = peer.head(attester);
+    let now = feed_state(store, unknown, attester)?.head;
+    let before = replicator.head(attester);
     if before == Some(&now) {
         return Ok(None);
     }
@@ -109,7 +110,7 @@ pub(super) fn new_evidence(
 fn proofs(store: &Store, attester: &AttesterKey) -> Result<Vec<UnverifiedEvidence>, LookupError> {
     let evidence = store.key_evidence(attester)?.into_iter();
     Ok(evidence
-        .filter(|e| !matches!(e, Evidence::Statement(_)))
+        .filter(|item| !matches!(item, Evidence::Statement(_)))
         .map(UnverifiedEvidence::from)
         .collect())
 }
@@ -122,9 +123,9 @@ fn known_action(store: &Store, id: &ActionId) -> Result<Response, LookupError> {
     let size = |nar| fs::metadata(store.nar_path(nar)).map_or(0, |metadata| metadata.len());
     let sizes = action.inputs().map(size).collect();
     let name = store.realisation(id)?.map(|built| built.name);
-    let answer = Response::Action(Box::new(KnownAction { action, name, sizes }));
-    Ok(if answer.to_bytes().len() <= limits::RESPONSE_BYTES_MAX {
-        answer
+    let response = Response::Action(Box::new(KnownAction { action, name, sizes }));
+    Ok(if response.to_bytes().len() <= limits::RESPONSE_BYTES_MAX {
+        response
     } else {
         Response::Absent
     })
@@ -235,6 +236,15 @@ fn verify(items: Vec<UnverifiedEvidence>) -> Vec<Option<Evidence>> {
     })
 }
 
+/// The result of storing a batch of evidence.
+#[derive(Default)]
+pub(super) struct Ingested {
+    /// One result for each item.
+    pub(super) results: Vec<IngestResult>,
+    /// The heads of the batch's feeds afterwards.
+    pub(super) heads: Vec<FeedHead>,
+}
+
 /// Verifies evidence from peers and stores it. Only evidence about the attesters in `followed`
 /// becomes part of the store.
 pub(super) fn ingest(
@@ -242,7 +252,7 @@ pub(super) fn ingest(
     unknown: &UnknownFeeds,
     followed: &BTreeSet<AttesterKey>,
     items: Vec<UnverifiedEvidence>,
-) -> Result<(Vec<IngestResult>, Vec<FeedHead>), Box<dyn Error + Send + Sync>> {
+) -> Result<Ingested, Box<dyn Error + Send + Sync>> {
     let attesters: BTreeSet<AttesterKey> = items.iter().map(UnverifiedEvidence::attester).collect();
     let verified = verify(items);
     let is_followed = |evidence: &&Evidence| followed.contains(&evidence.attester());
@@ -267,7 +277,7 @@ pub(super) fn ingest(
     let results = verified.iter().map(result).collect();
     let heads = attesters
         .iter()
-        .map(|attester| Ok(head(store, unknown, attester)?.0))
+        .map(|attester| Ok(feed_state(store, unknown, attester)?.head))
         .collect::<Result<_, LookupError>>()?;
-    Ok((results, heads))
+    Ok(Ingested { results, heads })
 }

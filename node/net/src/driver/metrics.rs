@@ -30,44 +30,78 @@ pub(super) struct Metrics {
     gauges: Vec<(Gauge, Value)>,
 }
 
-/// A gauge whose value is read from the node's status: its name, its description, and the
-/// function that reads the value.
-type GaugeSource = (&'static str, &'static str, Value);
+/// A gauge whose value is read from the node's status.
+struct GaugeSource {
+    name: &'static str,
+    help: &'static str,
+    value: Value,
+}
+
 type Value = fn(&NodeStatus) -> u64;
 
-const UPTIME: GaugeSource = ("uptime", "Time since the node was started", |status| status.uptime);
+const UPTIME: GaugeSource = GaugeSource {
+    name: "uptime",
+    help: "Time since the node was started",
+    value: |status| status.uptime,
+};
 
 /// Gauges without a unit.
 const GAUGES: [GaugeSource; 11] = [
-    ("nodes_connected", "Connected peers", |status| status.peers.len() as u64),
-    ("nodes_absent", "Configured peers that are not connected", |status| {
-        status.absent.len() as u64
-    }),
-    ("nodes_neighbours", "Nodes found on the local network", |status| {
-        status.neighbours.len() as u64
-    }),
-    ("feeds_followed", "Feeds that are replicated completely", |status| {
-        status.feeds.followed as u64
-    }),
-    ("feeds", "Feeds with at least one statement in the store", |status| status.feeds.feeds as u64),
-    ("statements", "Statements in all feeds", |status| status.feeds.statements),
-    ("statements_not_followed", "Statements in feeds that are not followed", |status| {
-        status.feeds.unfollowed_statements
-    }),
-    (
-        "statements_missing",
-        "Statements that peers have announced but this node does not have yet",
-        |status| status.feeds.missing,
-    ),
-    ("outbox", "Statements and proofs waiting to be published", |status| {
-        status.feeds.outbox as u64
-    }),
-    ("archives_wanted", "Archives that are being downloaded", |status| {
-        status.feeds.downloads as u64
-    }),
-    ("reachable", "1 if other nodes can connect to this node directly", |status| {
-        u64::from(matches!(status.reachable, Reachable::Yes { .. }))
-    }),
+    GaugeSource {
+        name: "nodes_connected",
+        help: "Connected peers",
+        value: |status| status.peers.len() as u64,
+    },
+    GaugeSource {
+        name: "nodes_absent",
+        help: "Configured peers that are not connected",
+        value: |status| status.absent.len() as u64,
+    },
+    GaugeSource {
+        name: "nodes_neighbours",
+        help: "Nodes found on the local network",
+        value: |status| status.neighbours.len() as u64,
+    },
+    GaugeSource {
+        name: "feeds_followed",
+        help: "Feeds that are replicated completely",
+        value: |status| status.feeds.followed as u64,
+    },
+    GaugeSource {
+        name: "feeds",
+        help: "Feeds with at least one statement in the store",
+        value: |status| status.feeds.feeds as u64,
+    },
+    GaugeSource {
+        name: "statements",
+        help: "Statements in all feeds",
+        value: |status| status.feeds.statements,
+    },
+    GaugeSource {
+        name: "statements_not_followed",
+        help: "Statements in feeds that are not followed",
+        value: |status| status.feeds.unfollowed_statements,
+    },
+    GaugeSource {
+        name: "statements_missing",
+        help: "Statements that peers have announced but this node does not have yet",
+        value: |status| status.feeds.missing,
+    },
+    GaugeSource {
+        name: "outbox",
+        help: "Statements and proofs waiting to be published",
+        value: |status| status.feeds.outbox as u64,
+    },
+    GaugeSource {
+        name: "archives_wanted",
+        help: "Archives that are being downloaded",
+        value: |status| status.feeds.downloads as u64,
+    },
+    GaugeSource {
+        name: "reachable",
+        help: "1 if other nodes can connect to this node directly",
+        value: |status| u64::from(matches!(status.reachable, Reachable::Yes { .. })),
+    },
 ];
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
@@ -111,7 +145,6 @@ impl Metrics {
     pub(super) fn new() -> Self {
         let mut registry = Registry::default();
         let libp2p = Libp2p::new(&mut registry);
-        let ours = registry.sub_registry_with_prefix("assize");
         let mut metrics = Self {
             libp2p,
             ingested: Family::default(),
@@ -127,64 +160,69 @@ impl Metrics {
             gauges: Vec::new(),
             registry: Registry::default(),
         };
+        let ours = registry.sub_registry_with_prefix("assize");
+        metrics.register_counters(ours);
+        metrics.register_gauges(ours);
+        Self { registry, ..metrics }
+    }
+
+    fn register_counters(&self, registry: &mut Registry) {
         register(
-            ours,
+            registry,
             "statements_received",
             "Statements and proofs from peers, by result",
-            metrics.ingested.clone(),
+            self.ingested.clone(),
         );
-        register(ours, "gossip_received", "Gossip messages, by result", metrics.gossip.clone());
-        register(ours, "requests_sent", "Requests to peers", metrics.requests_sent.clone());
+        register(registry, "gossip_received", "Gossip messages, by result", self.gossip.clone());
+        register(registry, "requests_sent", "Requests to peers", self.requests_sent.clone());
         register(
-            ours,
+            registry,
             "requests_received",
             "Requests from peers",
-            metrics.requests_received.clone(),
+            self.requests_received.clone(),
         );
         register(
-            ours,
+            registry,
             "pieces_fetched",
             "Requested pieces of archives, by result",
-            metrics.pieces.clone(),
+            self.pieces.clone(),
         );
         register(
-            ours,
+            registry,
             "nodes_banned",
             "Peers that were disconnected for breaking the protocol",
-            metrics.banned.clone(),
+            self.banned.clone(),
         );
         register(
-            ours,
+            registry,
             "fetches_failed",
             "Failed downloads of archives, by reason",
-            metrics.failed_downloads.clone(),
+            self.failed_downloads.clone(),
         );
-        let bytes = || Unit::Bytes;
-        let fetched = metrics.received_bytes.clone();
-        ours.register_with_unit(
+        registry.register_with_unit(
             "pieces_fetched",
             "Bytes of received pieces, before decompression",
-            bytes(),
-            fetched,
+            Unit::Bytes,
+            self.received_bytes.clone(),
         );
-        ours.register_with_unit(
+        registry.register_with_unit(
             "pieces_sent",
             "Bytes of sent pieces",
-            bytes(),
-            metrics.sent_bytes.clone(),
+            Unit::Bytes,
+            self.sent_bytes.clone(),
         );
-        register(ours, "pieces_sent", "Sent pieces of archives", metrics.sent_pieces.clone());
-        let mut gauge = |(name, help, value): GaugeSource, unit: Option<Unit>| {
+        register(registry, "pieces_sent", "Sent pieces of archives", self.sent_pieces.clone());
+    }
+
+    fn register_gauges(&mut self, registry: &mut Registry) {
+        let uptime = Gauge::default();
+        registry.register_with_unit(UPTIME.name, UPTIME.help, Unit::Seconds, uptime.clone());
+        self.gauges.push((uptime, UPTIME.value));
+        for GaugeSource { name, help, value } in GAUGES {
             let gauge = Gauge::default();
-            match unit {
-                Some(unit) => ours.register_with_unit(name, help, unit, gauge.clone()),
-                None => register(ours, name, help, gauge.clone()),
-            }
-            metrics.gauges.push((gauge, value));
-        };
-        gauge(UPTIME, Some(Unit::Seconds));
-        GAUGES.into_iter().for_each(|said| gauge(said, None));
-        Self { registry, ..metrics }
+            register(registry, name, help, gauge.clone());
+            self.gauges.push((gauge, value));
+        }
     }
 
     pub(super) fn record(&self, event: &SwarmEvent<BehaviourEvent>) {
@@ -256,10 +294,10 @@ impl Metrics {
         self.sent_pieces.inc_by(u64::from(bytes > 0));
     }
 
-    pub(super) fn banned(&self, why: Misbehaviour) {
+    pub(super) fn banned(&self, reason: Misbehaviour) {
         count(
             &self.banned,
-            match why {
+            match reason {
                 Misbehaviour::Forged => Outcome::forged,
                 Misbehaviour::ProtocolViolation => Outcome::nonsense,
                 Misbehaviour::CorruptPiece => Outcome::wrong,
@@ -269,10 +307,10 @@ impl Metrics {
         );
     }
 
-    pub(super) fn download_failed(&self, why: DownloadError) {
+    pub(super) fn download_failed(&self, reason: DownloadError) {
         count(
             &self.failed_downloads,
-            match why {
+            match reason {
                 DownloadError::NotFound => Outcome::nowhere,
                 DownloadError::Disk => Outcome::disk,
                 DownloadError::Corrupt => Outcome::damaged,

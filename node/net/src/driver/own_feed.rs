@@ -94,7 +94,7 @@ impl Driver {
             && named().all(|report| is_complete(report) || report == Some(Report::Silent))
             // The replicator also counts entries that have not been moved to the store yet.
             && !self.is_moving_feeds
-            && self.unknown.head(&own).is_none();
+            && self.unknown.feed_state(&own).is_none();
         if !is_settled {
             return None;
         }

@@ -105,13 +105,15 @@ impl Reach {
         if results.len() >= TESTED_MAX {
             results.pop_last();
         }
-        results.extend(Some(address).filter(|address| !is_relayed(address)));
+        if !is_relayed(&address) {
+            results.insert(address);
+        }
     }
 
     pub(super) fn listener_closed(&mut self, id: ListenerId) {
-        self.relays
-            .values_mut()
-            .for_each(|relay| _ = relay.listener.take_if(|listener| *listener == id));
+        for relay in self.relays.values_mut() {
+            relay.listener.take_if(|listener| *listener == id);
+        }
     }
 }
 

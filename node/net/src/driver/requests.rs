@@ -100,9 +100,9 @@ impl Driver {
         }
     }
 
-    pub(super) fn send_request(&mut self, node: NodeId, question: u64, request: Request) {
+    pub(super) fn send_request(&mut self, node: NodeId, request_id: u64, request: Request) {
         let Some(peer) = node_id::to_peer_id(&node) else { return };
-        let response = round_trip(
+        let exchange = round_trip(
             self.open(peer, crate::QUERY),
             request.to_bytes(),
             limits::RESPONSE_BYTES_MAX,
@@ -110,10 +110,11 @@ impl Driver {
         let events = self.sender.clone();
         let own = self.own;
         tokio::spawn(async move {
-            let answer = timeout(REQUEST_TIMEOUT, response).await.ok();
-            let answer = answer.and_then(|bytes| Response::from_bytes(&bytes.ok()?).ok());
-            let report = own.and_then(|own| Report::from_exchange(own, &request, answer.as_ref()));
-            let _ = events.send(Event::ResponseReceived { question, answer }).await;
+            let bytes = timeout(REQUEST_TIMEOUT, exchange).await.ok().and_then(Result::ok);
+            let response = bytes.and_then(|bytes| Response::from_bytes(&bytes).ok());
+            let report =
+                own.and_then(|own| Report::from_exchange(own, &request, response.as_ref()));
+            let _ = events.send(Event::ResponseReceived { request_id, response }).await;
             if let Some((own, report)) = own.zip(report) {
                 let _ = events.send(Event::Reported { peer, own, report }).await;
             }
@@ -125,11 +126,13 @@ impl Driver {
         &mut self,
         peer: PeerId,
         request: Message,
-        time: Duration,
+        time_limit: Duration,
     ) -> impl Future<Output = io::Result<Message>> + use<> {
         let response =
             round_trip(self.open(peer, crate::SWARM), request.to_bytes(), swarm::MESSAGE_BYTES_MAX);
-        async move { Message::from_bytes(&timeout(time, response).await??).map_err(io::Error::other) }
+        async move {
+            Message::from_bytes(&timeout(time_limit, response).await??).map_err(io::Error::other)
+        }
     }
 
     /// Opens a stream to a peer. The receiver returns an error if the peer is gone or does not

@@ -115,7 +115,9 @@ impl Driver {
     /// Sends some of the scheduled announcements.
     pub(super) fn announce(&mut self) {
         while self.table.provided.len() > ANNOUNCED_ARCHIVES_MAX {
-            self.table.provided.pop_back().inspect(|oldest| self.withdraw(oldest));
+            if let Some(oldest) = self.table.provided.pop_back() {
+                self.withdraw(&oldest);
+            }
         }
         let is_reachable =
             matches!(self.reach.reachable(), Reachable::Yes { .. } | Reachable::Relayed { .. });

@@ -6,9 +6,10 @@ use futures::future::join_all;
 use libp2p::{PeerId, Stream, multiaddr::Protocol};
 use protocol::{id::NarHash, internal::swarm::Message, message::PieceRequest};
 use replication::{
-    DownloadError, NodeId,
+    DownloadError, Input, NodeId,
     internal::{Signal, Swarming as _},
 };
+use store::AddArchiveError;
 use tokio::{
     sync::{oneshot, watch},
     task::spawn_blocking,
@@ -43,9 +44,31 @@ impl Driver {
         let store = self.store.clone();
         let events = self.sender.clone();
         spawn_blocking(move || {
-            let open = PartialFile::new(&store, &nar, size).map_err(|e| e.to_string());
-            let _ = events.blocking_send(Event::Opened { nar, size, open });
+            let result = PartialFile::new(&store, &nar, size).map_err(|error| error.to_string());
+            let _ = events.blocking_send(Event::PartialOpened { nar, size, result });
         });
+    }
+
+    pub(super) fn on_partial_opened(
+        &mut self,
+        nar: NarHash,
+        size: u64,
+        result: Result<Option<PartialFile>, String>,
+    ) {
+        match result {
+            Ok(Some(file)) => {
+                if let Some(missing) = self.downloads.opened(&nar, file) {
+                    self.input(Input::Download { nar, size, missing });
+                }
+            }
+            // The archive was completed elsewhere while this download was waiting for the partial
+            // file.
+            Ok(None) => self.downloads.end(&nar, DownloadState::Done),
+            Err(warning) => {
+                self.warn(&warning);
+                self.download_failed(nar, DownloadError::Disk);
+            }
+        }
     }
 
     pub(super) fn start_piece(&mut self, task: u64, node: NodeId, request: PieceRequest) {
@@ -57,11 +80,42 @@ impl Driver {
         self.table.provide([request.nar]);
         let stream = self.open(peer, crate::BLOB);
         let events = self.sender.clone();
-        let fetching = tokio::spawn(async move {
-            let piece = blobs::download_piece(stream, request, file).await;
-            let _ = events.send(Event::Piece { task, nar: request.nar, piece }).await;
+        let handle = tokio::spawn(async move {
+            let result = blobs::download_piece(stream, request, file).await;
+            let _ = events.send(Event::PieceFinished { task, nar: request.nar, result }).await;
         });
-        self.downloads.add_task(task, peer, fetching.abort_handle());
+        self.downloads.add_task(task, peer, handle.abort_handle());
+    }
+
+    /// Moves an archive whose pieces have all arrived into the store.
+    pub(super) fn add_archive(&self, nar: NarHash) {
+        let Some(file) = self.downloads.file(&nar) else { return };
+        let store = self.store.clone();
+        let events = self.sender.clone();
+        spawn_blocking(move || {
+            let result = blobs::add_to_store(&store, &file);
+            let _ = events.blocking_send(Event::ArchiveAdded { nar, result });
+        });
+    }
+
+    pub(super) fn on_archive_added(&mut self, nar: NarHash, result: Result<(), AddArchiveError>) {
+        let result = match result {
+            Ok(()) => {
+                self.downloads.end(&nar, DownloadState::Done);
+                self.emit(NodeEvent::Fetched { nar });
+                self.table.provide([nar]);
+                Ok(())
+            }
+            Err(error) => {
+                self.warn(&error);
+                Err(if error.blames_sender() {
+                    DownloadError::Corrupt
+                } else {
+                    DownloadError::Disk
+                })
+            }
+        };
+        self.input(Input::ArchiveAdded { nar, result });
     }
 
     pub(super) fn download_failed(&mut self, nar: NarHash, reason: DownloadError) {
@@ -94,9 +148,9 @@ impl Driver {
                 && !link.conversation.is_mute()
                 && self.uploads_to(peer)
         });
-        Vec::from_iter(ready.map(|(peer, _)| *peer))
-            .into_iter()
-            .for_each(|peer| self.send_holdings(peer));
+        for peer in Vec::from_iter(ready.map(|(peer, _)| *peer)) {
+            self.send_holdings(peer);
+        }
     }
 
     fn send_holdings(&mut self, peer: PeerId) {
@@ -157,7 +211,7 @@ impl Driver {
             };
             let bytes = upload.await.unwrap_or(0);
             drop(slots);
-            let _ = events.send(Event::Sent { bytes }).await;
+            let _ = events.send(Event::PieceSent { bytes }).await;
         });
     }
 }

@@ -46,6 +46,13 @@ pub(super) struct UnknownFeeds {
     feeds: Mutex<BTreeMap<AttesterKey, Feed>>,
 }
 
+/// The state of a feed, as the replicator needs it.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct FeedState {
+    pub(super) head: FeedHead,
+    pub(super) has_equivocated: bool,
+}
+
 /// The content of one file.
 struct Feed {
     path: PathBuf,
@@ -127,13 +134,13 @@ impl UnknownFeeds {
         self.lock().keys().filter(|attester| attesters.contains(attester)).copied().collect()
     }
 
-    /// Returns the head of a feed, and whether its key has equivocated.
-    pub(super) fn head(&self, attester: &AttesterKey) -> Option<(FeedHead, bool)> {
+    /// Returns `None` if the key has no file here.
+    pub(super) fn feed_state(&self, attester: &AttesterKey) -> Option<FeedState> {
         let feeds = self.lock();
         let Feed { head, digest, has_equivocated, .. } = feeds.get(attester)?;
         let head =
             FeedHead { attester: *attester, len: head.len(), last: head.last(), proofs: *digest };
-        Some((head, *has_equivocated))
+        Some(FeedState { head, has_equivocated: *has_equivocated })
     }
 
     /// Adds verified evidence.
@@ -451,13 +458,13 @@ mod tests {
             assert_eq!(add(&feeds, &store, signed), IngestResult::Known);
         }
         assert_eq!(add(&feeds, &store, &statements[0]), IngestResult::Known);
-        let before = (feeds.head(&attester), feeds.sizes());
+        let before = (feeds.feed_state(&attester), feeds.sizes());
         let path = file_path(&feeds.dir, &attester);
         drop(feeds);
         let mut file = OpenOptions::new().append(true).open(&path).unwrap();
         file.write_all(&Evidence::Statement(statements[1].clone()).to_bytes()[..50]).unwrap();
         let feeds = UnknownFeeds::open(&store).unwrap();
-        assert_eq!((feeds.head(&attester), feeds.sizes()), before);
+        assert_eq!((feeds.feed_state(&attester), feeds.sizes()), before);
         let second = UnverifiedEvidence::from(Evidence::Statement(statements[2].clone()));
         let two = 2 * second.encoded_len();
         assert_eq!(feeds.statements(&attester, 2, two).unwrap().len(), 2);
@@ -465,7 +472,7 @@ mod tests {
         assert_eq!(feeds.statements(&attester, 9, two).unwrap(), []);
         feeds.move_to_store(&store, &attester).unwrap();
         assert_eq!(store.head(&attester).unwrap().len(), 5);
-        assert!(!path.exists() && feeds.head(&attester).is_none());
+        assert!(!path.exists() && feeds.feed_state(&attester).is_none());
     }
 
     /// Checks that a proof is kept only if it adds information about the key, and that an
@@ -480,12 +487,13 @@ mod tests {
         statements.iter().for_each(|signed| _ = add(&feeds, &store, signed));
         let proof = |since| Evidence::Revocation(Revocation::sign(&key(1), since));
         let results = [7, 9, 7, 3].map(|since| feeds.ingest(&store, proof(since)).unwrap());
-        let (new, known) = (IngestResult::New, IngestResult::Known);
+        let new = IngestResult::New;
+        let known = IngestResult::Known;
         assert_eq!(results, [new.clone(), known.clone(), known, new]);
         assert_eq!(feeds.proofs(&attester).unwrap(), [proof(3).into()]);
         let rival = next(1, &Head::after(&statements[0]), 2);
         assert!(matches!(add(&feeds, &store, &rival), IngestResult::Equivocation(_)));
-        assert!(feeds.head(&attester).is_some_and(|(_, equivocated)| equivocated));
+        assert!(feeds.feed_state(&attester).is_some_and(|feed| feed.has_equivocated));
         assert_eq!(
             add(&feeds, &store, &next(1, &Head::after(&statements[1]), 1)),
             IngestResult::Refused

@@ -57,7 +57,8 @@ impl UploadLimit {
         // If too little time has passed to add even one byte of capacity, the elapsed time carries
         // over to the next call.
         if new > 0 {
-            (self.left, self.at) = (self.left.saturating_add(new).min(rate), now);
+            self.left = self.left.saturating_add(new).min(rate);
+            self.at = now;
         }
         let allowed = self.left > 0 && rate > 0;
         if allowed {
