@@ -28,12 +28,13 @@ const REGISTRY: &str = "--registry=crates-io";
 /// Returns the copies of a crate in cargo's cache: at most one for each registry that has been
 /// used.
 pub(super) fn cached_copies(name: &str, version: &str) -> Vec<PathBuf> {
-    let home = env::var_os("CARGO_HOME").filter(|h| !h.is_empty()).map(PathBuf::from);
+    let home = env::var_os("CARGO_HOME").filter(|path| !path.is_empty()).map(PathBuf::from);
     let Some(home) = home.or_else(|| Some(env::home_dir()?.join(".cargo"))) else {
         return Vec::new();
     };
     let registries = fs::read_dir(home.join("registry/cache")).into_iter().flatten();
-    let copies = registries.filter_map(|r| Some(r.ok()?.path().join(archive_name(name, version))));
+    let copies =
+        registries.filter_map(|entry| Some(entry.ok()?.path().join(archive_name(name, version))));
     let mut copies: Vec<_> = copies.filter(|copy| copy.is_file()).collect();
     copies.sort();
     copies
@@ -130,7 +131,9 @@ fn download_yanked(
 fn registry_source(metadata: &str) -> Option<String> {
     let metadata: serde_json::Value = serde_json::from_str(metadata).ok()?;
     let source = metadata["packages"][0]["dependencies"][0]["source"].as_str()?;
-    let plain = source.chars().all(|c| c.is_ascii_graphic() && !['"', '\\'].contains(&c));
+    let plain = source
+        .chars()
+        .all(|character| character.is_ascii_graphic() && !['"', '\\'].contains(&character));
     plain.then(|| source.to_owned())
 }
 

@@ -55,7 +55,8 @@ impl Client<'_> {
         let mut child = self.spawn(args, || Ok(Stdio::null()))?;
         let outputs = [drain(child.stdout.take()), drain(child.stderr.take())];
         let ended = self.wait(&mut child, cancel);
-        let [stdout, stderr] = outputs.map(|o| o.recv_timeout(DRAIN_TIMEOUT).unwrap_or_default());
+        let [stdout, stderr] =
+            outputs.map(|output| output.recv_timeout(DRAIN_TIMEOUT).unwrap_or_default());
         self.check(ended?, if stderr.trim().is_empty() { &stdout } else { &stderr })?;
         Ok(stdout)
     }
@@ -113,9 +114,9 @@ impl Client<'_> {
                 command.env_remove(format!("GIT_{name}"));
             }
             command.stdout(Stdio::piped()).stderr(Stdio::piped());
-            match stdin().and_then(|it| process::spawn_apart(command.stdin(it))) {
+            match stdin().and_then(|input| process::spawn_apart(command.stdin(input))) {
                 Ok(child) => return Ok(child),
-                Err(e) if e.kind() == io::ErrorKind::NotFound && self.dir.is_dir() => {}
+                Err(error) if error.kind() == io::ErrorKind::NotFound && self.dir.is_dir() => {}
                 Err(source) => return Err(FetchError::Client { client: self.name, source }),
             }
         }
@@ -130,7 +131,7 @@ impl Client<'_> {
             match process::has_exited(child) {
                 Ok(false) => {}
                 Ok(true) => break Ok(()),
-                Err(e) => break Err(failed(e)),
+                Err(error) => break Err(failed(error)),
             }
             if let Err(cancelled) = check_cancelled(cancel) {
                 break Err(cancelled);
@@ -152,7 +153,8 @@ fn drain(source: Option<impl Read + Send + 'static>) -> mpsc::Receiver<String> {
     let (sender, receiver) = mpsc::sync_channel(1);
     let mut source = source.expect("spawn() pipes stdout and stderr");
     std::thread::spawn(move || {
-        let (mut kept, mut chunk) = (Vec::new(), vec![0; 16 << 10]);
+        let mut kept = Vec::new();
+        let mut chunk = vec![0; 16 << 10];
         while let Ok(n @ 1..) = source.read(&mut chunk) {
             kept.extend_from_slice(&chunk[..n]);
             if kept.len() > 2 * CAPTURED_BYTES_MAX {
@@ -175,8 +177,8 @@ mod tests {
     fn finished_client_returns_output_and_status() {
         assert_eq!(run("printf 'a\\033b'", 10).unwrap(), "a\u{1b}b");
         match run("printf 'no\\033[1m way\\n' >&2; exit 3", 10) {
-            Err(FetchError::ClientFailed { client: "sh", status, output: said }) => {
-                assert_eq!((status.code(), said.as_str()), (Some(3), "no [1m way"));
+            Err(FetchError::ClientFailed { client: "sh", status, output }) => {
+                assert_eq!((status.code(), output.as_str()), (Some(3), "no [1m way"));
             }
             other => panic!("{other:?}"),
         }

@@ -104,7 +104,7 @@ pub enum MirrorError {
 }
 
 fn check_scheme(text: &str) -> Result<(), MirrorError> {
-    if ["https://", "http://"].iter().any(|s| text.starts_with(s)) {
+    if ["https://", "http://"].iter().any(|scheme| text.starts_with(scheme)) {
         return Ok(());
     }
     Err(MirrorError::Scheme(text.to_owned()))
@@ -185,8 +185,10 @@ mod seconds {
 
     use serde::{Deserialize, Deserializer};
 
-    pub(super) fn deserialize<'de, D: Deserializer<'de>>(d: D) -> Result<Duration, D::Error> {
-        u64::deserialize(d).map(Duration::from_secs)
+    pub(super) fn deserialize<'de, D: Deserializer<'de>>(
+        deserializer: D,
+    ) -> Result<Duration, D::Error> {
+        u64::deserialize(deserializer).map(Duration::from_secs)
     }
 }
 

@@ -10,12 +10,12 @@ use std::{
 use protocol::{location::Location, sri::Sri};
 
 use super::{
-    Config, Fetching,
+    Attempts, Config, Fetching,
     client::Client,
     debian_version,
     error::FetchError,
     http::{self, Job},
-    record_attempt, redacted, settings,
+    redacted, settings,
 };
 
 /// Name of the program, also used in error messages.
@@ -27,6 +27,12 @@ pub(super) struct Archive {
     /// The index of the sources in the stable release.
     index: &'static str,
     pool: &'static str,
+}
+
+impl Archive {
+    fn is_main(&self) -> bool {
+        self.public == MAIN.public
+    }
 }
 
 pub(super) const MAIN: Archive = Archive {
@@ -115,52 +121,62 @@ pub(super) fn newest(
     job: &mut Job,
 ) -> Result<Option<(Location, Sri)>, FetchError> {
     // An update asks for many packages, and the index is long.
-    static LAST: Mutex<(Vec<String>, BTreeMap<String, String>)> =
-        Mutex::new((Vec::new(), BTreeMap::new()));
-    let mut urls = Vec::new();
-    for archive in
-        [Some(MAIN), reads_security_archive(job.config).then_some(SECURITY)].iter().flatten()
-    {
-        let settings = &job.config.mirrors;
-        let own = settings
-            .debian
-            .as_ref()
-            .filter(|_| archive.public == MAIN.public)
-            .map(|it| it.join(&""));
-        let base = match own.or_else(|| settings.rewrite(archive.public)) {
-            Some(mirror) => mirror,
-            // apt checks a signature instead of using HTTPS.
-            None => mirrors(
-                archive,
-                &format!("debian:{source}/{file}"),
-                scratch,
-                job.config,
-                job.cancel,
-            )?
-            .first()
-            .map_or(archive.public, String::as_str)
-            .replacen("http://", "https://", 1),
-        };
-        urls.push(base + archive.index);
+    static LAST: Mutex<Option<SourceIndex>> = Mutex::new(None);
+    let location = format!("debian:{source}/{file}");
+    let mut urls = vec![index_url(&MAIN, &location, scratch, job)?];
+    if reads_security_archive(job.config) {
+        urls.push(index_url(&SECURITY, &location, scratch, job)?);
     }
     let mut last = LAST.lock().unwrap_or_else(PoisonError::into_inner);
-    if last.0 != urls {
+    let index = match &mut *last {
+        Some(index) if index.urls == urls => index,
+        outdated => outdated.insert(SourceIndex::download(urls, job)?),
+    };
+    Ok(index.files.get(source).and_then(|lines| choose(source, file, lines)))
+}
+
+/// Returns the address of an archive's index, on the mirror that this machine prefers.
+fn index_url(
+    archive: &Archive,
+    location: &str,
+    scratch: &Path,
+    job: &Job,
+) -> Result<String, FetchError> {
+    let settings = &job.config.mirrors;
+    if let Some(own) = &settings.debian
+        && archive.is_main()
+    {
+        return Ok(own.join(&archive.index));
+    }
+    if let Some(mirror) = settings.rewrite(archive.public) {
+        return Ok(mirror + archive.index);
+    }
+    let mirrors = mirrors(archive, location, scratch, job.config, job.cancel)?;
+    let base = mirrors.first().map_or(archive.public, String::as_str);
+    // apt checks a signature instead of using HTTPS.
+    Ok(base.replacen("http://", "https://", 1) + archive.index)
+}
+
+/// The files in the indexes of some archives.
+struct SourceIndex {
+    urls: Vec<String>,
+    /// The lines with a SHA-256 hash, by source package.
+    files: BTreeMap<String, String>,
+}
+
+impl SourceIndex {
+    fn download(urls: Vec<String>, job: &mut Job) -> Result<Self, FetchError> {
+        let is_file = |line: &&str| line.starts_with(' ') && line.as_bytes().get(65) == Some(&b' ');
         let mut files = BTreeMap::<_, String>::new();
         for url in &urls {
             let index = download(url, job)?;
-            let is_file =
-                |line: &&str| line.starts_with(' ') && line.as_bytes().get(65) == Some(&b' ');
             for line in String::from_utf8_lossy(&index).lines().filter(is_file) {
-                let source = line.rsplit(' ').next().and_then(|it| it.split('_').next());
-                files.entry(source.unwrap_or_default().into()).or_default().extend([
-                    line, "
-",
-                ]);
+                let source = line.rsplit(' ').next().and_then(|file| file.split('_').next());
+                files.entry(source.unwrap_or_default().into()).or_default().extend([line, "\n"]);
             }
         }
-        *last = (urls, files);
+        Ok(Self { urls, files })
     }
-    Ok(last.1.get(source).and_then(|lines| choose(source, file, lines)))
 }
 
 /// A machine with its own mirror may reach no other server.
@@ -174,8 +190,9 @@ impl Fetching<'_> {
     pub(super) fn fetch_debian(
         &mut self,
         location: &Location,
-        [source, file]: [&str; 2],
-        attempts: &mut Vec<(String, FetchError)>,
+        source: &str,
+        file: &str,
+        attempts: &mut Attempts,
     ) -> Result<PathBuf, FetchError> {
         let scratch = self.prepare_client(NAME, location)?;
         let Job { config, cancel, .. } = self.job;
@@ -184,15 +201,12 @@ impl Fetching<'_> {
         for archive in [MAIN, SECURITY] {
             let mut bases =
                 mirrors(&archive, &location.to_string(), scratch.path(), config, cancel)?;
-            bases.extend(
-                config.mirrors.rewrite(archive.public).filter(|_| archive.public != MAIN.public),
-            );
+            if !archive.is_main() {
+                bases.extend(config.mirrors.rewrite(archive.public));
+            }
             for base in bases {
-                let tried = Some((
-                    redacted(&base),
-                    self.fetch_mirror(&(base + &path(&archive, source, file))),
-                ));
-                if let Some(path) = record_attempt(tried, attempts)? {
+                let result = self.fetch_mirror(&format!("{base}{}", path(&archive, source, file)));
+                if let Some(path) = attempts.record(redacted(&base), result)? {
                     return Ok(path);
                 }
             }
@@ -211,11 +225,12 @@ impl Fetching<'_> {
     }
 }
 
+/// Downloads an index, and decompresses it.
 fn download(url: &str, job: &mut Job) -> Result<Vec<u8>, FetchError> {
     let url = http::parse(url)?;
     let mut client = http::Client::new(job.config);
     client.allow_private_host(&url);
-    let (compressed, ..) = http::document(&client, &url, "*/*", INDEX_BYTES_MAX, job)?;
+    let compressed = http::document(&client, &url, "*/*", INDEX_BYTES_MAX, job)?.bytes;
     let decoder: Box<dyn Read> = match url.path().ends_with(".xz") {
         true => Box::new(lzma_rust2::XzReader::new_mem_limit(
             &compressed[..],
@@ -225,7 +240,8 @@ fn download(url: &str, job: &mut Job) -> Result<Vec<u8>, FetchError> {
         false => Box::new(flate2::read::GzDecoder::new(&compressed[..])),
     };
     let mut decoder = decoder.take(INDEX_BYTES_MAX + 1);
-    let (url, mut index) = (http::redacted(&url), Vec::new());
+    let url = http::redacted(&url);
+    let mut index = Vec::new();
     match decoder.read_to_end(&mut index) {
         Err(_) => Err(FetchError::Index { url, source: None }),
         Ok(_) if decoder.limit() == 0 => {
@@ -235,8 +251,9 @@ fn download(url: &str, job: &mut Job) -> Result<Vec<u8>, FetchError> {
     }
 }
 
+/// Returns the newest archive in `index` of the same kind as `old`, if it is newer.
 fn choose(source: &str, old: &str, index: &str) -> Option<(Location, Sri)> {
-    let (_, wanted) = split(source, old)?;
+    let (old_version, wanted) = split(source, old)?;
     let revision = if wanted == "debian" { "" } else { "-0" };
     let key = |version: &str| debian_version::key(&format!("{version}{revision}"));
     // The lines under `Checksums-Sha256` have a hash, a size and a name.
@@ -249,8 +266,8 @@ fn choose(source: &str, old: &str, index: &str) -> Option<(Location, Sri)> {
         Some((key(version), location, hash))
     };
     let (newest, location, hash) =
-        index.lines().filter_map(archive).max_by(|a, b| a.0.cmp(&b.0))?;
-    (newest > key(split(source, old)?.0)).then_some((location, hash))
+        index.lines().filter_map(archive).max_by(|(a, ..), (b, ..)| a.cmp(b))?;
+    (newest > key(old_version)).then_some((location, hash))
 }
 
 #[cfg(test)]
@@ -273,7 +290,10 @@ mod tests {
             ("a_1.10-1.diff.gz", Some("debian:a/a_1.10-1+deb13u1.debian.tar.xz")),
             ("a_1.0-1_all.deb", None),
         ] {
-            assert_eq!(choose("a", old, &index).map(|it| it.0.to_string()).as_deref(), new);
+            assert_eq!(
+                choose("a", old, &index).map(|(location, _)| location.to_string()).as_deref(),
+                new
+            );
         }
     }
 }

@@ -1,6 +1,8 @@
 //! The order of Debian's versions.
 
+/// The weights of each run of other characters, with the number that follows the run.
 type Part = Vec<(Vec<i16>, u128)>;
+/// The epoch, the upstream version and the revision.
 pub type Key = [Part; 3];
 
 /// Returns a key that sorts like `[EPOCH:]UPSTREAM[-REVISION]`.
@@ -18,10 +20,12 @@ fn order(mut text: &str) -> Part {
     };
     let mut key = Vec::new();
     loop {
-        let (letters, rest) =
-            text.split_at(text.find(|c: char| c.is_ascii_digit()).unwrap_or(text.len()));
-        let (digits, rest) =
-            rest.split_at(rest.find(|c: char| !c.is_ascii_digit()).unwrap_or(rest.len()));
+        let (letters, rest) = text.split_at(
+            text.find(|character: char| character.is_ascii_digit()).unwrap_or(text.len()),
+        );
+        let (digits, rest) = rest.split_at(
+            rest.find(|character: char| !character.is_ascii_digit()).unwrap_or(rest.len()),
+        );
         // The final zero makes `1.0` greater than `1.0~rc1`.
         key.push((letters.bytes().map(weight).chain([0]).collect(), digits.parse().unwrap_or(0)));
         if text.is_empty() {

@@ -263,18 +263,7 @@ impl FetchError {
             Self::NoFile { .. } | Self::AmbiguousFile { .. } => {
                 Some("name the file: `pypi:NAME@VERSION#FILE`".into())
             }
-            // The file is pinned twice, so another hash in the derivation cannot be the remedy.
-            Self::AllFailed { attempts, .. }
-                if let [.., (_, failed), (_, last @ Self::NoArchive { .. })] = &attempts[..]
-                    && let Self::Hash { .. } | Self::Status { status: 404 | 410, .. } = failed =>
-            {
-                Some(format!("that copy is damaged or missing; {}", last.hint()?))
-            }
-            Self::AllFailed { attempts, .. } => {
-                let mismatch = attempts.iter().find(|(_, e)| e.is_mismatch());
-                let first = || attempts.iter().find(|(_, e)| e.hint().is_some());
-                mismatch.or_else(first).and_then(|(_, e)| e.hint())
-            }
+            Self::AllFailed { attempts, .. } => combined_hint(attempts),
             Self::Location(_)
             | Self::Cancelled
             | Self::PageTooLong { .. }
@@ -293,7 +282,9 @@ impl FetchError {
     pub fn is_mismatch(&self) -> bool {
         match self {
             Self::Hash { .. } => true,
-            Self::AllFailed { attempts, .. } => attempts.iter().any(|(_, e)| e.is_mismatch()),
+            Self::AllFailed { attempts, .. } => {
+                attempts.iter().any(|(_, error)| error.is_mismatch())
+            }
             _ => false,
         }
     }
@@ -316,13 +307,28 @@ impl FetchError {
     }
 }
 
+/// Returns the most useful hint for a fetch whose locations have all failed.
+fn combined_hint(attempts: &[(String, FetchError)]) -> Option<String> {
+    // The file is pinned twice, so another hash in the derivation cannot be the remedy.
+    if let [.., (_, failed), (_, last @ FetchError::NoArchive { .. })] = attempts
+        && let FetchError::Hash { .. } | FetchError::Status { status: 404 | 410, .. } = failed
+    {
+        return Some(format!("that copy is damaged or missing; {}", last.hint()?));
+    }
+    let mut errors = attempts.iter().map(|(_, error)| error);
+    match errors.clone().find(|error| error.is_mismatch()) {
+        Some(mismatch) => mismatch.hint(),
+        None => errors.find_map(FetchError::hint),
+    }
+}
+
 const PROXY_LOGIN: &str =
     "the proxy needs a login; set its variable to `http://USER:PASSWORD@HOST:PORT`";
 
 fn transport_hint(error: &ureq::Error) -> Option<&'static str> {
     let says = |word| format!("{error:?}").contains(word);
     Some(match error {
-        ureq::Error::ConnectProxyFailed(why) if why.contains("407") => PROXY_LOGIN,
+        ureq::Error::ConnectProxyFailed(reason) if reason.contains("407") => PROXY_LOGIN,
         _ if is_offline(error) => {
             "there is no network, or the host is unknown; check the connection, or add `--offline` to use only files on this machine"
         }
@@ -345,7 +351,7 @@ fn transport_hint(error: &ureq::Error) -> Option<&'static str> {
 fn is_certificate(error: &ureq::Error) -> bool {
     match error {
         ureq::Error::Rustls(_) | ureq::Error::Tls(_) => true,
-        ureq::Error::Io(e) => e.kind() == std::io::ErrorKind::InvalidData,
+        ureq::Error::Io(error) => error.kind() == std::io::ErrorKind::InvalidData,
         _ => false,
     }
 }
@@ -355,9 +361,9 @@ fn is_offline(error: &ureq::Error) -> bool {
     match error {
         ureq::Error::HostNotFound | ureq::Error::Timeout(ureq::Timeout::Resolve) => true,
         // Failed DNS lookups have no dedicated error kind.
-        ureq::Error::Io(e) => {
-            matches!(e.kind(), NetworkUnreachable | NetworkDown)
-                || e.to_string().starts_with("failed to lookup address")
+        ureq::Error::Io(error) => {
+            matches!(error.kind(), NetworkUnreachable | NetworkDown)
+                || error.to_string().starts_with("failed to lookup address")
         }
         _ => false,
     }
@@ -368,8 +374,8 @@ fn is_offline(error: &ureq::Error) -> bool {
 fn is_transient(error: &ureq::Error) -> bool {
     use std::io::ErrorKind as Kind;
     match error {
-        ureq::Error::Io(e) => matches!(
-            e.kind(),
+        ureq::Error::Io(error) => matches!(
+            error.kind(),
             Kind::ConnectionRefused
                 | Kind::ConnectionReset
                 | Kind::ConnectionAborted
@@ -444,9 +450,11 @@ impl fmt::Display for List<'_> {
 /// Returns at most the last `max_chars` characters of `text`, on one line and without control
 /// characters.
 pub(super) fn quote(text: &str, max_chars: usize) -> String {
-    let plain = |c: char| if is_plain(c) { c } else { ' ' };
-    let words: Vec<_> =
-        text.split(|c: char| plain(c).is_whitespace()).filter(|w| !w.is_empty()).collect();
+    let plain = |character: char| if is_plain(character) { character } else { ' ' };
+    let words: Vec<_> = text
+        .split(|character: char| plain(character).is_whitespace())
+        .filter(|word| !word.is_empty())
+        .collect();
     let line = words.join(" ");
     let skipped = line.chars().count().saturating_sub(max_chars);
     if skipped == 0 {

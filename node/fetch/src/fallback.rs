@@ -11,7 +11,7 @@ use data_encoding::HEXLOWER;
 use protocol::{location::Location, sri::Algorithm};
 use serde_json::Value;
 
-use super::{FetchError, Fetching, http, record_attempt};
+use super::{Attempts, FetchError, Fetching, http};
 
 /// The variable that turns the fallbacks off.
 const OFF: &str = "ASSIZE_NO_FALLBACK";
@@ -37,64 +37,41 @@ const FILES_MAX: usize = 4;
 /// Time for which a silent archive is not asked again.
 const SILENCE: Duration = Duration::from_mins(30);
 
-/// The address of each silent archive, with the time of its fault. A fetch holds the lock during
-/// its turn.
-static SILENT: Mutex<Vec<(url::Url, Instant)>> = Mutex::new(Vec::new());
+/// The archives that have not answered lately. A fetch holds the lock during its turn.
+static SILENT: Mutex<Vec<Silent>> = Mutex::new(Vec::new());
 
-type Attempts = Vec<(String, FetchError)>;
+struct Silent {
+    archive: url::Url,
+    since: Instant,
+}
 
 /// Returns `true` for the location of a [`crate::Progress`] that names a file only by its hash.
 pub fn is_by_hash(location: &str) -> bool {
     BY_HASH
         .iter()
-        .filter_map(|(_, it)| it.split_once('*'))
+        .filter_map(|(_, template)| template.split_once('*'))
         .any(|(start, _)| location.starts_with(start))
 }
 
 impl Fetching<'_> {
+    /// Asks the public archives. Returns `None` if they lack the file, or must not be asked.
     pub(super) fn fall_back(
         &mut self,
         locations: &[Location],
         attempts: &mut Attempts,
     ) -> Result<Option<PathBuf>, FetchError> {
-        let client = http::Client::new(self.job.config);
-        let is_public = |location: &Location| match location {
-            Location::Url(url) => http::parse(url.as_str()).is_ok_and(|it| client.is_public(&it)),
-            other => !matches!(other, Location::Archive(_)),
-        };
-        if self.partial.accepts_any
-            || !self.falls_back
-            || std::env::var_os(OFF).is_some_and(|it| !it.is_empty())
-            || !locations.iter().any(is_public)
-            || !attempts.iter().any(|(_, error)| may_be_gone(error))
-        {
+        if !self.may_fall_back(locations, attempts) {
             return Ok(None);
         }
         let mut silent = SILENT.lock().unwrap_or_else(PoisonError::into_inner);
-        silent.retain(|(_, since)| since.elapsed() < SILENCE);
-        let mut ask =
-            |this: &mut Self,
-             archive: &str,
-             fetch: &dyn Fn(&mut Self) -> Result<PathBuf, FetchError>| {
-                let (_, url) = this.archive_client(archive)?;
-                if silent.iter().any(|(it, _)| *it == url) {
-                    return Err(FetchError::MissingResult {
-                        client: "the archive",
-                        missing: "answer",
-                    });
-                }
-                fetch(this).inspect_err(|error| {
-                    if let FetchError::Transport { .. } | FetchError::Stalled { .. } = error {
-                        silent.push((url, Instant::now()));
-                    }
-                })
-            };
+        silent.retain(|known| known.since.elapsed() < SILENCE);
         for location in locations {
             if let Location::Debian { source, file } = location {
-                let found = ask(self, &format!("{SNAPSHOTS}/"), &|it| {
-                    it.fetch_snapshot(source.as_str(), file.as_str())
-                });
-                if let Some(path) = record_attempt(Some((SNAPSHOTS.into(), found)), attempts)? {
+                let result =
+                    self.unless_silent(&format!("{SNAPSHOTS}/"), &mut silent, |fetching| {
+                        fetching.fetch_snapshot(source.as_str(), file.as_str())
+                    });
+                if let Some(path) = attempts.record(SNAPSHOTS.into(), result)? {
                     return Ok(Some(path));
                 }
             }
@@ -102,13 +79,48 @@ impl Fetching<'_> {
         let sri = &self.fetch.sri;
         for (_, template) in BY_HASH.iter().filter(|(algorithm, _)| *algorithm == sri.algorithm()) {
             let url = template.replace('*', &HEXLOWER.encode(sri.digest()));
-            match ask(self, template, &|it| it.fetch_archived(&url)) {
+            match self
+                .unless_silent(template, &mut silent, |fetching| fetching.fetch_archived(&url))
+            {
                 // These lack most files, so their errors would only hide that of the origin.
                 Err(error) if !error.is_final() => {}
                 found => return found.map(Some),
             }
         }
         Ok(None)
+    }
+
+    /// Returns `true` for a public file with a known hash that its origin may have dropped.
+    fn may_fall_back(&self, locations: &[Location], attempts: &Attempts) -> bool {
+        let client = http::Client::new(self.job.config);
+        let is_public = |location: &Location| match location {
+            Location::Url(url) => http::parse(url.as_str()).is_ok_and(|url| client.is_public(&url)),
+            other => !matches!(other, Location::Archive(_)),
+        };
+        !self.partial.accepts_any
+            && self.falls_back
+            && std::env::var_os(OFF).is_none_or(|value| value.is_empty())
+            && locations.iter().any(is_public)
+            && attempts.errors().any(may_be_gone)
+    }
+
+    /// Calls `fetch` unless the archive is in `silent`. Adds the archive there if it does not
+    /// answer.
+    fn unless_silent(
+        &mut self,
+        archive: &str,
+        silent: &mut Vec<Silent>,
+        fetch: impl FnOnce(&mut Self) -> Result<PathBuf, FetchError>,
+    ) -> Result<PathBuf, FetchError> {
+        let (_, archive) = self.archive_client(archive)?;
+        if silent.iter().any(|known| known.archive == archive) {
+            return Err(FetchError::MissingResult { client: "the archive", missing: "answer" });
+        }
+        let result = fetch(self);
+        if let Err(FetchError::Transport { .. } | FetchError::Stalled { .. }) = result {
+            silent.push(Silent { archive, since: Instant::now() });
+        }
+        result
     }
 
     /// Applies the setting `mirrors.url`.
@@ -129,30 +141,31 @@ impl Fetching<'_> {
 
     fn snapshot_page(&mut self, path: &str) -> Result<Value, FetchError> {
         let (client, url) = self.archive_client(&format!("{SNAPSHOTS}/mr/{path}"))?;
-        let (page, ..) =
+        let page =
             http::document(&client, &url, "application/json", PAGE_BYTES_MAX, &mut self.job)?;
-        serde_json::from_slice(&page)
-            .map_err(|e| FetchError::Index { url: http::redacted(&url), source: Some(e) })
+        serde_json::from_slice(&page.bytes)
+            .map_err(|error| FetchError::Index { url: http::redacted(&url), source: Some(error) })
     }
 
     /// The archive names files by SHA-1, so the way leads through the versions of their package.
     fn fetch_snapshot(&mut self, source: &str, file: &str) -> Result<PathBuf, FetchError> {
         let (name, rest) = file.split_once('_').unwrap_or_default();
-        let (package, field, list) = match file.ends_with("deb") {
-            true => (format!("binary/{name}/"), "binary_version", "binfiles"),
-            false => (format!("package/{source}/"), "version", "srcfiles"),
-        };
+        let is_binary = file.ends_with("deb");
+        let package =
+            if is_binary { format!("binary/{name}/") } else { format!("package/{source}/") };
+        let field = if is_binary { "binary_version" } else { "version" };
+        let list = if is_binary { "binfiles" } else { "srcfiles" };
         let page = self.snapshot_page(&package)?;
-        let versions = elements(&page["result"]).filter_map(|it| it[field].as_str());
+        let versions = elements(&page["result"]).filter_map(|entry| entry[field].as_str());
         let mut failure = FetchError::MissingResult { client: "the archive", missing: "file" };
         let mut tried = Vec::new();
-        for version in versions.filter(|it| fits(it, rest)).take(VERSIONS_MAX) {
+        for version in versions.filter(|version| fits(version, rest)).take(VERSIONS_MAX) {
             let page = match self.snapshot_page(&format!("{package}{version}/{list}?fileinfo=1")) {
                 Err(FetchError::Status { status: 404, .. }) => continue,
                 page => page?,
             };
             for (hash, names) in page["fileinfo"].as_object().into_iter().flatten() {
-                if elements(names).any(|it| it["name"] == file)
+                if elements(names).any(|entry| entry["name"] == file)
                     && tried.len() < FILES_MAX
                     && !tried.contains(hash)
                 {
@@ -175,23 +188,23 @@ fn elements(array: &Value) -> impl Iterator<Item = &Value> {
 /// Returns `true` if a version can have a file whose name continues with `rest` after the first `_`.
 /// Names lack the epoch, and those of upstream's archives lack the revision too.
 fn fits(version: &str, rest: &str) -> bool {
-    let version = version.split_once(':').map_or(version, |(_, it)| it);
-    let upstream = version.rsplit_once('-').map_or(version, |(it, _)| it);
-    rest.strip_prefix(version).is_some_and(|it| it.starts_with(['.', '_']))
-        || rest.strip_prefix(upstream).is_some_and(|it| it.starts_with(".orig"))
+    let version = version.split_once(':').map_or(version, |(_, rest)| rest);
+    let upstream = version.rsplit_once('-').map_or(version, |(upstream, _)| upstream);
+    rest.strip_prefix(version).is_some_and(|end| end.starts_with(['.', '_']))
+        || rest.strip_prefix(upstream).is_some_and(|end| end.starts_with(".orig"))
 }
 
 /// A refusal can be a company's decision, and a fault on this machine is no reason to look elsewhere.
 fn may_be_gone(error: &FetchError) -> bool {
     let is_refusal = |text: &str| {
-        text.split(|c: char| !c.is_ascii_alphanumeric() && c != '_')
-            .any(|it| matches!(it, "401" | "403" | "407" | "E401" | "E403"))
+        text.split(|character: char| !character.is_ascii_alphanumeric() && character != '_')
+            .any(|word| matches!(word, "401" | "403" | "407" | "E401" | "E403"))
     };
     match error {
         FetchError::Status { status, .. } => matches!(status, 404 | 410 | 500..),
         FetchError::ClientFailed { output, .. } => !is_refusal(output),
         FetchError::Transport { source, .. } => {
-            !matches!(&**source, ureq::Error::ConnectProxyFailed(why) if is_refusal(why))
+            !matches!(&**source, ureq::Error::ConnectProxyFailed(reason) if is_refusal(reason))
         }
         FetchError::Hash { .. }
         | FetchError::Stalled { .. }

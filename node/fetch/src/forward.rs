@@ -67,7 +67,7 @@ impl<T: Transport> Transport for Forwarded<T> {
 /// Inserts `origin` between the method and the path. The request occupies the first `length`
 /// bytes of `buffer`. Returns the new length.
 fn insert_origin(buffer: &mut [u8], length: usize, origin: &str) -> Result<usize, Error> {
-    let path = buffer[..length].iter().position(|it| *it == b'/');
+    let path = buffer[..length].iter().position(|byte| *byte == b'/');
     let new_length = length + origin.len();
     let Some(path) = path.filter(|_| new_length <= buffer.len()) else {
         return Err(Error::Other("the request cannot be sent through a proxy".into()));

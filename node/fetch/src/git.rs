@@ -20,6 +20,9 @@ const SUBMODULES_MAX: usize = 64;
 /// Maximum length of a commit's list of files, in bytes.
 const LIST_BYTES_MAX: u64 = 64 << 20;
 
+/// The mode of a submodule in a list of files.
+const SUBMODULE_MODE: &str = "160000";
+
 static NEVER: AtomicBool = AtomicBool::new(false);
 
 #[derive(Debug, Clone)]
@@ -54,7 +57,7 @@ impl Request {
 /// Returns an address for display, without its login.
 pub fn shown(url: &str) -> String {
     url::Url::parse(url)
-        .map_or_else(|_| super::error::quote(url, 256), |it| super::http::redacted(&it))
+        .map_or_else(|_| super::error::quote(url, 256), |parsed| super::http::redacted(&parsed))
 }
 
 struct Export<'e> {
@@ -79,31 +82,31 @@ impl Export<'_> {
         let repository = Repository { directory, location: &location, config: self.config };
         let commit = repository.fetch(request)?;
         let list = repository.pipe(&["ls-tree", "-rlz", &commit], "", LIST_BYTES_MAX)?;
-        let entries = list.split(|it| *it == 0).filter(|it| !it.is_empty()).map(Entry::parse);
+        let entries =
+            list.split(|byte| *byte == 0).filter(|line| !line.is_empty()).map(Entry::parse);
         let entries: Vec<_> =
             entries.collect::<Option<_>>().ok_or_else(|| missing("list of files"))?;
         let (submodules, files): (Vec<_>, Vec<_>) =
-            entries.iter().partition(|it| it.mode == "160000");
-        let left = files.iter().try_fold(self.room, |room, it| room.checked_sub(it.size as u64));
+            entries.iter().partition(|entry| entry.mode == SUBMODULE_MODE);
+        let left =
+            files.iter().try_fold(self.room, |room, file| room.checked_sub(file.size as u64));
         self.room = left.ok_or_else(|| repository.too_long(self.limit))?;
-        let ids = String::from_iter(files.iter().flat_map(|it| [it.id, "\n"]));
+        let ids = String::from_iter(files.iter().flat_map(|file| [file.id, "\n"]));
         let contents =
             repository.pipe(&["cat-file", "--batch="], &ids, self.limit + LIST_BYTES_MAX)?;
         let mut inner = Vec::new();
         for entry in submodules {
             let found = repository.submodule(request, &commit, entry)?;
-            inner.push((entry.path, found.map(|it| self.run(&it)).transpose()?));
+            let exported = found.map(|submodule| self.run(&submodule)).transpose()?;
+            inner.push((entry.path, exported.map(|(_, archive)| archive)));
         }
         let path = repository.directory.join("archive");
         let write = || {
-            let mut all = assemble(&files, &contents)?;
-            for (path, found) in &inner {
-                all.add(
-                    path,
-                    found.as_ref().map(|(_, archive)| archive.into()).unwrap_or_default(),
-                )?;
+            let mut assembly = assemble(&files, &contents)?;
+            for (path, archive) in &inner {
+                assembly.add(path, archive.as_ref().map(Assembly::from).unwrap_or_default())?;
             }
-            all.write(&[], File::create(&path)?)?;
+            assembly.write(&[], File::create(&path)?)?;
             Archive::open(&path).map_err(io::Error::other)
         };
         Ok((commit, write().map_err(disk_error(&path))?))
@@ -120,7 +123,7 @@ struct Entry<'l> {
 
 impl<'l> Entry<'l> {
     fn parse(line: &'l [u8]) -> Option<Self> {
-        let mut halves = line.splitn(2, |it| *it == b'\t');
+        let mut halves = line.splitn(2, |byte| *byte == b'\t');
         let facts = Vec::from_iter(str::from_utf8(halves.next()?).ok()?.split_whitespace());
         let [mode, _, id, size] = facts[..] else { return None };
         let size = if size == "-" { 0 } else { size.parse().ok()? };
@@ -130,7 +133,7 @@ impl<'l> Entry<'l> {
 
 /// `contents` has each file between two line feeds.
 fn assemble<'c>(files: &[&Entry], mut contents: &'c [u8]) -> io::Result<Assembly<'c>> {
-    let mut all = Assembly::default();
+    let mut assembly = Assembly::default();
     for file in files {
         let Some([b'\n', content @ .., b'\n']) = contents.split_off(..file.size + 2) else {
             return Err(io::Error::other("Git has written a file of another size"));
@@ -139,9 +142,9 @@ fn assemble<'c>(files: &[&Entry], mut contents: &'c [u8]) -> io::Result<Assembly
             "120000" => Assembly::Symlink(content),
             mode => Assembly::File { executable: mode == "100755", content },
         };
-        all.add(file.path, part)?;
+        assembly.add(file.path, part)?;
     }
-    Ok(all)
+    Ok(assembly)
 }
 
 fn missing(what: &'static str) -> FetchError {
@@ -187,7 +190,9 @@ impl Repository<'_> {
             newest::check_online(self.config, self.location)?;
         }
         let (url, redirects) = match is_foreign {
-            true => (newest::references(url, self.config)?.1, "http.followRedirects=false"),
+            true => {
+                (newest::references(url, self.config)?.repository, "http.followRedirects=false")
+            }
             false => (url.clone(), "http.followRedirects=initial"),
         };
         fs::create_dir(&self.directory).map_err(disk_error(&self.directory))?;
@@ -197,16 +202,17 @@ impl Repository<'_> {
             Ok(_) if !request.is_exact() => "FETCH_HEAD",
             // Some servers send only whole histories, and none knows an abbreviated commit.
             Err(FetchError::ClientFailed { .. }) => {
-                let all = ["--", &url, "refs/heads/*:refs/heads/*", "refs/tags/*:refs/tags/*"];
-                self.git(&[&fetch[..], &all].concat()).map(|_| revision)?
+                let everything =
+                    ["--", &url, "refs/heads/*:refs/heads/*", "refs/tags/*:refs/tags/*"];
+                self.git(&[&fetch[..], &everything].concat()).map(|_| revision)?
             }
             other => other.map(|_| revision)?,
         };
         let commit =
             self.git(&["rev-parse", "--verify", "--end-of-options", &format!("{name}^{{commit}}")]);
         // A branch can be named like the start of a commit.
-        let is_hash = revision.len() >= 7 && revision.bytes().all(|it| it.is_ascii_hexdigit());
-        let is_meant = |it: &String| !is_hash || it.starts_with(&revision.to_lowercase());
+        let is_hash = revision.len() >= 7 && revision.bytes().all(|byte| byte.is_ascii_hexdigit());
+        let is_meant = |commit: &String| !is_hash || commit.starts_with(&revision.to_lowercase());
         commit.ok().filter(is_meant).ok_or_else(|| missing("commit"))
     }
 
@@ -223,11 +229,14 @@ impl Repository<'_> {
             Err(FetchError::ClientFailed { .. }) => return Ok(None),
             list => list?,
         };
-        let pairs = Vec::from_iter(list.split('\0').filter_map(|it| it.split_once('\n')));
+        let pairs = Vec::from_iter(list.split('\0').filter_map(|setting| setting.split_once('\n')));
         let mut named = pairs.iter().filter(|(_, value)| value.as_bytes() == entry.path);
         let section = named.find_map(|(key, _)| key.strip_suffix(".path"));
-        let get = |key| {
-            Some(pairs.iter().find(|it| section.is_some() && it.0.strip_suffix(key) == section)?.1)
+        let get = |suffix| {
+            let section = section?;
+            let (_, value) =
+                pairs.iter().find(|(key, _)| key.strip_suffix(suffix) == Some(section))?;
+            Some(*value)
         };
         Ok(get(".url").filter(|_| get(".update") != Some("none")).map(|url| Request {
             url: resolve(&parent.url, url),

@@ -38,15 +38,23 @@ pub(super) fn download(
     let location = format!("go:{module}");
     let run = |env: &[(&str, &str)], args: &[&str]| {
         let env = [&[("GOTOOLCHAIN", "local"), ("GOWORK", "off")], env].concat();
-        let (location, timeout) = (&location, config.client_timeout);
-        Client { name: GO, programs: &[&[GO]], dir: scratch, env: &env, location, timeout }
-            .run(args, cancel)
+        let timeout = config.client_timeout;
+        Client {
+            name: GO,
+            programs: &[&[GO]],
+            dir: scratch,
+            env: &env,
+            location: &location,
+            timeout,
+        }
+        .run(args, cancel)
     };
     // With `direct`, a build file could make `go` contact any host. Those in GOPRIVATE are the user's.
     let list = run(&[], &["env", "GOPROXY"])?;
     let entries = list.trim().split_inclusive([',', '|']);
-    let proxies =
-        String::from_iter(entries.filter(|it| it.trim_end_matches([',', '|']).trim() != "direct"));
+    let proxies = String::from_iter(
+        entries.filter(|entry| entry.trim_end_matches([',', '|']).trim() != "direct"),
+    );
     let proxies = proxies.trim_end_matches([',', '|']);
     let cache = scratch.join("cache");
     let env = [
@@ -58,8 +66,9 @@ pub(super) fn download(
     run(&env, &["mod", "download", module])?;
 
     // The cache writes `!a` for `A`.
-    let escape =
-        |c: char| c.is_ascii_uppercase().then_some('!').into_iter().chain(c.to_lowercase());
+    let escape = |letter: char| {
+        letter.is_ascii_uppercase().then_some('!').into_iter().chain(letter.to_lowercase())
+    };
     let name = String::from_iter(module.chars().flat_map(escape)).replace('@', "/@v/");
     let zip = cache.join(format!("cache/download/{name}.zip"));
     let path = scratch.join("module.nar");
@@ -96,7 +105,8 @@ fn convert(zip: &Path, to: &Path, limit: u64) -> io::Result<Archive> {
 /// Returns the hash of the files in an archive. Returns `None` if the archive contains anything
 /// that the hash does not cover.
 pub(super) fn hash(archive: &Archive) -> Option<Sri> {
-    let (index, bytes) = (archive.index(), archive.bytes());
+    let index = archive.index();
+    let bytes = archive.bytes();
     let mut files = Vec::new();
     let mut room = PATHS_BYTES_MAX;
     let mut pending = vec![(Vec::new(), NodeId::ROOT)];

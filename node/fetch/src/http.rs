@@ -11,8 +11,10 @@
 //! Files are stored as received. Decoding a content encoding would change the file, so no encoding
 //! is requested and none is decoded.
 
+mod download;
 mod retry;
 mod roots;
+mod transfer;
 mod web;
 
 use std::{
@@ -20,15 +22,15 @@ use std::{
     sync::{
         Arc, Mutex,
         atomic::AtomicBool,
-        mpsc::{self, Receiver, RecvTimeoutError, SyncSender},
+        mpsc::{self, SyncSender},
     },
-    time::{Duration, Instant},
+    time::Duration,
 };
 
 use access::address::private_network;
 use ureq::{
     Agent, Body, ProxyProtocol,
-    http::{HeaderMap, Method, Request, Response, StatusCode, Uri, header},
+    http::{Method, Request, Response, Uri, header},
     tls::{RootCerts, TlsConfig},
     unversioned::{
         resolver::{DefaultResolver, ResolvedSocketAddrs, Resolver},
@@ -37,15 +39,14 @@ use ureq::{
 };
 use url::{Host, Url};
 
-use self::retry::Retry;
+pub(super) use self::download::{Document, document, download};
+use self::transfer::{Head, Message, Transfer};
 pub use self::web::{Reply, Web};
 use super::{
-    Config, Progress, STALL_BYTES_MIN,
+    Config, Progress,
     error::{FetchError, quote},
     forward::Forward,
-    logins::Logins,
-    logins::basic_auth,
-    partial::{POLL_INTERVAL, Partial, check_cancelled},
+    logins::{Logins, basic_auth},
     proxy::Proxies,
 };
 
@@ -57,13 +58,6 @@ const CHUNK_BYTES: usize = 64 << 10;
 
 /// Maximum number of received chunks waiting to be written to disk.
 const QUEUED_CHUNKS_MAX: usize = 8;
-
-/// Minimum time between two progress reports.
-const PROGRESS_INTERVAL: Duration = Duration::from_millis(100);
-
-/// Maximum length of a stored validator (`ETag` or `Last-Modified`), in bytes. Real validators are
-/// shorter than 100 bytes.
-const VALIDATOR_BYTES_MAX: usize = 512;
 
 /// Settings for HTTP requests.
 #[derive(Debug, Clone)]
@@ -93,41 +87,6 @@ pub(super) struct Job<'a> {
     pub(super) config: &'a Config,
     pub(super) progress: &'a mut dyn FnMut(Progress),
     pub(super) cancel: &'a AtomicBool,
-}
-
-/// Downloads `url` into `partial`, but does not check the hash. Returns `true` if bytes from an
-/// earlier download were reused.
-pub(super) fn download(
-    client: &Client,
-    url: &Url,
-    partial: &mut Partial,
-    job: &mut Job,
-) -> Result<bool, FetchError> {
-    let mut retry = Retry::new(job.config);
-    loop {
-        match attempt(client, url, partial, job) {
-            Ok(resumed) => return Ok(resumed),
-            Err(error) => retry.pause(error, partial.length(), job.cancel)?,
-        }
-    }
-}
-
-/// Downloads a document of at most `limit` bytes. Returns its bytes, its content type, and its URL
-/// after all redirects.
-pub(super) fn document(
-    client: &Client,
-    url: &Url,
-    accept: &'static str,
-    limit: u64,
-    job: &mut Job,
-) -> Result<(Vec<u8>, String, Url), FetchError> {
-    let mut retry = Retry::new(job.config);
-    loop {
-        match read_document(client, url, accept, limit, job.cancel) {
-            Ok(document) => return Ok(document),
-            Err(error) => retry.pause(error, 0, job.cancel)?,
-        }
-    }
 }
 
 /// Returns a URL for display, without its user name, password, query or fragment.
@@ -194,15 +153,15 @@ impl Client {
 
     fn send(&self, call: Call) -> Transfer {
         let (sender, receiver) = mpsc::sync_channel(QUEUED_CHUNKS_MAX);
-        let (client, url) = (self.clone(), redacted(&call.url));
+        let client = self.clone();
+        let url = redacted(&call.url);
         std::thread::spawn(move || {
             let end =
                 client.exchange(&call, &sender).map_or_else(Message::Failed, |()| Message::End);
             // If the fetch was cancelled, the receiver has been dropped and sending fails.
             let _ = sender.send(end);
         });
-        let window = (Instant::now(), 0);
-        Transfer { receiver, url, stall_timeout: self.stall_timeout, window }
+        Transfer::new(receiver, url, self.stall_timeout)
     }
 
     /// Sends a request, follows its redirects, and forwards the final response to the fetching
@@ -228,9 +187,9 @@ impl Client {
             return Err(private_host(url));
         }
         let proxy = self.proxies.choose(url)?;
-        let tunnel = |p: &ureq::Proxy| {
+        let tunnel = |proxy: &ureq::Proxy| {
             url.scheme() == "https"
-                || !matches!(p.protocol(), ProxyProtocol::Http | ProxyProtocol::Https)
+                || !matches!(proxy.protocol(), ProxyProtocol::Http | ProxyProtocol::Https)
         };
         let (through, forwarder) = match proxy {
             Some(proxy) if tunnel(&proxy) => (Some(proxy), None),
@@ -270,10 +229,10 @@ impl Client {
             request = request.header(*name, value);
         }
         let response = match &call.body {
-            Some(body) => request.body(&body[..]).map(|it| agent.run(it)),
-            None => request.body(()).map(|it| agent.run(it)),
+            Some(body) => request.body(&body[..]).map(|request| agent.run(request)),
+            None => request.body(()).map(|request| agent.run(request)),
         };
-        response.map_err(|e| failed(e.into()))?.map_err(failed)
+        response.map_err(|error| failed(error.into()))?.map_err(failed)
     }
 
     fn agent(
@@ -336,7 +295,7 @@ impl Client {
         loop {
             let mut chunk = vec![0; CHUNK_BYTES];
             let n = std::io::Read::read(&mut reader, &mut chunk)
-                .map_err(|e| self.failed(url, e.into()))?;
+                .map_err(|error| self.failed(url, error.into()))?;
             chunk.truncate(n);
             if n == 0 || sender.send(Message::Chunk(chunk)).is_err() {
                 return Ok(());
@@ -349,7 +308,7 @@ impl Client {
             ureq::Error::Timeout(
                 ureq::Timeout::PerRead | ureq::Timeout::RecvResponse | ureq::Timeout::PerWrite,
             ) => FetchError::Stalled { url: redacted(url), timeout: self.stall_timeout },
-            ureq::Error::Other(e) if e.is::<OnlyPrivateAddresses>() => private_host(url),
+            ureq::Error::Other(error) if error.is::<OnlyPrivateAddresses>() => private_host(url),
             source => FetchError::Transport { url: redacted(url), source: Box::new(source) },
         }
     }
@@ -419,232 +378,15 @@ impl Call {
     }
 }
 
-/// A message from the reader thread. The head comes first, then the chunks, and finally `End` or
-/// `Failed`.
-enum Message {
-    Head(Box<Head>),
-    Chunk(Vec<u8>),
-    End,
-    Failed(FetchError),
-}
-
-struct Head {
-    status: StatusCode,
-    headers: HeaderMap,
-    url: Url,
-}
-
-impl Head {
-    fn text(&self, name: header::HeaderName) -> Option<&str> {
-        self.headers.get(name)?.to_str().ok()
-    }
-
-    fn length(&self) -> Option<u64> {
-        self.text(header::CONTENT_LENGTH)?.trim().parse().ok()
-    }
-
-    /// Returns the offset at which a partial response begins.
-    fn range_start(&self) -> Option<u64> {
-        let range = self.text(header::CONTENT_RANGE)?.strip_prefix("bytes ")?;
-        range.split_once('-')?.0.trim().parse().ok()
-    }
-
-    /// Returns the validator for `If-Range`. RFC 9110 §13.1.5 does not allow weak tags there.
-    fn validator(&self) -> Option<String> {
-        let strong = self.text(header::ETAG).filter(|tag| tag.starts_with('"'));
-        let validator = strong.or_else(|| self.text(header::LAST_MODIFIED))?;
-        (validator.len() <= VALIDATOR_BYTES_MAX).then(|| validator.to_owned())
-    }
-
-    fn status_error(&self) -> FetchError {
-        let status = self.status.as_u16();
-        let retry_after = self.text(header::RETRY_AFTER).and_then(|after| {
-            retry::begin_pause(&self.url, status, after, self.text(header::DATE))
-        });
-        FetchError::Status { url: redacted(&self.url), status, retry_after }
-    }
-}
-
-/// Receives messages from a reader thread.
-struct Transfer {
-    receiver: Receiver<Message>,
-    url: String,
-    stall_timeout: Duration,
-    /// Start of the current stall window, and the number of bytes received since then.
-    window: (Instant, usize),
-}
-
-impl Transfer {
-    fn head(&mut self, cancel: &AtomicBool) -> Result<Head, FetchError> {
-        loop {
-            match self.receiver.recv_timeout(POLL_INTERVAL) {
-                Ok(Message::Head(head)) => {
-                    self.window = (Instant::now(), 0);
-                    return Ok(*head);
-                }
-                Ok(Message::Failed(error)) => return Err(error),
-                Ok(Message::Chunk(_) | Message::End) | Err(RecvTimeoutError::Disconnected) => {
-                    return Err(self.lost_thread_error());
-                }
-                Err(RecvTimeoutError::Timeout) => check_cancelled(cancel)?,
-            }
-        }
-    }
-
-    /// Returns the next chunk, or `None` at the end.
-    fn chunk(&mut self, cancel: &AtomicBool) -> Result<Option<Vec<u8>>, FetchError> {
-        loop {
-            let message = self.receiver.recv_timeout(POLL_INTERVAL);
-            check_cancelled(cancel)?;
-            match message {
-                Ok(Message::Chunk(bytes)) => {
-                    self.window.1 += bytes.len();
-                    self.check_speed()?;
-                    return Ok(Some(bytes));
-                }
-                Ok(Message::End) => return Ok(None),
-                Ok(Message::Failed(error)) => return Err(error),
-                Ok(Message::Head(_)) | Err(RecvTimeoutError::Disconnected) => {
-                    return Err(self.lost_thread_error());
-                }
-                Err(RecvTimeoutError::Timeout) => self.check_speed()?,
-            }
-        }
-    }
-
-    fn check_speed(&mut self) -> Result<(), FetchError> {
-        let (since, bytes) = self.window;
-        if since.elapsed() < self.stall_timeout {
-            return Ok(());
-        }
-        self.window = (Instant::now(), 0);
-        if bytes < STALL_BYTES_MIN {
-            return Err(FetchError::Stalled { url: self.url.clone(), timeout: self.stall_timeout });
-        }
-        Ok(())
-    }
-
-    /// Creates the error for a reader thread that exited without sending its final message. This
-    /// happens only if the thread panicked.
-    fn lost_thread_error(&self) -> FetchError {
-        FetchError::Transport {
-            url: self.url.clone(),
-            source: Box::new(ureq::Error::ConnectionFailed),
-        }
-    }
-}
-
-/// Makes one request and adds the response to `partial`. Returns `true` if the server resumed an
-/// earlier download.
-fn attempt(
-    client: &Client,
-    url: &Url,
-    partial: &mut Partial,
-    job: &mut Job,
-) -> Result<bool, FetchError> {
-    let mut from = partial.resumable(url.as_str());
-    let (mut transfer, head) = loop {
-        let resume =
-            |(at, validator)| vec![("range", format!("bytes={at}-")), ("if-range", validator)];
-        let headers = from.clone().map(resume).unwrap_or_default();
-        let mut transfer = client.send(Call { headers, ..Call::get(url) });
-        let head = transfer.head(job.cancel)?;
-        match (head.status, &from) {
-            (StatusCode::PARTIAL_CONTENT, Some((at, _))) if head.range_start() == Some(*at) => {
-                partial.resume(job.cancel)?;
-                (job.progress)(Progress::Resuming { at: *at });
-                break (transfer, head);
-            }
-            (StatusCode::PARTIAL_CONTENT | StatusCode::RANGE_NOT_SATISFIABLE, Some(_)) => {
-                from = None
-            }
-            (StatusCode::OK, _) => {
-                partial.restart(url.as_str(), head.validator())?;
-                from = None;
-                break (transfer, head);
-            }
-            _ => return Err(head.status_error()),
-        }
-    };
-    let total = head.length().map(|length| partial.length().saturating_add(length));
-    match receive(&mut transfer, total, url, partial, job) {
-        Err(FetchError::Transport { source, .. })
-            if is_unexpected_eof(&source) && total.is_some() =>
-        {
-            let (expected, found) = (total.unwrap_or_default(), partial.length());
-            Err(FetchError::Truncated { url: redacted(url), expected, found })
-        }
-        Err(error @ FetchError::TooLong { .. }) => {
-            partial.restart(url.as_str(), None)?;
-            Err(error)
-        }
-        other => other.map(|()| from.is_some()),
-    }
-}
-
-fn receive(
-    transfer: &mut Transfer,
-    total: Option<u64>,
-    url: &Url,
-    partial: &mut Partial,
-    job: &mut Job,
-) -> Result<(), FetchError> {
-    let limit = job.config.limit;
-    let too_long = |found| FetchError::TooLong { location: redacted(url), found, limit };
-    if total.is_some_and(|total| total > limit) {
-        return Err(too_long(total));
-    }
-    let mut reported = None::<Instant>;
-    while let Some(bytes) = transfer.chunk(job.cancel)? {
-        if partial.length() + bytes.len() as u64 > limit {
-            return Err(too_long(None));
-        }
-        partial.append(&bytes)?;
-        if reported.is_none_or(|at| at.elapsed() >= PROGRESS_INTERVAL) {
-            reported = Some(Instant::now());
-            (job.progress)(Progress::Bytes { done: partial.length(), total });
-        }
-    }
-    let found = partial.length();
-    (job.progress)(Progress::Bytes { done: found, total });
-    match total {
-        Some(expected) if found < expected => {
-            Err(FetchError::Truncated { url: redacted(url), expected, found })
-        }
-        _ => Ok(()),
-    }
-}
-
-fn read_document(
-    client: &Client,
-    url: &Url,
-    accept: &'static str,
-    limit: u64,
-    cancel: &AtomicBool,
-) -> Result<(Vec<u8>, String, Url), FetchError> {
-    let mut transfer = client.send(Call { accept, ..Call::get(url) });
-    let head = transfer.head(cancel)?;
-    if head.status != StatusCode::OK {
-        return Err(head.status_error());
-    }
-    let mut document = Vec::new();
-    while let Some(bytes) = transfer.chunk(cancel)? {
-        if document.len() as u64 + bytes.len() as u64 > limit {
-            return Err(FetchError::PageTooLong { url: redacted(url), limit });
-        }
-        document.extend_from_slice(&bytes);
-    }
-    let kind = head.text(header::CONTENT_TYPE).unwrap_or_default().to_ascii_lowercase();
-    Ok((document, kind, head.url))
-}
-
 /// Returns the target of a redirect, or `None` for any other response.
 fn redirect(url: &Url, response: &Response<Body>) -> Result<Option<Url>, FetchError> {
     if !matches!(response.status().as_u16(), 301 | 302 | 303 | 307 | 308) {
         return Ok(None);
     }
-    let to =
-        response.headers().get(header::LOCATION).map(|v| String::from_utf8_lossy(v.as_bytes()));
+    let to = response
+        .headers()
+        .get(header::LOCATION)
+        .map(|value| String::from_utf8_lossy(value.as_bytes()));
     let Some(to) = to else { return Ok(None) };
     let mut next = url.join(&to).map_err(|_| not_url(&to))?;
     match (url.scheme(), next.scheme()) {
@@ -655,10 +397,10 @@ fn redirect(url: &Url, response: &Response<Body>) -> Result<Option<Url>, FetchEr
         _ => return Err(not_url(next.as_str())),
     }
     // Credentials are sent only to the origin for which they are intended.
-    let login =
+    let (username, password) =
         if next.origin() == url.origin() { (url.username(), url.password()) } else { ("", None) };
-    next.set_username(login.0)
-        .and_then(|()| next.set_password(login.1))
+    next.set_username(username)
+        .and_then(|()| next.set_password(password))
         .map_err(|()| not_url(&to))?;
     Ok(Some(next))
 }
@@ -675,7 +417,7 @@ fn target(url: &Url, forwarder: Option<&ureq::Proxy>) -> Result<Uri, ureq::Error
             format!("{scheme}://{}:{}{path}", proxy.host(), proxy.port())
         }
     };
-    text.parse::<Uri>().map_err(|e| ureq::Error::Http(e.into()))
+    text.parse::<Uri>().map_err(|error| ureq::Error::Http(error.into()))
 }
 
 fn authority(url: &Url) -> String {
@@ -696,10 +438,6 @@ fn is_listed(hosts: &[String], url: &Url) -> bool {
 
 fn percent_decode(text: &str) -> String {
     percent_encoding::percent_decode_str(text).decode_utf8_lossy().into_owned()
-}
-
-fn is_unexpected_eof(error: &ureq::Error) -> bool {
-    matches!(error, ureq::Error::Io(e) if e.kind() == std::io::ErrorKind::UnexpectedEof)
 }
 
 #[cfg(test)]
@@ -727,28 +465,12 @@ mod tests {
         };
         assert_eq!(resolve("http://1.1.1.1/").unwrap()[..], ["1.1.1.1:80".parse().unwrap()]);
         let error = resolve("http://localhost/").unwrap_err();
-        assert!(matches!(error, ureq::Error::Other(e) if e.is::<OnlyPrivateAddresses>()));
+        assert!(matches!(error, ureq::Error::Other(error) if error.is::<OnlyPrivateAddresses>()));
     }
 
     #[test]
     fn login_is_decoded_and_encoded() {
         assert_eq!(percent_decode("a%40b%2"), "a@b%2");
         assert_eq!(basic_auth("Aladdin", "open sesame"), "Basic QWxhZGRpbjpvcGVuIHNlc2FtZQ==");
-    }
-
-    #[test]
-    fn weak_etag_is_no_validator() {
-        let head = |pairs: &[(header::HeaderName, &str)]| Head {
-            status: StatusCode::OK,
-            headers: pairs.iter().map(|(k, v)| (k.clone(), v.parse().unwrap())).collect(),
-            url: parse("http://h/").unwrap(),
-        };
-        let date = "Wed, 21 Oct 2015 07:28:00 GMT";
-        assert_eq!(head(&[(header::ETAG, "\"a\"")]).validator().unwrap(), "\"a\"");
-        let weak = head(&[(header::ETAG, "W/\"a\""), (header::LAST_MODIFIED, date)]);
-        assert_eq!(weak.validator().unwrap(), date);
-        assert_eq!(head(&[(header::ETAG, "W/\"a\"")]).validator(), None);
-        assert_eq!(head(&[(header::CONTENT_RANGE, "bytes 5-9/10")]).range_start(), Some(5));
-        assert_eq!(head(&[(header::CONTENT_RANGE, "bytes */10")]).range_start(), None);
     }
 }

@@ -30,7 +30,7 @@ use protocol::{
 
 use self::{
     http::Job,
-    partial::{Partial, disk_error},
+    partial::{Partial, Verification, disk_error},
 };
 
 mod cargo;
@@ -162,7 +162,7 @@ pub fn output_matches(action: &FetchAction, archive: &store::Archive) -> bool {
 pub fn check_proxies() -> Result<(), FetchError> {
     ["http://a.example", "https://a.example"]
         .iter()
-        .try_for_each(|it| proxy::Proxies::from_env().choose(&http::parse(it)?).map(drop))
+        .try_for_each(|url| proxy::Proxies::from_env().choose(&http::parse(url)?).map(drop))
 }
 
 /// State of a running fetch.
@@ -171,6 +171,7 @@ struct Fetching<'a> {
     work: &'a Path,
     partial: Partial,
     job: Job<'a>,
+    /// `true` if public archives may be asked after the locations.
     falls_back: bool,
 }
 
@@ -182,7 +183,8 @@ impl Fetching<'_> {
             .iter()
             .map(|text| text.parse())
             .collect::<Result<Vec<Location>, _>>();
-        let result = locations.map_err(FetchError::Location).and_then(|it| self.run(&it));
+        let result =
+            locations.map_err(FetchError::Location).and_then(|locations| self.run(&locations));
         self.partial.close();
         result
     }
@@ -210,29 +212,26 @@ impl Fetching<'_> {
             }
             return Err(FetchError::Offline { name: self.fetch.name.to_string() });
         }
-        let mut attempts = Vec::new();
+        let mut attempts = Attempts::default();
         for location in locations {
-            let mirror = self.mirror(location);
-            let tried = mirror.map(|url| (redacted(&url), self.fetch_mirror(&url)));
-            if let Some(path) = record_attempt(tried, &mut attempts)? {
+            if let Some(url) = self.mirror(location)
+                && let Some(path) = attempts.record(redacted(&url), self.fetch_mirror(&url))?
+            {
                 return Ok(path);
             }
             let shown = match location {
                 Location::Url(url) => redacted(url.as_str()),
                 package => package.to_string(),
             };
-            let tried = Some((shown, self.fetch_location(location, &mut attempts)));
-            if let Some(path) = record_attempt(tried, &mut attempts)? {
+            let result = self.fetch_location(location, &mut attempts);
+            if let Some(path) = attempts.record(shown, result)? {
                 return Ok(path);
             }
         }
         if let Some(path) = self.fall_back(locations, &mut attempts)? {
             return Ok(path);
         }
-        match attempts.len() {
-            1 => Err(attempts.remove(0).1),
-            _ => Err(FetchError::AllFailed { name: self.fetch.name.to_string(), attempts }),
-        }
+        Err(attempts.into_error(self.fetch.name.to_string()))
     }
 
     /// Returns the URL of the mirror to try before `location`, if one is configured.
@@ -271,15 +270,15 @@ impl Fetching<'_> {
     fn fetch_location(
         &mut self,
         location: &Location,
-        attempts: &mut Vec<(String, FetchError)>,
+        attempts: &mut Attempts,
     ) -> Result<PathBuf, FetchError> {
         match location {
             // The caller has already asked the peers.
             Location::Archive(archive) => {
-                let tried = release::address().and_then(|address| {
-                    Some((redacted(&address), self.fetch_released(&address, *archive).transpose()?))
-                });
-                if let Some(path) = record_attempt(tried, attempts)? {
+                if let Some(address) = release::address()
+                    && let Some(result) = self.fetch_released(&address, *archive).transpose()
+                    && let Some(path) = attempts.record(redacted(&address), result)?
+                {
                     return Ok(path);
                 }
                 Err(FetchError::NoArchive { name: self.fetch.name.to_string(), nar: archive.nar })
@@ -292,14 +291,14 @@ impl Fetching<'_> {
                 self.fetch_npm(name.as_str(), version.as_str(), location)
             }
             Location::Pypi { name, version, file } => {
-                let file = file.as_ref().map(|f| f.as_str());
+                let file = file.as_ref().map(|file| file.as_str());
                 self.fetch_pypi(name.as_str(), version.as_str(), file, location)
             }
             Location::Crate { name, version } => {
                 self.fetch_crate(name.as_str(), version.as_str(), location)
             }
             Location::Debian { source, file } => {
-                self.fetch_debian(location, [source.as_str(), file.as_str()], attempts)
+                self.fetch_debian(location, source.as_str(), file.as_str(), attempts)
             }
             Location::Go { name, version } => {
                 self.fetch_module(&format!("{name}@{version}"), location)
@@ -344,7 +343,8 @@ impl Fetching<'_> {
         location: &Location,
     ) -> Result<PathBuf, FetchError> {
         let scratch = self.prepare_client(pypi::NAME, location)?;
-        let (sri, shown) = (&self.fetch.sri, location.to_string());
+        let sri = &self.fetch.sri;
+        let shown = location.to_string();
         let wanted = pypi::Wanted { name, version, file, sri, location: &shown };
         let (client, url) = pypi::find(&wanted, scratch.path(), &mut self.job)?;
         (self.job.progress)(Progress::Trying { location: http::redacted(&url) });
@@ -373,8 +373,8 @@ impl Fetching<'_> {
         let (archive, found) =
             go::download(module, scratch.path(), self.job.config, self.job.cancel)?;
         if found != self.fetch.sri {
-            let (expected, location) = (self.fetch.sri.clone(), location.to_string());
-            return Err(FetchError::Hash { expected, found, location });
+            let expected = self.fetch.sri.clone();
+            return Err(FetchError::Hash { expected, found, location: location.to_string() });
         }
         let path = scratch.path().with_extension("nar");
         platform::files::rename(archive, &path).map_err(disk_error(&path))?;
@@ -437,24 +437,48 @@ impl Fetching<'_> {
 
     fn verify(&mut self, location: &str) -> Result<PathBuf, FetchError> {
         (self.job.progress)(Progress::Verifying);
-        let (expected, location) = (self.fetch.sri.clone(), location.to_owned());
-        self.partial.verify()?.map_err(|found| FetchError::Hash { expected, found, location })
+        match self.partial.verify()? {
+            Verification::Correct(path) => Ok(path),
+            Verification::Mismatch(found) => Err(FetchError::Hash {
+                expected: self.fetch.sri.clone(),
+                found,
+                location: location.to_owned(),
+            }),
+        }
     }
 }
 
-/// Returns the path of the file, or an error that is fatal to the fetch. Adds any other error to
-/// `attempts`.
-fn record_attempt(
-    tried: Option<(String, Result<PathBuf, FetchError>)>,
-    attempts: &mut Vec<(String, FetchError)>,
-) -> Result<Option<PathBuf>, FetchError> {
-    match tried {
-        None => Ok(None),
-        Some((_, Ok(path))) => Ok(Some(path)),
-        Some((_, Err(error))) if error.is_final() => Err(error),
-        Some((location, Err(error))) => {
-            attempts.push((location, error));
-            Ok(None)
+/// The locations that have failed so far, each with its error.
+#[derive(Default)]
+struct Attempts(Vec<(String, FetchError)>);
+
+impl Attempts {
+    /// Returns the path of the file, or an error that is fatal to the fetch. Records any other
+    /// error.
+    fn record(
+        &mut self,
+        location: String,
+        result: Result<PathBuf, FetchError>,
+    ) -> Result<Option<PathBuf>, FetchError> {
+        match result {
+            Ok(path) => Ok(Some(path)),
+            Err(error) if error.is_final() => Err(error),
+            Err(error) => {
+                self.0.push((location, error));
+                Ok(None)
+            }
+        }
+    }
+
+    fn errors(&self) -> impl Iterator<Item = &FetchError> {
+        self.0.iter().map(|(_, error)| error)
+    }
+
+    /// Returns the error of the whole fetch, which is called `name`.
+    fn into_error(self, name: String) -> FetchError {
+        match <[_; 1]>::try_from(self.0) {
+            Ok([(_, only)]) => only,
+            Err(attempts) => FetchError::AllFailed { name, attempts },
         }
     }
 }

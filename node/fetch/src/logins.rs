@@ -24,7 +24,9 @@ impl Logins {
             _ if !(1..=SECRET_BYTES_MAX).contains(&secret.len()) => return None,
             _ if secret.contains(char::is_control) => return None,
             Some((user, password)) => basic_auth(user, password),
-            None if secret.bytes().all(|it| it.is_ascii_graphic()) => format!("Bearer {secret}"),
+            None if secret.bytes().all(|byte| byte.is_ascii_graphic()) => {
+                format!("Bearer {secret}")
+            }
             None => return None,
         };
         self.0.insert(address.parse().ok()?, header);
@@ -37,7 +39,10 @@ impl Logins {
 
     /// Returns the value of `Authorization`. The longest address applies.
     pub(crate) fn header(&self, url: &Url) -> Option<&String> {
-        self.0.iter().rfind(|(it, _)| url.as_str().starts_with(it.as_str())).map(|it| it.1)
+        self.0
+            .iter()
+            .rfind(|(address, _)| url.as_str().starts_with(address.as_str()))
+            .map(|(_, header)| header)
     }
 }
 

@@ -35,7 +35,8 @@ pub fn package(location: &Location) -> Option<(&str, &str)> {
     match location {
         Location::Url(_) | Location::Archive(_) | Location::Go { .. } => None,
         Location::Debian { source, file } => {
-            Some((source.as_str(), debian::split(source.as_str(), file.as_str())?.0))
+            let (version, _) = debian::split(source.as_str(), file.as_str())?;
+            Some((source.as_str(), version))
         }
         Location::Npm { name, version }
         | Location::Crate { name, version }
@@ -64,7 +65,8 @@ pub fn location(
     let (newest, file) = match old {
         Location::Pypi { file, .. } => {
             let unknown = partial::hash(Algorithm::Sha256, b"");
-            let (file, sri) = (file.as_ref().map(|file| file.as_str()), hash.unwrap_or(&unknown));
+            let file = file.as_ref().map(|file| file.as_str());
+            let sri = hash.unwrap_or(&unknown);
             let wanted =
                 pypi::Wanted { name, version, file, sri, location: &format!("pypi:{name}") };
             let mut job = Job { config, progress: &mut |_| {}, cancel: &NEVER };
@@ -104,7 +106,7 @@ pub fn fetch(
 }
 
 pub(super) fn is_commit(text: &str) -> bool {
-    text.len() == 40 && text.bytes().all(|it| it.is_ascii_hexdigit())
+    text.len() == 40 && text.bytes().all(|byte| byte.is_ascii_hexdigit())
 }
 
 /// Returns the commit of a branch or tag, or `None` if the repository does not have it.
@@ -117,31 +119,36 @@ pub fn commit(
         return Ok(Some(reference.into()));
     }
     check_online(config, repository)?;
-    let (list, _) = references(&format!("{repository}.git"), config)?;
+    let list = references(&format!("{repository}.git"), config)?.list;
     let list = String::from_utf8_lossy(&list);
     // Each line is a length, a commit, a space and a name (gitprotocol-http(5)).
     let find = |wanted: &String| {
         let mut lines = list.lines().filter_map(|line| line.split('\0').next()?.split_once(' '));
         let (start, _) = lines.find(|(_, name)| name == wanted)?;
-        start.get(start.len().checked_sub(40)?..).filter(|it| is_commit(it))
+        start.get(start.len().checked_sub(40)?..).filter(|hash| is_commit(hash))
     };
     let tag = format!("refs/tags/{reference}");
     let names = [reference.into(), format!("{tag}^{{}}"), tag, format!("refs/heads/{reference}")];
     Ok(names.iter().find_map(find).map(Into::into))
 }
 
-/// Returns the references of a public repository, and its address after redirects.
-pub(super) fn references(
-    repository: &str,
-    config: &Config,
-) -> Result<(Vec<u8>, String), FetchError> {
+/// The branches and tags of a repository.
+pub(super) struct References {
+    list: Vec<u8>,
+    /// The address of the repository after redirects.
+    pub(super) repository: String,
+}
+
+/// Returns the references of a public repository.
+pub(super) fn references(repository: &str, config: &Config) -> Result<References, FetchError> {
     const PATH: &str = "/info/refs?service=git-upload-pack";
     let url =
         http::parse(&format!("{}{PATH}", http::parse(repository)?.as_str().trim_end_matches('/')))?;
     let mut job = Job { config, progress: &mut |_| {}, cancel: &NEVER };
-    let (list, _, url) =
+    let document =
         http::document(&http::Client::new(config), &url, "*/*", REFERENCES_BYTES_MAX, &mut job)?;
-    Ok((list, url.as_str().trim_end_matches(PATH).into()))
+    let repository = document.url.as_str().trim_end_matches(PATH).into();
+    Ok(References { list: document.bytes, repository })
 }
 
 /// Downloads a file from the first location that has it, into the empty directory `scratch`.

@@ -48,7 +48,7 @@ pub(super) fn pack(
         &["pack", "--ignore-scripts", "--json", "--pack-destination", "out", "--", &package],
         cancel,
     )?;
-    let tarball = |path: &PathBuf| path.extension().is_some_and(|e| e == "tgz");
+    let tarball = |path: &PathBuf| path.extension().is_some_and(|extension| extension == "tgz");
     let entries = fs::read_dir(&out).map_err(disk_error(&out))?;
     let mut tarballs = entries.filter_map(|entry| Some(entry.ok()?.path())).filter(tarball);
     tarballs.next().ok_or(FetchError::MissingResult { client: NAME, missing: "tarball" })
@@ -64,8 +64,9 @@ pub(super) fn newest(
     let args = ["view", "--", &format!("{name}@latest"), "version"];
     match client(&format!("npm:{name}"), scratch, config)?.run(&args, cancel) {
         Err(FetchError::MissingClient { .. }) => {
-            let (_, _, mut package) =
-                describe(name, &mut Job { config, progress: &mut |_| {}, cancel })?;
+            let (client, registry) = settings::npm::registry(name, config)?;
+            let mut job = Job { config, progress: &mut |_| {}, cancel };
+            let mut package = describe(name, &client, &registry, &mut job)?;
             package
                 .dist_tags
                 .remove("latest")
@@ -81,16 +82,16 @@ pub(super) fn find(
     version: &str,
     job: &mut Job,
 ) -> Result<(http::Client, Url), FetchError> {
-    let (client, registry, package) = match describe(name, job) {
+    let (client, registry) = settings::npm::registry(name, job.config)?;
+    let package = match describe(name, &client, &registry, job) {
         // A registry of static files may have only the tarballs.
         Err(FetchError::Status { status: 403 | 404, .. } | FetchError::Index { .. }) => {
-            let (client, registry) = settings::npm::registry(name, job.config)?;
-            (client, registry, Package::default())
+            Package::default()
         }
         described => described?,
     };
     let usual = format!("{name}/-/{}", tarball_name(name, version));
-    let listed = package.versions.get(version).map(|it| it.dist.tarball.clone());
+    let listed = package.versions.get(version).map(|release| release.dist.tarball.clone());
     // A mirror may list the addresses of the registry that it copies.
     let url = listed.filter(|url| !url.starts_with(settings::npm::PUBLIC_REGISTRY));
     Ok((client, http::parse(&url.unwrap_or_else(|| format!("{registry}{usual}")))?))
@@ -113,13 +114,17 @@ struct Dist {
     tarball: String,
 }
 
-/// Downloads the description of a package. Also returns the client and the registry.
-fn describe(name: &str, job: &mut Job) -> Result<(http::Client, Url, Package), FetchError> {
-    let (client, registry) = settings::npm::registry(name, job.config)?;
+/// Downloads the description of a package.
+fn describe(
+    name: &str,
+    client: &http::Client,
+    registry: &Url,
+    job: &mut Job,
+) -> Result<Package, FetchError> {
     let url = http::parse(&format!("{registry}{}", name.replace('/', "%2f")))?;
-    let (bytes, ..) = http::document(&client, &url, ACCEPT, PACKAGE_BYTES_MAX, job)?;
-    let invalid = |e| FetchError::Index { url: http::redacted(&url), source: Some(e) };
-    Ok((client, registry, serde_json::from_slice(&bytes).map_err(invalid)?))
+    let document = http::document(client, &url, ACCEPT, PACKAGE_BYTES_MAX, job)?;
+    let invalid = |error| FetchError::Index { url: http::redacted(&url), source: Some(error) };
+    serde_json::from_slice(&document.bytes).map_err(invalid)
 }
 
 fn client<'a>(

@@ -19,7 +19,7 @@ pub fn confirm(
     let fetching = Fetching { fetch, work, partial, job, falls_back: false };
     fetching.finish().map(drop).map_err(|error| match error {
         FetchError::AllFailed { name, mut attempts } => {
-            match attempts.iter().position(|(_, it)| matches!(it, FetchError::Hash { .. })) {
+            match attempts.iter().position(|(_, error)| matches!(error, FetchError::Hash { .. })) {
                 Some(wrong) => attempts.swap_remove(wrong).1,
                 None => FetchError::AllFailed { name, attempts },
             }

@@ -55,6 +55,14 @@ pub(super) struct Partial {
     hasher: Option<Hasher>,
 }
 
+/// The result of checking a complete file.
+pub(super) enum Verification {
+    /// Contains the final path of the file.
+    Correct(PathBuf),
+    /// Contains the actual hash.
+    Mismatch(Sri),
+}
+
 impl Partial {
     /// Opens or creates the incomplete file for the hash `expected` in `work`, and waits for its
     /// lock.
@@ -66,7 +74,8 @@ impl Partial {
         fs::create_dir_all(work).map_err(disk_error(work))?;
         let hex = data_encoding::HEXLOWER.encode(expected.digest());
         let name = format!("{}-{hex}", expected.algorithm().name());
-        let (part, note) = (work.join(format!("{name}.part")), work.join(format!("{name}.json")));
+        let part = work.join(format!("{name}.part"));
+        let origin_path = work.join(format!("{name}.json"));
         let file = lock(&part, cancel)?;
         let length = file.metadata().map_err(disk_error(&part))?.len();
         Ok(Self {
@@ -74,7 +83,7 @@ impl Partial {
             expected: expected.clone(),
             whole: work.join(name),
             part,
-            origin_path: note,
+            origin_path,
             file,
             length,
             hasher: None,
@@ -123,7 +132,8 @@ impl Partial {
         // The origin is removed first, so that it never describes bytes from another URL.
         self.forget_origin()?;
         self.file.set_len(0).and_then(|()| self.file.rewind()).map_err(disk_error(&self.part))?;
-        (self.length, self.hasher) = (0, Some(Hasher::new(self.expected.algorithm())));
+        self.length = 0;
+        self.hasher = Some(Hasher::new(self.expected.algorithm()));
         if let Some(validator) = validator {
             let text = serde_json::to_vec(&Origin { url: url_hash(url), validator })
                 .expect("two strings can always be serialized");
@@ -164,9 +174,8 @@ impl Partial {
         }
     }
 
-    /// Returns the path of the file if its hash is correct. Otherwise, discards the bytes and
-    /// returns the actual hash as the inner `Err`.
-    pub(super) fn verify(&mut self) -> Result<Result<PathBuf, Sri>, FetchError> {
+    /// Checks the hash. Discards the bytes if it is wrong.
+    pub(super) fn verify(&mut self) -> Result<Verification, FetchError> {
         let found = self.hasher.take().expect("resume() or restart() has been called").finish();
         self.forget_origin()?;
         if found != self.expected && !self.accepts_any {
@@ -175,10 +184,10 @@ impl Partial {
                 .and_then(|()| self.file.rewind())
                 .map_err(disk_error(&self.part))?;
             self.length = 0;
-            return Ok(Err(found));
+            return Ok(Verification::Mismatch(found));
         }
         platform::files::rename(&self.part, &self.whole).map_err(disk_error(&self.whole))?;
-        Ok(Ok(self.whole.clone()))
+        Ok(Verification::Correct(self.whole.clone()))
     }
 
     /// Removes the file if it is empty, so that a failed fetch leaves nothing on disk.
@@ -191,8 +200,8 @@ impl Partial {
 
     fn forget_origin(&self) -> Result<(), FetchError> {
         match fs::remove_file(&self.origin_path) {
-            Err(e) if e.kind() != std::io::ErrorKind::NotFound => {
-                Err(disk_error(&self.origin_path)(e))
+            Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
+                Err(disk_error(&self.origin_path)(error))
             }
             _ => Ok(()),
         }
@@ -229,7 +238,7 @@ fn lock(path: &Path, cancel: &AtomicBool) -> Result<File, FetchError> {
             match locks::try_lock(&file, Access::Exclusive) {
                 Ok(()) => break,
                 Err(fs::TryLockError::WouldBlock) => std::thread::sleep(POLL_INTERVAL),
-                Err(fs::TryLockError::Error(e)) => return Err(disk_error(path)(e)),
+                Err(fs::TryLockError::Error(error)) => return Err(disk_error(path)(error)),
             }
         }
         // The previous lock holder may have renamed or removed the file. In that case, the locked
@@ -292,17 +301,17 @@ impl Hasher {
 
     fn update(&mut self, bytes: &[u8]) {
         match self {
-            Self::Sha256(h) => h.update(bytes),
-            Self::Sha512(h) => h.update(bytes),
-            Self::Blake3(h) => drop(h.update(bytes)),
+            Self::Sha256(hasher) => hasher.update(bytes),
+            Self::Sha512(hasher) => hasher.update(bytes),
+            Self::Blake3(hasher) => drop(hasher.update(bytes)),
         }
     }
 
     fn finish(self) -> Sri {
         let (algorithm, digest) = match self {
-            Self::Sha256(h) => (Algorithm::Sha256, h.finalize().to_vec()),
-            Self::Sha512(h) => (Algorithm::Sha512, h.finalize().to_vec()),
-            Self::Blake3(h) => (Algorithm::Blake3, h.finalize().as_bytes().to_vec()),
+            Self::Sha256(hasher) => (Algorithm::Sha256, hasher.finalize().to_vec()),
+            Self::Sha512(hasher) => (Algorithm::Sha512, hasher.finalize().to_vec()),
+            Self::Blake3(hasher) => (Algorithm::Blake3, hasher.finalize().as_bytes().to_vec()),
         };
         Sri::new(algorithm, digest).expect("each algorithm returns digests of its own length")
     }
@@ -334,8 +343,8 @@ mod tests {
             partial.append(b"bc").unwrap();
             let found = partial.verify().unwrap();
             match found {
-                Ok(path) => assert_eq!(fs::read(path).unwrap(), b"abc"),
-                Err(other) => panic!("{other}"),
+                Verification::Correct(path) => assert_eq!(fs::read(path).unwrap(), b"abc"),
+                Verification::Mismatch(other) => panic!("{other}"),
             }
             assert!(open(&dir, sri).verified(&NEVER).unwrap().is_some());
         }
@@ -348,7 +357,8 @@ mod tests {
         let mut partial = open(&dir, sri);
         partial.restart("http://a/", Some("x".into())).unwrap();
         partial.append(b"abd").unwrap();
-        assert_ne!(partial.verify().unwrap().unwrap_err().to_string(), sri);
+        let verification = partial.verify().unwrap();
+        assert!(matches!(verification, Verification::Mismatch(found) if found.to_string() != sri));
         partial.close();
         assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 0);
     }

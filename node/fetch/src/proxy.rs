@@ -10,13 +10,20 @@ use url::{Host, Url};
 
 use super::error::FetchError;
 
-/// Proxies from the environment. Each address is stored with the name of its variable, for error
-/// messages.
+/// The address of a proxy.
+#[derive(Debug, Clone)]
+struct Setting {
+    /// The name of the variable or setting, for error messages.
+    name: String,
+    value: String,
+}
+
+/// Proxies from the environment.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Proxies {
-    http: Option<(String, String)>,
-    https: Option<(String, String)>,
-    all: Option<(String, String)>,
+    http: Option<Setting>,
+    https: Option<Setting>,
+    all: Option<Setting>,
     no_proxy: String,
 }
 
@@ -31,21 +38,24 @@ impl Proxies {
     fn read(variable: impl Fn(&str) -> Option<String>) -> Self {
         let named = |name: &str| {
             let both = [name.to_ascii_lowercase(), name.to_ascii_uppercase()];
-            both.into_iter()
-                .find_map(|n| variable(&n).filter(|v| !v.trim().is_empty()).map(|v| (n, v)))
+            both.into_iter().find_map(|name| {
+                let value = variable(&name).filter(|value| !value.trim().is_empty())?;
+                Some(Setting { name, value })
+            })
         };
         Self {
             http: named("http_proxy"),
             https: named("https_proxy"),
             all: named("all_proxy"),
-            no_proxy: named("no_proxy").map(|(_, value)| value).unwrap_or_default(),
+            no_proxy: named("no_proxy").map(|setting| setting.value).unwrap_or_default(),
         }
     }
 
     /// Replaces all proxies with the one from a package manager's settings. `NO_PROXY` still
     /// applies.
     pub(super) fn with_override(self, setting: &str, address: String) -> Self {
-        Self { http: None, https: None, all: Some((setting.to_owned(), address)), ..self }
+        let all = Some(Setting { name: setting.to_owned(), value: address });
+        Self { http: None, https: None, all, ..self }
     }
 
     /// Adds hosts that are reached directly, in the format of `no_proxy`.
@@ -56,18 +66,18 @@ impl Proxies {
     /// Returns the proxy for `url`, if any.
     pub(super) fn choose(&self, url: &Url) -> Result<Option<ureq::Proxy>, FetchError> {
         let own = if url.scheme() == "http" { &self.http } else { &self.https };
-        let Some((variable, address)) = own.as_ref().or(self.all.as_ref()) else {
+        let Some(setting) = own.as_ref().or(self.all.as_ref()) else {
             return Ok(None);
         };
         if self.is_excluded(url) {
             return Ok(None);
         }
-        let proxy = ureq::Proxy::new(address.trim());
-        proxy.map(Some).map_err(|_| FetchError::InvalidProxy { variable: variable.clone() })
+        let proxy = ureq::Proxy::new(setting.value.trim());
+        proxy.map(Some).map_err(|_| FetchError::InvalidProxy { variable: setting.name.clone() })
     }
 
     fn is_excluded(&self, url: &Url) -> bool {
-        let entries = self.no_proxy.split([',', ' ', '\t']).filter(|e| !e.is_empty());
+        let entries = self.no_proxy.split([',', ' ', '\t']).filter(|entry| !entry.is_empty());
         entries.into_iter().any(|entry| entry_matches(entry, url))
     }
 }
@@ -108,7 +118,8 @@ fn entry_matches(entry: &str, url: &Url) -> bool {
         Host::Domain(domain) => {
             let entry = entry.trim_start_matches("*.").trim_start_matches('.').to_ascii_lowercase();
             let subdomain = domain.strip_suffix(&entry);
-            !entry.is_empty() && subdomain.is_some_and(|a| a.is_empty() || a.ends_with('.'))
+            !entry.is_empty()
+                && subdomain.is_some_and(|start| start.is_empty() || start.ends_with('.'))
         }
         _ => entry.trim_matches(['[', ']']).parse().ok() == address,
     }
@@ -170,13 +181,14 @@ mod tests {
 
     fn environment(text: &str) -> impl Fn(&str) -> Option<String> + '_ {
         move |name| {
-            text.split(' ').find_map(|v| v.strip_prefix(name)?.strip_prefix('=').map(str::to_owned))
+            text.split(' ')
+                .find_map(|pair| pair.strip_prefix(name)?.strip_prefix('=').map(str::to_owned))
         }
     }
 
     #[track_caller]
     fn check(text: &str, url: &str, expected: Option<&str>) {
         let proxy = Proxies::read(environment(text)).choose(&url.parse().unwrap()).unwrap();
-        assert_eq!(proxy.as_ref().map(|p| p.host()), expected);
+        assert_eq!(proxy.as_ref().map(|proxy| proxy.host()), expected);
     }
 }

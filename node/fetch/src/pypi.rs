@@ -63,23 +63,30 @@ pub(super) fn newest(
     scratch: &Path,
     job: &mut Job,
 ) -> Result<(String, String), FetchError> {
-    let newest = |files: &[Entry], wanted: &Wanted| {
-        let url = choose(files, wanted).ok();
-        let old = files.iter().find(|file| Some(&file.url) == url.as_ref());
-        // The part after the version names the format and the platform.
-        let end = |file: &Entry| {
-            let (name, version) = split_name(&file.name)?;
-            Some(file.name[name.len() + 1 + version.len()..].to_owned())
-        };
-        let wanted_end = old.and_then(end).or(Some(".tar.gz".into()));
-        let alike = files.iter().filter(|file| !file.is_yanked && end(file) == wanted_end);
-        let versions = alike.filter_map(|file| Some((split_name(&file.name)?.1, &file.name)));
-        let found = versions
-            .max_by_key(|(text, _)| parse_version(text).map(|it| (!it.any_prerelease(), it)));
-        let none = || FetchError::NoFile { location: wanted.location.to_owned(), found: vec![] };
-        found.map(|(version, file)| (version.to_owned(), file.clone())).ok_or_else(none)
+    let (_, newest) = select(wanted, scratch, job, choose_newest)?;
+    Ok(newest)
+}
+
+fn choose_newest(files: &[Entry], wanted: &Wanted) -> Result<(String, String), FetchError> {
+    let url = choose(files, wanted).ok();
+    let old = files.iter().find(|file| Some(&file.url) == url.as_ref());
+    // The part after the version names the format and the platform.
+    let end = |file: &Entry| {
+        let (name, version) = split_name(&file.name)?;
+        Some(file.name[name.len() + 1 + version.len()..].to_owned())
     };
-    Ok(select(wanted, scratch, job, newest)?.1)
+    let wanted_end = old.and_then(end).or(Some(".tar.gz".into()));
+    let alike = files.iter().filter(|file| !file.is_yanked && end(file) == wanted_end);
+    let versions = alike.filter_map(|file| {
+        let (_, version) = split_name(&file.name)?;
+        Some((version, &file.name))
+    });
+    // Any final version is preferred to a prerelease.
+    let rank = |version: Version| (!version.any_prerelease(), version);
+    match versions.max_by_key(|(text, _)| parse_version(text).map(rank)) {
+        Some((version, file)) => Ok((version.to_owned(), file.clone())),
+        None => Err(FetchError::NoFile { location: wanted.location.to_owned(), found: vec![] }),
+    }
 }
 
 /// Calls `choose` with the files of a package in all indexes. Also returns the client for them.
@@ -145,12 +152,12 @@ impl Settings {
     fn get(&self, name: &str) -> Option<&str> {
         let sections = [":env:", "download", "global"];
         let value = sections.iter().find_map(|section| self.0.get(&format!("{section}.{name}")));
-        value.map(|v| v.trim()).filter(|v| !v.is_empty())
+        value.map(|value| value.trim()).filter(|value| !value.is_empty())
     }
 
     fn is_true(&self, name: &str) -> bool {
-        self.get(name).is_some_and(|v| {
-            ["1", "true", "yes", "on", "y", "t"].contains(&v.to_lowercase().as_str())
+        self.get(name).is_some_and(|value| {
+            ["1", "true", "yes", "on", "y", "t"].contains(&value.to_lowercase().as_str())
         })
     }
 
@@ -179,17 +186,20 @@ impl Settings {
 
 /// Reverses Python's `repr` of a string, as far as is necessary for settings.
 fn unquote(text: &str) -> String {
-    let inner =
-        ['\'', '"'].iter().find_map(|q| text.strip_prefix(*q)?.strip_suffix(*q)).unwrap_or(text);
-    let (mut value, mut chars) = (String::new(), inner.chars());
-    while let Some(c) = chars.next() {
-        match (c, c == '\\') {
-            (_, true) => match chars.next() {
+    let inner = ['\'', '"']
+        .iter()
+        .find_map(|mark| text.strip_prefix(*mark)?.strip_suffix(*mark))
+        .unwrap_or(text);
+    let mut value = String::new();
+    let mut chars = inner.chars();
+    while let Some(character) = chars.next() {
+        match character {
+            '\\' => match chars.next() {
                 Some('n') => value.push('\n'),
                 Some('t') => value.push('\t'),
                 other => value.extend(other),
             },
-            (c, false) => value.push(c),
+            plain => value.push(plain),
         }
     }
     value
@@ -221,11 +231,11 @@ fn fetch_page(
             .map_or(String::new(), String::from)
             .as_str(),
     )?;
-    let (bytes, kind, base) =
+    let http::Document { bytes, content_type, url: base } =
         http::document(client, &with_login(url, index)?, ACCEPT, PAGE_BYTES_MAX, job)?;
     let refused = |source| FetchError::Index { url: http::redacted(&base), source };
-    if kind.contains("json") {
-        return json_page(&bytes, &base).map_err(|e| refused(Some(e)));
+    if content_type.contains("json") {
+        return json_page(&bytes, &base).map_err(|error| refused(Some(error)));
     }
     let text = String::from_utf8(bytes).map_err(|_| refused(None))?;
     Ok(html_page(&text, &base))
@@ -274,7 +284,7 @@ pub(super) fn html_page(text: &str, base: &Url) -> Vec<Entry> {
         let (attributes, rest) = anchor.split_once('>')?;
         let name = rest.split_once('<')?.0.trim().to_owned();
         let (_, href) = attributes.split_once("href=")?;
-        let quote = href.chars().next().filter(|q| ['"', '\''].contains(q))?;
+        let quote = href.chars().next().filter(|mark| ['"', '\''].contains(mark))?;
         let href = href[1..].split_once(quote)?.0.replace("&amp;", "&");
         let hash = href.split_once('#').and_then(|(_, fragment)| fragment.split_once('='));
         let hashes = hash
@@ -306,21 +316,27 @@ fn join(base: &Url, href: &str) -> Option<Url> {
 /// Returns the URL of the file with the requested name. If no name was given, selects the file with
 /// the expected hash or, failing that, the version's only file.
 fn choose(files: &[Entry], wanted: &Wanted) -> Result<Url, FetchError> {
-    let of_version: Vec<_> = files.iter().filter(|f| is_of_version(&f.name, wanted)).collect();
+    let of_version: Vec<_> =
+        files.iter().filter(|file| is_of_version(&file.name, wanted)).collect();
     let names = || {
-        let mut names: Vec<_> = of_version.iter().map(|f| quote(&f.name, 128)).collect();
+        let mut names: Vec<_> = of_version.iter().map(|file| quote(&file.name, 128)).collect();
         names.sort();
         names.dedup();
         names
     };
     let none = || FetchError::NoFile { location: wanted.location.to_owned(), found: names() };
     if let Some(name) = wanted.file {
-        return files.iter().find(|f| f.name == name).map(|f| f.url.clone()).ok_or_else(none);
+        return files
+            .iter()
+            .find(|file| file.name == name)
+            .map(|file| file.url.clone())
+            .ok_or_else(none);
     }
     let algorithm = wanted.sri.algorithm().name();
     let hex = data_encoding::HEXLOWER.encode(wanted.sri.digest());
-    let hashed =
-        |f: &&&Entry| f.hashes.get(algorithm).is_some_and(|h| h.eq_ignore_ascii_case(&hex));
+    let hashed = |file: &&&Entry| {
+        file.hashes.get(algorithm).is_some_and(|hash| hash.eq_ignore_ascii_case(&hex))
+    };
     if let Some(file) = of_version.iter().find(hashed) {
         return Ok(file.url.clone());
     }
@@ -329,7 +345,7 @@ fn choose(files: &[Entry], wanted: &Wanted) -> Result<Url, FetchError> {
         // file is right.
         [only] => Ok(only.url.clone()),
         [] => Err(none()),
-        all if all.iter().all(|f| f.hashes.contains_key(algorithm)) => {
+        all if all.iter().all(|file| file.hashes.contains_key(algorithm)) => {
             Err(FetchError::NoFileWithHash {
                 location: wanted.location.to_owned(),
                 expected: wanted.sri.clone(),
@@ -353,7 +369,10 @@ fn split_name(file: &str) -> Option<(&str, &str)> {
         }
         None => {
             let endings = [".tar.gz", ".zip", ".tar.bz2", ".tgz", ".tar.xz"];
-            endings.iter().find_map(|e| file.strip_suffix(e)).and_then(|stem| stem.rsplit_once('-'))
+            endings
+                .iter()
+                .find_map(|ending| file.strip_suffix(ending))
+                .and_then(|stem| stem.rsplit_once('-'))
         }
     }
 }
@@ -371,7 +390,7 @@ fn is_of_version(file: &str, wanted: &Wanted) -> bool {
 
 /// Normalizes a package name as defined by PEP 503.
 fn normalize_name(name: &str) -> String {
-    let words = name.split(['-', '_', '.']).filter(|w| !w.is_empty());
+    let words = name.split(['-', '_', '.']).filter(|word| !word.is_empty());
     words.collect::<Vec<_>>().join("-").to_ascii_lowercase()
 }
 
@@ -415,7 +434,8 @@ global.trusted-host='t.example:8443'
             { "filename": "bad", "url": "file:///etc/passwd" }] }"#;
         let html = r#"<!DOCTYPE html><html><body><a data-x='y' href="../../files/six-1.16.0.tar.gz#sha256=0a">six-1.16.0.tar.gz</a><br/>
             <a href='https://f.example/w'> six-1.16.0-py2.py3-none-any.whl </a></body></html>"#;
-        let (from_json, from_html) = (json_page(json, &base).unwrap(), html_page(html, &base));
+        let from_json = json_page(json, &base).unwrap();
+        let from_html = html_page(html, &base);
         assert_eq!(from_json, from_html);
         assert_eq!(from_json[0].url.as_str(), "https://u:p@i.example/files/six-1.16.0.tar.gz");
         assert_eq!(from_json[1].url.as_str(), "https://f.example/w");
@@ -425,7 +445,8 @@ global.trusted-host='t.example:8443'
     fn hash_selects_file_of_version() {
         let sdist = entry("six-1.16.0.tar.gz", Some(1));
         let wheel = entry("six-1.16.0-py2.py3-none-any.whl", Some(2));
-        let (old, plain) = (entry("six-1.15.0.tar.gz", Some(3)), entry("six-1.16.tar.gz", None));
+        let old = entry("six-1.15.0.tar.gz", Some(3));
+        let plain = entry("six-1.16.tar.gz", None);
         let all = [sdist.clone(), wheel.clone(), old.clone()];
         assert_eq!(name(&all, 2, None).unwrap(), "six-1.16.0-py2.py3-none-any.whl");
         assert_eq!(name(&all, 9, Some("six-1.16.0.tar.gz")).unwrap(), "six-1.16.0.tar.gz");

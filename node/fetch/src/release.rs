@@ -44,7 +44,7 @@ impl Fetching<'_> {
         let url = http::parse(&format!("{address}/SHA256SUMS"))?;
         let mut client = http::Client::new(self.job.config);
         client.allow_private_host(&url);
-        let (list, ..) = http::document(&client, &url, "*/*", LIST_BYTES_MAX, &mut self.job)?;
+        let list = http::document(&client, &url, "*/*", LIST_BYTES_MAX, &mut self.job)?.bytes;
         // With the hash of the file itself, the download would wait for this fetch's own lock.
         let listed = find(&String::from_utf8_lossy(&list), archive);
         let Some((name, sri)) = listed.filter(|(_, sri)| *sri != self.fetch.sri) else {
@@ -57,7 +57,7 @@ impl Fetching<'_> {
             fetch: &protocol::derivation::Fetch { sri: sri.clone(), ..self.fetch.clone() },
             work: self.work,
             partial: Partial::open(self.work, &sri, cancel)?,
-            job: Job { config, cancel, progress: &mut |it| (self.job.progress)(it) },
+            job: Job { config, cancel, progress: &mut |progress| (self.job.progress)(progress) },
         };
         let compressed = inner.fetch_url(&client, &url);
         inner.partial.close();
@@ -84,7 +84,7 @@ impl Fetching<'_> {
 /// Returns the name and the hash of the compressed file in a list of checksums.
 fn find(list: &str, archive: Output) -> Option<(String, Sri)> {
     let suffix = format!(".{}.gz", archive.nar.to_string().strip_prefix("nar:")?);
-    let is_plain = |c: char| c.is_ascii_alphanumeric() || "._-".contains(c);
+    let is_plain = |character: char| character.is_ascii_alphanumeric() || "._-".contains(character);
     list.lines().find_map(|line| {
         let (digest, name) = line.split_once("  ")?;
         let sri = Sri::from_lock_file(&format!("sha256:{digest}")).ok()?;

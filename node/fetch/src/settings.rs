@@ -22,7 +22,8 @@ const FILE_BYTES_MAX: u64 = 1 << 20;
 fn read(path: &Path) -> Result<String, FetchError> {
     let mut bytes = Vec::new();
     match File::open(path).and_then(|file| file.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes)) {
-        Err(e) if matches!(e.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory) => {}
+        Err(error)
+            if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory) => {}
         Ok(len) if len as u64 > FILE_BYTES_MAX => {
             return Err(disk_error(path)(io::ErrorKind::FileTooLarge.into()));
         }
@@ -35,13 +36,13 @@ fn read(path: &Path) -> Result<String, FetchError> {
 fn variables(prefix: &str) -> impl Iterator<Item = (String, String)> {
     env::vars_os().filter_map(move |(name, value)| {
         let (start, rest) = name.to_str()?.split_at_checked(prefix.len())?;
-        let value = value.into_string().ok().filter(|it| !it.is_empty())?;
+        let value = value.into_string().ok().filter(|value| !value.is_empty())?;
         start.eq_ignore_ascii_case(prefix).then(|| (rest.into(), value))
     })
 }
 
 fn path_variable(name: &str) -> Option<PathBuf> {
-    env::var_os(name).filter(|it| !it.is_empty()).map(PathBuf::from)
+    env::var_os(name).filter(|value| !value.is_empty()).map(PathBuf::from)
 }
 
 fn in_home(path: &str) -> Option<PathBuf> {

@@ -98,7 +98,12 @@ fn next_run_resumes_download() {
         "{error:?}"
     );
     fetching.run().unwrap();
-    assert!(fetching.progress.iter().any(|p| matches!(p, Progress::Resuming { at } if *at > 0)));
+    assert!(
+        fetching
+            .progress
+            .iter()
+            .any(|progress| matches!(progress, Progress::Resuming { at } if *at > 0))
+    );
 }
 
 #[test]
@@ -108,7 +113,9 @@ fn server_without_ranges_restarts_download() {
     });
     let mut fetching = Fetching::new(&[&server.url("/a")]);
     fetching.run().unwrap();
-    assert!(!fetching.progress.iter().any(|p| matches!(p, Progress::Resuming { .. })));
+    assert!(
+        !fetching.progress.iter().any(|progress| matches!(progress, Progress::Resuming { .. }))
+    );
     assert!(server.requests()[1].range().is_some());
 }
 
@@ -135,7 +142,8 @@ fn mismatched_halves_are_downloaded_again() {
         _ => write_file(request, out, "1", &body()),
     });
     Fetching::new(&[&server.url("/a")]).run().unwrap();
-    let ranges: Vec<_> = server.requests().iter().map(|a| a.range().is_some()).collect();
+    let ranges: Vec<_> =
+        server.requests().iter().map(|request| request.range().is_some()).collect();
     assert_eq!(ranges, [false, true, false]);
 }
 
@@ -323,14 +331,17 @@ fn mirrors_are_tried_first_and_verified() {
     ] {
         let mut fetching = Fetching::new(&[location]);
         fetching.config.mirrors = mirrors.clone();
-        fetching.run().unwrap_or_else(|e| panic!("{location}: {e:?}"));
+        fetching.run().unwrap_or_else(|error| panic!("{location}: {error:?}"));
     }
     assert_eq!(origin.requests().len(), 0);
     let mut fetching = Fetching::new(&[&origin.url("/y.tar")]);
     fetching.config.mirrors = mirrors;
     fetching.run().unwrap();
-    let tried: Vec<_> =
-        fetching.progress.iter().filter(|p| matches!(p, Progress::Trying { .. })).collect();
+    let tried: Vec<_> = fetching
+        .progress
+        .iter()
+        .filter(|progress| matches!(progress, Progress::Trying { .. }))
+        .collect();
     assert_eq!((tried.len(), origin.requests().len()), (2, 1));
 }
 
@@ -509,7 +520,7 @@ fn pypi_location_gives_matching_file() {
     ] {
         let mut fetching = Fetching::new(&[location]);
         fetching.sri = sha256(hash);
-        fetching.run().unwrap_or_else(|e| panic!("{location}: {e:?}"));
+        fetching.run().unwrap_or_else(|error| panic!("{location}: {error:?}"));
     }
     let error = Fetching::new(&["pypi:six@1.16.0#six-1.16.0.zip"]).run().unwrap_err();
     assert!(error.to_string().contains("six-1.16.0.tar.gz"), "{error}");
@@ -595,7 +606,7 @@ impl Fetching {
     /// Creates a fetch of [`body`].
     fn new(locations: &[&str]) -> Self {
         Self {
-            locations: locations.iter().map(|l| (*l).to_owned()).collect(),
+            locations: locations.iter().map(|location| (*location).to_owned()).collect(),
             sri: sri(&body()),
             config: Config {
                 mirrors: outside::archives_at(&outside::NOTHING),
@@ -618,7 +629,8 @@ impl Fetching {
     }
 
     fn derivation(&self) -> Fetch {
-        let (locations, sri) = (self.locations.clone(), self.sri.clone());
+        let locations = self.locations.clone();
+        let sri = self.sri.clone();
         Fetch { name: Name::new("file").unwrap(), locations, sri, executable: false }
     }
 
@@ -651,7 +663,7 @@ impl Fetching {
     /// Returns the names of the files that are left in `work`.
     fn files(&self) -> Vec<String> {
         let entries = fs::read_dir(self.work.path()).unwrap();
-        entries.map(|e| e.unwrap().file_name().into_string().unwrap()).collect()
+        entries.map(|entry| entry.unwrap().file_name().into_string().unwrap()).collect()
     }
 }
 

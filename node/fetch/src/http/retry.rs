@@ -22,8 +22,15 @@ pub(super) const WAIT_MAX: Duration = Duration::from_secs(120);
 /// Maximum time for which a node leaves a server alone.
 const PAUSE_MAX: Duration = Duration::from_hours(24);
 
-/// The end of each server's pause, and the status that came with it.
-static PAUSES: LazyLock<Mutex<HashMap<Origin, (Instant, u16)>>> = LazyLock::new(Mutex::default);
+/// The servers that have sent `Retry-After`.
+static PAUSES: LazyLock<Mutex<HashMap<Origin, Pause>>> = LazyLock::new(Mutex::default);
+
+#[derive(Clone, Copy)]
+struct Pause {
+    end: Instant,
+    /// The status of the response that has begun the pause.
+    status: u16,
+}
 
 /// Records a `Retry-After`. `date` is the server's own time, because the clocks may differ.
 pub(super) fn begin_pause(
@@ -41,16 +48,16 @@ pub(super) fn begin_pause(
     };
     let now = Instant::now();
     let mut pauses = PAUSES.lock().unwrap_or_else(PoisonError::into_inner);
-    pauses.retain(|_, (end, _)| *end > now);
-    let (end, _) = pauses.entry(url.origin()).or_insert((now, status));
-    *end = (now + pause.min(PAUSE_MAX)).max(*end);
+    pauses.retain(|_, known| known.end > now);
+    let known = pauses.entry(url.origin()).or_insert(Pause { end: now, status });
+    known.end = (now + pause.min(PAUSE_MAX)).max(known.end);
     Some(pause)
 }
 
 /// Waits for the end of a server's pause. Fails at once if that takes longer than `timeout`.
 pub(super) fn await_pause(url: &Url, timeout: Duration) -> Result<(), FetchError> {
     let pause = PAUSES.lock().unwrap_or_else(PoisonError::into_inner).get(&url.origin()).copied();
-    let Some((end, status)) = pause else { return Ok(()) };
+    let Some(Pause { end, status }) = pause else { return Ok(()) };
     let left = end.saturating_duration_since(Instant::now());
     if left > timeout {
         return Err(FetchError::Status {
@@ -76,8 +83,13 @@ pub(super) struct Retry {
 
 impl Retry {
     pub(super) fn new(config: &Config) -> Self {
-        let (left, delay) = (config.retries, config.retry_delay);
-        Self { retries_left: left, retries: left, delay, first_delay: delay, length_at_reset: 0 }
+        Self {
+            retries_left: config.retries,
+            retries: config.retries,
+            delay: config.retry_delay,
+            first_delay: config.retry_delay,
+            length_at_reset: 0,
+        }
     }
 
     /// Waits before the next attempt, or returns `error` if it is not retryable.
@@ -94,8 +106,9 @@ impl Retry {
             return Err(error);
         }
         if length.saturating_sub(self.length_at_reset) >= RETRY_RESET_BYTES {
-            (self.retries_left, self.delay, self.length_at_reset) =
-                (self.retries, self.first_delay, length);
+            self.retries_left = self.retries;
+            self.delay = self.first_delay;
+            self.length_at_reset = length;
         }
         if self.retries_left == 0 {
             return Err(error);

@@ -16,7 +16,7 @@ pub(super) fn read(
 ) -> Result<RootCerts, FetchError> {
     let mut bytes = Vec::new();
     // An unreadable file counts as one without certificates.
-    let _ = File::open(path).and_then(|it| it.take(FILE_BYTES_MAX).read_to_end(&mut bytes));
+    let _ = File::open(path).and_then(|file| file.take(FILE_BYTES_MAX).read_to_end(&mut bytes));
     // Joined files have a byte order mark before each part.
     let pem = protocol::text::decode_lossy(&bytes).replace('\u{feff}', "\n");
     others.extend(parse_pem(pem.as_bytes()).filter_map(|item| match item {
@@ -31,11 +31,12 @@ pub(super) fn read(
 
 /// Returns the authorities that `SSL_CERT_FILE` and `SSL_CERT_DIR` name, or else those of the system.
 pub(super) fn usual() -> Result<RootCerts, FetchError> {
-    let Some(file) = std::env::var_os("SSL_CERT_FILE").filter(|it| !it.is_empty()) else {
+    let Some(file) = std::env::var_os("SSL_CERT_FILE").filter(|path| !path.is_empty()) else {
         return Ok(RootCerts::PlatformVerifier);
     };
     let directories = std::env::var_os("SSL_CERT_DIR").unwrap_or_default();
-    let others = std::env::split_paths(&directories)
-        .flat_map(|it| rustls_native_certs::load_certs_from_paths(None, Some(&it)).certs);
-    read(file.as_ref(), others.map(|it| Certificate::from_der(&it).to_owned()).collect())
+    let others = std::env::split_paths(&directories).flat_map(|directory| {
+        rustls_native_certs::load_certs_from_paths(None, Some(&directory)).certs
+    });
+    read(file.as_ref(), others.map(|der| Certificate::from_der(&der).to_owned()).collect())
 }

@@ -50,6 +50,7 @@ pub struct Reply {
     pub bytes_per_second_min: u64,
 }
 
+/// Returns the headers that request a part of a file.
 fn range(part: Range<u64>) -> Vec<(&'static str, String)> {
     match (part.start, part.end) {
         (0, u64::MAX) => Vec::new(),
@@ -141,7 +142,7 @@ impl Web {
                 Ok(head) => head.status_error(),
                 Err(error) => error,
             };
-            let is_early = begun.take().is_some_and(|it| it.elapsed() < REPEATED_TIME_MAX);
+            let is_early = begun.take().is_some_and(|begun| begun.elapsed() < REPEATED_TIME_MAX);
             if !is_early || !error.is_transient() {
                 self.retry.pause(error, offset, &NOT_CANCELLED)?;
             }
@@ -176,7 +177,7 @@ impl Reply {
         let Some(transfer) = &mut self.transfer else { return Ok(()) };
         let begun = Instant::now();
         // The time between two reads is not the server's fault.
-        transfer.window = (begun, 0);
+        transfer.restart_window(begun);
         let Some(chunk) = transfer.chunk(&NOT_CANCELLED)? else {
             self.transfer = None;
             return Ok(());

@@ -22,14 +22,16 @@ pub(crate) fn sources() -> Result<Vec<String>, FetchError> {
     let entries =
         parts.is_dir().then(|| fs::read_dir(&parts)).transpose().map_err(disk_error(&parts))?;
     let mut files: Vec<PathBuf> =
-        entries.into_iter().flatten().flatten().map(|it| it.path()).collect();
-    files.retain(|file| file.extension().is_some_and(|it| it == "list" || it == "sources"));
+        entries.into_iter().flatten().flatten().map(|entry| entry.path()).collect();
+    files.retain(|file| {
+        file.extension().is_some_and(|extension| extension == "list" || extension == "sources")
+    });
     files.sort();
     files.insert(0, etc.join(get("Dir::Etc::SourceList", "sources.list")));
     let mut found = Vec::new();
     for file in files {
         let text = read(&file)?;
-        let addresses = match file.extension().is_some_and(|it| it == "sources") {
+        let addresses = match file.extension().is_some_and(|extension| extension == "sources") {
             true => parse_stanzas(&text),
             false => text.lines().filter_map(parse_line).collect(),
         };
@@ -45,16 +47,20 @@ pub(crate) fn expand(source: String) -> Result<Vec<String>, FetchError> {
     let list = read(Path::new(&*path))?;
     let mut lines = Vec::from_iter(list.lines().map(str::split_whitespace));
     lines.sort_by_key(|words| {
-        words.clone().find_map(|it| it.strip_prefix("priority:")?.parse().ok()).unwrap_or(u32::MAX)
+        words
+            .clone()
+            .find_map(|word| word.strip_prefix("priority:")?.parse().ok())
+            .unwrap_or(u32::MAX)
     });
-    let addresses = lines.iter_mut().filter_map(Iterator::next).filter(|it| !it.starts_with('#'));
-    Ok(addresses.map(|it| format!("{}/", it.trim_end_matches('/'))).collect())
+    let addresses =
+        lines.iter_mut().filter_map(Iterator::next).filter(|word| !word.starts_with('#'));
+    Ok(addresses.map(|address| format!("{}/", address.trim_end_matches('/'))).collect())
 }
 
 /// Parses `deb [OPTIONS] ADDRESS SUITE COMPONENT…`.
 fn parse_line(line: &str) -> Option<&str> {
     let (kind, rest) = line.split('#').next()?.trim().split_once(char::is_whitespace)?;
-    let options = rest.trim_start().strip_prefix('[').and_then(|it| it.split_once(']'));
+    let options = rest.trim_start().strip_prefix('[').and_then(|inside| inside.split_once(']'));
     let mut words = options.map_or(rest, |(_, rest)| rest).split_whitespace();
     words.next().filter(|_| kind.starts_with("deb") && words.any(|word| word == "main"))
 }

@@ -29,7 +29,7 @@ pub(crate) fn registry(package: &str, config: &Config) -> Result<(http::Client, 
     if let Some(path) = settings.get("cafile") {
         client.trust_only(&expand_home(path))?;
     }
-    if settings.0.get("strict-ssl").is_some_and(|it| it == "false") {
+    if settings.0.get("strict-ssl").is_some_and(|value| value == "false") {
         client.unverified_hosts.extend(url.host_str().map(Into::into));
     }
     Ok((client, url))
@@ -68,7 +68,10 @@ impl Settings {
     }
 
     fn get(&self, name: &str) -> Option<&str> {
-        self.0.get(name).map(String::as_str).filter(|it| !matches!(*it, "" | "null" | "false"))
+        self.0
+            .get(name)
+            .map(String::as_str)
+            .filter(|value| !matches!(*value, "" | "null" | "false"))
     }
 
     /// Returns the `Authorization` header that is configured for the longest prefix of `registry`.

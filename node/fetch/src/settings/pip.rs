@@ -59,7 +59,8 @@ fn parse(text: &str) -> io::Result<Vec<(String, String)>> {
         }
         if let Some((_, value)) = settings.last_mut().filter(|_| depth > value_depth) {
             value.extend(["\n", line]);
-        } else if let Some((name, _)) = line.strip_prefix('[').and_then(|it| it.split_once(']')) {
+        } else if let Some((name, _)) = line.strip_prefix('[').and_then(|rest| rest.split_once(']'))
+        {
             section = Some(name);
             value_depth = usize::MAX;
         } else if let Some((section, (name, value))) = section.zip(line.split_once(['=', ':'])) {

@@ -22,7 +22,7 @@ pub(super) fn archives_at(server: &Server) -> Mirrors {
     let own = std::env::var("TEST_ARCHIVE").unwrap_or(server.url("/"));
     let hosts = ["snapshot.debian.org", "tarballs.nixos.org", "archive.softwareheritage.org"];
     let url = hosts
-        .map(|it| (Prefix::new(format!("https://{it}/")).unwrap(), Prefix::new(&own).unwrap()));
+        .map(|host| (Prefix::new(format!("https://{host}/")).unwrap(), Prefix::new(&own).unwrap()));
     Mirrors { url: url.into(), ..Mirrors::default() }
 }
 
@@ -56,10 +56,11 @@ fn replaced_debian_file_comes_from_a_snapshot_with_the_right_hash() {
         "b_1+ds-2+b1_all.deb",
     ];
     let archive = serve(|_, request, out| {
-        let names = FILES.map(|it| json!({ "name": it }));
+        let names = FILES.map(|file| json!({ "name": file }));
         let page = match request.line.split(' ').nth(1).unwrap() {
             "/mr/package/a/" => {
-                json!({ "result": (["2-1", "3:1+ds-3", "3:1+ds-2"].map(|it| json!({ "version": it }))) })
+                let versions = ["2-1", "3:1+ds-3", "3:1+ds-2"];
+                json!({ "result": versions.map(|version| json!({ "version": version })) })
             }
             "/mr/binary/b/" => json!({ "result": [{ "binary_version": "3:1+ds-2+b1" }] }),
             "/mr/package/a/3:1+ds-2/srcfiles?fileinfo=1"
@@ -78,7 +79,7 @@ fn replaced_debian_file_comes_from_a_snapshot_with_the_right_hash() {
                 .contains("/file/02")
         );
     }
-    assert!(archive.requests().iter().all(|it| !it.line.contains("/2-1/")));
+    assert!(archive.requests().iter().all(|request| !request.line.contains("/2-1/")));
     let error = fetch("debian:a/a_9.orig.tar.gz", "404 Not Found", &archive, "").unwrap_err();
     assert!(error.contains("did not provide the file"), "{error}");
 }

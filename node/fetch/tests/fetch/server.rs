@@ -80,10 +80,12 @@ fn serve_streams(
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = listener.local_addr().unwrap().to_string();
     let requests = Arc::new(Mutex::new(Vec::new()));
-    let (log, serving) = (requests.clone(), Arc::new((answer, wrap)));
+    let log = requests.clone();
+    let serving = Arc::new((answer, wrap));
     std::thread::spawn(move || {
         for stream in listener.incoming() {
-            let (log, serving) = (log.clone(), serving.clone());
+            let log = log.clone();
+            let serving = serving.clone();
             std::thread::spawn(move || {
                 let (answer, wrap) = &*serving;
                 // Some tests close the connection early.

@@ -119,7 +119,7 @@ fn mirror_list_is_tried_by_priority_and_ubuntu_gets_the_public_mirror() {
         format!("deb {url}/ubuntu x main\ndeb mirror+file://{} x main", list.path().display());
     let (_, internet) = fetch(DEBIAN, ("etc/apt/sources.list", sources.as_bytes()), &[]);
     let asked = Vec::from_iter(
-        server.requests().iter().map(|it| it.line.split('/').nth(1).unwrap().to_owned()),
+        server.requests().iter().map(|request| request.line.split('/').nth(1).unwrap().to_owned()),
     );
     assert_eq!(asked, ["a-debian", "b-debian", "last-debian"]);
     assert_eq!(internet[0], fetch(DEBIAN, ("none", b""), &[]).1[0]);
