@@ -53,6 +53,7 @@ fn digest(hasher: Sha256, size: usize) -> Digest {
     Digest { hash: HEXLOWER.encode(&hasher.finalize()), size_bytes: size as i64 }
 }
 
+/// Reads a blob in pieces of [`PIECE_BYTES`]. An empty piece marks the end.
 struct Pieces(Box<dyn Read + Send>);
 
 impl Pieces {
@@ -71,8 +72,9 @@ impl Blob {
     }
 
     pub(crate) fn file(path: PathBuf) -> io::Result<Self> {
-        let (mut file, mut hasher, mut size) =
-            (Pieces(Box::new(File::open(&path)?)), Sha256::new(), 0);
+        let mut file = Pieces(Box::new(File::open(&path)?));
+        let mut hasher = Sha256::new();
+        let mut size = 0;
         while let data = file.read()?
             && !data.is_empty()
         {
@@ -109,16 +111,19 @@ impl Blobs {
         }
     }
 
+    /// Returns the maximum size of a batch, for which the server is asked once.
     async fn batch_bytes(&self) -> Result<usize, Status> {
         let ask = || async {
             let request = api::GetCapabilitiesRequest { instance_name: self.server.instance() };
-            let all =
+            let capabilities =
                 timely(CapabilitiesClient::new(self.server.connection()).get_capabilities(request))
                     .await?
                     .into_inner();
-            let announced =
-                all.cache_capabilities.map(|it| it.max_batch_total_size_bytes).filter(|it| *it > 0);
-            Ok(announced.map_or(PIECE_BYTES, |it| PIECE_BYTES.min(it as usize)))
+            let announced = capabilities
+                .cache_capabilities
+                .map(|cache| cache.max_batch_total_size_bytes)
+                .filter(|bytes| *bytes > 0);
+            Ok(announced.map_or(PIECE_BYTES, |bytes| PIECE_BYTES.min(bytes as usize)))
         };
         self.batch_bytes.get_or_try_init(ask).await.copied()
     }
@@ -139,13 +144,13 @@ impl Blobs {
     pub(crate) async fn upload(&self, blobs: &[Blob]) -> Result<(), Status> {
         let limit = self.batch_bytes().await?;
         for blobs in blobs.chunks(DIGESTS_MAX) {
-            let mut blobs = BTreeMap::from_iter(blobs.iter().map(|it| (&it.digest.hash, it)));
+            let mut blobs = BTreeMap::from_iter(blobs.iter().map(|blob| (&blob.digest.hash, blob)));
             let mut batch = api::BatchUpdateBlobsRequest {
                 digest_function: SHA256,
                 instance_name: self.server.instance(),
                 ..Default::default()
             };
-            let digests = blobs.values().map(|it| it.digest.clone()).collect();
+            let digests = blobs.values().map(|blob| blob.digest.clone()).collect();
             for digest in self.missing(digests).await? {
                 let Some(blob) = blobs.remove(&digest.hash) else { continue };
                 // A quarter leaves room for the rest of the message.
@@ -178,13 +183,14 @@ impl Blobs {
         };
         let response =
             timely(Storage::new(self.server.connection()).batch_update_blobs(request)).await?;
-        response.into_inner().responses.into_iter().try_for_each(|it| check(it.status))
+        response.into_inner().responses.into_iter().try_for_each(|response| check(response.status))
     }
 
+    /// Uploads a large blob, unless another task has done so while this one was waiting.
     async fn upload_once(&self, blob: &Blob) -> Result<(), Status> {
         let turn = {
             let mut uploads = lock(&self.uploads);
-            uploads.retain(|_, it| it.strong_count() > 0);
+            uploads.retain(|_, upload| upload.strong_count() > 0);
             let known = uploads.entry(blob.digest.hash.clone()).or_default();
             let turn = known.upgrade().unwrap_or_default();
             *known = Arc::downgrade(&turn);
@@ -209,7 +215,8 @@ impl Blobs {
         let uuid =
             format!("{}-{}-4{}-8{}-{}", &id[..8], &id[8..12], &id[13..16], &id[17..20], &id[20..]);
         let name = self.resource(&format!("uploads/{uuid}/"), &blob.digest);
-        let (mut from, size) = (blob.open()?, blob.digest.size_bytes);
+        let mut from = blob.open()?;
+        let size = blob.digest.size_bytes;
         let sent = Arc::new(Notify::new());
         let sending = sent.clone();
         // After an error, the server refuses the incomplete blob.
@@ -242,7 +249,8 @@ impl Blobs {
         if wanted.size_bytes as u64 > limit {
             return Err(Status::data_loss(format!("a result exceeds {limit} bytes")));
         }
-        let (mut hasher, mut size) = (Sha256::new(), 0);
+        let mut hasher = Sha256::new();
+        let mut size = 0;
         if wanted.size_bytes > 0 {
             let request =
                 ReadRequest { resource_name: self.resource("", wanted), ..Default::default() };
@@ -265,7 +273,7 @@ impl Blobs {
 
     pub(crate) async fn read(&self, wanted: &Digest, limit: u64) -> Result<Vec<u8>, Status> {
         let mut bytes = Vec::new();
-        self.download(wanted, limit, |it| io::Write::write_all(&mut bytes, it)).await?;
+        self.download(wanted, limit, |piece| io::Write::write_all(&mut bytes, piece)).await?;
         Ok(bytes)
     }
 }

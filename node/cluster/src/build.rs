@@ -8,8 +8,8 @@ use std::{
 
 use bazel_remote_apis::build::bazel::remote::execution::v2::ActionResult;
 use exec::{
-    BuildError, Execution, Executor, Limits, Log, ModuleError, Options, Outcome, Program, Refused,
-    Usage, Watcher,
+    BuildError, Execution, Executor, Limits, Log, ModuleError, Options, Outcome, Program, Usage,
+    Watcher,
     remote::{self, Report, Task},
 };
 use futures::{StreamExt as _, TryStreamExt as _};
@@ -21,7 +21,7 @@ use protocol::{
 use tonic::{Code, Status};
 
 use crate::{
-    Cluster,
+    Cluster, Compiled,
     blobs::{Blob, Content},
     describe, lock,
     operations::TIMED_OUT,
@@ -36,8 +36,25 @@ const PAUSES: [u64; 4] = [0, 1, 4, 10];
 /// Maximum number of modules of one action that are compiled at once.
 const COMPILATIONS_MAX: usize = 8;
 
-/// The outer error is that of the cluster, and the inner one that of the build.
-type Attempt<T, E = BuildError> = Result<Result<T, E>, Status>;
+/// The reason why an attempt has no outcome.
+enum AttemptError {
+    /// Another attempt may succeed.
+    Cluster(Status),
+    /// The build itself has failed.
+    Build(BuildError),
+}
+
+impl From<Status> for AttemptError {
+    fn from(status: Status) -> Self {
+        Self::Cluster(status)
+    }
+}
+
+impl From<io::Error> for AttemptError {
+    fn from(error: io::Error) -> Self {
+        Self::Cluster(error.into())
+    }
+}
 
 impl Executor for Cluster {
     /// Fails with [`BuildError::Io`] if the cluster is at fault.
@@ -54,47 +71,55 @@ impl Executor for Cluster {
                     .map_err(|source| BuildError::Input { input: input.clone(), source })?;
             }
             let programs = exec::programs(&self.store, build)?;
-            let (mut pauses, mut is_lost) = (PAUSES.into_iter(), false);
+            let mut pauses = PAUSES.into_iter();
+            let mut is_lost = false;
             loop {
                 let error =
                     match self.attempt(build, &programs, options.limits, is_lost, watcher).await {
-                        Ok(result) => return result,
-                        Err(error) => error,
+                        Ok(outcome) => return Ok(outcome),
+                        Err(AttemptError::Build(error)) => return Err(error),
+                        Err(AttemptError::Cluster(error)) => error,
                     };
-                let is_final = matches!(
-                    error.code(),
-                    Code::Unauthenticated
-                        | Code::PermissionDenied
-                        | Code::InvalidArgument
-                        | Code::Unimplemented
-                        | Code::OutOfRange
-                );
-                let Some(pause) = pauses.next().filter(|_| !is_final) else {
-                    let cause = std::error::Error::source(&error)
-                        .map_or_else(|| error.message().into(), describe);
-                    let kind = if cause == TIMED_OUT {
-                        io::ErrorKind::TimedOut
-                    } else {
-                        io::ErrorKind::Other
-                    };
-                    return Err(BuildError::Io {
-                        operation: "use the cluster",
-                        source: io::Error::new(kind, format!("{cause:.500}")),
-                    });
+                let Some(seconds) = pauses.next().filter(|_| !is_final(&error)) else {
+                    return Err(build_error(&error));
                 };
-                is_lost |= matches!(
-                    error.code(),
-                    Code::NotFound | Code::DataLoss | Code::Internal | Code::FailedPrecondition
-                );
-                tokio::time::sleep(
-                    requested_pause(&error).unwrap_or_default().max(Duration::from_secs(pause)),
-                )
-                .await;
+                is_lost |= may_be_eviction(&error);
+                let requested = requested_pause(&error).unwrap_or_default();
+                tokio::time::sleep(requested.max(Duration::from_secs(seconds))).await;
             }
         })
     }
 }
 
+/// Returns `true` if another attempt would fail in the same way.
+fn is_final(error: &Status) -> bool {
+    matches!(
+        error.code(),
+        Code::Unauthenticated
+            | Code::PermissionDenied
+            | Code::InvalidArgument
+            | Code::Unimplemented
+            | Code::OutOfRange
+    )
+}
+
+fn may_be_eviction(error: &Status) -> bool {
+    matches!(
+        error.code(),
+        Code::NotFound | Code::DataLoss | Code::Internal | Code::FailedPrecondition
+    )
+}
+
+fn build_error(error: &Status) -> BuildError {
+    let cause = std::error::Error::source(error).map_or_else(|| error.message().into(), describe);
+    let kind = if cause == TIMED_OUT { io::ErrorKind::TimedOut } else { io::ErrorKind::Other };
+    BuildError::Io {
+        operation: "use the cluster",
+        source: io::Error::new(kind, format!("{cause:.500}")),
+    }
+}
+
+/// Returns a [`Request::salt`] that bypasses the server's cache if a result in it may be lost.
 fn salt(is_lost: bool) -> io::Result<String> {
     if is_lost { random() } else { Ok(String::new()) }
 }
@@ -108,33 +133,31 @@ impl Cluster {
         limits: Limits,
         is_lost: bool,
         watcher: &dyn Watcher,
-    ) -> Attempt<Outcome> {
+    ) -> Result<Outcome, AttemptError> {
         let action = Action::Build(build.clone());
         let mut files = BTreeMap::from([(remote::ACTION.into(), Blob::bytes(action.to_bytes()))]);
         for nar in build.inputs.values() {
             files.insert(remote::input_path(nar), self.file(self.store.nar_path(nar)).await?);
         }
-        let compilations =
-            Vec::from_iter(programs.iter().map(|it| self.code(it, limits, is_lost, watcher)));
+        let compilations = Vec::from_iter(
+            programs.iter().map(|program| self.code(program, limits, is_lost, watcher)),
+        );
         let codes: Vec<_> =
             futures::stream::iter(compilations).buffered(COMPILATIONS_MAX).try_collect().await?;
         let mut modules = BTreeMap::new();
         for (program, code) in programs.iter().zip(codes) {
             let module = program.run.as_str().to_owned();
             match (code, program.step) {
-                (Ok(code), _) => {
+                (Compiled::Code(code), _) => {
                     let name = format!("{}.cwasm", modules.len());
                     modules.insert(module, name.as_str().into());
                     files.insert(name, code);
                 }
-                (Err(why), Some(step)) => {
-                    return Ok(Err(BuildError::Module {
-                        step,
-                        module,
-                        source: ModuleError::Refused(why),
-                    }));
+                (Compiled::Refused(reason), Some(step)) => {
+                    let source = ModuleError::Refused(reason);
+                    return Err(AttemptError::Build(BuildError::Module { step, module, source }));
                 }
-                (Err(_), None) => {}
+                (Compiled::Refused(_), None) => {}
             }
         }
         let outputs = build
@@ -155,30 +178,27 @@ impl Cluster {
 
         let mut log = Log::new(self.store.create_log(&action.id())?);
         self.blobs
-            .download(output(&result, remote::LOG)?, limits.log, |it| {
-                log.append(it).map_err(io::Error::other)
+            .download(output(&result, remote::LOG)?, limits.log, |piece| {
+                log.append(piece).map_err(io::Error::other)
             })
             .await?;
-        Ok(match report {
+        let error = match report {
             Report::Done { usage, cpu } => {
                 let mut outputs = Outputs::new();
                 for name in &build.recipe.outputs {
                     outputs.insert(name.clone(), self.admit(&result, name, limits).await?);
                 }
-                Ok(Outcome { outputs, usage: Usage { cpu, ..usage }, transcript: None })
+                return Ok(Outcome { outputs, usage: Usage { cpu, ..usage }, transcript: None });
             }
-            Report::Failed(failure) => {
-                Err(BuildError::Failed { failure, tail: log.tail(), kept: None })
+            Report::Failed(failure) => BuildError::Failed { failure, tail: log.tail(), kept: None },
+            Report::TimedOut => {
+                BuildError::TimedOut { seconds: limits.seconds, compiling: None, tail: log.tail() }
             }
-            Report::TimedOut => Err(BuildError::TimedOut {
-                seconds: limits.seconds,
-                compiling: None,
-                tail: log.tail(),
-            }),
             Report::Refused(_) | Report::Broken(_) => {
-                return Err(Status::data_loss("the report is about another task"));
+                return Err(Status::data_loss("the report is about another task").into());
             }
-        })
+        };
+        Err(AttemptError::Build(error))
     }
 
     /// Returns a module's machine code, which is never downloaded.
@@ -188,13 +208,13 @@ impl Cluster {
         limits: Limits,
         is_lost: bool,
         watcher: &dyn Watcher,
-    ) -> Attempt<Blob, Refused> {
+    ) -> Result<Compiled, Status> {
         let Program { nar, path, .. } = program;
         let known = lock(&self.codes).entry((*nar, path.clone())).or_default().clone();
         watcher.place("on the cluster, waiting for machine code");
         let mut known = known.lock().await;
         match &*known {
-            Some(Ok(code))
+            Some(Compiled::Code(code))
                 if is_lost && !self.blobs.missing(vec![code.digest.clone()]).await?.is_empty() => {}
             Some(code) => return Ok(code.clone()),
             None => {}
@@ -213,8 +233,8 @@ impl Cluster {
             seconds: limits.seconds.max(usual.seconds),
         };
         let code = match self.perform(request, watcher).await? {
-            (Report::Refused(why), _) => Err(why),
-            (_, result) => Ok(Blob {
+            (Report::Refused(reason), _) => Compiled::Refused(reason),
+            (_, result) => Compiled::Code(Blob {
                 digest: output(&result, remote::CODE)?.clone(),
                 content: Content::Remote,
             }),
@@ -233,14 +253,16 @@ impl Cluster {
         // An archive also has the names of its files.
         let limit = limits.disk.saturating_add(limits.files.saturating_mul(1024));
         self.blobs
-            .download(output(result, &remote::output_path(name))?, limit, |it| file.write_all(it))
+            .download(output(result, &remote::output_path(name))?, limit, |piece| {
+                file.write_all(piece)
+            })
             .await?;
         let store = self.store.clone();
         let added = tokio::task::spawn_blocking(move || store.add_archive_file(file, None))
             .await
             .map_err(io::Error::from)?;
         added
-            .map(|it| Output { nar: it.hash, size: it.size })
-            .map_err(|e| Status::data_loss(describe(&e)))
+            .map(|archive| Output { nar: archive.hash, size: archive.size })
+            .map_err(|error| Status::data_loss(describe(&error)))
     }
 }

@@ -34,6 +34,13 @@ pub use settings::Settings;
 /// Values that one task determines, while all others wait for it.
 type Shared<K, V> = Mutex<HashMap<K, Arc<tokio::sync::Mutex<Option<V>>>>>;
 
+/// The result of compiling a module on the cluster.
+#[derive(Clone)]
+enum Compiled {
+    Code(Blob),
+    Refused(exec::Refused),
+}
+
 /// An [`exec::Executor`]. All its builds must run in one runtime.
 pub struct Cluster {
     pub results: Results,
@@ -43,7 +50,8 @@ pub struct Cluster {
     blobs: Blobs,
     operations: Operations,
     files: Shared<PathBuf, Blob>,
-    codes: Shared<(NarHash, String), Result<Blob, exec::Refused>>,
+    /// The machine code of each module, by its archive and its path there.
+    codes: Shared<(NarHash, String), Compiled>,
 }
 
 impl Cluster {
@@ -56,7 +64,7 @@ impl Cluster {
         let server = Arc::new(Server::new(settings)?);
         Ok(Self {
             results: Results::open(store.home(), &server.settings)
-                .map_err(|e| format!("cannot read its results: {e}"))?,
+                .map_err(|error| format!("cannot read its results: {error}"))?,
             blobs: Blobs::new(server.clone()),
             operations: Operations::new(server.clone()),
             files: Mutex::default(),
@@ -81,6 +89,7 @@ impl Cluster {
         self.operations.cancel().await;
     }
 
+    /// Returns the blob of a file, which is hashed only once.
     async fn file(&self, path: PathBuf) -> io::Result<Blob> {
         let known = lock(&self.files).entry(path.clone()).or_default().clone();
         match &mut *known.lock().await {

@@ -64,8 +64,8 @@ impl Operations {
         match timely(ActionCacheClient::new(self.server.connection()).get_action_result(request))
             .await
         {
-            Ok(result) => Ok(Some(result.into_inner()).filter(|it| it.exit_code == 0)),
-            Err(it) if matches!(it.code(), Code::NotFound | Code::Unimplemented) => Ok(None),
+            Ok(result) => Ok(Some(result.into_inner()).filter(|cached| cached.exit_code == 0)),
+            Err(error) if matches!(error.code(), Code::NotFound | Code::Unimplemented) => Ok(None),
             Err(error) => Err(error),
         }
     }
@@ -93,13 +93,16 @@ impl Operations {
         }
     }
 
+    /// Returns an error once the action has run or waited for too long. `started` is `None` while
+    /// it is in the queue.
     async fn deadline(
         &self,
         started: &Mutex<Option<Instant>>,
         limit: Duration,
         watcher: &dyn Watcher,
     ) -> Status {
-        let (begun, mut ticks) = (Instant::now(), interval(Duration::from_secs(1)));
+        let begun = Instant::now();
+        let mut ticks = interval(Duration::from_secs(1));
         loop {
             ticks.tick().await;
             let mut served = lock(&self.served);
@@ -127,6 +130,7 @@ impl Operations {
         }
     }
 
+    /// Starts an action, and reads its updates until it has ended.
     async fn follow(
         &self,
         action: &Digest,
@@ -165,7 +169,7 @@ impl Operations {
             lock(&self.unfinished).insert(update.name.clone());
             let metadata = update
                 .metadata
-                .and_then(|it| api::ExecuteOperationMetadata::decode(&it.value[..]).ok());
+                .and_then(|encoded| api::ExecuteOperationMetadata::decode(&encoded.value[..]).ok());
             on_stage(metadata.unwrap_or_default().stage());
             name = Some(update.name);
         }
@@ -178,7 +182,9 @@ impl Operations {
         sleep(Duration::from_secs(1)).await;
         let stream = client.wait_execution(api::WaitExecutionRequest { name }).await;
         // Servers disagree about the code for a forgotten operation.
-        stream.map(tonic::Response::into_inner).map_err(|it| Status::unavailable(it.message()))
+        stream
+            .map(tonic::Response::into_inner)
+            .map_err(|error| Status::unavailable(error.message()))
     }
 
     pub(crate) async fn cancel(&self) {
@@ -201,8 +207,8 @@ fn is_broken_stream(error: &Status) -> bool {
 
 fn result(operation: Operation) -> Result<ActionResult, Status> {
     let response = match operation.result {
-        Some(operation::Result::Response(it)) => {
-            api::ExecuteResponse::decode(&it.value[..]).unwrap_or_default()
+        Some(operation::Result::Response(encoded)) => {
+            api::ExecuteResponse::decode(&encoded.value[..]).unwrap_or_default()
         }
         Some(operation::Result::Error(status)) => {
             api::ExecuteResponse { status: Some(status), ..Default::default() }

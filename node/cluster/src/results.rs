@@ -60,7 +60,8 @@ impl Results {
     }
 
     pub fn add(&self, action: &ActionId, outputs: &Outputs) -> io::Result<()> {
-        let outputs = outputs.iter().map(|(name, it)| (name.clone(), it.nar, it.size)).collect();
+        let outputs =
+            outputs.iter().map(|(name, output)| (name.clone(), output.nar, output.size)).collect();
         fs::create_dir_all(&self.directory)?;
         fs::write(
             self.path(action),
@@ -68,7 +69,7 @@ impl Results {
         )
     }
 
-    /// Voids all results , including those that running builds still add.
+    /// Voids all results, including those that running builds still add.
     pub fn discard(&self) -> io::Result<()> {
         self.is_discarded.store(true, Ordering::Relaxed);
         fs::create_dir_all(&self.directory)?;

@@ -60,7 +60,7 @@ impl Headers {
             .lines()
             .map(str::trim)
             .zip(1..)
-            .filter(|(it, _)| !it.is_empty() && !it.starts_with('#'));
+            .filter(|(line, _)| !line.is_empty() && !line.starts_with('#'));
         lines
             .map(|(line, n)| header(line).ok_or_else(|| invalid(n)))
             .collect::<Result<_, _>>()
@@ -88,7 +88,7 @@ impl Server {
     pub(crate) fn new(settings: Settings) -> Result<Self, String> {
         let url = settings.address()?;
         let mut endpoint = Endpoint::from_shared(url.to_string())
-            .map_err(|e| describe(&e))?
+            .map_err(|error| describe(&error))?
             .connect_timeout(Duration::from_secs(10))
             // Servers close connections that send frequent pings of HTTP/2.
             .tcp_keepalive(Some(Duration::from_secs(30)))
@@ -105,7 +105,7 @@ impl Server {
             }
             endpoint = endpoint
                 .tls_config(tls)
-                .map_err(|e| format!("cannot use the certificates: {}", describe(&e)))?;
+                .map_err(|error| format!("cannot use the certificates: {}", describe(&error)))?;
         }
         let headers =
             settings.headers_file.as_deref().map(Headers::read).transpose()?.unwrap_or_default();
@@ -126,7 +126,8 @@ impl Server {
     /// Returns a connection with room for one more stream, which counts until the result is dropped.
     pub(crate) fn connection_for_stream(&self) -> Arc<Connection> {
         let mut pool = lock(&self.pool);
-        let free = pool.iter().find(|it| Arc::strong_count(it) <= STREAMS_MAX).cloned();
+        let free =
+            pool.iter().find(|connection| Arc::strong_count(connection) <= STREAMS_MAX).cloned();
         free.unwrap_or_else(|| pool.push_mut(self.connect().into()).clone())
     }
 
@@ -150,9 +151,14 @@ pub(crate) fn silent() -> Status {
 
 /// Converts a status inside a response.
 pub(crate) fn check(status: Option<rpc::Status>) -> Result<(), Status> {
-    status.filter(|it| it.code != 0).map_or(Ok(()), |it| {
-        Err(Status::with_details(it.code.into(), &it.message, it.encode_to_vec().into()))
-    })
+    match status {
+        Some(status) if status.code != 0 => Err(Status::with_details(
+            status.code.into(),
+            &status.message,
+            status.encode_to_vec().into(),
+        )),
+        _ => Ok(()),
+    }
 }
 
 /// The message `google.rpc.RetryInfo`, which the generated types lack.
@@ -165,7 +171,7 @@ struct RetryInfo {
 /// Returns the pause that the server has asked for with an error.
 pub(crate) fn requested_pause(error: &Status) -> Option<Duration> {
     let details = rpc::Status::decode(error.details()).ok()?.details;
-    let info = details.iter().find(|it| it.type_url.ends_with("/google.rpc.RetryInfo"))?;
+    let info = details.iter().find(|detail| detail.type_url.ends_with("/google.rpc.RetryInfo"))?;
     let delay = RetryInfo::decode(&info.value[..]).ok()?.delay?;
     Some(Duration::new(delay.seconds.try_into().ok()?, delay.nanos.try_into().ok()?).min(PAUSE_MAX))
 }

@@ -70,7 +70,7 @@ impl Settings {
             Err("`sample` must be between 0 and 1")
         } else if self.certificate.is_some() != self.key.is_some() {
             Err("`certificate` and `key` must be set together")
-        } else if files.into_iter().flatten().any(|it| it.is_relative()) {
+        } else if files.into_iter().flatten().any(|path| path.is_relative()) {
             Err("paths must be absolute")
         } else {
             Ok(url)

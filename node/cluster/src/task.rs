@@ -29,13 +29,15 @@ pub(crate) struct Request {
     pub(crate) seconds: u64,
 }
 
+/// Returns the digest of the output file at `path`.
 pub(crate) fn output<'r>(result: &'r ActionResult, path: &str) -> Result<&'r Digest, Status> {
-    let file = result.output_files.iter().find(|it| it.path == path);
-    file.and_then(|it| it.digest.as_ref())
+    let file = result.output_files.iter().find(|file| file.path == path);
+    file.and_then(|file| file.digest.as_ref())
         .ok_or_else(|| Status::data_loss(format!("the result lacks `{path}`")))
 }
 
 impl Cluster {
+    /// Takes the result of a task from the server's cache, or else executes the task.
     pub(crate) async fn perform(
         &self,
         request: Request,
@@ -58,8 +60,11 @@ impl Cluster {
             self.blobs.upload(&blobs).await?;
             let result =
                 self.operations.execute(&action, Duration::from_secs(seconds), watcher).await?;
-            match result.execution_metadata.as_ref().filter(|it| !it.worker.is_empty()) {
-                Some(it) => watcher.place(&format!("on the cluster ({:.40})", it.worker)),
+            match result.execution_metadata.as_ref().filter(|metadata| !metadata.worker.is_empty())
+            {
+                Some(metadata) => {
+                    watcher.place(&format!("on the cluster ({:.40})", metadata.worker))
+                }
                 None => watcher.place("on the cluster"),
             }
             result
@@ -95,7 +100,7 @@ impl Cluster {
             input_root_digest: Some(root.digest.clone()),
             timeout: settings
                 .timeout_seconds
-                .map(|it| protobuf::Duration { seconds: it.into(), nanos: 0 }),
+                .map(|seconds| protobuf::Duration { seconds: seconds.into(), nanos: 0 }),
             platform,
             ..Default::default()
         };
@@ -110,8 +115,8 @@ impl Cluster {
             }
             Err(_) => None,
         };
-        let why = match (report, &result.stderr_digest) {
-            (Some(Report::Broken(why)), _) => why.into(),
+        let reason = match (report, &result.stderr_digest) {
+            (Some(Report::Broken(reason)), _) => reason.into(),
             (Some(report), _) => return Ok(report),
             (None, Some(digest)) => {
                 self.blobs.read(digest, REPORT_BYTES_MAX).await.unwrap_or_default()
@@ -121,7 +126,7 @@ impl Cluster {
         Err(Status::data_loss(format!(
             "a worker has failed with code {}: {}",
             result.exit_code,
-            String::from_utf8_lossy(&why).trim()
+            String::from_utf8_lossy(&reason).trim()
         )))
     }
 }
