@@ -10,7 +10,7 @@ use super::engine::Tier;
 /// different version of wasmtime or for a different machine.
 #[allow(unsafe_code)]
 pub fn load(path: &Path) -> wasmtime::Result<Module> {
-    let engine = Tier::of(path).engine().map_err(wasmtime::Error::msg)?;
+    let engine = Tier::from_path(path).engine().map_err(wasmtime::Error::msg)?;
     // SAFETY: the file contains the output of our own compiler for this module. `modules.rs`
     // verifies this before returning a path, using a secret that no worker process can read. Worker
     // processes cannot write to the directory either, and data from peers is never stored there.
@@ -18,7 +18,7 @@ pub fn load(path: &Path) -> wasmtime::Result<Module> {
     // Wasmtime itself checks the version, the target and the configuration.
     unsafe {
         Module::deserialize_file(engine, path)
-            .or_else(|e| Module::deserialize(engine, unmapped(path, e)?))
+            .or_else(|error| Module::deserialize(engine, unmapped(path, error)?))
     }
 }
 
@@ -28,11 +28,11 @@ pub fn load_component(path: &Path) -> wasmtime::Result<Option<Component>> {
     if Engine::detect_precompiled_file(path)? != Some(Precompiled::Component) {
         return Ok(None);
     }
-    let engine = Tier::of(path).engine().map_err(wasmtime::Error::msg)?;
+    let engine = Tier::from_path(path).engine().map_err(wasmtime::Error::msg)?;
     // SAFETY: the same as in `load`.
     unsafe {
         Component::deserialize_file(engine, path)
-            .or_else(|e| Component::deserialize(engine, unmapped(path, e)?))
+            .or_else(|error| Component::deserialize(engine, unmapped(path, error)?))
     }
     .map(Some)
 }

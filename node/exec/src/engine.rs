@@ -41,7 +41,7 @@ impl Tier {
     }
 
     /// Returns the compiler that has produced a file.
-    pub(super) fn of(code: &Path) -> Self {
+    pub(super) fn from_path(code: &Path) -> Self {
         let is_baseline = code.to_string_lossy().ends_with(BASELINE_SUFFIX);
         if is_baseline { Self::Baseline } else { Self::Optimized }
     }
@@ -54,14 +54,14 @@ const BASELINE_SUFFIX: &str = "-baseline.cwasm";
 
 fn new_engine(tier: Tier) -> Result<Engine, String> {
     let mut config = config(tier);
-    if platform::process::address_space_limit().is_some_and(|it| it < ADDRESS_SPACE_MIN) {
+    if platform::process::address_space_limit().is_some_and(|limit| limit < ADDRESS_SPACE_MIN) {
         // The code then checks each address, which is slower. Guests cannot observe the difference.
         config
             .memory_reservation(0)
             .memory_guard_size(64 << 10)
             .memory_reservation_for_growth(128 << 20);
     }
-    Engine::new(&config).map_err(|e| format!("{e:#}"))
+    Engine::new(&config).map_err(|error| format!("{error:#}"))
 }
 
 pub(crate) fn config(tier: Tier) -> Config {
@@ -144,7 +144,8 @@ pub(crate) fn refusal(error: &wasmtime::Error) -> Refused {
 /// Checks and compiles a module for use in this process.
 pub(crate) fn compile(wasm: &[u8]) -> Result<Module, Refused> {
     check(wasm)?;
-    Module::new(Tier::Optimized.engine().map_err(Refused::Invalid)?, wasm).map_err(|e| refusal(&e))
+    Module::new(Tier::Optimized.engine().map_err(Refused::Invalid)?, wasm)
+        .map_err(|error| refusal(&error))
 }
 
 /// Checks a module or a component, and compiles it to machine code that another process can load.
@@ -154,7 +155,7 @@ pub(crate) fn precompile(wasm: &[u8], tier: Tier) -> Result<Vec<u8>, Refused> {
         Err(Refused::Component) => engine.precompile_component(wasm),
         checked => checked.map(|()| engine.precompile_module(wasm))?,
     };
-    compiled.map_err(|e| refusal(&e))
+    compiled.map_err(|error| refusal(&error))
 }
 
 #[cfg(test)]
@@ -244,8 +245,13 @@ mod tests {
         // Zero, one, infinity, and quiet and signalling NaNs with payloads, with both signs.
         let singles = [0, 0x3f80_0000, 0x7f80_0000, 0x7fc0_1234, 0x7f80_0001];
         let doubles = [0, 0x3ff << 52, 0x7ff << 52, 0x7ff8_1234 << 32, 0x7ff << 52 | 1];
-        let values: Vec<u64> =
-            [singles, singles.map(|x| x | 1 << 31), doubles, doubles.map(|x| x | 1 << 63)].concat();
+        let values: Vec<u64> = [
+            singles,
+            singles.map(|bits| bits | 1 << 31),
+            doubles,
+            doubles.map(|bits| bits | 1 << 63),
+        ]
+        .concat();
         let module = Module::new(engine, wasm).unwrap();
         let mut store = wasmtime::Store::new(engine, ());
         let instance = wasmtime::Instance::new(&mut store, &module, &[]).unwrap();
@@ -271,7 +277,8 @@ mod tests {
 
     #[test]
     fn rewriting_gives_the_same_nan_bits_on_a_plain_engine() {
-        let (wasm, plain) = (float_instructions(), Engine::default());
+        let wasm = float_instructions();
+        let plain = Engine::default();
         let expected = float_results(Tier::Optimized.engine().unwrap(), &wasm);
         assert!(float_results(&plain, &wasm) != expected);
         let rewritten = float_results(&plain, &rewrite(&wasm).unwrap().wasm);

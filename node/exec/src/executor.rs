@@ -47,7 +47,7 @@ impl Executor for Builder {
     ) -> Execution<'e> {
         Box::pin(async move {
             let Built { outputs, usage, transcript, .. } =
-                self.build(build, options, &|it| watcher.progress(it)).await?;
+                self.build(build, options, &|progress| watcher.progress(progress)).await?;
             Ok(Outcome { outputs, usage, transcript: Some(transcript) })
         })
     }

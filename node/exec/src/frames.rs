@@ -34,8 +34,8 @@ pub(crate) async fn next(
     let mut head = [0; 5];
     match from.read_exact(&mut head).await {
         Ok(_) => {}
-        Err(e) if e.kind() == io::ErrorKind::UnexpectedEof => return Ok(None),
-        Err(e) => return Err(e.into()),
+        Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => return Ok(None),
+        Err(error) => return Err(error.into()),
     }
     let kind = match head[0] {
         b'L' => Frame::Log,
@@ -52,7 +52,7 @@ pub(crate) async fn next(
     let mut bytes = vec![0; len as usize];
     match from.read_exact(&mut bytes).await {
         Ok(_) => Ok(Some((kind, bytes))),
-        Err(e) if e.kind() == io::ErrorKind::UnexpectedEof => Err(FrameError::Closed),
-        Err(e) => Err(e.into()),
+        Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => Err(FrameError::Closed),
+        Err(error) => Err(error.into()),
     }
 }

@@ -38,8 +38,16 @@ pub(super) struct Process {
     stack: usize,
     /// The memory of the running instance. `None` during its start function.
     memory: Option<Memory>,
-    /// The memory and the function `_call` of the program, and then of each plugin.
-    instances: Vec<(Memory, Option<TypedFunc<u64, u64>>)>,
+    /// The program, and then each plugin.
+    instances: Vec<Exports>,
+}
+
+/// The exports of an instance that other instances can use.
+#[derive(Clone)]
+struct Exports {
+    memory: Memory,
+    /// The function `_call`.
+    call: Option<TypedFunc<u64, u64>>,
 }
 
 impl Process {
@@ -96,7 +104,7 @@ fn start(mut store: impl AsContextMut<Data = Process>, module: &Module) -> Resul
     let instance = linker(module)?.instantiate(&mut store, module)?;
     let memory = instance.get_memory(&mut store, "memory").context("`memory` is missing")?;
     let call = instance.get_typed_func(&mut store, "_call").ok();
-    store.data_mut().instances.push((memory, call));
+    store.data_mut().instances.push(Exports { memory, call });
     store.data_mut().memory = Some(memory);
     instance.get_typed_func::<(), ()>(&mut store, "_start")?.call(&mut store, ())
 }
@@ -106,8 +114,9 @@ type Call<'c> = Caller<'c, Process>;
 /// Returns the linker of the module's engine. A script starts thousands of processes.
 fn linker(module: &Module) -> Result<&'static Linker<Process>> {
     static LINKERS: [OnceLock<Linker<Process>>; 2] = [const { OnceLock::new() }; 2];
-    let is_optimized =
-        Tier::Optimized.engine().is_ok_and(|it| wasmtime::Engine::same(it, module.engine()));
+    let is_optimized = Tier::Optimized
+        .engine()
+        .is_ok_and(|optimized| wasmtime::Engine::same(optimized, module.engine()));
     let known = &LINKERS[usize::from(is_optimized)];
     known.get().map_or_else(|| new_linker(module).map(|new| known.get_or_init(|| new)), Ok)
 }
@@ -158,9 +167,9 @@ fn fd_advise(mut caller: Call<'_>, fd: u32, at: u64, len: u64, advice: u32) -> R
 
 /// Turns an exception into a trap, so that no other instance can catch it.
 fn contained<T>(result: Result<T>) -> Result<T> {
-    result.map_err(
-        |e| if e.is::<ThrownException>() { Trap::UnreachableCodeReached.into() } else { e },
-    )
+    result.map_err(|error| {
+        if error.is::<ThrownException>() { Trap::UnreachableCodeReached.into() } else { error }
+    })
 }
 
 /// Returns the caller's memory, even during its start function.
@@ -179,7 +188,7 @@ fn plugin_load(mut caller: Call<'_>, path: u32, len: u32) -> Result<u32> {
     let path = spawn::plugin_path(&memory, path, len, number)?;
     // A store cannot mix the code of two compilers.
     let module = process.loader.load(&process.guest.world.vfs, &path, Tier::Optimized);
-    let module = module.map_err(|e| SpawnError::Module(path, e))?;
+    let module = module.map_err(|error| SpawnError::Module(path, error))?;
     let own = process.memory.take();
     contained(start(&mut caller, &module))?;
     caller.data_mut().memory = own;
@@ -188,7 +197,8 @@ fn plugin_load(mut caller: Call<'_>, path: u32, len: u32) -> Result<u32> {
 
 fn plugin_call(mut caller: Call<'_>, instance: u32, argument: u64) -> Result<u64> {
     let own = own_memory(&caller)?;
-    let Some((memory, Some(call))) = caller.data().instances.get(instance as usize).cloned() else {
+    let exports = caller.data().instances.get(instance as usize).cloned();
+    let Some(Exports { memory, call: Some(call) }) = exports else {
         return Err(SpawnError::NoCall(instance).into());
     };
     caller.data_mut().memory = Some(memory);
@@ -200,7 +210,7 @@ fn plugin_call(mut caller: Call<'_>, instance: u32, argument: u64) -> Result<u64
 fn plugin_read(mut caller: Call<'_>, instance: u32, from: u32, to: u32, len: u32) -> Result<()> {
     let own = own_memory(&caller)?;
     let other = caller.data().instances.get(instance as usize);
-    let other = other.ok_or(SpawnError::NoInstance(instance))?.0;
+    let other = other.ok_or(SpawnError::NoInstance(instance))?.memory;
     if own.data_ptr(&caller) == other.data_ptr(&caller) {
         return Err(SpawnError::Caller(instance).into());
     }

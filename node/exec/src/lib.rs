@@ -263,8 +263,8 @@ impl Builder {
         progress: &(dyn Fn(Progress<'_>) + Send + Sync),
     ) -> Result<Built, BuildError> {
         let begun = Instant::now();
-        let (scratch, result) = self.execute(build, options, None, progress).await?;
-        let done = result?;
+        let scratch = self.scratch()?;
+        let done = self.execute(build, options, None, scratch.path(), progress).await?;
         let outputs = self.store_outputs(build, scratch.path()).await?;
         let transcript = TranscriptHash::from_bytes(done.transcript);
         Ok(Built { outputs, usage: done.usage, transcript, took: begun.elapsed() })
@@ -283,9 +283,9 @@ impl Builder {
         progress: &(dyn Fn(Progress<'_>) + Send + Sync),
     ) -> Result<(Trace, Option<Call>), BuildError> {
         let options = Options { limits, keep_failed: None };
-        let (scratch, result) =
-            self.execute(build, &options, Some(Tracing { call }), progress).await?;
-        match result {
+        let scratch = self.scratch()?;
+        let tracing = Some(Tracing { call });
+        match self.execute(build, &options, tracing, scratch.path(), progress).await {
             Ok(_) => {}
             Err(BuildError::Failed { failure, .. }) if failure.reproducible_failure().is_some() => {
             }
@@ -308,17 +308,21 @@ impl Builder {
         Ok((trace, call))
     }
 
-    /// Executes an action. Returns the scratch directory and the worker's result.
+    fn scratch(&self) -> Result<tempfile::TempDir, BuildError> {
+        self.store.temp_dir().map_err(io("create a temporary directory"))
+    }
+
+    /// Executes an action in a worker, which leaves its files in the empty directory `scratch`.
     async fn execute(
         &self,
         build: &BuildAction,
         options: &Options,
         tracing: Option<Tracing>,
+        scratch: &Path,
         progress: &(dyn Fn(Progress<'_>) + Send + Sync),
-    ) -> Result<(tempfile::TempDir, Result<Done, BuildError>), BuildError> {
+    ) -> Result<Done, BuildError> {
         let action = Action::Build(build.clone());
         let id = action.id();
-        let scratch = self.store.temp_dir().map_err(io("create a temporary directory"))?;
         let mut inputs = BTreeMap::new();
         for (name, hash) in &build.inputs {
             let checked = self.store.check_nar(hash);
@@ -331,7 +335,7 @@ impl Builder {
             inputs,
             modules: self.compile(build, options.limits, &mut time_left, progress).await?,
             limits: options.limits,
-            scratch: scratch.path().to_owned(),
+            scratch: scratch.to_owned(),
             keep_failed: options.keep_failed.is_some(),
             tracing,
         };
@@ -339,26 +343,23 @@ impl Builder {
         let steps = build.recipe.steps.len();
         let seconds = options.limits.seconds;
         let work = run_worker(&self.executable, &job, steps, &mut log, progress);
-        let answer = tokio::time::timeout(time_left.to_execute(), work).await;
-        if answer.is_err() {
+        let Ok(answer) = tokio::time::timeout(time_left.to_execute(), work).await else {
             log.append_place()?;
-        }
-        let tail = log.tail();
-        let result = match answer {
-            Err(_) => Err(BuildError::TimedOut { seconds, compiling: None, tail }),
-            Ok(Ok(Answer::Built(done))) => Ok(done),
-            Ok(Ok(Answer::Failed(failure))) => {
-                // If the files cannot be kept, the failure itself is still reported.
-                let kept = options
-                    .keep_failed
-                    .as_ref()
-                    .and_then(|to| keep(scratch.path(), &unused(to)).ok());
-                Err(BuildError::Failed { failure, tail, kept })
-            }
-            Ok(Err(WorkerExit::Crashed(status))) => Err(BuildError::Crashed { status, tail }),
-            Ok(Err(WorkerExit::Error(error))) => Err(error),
+            return Err(BuildError::TimedOut { seconds, compiling: None, tail: log.tail() });
         };
-        Ok((scratch, result))
+        match answer {
+            Ok(Answer::Built(done)) => Ok(done),
+            Ok(Answer::Failed(failure)) => {
+                // If the files cannot be kept, the failure itself is still reported.
+                let kept =
+                    options.keep_failed.as_ref().and_then(|to| keep(scratch, &unused(to)).ok());
+                Err(BuildError::Failed { failure, tail: log.tail(), kept })
+            }
+            Err(WorkerExit::Crashed(status)) => {
+                Err(BuildError::Crashed { status, tail: log.tail() })
+            }
+            Err(WorkerExit::Error(error)) => Err(error),
+        }
     }
 
     /// Compiles each step's module if it comes from an input, and subtracts the elapsed time from
@@ -374,7 +375,8 @@ impl Builder {
         let mut code_left = limits.code();
         for program in programs(&self.store, build)? {
             let Program { step, lowest, .. } = program;
-            let (module, wasm) = (program.run.as_str(), program.wasm());
+            let module = program.run.as_str();
+            let wasm = program.wasm();
 
             // A Cargo workspace has dozens of small further modules.
             let compiling = |percent| {
@@ -444,7 +446,10 @@ impl Builder {
             let admitted =
                 tokio::task::spawn_blocking(move || store.add_archive_file(file, None)).await;
             let admitted = admitted
-                .map_err(|e| BuildError::Io { operation: "store an output", source: e.into() })?
+                .map_err(|error| BuildError::Io {
+                    operation: "store an output",
+                    source: error.into(),
+                })?
                 .map_err(|source| BuildError::AddArchive { output: name.clone(), source })?;
             outputs.insert(name.clone(), Output { nar: admitted.hash, size: admitted.size });
         }
@@ -460,19 +465,15 @@ fn unused(path: &Path) -> PathBuf {
 }
 
 /// Unpacks the files of a failed build into `to`.
-fn keep(scratch: &Path, to: &Path) -> Result<PathBuf, BuildError> {
-    let failed = io("keep the files of the failed build");
-    let result = (|| {
-        fs::create_dir_all(to)?;
-        for entry in fs::read_dir(scratch)? {
-            let path = entry?.path();
-            let name = path.file_stem().and_then(|n| n.to_str()).unwrap_or_default();
-            if let Some(directory) = name.strip_prefix("kept-") {
-                let archive = store::Archive::open(&path).map_err(io::Error::other)?;
-                archive.unpack(&to.join(directory)).map_err(io::Error::other)?;
-            }
+fn keep(scratch: &Path, to: &Path) -> io::Result<PathBuf> {
+    fs::create_dir_all(to)?;
+    for entry in fs::read_dir(scratch)? {
+        let path = entry?.path();
+        let name = path.file_stem().and_then(|stem| stem.to_str()).unwrap_or_default();
+        if let Some(directory) = name.strip_prefix("kept-") {
+            let archive = store::Archive::open(&path).map_err(io::Error::other)?;
+            archive.unpack(&to.join(directory)).map_err(io::Error::other)?;
         }
-        Ok(to.to_owned())
-    })();
-    result.map_err(failed)
+    }
+    Ok(to.to_owned())
 }

@@ -164,7 +164,7 @@ impl wasmtime::ResourceLimiter for Limiter {
         desired: usize,
         maximum: Option<usize>,
     ) -> wasmtime::Result<bool> {
-        self.grow(current as u64, desired as u64, maximum.map(|m| m as u64))
+        self.grow(current as u64, desired as u64, maximum.map(|bytes| bytes as u64))
     }
 
     fn table_growing(

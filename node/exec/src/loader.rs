@@ -28,23 +28,33 @@ pub(super) struct Loader {
     /// The machine code of modules in inputs.
     compiled: HashMap<Id, PathBuf>,
     loaded: Mutex<HashMap<Id, Module>>,
-    /// The other modules with their hashes and sizes. The most recently used one comes last.
-    kept: Mutex<VecDeque<(blake3::Hash, usize, Module)>>,
+    /// The other modules. The most recently used one comes last.
+    kept: Mutex<VecDeque<Kept>>,
+}
+
+/// A module that the worker itself has compiled.
+struct Kept {
+    /// The hash and the size of the WebAssembly code.
+    hash: blake3::Hash,
+    bytes: usize,
+    module: Module,
 }
 
 impl Loader {
     /// `compiled` has files with machine code, by guest path.
     pub(super) fn new(vfs: &Vfs, compiled: &BTreeMap<String, PathBuf>) -> Self {
-        let compiled = compiled
-            .iter()
-            .filter_map(|(path, code)| Some((read_module(vfs, path).ok()?.0, code.clone())));
+        let compiled = compiled.iter().filter_map(|(path, code)| {
+            let (id, _) = read_module(vfs, path).ok()?;
+            Some((id, code.clone()))
+        });
         Self { compiled: compiled.collect(), loaded: Mutex::default(), kept: Mutex::default() }
     }
 
     /// Returns the module at an absolute path, from no compiler below `lowest`.
     pub(super) fn load(&self, vfs: &Vfs, path: &str, lowest: Tier) -> Result<Module, LoadError> {
         let (id, wasm) = read_module(vfs, path)?;
-        let is_usable = |code: &&PathBuf| lowest == Tier::Baseline || Tier::of(code) == lowest;
+        let is_usable =
+            |code: &&PathBuf| lowest == Tier::Baseline || Tier::from_path(code) == lowest;
         let Some(code) = self.compiled.get(&id).filter(is_usable) else {
             return self.compile(&wasm);
         };
@@ -52,7 +62,7 @@ impl Loader {
         if let Some(module) = loaded.get(&id) {
             return Ok(module.clone());
         }
-        let module = aot::load(code).map_err(|e| LoadError::Host(format!("{e:#}")))?;
+        let module = aot::load(code).map_err(|error| LoadError::Host(format!("{error:#}")))?;
         Ok(loaded.entry(id).or_insert(module).clone())
     }
 
@@ -60,14 +70,17 @@ impl Loader {
     fn compile(&self, wasm: &[u8]) -> Result<Module, LoadError> {
         let hash = blake3::hash(wasm);
         let mut kept = self.kept.lock().unwrap_or_else(PoisonError::into_inner);
-        let module = match kept.iter().position(|it| it.0 == hash).and_then(|at| kept.remove(at)) {
-            Some((.., module)) => module,
+        let position = kept.iter().position(|entry| entry.hash == hash);
+        let module = match position.and_then(|at| kept.remove(at)) {
+            Some(entry) => entry.module,
             None => engine::compile(wasm)?,
         };
-        while kept.len() >= KEPT_MAX || kept.iter().map(|it| it.1).sum::<usize>() > KEPT_BYTES_MAX {
+        while kept.len() >= KEPT_MAX
+            || kept.iter().map(|entry| entry.bytes).sum::<usize>() > KEPT_BYTES_MAX
+        {
             kept.pop_front();
         }
-        kept.push_back((hash, wasm.len(), module.clone()));
+        kept.push_back(Kept { hash, bytes: wasm.len(), module: module.clone() });
         Ok(module)
     }
 }

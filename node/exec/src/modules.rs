@@ -155,7 +155,7 @@ impl Modules {
 
     /// Lets one of several concurrent starts compile a module. The others then find its code.
     async fn wait_for_turn(&self, hash: &blake3::Hash) -> Option<fs::File> {
-        let code = self.path(hash, Tier::Optimized).ok().filter(|it| !it.exists())?;
+        let code = self.path(hash, Tier::Optimized).ok().filter(|code| !code.exists())?;
         fs::create_dir_all(&self.directory).ok()?;
         let file = fs::File::options()
             .append(true)
@@ -276,7 +276,7 @@ impl Modules {
             total = total.saturating_add(bytes);
             if total > max {
                 match cache::remove(&path) {
-                    Err(e) if platform::files::is_busy(&e) => {}
+                    Err(error) if platform::files::is_busy(&error) => {}
                     removed => removed.and_then(|()| cache::remove(&path.with_extension("b3")))?,
                 }
             }
@@ -302,7 +302,7 @@ impl Modules {
         }
         let mut new =
             tempfile::NamedTempFile::new_in(&self.directory).map_err(failed(&self.directory))?;
-        self.compile(wasm, Tier::of(path), memory, code, &mut new, compiling).await?;
+        self.compile(wasm, Tier::from_path(path), memory, code, &mut new, compiling).await?;
         let hash = keyed_digest(&key, path, new.path()).map_err(failed(new.path()))?;
         // Another process may have compiled the module, too. Its file must stay, because the sandbox
         // of a worker allows one inode, not a path.
@@ -336,7 +336,8 @@ impl Modules {
             .stderr(Stdio::null())
             .kill_on_drop(true);
         let mut child = process::spawn(command).map_err(failed(&self.executable))?;
-        let (input, output) = (child.stdin.take(), child.stdout.take());
+        let input = child.stdin.take();
+        let output = child.stdout.take();
         let progress = estimate::report(child.id(), wasm, tier, compiling);
         let answer = async {
             if let Some(mut input) = input {
@@ -349,7 +350,7 @@ impl Modules {
             match frames::next(&mut output).await.map_err(ModuleError::Communication)? {
                 Some((Frame::Answer, bytes)) => {
                     serde_json::from_slice::<Result<(), Refused>>(&bytes)
-                        .map_err(|e| ModuleError::Communication(e.into()))?
+                        .map_err(|error| ModuleError::Communication(error.into()))?
                         .map_err(ModuleError::Refused)?
                 }
                 _ => return Err(closed()),
@@ -370,7 +371,7 @@ impl Modules {
         match answer {
             Err(ModuleError::Communication(FrameError::Closed)) => match child.wait().await {
                 Ok(status) => Err(ModuleError::Crashed(status)),
-                Err(e) => Err(ModuleError::Communication(e.into())),
+                Err(error) => Err(ModuleError::Communication(error.into())),
             },
             result => result,
         }
@@ -381,14 +382,14 @@ impl Modules {
     /// of Assize, because this version never executes them.
     pub fn verify(&self, remove: bool) -> Result<Vec<PathBuf>, ModuleError> {
         let entries = match fs::read_dir(&self.directory) {
-            Err(e) if e.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
             other => other.map_err(failed(&self.directory))?,
         };
         let key = self.key()?;
         let mut replaced = Vec::new();
         for entry in entries {
             let path = entry.map_err(failed(&self.directory))?.path();
-            let suffix = Tier::of(&path).suffix();
+            let suffix = Tier::from_path(&path).suffix();
             if suffix.is_ok_and(|suffix| path.to_string_lossy().ends_with(&suffix))
                 && !is_intact(&key, &path)
             {
@@ -415,7 +416,7 @@ impl Modules {
             return Ok(key);
         }
         let mut key = [0; 32];
-        getrandom::fill(&mut key).map_err(|e| failed(&path)(e.into()))?;
+        getrandom::fill(&mut key).map_err(|error| failed(&path)(error.into()))?;
         // Temporary files are readable only by their owner, so the secret stays private.
         let mut new = tempfile::NamedTempFile::new_in(&self.directory).map_err(failed(&path))?;
         new.write_all(&key).map_err(failed(&path))?;
@@ -442,7 +443,7 @@ async fn receive(
         match piece
             .read_to_end(&mut buffer)
             .await
-            .map_err(|e| ModuleError::Communication(e.into()))?
+            .map_err(|error| ModuleError::Communication(error.into()))?
         {
             0 => return Ok(received),
             n => {
@@ -457,7 +458,9 @@ async fn receive(
 fn is_intact(key: &[u8; 32], path: &Path) -> bool {
     let expected = fs::read(path.with_extension("b3")).ok();
     let expected = expected.and_then(|hex| blake3::Hash::from_hex(hex).ok());
-    expected.is_some_and(|expected| keyed_digest(key, path, path).is_ok_and(|d| d == expected))
+    expected.is_some_and(|expected| {
+        keyed_digest(key, path, path).is_ok_and(|digest| digest == expected)
+    })
 }
 
 /// Returns the digest of the code in `file` for the module at `path`. The digest covers the
@@ -494,7 +497,7 @@ mod tests {
         let left = |max| {
             modules.remove_oldest(max).unwrap();
             let entries = fs::read_dir(&modules.directory).unwrap();
-            let mut names: Vec<_> = entries.map(|e| e.unwrap().file_name()).collect();
+            let mut names: Vec<_> = entries.map(|entry| entry.unwrap().file_name()).collect();
             names.sort();
             names
         };

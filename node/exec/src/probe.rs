@@ -45,7 +45,8 @@ impl Mounted {
         let mut vfs = Vfs::new(0, Quota { bytes: 1 << 20, files: 100 }, None);
         let directory = vfs.fixture("in", true);
         vfs.mount(directory, "x", archive);
-        let root = vfs.find(ROOT, b"in/x", false).map_err(|e| io::Error::other(e.to_string()))?;
+        let root =
+            vfs.find(ROOT, b"in/x", false).map_err(|errno| io::Error::other(errno.to_string()))?;
         let first = vfs.stat(root).inode;
         Ok(Self { vfs, first })
     }
@@ -56,8 +57,8 @@ impl Mounted {
     /// Errors are returned as WASI error numbers.
     pub fn resolve(&self, base: &[u8], path: &[u8], follow: bool) -> Result<Option<u64>, u16> {
         let base = [b"in/x/", base].concat();
-        let base = self.vfs.find(ROOT, &base, false).map_err(|e| e as u16)?;
-        let place = self.vfs.resolve(base, path, follow).map_err(|e| e as u16)?;
+        let base = self.vfs.find(ROOT, &base, false).map_err(|errno| errno as u16)?;
+        let place = self.vfs.resolve(base, path, follow).map_err(|errno| errno as u16)?;
         let inode = |id: Id| self.vfs.stat(id).inode - self.first;
         Ok(place.node.map(inode))
     }

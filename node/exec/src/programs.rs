@@ -53,7 +53,7 @@ pub fn programs(store: &Store, build: &BuildAction) -> Result<Vec<Program>, Buil
     for (n, step) in build.recipe.steps.iter().enumerate() {
         search.add(Some(n + 1), &step.run, Tier::Baseline)?;
     }
-    let imports = search.found.iter().flat_map(|it| spawn_imports(it.wasm()));
+    let imports = search.found.iter().flat_map(|program| spawn_imports(program.wasm()));
     let imports = BTreeSet::from_iter(imports.map(String::from));
     if imports.is_empty() {
         return Ok(search.found);
@@ -64,7 +64,7 @@ pub fn programs(store: &Store, build: &BuildAction) -> Result<Vec<Program>, Buil
     for name in build.inputs.keys() {
         let archive = search.archive(name)?;
         let mut paths = entries(&archive, "");
-        paths.retain(|it| it.ends_with(".wasm"));
+        paths.retain(|path| path.ends_with(".wasm"));
         if imports.contains("process_spawn") {
             paths.extend(entries(&archive, "/bin").into_iter().chain([String::new()]));
         }
@@ -88,6 +88,7 @@ fn entries(archive: &Archive, directory: &str) -> Vec<String> {
     names.flat_map(str::from_utf8).map(|name| format!("{directory}/{name}")).collect()
 }
 
+/// The modules that have been found so far, and the archives that have been opened for that.
 struct Search<'s> {
     store: &'s Store,
     build: &'s BuildAction,
@@ -98,12 +99,12 @@ struct Search<'s> {
 impl Search<'_> {
     fn archive(&mut self, input: &Name) -> Result<Arc<Archive>, BuildError> {
         Ok(match self.archives.entry(self.build.inputs[input]) {
-            Entry::Occupied(it) => it.get().clone(),
-            Entry::Vacant(it) => {
-                let opened = self.store.open_nar(it.key());
+            Entry::Occupied(known) => known.get().clone(),
+            Entry::Vacant(new) => {
+                let opened = self.store.open_nar(new.key());
                 let opened =
                     opened.map_err(|source| BuildError::Input { input: input.clone(), source })?;
-                it.insert(Arc::new(opened)).clone()
+                new.insert(Arc::new(opened)).clone()
             }
         })
     }
@@ -118,24 +119,24 @@ impl Search<'_> {
     ) -> Result<(), BuildError> {
         let Some((input, path)) = run.in_input() else { return Ok(()) };
         let Some((name, nar)) =
-            Name::new(input).ok().and_then(|it| self.build.inputs.get_key_value(&it))
+            Name::new(input).ok().and_then(|name| self.build.inputs.get_key_value(&name))
         else {
             return Ok(());
         };
         let archive = self.archive(name)?;
         let (run, path) = match content(&archive, path).map(Wrapper::parse) {
             Some(Ok(None)) => (run.clone(), path.into()),
-            Some(Ok(Some(it)))
-                if let Ok(module) = GuestPath::new(wrapped_path(run, &it.module)) =>
+            Some(Ok(Some(wrapper)))
+                if let Ok(module) = GuestPath::new(wrapped_path(run, &wrapper.module)) =>
             {
-                (module, it.module)
+                (module, wrapper.module)
             }
             _ => return Ok(()),
         };
         let is_wanted =
-            |it: &&[u8]| it.starts_with(b"\0asm") || step.is_some() && !it.starts_with(b"{");
+            |file: &&[u8]| file.starts_with(b"\0asm") || step.is_some() && !file.starts_with(b"{");
         if let Some(wasm) = content(&archive, &path).filter(is_wanted)
-            && self.found.iter().all(|it| it.run != run)
+            && self.found.iter().all(|program| program.run != run)
         {
             let lowest = if spawns(wasm) { Tier::Optimized } else { lowest };
             self.found.push(Program { step, run, nar: *nar, path, lowest, archive });

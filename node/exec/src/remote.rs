@@ -98,8 +98,9 @@ fn compile(nar: &NarHash, path: &str, memory: u64) -> Result<Report, Box<dyn Err
     confine::confine::<&Path>([], Some(Path::new(OUT)))?;
     let wasm = content(&archive, path).ok_or("the archive lacks the module")?;
     let engine =
-        aot::portable_engine(engine::config(Tier::Optimized)).map_err(|e| e.to_string())?;
-    match check(wasm).and_then(|()| engine.precompile_module(wasm).map_err(|e| engine::refusal(&e)))
+        aot::portable_engine(engine::config(Tier::Optimized)).map_err(|error| error.to_string())?;
+    match check(wasm)
+        .and_then(|()| engine.precompile_module(wasm).map_err(|error| engine::refusal(&error)))
     {
         Ok(code) => fs::write(CODE, code)?,
         Err(refused) => return Ok(Report::Refused(refused)),
@@ -129,16 +130,16 @@ async fn build(
     };
     let mut log = Log::new(fs::File::create(LOG)?);
     let work = run_worker(Path::new("./assize"), &job, build.recipe.steps.len(), &mut log, &|_| ());
-    match tokio::time::timeout(Duration::from_secs(limits.seconds), work).await {
-        Err(_) => Ok(Report::TimedOut),
-        Ok(Ok(Answer::Built(done))) => Ok(Report::Done { usage: done.usage, cpu: done.usage.cpu }),
-        Ok(Ok(Answer::Failed(failure))) if super::is_host_fault(&failure) => {
+    let Ok(answer) = tokio::time::timeout(Duration::from_secs(limits.seconds), work).await else {
+        return Ok(Report::TimedOut);
+    };
+    match answer {
+        Ok(Answer::Built(done)) => Ok(Report::Done { usage: done.usage, cpu: done.usage.cpu }),
+        Ok(Answer::Failed(failure)) if super::is_host_fault(&failure) => {
             Err(failure.to_string().into())
         }
-        Ok(Ok(Answer::Failed(failure))) => Ok(Report::Failed(failure)),
-        Ok(Err(WorkerExit::Crashed(status))) => {
-            Err(format!("the build has crashed ({status})").into())
-        }
-        Ok(Err(WorkerExit::Error(error))) => Err(error.into()),
+        Ok(Answer::Failed(failure)) => Ok(Report::Failed(failure)),
+        Err(WorkerExit::Crashed(status)) => Err(format!("the build has crashed ({status})").into()),
+        Err(WorkerExit::Error(error)) => Err(error.into()),
     }
 }

@@ -43,7 +43,7 @@ pub(crate) async fn run_worker(
     let (Some(mut input), Some(output)) = (child.stdin.take(), child.stdout.take()) else {
         return Err(BuildError::Communication(FrameError::Closed).into());
     };
-    let text = serde_json::to_vec(job).map_err(|e| BuildError::Communication(e.into()))?;
+    let text = serde_json::to_vec(job).map_err(|error| BuildError::Communication(error.into()))?;
     // Ignore write errors. They mean that the worker has died, and that is reported below.
     let _ = input.write_all(&text).await;
     drop(input);
@@ -84,9 +84,9 @@ async fn listen(
     progress: &(dyn Fn(Progress<'_>) + Send + Sync),
 ) -> Result<Answer, BuildError> {
     let mut step = 0;
-    let mut patience = Duration::MAX;
+    let mut timeout = Duration::MAX;
     loop {
-        let Ok(frame) = tokio::time::timeout(patience, frames::next(from)).await else {
+        let Ok(frame) = tokio::time::timeout(timeout, frames::next(from)).await else {
             log.append_place()?;
             let trap =
                 "a program keeps computing, and its alarm cannot interrupt it in a build".into();
@@ -105,24 +105,24 @@ async fn listen(
                 progress(Progress::Log(&bytes));
             }
             Some((Frame::Step, bytes)) => {
-                patience = Duration::MAX;
+                timeout = Duration::MAX;
                 step = serde_json::from_slice(&bytes)
-                    .map_err(|e| BuildError::Communication(e.into()))?;
+                    .map_err(|error| BuildError::Communication(error.into()))?;
                 progress(Progress::Step { step, total: steps });
             }
             Some((Frame::Place, lines)) => {
                 log.place = lines;
-                patience = Duration::MAX;
+                timeout = Duration::MAX;
             }
             Some((Frame::Alarm, bytes)) => {
-                patience = match serde_json::from_slice::<u32>(&bytes) {
+                timeout = match serde_json::from_slice::<u32>(&bytes) {
                     Ok(seconds @ 1..) => ALARM_SECOND * seconds,
                     _ => Duration::MAX,
                 };
             }
             Some((Frame::Answer, bytes)) => {
                 return serde_json::from_slice(&bytes)
-                    .map_err(|e| BuildError::Communication(e.into()));
+                    .map_err(|error| BuildError::Communication(error.into()));
             }
             None => return Err(BuildError::Communication(FrameError::Closed)),
         }
@@ -134,6 +134,7 @@ async fn listen(
 pub struct Log {
     file: fs::File,
     tail: Vec<u8>,
+    /// The content of the last [`Frame::Place`].
     place: Vec<u8>,
 }
 

@@ -58,11 +58,14 @@ pub fn main() -> ExitCode {
         return answer(&Answer::Failed(Failure::Setup(error)));
     }
     let thread = std::thread::Builder::new().name("guest".into()).stack_size(THREAD_STACK_BYTES);
-    answer(&match thread.spawn(move || build(&job)).map(std::thread::JoinHandle::join) {
-        Ok(Ok(Ok(done))) => Answer::Built(done),
-        Ok(Ok(Err(failure))) => Answer::Failed(*failure),
-        Ok(Err(_panic)) => return ExitCode::FAILURE,
-        Err(error) => Answer::Failed(Failure::Setup(error.to_string())),
+    let thread = match thread.spawn(move || build(&job)) {
+        Ok(thread) => thread,
+        Err(error) => return answer(&Answer::Failed(Failure::Setup(error.to_string()))),
+    };
+    let Ok(result) = thread.join() else { return ExitCode::FAILURE };
+    answer(&match result {
+        Ok(done) => Answer::Built(done),
+        Err(failure) => Answer::Failed(*failure),
     })
 }
 
@@ -111,7 +114,7 @@ fn build(job: &Job) -> Result<Done> {
     result?;
     for name in &build.recipe.outputs {
         let failure =
-            |e: io::Error| Failure::Output { output: name.to_string(), why: e.to_string() };
+            |error: io::Error| Failure::Output { output: name.to_string(), why: error.to_string() };
         let file = File::create(job.scratch.join(format!("{name}.nar"))).map_err(failure)?;
         let mut file = io::BufWriter::with_capacity(1 << 20, file);
         execution::pack_output(&vfs, build, name, &mut file)?;
@@ -154,7 +157,7 @@ impl wasi::Log for Pipe {
         let pass = self.left.min(bytes.len() as u64) as usize;
         self.left -= pass as u64;
         send(&mut io::stdout().lock(), Frame::Log, &bytes[..pass])
-            .map_err(|e| Abort::Host(e.to_string()))?;
+            .map_err(|error| Abort::Host(error.to_string()))?;
         if pass < bytes.len() {
             return Err(Abort::Log { limit: self.limit });
         }
