@@ -37,7 +37,7 @@ impl Membership {
         let lists = |version: &Document, url: &String| version.terms().mirrors.contains(url);
         self.address.take_if(|url| {
             !lists(self.chain.current(), url)
-                && self.chain.versions().iter().any(|it| lists(it, url))
+                && self.chain.versions().iter().any(|version| lists(version, url))
         });
     }
 }
@@ -121,6 +121,7 @@ pub fn roster(home: &Path) -> Result<Roster, TrustStateError> {
     let user = RosterFile::new(home).read()?;
     let file = GroupFile::new(home);
     let Some(Membership { chain, .. }) = file.read()? else { return Ok(user) };
-    let own = Keys::new(home).attesters().map_err(|e| file.failed("use", io::Error::other(e)))?;
-    chain.current().extend(&user, &own).map_err(|e| file.failed("use", io::Error::other(e)))
+    let own =
+        Keys::new(home).attesters().map_err(|error| file.failed("use", io::Error::other(error)))?;
+    chain.current().extend(&user, &own).map_err(|error| file.failed("use", io::Error::other(error)))
 }

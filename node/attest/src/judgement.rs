@@ -86,8 +86,8 @@ impl RosterFile {
 
     /// Reads the roster. If the file does not exist, the roster is empty.
     pub fn read(&self) -> Result<Roster, TrustStateError> {
-        let text =
-            document::read(&self.path, ROSTER_BYTES_MAX).map_err(|e| self.failed("read", e))?;
+        let text = document::read(&self.path, ROSTER_BYTES_MAX)
+            .map_err(|error| self.failed("read", error))?;
         let Some(text) = text else { return Ok(Roster::default()) };
         Roster::parse(&text)
             .map_err(|source| TrustStateError::Roster { path: self.path.clone(), source })
@@ -102,7 +102,7 @@ impl RosterFile {
         &self,
         change: impl FnOnce(&mut Roster) -> Result<T, E>,
     ) -> Result<T, E> {
-        let failed = |what, e| E::from(self.failed(what, e));
+        let failed = |what, error| E::from(self.failed(what, error));
         document::change(&self.path, "trust.lock", failed, || {
             let mut roster = self.read()?;
             let result = change(&mut roster)?;
@@ -160,6 +160,7 @@ impl Excerpts for Available {
     }
 }
 
+/// The claims from a release file, by action.
 type Detached = BTreeMap<ActionId, Vec<ActionClaim>>;
 
 impl TrustState {
@@ -207,9 +208,11 @@ impl TrustState {
         let mut heads: Vec<_> =
             attesters.iter().map(|key| store.head(key)).collect::<Result<_, _>>()?;
         let mut key_statuses = crate::key_statuses(&store, attesters)?;
-        for (head, others) in excerpts.iter().flat_map(|it| it.feeds()) {
+        for (head, others) in excerpts.iter().flat_map(|excerpts| excerpts.feeds()) {
             heads.push(head);
-            others.iter().for_each(|it| key_statuses.apply(&Evidence::Statement(it.clone())));
+            for signed in others {
+                key_statuses.apply(&Evidence::Statement(signed.clone()));
+            }
         }
         let detached = apply_detached(&store, excerpts.as_deref(), evidence, &mut key_statuses)?;
         // The age of a feed says nothing about statements that are not in it.
@@ -218,19 +221,23 @@ impl TrustState {
         heads.retain(|head| !undated.contains(&head.attester()));
         let mut voters =
             Voters::new(&roster, own, &key_statuses, now).with_heads(heads.clone(), now);
-        heads.retain(|it| {
-            news::is_ahead(key_statuses.get(&it.attester()).unwrap_or(&Default::default()), it)
+        heads.retain(|head| {
+            news::is_ahead(key_statuses.get(&head.attester()).unwrap_or(&Default::default()), head)
         });
-        let ahead = heads.iter().filter_map(|it| voters.name_of(&it.attester()));
+        let ahead = heads.iter().filter_map(|head| voters.name_of(&head.attester()));
         let obstacles = ahead.map(|name| (name.clone(), Obstacle::Future)).collect();
-        let holds = policy.package_policies().any(|it| it.dissent() == Dissent::Hold);
-        let excerpts = excerpts.map(|it| if holds { it } else { Arc::new(Available(it)) });
+        let holds = policy.package_policies().any(|package| package.dissent() == Dissent::Hold);
+        let excerpts =
+            excerpts.map(|excerpts| if holds { excerpts } else { Arc::new(Available(excerpts)) });
         let retractions = Retractions::load(&store, own.as_ref())?;
         if policy.needs_checked_proofs() {
-            let checked = checked(
-                &mut Knowledge(&store, &retractions, &detached, excerpts.as_deref()),
-                &voters,
-            )?;
+            let mut knowledge = Knowledge {
+                store: &store,
+                retractions: &retractions,
+                detached: &detached,
+                excerpts: excerpts.as_deref(),
+            };
+            let checked = checked_proofs(&mut knowledge, &voters)?;
             voters = voters.with_checked_proofs(checked);
         }
         Ok(Self {
@@ -253,9 +260,9 @@ impl TrustState {
             let summary = Summary::read(&self.store, cache, key, Some(chain.current()))?;
             let light = self
                 .excerpted(key)
-                .filter_map(|it| chain.current().acknowledged_by(&it.statement().body));
+                .filter_map(|signed| chain.current().acknowledged_by(&signed.statement().body));
             if let Some(version) =
-                light.max().max(summary.acknowledged).filter(|it| chain.lacks(it))
+                light.max().max(summary.acknowledged).filter(|version| chain.lacks(version))
             {
                 self.obstacles.insert(name.clone(), Obstacle::Version(version.number));
                 self.voters.set_stale(name);
@@ -264,13 +271,19 @@ impl TrustState {
         Ok(self)
     }
 
+    /// Returns the statements in a key's excerpt that are no claims.
     fn excerpted(&self, key: &AttesterKey) -> impl Iterator<Item = &Signed> {
-        let feeds = self.excerpts.iter().flat_map(|it| it.feeds());
+        let feeds = self.excerpts.iter().flat_map(|excerpts| excerpts.feeds());
         feeds.filter(move |(head, _)| head.attester() == *key).flat_map(|(_, others)| others)
     }
 
     fn knowledge(&self) -> Knowledge<'_> {
-        Knowledge(&self.store, &self.retractions, &self.detached, self.excerpts.as_deref())
+        Knowledge {
+            store: &self.store,
+            retractions: &self.retractions,
+            detached: &self.detached,
+            excerpts: self.excerpts.as_deref(),
+        }
     }
 
     /// Returns the releases of the publisher with these keys, which must be in their order of use.
@@ -329,7 +342,8 @@ impl TrustState {
         outputs: Option<&BTreeSet<Name>>,
     ) -> Result<Claims, LookupError> {
         let mut knowledge = self.knowledge();
-        let (records, own) = (knowledge.claims(action)?, knowledge.execution(action)?);
+        let records = knowledge.claims(action)?;
+        let own = knowledge.execution(action)?;
         Ok(self.voters.claims(action, outputs, &records, own.as_ref()))
     }
 
@@ -436,12 +450,13 @@ fn apply_detached(
             statuses.apply(item);
         } else if let Some(claim) = ActionClaim::from_statement(signed)
             && in_file.get(attester).is_none_or(|status| status.retraction(*seq).is_none())
-            && let Some(light) = excerpts.map_or(Some(Vec::new()), |it| it.claims(&claim.action))
+            && let Some(light) =
+                excerpts.map_or(Some(Vec::new()), |excerpts| excerpts.claims(&claim.action))
             && store
                 .claims(&claim.action)?
                 .iter()
                 .chain(&light)
-                .all(|it| it.statement().attester != *attester)
+                .all(|other| other.statement().attester != *attester)
         {
             detached.entry(claim.action).or_default().push(claim);
         }
@@ -457,8 +472,8 @@ fn is_after_feed(
     signed: &Signed,
 ) -> Result<bool, LookupError> {
     let key = signed.statement().attester;
-    let mut light = excerpts.iter().flat_map(|it| it.feeds()).map(|(head, _)| head);
-    let head = light.find(|it| it.attester() == key).map_or_else(|| store.head(&key), Ok)?;
+    let mut light = excerpts.iter().flat_map(|excerpts| excerpts.feeds()).map(|(head, _)| head);
+    let head = light.find(|head| head.attester() == key).map_or_else(|| store.head(&key), Ok)?;
     Ok(!head.has_ended() && signed.statement().seq >= head.len())
 }
 
@@ -477,40 +492,45 @@ pub fn displayed_name(store: &Store, action: &ActionId) -> Result<Name, LookupEr
 }
 
 /// Gives [`trust::resolve`] access to the store.
-struct Knowledge<'s>(&'s Store, &'s Retractions, &'s Detached, Option<&'s dyn Excerpts>);
+struct Knowledge<'s> {
+    store: &'s Store,
+    retractions: &'s Retractions,
+    detached: &'s Detached,
+    excerpts: Option<&'s dyn Excerpts>,
+}
 
 impl OutputLookup for Knowledge<'_> {
     type Error = LookupError;
 
     fn claims(&mut self, action: &ActionId) -> Result<Vec<ActionClaim>, LookupError> {
         // An unavailable claim may be a dissent, so no other claim may count without it.
-        let Some(light) = self.3.map_or(Some(Vec::new()), |it| it.claims(action)) else {
+        let Some(light) =
+            self.excerpts.map_or(Some(Vec::new()), |excerpts| excerpts.claims(action))
+        else {
             return Ok(Vec::new());
         };
-        let detached = self.2.get(action).into_iter().flatten().cloned();
-        Ok(self
-            .0
-            .claims(action)?
-            .iter()
-            .chain(&light)
-            .filter_map(ActionClaim::from_statement)
-            .chain(detached)
-            .collect())
+        let detached = self.detached.get(action).into_iter().flatten().cloned();
+        let stored = self.store.claims(action)?;
+        let claims = stored.iter().chain(&light).filter_map(ActionClaim::from_statement);
+        Ok(claims.chain(detached).collect())
     }
 
     fn execution(&mut self, action: &ActionId) -> Result<Option<Execution>, LookupError> {
-        Ok(self.1.valid_result(self.0, action)?.map(|built| execution(&built)))
+        Ok(self.retractions.valid_result(self.store, action)?.map(|built| execution(&built)))
     }
 
     fn has_archive(&mut self, nar: &NarHash) -> Result<bool, LookupError> {
-        Ok(self.0.contains(nar))
+        Ok(self.store.contains(nar))
     }
 }
 
 /// Checks execution proofs against all local executions.
-fn checked(knowledge: &mut Knowledge<'_>, voters: &Voters) -> Result<CheckedProofs, LookupError> {
+fn checked_proofs(
+    knowledge: &mut Knowledge<'_>,
+    voters: &Voters,
+) -> Result<CheckedProofs, LookupError> {
     let mut checked = CheckedProofs::default();
-    for built in knowledge.0.realisations()? {
+    for built in knowledge.store.realisations()? {
         let action = built?.action;
         if let Some(own) = knowledge.execution(&action)?.filter(|own| own.transcript.is_some()) {
             let outputs = own.outputs.keys().cloned().collect();

@@ -273,7 +273,7 @@ fn directory(dir: &Path) -> Result<(), KeyFileError> {
 
 fn read(path: &Path) -> Result<Option<KeyFile>, KeyFileError> {
     let file = match platform::files::open_no_follow(path) {
-        Err(e) if e.kind() == io::ErrorKind::NotFound => return Ok(None),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
         other => other.map_err(io("read", path))?,
     };
     let metadata = file.metadata().map_err(io("read", path))?;
@@ -289,7 +289,7 @@ fn read(path: &Path) -> Result<Option<KeyFile>, KeyFileError> {
     let mut bytes = Vec::new();
     file.take(FILE_BYTES_MAX).read_to_end(&mut bytes).map_err(io("read", path))?;
     let text = protocol::text::decode_lossy(&bytes);
-    FORMAT.check_label(text.as_bytes()).map_err(|e| io("read", path)(e.into()))?;
+    FORMAT.check_label(text.as_bytes()).map_err(|error| io("read", path)(error.into()))?;
     match KeyFile::parse(&text) {
         Ok(key) => Ok(Some(key)),
         Err(source) => Err(KeyFileError::Content { path: path.into(), source }),

@@ -93,7 +93,7 @@ impl Attester {
     pub fn sign_head(&self, store: &Arc<Store>) -> Result<(), AttestError> {
         self.check(store)?;
         let signed = SignedHead::sign(&self.key, &store.head(&self.public())?, now());
-        let signed = signed.map_err(|e| AppendSignedError::from(SignError::from(e)))?;
+        let signed = signed.map_err(|error| AppendSignedError::from(SignError::from(error)))?;
         store.ingest([Evidence::Head(signed)]).map_err(AppendSignedError::from)?;
         match is_head_due(store, &self.public())? {
             true => Err(AttestError::LaterHead),

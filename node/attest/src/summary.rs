@@ -28,20 +28,20 @@ impl Summary {
         group: Option<&Document>,
     ) -> Result<Self, LookupError> {
         let name = format!("feed {:?} {key} {:?}", store.home(), group.map(Document::first));
-        let cached = cache.get(name.as_bytes()).and_then(|it| serde_json::from_slice(&it).ok());
+        let cached = cache.get(name.as_bytes()).and_then(|json| serde_json::from_slice(&json).ok());
         let mut summary: Self = cached.unwrap_or_default();
         let before = summary.last;
         let mut from = before.map_or(0, |(seq, _)| seq);
         let mut end = summary.offset;
         let stored = store.statements(key, from).next().transpose()?;
-        if before.is_none() || before != stored.map(|it| (from, it.id())) {
+        if before.is_none() || before != stored.map(|entry| (from, entry.id())) {
             summary = Self::default();
             from = 0;
             end = MAGIC.len() as u64;
         }
         for signed in store.statements(key, from) {
             let signed = signed?;
-            let version = group.and_then(|it| it.acknowledged_by(&signed.statement().body));
+            let version = group.and_then(|group| group.acknowledged_by(&signed.statement().body));
             summary.acknowledged = summary.acknowledged.max(version);
             summary.last = Some((signed.statement().seq, signed.id()));
             summary.offset = end;

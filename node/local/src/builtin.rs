@@ -44,7 +44,8 @@ impl Files {
     pub fn write(self, directory: &Path) -> io::Result<()> {
         for (path, content) in self.0 {
             let path = directory.join(path);
-            let has_length = fs::metadata(&path).is_ok_and(|m| m.len() == content.len() as u64);
+            let has_length =
+                fs::metadata(&path).is_ok_and(|metadata| metadata.len() == content.len() as u64);
             if has_length && fs::read(&path).is_ok_and(|found| found == *content) {
                 continue;
             }

@@ -110,13 +110,13 @@ impl Cache {
         let mut area = Area::default();
         for entry in self.entries().filter(|entry| is_unused_for(entry, age)) {
             let lock = locks::try_hold(&entry);
-            if lock.as_ref().is_err_and(|it| it.kind() == io::ErrorKind::WouldBlock) {
+            if lock.as_ref().is_err_and(|error| error.kind() == io::ErrorKind::WouldBlock) {
                 continue;
             }
             let before = area;
             measure(&entry, &mut area);
             match if dry_run { Ok(()) } else { remove(&entry) } {
-                Err(e) if platform::files::is_busy(&e) => area = before,
+                Err(error) if platform::files::is_busy(&error) => area = before,
                 result => result?,
             }
         }
@@ -143,7 +143,9 @@ fn children(directory: PathBuf) -> impl Iterator<Item = PathBuf> {
 
 fn measure(path: &Path, area: &mut Area) {
     match path.symlink_metadata() {
-        Ok(found) if found.is_dir() => children(path.into()).for_each(|it| measure(&it, area)),
+        Ok(found) if found.is_dir() => {
+            children(path.into()).for_each(|child| measure(&child, area))
+        }
         Ok(found) => area.add(found.len()),
         Err(_) => {}
     }
@@ -152,7 +154,7 @@ fn measure(path: &Path, area: &mut Area) {
 /// Removes a file or a directory, if it exists.
 pub fn remove(path: &Path) -> io::Result<()> {
     match if path.is_dir() { fs::remove_dir_all(path) } else { fs::remove_file(path) } {
-        Err(e) if e.kind() == io::ErrorKind::NotFound => Ok(()),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
         result => result,
     }
 }

@@ -13,7 +13,7 @@ use platform::files::{Readers, temporary_in};
 pub fn read(path: &Path, limit: u64) -> io::Result<Option<String>> {
     let mut bytes = Vec::new();
     match File::open(path) {
-        Err(e) if e.kind() == io::ErrorKind::NotFound => return Ok(None),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
         file => file?.take(limit.saturating_add(1)).read_to_end(&mut bytes)?,
     };
     if bytes.len() as u64 > limit {
@@ -36,10 +36,11 @@ pub fn change<T, E>(
 ) -> Result<T, E> {
     let dir = path.parent().unwrap_or(Path::new("/"));
     let created = platform::files::private_directory().recursive(true).create(dir);
-    created.map_err(|e| failed("create the directory of", e))?;
-    let _lock = platform::locks::create_and_hold(&dir.join(lock)).map_err(|e| failed("lock", e))?;
+    created.map_err(|error| failed("create the directory of", error))?;
+    let _lock =
+        platform::locks::create_and_hold(&dir.join(lock)).map_err(|error| failed("lock", error))?;
     let (result, text) = change()?;
-    write(path, text.as_bytes()).map_err(|e| failed("write", e))?;
+    write(path, text.as_bytes()).map_err(|error| failed("write", error))?;
     Ok(result)
 }
 

@@ -32,12 +32,12 @@ pub struct Checkout {
 impl Checkout {
     pub fn new(root: &Path) -> Self {
         let repository = repository(root);
-        match repository.and_then(|_| Listing::of(root)) {
+        match repository.and_then(|_| Listing::read(root)) {
             None => Self { top: repository.unwrap_or(root).into(), listing: None },
             // A repository that ignores the whole project is not the project's own.
             listing => Self {
                 top: root.into(),
-                listing: listing.filter(|it| !it.is_empty() || !git::ignores(root)),
+                listing: listing.filter(|listing| !listing.is_empty() || !git::ignores(root)),
             },
         }
     }
@@ -55,25 +55,27 @@ impl Checkout {
 
     /// Returns the patterns that give `path` and the files below it the form that Git has recorded.
     pub fn conversions(&self, path: &Path) -> Vec<Glob> {
-        let all = self.listing.iter().flat_map(|it| &it.conversions);
-        all.filter_map(|(file, it)| {
-            Some(it.pattern(
-                with_slashes(file.strip_prefix(path).ok()?).as_os_str().as_encoded_bytes(),
-            ))
-        })
-        .collect()
+        let conversions = self.listing.iter().flat_map(|listing| &listing.conversions);
+        conversions
+            .filter_map(|(file, conversion)| {
+                let inside = with_slashes(file.strip_prefix(path).ok()?);
+                Some(conversion.pattern(inside.as_os_str().as_encoded_bytes()))
+            })
+            .collect()
     }
 
     /// Returns `true` if a source needs a file that is not checked out for this reason.
     pub fn lacks(&self, gap: Gap, path: &Path, exclude: &[Glob]) -> bool {
         let is_excluded = |path: &Path| {
-            exclude.iter().any(|it| it.matches(with_slashes(path).as_os_str().as_encoded_bytes()))
+            exclude
+                .iter()
+                .any(|glob| glob.matches(with_slashes(path).as_os_str().as_encoded_bytes()))
         };
-        let absent = self.listing.iter().flat_map(|it| &it.absent);
+        let absent = self.listing.iter().flat_map(|listing| &listing.absent);
         absent
-            .filter(|it| it.1 == gap)
-            .flat_map(|it| it.0.strip_prefix(path))
-            .any(|it| !it.ancestors().any(is_excluded))
+            .filter(|(_, reason)| *reason == gap)
+            .flat_map(|(file, _)| file.strip_prefix(path))
+            .any(|inside| !inside.ancestors().any(is_excluded))
     }
 
     fn walk<'w>(&'w self, directory: &'w Path, exclude: &'w [Glob]) -> io::Result<Walk<'w>> {
@@ -86,7 +88,9 @@ impl Checkout {
             kept: Vec::new(),
             omitted: Vec::new(),
         };
-        let way = Vec::from_iter(directory.ancestors().take_while(|it| it.starts_with(&self.top)));
+        let way = Vec::from_iter(
+            directory.ancestors().take_while(|ancestor| ancestor.starts_with(&self.top)),
+        );
         let mut is_ignored = false;
         for pair in way.windows(2).rev() {
             walk.rules.push(rules(pair[1])?);
@@ -97,6 +101,7 @@ impl Checkout {
     }
 }
 
+/// Sorts the entries of a directory into kept and omitted ones.
 struct Walk<'w> {
     directory: &'w Path,
     exclude: &'w [Glob],
@@ -123,8 +128,9 @@ impl Walk<'_> {
             Some(listing) if !listing.has_untracked(path) => true,
             // Git overlooks rules in UTF-16, which PowerShell writes.
             _ => {
-                let mut matches = self.rules.iter().rev().map(|it| it.matched(path, is_directory));
-                matches.find(|it| !it.is_none()).is_some_and(|it| it.is_ignore())
+                let mut matches =
+                    self.rules.iter().rev().map(|rules| rules.matched(path, is_directory));
+                matches.find(|found| !found.is_none()).is_some_and(|found| found.is_ignore())
             }
         }
     }
@@ -141,7 +147,7 @@ impl Walk<'_> {
             let is_directory = entry.file_type()?.is_dir();
             let is_omitted = entry.file_name() == ".git" || self.omits(&entry.path(), is_directory);
             let is_excluded =
-                self.exclude.iter().any(|it| it.matches(path.as_os_str().as_encoded_bytes()));
+                self.exclude.iter().any(|glob| glob.matches(path.as_os_str().as_encoded_bytes()));
             let kept = self.kept.len();
             let omitted = self.omitted.len();
             if is_directory && !is_omitted && !is_excluded && self.rules.len() < DEPTH_MAX {
@@ -161,7 +167,7 @@ impl Walk<'_> {
 }
 
 fn repository(directory: &Path) -> Option<&Path> {
-    directory.ancestors().find(|it| it.join(".git").exists())
+    directory.ancestors().find(|ancestor| ancestor.join(".git").exists())
 }
 
 fn failed(path: &Path, cause: impl std::fmt::Display) -> io::Error {
@@ -171,30 +177,30 @@ fn failed(path: &Path, cause: impl std::fmt::Display) -> io::Error {
 /// Reads the `.gitignore` of a directory. As in Git, a symlink or an invalid pattern has no effect.
 fn rules(directory: &Path) -> io::Result<Gitignore> {
     let path = directory.join(".gitignore");
-    let Some(file) = path.symlink_metadata().ok().filter(|it| it.is_file()) else {
+    let Some(file) = path.symlink_metadata().ok().filter(|metadata| metadata.is_file()) else {
         return Ok(Gitignore::empty());
     };
     if file.len() > RULES_BYTES_MAX {
         return Err(failed(&path, format!("larger than the limit of {RULES_BYTES_MAX} bytes")));
     }
-    let bytes = fs::read(&path).map_err(|e| failed(&path, e))?;
+    let bytes = fs::read(&path).map_err(|error| failed(&path, error))?;
     let mut builder = GitignoreBuilder::new(directory);
     for line in text::unix_lines(&text::decode_lossy(&bytes)).lines() {
         // Braces are ordinary characters to Git.
         let _ = builder.add_line(None, &line.replace('{', "\\{").replace('}', "\\}"));
     }
-    builder.build().map_err(|e| failed(&path, e))
+    builder.build().map_err(|error| failed(&path, error))
 }
 
 /// Returns a pattern for `path` that matches nothing in `kept`. Patterns have no escapes.
 fn pattern(path: &Path, kept: &[PathBuf]) -> io::Result<Glob> {
     let chunks = path.as_os_str().as_encoded_bytes().utf8_chunks();
     let text = String::from_iter(
-        chunks.map(|it| it.valid().replace('*', "?") + &"?".repeat(it.invalid().len())),
+        chunks.map(|chunk| chunk.valid().replace('*', "?") + &"?".repeat(chunk.invalid().len())),
     );
     let is_exact = |glob: &Glob| {
         !text.contains('?')
-            || !kept.iter().any(|it| glob.matches(it.as_os_str().as_encoded_bytes()))
+            || !kept.iter().any(|other| glob.matches(other.as_os_str().as_encoded_bytes()))
     };
     Glob::new(&text).ok().filter(is_exact).ok_or_else(|| {
         failed(path, "this name is ignored, but too unusual to leave out; rename or remove it")
@@ -206,7 +212,7 @@ fn pattern(path: &Path, kept: &[PathBuf]) -> io::Result<Glob> {
 pub fn in_archive(project: Option<&Path>, directory: &Path, archive: &Archive) -> Vec<PathBuf> {
     let mut checkout = Checkout::new(directory);
     if checkout.listing.is_none() {
-        let inner = project.filter(|it| git::ignores(it));
+        let inner = project.filter(|project| git::ignores(project));
         checkout.top = inner.or(repository(directory)).unwrap_or(Path::new("/")).into();
     }
     let Ok(walk) = checkout.walk(directory, &[]) else { return vec![directory.into()] };
@@ -219,6 +225,6 @@ pub fn in_archive(project: Option<&Path>, directory: &Path, archive: &Archive) -
     let archived = walk
         .omitted
         .iter()
-        .filter(|it| git::has_below(&files, it.to_string_lossy().as_ref().as_ref()));
-    archived.map(|it| directory.join(it)).collect()
+        .filter(|omitted| git::has_below(&files, omitted.to_string_lossy().as_ref().as_ref()));
+    archived.map(|omitted| directory.join(omitted)).collect()
 }

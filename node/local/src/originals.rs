@@ -15,9 +15,15 @@ use store::{Archive, Assembly, PackError};
 
 use crate::cache::{Cache, set_used};
 
-/// The archive of each tree that this process uses, with its file. Callers know only a path.
-fn known() -> MutexGuard<'static, BTreeMap<PathBuf, (PathBuf, Arc<Archive>)>> {
-    static KNOWN: Mutex<BTreeMap<PathBuf, (PathBuf, Arc<Archive>)>> = Mutex::new(BTreeMap::new());
+/// An open archive, with the path of its file.
+struct Original {
+    file: PathBuf,
+    archive: Arc<Archive>,
+}
+
+/// Returns the original of each tree that this process uses. Callers know only a path.
+fn known() -> MutexGuard<'static, BTreeMap<PathBuf, Original>> {
+    static KNOWN: Mutex<BTreeMap<PathBuf, Original>> = Mutex::new(BTreeMap::new());
     KNOWN.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
@@ -29,8 +35,10 @@ pub(crate) fn keep(
     write: impl FnOnce(&mut File) -> io::Result<()>,
 ) -> io::Result<()> {
     let file = cache.originals().join(nar.to_hex());
-    let is_intact =
-        || Archive::open(&file).is_ok_and(|it| store::hash_bytes(it.bytes()) == *nar.as_bytes());
+    let is_intact = || {
+        Archive::open(&file)
+            .is_ok_and(|archive| store::hash_bytes(archive.bytes()) == *nar.as_bytes())
+    };
     set_used(&file);
     if !is_intact() {
         fs::create_dir_all(cache.originals())?;
@@ -48,24 +56,25 @@ pub(crate) fn keep(
 
 /// Returns the tree that contains `path` and the file of its archive, for a worker to [`open`].
 pub fn find(path: &Path) -> Option<(PathBuf, PathBuf)> {
-    path.ancestors().find_map(|tree| Some((tree.into(), known().get(tree)?.0.clone())))
+    path.ancestors().find_map(|tree| Some((tree.into(), known().get(tree)?.file.clone())))
 }
 
 pub fn open((tree, file): (PathBuf, PathBuf)) -> io::Result<()> {
     let archive = Archive::open(&file).map_err(io::Error::other)?;
-    known().insert(tree, (file, archive.into()));
+    known().insert(tree, Original { file, archive: archive.into() });
     Ok(())
 }
 
 /// Like [`store::pack`], but reads no unpacked tree.
 pub fn pack(path: &Path, exclude: &[Glob], to: impl Write) -> Result<(), PackError> {
-    let inside = |tree| Some((path.strip_prefix(tree).ok()?, known().get::<Path>(tree)?.1.clone()));
+    let inside =
+        |tree| Some((path.strip_prefix(tree).ok()?, known().get::<Path>(tree)?.archive.clone()));
     let Some((inside, archive)) = path.ancestors().find_map(inside) else {
         return store::pack(path, exclude, to).map(drop);
     };
     let part = Assembly::part(&archive, with_slashes(inside).as_os_str().as_encoded_bytes());
     let part = part.ok_or_else(|| io::Error::other("the path is not in the archive of its tree"));
-    part.and_then(|it| it.write(exclude, to)).map(drop).map_err(PackError::Sink)
+    part.and_then(|part| part.write(exclude, to)).map(drop).map_err(PackError::Sink)
 }
 
 #[cfg(test)]
@@ -79,7 +88,7 @@ mod tests {
         let cache = Cache::new(top.path());
         let from = top.path().join("from");
         fs::create_dir_all(from.join("a/b")).unwrap();
-        ["a/x", "a/b/x", "a/b/y"].iter().for_each(|it| fs::write(from.join(it), it).unwrap());
+        ["a/x", "a/b/x", "a/b/y"].iter().for_each(|name| fs::write(from.join(name), name).unwrap());
         let exclude = [Glob::new("b/x").unwrap()];
         let expected = source::hash(&from.join("a"), &exclude).unwrap();
         let tree = Tree::copy(&cache, &from, &[]).unwrap();

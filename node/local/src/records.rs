@@ -30,8 +30,9 @@ impl Records {
             };
             FORMAT.check_json(&text)?;
             // The parser's message can quote a secret.
-            let damaged =
-                |it: serde_json::Error| io::Error::other(format!("line {} is damaged", it.line()));
+            let damaged = |error: serde_json::Error| {
+                io::Error::other(format!("line {} is damaged", error.line()))
+            };
             Ok(serde_json::from_str::<Stored<T>>(&text).map_err(damaged)?.records)
         };
         read().map_err(|error| self.failed("read", &error))

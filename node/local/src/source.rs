@@ -72,10 +72,13 @@ pub fn add(
 pub fn hash(path: &Path, exclude: &[Glob]) -> Result<NarHash, PackFailed> {
     let mut hasher = store::HashingWriter::sink();
     match crate::originals::pack(path, exclude, &mut hasher) {
-        Ok(()) => Ok(hasher.finish().1),
+        Ok(()) => {
+            let (_, hash, _) = hasher.finish();
+            Ok(hash)
+        }
         Err(error) => {
-            let cause =
-                std::error::Error::source(&error).map_or(String::new(), |e| format!(": {e}"));
+            let cause = std::error::Error::source(&error)
+                .map_or(String::new(), |cause| format!(": {cause}"));
             Err(PackFailed { path: path.into(), cause: format!("{error}{cause}") })
         }
     }

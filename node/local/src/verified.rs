@@ -28,7 +28,7 @@ pub fn check(
 ) -> Option<u64> {
     let name = [b"verified\0", path.as_os_str().as_encoded_bytes()].concat();
     let Some(stamps) = digest(key, path) else { return check() };
-    let known = cache.get(&name).and_then(|it| it.strip_prefix(&stamps)?.try_into().ok());
+    let known = cache.get(&name).and_then(|record| record.strip_prefix(&stamps)?.try_into().ok());
     known.map(u64::from_le_bytes).or_else(|| {
         check().inspect(|result| cache.put(&name, &[&stamps[..], &result.to_le_bytes()].concat()))
     })
@@ -41,7 +41,7 @@ fn digest(key: &[u8; 32], path: &Path) -> Option<[u8; 32]> {
     if kind.is_dir() {
         collect(path, DEPTH_MAX, &mut stamps).ok()?;
     }
-    if kind.is_symlink() || stamps.iter().any(|it| it.time.0 >= settled.cast_signed()) {
+    if kind.is_symlink() || stamps.iter().any(|stamp| stamp.time.0 >= settled.cast_signed()) {
         return None;
     }
     let mut bytes = format!("{:?}{path:?}", platform::host::boot_id()?).into_bytes();
@@ -83,7 +83,10 @@ mod tests {
         settle();
         assert_eq!([ask("deeper", Some(7)), ask("deeper", None)], [Some(7), None]);
         for tree in trees {
-            assert_eq!([None, Some(7), None].map(|it| ask(tree, it)), [None, Some(7), Some(7)]);
+            assert_eq!(
+                [None, Some(7), None].map(|result| ask(tree, result)),
+                [None, Some(7), Some(7)]
+            );
         }
         assert_eq!(check(&cache, &[1; 32], &at("same"), || None), None);
 
@@ -93,6 +96,6 @@ mod tests {
         fs::write(at("added/a/c"), "").unwrap();
         fs::remove_file(at("removed/a/b")).unwrap();
         settle();
-        assert_eq!(trees.map(|it| ask(it, None)), [Some(7), None, None, None, Some(7)]);
+        assert_eq!(trees.map(|tree| ask(tree, None)), [Some(7), None, None, None, Some(7)]);
     }
 }

@@ -45,7 +45,9 @@ impl KeyFile {
         match self {
             Self::Plain(key) => Ok(Signature::sign_message(key, message)),
             Self::Encrypted { attester, .. } | Self::Public(attester) => sign(attester, message)
-                .map_err(|e| SignerError(format!("cannot sign with ssh-agent: {e}").into())),
+                .map_err(|error| {
+                    SignerError(format!("cannot sign with ssh-agent: {error}").into())
+                }),
         }
     }
 }

@@ -92,16 +92,13 @@ impl Keys {
                 // A store that has never used the network has no peer to ask.
                 (Some(then) != boot_id() && self.has_node()).then_some(Doubt::Rebooted)
             }
-            None if self
-                .dir
-                .parent()
-                .is_some_and(|home| matches!(Layout::read(home), Ok(Layout::Public)))
-                && !self.record_path().exists() =>
-            {
-                None
-            }
+            None if self.has_public_layout() && !self.record_path().exists() => None,
             _ => Some(Doubt::Restored),
         })
+    }
+
+    fn has_public_layout(&self) -> bool {
+        self.dir.parent().is_some_and(|home| matches!(Layout::read(home), Ok(Layout::Public)))
     }
 
     /// The caller must hold the lock.

@@ -17,6 +17,11 @@ const LFS_POINTER: &[u8] = b"version https://git-lfs";
 /// Maximum size of that file, in bytes.
 const LFS_POINTER_BYTES_MAX: u64 = 1024;
 
+/// The tags with which `git ls-files -t` marks untracked files, and those outside a sparse
+/// checkout.
+const UNTRACKED_TAG: u8 = b'?';
+const SKIPPED_TAG: u8 = b'S';
+
 /// The reason why a checkout lacks a part of its commit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Gap {
@@ -45,44 +50,56 @@ pub(super) struct Listing {
 
 impl Listing {
     /// Returns `None` if Git is missing, or cannot read the repository.
-    pub(super) fn of(directory: &Path) -> Option<Self> {
-        let settings = Settings::of(directory);
+    pub(super) fn read(directory: &Path) -> Option<Self> {
+        let settings = Settings::read(directory);
         let mut args = vec!["ls-files", "-zts", "--cached", "--others", "--exclude-standard"];
         // With this option, Git reads every file.
-        args.extend((settings.all_crlf || settings.text_crlf).then_some("--eol"));
+        let shows_line_ends = settings.all_crlf || settings.text_crlf;
+        args.extend(shows_line_ends.then_some("--eol"));
         let output = git(directory, &args)?;
         let mut listing = Self::default();
         for line in output.stdout.split(|byte| *byte == 0) {
             let [tag, b' ', rest @ ..] = line else { continue };
-            let count = 1 + usize::from(*tag != b'?') + usize::from(args.contains(&"--eol"));
-            let name = rest.splitn(count, |byte| *byte == b'\t').last()?;
+            let is_tracked = *tag != UNTRACKED_TAG;
+            // The name is the last column, and may contain tabs.
+            let columns = 1 + usize::from(is_tracked) + usize::from(shows_line_ends);
+            let name = rest.splitn(columns, |byte| *byte == b'\t').last()?;
             let facts = String::from_utf8_lossy(&rest[..rest.len() - name.len()]);
-            let Some(path) = platform::paths::from_bytes(name).map(|it| directory.join(it)) else {
-                continue;
-            };
-            listing.conversions.extend(settings.conversions(&facts).map(|it| (path.clone(), it)));
-            if *tag == b'S' && path.symlink_metadata().is_err() {
+            let Some(relative) = platform::paths::from_bytes(name) else { continue };
+            let path = directory.join(relative);
+            for conversion in settings.conversions(&facts) {
+                listing.conversions.push((path.clone(), conversion));
+            }
+            if *tag == SKIPPED_TAG && path.symlink_metadata().is_err() {
                 listing.absent.push((path.clone(), Gap::Sparse));
             } else if facts.starts_with("160000") && !path.join(".git").exists() {
                 listing.absent.push((path.clone(), Gap::Submodule));
             }
-            if *tag == b'?' { &mut listing.untracked } else { &mut listing.tracked }
-                .insert(path.clone());
-            listing.folded.extend((settings.ignores_case && *tag != b'?').then(|| folded(&path)));
-            let is_inner = |it: PathBuf| it == path && it != directory;
+            if is_tracked {
+                listing.tracked.insert(path.clone());
+                listing.folded.extend(settings.ignores_case.then(|| folded(&path)));
+            } else {
+                listing.untracked.insert(path.clone());
+            }
+            let is_inner = |real: PathBuf| real == path && real != directory;
             if path.join(".git").exists() && path.real().is_ok_and(is_inner) {
-                let mut submodule =
-                    Self::of(&path).unwrap_or(Self { unreadable: vec![path], ..Self::default() });
-                listing.unreadable.append(&mut submodule.unreadable);
-                listing.folded.append(&mut submodule.folded);
-                listing.tracked.append(&mut submodule.tracked);
-                listing.conversions.append(&mut submodule.conversions);
-                listing.absent.append(&mut submodule.absent);
-                listing.untracked.append(&mut submodule.untracked);
+                match Self::read(&path) {
+                    Some(submodule) => listing.append(submodule),
+                    None => listing.unreadable.push(path),
+                }
             }
         }
-        listing.absent.extend(lfs_pointers(directory).into_iter().map(|it| (it, Gap::Lfs)));
+        listing.absent.extend(lfs_pointers(directory).into_iter().map(|path| (path, Gap::Lfs)));
         Some(listing)
+    }
+
+    fn append(&mut self, mut inner: Self) {
+        self.unreadable.append(&mut inner.unreadable);
+        self.folded.append(&mut inner.folded);
+        self.tracked.append(&mut inner.tracked);
+        self.conversions.append(&mut inner.conversions);
+        self.absent.append(&mut inner.absent);
+        self.untracked.append(&mut inner.untracked);
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -94,7 +111,8 @@ impl Listing {
     }
 
     pub(super) fn has_untracked(&self, path: &Path) -> bool {
-        has_below(&self.untracked, path) || self.unreadable.iter().any(|it| path.starts_with(it))
+        has_below(&self.untracked, path)
+            || self.unreadable.iter().any(|inner| path.starts_with(inner))
     }
 }
 
@@ -109,10 +127,10 @@ struct Settings {
 }
 
 impl Settings {
-    fn of(directory: &Path) -> Self {
+    fn read(directory: &Path) -> Self {
         let names = r"^core\.(ignorecase|filemode|symlinks|autocrlf|eol)$";
         let found = git(directory, &["config", "--get-regexp", names])
-            .map(|it| it.stdout)
+            .map(|output| output.stdout)
             .unwrap_or_default();
         let mut settings = Self { text_crlf: USES_CRLF, ..Self::default() };
         for line in String::from_utf8_lossy(&found).to_lowercase().lines() {
@@ -131,7 +149,7 @@ impl Settings {
 
     /// `facts` is what `git ls-files` prints before a name.
     fn conversions(&self, facts: &str) -> impl Iterator<Item = Conversion> {
-        let has = |it| facts.contains(it);
+        let has = |fact| facts.contains(fact);
         let is_text = has("attr/text") || self.all_crlf && !has("attr/-text");
         [
             (self.lacks_modes && facts.starts_with("100755"), Conversion::Executable),
@@ -144,29 +162,29 @@ impl Settings {
             ),
         ]
         .into_iter()
-        .filter_map(|(applies, it)| applies.then_some(it))
+        .filter_map(|(applies, conversion)| applies.then_some(conversion))
     }
 }
 
 /// Returns `true` if `files` has `path`, or anything below it.
 pub(super) fn has_below(files: &BTreeSet<PathBuf>, path: &Path) -> bool {
     let mut later = files.range::<Path, _>((Bound::Included(path), Bound::Unbounded));
-    later.next().is_some_and(|it| it.starts_with(path))
+    later.next().is_some_and(|file| file.starts_with(path))
 }
 
 fn lfs_pointers(directory: &Path) -> Vec<PathBuf> {
     let names = git(directory, &["ls-files", "-z", ":(attr:filter=lfs)"])
-        .map(|it| it.stdout)
+        .map(|output| output.stdout)
         .unwrap_or_default();
     let paths = names
         .split(|byte| *byte == 0)
         .filter_map(platform::paths::from_bytes)
-        .map(|it| directory.join(it));
+        .map(|name| directory.join(name));
     paths
         .filter(|path| {
             path.symlink_metadata()
-                .is_ok_and(|it| it.is_file() && it.len() <= LFS_POINTER_BYTES_MAX)
-                && std::fs::read(path).is_ok_and(|it| it.starts_with(LFS_POINTER))
+                .is_ok_and(|metadata| metadata.is_file() && metadata.len() <= LFS_POINTER_BYTES_MAX)
+                && std::fs::read(path).is_ok_and(|content| content.starts_with(LFS_POINTER))
         })
         .collect()
 }
@@ -175,6 +193,7 @@ pub(super) fn ignores(directory: &Path) -> bool {
     git(directory, &["check-ignore", "-q", "."]).is_some()
 }
 
+/// Runs Git in `directory`. Returns `None` if it is missing or fails.
 fn git(directory: &Path, args: &[&str]) -> Option<Output> {
     let mut git = Command::new("git");
     // A foreign repository could name any command as its monitor. Without one, listing is safe
@@ -190,5 +209,5 @@ fn git(directory: &Path, args: &[&str]) -> Option<Output> {
         .current_dir(directory)
         .output()
         .ok()
-        .filter(|it| it.status.success())
+        .filter(|output| output.status.success())
 }
