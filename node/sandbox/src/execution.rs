@@ -73,7 +73,7 @@ pub(crate) fn read_wrapper(vfs: &Vfs, run: &GuestPath) -> Result<Option<Wrapper>
     let Ok(id) = vfs.find(ROOT, &run.as_str().as_bytes()[1..], true) else { return Ok(None) };
     let mut file = vec![0; vfs.len(id).min(WRAPPER_BYTES_MAX as u64 + 1) as usize];
     let length = vfs.read(id, 0, &mut file).unwrap_or(0);
-    Wrapper::parse(&file[..length]).map_err(|e| Refused::Invalid(e.to_string()))
+    Wrapper::parse(&file[..length]).map_err(|error| Refused::Invalid(error.to_string()))
 }
 
 /// Finds the directories that the wrapper at `run` mounts.
@@ -146,9 +146,9 @@ pub fn pack_output(
 ) -> Result<()> {
     let failure = |why| Box::new(Failure::Output { output: name.to_string(), why });
     let globs = build.recipe.executable.iter().map(Glob::new).collect::<Result<Vec<_>, _>>();
-    let globs = globs.map_err(|e| failure(e.to_string()))?;
+    let globs = globs.map_err(|error| failure(error.to_string()))?;
     let top = vfs.find(ROOT, &name.output_mount().as_bytes()[1..], false);
-    let top = top.map_err(|e| failure(e.to_string()))?;
+    let top = top.map_err(|error| failure(error.to_string()))?;
     pack(vfs, top, &globs, to).map_err(|error| match error {
         WriteError::Io(error) => failure(error.to_string()),
         other => failure(other.to_string()),
@@ -212,7 +212,8 @@ impl Run<'_> {
         let (step, run) = (self.number, &self.step.run);
         let refused = |refused| Failure::Refused { step, path: run.to_string(), refused };
         let wrapper = read_wrapper(&world.vfs, run).map_err(refused)?;
-        let path = wrapper.as_ref().map_or(run.to_string(), |it| wrapped_path(run, &it.module));
+        let path =
+            wrapper.as_ref().map_or(run.to_string(), |wrapper| wrapped_path(run, &wrapper.module));
         let module = engine.load(&world.vfs, &path).map_err(|error| match error {
             LoadError::Missing => Failure::NoModule { step, path },
             LoadError::Refused(refused) => Failure::Refused { step, path, refused },
@@ -225,18 +226,21 @@ impl Run<'_> {
         let step = self.step;
         let below = |path: &GuestPath| path.as_str().as_bytes()[1..].to_vec();
         let cwd = step.cwd.as_ref();
-        let mounts = wrapper.map_or(Ok(Vec::new()), |it| mounts(&world.vfs, &step.run, it));
+        let mounts =
+            wrapper.map_or(Ok(Vec::new()), |wrapper| mounts(&world.vfs, &step.run, wrapper));
         let mounts = mounts.map_err(|why| self.path_failure("wrapper", &step.run, why))?;
-        let preopens = preopens(&world.vfs, cwd.map(GuestPath::as_str), mounts)
-            .map_err(|e| self.path_failure("working directory", cwd.unwrap_or(&step.run), e))?;
+        let preopens =
+            preopens(&world.vfs, cwd.map(GuestPath::as_str), mounts).map_err(|error| {
+                self.path_failure("working directory", cwd.unwrap_or(&step.run), error)
+            })?;
         let stdin = match &step.stdin {
             None => {
                 let document = self.build.stdin_document().into_bytes();
-                world.vfs.anonymous(document).map_err(|e| Failure::Setup(e.to_string()))?
+                world.vfs.anonymous(document).map_err(|error| Failure::Setup(error.to_string()))?
             }
             Some(path) => {
                 let id = world.vfs.find(ROOT, &below(path), true);
-                let id = id.map_err(|e| self.path_failure("stdin", path, e))?;
+                let id = id.map_err(|error| self.path_failure("stdin", path, error))?;
                 world.vfs.hold(id);
                 id
             }
@@ -245,7 +249,7 @@ impl Run<'_> {
             None => None,
             Some(path) => Some(
                 create_file(world, &below(path))
-                    .map_err(|e| self.path_failure("stdout", path, e))?,
+                    .map_err(|error| self.path_failure("stdout", path, error))?,
             ),
         };
         let env = self.build.recipe.env.clone();

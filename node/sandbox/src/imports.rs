@@ -21,7 +21,8 @@ pub(super) const fn number(name: &str) -> u8 {
             (_, other) => !other.is_empty(),
         }
     }
-    let (mut number, mut rest) = (0, FUNCTIONS);
+    let mut number = 0;
+    let mut rest = FUNCTIONS;
     while let [other, after @ ..] = rest {
         number += is_less(other.as_bytes(), name.as_bytes()) as u8;
         rest = after;

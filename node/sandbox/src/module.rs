@@ -127,12 +127,13 @@ pub fn spawns(wasm: &[u8]) -> bool {
 
 /// Returns the functions for child processes, plugins and pipes that a module imports.
 pub fn spawn_imports(wasm: &[u8]) -> impl Iterator<Item = &str> {
-    let imports = Parser::new(0).parse_all(wasm).map_while(Result::ok).find_map(|it| match it {
-        Payload::ImportSection(imports) => Some(imports.into_imports()),
-        _ => None,
-    });
+    let imports =
+        Parser::new(0).parse_all(wasm).map_while(Result::ok).find_map(|payload| match payload {
+            Payload::ImportSection(imports) => Some(imports.into_imports()),
+            _ => None,
+        });
     let imports = imports.into_iter().flatten().map_while(Result::ok);
-    imports.filter(|it| it.module == imports::SPAWN_MODULE).map(|it| it.name)
+    imports.filter(|import| import.module == imports::SPAWN_MODULE).map(|import| import.name)
 }
 
 /// Rejects a module that is too large to compile.

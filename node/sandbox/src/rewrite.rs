@@ -101,7 +101,8 @@ pub fn rewrite(wasm: &[u8]) -> Result<Rewritten> {
     to.reserve(wasm.len() + wasm.len() / 16);
     let mut function = declared.imports as u32;
     // The position of the code section's length, and the section's end in the original.
-    let (mut length_at, mut code_end) = (0, 0);
+    let mut length_at = 0;
+    let mut code_end = 0;
     for payload in Parser::new(0).parse_all(wasm) {
         match payload? {
             Payload::Version { range, .. } => to.extend(&wasm[range]),
@@ -138,18 +139,14 @@ pub fn rewrite(wasm: &[u8]) -> Result<Rewritten> {
             Payload::CodeSectionStart { count, range, .. } if count > 0 => {
                 to.push(CODE_SECTION);
                 (length_at, code_end) = (to.len(), range.end);
-                to.extend([0; 5]);
+                to.extend([0; LENGTH_BYTES]);
                 count.encode(to);
             }
             Payload::CodeSectionEntry(body) => {
                 declared.rewrite(function, &body, wasm)?.encode(to);
                 function += 1;
                 if body.range().end == code_end {
-                    // A LEB128 number with a fixed width.
-                    let length = to.len() - length_at - 5;
-                    for (n, byte) in to[length_at..][..5].iter_mut().enumerate() {
-                        *byte = (length >> (7 * n)) as u8 & 0x7f | if n < 4 { 0x80 } else { 0 };
-                    }
+                    write_length(&mut to[length_at..]);
                 }
             }
             Payload::CustomSection(_) => {}
@@ -162,6 +159,18 @@ pub fn rewrite(wasm: &[u8]) -> Result<Rewritten> {
         }
     }
     Ok(result)
+}
+
+/// The width of the code section's length, which is written after the section's content.
+const LENGTH_BYTES: usize = 5;
+
+/// Fills the start of `section` with the length of the rest, as a LEB128 number with a fixed width.
+fn write_length(section: &mut [u8]) {
+    let (field, content) = section.split_at_mut(LENGTH_BYTES);
+    for (n, byte) in field.iter_mut().enumerate() {
+        let continuation = if n < LENGTH_BYTES - 1 { 0x80 } else { 0 };
+        *byte = (content.len() >> (7 * n)) as u8 & 0x7f | continuation;
+    }
 }
 
 impl Declarations {
@@ -177,7 +186,10 @@ impl Declarations {
                             return Err(unsupported());
                         };
                         require(
-                            ty.params().iter().chain(ty.results()).all(|it| is_supported(*it)),
+                            ty.params()
+                                .iter()
+                                .chain(ty.results())
+                                .all(|value_type| is_supported(*value_type)),
                         )?;
                         self.types.push(ty);
                     }
@@ -296,7 +308,7 @@ struct Locals {
 impl Locals {
     /// Returns the index of the `n`th added local of a type.
     fn get(&mut self, ty: wasm_encoder::ValType, n: u8) -> u32 {
-        let at = self.added.iter().position(|it| *it == (ty, n)).unwrap_or_else(|| {
+        let at = self.added.iter().position(|local| *local == (ty, n)).unwrap_or_else(|| {
             self.added.push((ty, n));
             self.added.len() - 1
         });
@@ -530,7 +542,7 @@ mod tests {
         fn validity_is_preserved(at: prop::sample::Index, byte: u8) {
             let mut wasm = wat::parse_str(EVERYTHING).unwrap();
             // The module ends with a custom section.
-            let end = wasm.windows(5).position(|it| it == b"\x04name").unwrap() - 2;
+            let end = wasm.windows(5).position(|bytes| bytes == b"\x04name").unwrap() - 2;
             wasm.truncate(end);
             wasm[8 + at.index(end - 8)] = byte;
             if let Ok(rewritten) = rewrite(&wasm) {

@@ -125,28 +125,28 @@ pub fn spawn(
 ) -> Result<(String, Guest), SpawnError> {
     let mut args = strings(&bytes(memory, args, args_len)?)?.into_iter();
     let mut next =
-        || args.next().map(|it| it[..it.len() - 1].to_vec()).ok_or(SpawnError::Unterminated);
+        || args.next().map(|arg| arg[..arg.len() - 1].to_vec()).ok_or(SpawnError::Unterminated);
     let path = text(next()?)?;
     let directory = Vec::from_iter(next()?.into_iter().skip_while(|byte| *byte == b'/'));
     let pairs = bytes(memory, pairs, count.saturating_mul(8))?;
-    let pairs = pairs.as_chunks().0.iter().map(|it| u64::from_le_bytes(*it));
+    let pairs = pairs.as_chunks().0.iter().map(|bytes| u64::from_le_bytes(*bytes));
     let mut child = Child {
         args: args.collect(),
         env: strings(&bytes(memory, env, env_len)?)?,
-        descriptors: pairs.map(|it| (it as u32, (it >> 32) as u32)).collect(),
+        descriptors: pairs.map(|pair| (pair as u32, (pair >> 32) as u32)).collect(),
         shares_positions: true,
         mounts: Vec::new(),
-        directory: Some(directory).filter(|it| !it.is_empty()),
+        directory: Some(directory).filter(|path| !path.is_empty()),
     };
-    let module =
-        unwrap(parent, &path, &mut child).map_err(|e| SpawnError::Module(path, e.into()))?;
+    let module = unwrap(parent, &path, &mut child)
+        .map_err(|error| SpawnError::Module(path, error.into()))?;
     Ok((module, create(parent, child)?))
 }
 
 /// Applies the wrapper at `path`, if there is one. Returns the path of the module.
 fn unwrap(parent: &Guest, path: &str, child: &mut Child) -> Result<String, Refused> {
     let vfs = &parent.world.vfs;
-    let run = GuestPath::new(path).map_err(|e| Refused::Invalid(e.to_string()))?;
+    let run = GuestPath::new(path).map_err(|error| Refused::Invalid(error.to_string()))?;
     let Some(wrapper) = read_wrapper(vfs, &run)? else { return Ok(path.into()) };
     let string = |text: &String| format!("{text}\0").into_bytes();
     if child.args.is_empty() {
@@ -155,7 +155,7 @@ fn unwrap(parent: &Guest, path: &str, child: &mut Child) -> Result<String, Refus
     child.args.splice(1..1, wrapper.args.iter().map(string));
     for (name, value) in &wrapper.env {
         let start = format!("{name}=");
-        if !child.env.iter().any(|it| it.starts_with(start.as_bytes())) {
+        if !child.env.iter().any(|variable| variable.starts_with(start.as_bytes())) {
             child.env.push(string(&(start + value)));
         }
     }

@@ -193,7 +193,8 @@ impl World {
     }
 
     fn tick(&mut self) {
-        let real = self.terminal.as_ref().map_or(0, |it| it.now().saturating_sub(EPOCH));
+        let real =
+            self.terminal.as_ref().map_or(0, |terminal| terminal.now().saturating_sub(EPOCH));
         self.elapsed = (self.elapsed + TICK).max(real).min(CLOCK_MAX);
     }
 
@@ -292,7 +293,7 @@ impl Guest {
         let Child { args, env, directory, .. } = child;
         let mut descriptors = vec![None; 3];
         for (number, fd) in child.descriptors {
-            let number = Some(number as usize).filter(|it| *it < INHERITED_MAX)?;
+            let number = Some(number as usize).filter(|number| *number < INHERITED_MAX)?;
             let mut copy = Descriptor { preopen: None, ..self.descriptor(fd).ok()?.clone() };
             if let Target::Node { at, .. } = &mut copy.target
                 && !child.shares_positions
@@ -304,13 +305,13 @@ impl Guest {
         }
         for (id, name) in iter::once((ROOT, "/".into())).chain(child.mounts) {
             let preopen = Some(Descriptor { preopen: Some(name), ..Descriptor::node(id, RIGHTS) });
-            match descriptors[3..].iter_mut().find(|it| it.is_none()) {
+            match descriptors[3..].iter_mut().find(|slot| slot.is_none()) {
                 Some(free) => *free = preopen,
                 None => descriptors.push(preopen),
             }
         }
         let mut world = std::mem::replace(&mut self.world, World::absent());
-        for id in descriptors.iter().flatten().filter_map(|it| it.target.held()) {
+        for id in descriptors.iter().flatten().filter_map(|descriptor| descriptor.target.held()) {
             world.vfs.hold(id);
         }
         world.progress.enter(&args);
@@ -473,7 +474,7 @@ impl Guest {
             Err(Fault::Call(CallError::Abort(abort))) => return Err(End::Abort(abort)),
             Err(Fault::End(end)) => return Err(end),
         };
-        self.world.recorder.call(number, arguments, errno, regions.iter().map(|it| &**it));
+        self.world.recorder.call(number, arguments, errno, regions.iter().map(|region| &**region));
         if self.has_requests && self.world.terminal.is_none() {
             self.world.progress.call(number, &regions);
             self.check_progress()?;

@@ -61,7 +61,10 @@ impl Progress {
                 for bytes in data {
                     let len = bytes.len().min(SAMPLE_BYTES_MAX);
                     let sample = (bytes.len(), &bytes[..len], &bytes[bytes.len() - len..]);
-                    self.note(sample, LOOK * u32::from(data.iter().all(|it| it.is_empty())));
+                    self.note(
+                        sample,
+                        LOOK * u32::from(data.iter().all(|buffer| buffer.is_empty())),
+                    );
                 }
             }
             (OPEN | STAT | CREATE_DIRECTORY, _) => self.note(regions.first(), LOOK),
@@ -87,7 +90,12 @@ impl Progress {
 
     /// Returns one line for each of the innermost commands.
     pub(super) fn place(&self) -> String {
-        self.commands.iter().rev().take(COMMANDS_MAX).flat_map(|it| ["  in: ", it, "\n"]).collect()
+        self.commands
+            .iter()
+            .rev()
+            .take(COMMANDS_MAX)
+            .flat_map(|command| ["  in: ", command, "\n"])
+            .collect()
     }
 
     pub(super) fn is_stuck(&self) -> bool {

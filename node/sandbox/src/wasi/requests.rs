@@ -64,9 +64,18 @@ fn duplicate(guest: &mut Guest, fd: u32) -> Option<u32> {
     guest.open(copy).ok()
 }
 
+/// Returns 0 unless `fd` is a pipe. Otherwise, bit 0 is set. Bit 1 means that the guest has a
+/// descriptor for writing to the pipe, and bit 2 that the pipe has unread data.
 fn pipe_state(guest: &mut Guest, fd: u32) -> u32 {
-    let Ok(Target::Pipe(pipe)) = guest.descriptor(fd).map(|it| it.target.clone()) else { return 0 };
-    let mut writers = guest.descriptors.iter().flatten().filter(|it| it.rights & RIGHT_WRITE != 0);
-    let has_writer = writers.any(|it| it.target.held() == Some(pipe.file));
+    let Ok(Target::Pipe(pipe)) = guest.descriptor(fd).map(|descriptor| descriptor.target.clone())
+    else {
+        return 0;
+    };
+    let mut writers = guest
+        .descriptors
+        .iter()
+        .flatten()
+        .filter(|descriptor| descriptor.rights & RIGHT_WRITE != 0);
+    let has_writer = writers.any(|writer| writer.target.held() == Some(pipe.file));
     1 | u32::from(has_writer) << 1 | u32::from(pipe.unread(guest) > 0) << 2
 }
