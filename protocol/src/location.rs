@@ -157,9 +157,9 @@ impl FromStr for Location {
                 let (name, version) = split_version("go", module)?;
                 let good = name.len() <= PACKAGE_BYTES_MAX
                     && !name.contains("...")
-                    && name.split('/').all(|it| plain(it, "._~-", PACKAGE_BYTES_MAX));
+                    && name.split('/').all(|segment| plain(segment, "._~-", PACKAGE_BYTES_MAX));
                 let name = check_part("name", name, good, "a module path, such as `rsc.io/quote`")?;
-                let good = version.strip_prefix('v').is_some_and(|it| semantic(it).is_ok());
+                let good = version.strip_prefix('v').is_some_and(|number| semantic(number).is_ok());
                 let version = check_part("version", version, good, "a version, such as `v1.2.3`")?;
                 Ok(Self::Go { name, version })
             }
@@ -167,8 +167,10 @@ impl FromStr for Location {
                 let parse = |(nar, size): (&str, &str)| {
                     Some(Self::Archive(Output { nar: nar.parse().ok()?, size: size.parse().ok()? }))
                 };
-                let parsed =
-                    text.split_once('+').and_then(parse).filter(|it| it.to_string() == text);
+                let parsed = text
+                    .split_once('+')
+                    .and_then(parse)
+                    .filter(|location| location.to_string() == text);
                 parsed.ok_or(LocationError::Part {
                     part: "archive",
                     start: start(text),

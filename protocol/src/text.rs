@@ -17,21 +17,22 @@ impl From<EncodingError> for io::Error {
 
 /// Decodes UTF-8 or UTF-16, and removes byte order marks from the start.
 pub fn decode(bytes: &[u8]) -> Result<Cow<'_, str>, EncodingError> {
-    let after = |valid: &[u8]| EncodingError { line: valid.split(|it| *it == b'\n').count() };
+    let after = |valid: &[u8]| EncodingError { line: valid.split(|byte| *byte == b'\n').count() };
     let unit = match bytes {
         // UTF-32.
         [0xff, 0xfe, 0, 0, ..] => return Err(after(b"")),
         [0xff, 0xfe, ..] | [1..=127, 0, 1..=127, 0, ..] => u16::from_le_bytes,
         [0xfe, 0xff, ..] | [0, 1..=127, 0, 1..=127, ..] => u16::from_be_bytes,
         _ => {
-            let text = str::from_utf8(bytes).map_err(|e| after(&bytes[..e.valid_up_to()]))?;
+            let text =
+                str::from_utf8(bytes).map_err(|error| after(&bytes[..error.valid_up_to()]))?;
             return Ok(text.trim_start_matches('\u{feff}').into());
         }
     };
     let (pairs, rest) = bytes.as_chunks();
     let mut text = String::new();
     for character in
-        char::decode_utf16(pairs.iter().copied().map(unit).skip_while(|it| *it == 0xfeff))
+        char::decode_utf16(pairs.iter().copied().map(unit).skip_while(|code| *code == 0xfeff))
     {
         text.push(character.map_err(|_| after(text.as_bytes()))?);
     }
@@ -58,11 +59,14 @@ pub fn unix_lines(text: &str) -> String {
 /// Removes what mail and chat add to a key, a ticket or a link: white space, invisible characters,
 /// the marks of a reply, and punctuation around it.
 pub fn pasted(text: &str) -> String {
-    let is_added = |c: &char| {
-        c.is_whitespace()
-            || matches!(c, '>' | '\u{ad}' | '\u{200b}'..='\u{200f}' | '\u{2060}' | '\u{feff}')
+    let is_added = |character: &char| {
+        character.is_whitespace()
+            || matches!(
+                character,
+                '>' | '\u{ad}' | '\u{200b}'..='\u{200f}' | '\u{2060}' | '\u{feff}'
+            )
     };
-    let text = String::from_iter(text.chars().filter(|c| !is_added(c)));
+    let text = String::from_iter(text.chars().filter(|character| !is_added(character)));
     text.trim_matches(['<', '(', ')', '\'', '"', '`', '‘', '’', '“', '”', '„', '.', ',', ';'])
         .into()
 }

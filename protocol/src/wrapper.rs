@@ -64,8 +64,9 @@ impl Wrapper {
         }
         let name = self.env.keys().find(|name| name.is_empty() || name.contains(['=', '\0']));
         let text = self.args.iter().chain(self.env.values()).find(|text| text.contains('\0'));
-        name.or(text)
-            .map_or(Ok(()), |it| Err(format!("`{it}` is not a valid argument or variable")))
+        name.or(text).map_or(Ok(()), |invalid| {
+            Err(format!("`{invalid}` is not a valid argument or variable"))
+        })
     }
 
     /// Returns the module's arguments for the caller's, which begin with the program's name.

@@ -84,7 +84,7 @@ impl Disk {
         let proofs = self
             .proofs
             .get(attester)
-            .map(|proofs| ProofsDigest::from_proofs(proofs.iter().map(|p| &**p)));
+            .map(|proofs| ProofsDigest::from_proofs(proofs.iter().map(|proof| &**proof)));
         FeedHead {
             attester: *attester,
             len: head.len(),

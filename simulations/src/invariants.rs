@@ -287,7 +287,7 @@ fn has_required_proof(node: &Node, attester: &AttesterKey, built: &Attestation) 
     let execution = node.judge.execution(&built.action).filter(|own| own.outputs == built.outputs);
     let expected = execution
         .and_then(|own| own.transcript)
-        .map(|t| t.execution_proof(attester, &built.action));
+        .map(|transcript| transcript.execution_proof(attester, &built.action));
     match (built.execution_proof, expected) {
         (Some(proof), Some(expected)) => proof == expected,
         (Some(_), None) => node.judge.rules().settings.execution_proof != ProofRule::Verified,

@@ -262,7 +262,8 @@ impl<'w> World<'w> {
         let follow: BTreeSet<AttesterKey> =
             builders.iter().map(|builder| builder.attester).collect();
         let mut nodes = Vec::new();
-        let hostile = scenario.hostile.iter().flat_map(|h| std::iter::repeat_n(h.kind, h.count));
+        let hostile =
+            scenario.hostile.iter().flat_map(|group| std::iter::repeat_n(group.kind, group.count));
         let kinds = std::iter::repeat_n(None, scenario.nodes).chain(hostile.map(Some));
         for (n, kind) in kinds.enumerate() {
             let builds_well = builders.get(n).is_none_or(|builder| builder.kind.is_honest());

@@ -289,7 +289,8 @@ fn parts(index: &Index, bytes: &[u8]) -> Option<[NodeId; 2]> {
 /// Returns the content of the file `version`, which bundles of later versions have.
 fn label<'b>(index: &Index, bytes: &'b [u8]) -> Option<&'b [u8]> {
     let Node::Directory(children) = index.node_of(NodeId::ROOT) else { return None };
-    let file = index.children(children).iter().find(|it| index.name(**it, bytes) == b"version")?;
+    let file =
+        index.children(children).iter().find(|child| index.name(**child, bytes) == b"version")?;
     index.content(*file, bytes)
 }
 

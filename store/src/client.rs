@@ -256,7 +256,8 @@ impl Client {
         let attesters: Vec<_> = evidence.iter().map(Evidence::attester).collect();
         let direct = self.link.if_hosting(|store| store.ingest(std::mem::take(&mut evidence)));
         let kept = direct.unwrap_or_else(|| self.send_evidence(&evidence))?;
-        let stored = attesters.iter().zip(&kept).filter(|(_, it)| !matches!(it, Kept::Refused(_)));
+        let stored =
+            attesters.iter().zip(&kept).filter(|(_, result)| !matches!(result, Kept::Refused(_)));
         self.changed_feeds().extend(stored.map(|(attester, _)| attester));
         Ok(kept)
     }

@@ -99,8 +99,8 @@ impl RemoteError {
     }
 
     pub(crate) fn texts(&self) -> Vec<&str> {
-        std::iter::successors(Some(self), |it| it.source.as_deref())
-            .map(|it| &it.text[..])
+        std::iter::successors(Some(self), |error| error.source.as_deref())
+            .map(|error| &error.text[..])
             .collect()
     }
 

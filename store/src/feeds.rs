@@ -142,7 +142,7 @@ impl Store {
         match &self.backend {
             Backend::Local(local) => {
                 let applied = local.read_index(|index| index.applied())?;
-                Ok(applied.map(|it| blake3::hash(format!("{it:?}").as_bytes()).into()))
+                Ok(applied.map(|position| blake3::hash(format!("{position:?}").as_bytes()).into()))
             }
             Backend::Remote(client) => Ok(client.revision()?),
         }

@@ -48,7 +48,8 @@ fn move_marks(from: &Path, to: &Path) -> Result<(), DiskError> {
 
 /// Returns all archives in the store.
 pub fn archives(store: &Store) -> Result<Vec<ArchiveInfo>, DiskError> {
-    Ok(store.nars_here()?.0)
+    let (archives, _) = store.nars_here()?;
+    Ok(archives)
 }
 
 /// Removes archives, unless they have been pinned or installed in the meantime. Like a garbage

@@ -37,7 +37,7 @@ impl Layout {
         let path = root.join(FILE);
         let mut label = Vec::new();
         match File::open(&path).and_then(|file| file.take(64).read_to_end(&mut label)) {
-            Err(e) if e.kind() == io::ErrorKind::NotFound => {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {
                 let home = Home::new(root);
                 let is_public = segment_path(&home.journal, 1).exists() && !home.shared.exists();
                 Ok(if is_public { Self::Public } else { Self::Unnumbered })
@@ -54,11 +54,11 @@ impl Layout {
         marks::migrate(&Home::new(root).shared)?;
         if roots::directory(root).exists() {
             let _lock = roots::lock(root)?;
-            let mut all = disk::list(&roots::directory(root))?
-                .into_iter()
-                .map(|it| it.path())
-                .filter(|it| it.is_dir());
-            all.try_for_each(|it| marks::migrate(&it))?;
+            for entry in disk::list(&roots::directory(root))? {
+                if entry.path().is_dir() {
+                    marks::migrate(&entry.path())?;
+                }
+            }
         }
         let path = root.join(FILE);
         let write = || {

@@ -32,7 +32,7 @@ pub(crate) fn migrate(directory: &Path) -> Result<(), DiskError> {
         let name = entry.file_name().to_string_lossy().into_owned();
         if name.parse::<NarHash>().is_ok() || name.parse::<ActionId>().is_ok() {
             match platform::files::rename(entry.path(), path(directory, &name)) {
-                Err(e) if e.kind() == io::ErrorKind::NotFound => {}
+                Err(error) if error.kind() == io::ErrorKind::NotFound => {}
                 result => result.context("rename", &entry.path())?,
             }
         }

@@ -376,8 +376,10 @@ fn seal(file: &File, hash: &NarHash, time: SystemTime) -> io::Result<()> {
 /// the result is always `false`.
 fn is_sealed(metadata: &Metadata, hash: &NarHash) -> bool {
     let modified =
-        metadata.modified().ok().and_then(|it| it.duration_since(SystemTime::UNIX_EPOCH).ok());
-    modified.is_some_and(|it| u64::from(it.subsec_nanos()) % SEALS == seal_digits(hash))
+        metadata.modified().ok().and_then(|time| time.duration_since(SystemTime::UNIX_EPOCH).ok());
+    modified.is_some_and(|since_epoch| {
+        u64::from(since_epoch.subsec_nanos()) % SEALS == seal_digits(hash)
+    })
 }
 
 fn seal_digits(hash: &NarHash) -> u64 {

@@ -93,7 +93,8 @@ pub enum PackError {
 /// incomplete archive.
 pub fn pack(root: &Path, exclude: &[Glob], to: impl Write) -> Result<PackStats, PackError> {
     let to = BufWriter::with_capacity(WRITE_BUFFER_BYTES, to);
-    let conversions = exclude.iter().map(Glob::as_str).filter(|it| it.starts_with("./")).collect();
+    let conversions =
+        exclude.iter().map(Glob::as_str).filter(|pattern| pattern.starts_with("./")).collect();
     let mut pack =
         Pack { root, exclude, conversions, writer: Writer::new(to), stats: PackStats::default() };
     let kind = fs::symlink_metadata(root).context("read the metadata of", root)?.file_type();
@@ -138,8 +139,8 @@ impl<W: Write> Pack<'_, W> {
         let mut path = Vec::new();
         // A checkout can have thousands of ignored files, each with its own pattern.
         let (globs, names): (Vec<_>, Vec<_>) =
-            self.exclude.iter().partition(|it| it.as_str().contains(['*', '?']));
-        let names: HashSet<_> = names.iter().map(|it| it.as_str().as_bytes()).collect();
+            self.exclude.iter().partition(|glob| glob.as_str().contains(['*', '?']));
+        let names: HashSet<_> = names.iter().map(|glob| glob.as_str().as_bytes()).collect();
         let mut open = vec![self.enter(root, &path)?];
         while let Some(level) = open.last_mut() {
             path.truncate(level.path_len);
@@ -202,8 +203,9 @@ impl<W: Write> Pack<'_, W> {
             let kind = special_file_name(metadata.file_type());
             return Err(PackError::Special { path: self.full_path(path), kind });
         }
-        let has = |it: Conversion| {
-            !self.conversions.is_empty() && self.conversions.contains(it.pattern(path).as_str())
+        let has = |conversion: Conversion| {
+            !self.conversions.is_empty()
+                && self.conversions.contains(conversion.pattern(path).as_str())
         };
         let executable = has(Conversion::Executable)
             || trees::is_executable(&metadata) && !has(Conversion::NotExecutable);

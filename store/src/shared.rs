@@ -55,7 +55,7 @@ impl Store {
 /// Returns the number of shared actions in the store at `home`. The store does not need to be open.
 pub fn count_shared_actions(home: &Path) -> Result<usize, DiskError> {
     let all = disk::list(&Home::new(home).shared)?;
-    Ok(all.iter().filter_map(|it| marks::parse::<ActionId>(&it.file_name())).count())
+    Ok(all.iter().filter_map(|entry| marks::parse::<ActionId>(&entry.file_name())).count())
 }
 
 #[cfg(test)]

@@ -63,7 +63,8 @@ impl Document {
     /// Adds the members to a user's roster. `own` has this machine's current and earlier keys.
     pub fn extend(&self, user: &Roster, own: &[AttesterKey]) -> Result<Roster, GroupError> {
         let members = self.members();
-        let is_other = |name: &&Name| members.get(name).is_some_and(|it| !own.contains(&it.key));
+        let is_other =
+            |name: &&Name| members.get(name).is_some_and(|member| !own.contains(&member.key));
         // Otherwise, one side could add voters to the rules of the other.
         for pool in user.groups().intersection(&members.groups()) {
             if !user.group(pool).eq(members.group(pool).filter(is_other)) {

@@ -433,7 +433,7 @@ impl Voters {
     pub fn keys_of(&self, name: &Name) -> Vec<AttesterKey> {
         let is_eligible = !self.ineligible.contains_key(name);
         let mut keys: Vec<_> =
-            self.keys.iter().filter(|(_, it)| is_eligible && it.name == *name).collect();
+            self.keys.iter().filter(|(_, owner)| is_eligible && owner.name == *name).collect();
         keys.sort_by_key(|(_, owner)| owner.predecessors);
         keys.into_iter().map(|(key, _)| *key).collect()
     }

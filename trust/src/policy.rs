@@ -71,8 +71,10 @@ impl VoterTable {
                 VoterInfo { operator, expired: attester.expired(now) }
             }
             None => {
-                let own =
-                    roster.own.as_ref().map(|(name, it)| it.operator.as_ref().unwrap_or(name));
+                let own = roster
+                    .own
+                    .as_ref()
+                    .map(|(name, attester)| attester.operator.as_ref().unwrap_or(name));
                 VoterInfo {
                     operator: own.cloned().unwrap_or_else(roster::self_name),
                     expired: false,

@@ -30,12 +30,14 @@ impl Releases {
         let statement = signed.statement();
         let Body::Release(release) = &statement.body else { return };
         let (name, version) = (release.name.clone(), release.version.clone());
-        let published =
-            match statuses.get(&statement.attester).and_then(|it| it.invalidation(statement.seq)) {
-                None => Some(Published { release: Release::clone(release), signed }),
-                Some(Invalidation::Retracted { .. }) => None,
-                Some(_) => return,
-            };
+        let published = match statuses
+            .get(&statement.attester)
+            .and_then(|status| status.invalidation(statement.seq))
+        {
+            None => Some(Published { release: Release::clone(release), signed }),
+            Some(Invalidation::Retracted { .. }) => None,
+            Some(_) => return,
+        };
         self.0.entry(name).or_default().entry(version).or_insert(published);
     }
 
@@ -50,10 +52,9 @@ impl Releases {
         let versions = self.0.get(name)?;
         match version {
             Some(version) => versions.get(version)?.as_ref(),
-            None => versions
-                .values()
-                .flatten()
-                .max_by_key(|it| Version::new(it.release.version.as_str()).preference()),
+            None => versions.values().flatten().max_by_key(|candidate| {
+                Version::new(candidate.release.version.as_str()).preference()
+            }),
         }
     }
 

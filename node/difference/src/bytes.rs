@@ -76,12 +76,12 @@ mod tests {
     fn window_surrounds_first_difference() {
         let check = |left: &[u8], right: &[u8], expected: Option<(u64, u64, usize, usize)>| {
             let found = compare(left, right);
-            let shown = found.map(|b| {
+            let shown = found.map(|difference| {
                 (
-                    b.first,
-                    b.windows.left.at,
-                    b.windows.left.hex.len() / 2,
-                    b.windows.right.hex.len() / 2,
+                    difference.first,
+                    difference.windows.left.at,
+                    difference.windows.left.hex.len() / 2,
+                    difference.windows.right.hex.len() / 2,
                 )
             });
             assert_eq!(shown, expected);

@@ -27,13 +27,13 @@ const SECTIONS_MAX: usize = 1 << 16;
 pub fn sections(file: &[u8]) -> Option<BTreeMap<String, &[u8]>> {
     let mut reader = BinaryReader::new(file.get(8..).filter(|_| Parser::is_component(file))?, 0);
     let mut counts = [0; KINDS.len()];
-    let mut all = BTreeMap::new();
-    while !reader.eof() && all.len() < SECTIONS_MAX {
+    let mut sections = BTreeMap::new();
+    while !reader.eof() && sections.len() < SECTIONS_MAX {
         let id = usize::from(reader.read_u8().ok()?);
         let name = format!("{}-{}", KINDS.get(id)?, counts[id]);
         counts[id] += 1;
         let length = reader.read_var_u32().ok()?;
-        all.insert(name, reader.read_bytes(length as usize).ok()?);
+        sections.insert(name, reader.read_bytes(length as usize).ok()?);
     }
-    reader.eof().then_some(all)
+    reader.eof().then_some(sections)
 }

@@ -110,13 +110,13 @@ impl DifferingPart {
     /// `first` is the offset of the first difference.
     fn new(left: &str, right: &str, first: usize) -> Self {
         let bytes = left.as_bytes();
-        let from = bytes[..first].iter().rposition(|b| *b == b'\n').map_or(0, |at| at + 1);
-        let lines = bytes[..from].iter().filter(|b| **b == b'\n').count() as u64;
+        let from = bytes[..first].iter().rposition(|byte| *byte == b'\n').map_or(0, |at| at + 1);
+        let lines = bytes[..from].iter().filter(|byte| **byte == b'\n').count() as u64;
         let (a, b) = (&bytes[from..], &right.as_bytes()[from..]);
         let same = a.iter().rev().zip(b.iter().rev()).take_while(|(a, b)| a == b).count();
         // The common suffix must start after a newline that both files have.
         let tail = &a[a.len() - same..];
-        let same = tail.iter().position(|b| *b == b'\n').map_or(0, |at| same - at - 1);
+        let same = tail.iter().position(|byte| *byte == b'\n').map_or(0, |at| same - at - 1);
         let to = Sides { left: left.len() - same, right: right.len() - same };
         Self { from, lines, to }
     }

@@ -219,8 +219,8 @@ impl Comparison<'_, '_> {
                 }
                 _ => Vec::new(),
             };
-            let name = pair.left.and_then(|l| left.function_name(l));
-            let name = name.or_else(|| pair.right.and_then(|r| right.function_name(r)));
+            let name = pair.left.and_then(|at| left.function_name(at));
+            let name = name.or_else(|| pair.right.and_then(|at| right.function_name(at)));
             self.report(ItemKind::Function, pair, name.unwrap_or_default(), details);
         }
     }
@@ -230,8 +230,8 @@ impl Comparison<'_, '_> {
         for pair in self.matching.globals.index_pairs(left.imported_globals, right.imported_globals)
         {
             let details = match (
-                pair.left.and_then(|l| left.global(l)),
-                pair.right.and_then(|r| right.global(r)),
+                pair.left.and_then(|at| left.global(at)),
+                pair.right.and_then(|at| right.global(at)),
             ) {
                 (Some(l), Some(r)) if self.matching.same_global(l, r) => continue,
                 (Some(l), Some(r)) => {
@@ -242,8 +242,8 @@ impl Comparison<'_, '_> {
                 }
                 _ => Vec::new(),
             };
-            let name = pair.left.and_then(|l| left.global_name(l));
-            let name = name.or_else(|| pair.right.and_then(|r| right.global_name(r)));
+            let name = pair.left.and_then(|at| left.global_name(at));
+            let name = name.or_else(|| pair.right.and_then(|at| right.global_name(at)));
             self.report(ItemKind::Global, pair, name.unwrap_or_default(), details);
         }
     }

@@ -247,7 +247,7 @@ impl World<'_> {
         let is_other = |verified: &VerifiedStatement| {
             let attester = verified.signed.statement().attester;
             attester != self.builders[builder].attester
-                && self.builders.iter().any(|b| b.attester == attester)
+                && self.builders.iter().any(|builder| builder.attester == attester)
         };
         let others = self.nodes[builder]
             .disk

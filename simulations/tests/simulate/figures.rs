@@ -12,7 +12,7 @@ fn expected_path(figure: Figure) -> PathBuf {
 /// `SIMULATE_KEEP=1`.
 #[test]
 fn small_figures_match_stored_ones() {
-    for figure in Figure::ALL.into_iter().filter(|it| *it != Figure::Commitments) {
+    for figure in Figure::ALL.into_iter().filter(|figure| *figure != Figure::Commitments) {
         let drawn = figure.draw(Extent::Small).unwrap().svg();
         if env::var_os("SIMULATE_KEEP").is_some() {
             fs::write(expected_path(figure), &drawn).unwrap();
@@ -27,7 +27,7 @@ fn small_figures_match_stored_ones() {
 #[test]
 fn figures_are_in_manual() {
     let manual = fs::read_to_string(repository().join("docs/contributing/simulations.md")).unwrap();
-    for figure in Figure::ALL.into_iter().filter(|it| *it != Figure::Commitments) {
+    for figure in Figure::ALL.into_iter().filter(|figure| *figure != Figure::Commitments) {
         let name = figure.name();
         let whole =
             fs::read_to_string(repository().join(format!("docs/figures/{name}.svg"))).unwrap();

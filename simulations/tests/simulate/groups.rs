@@ -40,8 +40,9 @@ fn version(previous: Option<&Document>, admin: usize, seed: &mut Seed) -> Docume
     let attesters = Value::from_iter(
         members.map(|n| (name(n).to_string(), json!({ "key": key(n).attester() }))),
     );
+    let number = previous.map_or(1, |previous| previous.terms().number + 1);
     let terms: Terms = serde_json::from_value(json!({
-        "format": 1, "name": "club", "number": previous.map_or(1, |it| it.terms().number + 1),
+        "format": 1, "name": "club", "number": number,
         "previous": previous.map(Document::id), "first": previous.map(Document::first),
         "expires": 100 * DAY, "admins": [key(admin).attester()], "threshold": 1,
         "roster": { "version": 1, "attesters": attesters },
@@ -123,24 +124,24 @@ impl World {
         let heads = (0..BUILDERS).filter_map(|n| copy(n).last()).map(Head::after);
         let mut voters =
             Voters::new(&roster, None, &KeyStatuses::default(), now).with_heads(heads, now);
-        let acknowledged = |it: &Signed| document.acknowledged_by(&it.statement().body);
+        let acknowledged = |signed: &Signed| document.acknowledged_by(&signed.statement().body);
         for n in (0..BUILDERS).filter(|n| roster.get(&name(*n)).is_some()) {
             if reads_acknowledgements
                 && copy(n)
                     .iter()
                     .filter_map(acknowledged)
                     .max()
-                    .is_some_and(|it| self.chain.lacks(&it))
+                    .is_some_and(|latest| self.chain.lacks(&latest))
             {
                 voters.set_stale(&name(n));
             }
-            match self.feeds[n].iter().filter(|it| it.statement().time + FRESH < now) {
+            match self.feeds[n].iter().filter(|signed| signed.statement().time + FRESH < now) {
                 _ if policy.stale(&voters).contains(&&name(n)) => {}
                 old if old.clone().count() > self.copied[n] => return Err("a statement"),
                 old if old
                     .clone()
                     .filter_map(acknowledged)
-                    .any(|it| it.number > document.terms().number) =>
+                    .any(|version| version.number > document.terms().number) =>
                 {
                     return Err("a version");
                 }
@@ -153,7 +154,7 @@ impl World {
             let claims = voters.claims(&ActionId::from_bytes([day as u8; 32]), None, &claims, None);
             judge(&claims, &policy.for_package(&Name::unknown()))
         });
-        let accepted = verdicts.filter(|it| it.accepted().is_some()).count();
+        let accepted = verdicts.filter(|verdict| verdict.accepted().is_some()).count();
         assert!(accepted == 0 || policy.has_quorum(&voters));
         Ok(accepted)
     }
@@ -180,7 +181,8 @@ fn simulate(seed: u64, reads_acknowledgements: bool) -> Result<usize, &'static s
 
 #[test]
 fn hidden_news_makes_its_member_stale_in_time() {
-    let run = |seed| simulate(seed, true).unwrap_or_else(|it| panic!("seed {seed} hides {it}"));
+    let run =
+        |seed| simulate(seed, true).unwrap_or_else(|hidden| panic!("seed {seed} hides {hidden}"));
     assert!((0..100).map(run).sum::<usize>() > 10_000);
 }
 

@@ -10,26 +10,30 @@ const SEEDS: u64 = 10;
 fn scenarios_detect_deliberate_bugs() {
     for variant in Variant::ALL {
         let (name, expected): (_, fn(&Violation) -> bool) = match variant {
-            Variant::ThresholdOffByOne => {
-                ("quorum", |v| matches!(v, Violation::Quorum { have: 3, need: 4, .. }))
-            }
+            Variant::ThresholdOffByOne => ("quorum", |violation| {
+                matches!(violation, Violation::Quorum { have: 3, need: 4, .. })
+            }),
             Variant::EquivocatorCounts => {
-                ("equivocators", |v| matches!(v, Violation::Equivocator { .. }))
+                ("equivocators", |violation| matches!(violation, Violation::Equivocator { .. }))
             }
-            Variant::RevokedCounts => ("revocations", |v| matches!(v, Violation::Revoked { .. })),
-            Variant::FollowsNobodyNew => {
-                ("successions", |v| matches!(v, Violation::Differ { .. } | Violation::Stuck { .. }))
+            Variant::RevokedCounts => {
+                ("revocations", |violation| matches!(violation, Violation::Revoked { .. }))
             }
-            Variant::NeverAsksAgain => {
-                ("partitions", |v| matches!(v, Violation::Differ { .. } | Violation::Stuck { .. }))
+            Variant::FollowsNobodyNew => ("successions", |violation| {
+                matches!(violation, Violation::Differ { .. } | Violation::Stuck { .. })
+            }),
+            Variant::NeverAsksAgain => ("partitions", |violation| {
+                matches!(violation, Violation::Differ { .. } | Violation::Stuck { .. })
+            }),
+            Variant::RelaysEverything => {
+                ("spammers", |violation| matches!(violation, Violation::Relayed { .. }))
             }
-            Variant::RelaysEverything => ("spammers", |v| matches!(v, Violation::Relayed { .. })),
             Variant::SpeaksBeforeDisk => {
-                ("crashes", |v| matches!(v, Violation::HonestEquivocator { .. }))
+                ("crashes", |violation| matches!(violation, Violation::HonestEquivocator { .. }))
             }
-            Variant::BelievesForgeries => ("spammers", |v| {
+            Variant::BelievesForgeries => ("spammers", |violation| {
                 matches!(
-                    v,
+                    violation,
                     Violation::HonestEquivocator { .. }
                         | Violation::Relayed { .. }
                         | Violation::Wrong { .. }

@@ -80,7 +80,7 @@ pub(crate) fn mentioned(
     let mut found = BTreeSet::new();
     for path in disk::list(&segment_path(dir, GUARD))?.iter().map(fs::DirEntry::path) {
         let record = match fs::read(&path) {
-            Err(e) if e.kind() == io::ErrorKind::NotFound => continue,
+            Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
             read => read.context("read", &path)?,
         };
         found.extend(record.array_windows::<32>().filter(|id| ids.contains(*id)));

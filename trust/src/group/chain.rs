@@ -45,7 +45,7 @@ impl Chain {
         if self.0.iter().any(|known| known.id() == offer.id()) {
             return Ok(());
         }
-        let previous = self.0.iter().rfind(|it| offer.follows(it)).unwrap_or(self.current());
+        let previous = self.0.iter().rfind(|known| offer.follows(known)).unwrap_or(self.current());
         offer.check_adoption(Some(previous), now)?;
         if previous.id() != self.current().id() {
             return Err(GroupError::Fork(offer.terms().number));

@@ -71,17 +71,7 @@ impl Document {
             Some(2) => (take_secret(&mut value)?, serde_json::from_value(value.clone())?),
             _ => (None, serde_json::from_str(&body)?),
         };
-        // serde also takes a list for a struct.
-        let members =
-            value["roster"]["attesters"].as_object().into_iter().flat_map(|it| it.values());
-        if !value["packages"]
-            .as_array()
-            .into_iter()
-            .flatten()
-            .chain(members)
-            .chain([&value["roster"]])
-            .all(Value::is_object)
-        {
+        if !has_only_objects(&value) {
             return Err(GroupError::Json(serde::de::Error::custom("expected an object")));
         }
         let id = GroupId::from_body(&body);
@@ -112,8 +102,8 @@ impl Document {
         key: AttesterKey,
         signature: Signature,
     ) -> Result<(), GroupError> {
-        let verified =
-            Verifier::new(key).and_then(|it| it.verify_message(&self.message(), &signature));
+        let verified = Verifier::new(key)
+            .and_then(|verifier| verifier.verify_message(&self.message(), &signature));
         verified.map_err(|_| GroupError::Signature(key))?;
         self.signatures.insert(key, signature);
         Ok(())
@@ -129,7 +119,7 @@ impl Document {
     /// Drops the signatures that count for nothing, because anyone can add those.
     pub(super) fn without_strangers(mut self, previous: &Self) -> Self {
         self.signatures.retain(|key, _| {
-            [&self.terms, &previous.terms].iter().any(|it| it.admins.contains(key))
+            [&self.terms, &previous.terms].iter().any(|terms| terms.admins.contains(key))
         });
         self
     }
@@ -204,6 +194,15 @@ impl Document {
     }
 }
 
+/// Returns `true` if the roster, its members and the package sets are JSON objects. serde would
+/// also take a list for a struct.
+fn has_only_objects(body: &Value) -> bool {
+    let roster = &body["roster"];
+    let members = roster["attesters"].as_object().into_iter().flat_map(|members| members.values());
+    let sets = body["packages"].as_array().into_iter().flatten();
+    sets.chain(members).chain([roster]).all(Value::is_object)
+}
+
 /// The field is required, so that a program which does not know it cannot make a group public.
 fn take_secret(body: &mut Value) -> Result<Option<Secret>, GroupError> {
     let invalid = GroupError::Field { field: SECRET, rule: "be null, or 32 bytes in base32" };
@@ -218,6 +217,8 @@ impl fmt::Display for Document {
     /// Formats the file.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}\n\n", self.body)?;
-        self.signatures.iter().try_for_each(|(key, it)| writeln!(f, "{key} {}", it.to_text()))
+        self.signatures
+            .iter()
+            .try_for_each(|(key, signature)| writeln!(f, "{key} {}", signature.to_text()))
     }
 }

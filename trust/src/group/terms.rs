@@ -111,17 +111,18 @@ impl Terms {
             "have a URL, unless `format` is 2 and `peers` has a ticket",
         )?;
         require(
-            mirrors.iter().all(|it| is_mirror(it)),
+            mirrors.iter().all(|url| is_mirror(url)),
             "mirrors",
             "be plain HTTP addresses that end with `/`",
         )?;
-        let are_tickets = peers.iter().all(|it| it.parse::<Ticket>().is_ok());
+        let are_tickets = peers.iter().all(|ticket| ticket.parse::<Ticket>().is_ok());
         require(
-            is_short_set(&Vec::from_iter(peers.iter().map(|it| it.to_lowercase()))) && are_tickets,
+            is_short_set(&Vec::from_iter(peers.iter().map(|ticket| ticket.to_lowercase())))
+                && are_tickets,
             "peers",
             "have at most 16 different tickets",
         )?;
-        let is_ordered = packages.iter().map(|it| it.from).chain([LATEST_TIME]).is_sorted();
+        let is_ordered = packages.iter().map(|set| set.from).chain([LATEST_TIME]).is_sorted();
         require(
             matches!(packages.len(), 1 | 2) && is_ordered,
             "packages",
@@ -129,7 +130,7 @@ impl Terms {
         )?;
 
         let members = Roster::parse(&self.roster.to_string()).map_err(GroupError::Roster)?;
-        let has_mine = members.groups().iter().any(|it| it.as_str() == MINE);
+        let has_mine = members.groups().iter().any(|group| group.as_str() == MINE);
         require(!has_mine, "roster", "not use the group `mine`")?;
         let policy = Policy::compile(&self.policy, &members, 0)?;
         let mut voters = policy.package_policies().flat_map(|part| part.rule().leaves());

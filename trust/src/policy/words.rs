@@ -20,9 +20,9 @@ fn voters(rule: &Rule, is_inner: bool) -> String {
     if let ([only], 1) = (rule.elements(), rule.need()) {
         return voters(only, is_inner);
     }
-    let all = Vec::from_iter(rule.elements().iter().map(|it| voters(it, true)));
+    let all = Vec::from_iter(rule.elements().iter().map(|element| voters(element, true)));
     let mut text = format!("{} of {}", rule.need(), all.join(", "));
-    text.extend(rule.distinct().iter().map(|it| format!(", each with another {it}")));
+    text.extend(rule.distinct().iter().map(|property| format!(", each with another {property}")));
     if is_inner { format!("({text})") } else { text }
 }
 
@@ -48,7 +48,7 @@ fn requirement(part: PackagePolicy<'_>) -> String {
 
 /// Returns one sentence for each part of a policy, without a capital or a full stop.
 pub fn rules(policy: &Policy) -> Vec<String> {
-    let fresh = policy.package_policies().find_map(|it| it.fresh()).map(|age| {
+    let fresh = policy.package_policies().find_map(|part| part.fresh()).map(|age| {
         let hours = age.as_secs() / 3600;
         let (count, unit) = if hours % 24 == 0 { (hours / 24, "day") } else { (hours, "hour") };
         let plural = if count == 1 { "" } else { "s" };

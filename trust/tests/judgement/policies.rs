@@ -394,6 +394,7 @@ fn notes_describe_unreachable_rules() {
 }
 
 #[test]
+#[allow(clippy::too_many_lines, reason = "a flat list of cases")]
 fn invalid_rules_are_refused() {
     refused(json!(7), "policy: expected the name of a preset or an object, found `7`");
     refused(json!("majorty"), "policy: unknown preset `majorty`; did you mean `majority`?");

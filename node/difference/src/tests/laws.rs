@@ -9,7 +9,8 @@ use super::*;
 fn hostile_names_are_escaped() {
     let hostile = "\u{1b}]0;x\u{7}\u{202e}\u{2066}\u{200b}\r\n\u{9b}";
     let wat = |n: i32| {
-        let quoted: String = hostile.chars().map(|c| format!("\\u{{{:x}}}", c as u32)).collect();
+        let quoted: String =
+            hostile.chars().map(|character| format!("\\u{{{:x}}}", character as u32)).collect();
         module(&format!(
             "(module (import \"{quoted}\" \"{quoted}\" (func (param {}))) (func (export \"{quoted}{n}\"))
               (func (export \"{quoted}\") i32.const {n} drop) (@custom \"{quoted}\" \"{n}\"))",
@@ -46,7 +47,8 @@ fn assert_harmless(found: &Difference) {
         match value {
             serde_json::Value::String(text) => {
                 assert!(
-                    text.chars().all(|c| c == '\t' || protocol::plain::is_plain(c)),
+                    text.chars()
+                        .all(|character| character == '\t' || protocol::plain::is_plain(character)),
                     "{text:?}"
                 );
             }
@@ -55,7 +57,12 @@ fn assert_harmless(found: &Difference) {
             _ => {}
         }
     }
-    assert!(found.to_string().chars().all(|c| "\n\t".contains(c) || protocol::plain::is_plain(c)));
+    assert!(
+        found
+            .to_string()
+            .chars()
+            .all(|character| "\n\t".contains(character) || protocol::plain::is_plain(character))
+    );
 }
 
 /// Returns a module with content in every section.
@@ -113,7 +120,7 @@ fn tree() -> impl Strategy<Value = Tree> {
         ]),
     ];
     let leaf = prop_oneof![
-        (any::<bool>(), content).prop_map(|(x, content)| Tree::File(x, content)),
+        (any::<bool>(), content).prop_map(|(executable, content)| Tree::File(executable, content)),
         prop::collection::vec(1..=255u8, 1..20).prop_map(Tree::Symlink),
     ];
     let name = prop::sample::select(vec!["a", "b", "c", "ä", "\u{202e}"])

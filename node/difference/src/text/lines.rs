@@ -170,8 +170,8 @@ mod tests {
             };
             let (left, right) = (text(left), text(right));
             let (left, right): (Vec<&str>, Vec<&str>) = (
-                left.iter().map(|l| l.as_str()).collect(),
-                right.iter().map(|l| l.as_str()).collect(),
+                left.iter().map(|line| line.as_str()).collect(),
+                right.iter().map(|line| line.as_str()).collect(),
             );
             let begun = std::time::Instant::now();
             assert!(!changes(&left, &right).is_empty());

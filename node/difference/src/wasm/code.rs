@@ -185,8 +185,8 @@ pub(super) fn compare_elements(
                 l,
                 r,
                 |l, r| matching.functions.same(*l, *r),
-                |l| left.function_label(*l),
-                |r| right.function_label(*r),
+                |function| left.function_label(*function),
+                |function| right.function_label(*function),
             )
         }
         (ElementItems::Expressions(s, l), ElementItems::Expressions(t, r)) if s == t => {
@@ -198,8 +198,8 @@ pub(super) fn compare_elements(
                 l,
                 r,
                 |l, r| matching.same_expression(l, r),
-                |l| left.expression(l),
-                |r| right.expression(r),
+                |expression| left.expression(expression),
+                |expression| right.expression(expression),
             )
         }
         (l, r) => {

@@ -80,10 +80,9 @@ impl Overlay {
     pub(super) fn new(count: Id, seed: &mut Seed) -> Self {
         let node = |id| {
             let mut peering = Peering::new(0);
-            LISTED
-                .iter()
-                .filter(|listed| **listed != id)
-                .for_each(|listed| peering.learn(*listed, Origin::Listed));
+            for listed in LISTED.into_iter().filter(|listed| *listed != id) {
+                peering.learn(listed, Origin::Listed);
+            }
             Node::offline(LISTED.contains(&id) || seed.chance(SERVERS_PER_MILLE), peering)
         };
         Self { nodes: (0..count).map(node).collect(), losses: VecDeque::new(), peers_max: 0 }
@@ -149,16 +148,16 @@ impl Overlay {
         for id in Vec::from_iter(self.online()) {
             if self.node(id).review_at <= now {
                 self.node_mut(id).review_at = now.after(REVIEW_INTERVAL);
-                self.node_mut(id)
-                    .peering
-                    .dials(now)
-                    .into_iter()
-                    .for_each(|peer| self.dial(id, peer, now));
+                for peer in self.node_mut(id).peering.dials(now) {
+                    self.dial(id, peer, now);
+                }
                 self.shed(id, now);
                 self.node(id).peering.check();
             }
             if mem::take(&mut self.node_mut(id).has_new_servers) {
-                Vec::from_iter(self.peers(id)).into_iter().for_each(|peer| self.greet(id, peer));
+                for peer in Vec::from_iter(self.peers(id)) {
+                    self.greet(id, peer);
+                }
             }
         }
     }
@@ -201,7 +200,8 @@ impl Overlay {
         let news = unmentioned(&peer, servers, mentioned);
         mentioned.retain(|server| servers.contains(server));
         mentioned.extend(&news);
-        news.into_iter()
-            .for_each(|server| self.node_mut(peer).peering.learn(server, Origin::Heard));
+        for server in news {
+            self.node_mut(peer).peering.learn(server, Origin::Heard);
+        }
     }
 }

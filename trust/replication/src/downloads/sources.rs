@@ -65,7 +65,9 @@ impl Replicator {
             download.widen_at = self.now.after(WIDEN_INTERVAL);
             let others =
                 self.links.iter_mut().filter(|(node, _)| !download.sources.contains_key(node));
-            others.for_each(|(_, link)| _ = link.unqueried.insert(*nar));
+            for (_, link) in others {
+                link.unqueried.insert(*nar);
+            }
             effects.push(Effect::Search { nar: *nar });
         }
     }
@@ -74,10 +76,9 @@ impl Replicator {
     pub(crate) fn query_again(&mut self, node: NodeId) {
         let Some(link) = self.links.get_mut(&node) else { return };
         link.unqueried = self.downloads.wanted();
-        self.downloads
-            .archives
-            .values_mut()
-            .for_each(|download| download.crowd.forget_report(&node));
+        for download in self.downloads.archives.values_mut() {
+            download.crowd.forget_report(&node);
+        }
     }
 
     /// Handles a peer's part of an archive. `None` means that the peer is not downloading it.

@@ -143,7 +143,9 @@ impl<N: Copy + Ord + Hash> Peering<N> {
             let worst = rivals.max_by_key(|(node, known)| {
                 (!self.peers.contains_key(node), known.failures, known.lot)
             });
-            worst.map(|(node, _)| *node).inspect(|node| self.forget(node));
+            if let Some((&worst, _)) = worst {
+                self.forget(&worst);
+            }
         }
         let mut lot = DefaultHasher::new();
         (self.salt, node).hash(&mut lot);
@@ -190,7 +192,9 @@ impl<N: Copy + Ord + Hash> Peering<N> {
     }
 
     pub fn dial_failed(&mut self, node: &N, now: Time) {
-        self.known.get_mut(node).into_iter().for_each(|known| known.fail(now));
+        if let Some(known) = self.known.get_mut(node) {
+            known.fail(now);
+        }
     }
 
     /// Keeps a peer for a while, because it transfers pieces or serves as a relay.
