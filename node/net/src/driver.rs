@@ -338,7 +338,9 @@ impl Driver {
     pub async fn run(mut self, mut commands: mpsc::Receiver<Command>) {
         let mut poll = time::interval(POLL_INTERVAL);
         poll.set_missed_tick_behavior(time::MissedTickBehavior::Delay);
-        loop {
+        // The time until which a node that has been stopped waits for its peers.
+        let mut farewell = None;
+        while farewell.is_none_or(|end| Instant::now() < end && self.has_undelivered_votes()) {
             let wake = match self.replicator.next_tick() {
                 Some(Time(millis)) => self.began + Duration::from_millis(millis),
                 None => Instant::now() + Duration::from_secs(3600),
@@ -346,8 +348,11 @@ impl Driver {
             tokio::select! {
                 event = self.swarm.select_next_some() => self.on_swarm_event(event),
                 Some(event) = self.events.recv() => self.on_task_event(event),
-                command = commands.recv() => match command {
-                    Some(Command::Stop) | None => break,
+                command = commands.recv(), if farewell.is_none() => match command {
+                    Some(Command::Stop) | None => {
+                        self.read_changed_feeds();
+                        farewell = Some(Instant::now() + crate::internal::FAREWELL_TIMEOUT);
+                    }
                     Some(command) => self.on_command(command),
                 },
                 _ = poll.tick() => self.poll_files(),

@@ -109,7 +109,8 @@ class Groups(LabCase):
         hub, bob = self.lab.server("hub"), self.lab.laptop("bob")
         bob.join(self.lab.found(hub, [bob]))
         bob.run("group build a")
-        until(lambda: hub.can("why a"))
+        # The command ends only when a node has its votes.
+        hub.run("why a")
         hub.kill()
         bob.reboot()
         feed = bob.run("--json attest list self")
@@ -117,7 +118,7 @@ class Groups(LabCase):
         self.assertEqual(bob.run("--json attest list self"), feed)
         hub.start()
         bob.run("group build b")
-        until(lambda: hub.can("why b"))
+        hub.run("why b")
 
     def test_server_with_a_new_address_asks_to_be_listed_again(self):
         self.lab.write_set("{ a: text('a') }")

@@ -41,9 +41,10 @@ const PROBE_TIMEOUT: Duration = Duration::from_secs(4);
 /// The greetings between this node and one peer.
 #[derive(Default)]
 pub(super) struct Conversation {
-    /// The pass and the version in the peer's last greeting.
+    /// The pass, the version and the digest in the peer's last greeting.
     pub(super) pass: Option<Pass>,
     pub(super) version: u64,
+    pub(super) heads: Option<HeadsDigest>,
     /// The time of that greeting.
     heard_at: Option<Instant>,
     /// The state in this node's last request, unless that was lost.
@@ -214,6 +215,7 @@ impl Driver {
         let has_new_pass = conversation.heard_at.is_some() && conversation.pass != pass;
         conversation.pass = pass;
         conversation.version = version;
+        conversation.heads = Some(heads);
         conversation.heard_at = Some(Instant::now());
         self.remember_peer(peer);
         self.learn_servers(peer, nodes);

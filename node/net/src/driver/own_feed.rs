@@ -12,7 +12,10 @@ use protocol::{
     key::AttesterKey,
     message::{Request, Response},
 };
-use replication::{Input, internal::peering::Origin};
+use replication::{
+    Input,
+    internal::{Swarming as _, peering::Origin},
+};
 use store::Store;
 
 use super::Driver;
@@ -66,6 +69,22 @@ impl Driver {
             link.report = Some(report);
             self.confirm_own_feed();
         }
+    }
+
+    /// Returns `true` if this machine is a member, and no connected node of its group has its whole
+    /// feed. Gossip alone would lose the last votes of a command that ends at once.
+    pub(super) fn has_undelivered_votes(&mut self) -> bool {
+        let Some(own) = self.own.filter(|own| self.group.gets_votes_by_nodes(&[*own])) else {
+            return false;
+        };
+        let len = self.replicator.head(&own).map_or(0, |head| head.len);
+        let digest = self.replicator.heads_digest();
+        let mut fellows = self.connected.iter().filter(|(peer, _)| self.is_fellow(peer)).peekable();
+        fellows.peek().is_some()
+            && !fellows.any(|(_, link)| {
+                link.conversation.heads == Some(digest)
+                    || matches!(link.report, Some(Report::Entries(known)) if known >= len)
+            })
     }
 
     /// Follows the feed of a key that was created, restored or rotated while the node was running.
