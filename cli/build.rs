@@ -33,8 +33,9 @@ fn main() -> io::Result<()> {
 fn pack_relocations(out: &Path) -> io::Result<()> {
     const FLAG: &str = "-Wl,-z,pack-relative-relocs";
     let variable = |name| env::var(name).unwrap_or_default();
-    let succeeds =
-        |it: &mut Command| it.current_dir(out).output().is_ok_and(|it| it.status.success());
+    let succeeds = |command: &mut Command| {
+        command.current_dir(out).output().is_ok_and(|output| output.status.success())
+    };
     fs::write(out.join("probe.rs"), "fn main() {}")?;
     // A released executable runs on other machines, so `dist/make` decides for it.
     if variable("PROFILE") == "debug"

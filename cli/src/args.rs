@@ -110,7 +110,10 @@ pub(crate) fn parse_address(text: &str) -> Result<Multiaddr, CliError> {
 /// Returns the parts of the command line that are copied into hints.
 pub(crate) fn hints(command: &Command, matches: &ArgMatches) -> Hints {
     if let Some((name, matches)) = matches.subcommand() {
-        return command.find_subcommand(name).map(|it| hints(it, matches)).unwrap_or_default();
+        return command
+            .find_subcommand(name)
+            .map(|subcommand| hints(subcommand, matches))
+            .unwrap_or_default();
     }
     let project = ProjectArgs::augment_args(Command::new("project"));
     let is_given =
@@ -125,7 +128,8 @@ pub(crate) fn hints(command: &Command, matches: &ArgMatches) -> Hints {
         } else if let Some(long) = arg.get_long()
             && project.get_arguments().any(|option| option.get_long() == Some(long))
         {
-            hints.project += &arg.get_short().map_or(format!(" --{long}"), |c| format!(" -{c}"));
+            hints.project +=
+                &arg.get_short().map_or(format!(" --{long}"), |letter| format!(" -{letter}"));
             hints.project.extend(values.filter(|_| arg.get_action().takes_values()));
         }
     }

@@ -46,7 +46,7 @@ impl OutputArgs {
         }
         if let Some(to) = &self.output {
             // A missing or damaged archive has an exit code of its own.
-            outputs.iter().try_for_each(|it| store.open_nar(&it.nar).map(drop))?;
+            outputs.iter().try_for_each(|output| store.open_nar(&output.nar).map(drop))?;
             unpacking::deliver(store, outputs, to).map_err(explain)?;
         }
         print(context, outputs)

@@ -44,6 +44,7 @@ mod log;
 mod manual;
 mod nar;
 mod node;
+mod outdated;
 mod peer;
 mod policy;
 mod port;
@@ -114,7 +115,7 @@ enum Command {
     Install(install::Install),
     Info(info::Info),
     List(installed::List),
-    Outdated(info::Outdated),
+    Outdated(outdated::Outdated),
     Advisories(advisories::Advisories),
     Sbom(sbom::Sbom),
     Upgrade(install::Upgrade),

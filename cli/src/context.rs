@@ -38,7 +38,8 @@ pub(crate) fn with_cache(
     let directories = platform::host::directories();
     // Read `ASSIZE_HOME` manually. If clap handled this variable, the usage line would list
     // `--home` as required.
-    let named = || std::env::var_os("ASSIZE_HOME").filter(|h| !h.is_empty()).map(PathBuf::from);
+    let named =
+        || std::env::var_os("ASSIZE_HOME").filter(|home| !home.is_empty()).map(PathBuf::from);
     let home = match (home.or_else(named), &directories) {
         (Some(home), _) => std::path::absolute(home)?,
         (None, Ok(directories)) => directories.store.clone(),
@@ -50,11 +51,12 @@ pub(crate) fn with_cache(
 
     let directories = directories.ok();
     // With a relative path, any checkout could supply machine code.
-    let cache = std::env::var_os("ASSIZE_CACHE").map(PathBuf::from).filter(|it| it.is_absolute());
+    let cache =
+        std::env::var_os("ASSIZE_CACHE").map(PathBuf::from).filter(|path| path.is_absolute());
     let paths = Paths {
         home,
         cache: cache.or(preferred).or_else(|| Some(directories.as_ref()?.cache.clone())),
-        user_config: directories.map(|it| it.config.join("config.jsonnet")),
+        user_config: directories.map(|directories| directories.config.join("config.jsonnet")),
         executable: std::env::current_exe()?,
     };
     let terminal = Arc::new(Terminal { json, quiet });

@@ -29,8 +29,10 @@ pub(crate) fn export_feeds(
     to.write_all(evidence::MAGIC)?;
     for key in keys {
         // Skip the retractions and successions here, because they are part of the feed.
-        let proofs =
-            store.key_evidence(key)?.into_iter().filter(|e| !matches!(e, Evidence::Statement(_)));
+        let proofs = store
+            .key_evidence(key)?
+            .into_iter()
+            .filter(|item| !matches!(item, Evidence::Statement(_)));
         let statements = store.statements(key, from).map(|signed| signed.map(Evidence::Statement));
         for item in proofs.map(Ok).chain(statements) {
             to.write_all(&item?.to_bytes())?;
@@ -101,7 +103,9 @@ impl std::fmt::Display for ImportSummary {
 /// Returns the content of an evidence file, unless it has a later version.
 pub(crate) fn read(path: &Path) -> Result<Vec<u8>, CliError> {
     let bytes = file::read(path, limits::EVIDENCE_BYTES_MAX)?;
-    evidence::FORMAT.check_label(&bytes).map_err(|e| CliError::unreadable(path, &e.into()))?;
+    evidence::FORMAT
+        .check_label(&bytes)
+        .map_err(|error| CliError::unreadable(path, &error.into()))?;
     Ok(bytes)
 }
 
@@ -115,7 +119,7 @@ pub(crate) fn import_file(
     let bytes = read(path)?;
     let mut summary = ImportSummary::default();
     let mut skipped = 0;
-    let items = evidence::read_all(&bytes).map_err(|e| evidence_error(path, &e))?;
+    let items = evidence::read_all(&bytes).map_err(|error| evidence_error(path, &error))?;
     let mut items = items
         .inspect(|item| skipped += u64::from(matches!(item, Ok(None))))
         .filter_map(Result::transpose);

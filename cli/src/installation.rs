@@ -34,8 +34,9 @@ impl InstallArgs {
     ) -> Result<BuildOptions, CliError> {
         for (name, new) in plan.commands() {
             let authors = plan.authors().filter(|(command, _)| *command == name);
-            let authors =
-                authors.map(|(_, it)| format!("rely on the build of its author alone, {}", it.key));
+            let authors = authors.map(|(_, author)| {
+                format!("rely on the build of its author alone, {}", author.key)
+            });
             self.ask(context, name, authors.chain(new.iter().map(ToString::to_string)).collect())?;
         }
         Ok(self.building.options())
@@ -49,23 +50,25 @@ impl InstallArgs {
     ) -> Result<BuildOptions, CliError> {
         let profile = context.machine.profile()?;
         for ((name, new), from) in
-            plan.commands().zip(plan.selections()).filter(|it| !it.0.1.is_empty())
+            plan.commands().zip(plan.selections()).filter(|((_, new), _)| !new.is_empty())
         {
             // The directory of a set changes with each of its versions.
-            let own = from.file.as_deref().filter(|it| !context.machine.cache().has_tree_with(it));
+            let own =
+                from.file.as_deref().filter(|file| !context.machine.cache().has_tree_with(file));
             let project = own.unwrap_or(context.machine.home()).real()?;
             let approved = profile.approved(&project)?;
-            let record =
-                |it: &dyn std::fmt::Display| format!("in a shell, {:?} may {it}", from.attribute);
+            let record = |permission: &dyn std::fmt::Display| {
+                format!("in a shell, {:?} may {permission}", from.attribute)
+            };
             self.ask(
                 context,
                 name,
                 new.iter()
-                    .filter(|it| !approved.contains(&record(it)))
+                    .filter(|permission| !approved.contains(&record(permission)))
                     .map(ToString::to_string)
                     .collect(),
             )?;
-            profile.approve(&project, new.iter().map(|it| record(it)).collect())?;
+            profile.approve(&project, new.iter().map(|permission| record(permission)).collect())?;
         }
         Ok(self.building.options())
     }
@@ -88,7 +91,7 @@ pub(crate) fn print_switch(context: &Context, switch: &Switch) -> Result<(), Cli
     for name in names.into_iter().filter(|name| before.get(*name) != after.get(*name)) {
         let [old, new] = [before, after].map(|programs| programs.get(name));
         changes.push(
-            json!({ "name": name, "before": old.map(|it| it.nar), "after": new.map(|it| it.nar) }),
+            json!({ "name": name, "before": old.map(|program| program.nar), "after": new.map(|program| program.nar) }),
         );
         lines.push(match (old, new) {
             (_, None) => format!("removed {name}"),

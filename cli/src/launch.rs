@@ -61,8 +61,8 @@ fn run(
     args: Vec<OsString>,
 ) -> Result<ExitCode, CliError> {
     // The path leads through a generation, which can be deleted while the program runs.
-    let home = home.real().map_err(|e| {
-        CliError::unreadable(&home, &e)
+    let home = home.real().map_err(|error| {
+        CliError::unreadable(&home, &error)
             .hint("if the store has moved, run `assize upgrade --home DIR` with its new place")
     })?;
     // Test suites start programs with a new `HOME` each time.
@@ -85,7 +85,7 @@ fn run(
         .map_err(cannot_start)?;
     let hint = |text: String| context.tell(&output::hint(&text));
     let told = launch.withheld.clone();
-    told.iter().for_each(|it| hint(refusals::variable(name, it)));
+    told.iter().for_each(|variable| hint(refusals::variable_hint(name, variable)));
     let view = launch.view.clone();
     let compiling = |percent| {
         if percent == 0 && io::stderr().is_terminal() {
@@ -149,7 +149,7 @@ fn own_files(context: &Context) -> Vec<PathBuf> {
         context.machine.cache().directory().into(),
     ];
     paths.extend(env::current_exe());
-    paths.extend(context.machine.profile().ok().and_then(|it| it.last_cache()));
+    paths.extend(context.machine.profile().ok().and_then(|profile| profile.last_cache()));
     let variables =
         ["ASSIZE_HOME", "ASSIZE_CACHE", crate::passphrase::PASSPHRASE_FILE].map(env::var_os);
     paths.extend(variables.into_iter().flatten().flat_map(std::path::absolute));
@@ -173,7 +173,9 @@ fn own_files(context: &Context) -> Vec<PathBuf> {
         paths.push(config);
     }
     paths.extend(
-        platform::host::directories().into_iter().flat_map(|it| [it.config, it.store, it.cache]),
+        platform::host::directories()
+            .into_iter()
+            .flat_map(|directories| [directories.config, directories.store, directories.cache]),
     );
     paths
 }

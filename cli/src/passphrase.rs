@@ -30,8 +30,8 @@ pub(crate) fn passphrase(is_new: bool) -> Result<Vec<u8>, CliError> {
         return Ok(known.clone());
     }
     let ask = |prompt| {
-        platform::terminal::ask_secret(prompt, PASSPHRASE_BYTES_MAX).map_err(|e| {
-            CliError::new(Code::Key, format!("cannot read a passphrase from the terminal: {e}"))
+        platform::terminal::ask_secret(prompt, PASSPHRASE_BYTES_MAX).map_err(|error| {
+            CliError::new(Code::Key, format!("cannot read a passphrase from the terminal: {error}"))
                 .hint(format!("set `{PASSPHRASE_FILE}` to the path of a file with the passphrase"))
         })
     };

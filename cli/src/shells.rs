@@ -7,7 +7,7 @@ use node::shell::quote;
 pub(crate) fn path_advice(shell: &Path, bin: &Path, home: &Path) -> String {
     let text = bin.to_string_lossy();
     let export = format!("export PATH={}:\"$PATH\"", quote(&text));
-    let (line, file) = match shell.file_stem().and_then(|it| it.to_str()).unwrap_or_default() {
+    let (line, file) = match shell.file_stem().and_then(|stem| stem.to_str()).unwrap_or_default() {
         // This command is permanent.
         "fish" => return format!("run `fish_add_path {}`", quote(&text.replace('\\', r"\\"))),
         // Every shell on Windows gets this setting.
@@ -21,7 +21,7 @@ pub(crate) fn path_advice(shell: &Path, bin: &Path, home: &Path) -> String {
         // Most terminals start no login shell, and a login shell reads only one profile.
         "bash" => {
             let mut files = ["~/.bashrc", "~/.bash_profile", "~/.bash_login"].into_iter();
-            (export, files.find(|it| home.join(&it[2..]).exists()).unwrap_or("~/.profile"))
+            (export, files.find(|file| home.join(&file[2..]).exists()).unwrap_or("~/.profile"))
         }
         "csh" | "tcsh" => (
             format!("setenv PATH {}:\"$PATH\"", quote(&text).replace('!', r"\!")),

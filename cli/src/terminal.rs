@@ -51,10 +51,12 @@ impl Frontend for Terminal {
             Event::ReleaseJudged { label, judged } => return self.tell_judged(label, judged),
             Event::Mirror(fault) => return self.warn_once(group::fault(fault)),
             Event::Standing(standing) => {
-                return group::warnings(standing).into_iter().for_each(|it| self.warn_once(it));
+                return group::warnings(standing)
+                    .into_iter()
+                    .for_each(|warning| self.warn_once(warning));
             }
             Event::GroupChanged { old, new } => {
-                return group::changes(old, new).iter().for_each(|it| self.tell(it));
+                return group::changes(old, new).iter().for_each(|line| self.tell(line));
             }
             Event::VotesUnavailable { key, name } => {
                 let voter = name.map_or(key.to_string(), ToString::to_string);

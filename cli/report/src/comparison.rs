@@ -38,11 +38,11 @@ impl<'d> Pair<'d> {
                 .hint("run `assize audit show` with the action to see all results"));
         };
         let name = output.or_else(|| dispute.output(one, other));
-        let of = |found: &ActionResult| match (found, &name) {
+        let output_in = |found: &ActionResult| match (found, &name) {
             (ActionResult::Built(outputs), Some(name)) => outputs.get(name).copied(),
             _ => None,
         };
-        match (name.clone(), of(one), of(other)) {
+        match (name.clone(), output_in(one), output_in(other)) {
             (Some(output), Some(left), Some(right)) => {
                 Ok(Self { output, left: (left, one), right: (right, other) })
             }
@@ -54,17 +54,23 @@ impl<'d> Pair<'d> {
         }
     }
 
+    fn outputs(&self) -> [Output; 2] {
+        [self.left, self.right].map(|(output, _)| output)
+    }
+
     /// Returns the archives that are missing from the store, with their sizes.
     pub fn missing(&self, store: &Store) -> BTreeMap<NarHash, u64> {
-        let both = [self.left.0, self.right.0];
-        both.iter().filter(|o| !store.contains(&o.nar)).map(|o| (o.nar, o.size)).collect()
+        let missing = self.outputs().into_iter().filter(|output| !store.contains(&output.nar));
+        missing.map(|output| (output.nar, output.size)).collect()
     }
 
     /// Compares the two archives, which must be in the store.
     pub fn compare(&self, store: &Store) -> Result<Difference, CliError> {
-        let (left, right) = (store.open_nar(&self.left.0.nar)?, store.open_nar(&self.right.0.nar)?);
+        let [left, right] = self.outputs();
+        let left = store.open_nar(&left.nar)?;
+        let right = store.open_nar(&right.nar)?;
         difference::compare(left.bytes(), right.bytes())
-            .map_err(|e| CliError::from_error(Code::Failed, &e))
+            .map_err(|error| CliError::from_error(Code::Failed, &error))
     }
 }
 

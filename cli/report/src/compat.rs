@@ -28,7 +28,9 @@ pub fn add_fields(kind: &str, data: &mut Value) {
         "statement" => statement(data),
         "rebuilt" | "watch" => at(data, "statement", statement),
         "disagreements" => {
-            at(data, "equivocations.*", |it| alias(it, &[("entries", "places")]));
+            at(data, "equivocations.*", |equivocation| {
+                alias(equivocation, &[("entries", "places")])
+            });
             at(data, "disputes.*.sides.*", side);
         }
         "dispute" => at(data, "sides.*", side),
@@ -57,11 +59,11 @@ fn at(value: &mut Value, path: &str, change: fn(&mut Value)) {
 }
 
 fn verdict(verdict: &mut Value) {
-    at(verdict, "reasoning", |it| {
-        at(it, "sides.*.votes.*", |vote| alias(vote, &[PROOF]));
-        at(it, "excluded.*", |claim| alias_variant(claim, "reason", "why"));
-        at(it, "rule", rule);
-        alias(it, &[SOURCE, PROOF, ("excluded", "uncounted"), ("unknownKeys", "strangers")]);
+    at(verdict, "reasoning", |reasoning| {
+        at(reasoning, "sides.*.votes.*", |vote| alias(vote, &[PROOF]));
+        at(reasoning, "excluded.*", |claim| alias_variant(claim, "reason", "why"));
+        at(reasoning, "rule", rule);
+        alias(reasoning, &[SOURCE, PROOF, ("excluded", "uncounted"), ("unknownKeys", "strangers")]);
     });
 }
 
@@ -78,7 +80,7 @@ fn statement(statement: &mut Value) {
 
 fn side(side: &mut Value) {
     at(side, "result.failed", failure);
-    at(side, "claimants.*", |it| alias(it, &[("voter", "who"), PROOF, INVALIDATION]));
+    at(side, "claimants.*", |claimant| alias(claimant, &[("voter", "who"), PROOF, INVALIDATION]));
     alias(side, &[("result", "found"), ("claimants", "says")]);
 }
 

@@ -74,22 +74,23 @@ pub fn severity_name(severity: Severity) -> &'static str {
 
 /// Lists the names of the attesters without duplicates, followed by the number of unknown keys.
 pub fn list_attesters(claimants: &[Claimant]) -> String {
-    let name = |one: &Claimant| {
-        let name = one.voter.as_ref()?;
-        let has_copied = claimants
-            .iter()
-            .any(|it| it.voter == one.voter && it.execution_proof == ProofStatus::Wrong);
-        let counts =
-            claimants.iter().any(|it| it.voter == one.voter && it.invalidated_by.is_none());
-        Some(match one.invalidated_by {
+    let name = |claimant: &Claimant| {
+        let name = claimant.voter.as_ref()?;
+        let same_voter = || claimants.iter().filter(|other| other.voter == claimant.voter);
+        let has_copied = same_voter().any(|other| other.execution_proof == ProofStatus::Wrong);
+        let counts = same_voter().any(|other| other.invalidated_by.is_none());
+        Some(match claimant.invalidated_by {
             _ if has_copied => format!("{name} (WRONG proof)"),
             Some(cause) if !counts => format!("{name} ({})", describe_invalidation(cause)),
             _ => name.to_string(),
         })
     };
     let names = BTreeSet::from_iter(claimants.iter().filter_map(name));
-    let unknown: BTreeSet<_> =
-        claimants.iter().filter(|one| one.voter.is_none()).filter_map(|one| one.key).collect();
+    let unknown: BTreeSet<_> = claimants
+        .iter()
+        .filter(|claimant| claimant.voter.is_none())
+        .filter_map(|claimant| claimant.key)
+        .collect();
     let mut parts: Vec<String> = names.into_iter().collect();
     match unknown.len() {
         0 => {}
@@ -102,13 +103,13 @@ pub fn list_attesters(claimants: &[Claimant]) -> String {
 /// Describes an equivocation in one line.
 pub fn equivocation(Equivocator { key, who, entries: [first, second] }: &Equivocator) -> Line {
     let who = who.as_ref().map_or("unknown key", Name::as_str);
-    let places = if first == second {
+    let entries = if first == second {
         format!("entry {first}")
     } else {
         format!("entries {first} and {second}")
     };
     Line::styled(Style::Error, "equivocation")
-        .and(format!("  {who}  {key}  contradicting statements in {places}"))
+        .and(format!("  {who}  {key}  contradicting statements in {entries}"))
 }
 
 /// Describes a disagreement in one line.
@@ -130,7 +131,7 @@ pub fn describe_result(found: &ActionResult) -> Vec<String> {
             };
             outputs.iter().map(line).collect()
         }
-        ActionResult::Failed { step, kind: ending } => vec![match ending {
+        ActionResult::Failed { step, kind } => vec![match kind {
             FailureKind::Exit(code) => format!("fails in step {step}, with exit code {code}"),
             FailureKind::Signal(signal) => format!("fails in step {step}, with signal {signal}"),
             FailureKind::Trap => format!("fails in step {step}, with a trap"),
@@ -152,8 +153,9 @@ fn describe_proof(state: ProofStatus) -> &'static str {
 fn describe_statement(claimant: &Claimant) -> String {
     let who = claimant.voter.as_ref().map_or("unknown key", Name::as_str);
     let platform = claimant.platform.as_ref();
-    let platform =
-        platform.map_or_else(String::new, |p| format!("  {} {} {}", p.engine, p.arch, p.os));
+    let platform = platform.map_or_else(String::new, |platform| {
+        format!("  {} {} {}", platform.engine, platform.arch, platform.os)
+    });
     let since =
         claimant.time.map_or_else(String::new, |time| format!("  {}", Day::from_time(time)));
     let place = match (claimant.seq, claimant.key) {
@@ -161,9 +163,9 @@ fn describe_statement(claimant: &Claimant) -> String {
         (Some(seq), _) => format!("  entry {seq}"),
         (None, _) => "  executed here".into(),
     };
-    let invalidation = claimant
-        .invalidated_by
-        .map_or_else(String::new, |a| format!("  (does not count: {})", describe_invalidation(a)));
+    let invalidation = claimant.invalidated_by.map_or_else(String::new, |cause| {
+        format!("  (does not count: {})", describe_invalidation(cause))
+    });
     format!(
         "{who}{platform}  {}{since}{place}{invalidation}",
         describe_proof(claimant.execution_proof)

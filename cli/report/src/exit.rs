@@ -155,7 +155,7 @@ impl CliError {
         if let Some(limit) = platform::process::address_space_limit()
             && ["alloc", "mmap", "os error 11", "os error 12", "out of memory"]
                 .iter()
-                .any(|it| text.contains(it) || self.details.concat().contains(it))
+                .any(|phrase| text.contains(phrase) || self.details.concat().contains(phrase))
         {
             return self.hint(format!(
                 "the address space is limited to {}; raise that with `ulimit -v`",
@@ -183,7 +183,7 @@ impl CliError {
                 "code": self.code as u8,
                 "message": self.message,
                 "causes": self.causes,
-                "details": Vec::from_iter(self.details.iter().map(|it| output::without_colours(it))),
+                "details": Vec::from_iter(self.details.iter().map(|detail| output::without_colours(detail))),
                 "hint": self.hint,
             });
             output::print_error(&output::envelope("error", &error).to_string());

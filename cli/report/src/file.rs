@@ -44,23 +44,24 @@ fn write_for<T>(
     if is_standard(path) {
         return content(&mut Stdout);
     }
-    let cannot = |e: io::Error| {
-        CliError::new(Code::Failed, format!("cannot write `{}`: {e}", path.display()))
+    let cannot = |error: io::Error| {
+        CliError::new(Code::Failed, format!("cannot write `{}`: {error}", path.display()))
             .hint("choose a file in an existing directory, on a disk with free space")
     };
-    let directory = path.parent().filter(|p| !p.as_os_str().is_empty()).unwrap_or(Path::new("."));
+    let directory =
+        path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."));
     let file = temporary_in(directory, readers).map_err(cannot)?;
     let mut writer = io::BufWriter::with_capacity(1 << 20, file);
     let result = content(&mut writer)?;
-    let file = writer.into_inner().map_err(|e| cannot(e.into_error()))?;
+    let file = writer.into_inner().map_err(|error| cannot(error.into_error()))?;
     platform::files::replace(file, path).map_err(cannot)?;
     Ok(result)
 }
 
 /// Reads a whole file of at most `limit` bytes.
 pub fn read(path: &Path, limit: u64) -> Result<Vec<u8>, CliError> {
-    let cannot = |e: io::Error| {
-        CliError::new(Code::NotFound, format!("cannot read `{}`: {e}", path.display()))
+    let cannot = |error: io::Error| {
+        CliError::new(Code::NotFound, format!("cannot read `{}`: {error}", path.display()))
     };
     let mut from: Box<dyn Read> = if is_standard(path) {
         Box::new(io::stdin())
@@ -68,22 +69,25 @@ pub fn read(path: &Path, limit: u64) -> Result<Vec<u8>, CliError> {
         Box::new(File::open(path).map_err(cannot)?)
     };
     let mut bytes = Vec::new();
-    let is_long =
-        !is_standard(path) && path.metadata().is_ok_and(|it| it.is_file() && it.len() > limit);
-    match is_long
-        || from.by_ref().take(limit + 1).read_to_end(&mut bytes).map_err(cannot)? as u64 > limit
-    {
-        true => Err(CliError::new(
+    // A file's length avoids reading it in vain. Other sources must be read to find out.
+    let mut is_long = !is_standard(path)
+        && path.metadata().is_ok_and(|metadata| metadata.is_file() && metadata.len() > limit);
+    if !is_long {
+        is_long =
+            from.by_ref().take(limit + 1).read_to_end(&mut bytes).map_err(cannot)? as u64 > limit;
+    }
+    if is_long {
+        return Err(CliError::new(
             Code::Failed,
             format!("`{}` is larger than the limit of {limit} bytes", path.display()),
-        )),
-        false => Ok(bytes),
+        ));
     }
+    Ok(bytes)
 }
 
 /// Like [`read`], for text in any encoding that editors use.
 pub fn read_text(path: &Path, limit: u64) -> Result<String, CliError> {
     protocol::text::decode(&read(path, limit)?)
         .map(Into::into)
-        .map_err(|e| CliError::unreadable(path, &e.into()))
+        .map_err(|error| CliError::unreadable(path, &error.into()))
 }

@@ -51,14 +51,18 @@ impl fmt::Display for Admins {
 pub fn rules(document: &Document) -> Vec<String> {
     let policy = Policy::compile(&document.terms().policy, document.members(), 0)
         .expect("parsing a document checks this");
-    words::rules(&policy).iter().map(|it| escape_line(it)).collect()
+    words::rules(&policy).iter().map(|rule| escape_line(rule)).collect()
 }
 
 /// Returns one line for each fact in a document.
 pub fn facts(document: &Document) -> Vec<String> {
     let mut lines = settings(document);
     lines.extend(
-        document.terms().packages.iter().flat_map(|set| [set_line(set), builds(&set.attributes)]),
+        document
+            .terms()
+            .packages
+            .iter()
+            .flat_map(|set| [set_line(set), builds_line(&set.attributes)]),
     );
     lines
 }
@@ -67,7 +71,7 @@ fn set_line(set: &PackageSet) -> String {
     format!("packages  {} of {}, from {}", set.attributes.len(), set.nar, output::time(set.from))
 }
 
-fn builds(attributes: impl IntoIterator<Item = impl ToString>) -> String {
+fn builds_line(attributes: impl IntoIterator<Item = impl ToString>) -> String {
     escape_line(&format!("builds    {}", list(attributes)))
 }
 
@@ -88,9 +92,9 @@ fn settings(document: &Document) -> Vec<String> {
         document
             .members()
             .iter()
-            .map(|(name, it)| format!("member    {}", policy::attester(name, it))),
+            .map(|(name, attester)| format!("member    {}", policy::attester(name, attester))),
     );
-    lines.extend(rules(document).iter().map(|it| format!("policy    {it}")));
+    lines.extend(rules(document).iter().map(|rule| format!("policy    {rule}")));
     lines.extend(terms.mirrors.iter().map(|url| format!("mirror    {url}")));
     lines.extend(terms.peers.iter().map(|text| {
         let addresses = text
@@ -116,10 +120,10 @@ pub fn changes(old: &Document, new: &Document) -> Vec<String> {
         let [mut lines, known] = [this, other].map(settings);
         // The order of a policy's parts decides which one applies.
         let is_same_policy = rules(this) == rules(other);
-        lines.retain(|it| !known.contains(it) || !is_same_policy && it.starts_with("policy"));
-        let sets = this.terms().packages.iter().filter(|it| !other.terms().packages.contains(it));
+        lines.retain(|line| !known.contains(line) || !is_same_policy && line.starts_with("policy"));
+        let sets = this.terms().packages.iter().filter(|set| !other.terms().packages.contains(set));
         lines.extend(sets.map(set_line));
-        Vec::from_iter(lines.iter().map(|it| format!("{sign} {it}")))
+        Vec::from_iter(lines.iter().map(|line| format!("{sign} {line}")))
     };
     let mut lines = [only_in('-', old, new), only_in('+', new, old)].concat();
     for set in &new.terms().packages {
@@ -127,12 +131,13 @@ pub fn changes(old: &Document, new: &Document) -> Vec<String> {
             .terms()
             .packages
             .iter()
-            .rfind(|it| it.nar == set.nar)
+            .rfind(|earlier| earlier.nar == set.nar)
             .unwrap_or(old.packages(u64::MAX));
         for (sign, this, other) in [('-', before, set), ('+', set, before)] {
-            let names =
-                Vec::from_iter(this.attributes.iter().filter(|it| !other.attributes.contains(it)));
-            lines.extend((!names.is_empty()).then(|| format!("{sign} {}", builds(names))));
+            let names = Vec::from_iter(
+                this.attributes.iter().filter(|attribute| !other.attributes.contains(attribute)),
+            );
+            lines.extend((!names.is_empty()).then(|| format!("{sign} {}", builds_line(names))));
         }
     }
     lines
@@ -154,29 +159,65 @@ pub fn exposure(document: &Document, policy: &Policy) -> Vec<String> {
     first
         .into_iter()
         .chain(policy.package_policies().map(line))
-        .map(|it| escape_line(&it))
+        .map(|line| escape_line(&line))
         .collect()
 }
 
+/// Describes the fault of a mirror in one line, with its remedy.
 pub fn fault(fault: &Fault) -> String {
     let (mut text, _) = CliError::from_error(Code::Failed, fault).summary();
-    text.extend(remedy(fault).map(|it| format!("; {it}")));
+    text.extend(remedy(fault).map(|remedy| format!("; {remedy}")));
     escape_line(&text)
 }
 
-/// Returns the state of each member, with the time of its last news.
-fn members(Standing { document, trust, .. }: &Standing) -> Vec<(&Name, &'static str, Option<u64>)> {
-    let voters = trust.voters();
-    let stale = trust.policy().stale(voters);
-    let state = |name| match () {
-        () if trust.roster().get(name).is_none() => "self",
-        () if voters.ineligible().contains_key(name) => "ineligible",
-        () if stale.contains(&name) => "stale",
-        () => "fresh",
-    };
-    document.members().iter().map(|(name, _)| (name, state(name), voters.as_of(name))).collect()
+/// The standing of a member's votes.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum MemberState {
+    /// The member is this machine.
+    Own,
+    Ineligible,
+    Stale,
+    Fresh,
 }
 
+impl MemberState {
+    fn name(self) -> &'static str {
+        match self {
+            Self::Own => "self",
+            Self::Ineligible => "ineligible",
+            Self::Stale => "stale",
+            Self::Fresh => "fresh",
+        }
+    }
+}
+
+struct Member<'s> {
+    name: &'s Name,
+    state: MemberState,
+    /// The time of the member's last news.
+    as_of: Option<u64>,
+}
+
+fn members(Standing { document, trust, .. }: &Standing) -> Vec<Member<'_>> {
+    let voters = trust.voters();
+    let stale = trust.policy().stale(voters);
+    let mut members = Vec::new();
+    for (name, _) in document.members().iter() {
+        let state = if trust.roster().get(name).is_none() {
+            MemberState::Own
+        } else if voters.ineligible().contains_key(name) {
+            MemberState::Ineligible
+        } else if stale.contains(&name) {
+            MemberState::Stale
+        } else {
+            MemberState::Fresh
+        };
+        members.push(Member { name, state, as_of: voters.as_of(name) });
+    }
+    members
+}
+
+/// Returns the reason why a member's news does not count, as the end of a sentence.
 fn obstacle(standing: &Standing, member: &Name) -> Option<String> {
     Some(match standing.trust.obstacles.get(member)? {
         Obstacle::Version(number) => {
@@ -196,19 +237,20 @@ pub fn warnings(standing: &Standing) -> Vec<String> {
         return vec![expired.to_string()];
     }
     let mut lines = Vec::new();
+    let members = members(standing);
+    let names_in = |state: MemberState| {
+        members.iter().filter(move |member| member.state == state).map(|member| member.name)
+    };
     for (state, text) in [
-        ("stale", "stale members, whose votes do not count"),
-        ("ineligible", "members that can no longer vote"),
+        (MemberState::Stale, "stale members, whose votes do not count"),
+        (MemberState::Ineligible, "members that can no longer vote"),
     ] {
-        let names = list(members(standing).iter().filter(|it| it.1 == state).map(|it| it.0));
+        let names = list(names_in(state));
         lines.extend((!names.is_empty()).then(|| format!("{text}: {names}")));
     }
-    lines.extend(
-        members(standing)
-            .iter()
-            .filter(|it| it.1 == "stale")
-            .filter_map(|it| Some(format!("{} {}", it.0, obstacle(standing, it.0)?))),
-    );
+    for name in names_in(MemberState::Stale) {
+        lines.extend(obstacle(standing, name).map(|obstacle| format!("{name} {obstacle}")));
+    }
     if now + EXPIRY_WARNING > terms.expires {
         lines.push(format!("the group's document expires on {}", Day::from_time(terms.expires)));
     }
@@ -222,8 +264,8 @@ pub fn warnings(standing: &Standing) -> Vec<String> {
 fn mirrors(Standing { document, faults, .. }: &Standing) -> Vec<(&String, Option<String>)> {
     let Some(faults) = faults else { return Vec::new() };
     let find =
-        |url: &String| faults.iter().find(|it| url.parse().ok().as_ref() == Some(&it.mirror));
-    document.terms().mirrors.iter().map(|url| (url, find(url).map(|it| fault(it)))).collect()
+        |url: &String| faults.iter().find(|fault| url.parse().ok().as_ref() == Some(&fault.mirror));
+    document.terms().mirrors.iter().map(|url| (url, find(url).map(|found| fault(found)))).collect()
 }
 
 /// Describes the document, and the state of each member and mirror. `policy` is the user's.
@@ -246,11 +288,12 @@ pub(crate) fn describe_with(standing: &Standing, policy: &Policy, link: &Invitat
     let mark = |is_good| {
         if is_good { Line::styled(Style::Good, "✔ ") } else { Line::styled(Style::Error, "✘ ") }
     };
-    for (name, state, as_of) in members(standing) {
+    for Member { name, state, as_of } in members(standing) {
         let mut news =
             as_of.map(|time| format!(", as of {}", output::time(time))).unwrap_or_default();
-        news.extend(obstacle(standing, name).map(|it| format!(", and {it}")));
-        lines.push(mark(matches!(state, "fresh" | "self")).and(format!("{name}: {state}{news}")));
+        news.extend(obstacle(standing, name).map(|obstacle| format!(", and {obstacle}")));
+        let counts = matches!(state, MemberState::Fresh | MemberState::Own);
+        lines.push(mark(counts).and(format!("{name}: {}{news}", state.name())));
     }
     for (url, fault) in mirrors(standing) {
         lines.push(
@@ -263,7 +306,7 @@ pub(crate) fn describe_with(standing: &Standing, policy: &Policy, link: &Invitat
 pub fn to_json(standing: &Standing) -> Value {
     let members = members(standing)
         .into_iter()
-        .map(|(name, state, as_of)| json!({ "name": name, "state": state, "asOf": as_of }));
+        .map(|Member { name, state, as_of }| json!({ "name": name, "state": state.name(), "asOf": as_of }));
     let mirrors =
         mirrors(standing).into_iter().map(|(url, fault)| json!({ "url": url, "fault": fault }));
     json!({

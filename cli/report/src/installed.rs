@@ -28,6 +28,7 @@ pub fn describe(from: &Selection) -> String {
 pub const FIRST_USE: &str =
     "the first use of a compiler also downloads it, and takes some minutes more";
 
+/// Describes the measured cost of building a package.
 pub fn cost(cost: &node::machine::Cost) -> String {
     let time = std::time::Duration::try_from_secs_f64(cost.cpu_seconds).unwrap_or_default();
     format!(

@@ -22,28 +22,29 @@ pub struct Log {
 
 impl Log {
     /// Writes an event to the log.
-    pub fn write_event(&mut self, note: &NodeEvent) {
+    pub fn write_event(&mut self, event: &NodeEvent) {
         if self.json {
-            return self.write_line(&output::envelope("node", note).to_string());
+            return self.write_line(&output::envelope("node", event).to_string());
         }
-        let line = match note {
+        let line = match event {
             NodeEvent::Listening { address } => format!("listening on {address}"),
             NodeEvent::Reachable { reachable } => {
                 format!("reachable: {}", self::reachable(reachable))
             }
             NodeEvent::Fetched { nar } => format!("downloaded {nar}"),
-            NodeEvent::NotFetched { nar, reason: why } => format!("cannot download {nar}: {why:?}"),
+            NodeEvent::NotFetched { nar, reason } => format!("cannot download {nar}: {reason:?}"),
             NodeEvent::Connected { node, address } => format!("connected to {node} at {address}"),
             NodeEvent::Disconnected { node } => format!("disconnected from {node}"),
-            NodeEvent::Banned { node, reason: why } => {
-                format!("temporarily banned {node}: {why:?}")
+            NodeEvent::Banned { node, reason } => {
+                format!("temporarily banned {node}: {reason:?}")
             }
             NodeEvent::Equivocation { attester } => {
                 format!("{attester} signed two contradicting statements")
             }
-            NodeEvent::Warning { message: what } => format!("warning: {what}"),
+            NodeEvent::Warning { message } => format!("warning: {message}"),
         };
-        if !self.quiet || matches!(note, NodeEvent::Warning { .. } | NodeEvent::Equivocation { .. })
+        if !self.quiet
+            || matches!(event, NodeEvent::Warning { .. } | NodeEvent::Equivocation { .. })
         {
             self.write_line(&output::plain(&line));
         }
@@ -109,13 +110,16 @@ pub fn shared(machine: &Machine) -> Result<String, CliError> {
 pub const NOT_SENT: &str =
     "not yet sent to others; run `assize push DESTINATION` or `assize node start`";
 
+/// Lists the first paths that a shared source leaves out.
 pub fn omitted(paths: &[protocol::glob::Glob]) -> String {
-    let shown =
-        Vec::from_iter(paths.iter().take(10).map(|it| protocol::plain::escape_line(it.as_str())));
+    let shown = Vec::from_iter(
+        paths.iter().take(10).map(|glob| protocol::plain::escape_line(glob.as_str())),
+    );
     let more = if paths.len() > shown.len() { " and more" } else { "" };
     format!("left out what Git ignores: {}{more}; `--share-ignored` includes it", shown.join(", "))
 }
 
+/// Returns the warning about peers that do not answer.
 pub fn unreachable(peers: &[String]) -> String {
     let (shown, more) = peers.split_at(peers.len().min(5));
     let more = if more.is_empty() { String::new() } else { format!(" and {} more", more.len()) };

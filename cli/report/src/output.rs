@@ -25,12 +25,13 @@ pub enum Colour {
 
 impl Colour {
     pub fn decide(self) {
-        let set = |name| std::env::var_os(name).is_some_and(|v| !v.is_empty());
+        let set = |name| std::env::var_os(name).is_some_and(|value| !value.is_empty());
         let yes = match self {
             Self::Always => true,
             Self::Never => false,
             Self::Auto
-                if set("NO_COLOR") || std::env::var_os("TERM").is_some_and(|t| t == "dumb") =>
+                if set("NO_COLOR")
+                    || std::env::var_os("TERM").is_some_and(|terminal| terminal == "dumb") =>
             {
                 false
             }
@@ -127,12 +128,12 @@ impl Line {
 /// Escapes control characters and invisible characters in untrusted text.
 pub fn plain(text: &str) -> String {
     let mut plain = String::with_capacity(text.len());
-    for c in text.chars() {
-        match c {
-            '\n' | '\t' => plain.push(c),
-            c if is_plain(c) => plain.push(c),
-            c => {
-                let _ = write!(plain, "\\u{{{:x}}}", c as u32);
+    for character in text.chars() {
+        match character {
+            '\n' | '\t' => plain.push(character),
+            character if is_plain(character) => plain.push(character),
+            character => {
+                let _ = write!(plain, "\\u{{{:x}}}", character as u32);
             }
         }
     }
@@ -194,11 +195,12 @@ pub fn harmless(line: &str) -> String {
         let (kept, escaped) =
             if COLOURS.get() == Some(&true) { (colour, "") } else { ("", colour) };
         safe.push_str(kept);
-        for c in escaped.chars().chain(text.chars()) {
-            if is_plain(c) || c == '\n' || c == '\t' {
-                safe.push(c);
+        for character in escaped.chars().chain(text.chars()) {
+            if is_plain(character) || character == '\n' || character == '\t' {
+                safe.push(character);
             } else {
-                c.encode_utf16(&mut [0; 2])
+                character
+                    .encode_utf16(&mut [0; 2])
                     .iter()
                     .for_each(|unit| _ = write!(safe, "\\u{unit:04x}"));
             }
@@ -228,7 +230,7 @@ impl io::Write for Stdout {
 
 fn end_if_closed<T>(result: io::Result<T>) -> io::Result<T> {
     match result {
-        Err(e) if e.kind() == io::ErrorKind::BrokenPipe => std::process::exit(0),
+        Err(error) if error.kind() == io::ErrorKind::BrokenPipe => std::process::exit(0),
         other => other,
     }
 }
@@ -276,8 +278,8 @@ pub fn count(n: impl TryInto<u64>, one: &str) -> String {
 pub fn duration(time: std::time::Duration) -> String {
     match time.as_secs() {
         0..10 => format!("{:.1} s", time.as_secs_f64()),
-        s @ 10..60 => format!("{s} s"),
-        s => format!("{} min {:02} s", s / 60, s % 60),
+        seconds @ 10..60 => format!("{seconds} s"),
+        seconds => format!("{} min {:02} s", seconds / 60, seconds % 60),
     }
 }
 
@@ -289,7 +291,7 @@ pub fn time(seconds: u64) -> String {
 
 /// Joins items with commas.
 pub fn list(items: impl IntoIterator<Item = impl ToString>) -> String {
-    Vec::from_iter(items.into_iter().map(|it| it.to_string())).join(", ")
+    Vec::from_iter(items.into_iter().map(|item| item.to_string())).join(", ")
 }
 
 #[cfg(test)]

@@ -39,17 +39,17 @@ pub fn read_policy(text: &str) -> Result<Value, CliError> {
     if let Some(policy) = parse_threshold(text) {
         return Ok(policy);
     }
-    let bytes = file::read(Path::new(text), POLICY_BYTES_MAX)
-        .map_err(|e| e.hint(format!("choose a file, or one of the presets {}", preset_names())))?;
+    let bytes = file::read(Path::new(text), POLICY_BYTES_MAX).map_err(|error| {
+        error.hint(format!("choose a file, or one of the presets {}", preset_names()))
+    })?;
     let invalid = |cause: &dyn std::fmt::Display| {
         CliError::new(Code::Policy, format!("`{text}` is not a valid policy: {cause}"))
     };
-    protocol::json::from_str(&protocol::text::decode(&bytes).map_err(|e| invalid(&e))?).map_err(
-        |e| {
-            invalid(&e)
+    protocol::json::from_str(&protocol::text::decode(&bytes).map_err(|error| invalid(&error))?)
+        .map_err(|error| {
+            invalid(&error)
                 .hint("write the value of the configuration's `policy` field to the file, as JSON")
-        },
-    )
+        })
 }
 
 /// Returns the names of all presets, for messages.
@@ -66,21 +66,22 @@ pub fn packages(view: &PackagePolicy<'_>) -> String {
 /// Describes a part of the policy in one line.
 pub fn describe(view: &PackagePolicy<'_>) -> Line {
     let packages = packages(view);
-    let of = match view.source() {
+    let subject = match view.source() {
         RuleSource::Exemption { until, why, .. } => {
             format!("{packages} (exempt until {until}: {why})")
         }
         RuleSource::Everything | RuleSource::Override { .. } => packages,
     };
     let preset = view.preset().map_or_else(String::new, |preset| format!("{preset}: "));
-    let (dissent, proof) = (json!(view.dissent()), json!(view.execution_proof()));
+    let dissent = json!(view.dissent());
+    let proof = json!(view.execution_proof());
     let fresh = match view.fresh().map(|age| age.as_secs() / 3600) {
         Some(hours) if hours % 24 == 0 => format!("; fresh: {}", count(hours / 24, "day")),
         Some(hours) => format!("; fresh: {}", count(hours, "hour")),
         None => String::new(),
     };
     Line::new(format!(
-        "{of}: {preset}{}; dissent: {}; execution proof: {}{fresh}",
+        "{subject}: {preset}{}; dissent: {}; execution proof: {}{fresh}",
         view.rule(),
         dissent.as_str().unwrap_or_default(),
         proof.as_str().unwrap_or_default()
@@ -103,8 +104,8 @@ pub fn possible_names(package: &Name, states: &[&TrustState]) -> Vec<Name> {
     let parts = states
         .iter()
         .filter(|_| *package == Name::unknown())
-        .flat_map(|it| it.policy().package_policies());
-    let examples = parts.filter_map(|it| match it.source() {
+        .flat_map(|state| state.policy().package_policies());
+    let examples = parts.filter_map(|part| match part.source() {
         RuleSource::Everything => None,
         RuleSource::Override { package, .. } | RuleSource::Exemption { package, .. } => {
             Name::new(package.replace(['*', '?'], "x")).ok()
@@ -124,9 +125,11 @@ pub fn changes(
     for action in actions {
         let package = package_name(store, &action)?;
         for name in &possible_names(&package, &[now, then]) {
-            let (before, after) = (now.verdict(&action, name)?, then.verdict(&action, name)?);
+            let before = now.verdict(&action, name)?;
+            let after = then.verdict(&action, name)?;
             if before.outcome != after.outcome {
-                let (now, then) = (mark(&before.outcome).2, mark(&after.outcome).2);
+                let (_, _, now) = mark(&before.outcome);
+                let (_, _, then) = mark(&after.outcome);
                 changes.push(Change {
                     action: action.to_string(),
                     package: package.clone(),

@@ -67,7 +67,7 @@ impl Mode {
             (true, _) => Self::Silent,
             (_, true) => Self::Json,
             _ if io::stderr().is_terminal()
-                && std::env::var_os("TERM").is_none_or(|t| t != "dumb") =>
+                && std::env::var_os("TERM").is_none_or(|terminal| terminal != "dumb") =>
             {
                 Self::Tree
             }
@@ -103,7 +103,7 @@ impl Line {
     fn painted(&self) -> String {
         self.0
             .iter()
-            .map(|(style, text)| style.map_or_else(|| text.clone(), |s| s.paint(text)))
+            .map(|(style, text)| style.map_or_else(|| text.clone(), |style| style.paint(text)))
             .collect()
     }
 }

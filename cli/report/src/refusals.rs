@@ -6,14 +6,15 @@ use node::{
 };
 use protocol::{name::Name, plain::escape_line};
 
-pub fn variable(name: &Name, variable: &str) -> String {
+/// Returns the hint for a variable that the program `name` does not get.
+pub fn variable_hint(name: &Name, variable: &str) -> String {
     escape_line(&format!(
         "`{name}` does not get the variable {variable}; run `assize allow {name} --env {}`",
         quote(variable)
     ))
 }
 
-fn file(name: &Name, refusal: &Refusal) -> String {
+fn file_hint(name: &Name, refusal: &Refusal) -> String {
     let path = refusal.path.to_string_lossy();
     let option = if refusal.writes { "--write" } else { "--read" };
     let advice = match refusal.can_be_granted {
@@ -33,20 +34,27 @@ fn file(name: &Name, refusal: &Refusal) -> String {
 pub fn after_run(name: &Name, view: &View, has_failed: bool, told: &[String]) -> Vec<String> {
     let missed = view.missed();
     let files = view.refusals(has_failed);
-    let mut hints = Vec::from_iter(files.iter().map(|it| file(name, it)));
+    let mut hints = Vec::from_iter(files.iter().map(|refusal| file_hint(name, refusal)));
     hints.extend(
-        missed.variables.iter().filter(|it| !told.contains(it)).map(|it| variable(name, it)),
+        missed
+            .variables
+            .iter()
+            .filter(|variable| !told.contains(variable))
+            .map(|variable| variable_hint(name, variable)),
     );
     if missed.unknown_variables {
         hints.push(format!(
             "the code searches the variables, but `{name}` gets only a few of yours"
         ));
     }
-    hints.extend(missed.protected.map(|it| {
-        format!("`{name}` may not change `{}`, because its script lacks a variable", it.display())
+    hints.extend(missed.protected.map(|path| {
+        format!("`{name}` may not change `{}`, because its script lacks a variable", path.display())
     }));
-    hints.extend(view.disguised().iter().map(|it| {
-        format!("`{name}` may not choose the name of a new file there, so it is `{}`", it.display())
+    hints.extend(view.disguised().iter().map(|path| {
+        format!(
+            "`{name}` may not choose the name of a new file there, so it is `{}`",
+            path.display()
+        )
     }));
     if let Some(native) = &missed.native {
         let advice = match native.as_str() {
@@ -60,7 +68,7 @@ pub fn after_run(name: &Name, view: &View, has_failed: bool, told: &[String]) ->
     if missed.data {
         hints.push("the result may be incomplete, so the exit code is not 0".into());
     }
-    if files.iter().any(|it| it.can_be_granted)
+    if files.iter().any(|refusal| refusal.can_be_granted)
         || missed.unknown_variables
         || !missed.variables.is_empty()
     {
@@ -68,5 +76,5 @@ pub fn after_run(name: &Name, view: &View, has_failed: bool, told: &[String]) ->
             "if you trust it with all your files and variables, run `assize allow {name} --all`"
         ));
     }
-    hints.iter().map(|it| escape_line(it)).collect()
+    hints.iter().map(|hint| escape_line(hint)).collect()
 }

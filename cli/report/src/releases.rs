@@ -17,7 +17,7 @@ pub fn objections(judged: &Judged) -> impl Iterator<Item = String> {
         let verdict = node
             .state
             .verdict()
-            .filter(|it| it.reasoning.alarm || node.state.outputs().is_none())?;
+            .filter(|verdict| verdict.reasoning.alarm || node.state.outputs().is_none())?;
         Some(verdict::line(node.name.as_str(), verdict))
     });
     lines.take(VERDICTS_SHOWN_MAX)

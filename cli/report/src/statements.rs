@@ -22,8 +22,11 @@ pub fn describe(signed: &Signed) -> String {
     match &signed.statement().body {
         _ if signed.is_unknown() => "a statement that only a newer version understands".into(),
         Body::Built(built) => {
-            let outputs: Vec<_> =
-                built.outputs.iter().map(|(n, o)| format!("{n} {}", o.nar)).collect();
+            let outputs: Vec<_> = built
+                .outputs
+                .iter()
+                .map(|(name, output)| format!("{name} {}", output.nar))
+                .collect();
             format!("{} gave {}", built.action, outputs.join(", "))
         }
         Body::Failed(failed) => {

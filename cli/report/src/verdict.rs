@@ -182,11 +182,11 @@ fn describe_ineligibility(ineligible: &Ineligible) -> String {
 }
 
 fn describe_side(side: &Side) -> Line {
-    let of = |(name, output): (&Name, &Output)| match *name == Name::out() {
+    let describe = |(name, output): (&Name, &Output)| match *name == Name::out() {
         true => output.nar.to_string(),
         false => format!("{name} {}", output.nar),
     };
-    let outputs: Vec<_> = side.outputs.iter().map(of).collect();
+    let outputs: Vec<_> = side.outputs.iter().map(describe).collect();
     let mark =
         if side.met { Line::styled(Style::Good, "✔") } else { Line::styled(Style::Dim, "·") };
     mark.and(format!(" {}", outputs.join(", ")))

@@ -68,7 +68,10 @@ impl Advisories {
         if context.json {
             output::json("advisories", &report)?;
         } else {
-            report.packages.iter().try_for_each(|it| print(it, report.incomplete.is_empty()))?;
+            report
+                .packages
+                .iter()
+                .try_for_each(|package| print(package, report.incomplete.is_empty()))?;
         }
         let mut code = ExitCode::SUCCESS;
         if !report.incomplete.is_empty() {
@@ -78,7 +81,7 @@ impl Advisories {
             }
             code = error.report(context.json);
         }
-        Ok(if report.packages.iter().all(|it| it.advisories.is_empty()) {
+        Ok(if report.packages.iter().all(|package| package.advisories.is_empty()) {
             code
         } else {
             FOUND.into()
@@ -110,8 +113,8 @@ fn print(package: &Checked, is_complete: bool) -> io::Result<()> {
         ))?;
         say(format!("  {}", advisory.summary))?;
         let fix =
-            advisory.fixed_in.as_ref().map_or("OSV names no version with a fix".into(), |it| {
-                format!("fixed in {component} {it}")
+            advisory.fixed_in.as_ref().map_or("OSV names no version with a fix".into(), |fixed| {
+                format!("fixed in {component} {fixed}")
             });
         say(match upgrade_helps {
             Some(true) if package.is_pinned => format!("  {fix}; `assize use --update` helps"),
@@ -126,5 +129,5 @@ fn print(package: &Checked, is_complete: bool) -> io::Result<()> {
     list("ignored", &package.ignored)?;
     list("unimportant according to Debian", &package.unimportant)?;
     list("not covered by OSV", &package.uncovered)?;
-    package.gaps.iter().try_for_each(|it| say(format!("known gap in {it}")))
+    package.gaps.iter().try_for_each(|gap| say(format!("known gap in {gap}")))
 }

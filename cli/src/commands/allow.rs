@@ -55,7 +55,7 @@ pub(crate) struct Allow {
 impl Allow {
     pub(crate) fn run(self, context: &Context) -> Result<ExitCode, CliError> {
         let [read, write] = [self.read, self.write]
-            .map(|all| all.iter().map(|it| real(it)).collect::<Result<Vec<_>, _>>());
+            .map(|all| all.iter().map(|path| real(path)).collect::<Result<Vec<_>, _>>());
         let given = [
             ("read", read?),
             ("write", write?),
@@ -75,13 +75,13 @@ impl Allow {
         if let Ok(Some(tools)) = node::internal::tools::Tools::find()
             && profile
                 .read(&tools.generation())
-                .is_ok_and(|it| it.programs.contains_key(&self.name))
+                .is_ok_and(|generation| generation.programs.contains_key(&self.name))
         {
             context.tell(&format!("this applies to the `{}` that the project pins", self.name));
             profile = profile.within(&tools.generation());
         }
         let allowed = profile.allow(&self.name, |all| match self.revoke {
-            true => all.retain(|it| !named.is_empty() && !named.contains(it)),
+            true => all.retain(|permission| !named.is_empty() && !named.contains(permission)),
             false => all.extend(named),
         })?;
         if context.json {
@@ -89,7 +89,9 @@ impl Allow {
         } else if allowed.is_empty() {
             context.tell(&format!("`{}` has only the access that its package declares", self.name));
         } else {
-            allowed.iter().try_for_each(|it| output::say(&format!("{} may {it}", self.name)))?;
+            allowed.iter().try_for_each(|permission| {
+                output::say(&format!("{} may {permission}", self.name))
+            })?;
         }
         Ok(ExitCode::SUCCESS)
     }
@@ -97,9 +99,10 @@ impl Allow {
 
 /// Resolves symlinks now, because the user means what they lead to now.
 fn real(path: &Path) -> Result<String, CliError> {
-    let resolved = node::run::real_path(path).map_err(|e| CliError::unreadable(path, &e))?;
-    platform::paths::to_program(&resolved).into_os_string().into_string().map_err(|it| {
-        CliError::new(Code::Usage, format!("the path {it:?} is not UTF-8"))
+    let resolved =
+        node::run::real_path(path).map_err(|error| CliError::unreadable(path, &error))?;
+    platform::paths::to_program(&resolved).into_os_string().into_string().map_err(|path| {
+        CliError::new(Code::Usage, format!("the path {path:?} is not UTF-8"))
             .hint("allow a directory above it")
     })
 }

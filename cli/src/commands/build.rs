@@ -152,7 +152,8 @@ impl Build {
         let mut missing = None;
         for root in &evaluation.roots {
             let (action, outputs) = known.get(&root.derivation).cloned().unwrap_or_default();
-            let is_in_store = outputs.is_some_and(|o| o.values().all(|o| store.contains(&o.nar)));
+            let is_in_store = outputs
+                .is_some_and(|outputs| outputs.values().all(|output| store.contains(&output.nar)));
             let attribute = label(root);
             if !is_in_store {
                 missing.get_or_insert_with(|| quote(&root.attribute));
@@ -160,7 +161,7 @@ impl Build {
             data.push(serde_json::json!({
                 "attribute": attribute,
                 "derivation": root.derivation.to_string(),
-                "action": action.map(|a| a.to_string()),
+                "action": action.map(|action| action.to_string()),
                 "state": if is_in_store { "present" } else { "to build" },
             }));
             if !context.json {

@@ -91,7 +91,9 @@ impl Complete {
         found.iter().try_for_each(|candidate| output::say(candidate))?;
         let is_path = |arg: &Arg| {
             arg.get_value_hint() == ValueHint::AnyPath
-                || ["FILE", "DIR", "PATH", "ARG"].iter().any(|it| value_name(arg).contains(it))
+                || ["FILE", "DIR", "PATH", "ARG"]
+                    .iter()
+                    .any(|placeholder| value_name(arg).contains(placeholder))
         };
         match found.is_empty() && (line.is_escaped || line.argument().is_some_and(is_path)) {
             true => Ok(Code::NotFound.into()),
@@ -181,8 +183,9 @@ impl<'c> Line<'c> {
             true,
         )?;
         context.machine.offline = true;
+        let call = context.call();
         let attesters = || -> Result<Vec<_>, CliError> {
-            Ok(context.call().attesters()?.iter().map(|(name, _)| name.to_string()).collect())
+            Ok(call.attesters()?.iter().map(|(name, _)| name.to_string()).collect())
         };
         Ok(match (self.command.get_bin_name().unwrap_or_default(), value_name(argument)) {
             (_, name) if name.starts_with("ATTR") => self.attributes(&context, word)?,
@@ -191,7 +194,7 @@ impl<'c> Line<'c> {
             }
             (_, "NAME|key:…") => [attesters()?, vec![SELF.into()]].concat(),
             (_, "GROUP" | "GROUPS") => {
-                context.call().attesters()?.groups().iter().map(ToString::to_string).collect()
+                call.attesters()?.groups().iter().map(ToString::to_string).collect()
             }
             (
                 "assize trust remove"
@@ -209,7 +212,9 @@ impl<'c> Line<'c> {
                 .keys()
                 .map(ToString::to_string)
                 .collect(),
-            _ => argument.get_possible_values().iter().map(|it| it.get_name().into()).collect(),
+            _ => {
+                argument.get_possible_values().iter().map(|value| value.get_name().into()).collect()
+            }
         })
     }
 
@@ -222,9 +227,10 @@ impl<'c> Line<'c> {
                 words.extend(value.clone());
             }
         }
-        let project =
-            parser.try_get_matches_from(words).and_then(|it| ProjectArgs::from_arg_matches(&it));
-        let project = project.map_err(|e| CliError::from_error(Code::Usage, &e))?;
+        let project = parser
+            .try_get_matches_from(words)
+            .and_then(|matches| ProjectArgs::from_arg_matches(&matches));
+        let project = project.map_err(|error| CliError::from_error(Code::Usage, &error))?;
         let parent = word.rsplit_once('.').map(|(parent, _)| parent);
         let call = node::internal::within_store(&context.call());
         let (_, listed) = call.evaluate(&project.get(), parent, Mode::List)?;

@@ -80,8 +80,8 @@ pub(crate) struct Demo {
 
 /// Creates the directory for `--keep`, and returns its absolute path.
 fn create_kept(path: &Path) -> Result<PathBuf, CliError> {
-    fs::create_dir(path).and_then(|()| path.real()).map_err(|e| {
-        CliError::new(Code::Failed, format!("cannot create `{}`: {e}", path.display()))
+    fs::create_dir(path).and_then(|()| path.real()).map_err(|error| {
+        CliError::new(Code::Failed, format!("cannot create `{}`: {error}", path.display()))
             .hint("choose a path that does not exist yet")
     })
 }
@@ -274,12 +274,15 @@ impl Story {
     /// different people.
     fn equivocate(&self, squares: &Built) -> Result<(), CliError> {
         chapter(4, "Carol regrets her lie, and tells Bob that she never signed it.")?;
-        let (secret, store) = (self.carol.secret()?, self.carol.store()?);
+        let secret = self.carol.secret()?;
+        let store = self.carol.store()?;
         let key = secret.attester();
         let lie = store.head(&key)?.len().saturating_sub(1);
         let mut before = Head::empty(key);
         for signed in store.statements(&key, 0).take(usize::try_from(lie).unwrap_or(usize::MAX)) {
-            before = before.follow(&signed?).map_err(|e| CliError::from_error(Code::Failed, &e))?;
+            before = before
+                .follow(&signed?)
+                .map_err(|error| CliError::from_error(Code::Failed, &error))?;
         }
         let body = Body::Built(attestation(squares.action, squares.nar, &self.bob.store()?)?);
         let other = Statement {
@@ -289,7 +292,8 @@ impl Story {
             time: attest::now(),
             body,
         };
-        let other = other.sign(&secret).map_err(|e| CliError::from_error(Code::Failed, &e))?;
+        let other =
+            other.sign(&secret).map_err(|error| CliError::from_error(Code::Failed, &error))?;
         self.bob.store()?.ingest([Evidence::Statement(other)])?;
         self.alice.wait("receive the proof", || {
             Ok(self.alice.ok(&["audit", "list"])?.contains("equivocation"))
@@ -320,8 +324,12 @@ impl Story {
     }
 
     fn bob_copies(&self, cubes: &Built) -> Result<(), CliError> {
-        let copied =
-            self.alice.store()?.claims(&cubes.action)?.pop().map(|it| it.statement().body.clone());
+        let copied = self
+            .alice
+            .store()?
+            .claims(&cubes.action)?
+            .pop()
+            .map(|signed| signed.statement().body.clone());
         self.bob.store()?.append_signed(&self.bob.secret()?, attest::now(), copied)?;
         self.spread(&self.bob)
     }
@@ -364,8 +372,8 @@ impl Story {
             Style::Bold.paint(&format!("{}$ assize {}", machine.name, args.join(" ")))
         ))?;
         let output = machine.run(args)?;
-        let (out, err) =
-            (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
+        let out = String::from_utf8_lossy(&output.stdout);
+        let err = String::from_utf8_lossy(&output.stderr);
         for line in err.lines().filter(|line| line.starts_with("error") || shown(line)) {
             print_line(&format!("    {}", output::plain(line)))?;
         }

@@ -7,6 +7,7 @@ use std::process::ExitCode;
 use node::{
     attest::{AttestError, Attester},
     key::{Doubt, KeyFile},
+    machine::{Call, Error, Reach},
 };
 use platform::files::free_space;
 use report::{
@@ -67,11 +68,12 @@ impl Doctor {
         checks.extend(store(context));
         checks.extend(key(context));
         checks.extend(files::checks(context));
+        let call = context.call();
         // The checks above have reported any broken file.
-        checks.extend(network(&context.machine).unwrap_or_default());
-        if let Some(stale) = stale_group(&context.machine)
+        checks.extend(network(&call).unwrap_or_default());
+        if let Some(stale) = stale_group(&call)
             && let Some(check) =
-                checks.iter_mut().find(|it| it.name == "group" && it.state == State::Good)
+                checks.iter_mut().find(|check| check.name == "group" && check.state == State::Good)
         {
             *check = stale;
         }
@@ -103,33 +105,27 @@ impl Doctor {
     }
 }
 
-fn stale_group(machine: &node::Machine) -> Option<Check> {
-    let trust = machine.default_call().standing(&machine.store().ok()?).ok()??.trust;
+/// Returns a warning if the group has too few fresh members to accept anything.
+fn stale_group(call: &Call) -> Option<Check> {
+    let trust = call.standing(&call.machine.store().ok()?).ok()??.trust;
     let found = "too few members have recent news, so nothing is accepted";
     (!trust.policy().has_quorum(trust.voters()))
         .then(|| Check::problem(State::Warning, "group", found, "run `assize group show`"))
 }
 
-fn network(machine: &node::Machine) -> Result<Vec<Check>, node::machine::Error> {
-    let store = machine.store()?;
-    let (node, _local) = machine.default_call().node(&store, node::machine::Reach::Peers)?;
+/// Returns a warning for each mirror with a fault, and one for the peers that do not answer.
+fn network(call: &Call) -> Result<Vec<Check>, Error> {
+    let store = call.machine.store()?;
+    let (node, _local) = call.node(&store, Reach::Peers)?;
     let absent =
-        node.map(|it| machine.default_call().absent(&it)).transpose()?.filter(|it| !it.is_empty());
-    let faults =
-        machine.default_call().standing(&store)?.and_then(|it| it.faults).unwrap_or_default();
-    let found = faults
-        .iter()
-        .map(|it| report::group::fault(it))
-        .chain(absent.map(|it| report::network::unreachable(&it)));
+        node.map(|client| call.absent(&client)).transpose()?.filter(|peers| !peers.is_empty());
+    let faults = call.standing(&store)?.and_then(|standing| standing.faults).unwrap_or_default();
+    let mut found = Vec::from_iter(faults.iter().map(|fault| report::group::fault(fault)));
+    found.extend(absent.map(|peers| report::network::unreachable(&peers)));
+    let remedy = "check your connection, then ask its operator";
     Ok(found
-        .map(|it| {
-            Check::problem(
-                State::Warning,
-                "network",
-                it,
-                "check your connection, then ask its operator",
-            )
-        })
+        .into_iter()
+        .map(|text| Check::problem(State::Warning, "network", text, remedy))
         .collect())
 }
 
@@ -281,28 +277,32 @@ fn store(context: &Context) -> Vec<Check> {
 }
 
 /// Looks for the programs that fetches and sources use.
-fn clients() -> Vec<Check> {
+fn clients() -> [Check; 5] {
     let for_crates = "install Rust, or set `fetch.mirrors.crate`";
-    let clients = [
-        ("npm", "fetches `npm:…`", None),
-        ("pip", "fetches `pypi:…`", None),
-        (
+    [
+        client("npm", "fetches `npm:…`", None),
+        client("pip", "fetches `pypi:…`", None),
+        client(
             "cargo",
             "fetches `crate:…`",
             node::fetch::release::CRATES.is_none().then_some(for_crates),
         ),
-        ("go", "fetches `go:…`", Some("install Go if you build programs that use Go modules")),
-        ("git", "lists the files of a checkout", Some("install Git if you build checkouts")),
-    ];
-    let check = |(client, task, remedy): (_, _, Option<&str>)| match (
-        node::shell::find_command(client),
-        remedy,
-    ) {
-        (Some(file), _) => Check::good(client, format!("{} {task}", file.display())),
-        (None, None) => Check::good(client, format!("not found, so Assize itself {task}")),
+        client(
+            "go",
+            "fetches `go:…`",
+            Some("install Go if you build programs that use Go modules"),
+        ),
+        client("git", "lists the files of a checkout", Some("install Git if you build checkouts")),
+    ]
+}
+
+/// Looks for one program. `remedy` is `None` if Assize can do the task without the program.
+fn client(name: &'static str, task: &str, remedy: Option<&str>) -> Check {
+    match (node::shell::find_command(name), remedy) {
+        (Some(file), _) => Check::good(name, format!("{} {task}", file.display())),
+        (None, None) => Check::good(name, format!("not found, so Assize itself {task}")),
         (None, Some(remedy)) => {
-            Check::problem(State::Warning, client, format!("not found; it {task}"), remedy)
+            Check::problem(State::Warning, name, format!("not found; it {task}"), remedy)
         }
-    };
-    clients.map(check).into()
+    }
 }

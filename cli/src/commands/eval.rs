@@ -43,8 +43,12 @@ impl Eval {
         } else if context.json {
             output::json("list", &evaluation.attributes)?;
         } else {
-            let width =
-                evaluation.attributes.iter().map(|a| a.path.chars().count()).max().unwrap_or(0);
+            let width = evaluation
+                .attributes
+                .iter()
+                .map(|attribute| attribute.path.chars().count())
+                .max()
+                .unwrap_or(0);
             for attribute in &evaluation.attributes {
                 let text = attribute.description.as_deref().unwrap_or(&attribute.kind);
                 output::say(&output::plain(&format!("{:width$}  {text}", attribute.path)))?;

@@ -68,27 +68,23 @@ impl Fetch {
         }
 
         let store = context.machine.store()?;
+        let call = context.call();
         let actions = actions
             .iter()
-            .map(|text| context.call().find_action(&store, &self.project.get(), text))
+            .map(|text| call.find_action(&store, &self.project.get(), text))
             .collect::<Result<Vec<_>, _>>()?;
         let policy = self.policy.as_deref().map(read_policy).transpose()?;
         let wait = Duration::from_secs(self.wait.unwrap_or(0).into());
         let request = FetchRequest { evaluation: Default::default(), actions, policy, wait };
-        let plan = context.call().plan_fetch_of(
-            &store,
-            &self.project.get(),
-            &attributes,
-            request,
-            |plan| {
+        let plan =
+            call.plan_fetch_of(&store, &self.project.get(), &attributes, request, |plan| {
                 explain(context, plan);
                 context
                     .tell("waiting for more votes, and asking rebuilders to build what is missing");
                 context.tell(
                     "note: by default, a rebuilder ignores machines that are not in its roster",
                 );
-            },
-        )?;
+            })?;
         self.print_plan(context, &plan)?;
         let outputs =
             plan.accepted().map_err(CliError::from).map_err(|error| match error.code {
@@ -107,7 +103,7 @@ impl Fetch {
         }
         if !self.dry_run {
             let meter = Meter::new("downloading", bytes, context.quiet, context.json);
-            context.call().fetch(&store, &plan, move |done| meter.set(done))?;
+            call.fetch(&store, &plan, move |done| meter.set(done))?;
             self.to.deliver(context, &store, outputs)?;
         }
         Ok(ExitCode::SUCCESS)

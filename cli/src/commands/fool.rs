@@ -11,7 +11,7 @@ use node::{
     eval::Mode,
     judgement::{TrustState, package_name},
 };
-use protocol::name::Name;
+use protocol::{id::ActionId, name::Name};
 use report::{
     Context,
     exit::{CliError, Code},
@@ -24,6 +24,7 @@ use serde_json::json;
 use store::Store;
 use trust::{
     coalition::{Exposure, executed_files, voter_impacts, weakest_package, who_can_fool},
+    ledger::Claims,
     policy::{PackagePolicy, Policy, RuleSource},
 };
 
@@ -55,17 +56,18 @@ pub(crate) struct WhoCanFoolMe {
 impl WhoCanFoolMe {
     pub(crate) fn run(self, context: &Context) -> Result<ExitCode, CliError> {
         let store = context.machine.store()?;
-        let admins = context.call().latest_group()?.as_ref().map(Admins::new);
-        let judgement = context.call().judgement(&store, None)?;
+        let call = context.call();
+        let admins = call.latest_group()?.as_ref().map(Admins::new);
+        let judgement = call.judgement(&store, None)?;
         if let Some(attester) = &self.attester {
-            context.call().ask_mirrors(&store)?;
-            context.call().require_whole_feeds(&store)?;
+            call.ask_mirrors(&store)?;
+            call.require_whole_feeds(&store)?;
             return print_impact(context, &store, &judgement, attester);
         }
         let ineligible = judgement.voters().ineligible();
         if self.attributes.is_empty() {
             let exposure = |view: PackagePolicy<'_>| Answer {
-                of: match view.source() {
+                subject: match view.source() {
                     RuleSource::Everything => "any package".into(),
                     RuleSource::Override { .. } | RuleSource::Exemption { .. } => packages(&view),
                 },
@@ -79,14 +81,14 @@ impl WhoCanFoolMe {
         let mut answers = Vec::new();
         for attribute in &self.attributes {
             let (_, evaluation) =
-                context.call().evaluate(&self.project.get(), Some(attribute), Mode::Build)?;
+                call.evaluate(&self.project.get(), Some(attribute), Mode::Build)?;
             let packages: BTreeSet<Name> = evaluation
                 .derivations
                 .values()
                 .map(|derivation| derivation.name().clone())
                 .collect();
             let found = weakest_package(judgement.policy(), &packages, ineligible);
-            let of = match &found {
+            let subject = match &found {
                 Some((package, _)) => format!("`{attribute}` (through `{package}`)"),
                 None => format!("`{attribute}`"),
             };
@@ -95,7 +97,7 @@ impl WhoCanFoolMe {
                 ExecutedFile { locations: fetch.locations.clone(), hash: fetch.sri.to_string() }
             });
             answers.push(Answer {
-                of,
+                subject,
                 exposure,
                 admins: admins.clone(),
                 executed_files: files.collect(),
@@ -109,7 +111,9 @@ impl WhoCanFoolMe {
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 struct Answer {
-    of: String,
+    /// The packages, in words.
+    #[serde(rename = "of")]
+    subject: String,
     exposure: Exposure,
     #[serde(skip_serializing_if = "Option::is_none")]
     admins: Option<Admins>,
@@ -128,19 +132,27 @@ fn print(context: &Context, answers: &[Answer]) -> Result<ExitCode, CliError> {
         output::json("exposure", &answers)?;
         return Ok(ExitCode::SUCCESS);
     }
-    for Answer { of, exposure, admins, executed_files } in answers {
-        output::say(&format!("{of}: {}", report::policy::exposure(exposure)))?;
-        admins.iter().try_for_each(|it| output::say(&format!("{of}: {it}")))?;
+    for Answer { subject, exposure, admins, executed_files } in answers {
+        output::say(&format!("{subject}: {}", report::policy::exposure(exposure)))?;
+        admins.iter().try_for_each(|admins| output::say(&format!("{subject}: {admins}")))?;
         for ExecutedFile { locations, hash } in executed_files {
             let location = output::plain(&locations[0]);
             output::say(&format!(
-                "{of}: the makers of {location} ({hash}), because builds run a program from it"
+                "{subject}: the makers of {location} ({hash}), because builds run a program from it"
             ))?;
         }
     }
     Ok(ExitCode::SUCCESS)
 }
 
+/// An action that has votes.
+struct Attested {
+    action: ActionId,
+    claims: Claims,
+    package: Name,
+}
+
+/// Prints the verdicts that depend on one attester.
 fn print_impact(
     context: &Context,
     store: &Arc<Store>,
@@ -155,30 +167,32 @@ fn print_impact(
     let mut actions = Vec::new();
     for action in store.attested_actions()? {
         let package = package_name(store, &action)?;
-        actions.push((action, judgement.claims(&action)?, package));
+        actions.push(Attested { action, claims: judgement.claims(&action)?, package });
     }
-    let cases: Vec<(_, PackagePolicy<'_>)> =
-        actions.iter().map(|(_, claims, package)| (claims, policy.for_package(package))).collect();
-    let blasts = voter_impacts(attester, cases);
+    let cases: Vec<(_, PackagePolicy<'_>)> = actions
+        .iter()
+        .map(|Attested { claims, package, .. }| (claims, policy.for_package(package)))
+        .collect();
+    let impacts = voter_impacts(attester, cases);
     if context.json {
-        let data: Vec<_> = blasts
+        let data: Vec<_> = impacts
             .iter()
-            .map(|blast| {
-                let (action, _, package) = &actions[blast.index];
-                json!({ "action": action.to_string(), "package": package, "now": blast.now,
-                        "absent": blast.absent, "wrong": blast.wrong })
+            .map(|impact| {
+                let Attested { action, package, .. } = &actions[impact.index];
+                json!({ "action": action.to_string(), "package": package, "now": impact.now,
+                        "absent": impact.absent, "wrong": impact.wrong })
             })
             .collect();
         output::json("blastRadius", &data)?;
         return Ok(ExitCode::SUCCESS);
     }
     let mut packages: BTreeMap<&Name, usize> = BTreeMap::new();
-    for blast in &blasts {
-        *packages.entry(&actions[blast.index].2).or_default() += 1;
+    for impact in &impacts {
+        *packages.entry(&actions[impact.index].package).or_default() += 1;
     }
     output::say(&format!(
         "{} of {} verdicts would change if `{attester}` lied, or did not vote",
-        blasts.len(),
+        impacts.len(),
         actions.len()
     ))?;
     for (package, count) in packages.iter().take(PACKAGES_SHOWN_MAX) {

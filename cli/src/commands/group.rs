@@ -112,8 +112,11 @@ impl GroupCommand {
                 let copy = from.map(std::path::absolute).transpose()?;
                 let call = internal::with_mirror_copy(&context.call(), copy);
                 // The last push reports any error.
-                let publish =
-                    || push.iter().for_each(|place| _ = Push::to(place.clone()).write(context));
+                let publish = || {
+                    if let Some(place) = &push {
+                        let _ = Push::to(place.clone()).write(context);
+                    }
+                };
                 let work = GroupWork {
                     member: member.as_ref(),
                     only: &attributes,
@@ -122,16 +125,17 @@ impl GroupCommand {
                     publish: &publish,
                 };
                 let built = internal::build_group(&call, &work);
-                let code = built.map_err(CliError::from).and_then(|it| report_build(context, it));
+                let code =
+                    built.map_err(CliError::from).and_then(|built| report_build(context, built));
                 match push {
                     Some(place) if context.machine.group()?.is_some() => {
                         Push::run_and_remember(&place, context)?
                     }
-                    _ if code.is_ok() => context
-                        .machine
-                        .group()?
-                        .iter()
-                        .for_each(|group| tell_how_to_publish(context, group)),
+                    _ if code.is_ok() => {
+                        if let Some(group) = context.machine.group()? {
+                            tell_how_to_publish(context, &group);
+                        }
+                    }
                     _ => {}
                 }
                 return code;
@@ -153,13 +157,15 @@ fn publishing_step(context: &Context, group: &Document) -> Option<&'static str> 
 }
 
 fn tell_how_to_publish(context: &Context, group: &Document) {
-    publishing_step(context, group)
-        .inspect(|step| context.tell(&format!("run {step} to publish this")));
+    if let Some(step) = publishing_step(context, group) {
+        context.tell(&format!("run {step} to publish this"));
+    }
 }
 
 fn show(context: &Context) -> Result<(), CliError> {
     let store = context.machine.store()?;
-    if let Err(error) = context.call().ask_mirrors(&store) {
+    let call = context.call();
+    if let Err(error) = call.ask_mirrors(&store) {
         let lines = rival_versions::find(&context.machine)?.into_iter().flat_map(|[one, other]| {
             [format!("- document  {}", one.id()), format!("+ document  {}", other.id())]
                 .into_iter()
@@ -170,10 +176,9 @@ fn show(context: &Context) -> Result<(), CliError> {
     if context.json {
         return join::print_json(context);
     }
-    let standing = context.call().standing(&store)?.ok_or(MemberError::NoGroup)?;
+    let standing = call.standing(&store)?.ok_or(MemberError::NoGroup)?;
     let link = join::link(context, &standing.document)?;
-    let lines =
-        report::internal::describe_group(&standing, &context.call().compiled_policy()?, &link);
+    let lines = report::internal::describe_group(&standing, &call.compiled_policy()?, &link);
     Ok(lines.iter().try_for_each(Line::print_data)?)
 }
 
@@ -201,10 +206,11 @@ fn review_draft(
 
 fn sign(context: &Context, path: &Path, yes: bool) -> Result<(), CliError> {
     let mut document = read_document(path)?;
-    let previous = context.call().predecessor(&document)?;
+    let call = context.call();
+    let previous = call.predecessor(&document)?;
     review_draft(context, previous.as_ref(), &document, yes)?;
     let reviewed = document.to_string();
-    context.call().sign_group(&mut document)?;
+    call.sign_group(&mut document)?;
     if file::is_standard(path) {
         output::raw(document.to_string().as_bytes())?;
     } else {

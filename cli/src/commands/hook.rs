@@ -49,7 +49,7 @@ impl Hook {
             return step(context, seen).map(|()| ExitCode::SUCCESS);
         }
         // The name on the PATH outlasts an upgrade by a package manager.
-        let own = find_command("assize").filter(|it| it.is_absolute());
+        let own = find_command("assize").filter(|path| path.is_absolute());
         let own = own.as_ref().unwrap_or(&context.machine.paths().executable).to_string_lossy();
         let script = match self.shell {
             Shell::Fish => include_str!("hook/fish.fish")
@@ -63,11 +63,15 @@ impl Hook {
     }
 }
 
+/// Answers the shell at a prompt: prints the state of the tools, and then the PATH if it changes.
+/// `seen` is the state at the previous prompt.
 fn step(context: &Context, seen: &str) -> Result<(), CliError> {
     let found = Tools::find().transpose();
-    let state = found
-        .as_ref()
-        .map_or("none".into(), |it| it.as_ref().map_or("invalid".into(), Tools::generation));
+    let state = match &found {
+        None => "none".into(),
+        Some(Err(_)) => "invalid".into(),
+        Some(Ok(tools)) => tools.generation(),
+    };
     // This comes first, so that a failed or interrupted download is not repeated at each prompt.
     output::say(&state)?;
     let bin = match found {
@@ -79,7 +83,8 @@ fn step(context: &Context, seen: &str) -> Result<(), CliError> {
         _ => None,
     };
     let old = search_path();
-    let (active, others): (Vec<_>, Vec<_>) = old.into_iter().partition(|it| projects::is_bin(it));
+    let (active, others): (Vec<_>, Vec<_>) =
+        old.into_iter().partition(|directory| projects::is_bin(directory));
     // A shell's settings may have put other directories before an inherited entry.
     if active != bin.as_slice() || bin.is_some() && state != seen {
         let path = env::join_paths(bin.into_iter().chain(others)).map_err(io::Error::other)?;
@@ -92,16 +97,14 @@ fn step(context: &Context, seen: &str) -> Result<(), CliError> {
 fn catch_up(context: &Context, tools: io::Result<Tools>) -> Result<Option<PathBuf>, CliError> {
     let machine = &context.machine;
     let tools = tools?;
+    let call = context.call();
     if !machine.profile()?.approved(&tools.directory)?.is_empty()
-        && pinning::is_trusted(&machine.default_call(), &tools)?
+        && pinning::is_trusted(&call, &tools)?
     {
-        let plan =
-            pinning::plan(&machine.default_call(), Some(tools.clone()), &Changes::default())?;
+        let plan = pinning::plan(&call, Some(tools.clone()), &Changes::default())?;
         if plan.requests.is_empty() {
-            return Ok(pinning::active(
-                machine,
-                &pinning::apply(&machine.default_call(), plan, &BuildOptions::default())?,
-            ));
+            let applied = pinning::apply(&call, plan, &BuildOptions::default())?;
+            return Ok(pinning::active(machine, &applied));
         }
     }
     context.tell(&escape_line(&format!(
@@ -114,7 +117,7 @@ fn catch_up(context: &Context, tools: io::Result<Tools>) -> Result<Option<PathBu
 /// Says how to activate tools, unless the user's shell has the hook.
 pub(super) fn advice() -> Option<String> {
     let shell = platform::shell::preferred();
-    let lasting = match Path::new(&shell).file_stem().and_then(|it| it.to_str()) {
+    let lasting = match Path::new(&shell).file_stem().and_then(|stem| stem.to_str()) {
         _ if env::var_os("ASSIZE_HOOK").is_some() => return None,
         Some("fish") => {
             ", or add `assize hook fish | source` to `~/.config/fish/config.fish`".into()

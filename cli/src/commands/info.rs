@@ -1,4 +1,4 @@
-//! `assize info` and `assize outdated`: describe packages without building them.
+//! `assize info`: describes a package without building it.
 
 use std::process::ExitCode;
 
@@ -6,10 +6,10 @@ use node::{
     internal::{PackageName, bills, bom::bill::Contents, pinning},
     machine::{Entry, Error, Supply},
 };
-use protocol::{name::Name, plain::escape_line};
+use protocol::plain::escape_line;
 use report::{
     Context,
-    exit::{CliError, Code},
+    exit::CliError,
     installed,
     output::{self, Style},
 };
@@ -33,18 +33,28 @@ pub(crate) struct Info {
     offline: bool,
 }
 
+/// Everything that the command knows about a package.
+struct Description {
+    entry: Entry,
+    supply: Supply,
+    /// `None` if the components are not known yet.
+    contents: Option<Contents>,
+}
+
 impl Info {
-    fn describe(&self, context: &Context) -> Result<(Entry, Supply, Option<Contents>), CliError> {
+    fn describe(&self, context: &Context) -> Result<Description, CliError> {
         let Self { attribute, project, .. } = self;
         let machine = &context.machine;
         let project = project.get();
+        let call = context.call();
         let describe = || -> Result<_, Error> {
             let project = match PackageName::parse(attribute, project.file.as_deref())? {
                 PackageName::Link(_) => project.clone(),
-                _ => machine.default_call().project_for_program(&project, attribute)?,
+                _ => call.project_for_program(&project, attribute)?,
             };
-            let (entry, supply) = machine.default_call().describe(&project, attribute)?;
-            Ok((entry, supply, bills::contents(&machine.default_call(), &project, attribute, None)))
+            let (entry, supply) = call.describe(&project, attribute)?;
+            let contents = bills::contents(&call, &project, attribute, None);
+            Ok(Description { entry, supply, contents })
         };
         let program = match pinning::pinned(machine, &project, attribute)? {
             Some(pinned) => pinned,
@@ -52,35 +62,33 @@ impl Info {
                 Err(error)
                     if error.is_missing()
                         && !project.is_named()
-                        && let Some(it) = pinning::started_by(machine, attribute) =>
+                        && let Some(started) = pinning::started_by(machine, attribute) =>
                 {
-                    it
+                    started
                 }
                 described => return described.map_err(search_hint),
             },
         };
         // The package may have changed or vanished since the installation.
-        let package =
-            machine.default_call().describe(&(&program.from).into(), &program.from.attribute);
-        let contents =
-            bills::contents(&machine.default_call(), &project, attribute, Some(program.clone()));
+        let package = call.describe(&(&program.from).into(), &program.from.attribute);
+        let contents = bills::contents(&call, &project, attribute, Some(program.clone()));
         let entry = Entry {
             name: attribute.clone(),
-            version: program.version.map(|it| it.to_string()),
+            version: program.version.map(|version| version.to_string()),
             description: program.description,
             access: program.access,
-            ..package.map(|it| it.0).unwrap_or_default()
+            ..package.map(|(entry, _)| entry).unwrap_or_default()
         };
-        Ok((entry, Supply::Store { nar: program.nar }, contents))
+        Ok(Description { entry, supply: Supply::Store { nar: program.nar }, contents })
     }
 
     pub(crate) fn run(self, context: &Context) -> Result<ExitCode, CliError> {
-        let (entry, supply, contents) = self.describe(context)?;
+        let Description { entry, supply, contents } = self.describe(context)?;
         let mut programs = context.machine.profile()?.programs()?;
-        programs.retain(|name, it| {
+        programs.retain(|name, program| {
             name.as_str() == self.attribute
-                || it.from.attribute == entry.name
-                || entry.aliases.contains(&it.from.attribute)
+                || program.from.attribute == entry.name
+                || entry.aliases.contains(&program.from.attribute)
         });
         if context.json {
             let mut data = json!(entry);
@@ -92,11 +100,18 @@ impl Info {
         }
         let title = format!("{} {}", entry.name, entry.version.as_deref().unwrap_or_default());
         output::say(&Style::Bold.paint(&escape_line(title.trim_end())))?;
-        entry.description.iter().try_for_each(|it| output::say(&escape_line(it)))?;
-        let installed = programs.iter().map(|(name, it)| {
+        entry
+            .description
+            .iter()
+            .try_for_each(|description| output::say(&escape_line(description)))?;
+        let installed = programs.iter().map(|(name, program)| {
             (
                 "installed",
-                format!("{} as `{name}` ({})", installed::short(it), installed::describe(&it.from)),
+                format!(
+                    "{} as `{name}` ({})",
+                    installed::short(program),
+                    installed::describe(&program.from)
+                ),
             )
         });
         for (label, text) in
@@ -112,11 +127,11 @@ impl Info {
 pub(super) fn search_hint(error: Error) -> CliError {
     let is_missing = error.is_missing() && !matches!(error, Error::Io(_));
     let error = CliError::from(error);
-    let similar = error
-        .summary()
-        .1
-        .filter(|it| it.ends_with('?'))
-        .map(|it| format!("{it} Otherwise, "))
+    let (_, hint) = error.summary();
+    // Only a question, which suggests another spelling, is kept.
+    let similar = hint
+        .filter(|hint| hint.ends_with('?'))
+        .map(|question| format!("{question} Otherwise, "))
         .unwrap_or_default();
     if is_missing {
         error.hint(format!("{similar}run `assize search WORD` to find a package"))
@@ -128,9 +143,11 @@ pub(super) fn search_hint(error: Error) -> CliError {
 /// Replaces the Markdown links in a text by their labels.
 fn without_links(text: &str) -> String {
     let mut parts = text.split("](");
-    let first = parts.next().into_iter();
-    String::from_iter(first.chain(parts.map(|it| it.split_once(')').map_or(it, |it| it.1))))
-        .replace('[', "")
+    let mut labels = parts.next().unwrap_or_default().to_owned();
+    for part in parts {
+        labels += part.split_once(')').map_or(part, |(_address, rest)| rest);
+    }
+    labels.replace('[', "")
 }
 
 fn content_rows(contents: Option<Contents>) -> Vec<(&'static str, String)> {
@@ -149,14 +166,14 @@ fn content_rows(contents: Option<Contents>) -> Vec<(&'static str, String)> {
         ("licensed as", output::list(licenses.into_iter().chain(unknown))),
     ];
     rows.into_iter()
-        .filter(|it| !it.1.is_empty())
-        .chain(gaps.into_iter().map(|it| ("security gap", it)))
+        .filter(|(_, text)| !text.is_empty())
+        .chain(gaps.into_iter().map(|gap| ("security gap", gap)))
         .collect()
 }
 
 fn rows(entry: Entry, supply: &Supply) -> Vec<(&'static str, String)> {
     let optional = [
-        ("other names", Some(entry.aliases.join(", ")).filter(|it| !it.is_empty())),
+        ("other names", Some(entry.aliases.join(", ")).filter(|aliases| !aliases.is_empty())),
         ("licence", entry.about.license),
         ("homepage", entry.about.homepage),
         ("prebuilt", entry.about.prebuilt),
@@ -169,9 +186,13 @@ fn rows(entry: Entry, supply: &Supply) -> Vec<(&'static str, String)> {
         ("permissions", Some("use the current directory, and the files in its arguments".into())),
     ];
     let mut rows =
-        Vec::from_iter(optional.into_iter().filter_map(|(label, it)| Some((label, it?))));
+        Vec::from_iter(optional.into_iter().filter_map(|(label, text)| Some((label, text?))));
     rows.extend(
-        entry.access.iter().filter(|it| !it.is_current_directory()).map(|it| ("", it.to_string())),
+        entry
+            .access
+            .iter()
+            .filter(|permission| !permission.is_current_directory())
+            .map(|permission| ("", permission.to_string())),
     );
     match supply {
         Supply::Refused { reason } => {
@@ -187,71 +208,25 @@ fn rows(entry: Entry, supply: &Supply) -> Vec<(&'static str, String)> {
             ));
             rows.push((
                 "cost",
-                entry.cost.map_or("not measured".into(), |it| {
+                entry.cost.map_or("not measured".into(), |cost| {
                     format!(
                         "{}, in {}; the result has {} MiB",
-                        installed::cost(&it),
-                        output::count(it.builds, "build"),
-                        it.size_mib
+                        installed::cost(&cost),
+                        output::count(cost.builds, "build"),
+                        cost.size_mib
                     )
                 }),
             ));
             rows.push(("", installed::FIRST_USE.into()));
-            rows.extend(missing.iter().map(|it| {
+            rows.extend(missing.iter().map(|compiler| {
                 (
                     "missing",
                     format!(
-                        "`{it}`, which no registry has; it must come from a peer, or from the mirror of a group"
+                        "`{compiler}`, which no registry has; it must come from a peer, or from the mirror of a group"
                     ),
                 )
             }));
         }
     }
     rows
-}
-
-/// List the installed programs that `assize upgrade` would change
-///
-/// Builds nothing. Exits with 1 if a program could not be checked.
-#[derive(clap::Args, Debug)]
-#[command(after_help = examples!("assize outdated", "assize outdated --json"))]
-pub(crate) struct Outdated {
-    /// Commands to check [default: all]
-    #[arg(value_name = "NAME")]
-    names: Vec<Name>,
-
-    /// Run without network access
-    #[arg(long)]
-    offline: bool,
-}
-
-impl Outdated {
-    pub(crate) fn run(self, context: &Context) -> Result<ExitCode, CliError> {
-        let (found, is_complete) = context.call().outdated(&self.names)?;
-        if context.json {
-            output::json("outdated", &found)?;
-        } else if found.is_empty() && is_complete {
-            context.tell("all programs are up to date");
-        }
-        for it in found.iter().filter(|_| !context.json) {
-            let change = match (&it.installed, &it.current) {
-                (Some(old), Some(new)) if old.as_str() != new => format!("{old} → {new}"),
-                (_, Some(new)) => format!("{new}, another build"),
-                (_, None) => "another build".into(),
-            };
-            output::say(&format!("{}  {}", it.name, escape_line(&change)))?;
-        }
-        if !is_complete {
-            let hint = match context.machine.group()? {
-                Some(_) => {
-                    "run `assize group show` to check your group, or fix the programs' projects"
-                }
-                None => "fix their projects, or remove them with `assize remove NAME`",
-            };
-            return Err(
-                CliError::new(Code::Failed, "some programs could not be checked").hint(hint)
-            );
-        }
-        Ok(ExitCode::SUCCESS)
-    }
 }

@@ -31,20 +31,21 @@ impl Init {
         let absolute = std::path::absolute(&self.directory)?;
         let name = absolute.file_name().unwrap_or_default().to_string_lossy();
         // An attribute name that contains a dot would have to be quoted.
-        let name = name.replace(|c: char| !c.is_ascii_alphanumeric() && c != '_', "-");
+        let name = name
+            .replace(|character: char| !character.is_ascii_alphanumeric() && character != '_', "-");
         let name =
             Name::new(name.trim_matches('-')).or(Name::new("main")).expect("`main` is a name");
-        let packages = context.call().pin_newest(&name, &Origin::Builtin)?;
+        let call = context.call();
+        let packages = call.pin_newest(&name, &Origin::Builtin)?;
         if let Some(outer) = cargo_init::outer_workspace(&absolute) {
             let outer = quote(&outer.to_string_lossy());
             return Err(CliError::new(Code::Failed, "the package is part of a larger workspace")
                 .hint(format!("run `assize init {outer}`, and build there")));
         }
-        let has_modules =
-            cargo_init::create_for_modules(&context.call(), &absolute, packages.clone())?;
+        let has_modules = cargo_init::create_for_modules(&call, &absolute, packages.clone())?;
         if !has_modules {
-            template::create(&self.directory, &name, packages).map_err(|e| {
-                CliError::from_error(Code::Failed, &e)
+            template::create(&self.directory, &name, packages).map_err(|error| {
+                CliError::from_error(Code::Failed, &error)
                     .hint("choose a new directory with `assize init DIR`")
             })?;
         }

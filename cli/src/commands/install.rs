@@ -55,18 +55,18 @@ impl Install {
     pub(crate) fn run(self, context: &Context) -> Result<ExitCode, CliError> {
         let Self { attributes, file, root, name, program, installing } = self;
         let explain = if file.is_none() { super::info::search_hint } else { CliError::from };
-        let plan = context
-            .call()
+        let call = context.call();
+        let plan = call
             .plan_install(&InstallRequest { attributes, file, root, name, program })
             .map_err(explain)?;
         let names: Vec<_> = plan.commands().map(|(name, _)| name.clone()).collect();
         let options = installing.approve(context, &plan)?;
-        print_switch(context, &context.call().install(plan, &options)?)?;
+        print_switch(context, &call.install(plan, &options)?)?;
         let profile = context.machine.profile()?;
-        let mut seconds = profile.owners(node::profile::CURRENT)?;
-        seconds.retain(|_, owner| names.contains(owner));
-        if !seconds.is_empty() {
-            context.tell(&format!("further commands: {}", report::output::list(seconds.keys())));
+        let mut further = profile.owners(node::profile::CURRENT)?;
+        further.retain(|_, owner| names.contains(owner));
+        if !further.is_empty() {
+            context.tell(&format!("further commands: {}", report::output::list(further.keys())));
         }
         check_path(context, &profile.bin(), &names);
         Ok(ExitCode::SUCCESS)
@@ -110,9 +110,10 @@ pub(crate) struct Upgrade {
 
 impl Upgrade {
     pub(crate) fn run(self, context: &Context) -> Result<ExitCode, CliError> {
-        let plan = context.call().plan_upgrade(&self.names)?;
+        let call = context.call();
+        let plan = call.plan_upgrade(&self.names)?;
         let options = self.installing.approve(context, &plan)?;
-        print_switch(context, &context.call().install(plan, &options)?)?;
+        print_switch(context, &call.install(plan, &options)?)?;
         Ok(ExitCode::SUCCESS)
     }
 }

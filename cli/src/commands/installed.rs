@@ -39,7 +39,9 @@ impl List {
             let mut columns = vec![format!("{:width$}", name.as_str()), short(program)];
             columns.extend(program.description.as_deref().map(escape_line));
             output::say(&format!("{}  ({})", columns.join("  "), describe(&program.from)))?;
-            for permission in program.access.iter().filter(|it| !it.is_current_directory()) {
+            for permission in
+                program.access.iter().filter(|permission| !permission.is_current_directory())
+            {
                 output::say(&format!("  may {permission}"))?;
             }
         }

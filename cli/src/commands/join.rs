@@ -6,7 +6,11 @@ use node::{
     machine::{Error, JoinPlan, MemberError},
     mirror::{Address, internal::Invitation},
 };
-use report::{Context, exit::CliError, file, group, output};
+use report::{
+    Context,
+    exit::{CliError, Code},
+    file, group, output,
+};
 use trust::{group::Document, limits::GROUP_BYTES_MAX};
 
 use crate::confirm::confirm;
@@ -30,21 +34,17 @@ pub(crate) struct Join {
 
 impl Join {
     pub(crate) fn run(self, context: &Context) -> Result<ExitCode, CliError> {
-        let machine = &context.machine;
         let plan = if Address::is_meant(&self.group) {
             if self.group.contains("#key:") {
-                return Err(CliError::new(
-                    report::exit::Code::Usage,
-                    "this link names a release, not a group",
-                )
-                .hint("pass it to `assize info` or `assize install`"));
+                return Err(CliError::new(Code::Usage, "this link names a release, not a group")
+                    .hint("pass it to `assize info` or `assize install`"));
             }
             plan_link(context, &self.group.parse()?)?
         } else if self.group.starts_with("peer:") {
-            return Err(CliError::new(report::exit::Code::Usage, "this is a ticket, or only a part of a link")
+            return Err(CliError::new(Code::Usage, "this is a ticket, or only a part of a link")
                 .hint("copy the whole link, which begins with `assize://`, or pass a ticket to `assize peer add`"));
         } else {
-            machine.default_call().plan_join(read_document(self.group.as_ref())?, None)?
+            context.call().plan_join(read_document(self.group.as_ref())?, None)?
         };
         let terms = plan.document().terms().clone();
         apply(context, plan, self.yes)?;
@@ -84,6 +84,7 @@ pub(super) fn print_link(context: &Context, group: &Document) -> Result<(), CliE
     }
 }
 
+/// Joins a group. Only a new group needs consent.
 pub(super) fn apply(context: &Context, plan: JoinPlan, yes: bool) -> Result<(), CliError> {
     if plan.is_new() {
         consent(context, &plan, yes)?;
@@ -103,6 +104,7 @@ pub(super) fn consent(context: &Context, plan: &JoinPlan, yes: bool) -> Result<(
     )
 }
 
+/// Asks the user to agree to `lines`. With `yes`, only prints them.
 pub(super) fn review(
     context: &Context,
     yes: bool,
@@ -118,5 +120,5 @@ pub(super) fn review(
 
 pub(super) fn read_document(path: &Path) -> Result<Document, CliError> {
     let parsed = Document::parse(file::read_text(path, GROUP_BYTES_MAX as u64)?.as_bytes());
-    parsed.map_err(|it| CliError::from(&it).detail(format!("in `{}`", path.display())))
+    parsed.map_err(|error| CliError::from(&error).detail(format!("in `{}`", path.display())))
 }

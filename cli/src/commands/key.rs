@@ -1,7 +1,9 @@
 //! `assize key`: manages the key that signs this machine's builds.
 
+mod backup;
+mod revoke;
+
 use std::{
-    fs,
     path::{Path, PathBuf},
     process::ExitCode,
     sync::Arc,
@@ -9,39 +11,26 @@ use std::{
 
 use node::{
     attest::{self, AttestError},
-    document,
     key::{self, Doubt, KeyFile},
-    machine::{Reach, is_generated_config},
-    net::peers::PeersFile,
+    machine::Reach,
     shell::quote_path,
 };
 use protocol::{
-    evidence::{self, Evidence, KeyProofs, Revocation},
-    id::StatementId,
-    key::{AttesterKey, Context as Signed, Signer as _},
+    key::{Context as Signed, Signer as _},
     statement::{Body, succession},
 };
 use report::{
     Context,
     exit::{CliError, Code},
-    file,
-    output::{self, Style},
+    file, output,
 };
 use store::Store;
 
-use crate::{
-    evidence_file::{export_feeds, import_file},
-    passphrase::passphrase,
+use self::{
+    backup::{backup, restore},
+    revoke::revoke,
 };
-
-/// File name of the secret key in a backup.
-const SECRET_FILE: &str = "attester.secret";
-
-/// File name of the feed in a backup.
-const FEED_FILE: &str = "feed.evidence";
-
-/// Maximum size of any other file in a backup, in bytes.
-const SETTINGS_BYTES_MAX: u64 = 64 << 20;
+use crate::passphrase::passphrase;
 
 /// Manage the key that signs your builds: show, encrypt, back up, restore, rotate, revoke
 ///
@@ -181,107 +170,18 @@ fn encrypt(context: &Context, is_encrypted: bool) -> Result<(), CliError> {
     Ok(())
 }
 
-/// Returns the files that a restored node needs to find its peers and reach the same verdicts. Each
-/// entry pairs a name in the backup with a local path.
-fn settings(context: &Context) -> [(&'static str, PathBuf); 5] {
-    let config = Some(context.machine.config_file().to_owned()).filter(|path| path.exists());
-    [
-        ("trust.json", context.machine.roster().path().into()),
-        ("group.json", context.machine.group_file().path().into()),
-        ("peers.json", PeersFile::new(context.machine.home()).path().into()),
-        ("config.jsonnet", config.unwrap_or_else(|| context.machine.home().join("config.jsonnet"))),
-        ("node.secret", context.machine.keys().node_path()),
-    ]
-}
-
-fn write_private(path: &Path, content: &[u8]) -> Result<(), CliError> {
-    let dir = path.parent().unwrap_or(Path::new("."));
-    let created = platform::files::private_directory().recursive(true).create(dir);
-    created
-        .and_then(|()| document::write(path, content))
-        .map_err(|e| CliError::new(Code::Failed, format!("cannot write `{}`: {e}", path.display())))
-}
-
 fn guard_key(store: &Store) -> Result<(), CliError> {
-    node::compat::guard_key(store).map_err(|e| CliError::from_error(Code::Failed, &e))
+    node::compat::guard_key(store).map_err(|error| CliError::from_error(Code::Failed, &error))
 }
 
 pub(super) fn read_key(path: &Path) -> Result<KeyFile, CliError> {
     let bytes = file::read(path, key::FILE_BYTES_MAX)?;
-    KeyFile::parse(&protocol::text::decode_lossy(&bytes)).map_err(|e| {
-        CliError::new(Code::Key, format!("`{}` does not contain a valid key: {e}", path.display()))
+    KeyFile::parse(&protocol::text::decode_lossy(&bytes)).map_err(|error| {
+        CliError::new(
+            Code::Key,
+            format!("`{}` does not contain a valid key: {error}", path.display()),
+        )
     })
-}
-
-fn backup(context: &Context, dir: &Path) -> Result<(), CliError> {
-    let attester = existing_key(context)?.attester();
-    let store = context.machine.store()?;
-    platform::files::private_directory().create(dir).map_err(|e| {
-        CliError::new(Code::Failed, format!("cannot create `{}`: {e}", dir.display()))
-            .hint("choose a directory that does not exist yet")
-    })?;
-    let mut feed = Vec::new();
-    let count = export_feeds(&store, &[attester], 0, &mut feed)?;
-    write_private(&dir.join(FEED_FILE), &feed)?;
-    // The key comes last, so that an incomplete backup cannot be restored.
-    let files = settings(context).into_iter().filter(|(_, path)| path.exists());
-    for (name, path) in files.chain([(SECRET_FILE, context.machine.keys().path())]) {
-        let mut content = file::read(&path, SETTINGS_BYTES_MAX)?;
-        if let Some(user) = context.machine.covered_config().filter(|_| is_generated_config(&path))
-        {
-            let [user, own] = [user, &path].map(|it| file::read_text(it, SETTINGS_BYTES_MAX));
-            content = format!("(\n{}\n) +\n{}", user?, own?).into();
-        }
-        write_private(&dir.join(name), &content)?;
-    }
-    platform::files::sync_directory(&dir.join(".."))?;
-    if context.json {
-        let data = serde_json::json!({ "key": attester, "dir": dir, "items": count });
-        return Ok(output::json("backup", &data)?);
-    }
-    context.tell(&format!("saved the key, its feed and the settings in `{}`", dir.display()));
-    Ok(())
-}
-
-fn restore(context: &Context, dir: &Path) -> Result<(), CliError> {
-    let key = read_key(&dir.join(SECRET_FILE))
-        .map_err(|e| e.hint("choose a directory that `assize key backup` created"))?;
-    context.machine.keys().check_absent()?;
-    let store = context.machine.store()?;
-    // The key comes last, so that an interrupted restore can be retried.
-    import_file(context, &store, &dir.join(FEED_FILE))?;
-    let saved = settings(context).into_iter().filter(|(name, _)| dir.join(name).exists());
-    let (kept, new): (Vec<_>, Vec<_>) = saved.partition(|(_, path)| path.exists());
-    kept.iter()
-        .for_each(|(_, path)| context.tell(&format!("kept the existing `{}`", path.display())));
-    for (name, path) in &new {
-        write_private(path, &file::read(&dir.join(name), SETTINGS_BYTES_MAX)?)?;
-    }
-    // Only a new machine finds a restored configuration.
-    if !kept.is_empty()
-        && !new.is_empty()
-        && let Err(error) =
-            crate::context::create(Some(context.machine.home().into()), context.json, true)?
-                .machine
-                .default_call()
-                .compiled_policy()
-    {
-        new.iter().try_for_each(|(_, path)| fs::remove_file(path))?;
-        return Err(CliError::from(error).hint("the backup does not fit the existing files; move those away, or choose another `--home`"));
-    }
-    context.machine.keys().create(&key, Some(Doubt::Restored))?;
-    guard_key(&store)?;
-    let attester = key.attester();
-    let len = store.head(&attester)?.len();
-    if context.json {
-        return Ok(output::json(
-            "restore",
-            &serde_json::json!({ "key": attester, "statements": len }),
-        )?);
-    }
-    context.tell(&format!("restored {attester} with {}", output::count(len, "statement")));
-    context.tell("run `assize attest publish` to get newer statements from your peers; the key signs nothing until one has answered");
-    Ok(())
 }
 
 fn rotate(context: &Context, ssh_key: Option<&Path>) -> Result<(), CliError> {
@@ -354,71 +254,4 @@ fn name_successor(
         report::internal::tell_if_not_sent(context);
     }
     Ok(new)
-}
-
-fn revoke(context: &Context, since: u64, output: Option<&Path>, now: bool) -> Result<(), CliError> {
-    if output.is_none() && !now {
-        return Err(CliError::new(
-            Code::Usage,
-            "either `--output FILE` or `--now` is required",
-        )
-        .hint("use `--output FILE` to write a certificate for later, or `--now` to revoke the key, which cannot be undone"));
-    }
-    let key = existing_key(context)?;
-    let attester = key.attester();
-    let anchor =
-        since.checked_sub(1).map(|seq| find_anchor(context, &attester, seq)).transpose()?.flatten();
-    let certificate =
-        Evidence::Revocation(Revocation::try_sign(&context.machine.unlock(key)?, since, anchor)?);
-    if let Some(path) = output {
-        let mut bytes = [evidence::MAGIC, &certificate.to_bytes()].concat();
-        if since > 0 {
-            // Recipients need the anchor and the entries that lead to it.
-            let mut feed = Vec::new();
-            export_feeds(&*context.machine.store()?, &[attester], 0, &mut feed)?;
-            bytes.extend(&feed[evidence::MAGIC.len()..]);
-        }
-        file::write_private(path, &bytes)?;
-        context.tell(&format!(
-            "wrote `{}`; keep it safe, because {attester} no longer counts for anyone who imports it",
-            path.display()
-        ));
-    }
-    if now {
-        context.machine.store()?.ingest([certificate])?;
-        context
-            .tell(&format!("{} {attester}; run `assize attest export -o FILE` and share the file, or start a node to tell others", Style::Busy.paint("revoked")));
-        context.tell("run `assize key rotate` to create a new key");
-    }
-    if context.json {
-        let data =
-            serde_json::json!({ "key": attester, "since": since, "file": output, "now": now });
-        output::json("revocation", &data)?;
-    }
-    Ok(())
-}
-
-/// Returns the id of the last entry that a revocation keeps. Returns `None` if this feed already
-/// contains a different anchor, because a second anchor would revoke everything.
-fn find_anchor(
-    context: &Context,
-    own: &AttesterKey,
-    seq: u64,
-) -> Result<Option<StatementId>, CliError> {
-    let store = context.machine.store()?;
-    let Some(entry) = store.statements(own, seq).next().transpose()? else {
-        return Err(CliError::new(
-            Code::Usage,
-            format!("cannot keep entry {seq}, because it does not exist"),
-        )
-        .hint("run `assize attest list self` to list the entries"));
-    };
-    let status = attest::key_status(&store, own)?;
-    if let Some(revived) = (0..=seq).find(|entry| status.retraction(*entry) > Some(seq)) {
-        context.tell(&format!("entry {revived} will count again, because its retraction is revoked; if the retraction was yours, run `assize key revoke --now --since {revived}`"));
-    }
-    let known = KeyProofs::from_iter(&store.key_evidence(own)?).anchor;
-    let is_protected =
-        known.is_some_and(|(_, id)| id != entry.id()) && status.key_invalidation().is_none();
-    Ok((!is_protected).then(|| entry.id()))
 }

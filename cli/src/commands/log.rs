@@ -70,14 +70,14 @@ impl Log {
         }
         let log = match File::open(store.log_path(&action)) {
             Ok(log) => log,
-            Err(e) if e.kind() == io::ErrorKind::NotFound && self.ask => {
+            Err(error) if error.kind() == io::ErrorKind::NotFound && self.ask => {
                 return self.print(context, &action, &*fetch_log_end(context, &store, &action)?);
             }
-            Err(e) if e.kind() == io::ErrorKind::NotFound => {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {
                 return Err(CliError::new(Code::NotFound, format!("there is no log of `{}`", target.label))
                     .hint("add `--ask` to ask connected nodes; fetches have no log, and garbage collection removes old logs"));
             }
-            Err(e) => return Err(e.into()),
+            Err(error) => return Err(error.into()),
         };
         // Close the store now, because a pager may keep this process alive for a long time.
         drop(store);
@@ -162,9 +162,10 @@ fn fetch_log_end(
     store: &Arc<Store>,
     action: &ActionId,
 ) -> Result<Vec<u8>, CliError> {
-    let (node, _local) = context.call().node(store, Reach::LocalNetwork)?;
+    let call = context.call();
+    let (node, _local) = call.node(store, Reach::LocalNetwork)?;
     let response = match node {
-        Some(node) => context.call().block_on(node.log(*action))??,
+        Some(node) => call.block_on(node.log(*action))??,
         None => None,
     };
     let Some((end, before)) = response else {
@@ -214,7 +215,7 @@ fn for_each_piece(
 
 /// Returns `true` if more bytes could complete the character.
 fn is_incomplete(bytes: &[u8]) -> bool {
-    std::str::from_utf8(bytes).is_err_and(|e| e.error_len().is_none())
+    std::str::from_utf8(bytes).is_err_and(|error| error.error_len().is_none())
 }
 
 #[cfg(test)]

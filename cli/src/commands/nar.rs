@@ -96,8 +96,8 @@ impl NarCommand {
 fn restore(context: &Context, archive: &Path, to: &Path) -> Result<(), CliError> {
     let bytes = Bytes::read(archive)?;
     let index = bytes.index()?;
-    let stats = store::unpack(bytes.as_slice(), &index, to).map_err(|e| {
-        CliError::from_error(Code::Failed, &e).hint("choose a path that does not exist yet")
+    let stats = store::unpack(bytes.as_slice(), &index, to).map_err(|error| {
+        CliError::from_error(Code::Failed, &error).hint("choose a path that does not exist yet")
     })?;
     if context.json {
         let data = json!({
@@ -126,8 +126,8 @@ fn hash(context: &Context, path: &Path, hex: bool) -> Result<(), CliError> {
 fn diff(context: &Context, left: &OsStr, right: &OsStr) -> Result<ExitCode, CliError> {
     let left = Bytes::named(context, left)?;
     let right = Bytes::named(context, right)?;
-    let difference = difference::compare(left.as_slice(), right.as_slice()).map_err(|e| {
-        CliError::from_error(Code::Failed, &e)
+    let difference = difference::compare(left.as_slice(), right.as_slice()).map_err(|error| {
+        CliError::from_error(Code::Failed, &error)
             .hint("run `assize nar ls ARCHIVE` to check each archive")
     })?;
     match context.json {
@@ -148,11 +148,11 @@ fn cat(bytes: &Bytes, path: &OsStr) -> Result<(), CliError> {
 }
 
 fn pack(path: &Path, to: impl io::Write) -> Result<(), CliError> {
-    store::pack(path, &[], to).map(drop).map_err(|e| match &e {
+    store::pack(path, &[], to).map(drop).map_err(|error| match &error {
         PackError::Disk(disk) if disk.source.kind() == io::ErrorKind::NotFound => {
             CliError::unreadable(&disk.path, &disk.source)
         }
-        _ => CliError::from_error(Code::Failed, &e),
+        _ => CliError::from_error(Code::Failed, &error),
     })
 }
 
@@ -180,14 +180,14 @@ impl Bytes {
             io::Read::read_to_end(&mut File::open(path)?, &mut bytes)?;
             Ok::<_, io::Error>(bytes)
         };
-        read().map(Self::Read).map_err(|e| CliError::unreadable(path, &e))
+        read().map(Self::Read).map_err(|error| CliError::unreadable(path, &error))
     }
 
     fn named(context: &Context, name: &OsStr) -> Result<Self, CliError> {
         if let Some(name) = name.to_str().filter(|name| name.starts_with("nar:")) {
-            let hash: NarHash = name
-                .parse()
-                .map_err(|e: protocol::id::IdError| CliError::from_error(Code::Usage, &e))?;
+            let hash: NarHash = name.parse().map_err(|error: protocol::id::IdError| {
+                CliError::from_error(Code::Usage, &error)
+            })?;
             return Ok(Self::Mapped(context.machine.store()?.open_nar(&hash)?));
         }
         Self::read(Path::new(name))
@@ -202,8 +202,9 @@ impl Bytes {
 
     fn index(&self) -> Result<Index, CliError> {
         match self {
-            Self::Read(bytes) => Index::read(bytes)
-                .map_err(|e| CliError::new(Code::Failed, format!("not a NAR archive: {e}"))),
+            Self::Read(bytes) => Index::read(bytes).map_err(|error| {
+                CliError::new(Code::Failed, format!("not a NAR archive: {error}"))
+            }),
             Self::Mapped(archive) => Ok(archive.index().clone()),
         }
     }
@@ -219,8 +220,11 @@ fn find_path(index: &Index, bytes: &Bytes, path: &OsStr) -> Result<NodeId, CliEr
 fn list(context: &Context, bytes: &Bytes, path: &OsStr) -> Result<(), CliError> {
     let index = bytes.index()?;
     find_path(&index, bytes, path)?;
-    let parts: Vec<_> =
-        path.as_encoded_bytes().split(|b| *b == b'/').filter(|part| !part.is_empty()).collect();
+    let parts: Vec<_> = path
+        .as_encoded_bytes()
+        .split(|byte| *byte == b'/')
+        .filter(|part| !part.is_empty())
+        .collect();
     let path = &parts.join(&b'/')[..];
     let below = |entry: &[u8]| {
         path.is_empty()
@@ -232,22 +236,18 @@ fn list(context: &Context, bytes: &Bytes, path: &OsStr) -> Result<(), CliError> 
         let shown = String::from_utf8_lossy(&entry);
         let target =
             || index.content(id, bytes.as_slice()).map(String::from_utf8_lossy).unwrap_or_default();
-        let (kind, size, link) = match index.node_of(id) {
-            Node::Directory(_) => ("directory", 0, None),
-            Node::File { executable: true, len, .. } => ("executable", len, None),
-            Node::File { len, .. } => ("file", len, None),
-            Node::Symlink { .. } => ("symlink", 0, Some(target())),
+        let (kind, mark, size) = match index.node_of(id) {
+            Node::Directory(_) => ("directory", 'd', 0),
+            Node::File { executable: true, len, .. } => ("executable", 'x', len),
+            Node::File { len, .. } => ("file", '-', len),
+            Node::Symlink { .. } => ("symlink", 'l', 0),
         };
+        let link = matches!(index.node_of(id), Node::Symlink { .. }).then(target);
         if context.json {
             data.push(json!({ "path": shown, "kind": kind, "size": size, "target": link }));
             continue;
         }
-        let mark = match kind {
-            "directory" => 'd',
-            "executable" => 'x',
-            "symlink" => 'l',
-            _ => '-',
-        };
+
         let arrow = link.map_or(String::new(), |target| format!(" -> {target}"));
         let name = if shown.is_empty() { "." } else { &shown };
         // Names can contain line breaks, which are escaped so that each entry stays on one line.

@@ -2,37 +2,30 @@
 
 mod alerts;
 mod chores;
+mod start;
 mod status;
 
 use std::{
-    fs::File,
-    io::Write as _,
     net::SocketAddr,
-    path::{Path, PathBuf},
-    process::{Command as Process, ExitCode, Stdio},
+    path::PathBuf,
+    process::ExitCode,
     sync::{Arc, Mutex, PoisonError},
-    time::{Duration, Instant},
+    time::Duration,
 };
 
 use node::{
-    control::{Control, ControlError, NodeClient},
-    driver::{Command, Driver, NodeEvent, NodeStatus},
+    control::{Control, NodeClient},
+    driver::{Command, Driver, NodeEvent},
     machine::COMMAND_CAPACITY,
     net::{Config, Multiaddr},
-    watch::{Event, Watch},
+    watch::{self, Event, Watch},
 };
 use platform::{
     host::{self, Service},
     process,
 };
-use report::{
-    Context,
-    exit::{CliError, Code, UNLOCK_HINT},
-    log_file::LogFile,
-    network::Log,
-    output,
-    rebuild::log_line,
-};
+use report::{Context, exit::CliError, log_file::LogFile, network::Log, rebuild::log_line};
+use store::Store;
 use tokio::sync::mpsc;
 use web::{
     dashboard::{Dashboard, Monitor},
@@ -43,9 +36,6 @@ use crate::args::parse_address;
 
 /// Maximum time for in-flight requests to finish when the node stops.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);
-
-/// Startup timeout for a node, which may have to rebuild its index.
-const START_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// Run a node, show its status, or stop it
 ///
@@ -155,21 +145,10 @@ impl Run {
         let (commands, received) = mpsc::channel(COMMAND_CAPACITY);
         let file = self.log.as_deref().map(LogFile::open).transpose()?;
         let log = Arc::new(Mutex::new(Log { json: context.json, quiet: context.quiet, file }));
-        let builder =
-            context.call().builder_for_peers(&store, NodeClient::InProcess(commands.clone()), {
-                let log = log.clone();
-                move |note| log.lock().unwrap_or_else(PoisonError::into_inner).write_event(&note)
-            })?;
+        let client = || NodeClient::InProcess(commands.clone());
+        let builder = context.call().builder_for_peers(&store, client(), event_writer(&log))?;
         let watch = match self.watch {
-            true => {
-                let node = Some(NodeClient::InProcess(commands.clone()));
-                let rebuilder = context.call().rebuilder(&store, node, configured.watch.limits)?;
-                let watch = Watch::new(rebuilder, configured.watch);
-                Some(node::internal::follow_policy(
-                    watch,
-                    context.machine.unattended().default_call(),
-                )?)
-            }
+            true => Some(unattended_watch(context, &store, client(), configured.watch)?),
             false => None,
         };
         process::raise_descriptors();
@@ -177,13 +156,8 @@ impl Run {
         // as SIGTERM does.
         let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
         let ran = runtime.block_on(async {
-            let driver = {
-                let log = log.clone();
-                let note = move |note| {
-                    log.lock().unwrap_or_else(PoisonError::into_inner).write_event(&note)
-                };
-                Driver::new(store.clone(), &config, &peers, own, note)?.with_builder(builder)
-            };
+            let driver = Driver::new(store.clone(), &config, &peers, own, event_writer(&log))?
+                .with_builder(builder);
             settings.relay_rate.inspect(|rate| node::net::internal::limit_relay(&driver, *rate));
             let dashboard = match self.no_dashboard {
                 true => None,
@@ -242,139 +216,24 @@ impl Run {
         }
         Ok(config)
     }
-
-    /// Returns the command that runs a node with these options.
-    fn command(&self, context: &Context, log: &Path) -> Result<Process, CliError> {
-        let mut command = Process::new(std::env::current_exe()?);
-        command.arg("--home").arg(context.machine.home()).args(["node", "run", "--log"]).arg(log);
-        command.args(self.listen.iter().flat_map(|address| ["--listen", address]));
-        command.args(self.peer.iter().flat_map(|address| ["--peer", address]));
-        command.args(self.no_mdns.then_some("--no-mdns"));
-        command.args(self.watch.then_some("--watch"));
-        command.args(self.no_dashboard.then_some("--no-dashboard"));
-        for (flag, path) in [("--site", &self.site), ("--push", &self.push)] {
-            if let Some(path) = path {
-                command.arg(flag).arg(path);
-            }
-        }
-        for (flag, address) in
-            [("--dashboard", self.dashboard), ("--metrics", self.metrics), ("--http", self.http)]
-        {
-            if let Some(address) = address {
-                command.arg(flag).arg(address.to_string());
-            }
-        }
-        Ok(command)
-    }
-
-    /// Starts the node in another process, and waits until it responds.
-    fn start(self, context: &Context) -> Result<ExitCode, CliError> {
-        if let Ok(node) = NodeClient::connect(context.machine.home()) {
-            let status = context.call().block_on(async move { node.status().await })??;
-            context.tell(&format!("{} is already running", status.node));
-            if context.json {
-                output::json("status", &status)?;
-            }
-            return Ok(ExitCode::SUCCESS);
-        }
-        let log = self.log.clone().unwrap_or_else(|| context.machine.home().join("node.log"));
-        context.machine.create_home()?;
-        let mut duties = node::internal::Duties::read(&context.call())?;
-        // A background process cannot prompt for a passphrase.
-        if self.watch
-            && !crate::passphrase::has_passphrase_file()
-            && !context.machine.key()?.is_available()
-        {
-            return Err(CliError::new(
-                Code::Key,
-                "the node cannot sign, because the key is locked",
-            )
-            .hint(UNLOCK_HINT));
-        }
-        let is_first = !context.machine.keys().has_node();
-        // The log file also receives anything that the process prints before it opens the log, or
-        // when it crashes.
-        let last_words = File::options().append(true).create(true).open(&log)?;
-        let before = last_words.metadata()?.len();
-        let mut command = self.command(context, &log)?;
-        command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(last_words);
-        let mut process = process::spawn_apart(&mut command)?;
-        let begun = Instant::now();
-        let node = loop {
-            match NodeClient::connect(context.machine.home()) {
-                Ok(node) => break node,
-                Err(_) if begun.elapsed() < START_TIMEOUT => {
-                    std::thread::sleep(Duration::from_millis(20))
-                }
-                Err(error) => return Err(error.into()),
-            }
-            if process.try_wait()?.is_some() && NodeClient::connect(context.machine.home()).is_err()
-            {
-                return Err(start_error(&log, before));
-            }
-        };
-        let listens =
-            self.network_config(context.machine.config()?.network)?.listen != Some(Vec::new());
-        let status = context.call().block_on(first_status(&node, listens))??;
-        if context.json {
-            output::json("status", &status)?;
-            return Ok(ExitCode::SUCCESS);
-        }
-        status
-            .addresses
-            .iter()
-            .try_for_each(|address| output::say(&output::plain(&address.to_string())))?;
-        if let Some(duties) = &mut duties {
-            duties.mirror = self.push.or(duties.mirror.take());
-            report::internal::duties(duties).iter().for_each(|line| context.tell(line));
-            context.tell(&format!("uploads    {}", report::network::shared(&context.machine)?));
-        } else if is_first {
-            context.tell(&format!(
-                "other nodes can see: {}; run `assize build --share ATTR` to share a package",
-                report::network::shared(&context.machine)?
-            ));
-        }
-        context.tell(&format!(
-            "the node is running, with its log in `{}`; run `assize node stop` to stop it",
-            log.display()
-        ));
-        Ok(ExitCode::SUCCESS)
-    }
 }
 
-/// Maximum time to wait for a new node to report a listening address.
-const ADDRESS_TIMEOUT: Duration = Duration::from_secs(30);
-
-/// Returns the status of a new node. If the node `listens`, waits for its addresses.
-async fn first_status(node: &NodeClient, listens: bool) -> Result<NodeStatus, ControlError> {
-    let begun = Instant::now();
-    let mut known = 0;
-    loop {
-        let status = node.status().await?;
-        // The system reports its interfaces one by one.
-        let is_complete = known > 0 && known == status.addresses.len();
-        if !listens || is_complete || begun.elapsed() > ADDRESS_TIMEOUT {
-            return Ok(status);
-        }
-        known = status.addresses.len();
-        tokio::time::sleep(Duration::from_millis(20)).await;
-    }
+/// Returns a function that writes a node's events to the log.
+fn event_writer(log: &Arc<Mutex<Log>>) -> impl Fn(NodeEvent) + Send + Sync + use<> {
+    let log = log.clone();
+    move |event| log.lock().unwrap_or_else(PoisonError::into_inner).write_event(&event)
 }
 
-/// Returns the error that made a node exit during startup. `before` is the length of the log before
-/// the node was started.
-fn start_error(log: &Path, before: u64) -> CliError {
-    let error = CliError::new(Code::Failed, "the node failed to start");
-    let words = std::fs::read(log).unwrap_or_default();
-    let words = words.get(usize::try_from(before).unwrap_or(0)..).unwrap_or_default();
-    if words.ends_with(b"\n") {
-        let error = String::from_utf8_lossy(words).lines().fold(error, CliError::detail);
-        return error.hint(format!("see the log in `{}`", log.display()));
-    }
-    // The node could not write its error to the log. Find out why.
-    let written = File::options().append(true).open(log).and_then(|mut log| log.write_all(b"\n"));
-    let cause = written.err();
-    error.caused_by(cause.as_ref().map(|e| e as _)).hint("run `assize node run` to see the error")
+/// Returns the rebuilder of `--watch`, which follows the policy without prompting.
+fn unattended_watch(
+    context: &Context,
+    store: &Arc<Store>,
+    node: NodeClient,
+    config: watch::Config,
+) -> Result<Watch, CliError> {
+    let rebuilder = context.call().rebuilder(store, Some(node), config.limits)?;
+    let call = context.machine.unattended().default_call();
+    Ok(node::internal::follow_policy(Watch::new(rebuilder, config), call)?)
 }
 
 fn parse_addresses(texts: &[String]) -> Result<Vec<Multiaddr>, CliError> {
@@ -394,31 +253,26 @@ fn stop_on_signal(commands: mpsc::Sender<Command>) -> std::io::Result<()> {
 /// Rebuilds packages for as long as the node runs. If rebuilding fails, the error is logged and the
 /// node continues.
 async fn rebuild(watch: Watch, log: Arc<Mutex<Log>>, monitor: Arc<Monitor>) {
-    let lock = |log: &Mutex<Log>, line: Option<String>| {
-        if let Some(line) = line {
-            log.lock().unwrap_or_else(PoisonError::into_inner).write_line(&line);
-        }
-    };
     let (json, quiet) = {
         let log = log.lock().unwrap_or_else(PoisonError::into_inner);
         (log.json, log.quiet)
     };
     let events = log.clone();
     let observe = move |event: Event<'_>| {
-        lock(&events, log_line(&event, json, quiet));
+        if let Some(line) = log_line(&event, json, quiet) {
+            events.lock().unwrap_or_else(PoisonError::into_inner).write_line(&line);
+        }
         monitor.live.record_event(&event);
     };
     if let Err(error) = watch.run(observe, false).await {
-        log.lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .write_event(&NodeEvent::Warning { message: error.to_string() });
+        event_writer(&log)(NodeEvent::Warning { message: error.to_string() });
     }
 }
 
 /// Notifies the systemd watchdog at the required interval, for as long as the node responds.
 async fn notify_watchdog(commands: mpsc::Sender<Command>) {
-    let Some(patience) = host::service_timeout() else { return };
-    let mut pause = tokio::time::interval(patience / 2);
+    let Some(timeout) = host::service_timeout() else { return };
+    let mut pause = tokio::time::interval(timeout / 2);
     loop {
         pause.tick().await;
         if NodeClient::InProcess(commands.clone()).status().await.is_err() {

@@ -94,7 +94,9 @@ fn add_ticket(context: &Context, file: &PeersFile, ticket: &Ticket) -> Result<()
     };
     context.tell(&format!("your node will connect to {node} whenever it runs"));
     let roster = context.call().attesters().unwrap_or_default();
-    if let Some(key) = ticket.attester.filter(|key| roster.iter().all(|(_, it)| it.key != *key)) {
+    if let Some(key) =
+        ticket.attester.filter(|key| roster.iter().all(|(_, attester)| attester.key != *key))
+    {
         context
             .tell(&format!("to trust the builds of its owner, run `assize trust add NAME {key}`"));
     }
@@ -126,7 +128,10 @@ fn invite(context: &Context, qr: bool) -> Result<(), CliError> {
     }
     if qr {
         let code = QrCode::with_error_correction_level(ticket.to_uppercase(), EcLevel::L).map_err(
-            |e| CliError::from_error(Code::Failed, &e).hint("run the command again without `--qr`"),
+            |error| {
+                CliError::from_error(Code::Failed, &error)
+                    .hint("run the command again without `--qr`")
+            },
         )?;
         output::print_error(&code.render::<unicode::Dense1x2>().build());
     }
@@ -134,8 +139,8 @@ fn invite(context: &Context, qr: bool) -> Result<(), CliError> {
 }
 
 fn parse_ticket(text: &str) -> Result<Ticket, CliError> {
-    text.parse().map_err(|e: TicketError| {
-        CliError::from_error(Code::Usage, &e)
+    text.parse().map_err(|error: TicketError| {
+        CliError::from_error(Code::Usage, &error)
             .hint("copy the whole line that `assize peer invite` printed")
     })
 }

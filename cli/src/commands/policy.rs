@@ -105,8 +105,8 @@ fn use_policy(context: &Context, text: &str) -> Result<(), CliError> {
         (Some(preset), _) => format!("'{}'", preset.name()),
         (None, Some(policy)) => {
             Policy::compile(&policy, &context.call().attesters()?, node::attest::now()).map_err(
-                |e| {
-                    CliError::from_error(Code::Policy, &e)
+                |error| {
+                    CliError::from_error(Code::Policy, &error)
                         .hint("run `assize trust list` to see the names; this machine is `self`")
                 },
             )?;
@@ -125,7 +125,7 @@ fn use_policy(context: &Context, text: &str) -> Result<(), CliError> {
     if path.exists() && !is_generated_config(path) {
         let wanted = serde_json::from_str(&policy)
             .unwrap_or_else(|_| Value::from(policy.trim_matches('\'')));
-        if context.machine.config().is_ok_and(|it| it.policy == Some(wanted)) {
+        if context.machine.config().is_ok_and(|config| config.policy == Some(wanted)) {
             context.tell(&format!("`{}` already has this policy", path.display()));
             return Ok(());
         }
@@ -143,10 +143,11 @@ fn use_policy(context: &Context, text: &str) -> Result<(), CliError> {
 
 fn diff(context: &Context, policy: &Value) -> Result<(), CliError> {
     let store = context.machine.store()?;
-    context.call().ask_mirrors(&store)?;
-    context.call().require_whole_feeds(&store)?;
-    let now = context.call().judgement(&store, None)?;
-    let then = context.call().judgement(&store, Some(policy.clone()))?;
+    let call = context.call();
+    call.ask_mirrors(&store)?;
+    call.require_whole_feeds(&store)?;
+    let now = call.judgement(&store, None)?;
+    let then = call.judgement(&store, Some(policy.clone()))?;
     let changes = changes(&store, store.attested_actions()?, &now, &then)?;
     if context.json {
         return Ok(output::json("policyDiff", &changes)?);

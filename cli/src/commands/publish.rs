@@ -52,13 +52,12 @@ pub(crate) struct Publish {
 impl Publish {
     pub(crate) fn run(self, context: &Context) -> Result<ExitCode, CliError> {
         let store = context.machine.store()?;
+        let call = context.call();
         let draft = match &self.set {
-            Some(name) => context.call().draft_set(
-                &self.project.get(),
-                name,
-                self.ignored.allowed(self.hidden),
-            )?,
-            None => context.call().draft_package(&self.project.get(), &self.attribute)?,
+            Some(name) => {
+                call.draft_set(&self.project.get(), name, self.ignored.allowed(self.hidden))?
+            }
+            None => call.draft_package(&self.project.get(), &self.attribute)?,
         };
         if self.dry_run {
             return print_files(context, &draft.files(&store)?);
@@ -66,7 +65,7 @@ impl Publish {
         let allowed = self.ignored.allowed(self.hidden);
         let options =
             PublishOptions { version: self.version, description: self.description, allowed };
-        let (release, signed) = context.call().publish(&store, draft, options)?;
+        let (release, signed) = call.publish(&store, draft, options)?;
         let line = format!("published {} {}", release.name, release.version);
         match context.json {
             true => output::json("statement", &statements::to_json(&signed))?,

@@ -87,7 +87,7 @@ impl Push {
         context: &Context,
     ) -> Result<(Pushed, Option<Invitation>), CliError> {
         let call = &context.call().with_whole_feeds();
-        let kind = self.archives.map(|it| match it {
+        let kind = self.archives.map(|archives| match archives {
             Archives::Outputs => machine::Archives::Outputs,
             Archives::All => machine::Archives::All,
             Archives::None => machine::Archives::None,
@@ -96,10 +96,10 @@ impl Push {
         let pushed = pushing::push(call, &self.place, kind, builder, self.split)?;
         let Some(group) = &pushed.group else { return Ok((pushed, None)) };
         let link = node::internal::link(call, group, self.url.clone())?;
-        let page =
-            catalogue::group_packages(call).map(|it| web::group_page::render(group, &link, &it));
+        let page = catalogue::group_packages(call)
+            .map(|packages| web::group_page::render(group, &link, &packages));
         // A job must still commit its votes.
-        if let Err(error) = page.and_then(|it| pushing::write_page(call, &self.place, it)) {
+        if let Err(error) = page.and_then(|html| pushing::write_page(call, &self.place, html)) {
             context
                 .tell(&output::plain(&format!("warning: cannot write the group's page: {error}")));
         }
@@ -117,7 +117,7 @@ impl Push {
         }
         let (Pushed { archives, signed, releases, .. }, link) = self.write(context)?;
         let address = link.as_ref().and_then(|link| link.mirrors.first().cloned()).or(self.url);
-        let link = link.map(|it| it.to_string());
+        let link = link.map(|link| link.to_string());
         let url = address.as_ref().map_or("URL/".into(), ToString::to_string);
         let releases =
             Vec::from_iter(releases.iter().map(|(key, name)| format!("{url}#{key}/{name}")));
@@ -135,8 +135,10 @@ impl Push {
             output::count(archives.len(), "new archive"),
             output::bytes(bytes)
         ));
-        link.iter().try_for_each(|it| output::say(&format!("assize join {}", quote(it))))?;
-        releases.iter().try_for_each(|it| output::say(&format!("assize install {}", quote(it))))?;
+        link.iter().try_for_each(|link| output::say(&format!("assize join {}", quote(link))))?;
+        releases
+            .iter()
+            .try_for_each(|release| output::say(&format!("assize install {}", quote(release))))?;
         if !releases.is_empty() && address.is_none() {
             context.tell("replace `URL` with the address of the mirror, or add `--url URL`");
         }

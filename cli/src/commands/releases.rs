@@ -2,7 +2,11 @@
 
 use std::{path::PathBuf, process::ExitCode};
 
-use node::{internal::catalogue, machine::Match, release::Reference};
+use node::{
+    internal::{PackageName, catalogue},
+    machine::Match,
+    release::Reference,
+};
 use protocol::plain::escape_line;
 use report::{
     Context,
@@ -29,10 +33,11 @@ pub(crate) struct Search {
 
 impl Search {
     pub(crate) fn run(self, context: &Context) -> Result<ExitCode, CliError> {
-        let found = context.call().search(&self.words)?;
+        let call = context.call();
+        let found = call.search(&self.words)?;
         if found.is_empty() {
             let words = self.words.join(" ");
-            let hint = match catalogue::nearest_package(&context.call(), &words)? {
+            let hint = match catalogue::nearest_package(&call, &words)? {
                 Some(name) => format!("did you mean `{name}`? `assize search` lists all packages"),
                 None => "run `assize search` to list all packages".into(),
             };
@@ -44,39 +49,49 @@ impl Search {
     }
 }
 
+/// Returns whether the group builds a package, or `None` for a release, which no group builds.
+fn is_built_by(group: &Document, package: &Match) -> Option<bool> {
+    if let Ok(PackageName::Release(_)) = PackageName::parse(&package.name, None) {
+        return None;
+    }
+    let is_package =
+        |name: &String| name.trim_matches('"') == package.name || package.aliases.contains(name);
+    Some(group.packages(node::attest::now()).attributes.iter().any(is_package))
+}
+
 fn print_matches(
     context: &Context,
     found: &[Match],
     group: Option<Document>,
 ) -> std::io::Result<()> {
-    let is_built = |it: &Match| {
-        let set = group.as_ref().filter(|_| !it.name.contains('/'))?.packages(node::attest::now());
-        Some(
-            set.attributes
-                .iter()
-                .any(|name| name.trim_matches('"') == it.name || it.aliases.contains(name)),
-        )
-    };
+    let is_built = |package: &Match| is_built_by(group.as_ref()?, package);
     if context.json {
-        let entry = |it| {
-            let mut entry = serde_json::json!(it);
-            is_built(it).inspect(|it| entry["builtByGroup"] = (*it).into());
+        let entry = |package| {
+            let mut entry = serde_json::json!(package);
+            if let Some(is_built) = is_built(package) {
+                entry["builtByGroup"] = is_built.into();
+            }
             entry
         };
         return output::json("search", &Vec::from_iter(found.iter().map(entry)));
     }
-    let title =
-        |it: &Match| it.version.as_ref().map_or(it.name.clone(), |v| format!("{} {v}", it.name));
-    let width = found.iter().map(|it| title(it).len()).max().unwrap_or(0);
-    found.iter().try_for_each(|it| {
-        let kind = match is_built(it) {
+    let title = |package: &Match| {
+        package
+            .version
+            .as_ref()
+            .map_or(package.name.clone(), |version| format!("{} {version}", package.name))
+    };
+    let width = found.iter().map(|package| title(package).len()).max().unwrap_or(0);
+    found.iter().try_for_each(|package| {
+        let kind = match is_built(package) {
             Some(true) => "(group builds it) ",
             Some(false) => "(you build it)    ",
-            None if it.set => "(package set) ",
+            None if package.set => "(package set) ",
             None => "",
         };
         output::say(
-            format!("{:width$}  {kind}{}", title(it), escape_line(&it.description)).trim_end(),
+            format!("{:width$}  {kind}{}", title(package), escape_line(&package.description))
+                .trim_end(),
         )
     })
 }
@@ -108,15 +123,17 @@ fn own_by_default(text: &str) -> Result<Reference, &'static str> {
 impl Release {
     pub(crate) fn run(self, context: &Context) -> Result<ExitCode, CliError> {
         let store = context.machine.store()?;
-        let found = context.call().find_release(&self.release).map_err(CliError::from).map_err(
-            |error| match error.code {
-                Code::NotFound if self.release.publisher == SELF => {
-                    error.hint("run `assize publish` in the project first")
-                }
-                _ => error,
-            },
-        )?;
-        let (judged, write) = context.call().prepare_release_file(&store, &found)?;
+        let call = context.call();
+        let found =
+            call.find_release(&self.release).map_err(CliError::from).map_err(
+                |error| match error.code {
+                    Code::NotFound if self.release.publisher == SELF => {
+                        error.hint("run `assize publish` in the project first")
+                    }
+                    _ => error,
+                },
+            )?;
+        let (judged, write) = call.prepare_release_file(&store, &found)?;
         file::write(&self.output, |to| Ok(write(to)?))?;
         context.tell(&format!("wrote {}, {}", found.label(), releases::reproduced_by(&judged)));
         Ok(ExitCode::SUCCESS)

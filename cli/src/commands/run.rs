@@ -91,8 +91,9 @@ impl Run {
         let (label, program) = self.prepare(context, limits, &mut grants)?;
         grants.memory = limits.memory;
         // Programs such as `uncompress` choose their job by their name.
-        let chosen = self.program.as_ref().and_then(|it| it.rsplit('/').next());
-        grants.args[0] = chosen.map_or(label.as_str(), |it| it.trim_end_matches(".wasm")).into();
+        let chosen = self.program.as_ref().and_then(|path| path.rsplit('/').next());
+        grants.args[0] =
+            chosen.map_or(label.as_str(), |file| file.trim_end_matches(".wasm")).into();
         grants.add_absolute_names();
         let missing = grants.missing_directory();
         program.wrapper.iter().for_each(|wrapper| grants.apply(wrapper));
@@ -126,14 +127,15 @@ impl Run {
         grants: &mut Grants,
     ) -> Result<(String, Compiled), CliError> {
         let store;
+        let call = context.call();
         let package = if self.attribute.starts_with("act:") {
             store = context.machine.store()?;
-            context.call().accepted_package(&store, &self.attribute)?
+            call.accepted_package(&store, &self.attribute)?
         } else if let Some(pinned) =
             pinning::pinned(&context.machine, &self.project.get(), &self.attribute)?
         {
             store = context.machine.store()?;
-            pinning::check_dissent(&context.call(), [&pinned]);
+            pinning::check_dissent(&call, [&pinned]);
             check_arguments(&pinned.access, grants)?;
             Package {
                 label: self.attribute.clone(),
@@ -142,22 +144,15 @@ impl Run {
                 main: Some(pinned.path),
             }
         } else {
-            let project =
-                context.call().project_for_program(&self.project.get(), &self.attribute)?;
-            let (root, evaluation) =
-                context.call().evaluate(&project, Some(&self.attribute), Mode::Build)?;
+            let project = call.project_for_program(&self.project.get(), &self.attribute)?;
+            let (root, evaluation) = call.evaluate(&project, Some(&self.attribute), Mode::Build)?;
             check_arguments(&single_root(&evaluation, &self.attribute)?.access, grants)?;
             store = context.machine.store()?;
             let options = self.building.options();
-            let _node = announce_builds(
-                &context.call(),
-                &store,
-                [(root.as_path(), &evaluation)],
-                &options,
-            )?;
-            context.call().build_package(&store, &root, &evaluation, &options)?
+            let _node = announce_builds(&call, &store, [(root.as_path(), &evaluation)], &options)?;
+            call.build_package(&store, &root, &evaluation, &options)?
         };
-        let program = context.call().compile(&package, &store, self.program.as_deref(), limits)?;
+        let program = call.compile(&package, &store, self.program.as_deref(), limits)?;
         if let Some(wrapper) = &program.wrapper {
             let open = || store.open_nar(&package.nar).map_err(std::io::Error::other);
             grants.mounts =

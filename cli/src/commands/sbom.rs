@@ -60,15 +60,16 @@ impl Sbom {
         let document = match self.format {
             Format::Cyclonedx => bom::cyclonedx::document(&subject.bill),
             Format::Spdx => {
-                let time =
-                    std::env::var("SOURCE_DATE_EPOCH").ok().and_then(|it| it.parse::<u32>().ok());
+                let time = std::env::var("SOURCE_DATE_EPOCH")
+                    .ok()
+                    .and_then(|seconds| seconds.parse::<u32>().ok());
                 bom::spdx::document(&subject.bill, &output::time(time.unwrap_or(0).into()))
             }
         };
         match context.json {
             true => output::json("sbom", &document)?,
             false => {
-                format!("{document:#}").lines().try_for_each(|it| output::say(&escaped(it)))?
+                format!("{document:#}").lines().try_for_each(|line| output::say(&escaped(line)))?
             }
         }
         Ok(ExitCode::SUCCESS)

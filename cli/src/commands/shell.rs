@@ -57,8 +57,8 @@ impl Shell {
             env::join_paths(bins.iter().cloned().chain(search_path())).map_err(io::Error::other)?;
         let mut words = self.command.into_iter();
         let program = words.next().unwrap_or_else(platform::shell::preferred);
-        let other = program.to_str().filter(|it| {
-            !bins.iter().any(|bin| bin.join(platform::shell::executable_name(it)).exists())
+        let other = program.to_str().filter(|name| {
+            !bins.iter().any(|bin| bin.join(platform::shell::executable_name(name)).exists())
         });
         let mut command = other.map_or_else(|| Command::new(&program), platform::shell::command);
         let error = platform::process::run_in_place(command.args(words).env("PATH", path), held);
@@ -72,27 +72,28 @@ impl Shell {
         let project = self.project.get();
         let is_default = self.attributes.is_empty();
         let tools = if project.is_named() { None } else { Tools::find()? };
-        let tools = tools.filter(|it| {
-            is_default || self.attributes.iter().any(|name| it.tools.contains_key(name))
+        let tools = tools.filter(|tools| {
+            is_default || self.attributes.iter().any(|name| tools.tools.contains_key(name))
         });
+        let call = context.call();
         let has_shell = || {
-            let nearest = machine.default_call().project_for_program(&project, "shell");
-            let found = nearest
-                .and_then(|it| machine.default_call().evaluate(&it, Some("shell"), Mode::List));
+            let nearest = call.project_for_program(&project, "shell");
+            let found =
+                nearest.and_then(|project| call.evaluate(&project, Some("shell"), Mode::List));
             !found.is_err_and(|error| error.is_missing())
         };
         if is_default && (tools.is_none() || has_shell()) {
             self.attributes.push("shell".into());
         }
         let Some(tools) = tools else { return Ok(None) };
-        self.attributes.retain(|it| !tools.tools.contains_key(it));
+        self.attributes.retain(|attribute| !tools.tools.contains_key(attribute));
         let Some(bin) = pinning::active(machine, &tools) else {
-            return Ok(Some(
-                super::tools::get(context, Some(tools), &Changes::default(), &self.installing)?.1,
-            ));
+            let (_, bin) =
+                super::tools::get(context, Some(tools), &Changes::default(), &self.installing)?;
+            return Ok(Some(bin));
         };
         pinning::check_dissent(
-            &machine.default_call(),
+            &call,
             machine.profile()?.read(&tools.generation())?.programs.values(),
         );
         Ok(Some(bin))
@@ -101,8 +102,9 @@ impl Shell {
     /// Creates the commands. Closes the store before returning.
     fn prepare(&self, context: &Context) -> Result<(PathBuf, File), CliError> {
         let mut plan = InstallPlan::default();
+        let call = context.call();
         for attribute in &self.attributes {
-            let planned = context.call().plan_lending(&mut plan, &self.project.get(), attribute);
+            let planned = call.plan_lending(&mut plan, &self.project.get(), attribute);
             planned.map_err(CliError::from).map_err(|error| match error.code {
                 Code::NotFound if attribute == "shell" => {
                     error.hint("name the packages, as in `assize shell jq`")
@@ -112,7 +114,7 @@ impl Shell {
         }
         let names: Vec<_> = plan.commands().map(|(name, _)| name.to_string()).collect();
         let options = self.installing.approve_once(context, &plan)?;
-        let lent = context.call().lend(plan, &options)?;
+        let lent = call.lend(plan, &options)?;
         context.tell(&format!("added to the PATH: {}", names.join(", ")));
         Ok(lent)
     }

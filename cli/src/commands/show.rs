@@ -49,7 +49,7 @@ impl Show {
                 CliError::new(Code::NotFound, format!("`{label}` ({id}) {what}")).hint(hint)
             );
         };
-        let outputs: Value = realisation.iter().flat_map(|r| &r.outputs).map(|(name, output)| {
+        let outputs: Value = realisation.iter().flat_map(|built| &built.outputs).map(|(name, output)| {
             json!({ "name": name.as_str(), "nar": output.nar.to_string(), "size": output.size, "present": store.contains(&output.nar) })
         }).collect();
         let described = describe(&action);
@@ -58,10 +58,10 @@ impl Show {
                 "show",
                 &json!({
                     "action": id.to_string(),
-                    "name": realisation.as_ref().map(|r| r.name.to_string()),
-                    "derivation": realisation.as_ref().and_then(|r| r.derivation).map(|d| d.to_string()),
-                    "finished": realisation.as_ref().map(|r| r.finished),
-                    "millis": realisation.as_ref().map(|r| r.duration.as_millis() as u64),
+                    "name": realisation.as_ref().map(|built| built.name.to_string()),
+                    "derivation": realisation.as_ref().and_then(|built| built.derivation).map(|derivation| derivation.to_string()),
+                    "finished": realisation.as_ref().map(|built| built.finished),
+                    "millis": realisation.as_ref().map(|built| built.duration.as_millis() as u64),
                     "about": target.about,
                     "what": described,
                     "outputs": outputs,
@@ -69,12 +69,13 @@ impl Show {
             )?;
             return Ok(ExitCode::SUCCESS);
         }
-        let name = realisation.as_ref().map_or(target.label.clone(), |r| r.name.to_string());
+        let name =
+            realisation.as_ref().map_or(target.label.clone(), |built| built.name.to_string());
         output::say(&format!("{}  {id}", Style::Bold.paint(&name)))?;
         let About { license, homepage, prebuilt } = &target.about;
         for (name, text) in [("license", license), ("homepage", homepage), ("prebuilt", prebuilt)] {
             text.iter()
-                .try_for_each(|it| output::say(&output::plain(&format!("  {name}: {it}"))))?;
+                .try_for_each(|text| output::say(&output::plain(&format!("  {name}: {text}"))))?;
         }
         for (name, nar) in inputs(&action) {
             output::say(&format!("  in   {name}  {nar}"))?;
@@ -82,13 +83,12 @@ impl Show {
         for line in steps(&action) {
             output::say(&output::plain(&format!("  run  {line}")))?;
         }
-        for output in realisation.iter().flat_map(|r| &r.outputs) {
-            let (name, output) = output;
+        for (name, output) in realisation.iter().flat_map(|built| &built.outputs) {
             let gone = if store.contains(&output.nar) { "" } else { "  (not in the store)" };
             output::say(&format!("  out  {name}  {}  {}{gone}", output.nar, bytes(output.size)))?;
         }
-        if let Some(r) = &realisation {
-            let took = output::duration(r.duration);
+        if let Some(built) = &realisation {
+            let took = output::duration(built.duration);
             output::say(&format!("  took {took}"))?;
         }
         Ok(ExitCode::SUCCESS)
@@ -98,7 +98,7 @@ impl Show {
 fn inputs(action: &Action) -> Vec<(String, String)> {
     match action {
         Action::Build(build) => {
-            build.inputs.iter().map(|(n, h)| (n.to_string(), h.to_string())).collect()
+            build.inputs.iter().map(|(name, nar)| (name.to_string(), nar.to_string())).collect()
         }
         Action::Fetch(fetch) => vec![("file".into(), fetch.sri.to_string())],
     }
@@ -122,17 +122,17 @@ fn describe(action: &Action) -> Value {
         Action::Build(build) => json!({
             "kind": "build",
             "abi": build.recipe.abi.name(),
-            "inputs": build.inputs.iter().map(|(n, h)| (n.to_string(), json!(h.to_string()))).collect::<serde_json::Map<_, _>>(),
+            "inputs": build.inputs.iter().map(|(name, nar)| (name.to_string(), json!(nar.to_string()))).collect::<serde_json::Map<_, _>>(),
             "steps": build.recipe.steps.iter().map(|step| json!({
                 "run": step.run.as_str(),
                 "args": step.args,
-                "stdin": step.stdin.as_ref().map(|p| p.as_str()),
-                "stdout": step.stdout.as_ref().map(|p| p.as_str()),
-                "cwd": step.cwd.as_ref().map(|p| p.as_str()),
+                "stdin": step.stdin.as_ref().map(|path| path.as_str()),
+                "stdout": step.stdout.as_ref().map(|path| path.as_str()),
+                "cwd": step.cwd.as_ref().map(|path| path.as_str()),
             })).collect::<Value>(),
             "env": build.recipe.env,
             "stdin": build.stdin_document(),
-            "outputs": build.recipe.outputs.iter().map(|o| o.as_str()).collect::<Vec<_>>(),
+            "outputs": build.recipe.outputs.iter().map(|name| name.as_str()).collect::<Vec<_>>(),
             "executable": build.recipe.executable,
         }),
         Action::Fetch(fetch) => json!({

@@ -1,9 +1,8 @@
 //! `assize store`: disk usage, pins, integrity checks, export and import.
 
-use std::{
-    collections::BTreeSet, fs::File, io, path::PathBuf, process::ExitCode, sync::Arc,
-    time::Duration,
-};
+mod transfer;
+
+use std::{collections::BTreeSet, path::PathBuf, process::ExitCode, sync::Arc, time::Duration};
 
 use node::{
     eval::Mode,
@@ -13,11 +12,11 @@ use protocol::id::{ActionId, NarHash};
 use report::{
     Context,
     exit::{CliError, Code},
-    file,
     output::{self, Style, bytes, count},
 };
-use store::{AddArchiveError, Area, GcOptions, ImportError, Store};
+use store::{Area, GcOptions, Store};
 
+use self::transfer::{export, import};
 use crate::args::{Ignored, ProjectArgs};
 
 /// Manage the store: disk usage, pins, integrity, export and import
@@ -101,9 +100,6 @@ pub(crate) enum StoreCommand {
     Reindex,
 }
 
-/// Maximum size of an import, in bytes.
-const IMPORT_BYTES_MAX: u64 = 1 << 40;
-
 impl StoreCommand {
     pub(crate) fn run(self, context: &Context) -> Result<ExitCode, CliError> {
         let store = context.machine.store()?;
@@ -147,8 +143,9 @@ impl StoreCommand {
             }
             Self::Import { file } => import(context, &store, &file)?,
             Self::Reindex => {
-                let notices =
-                    store.reindex().map_err(|e| CliError::from_error(Code::StoreDamaged, &e))?;
+                let notices = store
+                    .reindex()
+                    .map_err(|error| CliError::from_error(Code::StoreDamaged, &error))?;
                 let notices: Vec<_> = notices.iter().map(ToString::to_string).collect();
                 if context.json {
                     output::json("reindex", &serde_json::json!({ "notices": notices }))?;
@@ -162,7 +159,7 @@ impl StoreCommand {
 }
 
 fn df(context: &Context, store: &Store) -> Result<(), CliError> {
-    let usage = store.usage().map_err(|e| CliError::from_error(Code::Failed, &e))?;
+    let usage = store.usage().map_err(|error| CliError::from_error(Code::Failed, &error))?;
     let areas = [
         ("archives", usage.nars),
         ("cache", context.machine.cache().usage()),
@@ -230,9 +227,9 @@ fn ls(context: &Context, store: &Store) -> Result<(), CliError> {
 fn verify(context: &Context, store: &Arc<Store>, repair: bool) -> Result<ExitCode, CliError> {
     let report = store
         .verify(repair, |_, _| {})
-        .map_err(|e| CliError::from_error(Code::StoreDamaged, &e))?;
+        .map_err(|error| CliError::from_error(Code::StoreDamaged, &error))?;
     let modules = context.machine.builder(store).modules().verify(repair);
-    let modules = modules.map_err(|e| CliError::from_error(Code::Failed, &e))?;
+    let modules = modules.map_err(|error| CliError::from_error(Code::Failed, &error))?;
     let clean = report.damaged.is_empty()
         && report.journal.is_empty()
         && report.index_faults == 0
@@ -276,7 +273,8 @@ fn verify(context: &Context, store: &Arc<Store>, repair: bool) -> Result<ExitCod
         for path in &report.foreign {
             output::say(&output::plain(&format!("unexpected file: {}", path.display())))?;
         }
-        let (nars, facts) = (count(report.nars, "archive"), count(report.facts, "fact"));
+        let nars = count(report.nars, "archive");
+        let facts = count(report.facts, "fact");
         output::say(&format!("checked {nars} ({}) and {facts}", bytes(report.nar_bytes)))?;
     }
     if clean || repair {
@@ -350,26 +348,26 @@ fn resolve_targets(
     ignored: Ignored,
     targets: &[String],
 ) -> Result<(BTreeSet<NarHash>, BTreeSet<ActionId>), CliError> {
-    let (mut nars, mut actions) = (BTreeSet::new(), BTreeSet::new());
+    let mut nars = BTreeSet::new();
+    let mut actions = BTreeSet::new();
+    let call = context.call();
     for target in targets {
         if target.starts_with("nar:") {
-            nars.insert(
-                target
-                    .parse()
-                    .map_err(|e: protocol::id::IdError| CliError::from_error(Code::Usage, &e))?,
-            );
+            nars.insert(target.parse().map_err(|error: protocol::id::IdError| {
+                CliError::from_error(Code::Usage, &error)
+            })?);
         } else if target.starts_with("act:") {
-            let action = context.call().find_action(store, project, target)?;
+            let action = call.find_action(store, project, target)?;
             match store.realisation(&action)? {
                 Some(built) => nars.extend(built.outputs.values().map(|output| output.nar)),
                 None => context.tell(&format!("note: {action} has no outputs on this machine")),
             }
             actions.insert(action);
         } else {
-            let (root, evaluation) = context.call().evaluate(project, Some(target), Mode::Build)?;
+            let (root, evaluation) = call.evaluate(project, Some(target), Mode::Build)?;
             let allowed = ignored.allowed(false);
             let options = BuildOptions { no_substitute: true, allowed, ..BuildOptions::default() };
-            let realised = context.call().build(store, &root, &evaluation, &options)?;
+            let realised = call.build(store, &root, &evaluation, &options)?;
             nars.extend(
                 requested_outputs(&evaluation, &realised.roots).iter().map(|output| output.nar),
             );
@@ -377,78 +375,4 @@ fn resolve_targets(
         }
     }
     Ok((nars, actions))
-}
-
-fn export(
-    context: &Context,
-    store: &Store,
-    nars: &BTreeSet<NarHash>,
-    actions: &BTreeSet<ActionId>,
-    to: &std::path::Path,
-) -> Result<(), CliError> {
-    let failed = |e: store::ExportError| {
-        CliError::from_error(Code::Failed, &e).hint("run `assize store ls` to list the outputs")
-    };
-    let exported = file::write(to, |file| store.export(nars, actions, file).map_err(failed))?;
-    // If the archives were exported to stdout, do not print anything else there.
-    if context.json && !file::is_standard(to) {
-        let data = serde_json::json!({ "nars": exported.nars, "actions": exported.actions, "bytes": exported.nar_bytes });
-        return Ok(output::json("export", &data)?);
-    }
-    context.tell(&format!(
-        "exported {}, {}",
-        count(exported.nars, "archive"),
-        bytes(exported.nar_bytes)
-    ));
-    Ok(())
-}
-
-fn import(context: &Context, store: &Store, file: &std::path::Path) -> Result<(), CliError> {
-    let failed = |e: store::ImportError| {
-        let (code, hint) = match &e {
-            ImportError::ActionHash { .. }
-            | ImportError::Nar { source: AddArchiveError::Hash { .. }, .. } => (
-                Code::HashMismatch,
-                "get a new copy of the file; its valid archives are already in the store",
-            ),
-            ImportError::Admit(e) | ImportError::Nar { source: e, .. } if !e.blames_sender() => {
-                (Code::Failed, "run `assize doctor` to check the free disk space")
-            }
-            ImportError::Record(_) => {
-                (Code::Failed, "run `assize doctor` to check the free disk space")
-            }
-            ImportError::Admit(_) => (
-                Code::Failed,
-                "choose a file that `assize store export` or `assize nar dump` wrote",
-            ),
-            ImportError::Action { .. } => (
-                Code::Failed,
-                "a newer version of Assize may read this action; all other entries are in the store",
-            ),
-            ImportError::Foreign { .. } | ImportError::Nar { .. } => (
-                Code::Failed,
-                "export the file again with `assize store export`; the archives before the error are already in the store",
-            ),
-        };
-        CliError::from_error(code, &e).hint(hint)
-    };
-    let imported = if file == std::path::Path::new("-") {
-        store.import(io::stdin().lock(), IMPORT_BYTES_MAX).map_err(failed)?
-    } else {
-        let open = File::open(file).map_err(|e| CliError::unreadable(file, &e))?;
-        store.import(open, IMPORT_BYTES_MAX).map_err(failed)?
-    };
-    if context.json {
-        return Ok(output::json(
-            "import",
-            &serde_json::json!({
-                "nars": imported.nars.iter().map(|nar| nar.hash.to_string()).collect::<Vec<_>>(),
-                "actions": imported.actions.iter().map(ToString::to_string).collect::<Vec<_>>(),
-            }),
-        )?);
-    }
-    for nar in &imported.nars {
-        output::say(&format!("{}  {}", nar.hash, bytes(nar.size)))?;
-    }
-    Ok(())
 }

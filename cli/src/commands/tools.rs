@@ -65,7 +65,10 @@ impl Use {
                 .hint("name the tools to pin, as in `assize use jq`"));
             }
             Some(old) if self.forget => {
-                context.machine.profile()?.forget_projects(|it| it == old.directory)?;
+                context
+                    .machine
+                    .profile()?
+                    .forget_projects(|directory| directory == old.directory)?;
                 context.tell("the project's tools are no longer active");
                 return Ok(ExitCode::SUCCESS);
             }
@@ -94,7 +97,7 @@ impl Use {
                     tools.path().display()
                 )));
             }
-            hook::advice().iter().for_each(|it| context.tell(&output::hint(it)));
+            hook::advice().iter().for_each(|advice| context.tell(&output::hint(advice)));
         }
         Ok(ExitCode::SUCCESS)
     }
@@ -108,8 +111,8 @@ pub(super) fn get(
     installing: &InstallArgs,
 ) -> Result<(Tools, PathBuf), CliError> {
     let machine = &context.machine;
-    let wanted = old.as_ref().filter(|it| pinning::active(machine, it).is_none());
-    if let Some(link) = wanted.and_then(|it| it.group.as_ref())
+    let wanted = old.as_ref().filter(|tools| pinning::active(machine, tools).is_none());
+    if let Some(link) = wanted.and_then(|tools| tools.group.as_ref())
         && machine.group()?.is_none()
     {
         let link: Invitation = link.parse()?;
@@ -124,12 +127,13 @@ pub(super) fn get(
         )?;
         join::apply(context, join::plan_link(context, &link)?, installing.yes)?;
     }
-    let plan = pinning::plan(&machine.default_call(), old, changes)?;
+    let call = context.call();
+    let plan = pinning::plan(&call, old, changes)?;
     if !plan.requests.is_empty() {
-        let lines = Vec::from_iter(plan.requests.iter().map(|it| escape_line(it)));
+        let lines = Vec::from_iter(plan.requests.iter().map(|request| escape_line(request)));
         join::review(context, installing.yes, "the project's tools need your consent", &lines)?;
     }
-    let tools = pinning::apply(&machine.default_call(), plan, &installing.building.options())?;
+    let tools = pinning::apply(&call, plan, &installing.building.options())?;
     let bin = pinning::active(machine, &tools)
         .ok_or_else(|| CliError::new(Code::Failed, "another command has removed the tools"))?;
     Ok((tools, bin))

@@ -94,15 +94,16 @@ pub(crate) enum TrustCommand {
 pub(super) fn key_or_ticket(text: &str) -> Result<AttesterKey, String> {
     let text = protocol::text::pasted(text);
     if !text.to_ascii_lowercase().starts_with("peer:") {
-        return text.parse().map_err(|e: protocol::key::KeyError| e.to_string());
+        return text.parse().map_err(|error: protocol::key::KeyError| error.to_string());
     }
-    let ticket: Ticket = text.parse().map_err(|e: protocol::ticket::TicketError| e.to_string())?;
+    let ticket: Ticket =
+        text.parse().map_err(|error: protocol::ticket::TicketError| error.to_string())?;
     let key = ticket
         .attester
         .ok_or("the ticket contains no key; ask its owner to run `assize peer invite` again")?;
     // Convert the key to text and parse it again, because a ticket is untrusted input. The key then
     // goes through the same checks as one typed by the user.
-    key.to_string().parse().map_err(|e: protocol::key::KeyError| e.to_string())
+    key.to_string().parse().map_err(|error: protocol::key::KeyError| error.to_string())
 }
 
 fn day(text: &str) -> Result<Day, String> {
@@ -141,7 +142,7 @@ impl TrustCommand {
                     roster.add(name.clone(), attester)?;
                     own.map_or(Ok(()), |own| roster.check_own(&own))
                 })?;
-                print(context, |n| *n == name)?;
+                print(context, |other| *other == name)?;
                 print_policy_notes(context, before);
                 if context.machine.roster().read()?.len() == 1 {
                     context.recommend_backup();
@@ -152,7 +153,7 @@ impl TrustCommand {
             Self::Group { name, groups } => {
                 let groups: BTreeSet<Name> = groups.into_iter().collect();
                 change(context, |roster| roster.regroup(&name, groups))?;
-                print(context, |n| *n == name)?;
+                print(context, |other| *other == name)?;
             }
             Self::Export { own_name } => export(context, own_name)?,
             Self::Import { file } => import(context, &file)?,
@@ -165,8 +166,10 @@ fn print(context: &Context, wanted: impl Fn(&Name) -> bool) -> Result<(), CliErr
     let roster = context.call().attesters()?;
     let chosen: Vec<_> = roster.iter().filter(|(name, _)| wanted(name)).collect();
     if context.json {
-        let data: Vec<_> =
-            chosen.iter().map(|(name, a)| json!({ "name": name, "attester": a })).collect();
+        let data: Vec<_> = chosen
+            .iter()
+            .map(|(name, attester)| json!({ "name": name, "attester": attester }))
+            .collect();
         return Ok(output::json("trust", &data)?);
     }
     for (name, attester) in chosen {
@@ -177,10 +180,11 @@ fn print(context: &Context, wanted: impl Fn(&Name) -> bool) -> Result<(), CliErr
 
 /// Prints the notes about the policy, which may have changed with the roster.
 fn print_policy_notes(context: &Context, before: Option<String>) {
-    for name in context.call().unknown_watched().unwrap_or_default() {
+    let call = context.call();
+    for name in call.unknown_watched().unwrap_or_default() {
         context.tell(&format!("note: the setting `watch.attesters` has the unknown name `{name}`"));
     }
-    match context.call().compiled_policy() {
+    match call.compiled_policy() {
         Ok(policy) => policy.notes().iter().for_each(|note| context.tell(&format!("note: {note}"))),
         Err(error) => {
             context.tell(&format!("warning: {}", output::plain(&CliError::from(error).summary().0)))
@@ -226,7 +230,7 @@ fn accepted(context: &Context, store: &Arc<Store>) -> Result<BTreeSet<(ActionId,
 
 fn remove(context: &Context, name: &Name) -> Result<(), CliError> {
     let store = context.machine.store()?;
-    if context.machine.group()?.is_some_and(|it| it.members().get(name).is_some()) {
+    if context.machine.group()?.is_some_and(|group| group.members().get(name).is_some()) {
         let what = format!("the group's member `{name}` stays, until its admins remove it");
         if context.machine.roster().read()?.get(name).is_none() {
             return Err(CliError::new(Code::NotFound, what)
@@ -282,10 +286,10 @@ fn export(context: &Context, own_name: Option<Name>) -> Result<(), CliError> {
             .note
             .iter()
             .cloned()
-            .chain(peers.ticket_of(attester.key).map(|it| it.to_string()));
+            .chain(peers.ticket_of(attester.key).map(|ticket| ticket.to_string()));
         let note = words
             .reduce(|note, ticket| format!("{note} {ticket}"))
-            .filter(|it| it.len() <= NOTE_BYTES_MAX);
+            .filter(|note| note.len() <= NOTE_BYTES_MAX);
         exported.add(
             name.clone(),
             Attester { note: note.or(attester.note.clone()), ..attester.clone() },
@@ -303,8 +307,8 @@ fn take_ticket(note: &mut Option<String>) -> Option<Ticket> {
 }
 
 fn import(context: &Context, path: &std::path::Path) -> Result<(), CliError> {
-    let others = Roster::parse(&file::read_text(path, ROSTER_BYTES_MAX)?).map_err(|it| {
-        CliError::from(it)
+    let others = Roster::parse(&file::read_text(path, ROSTER_BYTES_MAX)?).map_err(|error| {
+        CliError::from(error)
             .detail(format!("in `{}`", path.display()))
             .hint("fix the file, or get a new one from `assize trust export`")
     })?;
@@ -342,8 +346,9 @@ fn import(context: &Context, path: &std::path::Path) -> Result<(), CliError> {
     })?;
     // With `peersOnly`, a peer can read what the public cannot.
     if !tickets.is_empty() && !context.machine.config()?.network.peers_only {
-        PeersFile::new(context.machine.home())
-            .change(|peers| tickets.iter().try_for_each(|it| peers.add_ticket(it).map(drop)))?;
+        PeersFile::new(context.machine.home()).change(|peers| {
+            tickets.iter().try_for_each(|ticket| peers.add_ticket(ticket).map(drop))
+        })?;
         context.tell(&format!(
             "your node will connect to {} in the file",
             output::count(tickets.len(), "node")

@@ -7,7 +7,7 @@ use std::{collections::BTreeSet, io::Read as _, path::Path, process::ExitCode};
 use node::{
     eval::Mode,
     internal::{self, OpenedRelease, PackageName},
-    machine::{Error, Found},
+    machine::{Call, Error, Found},
     release::{Judged, ReleaseFile},
 };
 use protocol::evidence::Evidence;
@@ -54,18 +54,16 @@ pub(crate) struct Verify {
 
 impl Verify {
     /// Returns `true` if the argument is a built file. No file can pose as a known publisher's release.
-    fn is_built_file(&self, context: &Context, package: &PackageName) -> bool {
+    fn is_built_file(&self, call: &Call, package: &PackageName) -> bool {
         let path = Path::new(&self.release);
         let is_release = match package {
             PackageName::ReleaseFile(_) => true,
-            PackageName::Release(reference) => {
-                context.call().find_attester(&reference.publisher).is_ok()
-            }
+            PackageName::Release(reference) => call.find_attester(&reference.publisher).is_ok(),
             PackageName::Attribute(_) | PackageName::Link(_) => false,
         };
         let is_archive = || {
             let mut start = [0; RELEASE_START.len()];
-            std::fs::File::open(path).and_then(|mut it| it.read_exact(&mut start)).is_ok()
+            std::fs::File::open(path).and_then(|mut file| file.read_exact(&mut start)).is_ok()
                 && start == RELEASE_START
         };
         let is_path = self.release.ends_with(".wasm")
@@ -78,14 +76,14 @@ impl Verify {
     pub(crate) fn run(self, context: &Context) -> Result<ExitCode, CliError> {
         let policy = self.policy.as_deref().map(read_policy).transpose()?;
         let package = PackageName::parse(&self.release, None).map_err(Error::from)?;
-        if self.is_built_file(context, &package) {
-            let call = internal::with_policy(&context.call(), policy);
+        let call = context.call();
+        if self.is_built_file(&call, &package) {
+            let call = internal::with_policy(&call, policy);
             return self.file.run(context, &call, self.release.as_ref());
         }
         if matches!(package, PackageName::Link(_)) && policy.is_none() {
             context.tell("note: with a link, the vote of its author suffices");
         }
-        let call = context.call();
         let OpenedRelease { call, found } = match internal::open_release(&call, &package)? {
             Some(release) => release,
             // A release file can have any name.
@@ -102,7 +100,7 @@ impl Verify {
             "`assize install {release}` builds the missing steps on this machine"
         )));
         let mut open = judged.resolution.executable_nodes().filter_map(|node| node.state.verdict());
-        Ok(if open.any(|it| it.outcome == Outcome::Disputed) {
+        Ok(if open.any(|verdict| verdict.outcome == Outcome::Disputed) {
             Code::Disputed
         } else {
             Code::Pending

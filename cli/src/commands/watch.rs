@@ -89,8 +89,8 @@ enum Senders {
 }
 
 impl From<Senders> for RequestSource {
-    fn from(whose: Senders) -> Self {
-        match whose {
+    fn from(senders: Senders) -> Self {
+        match senders {
             Senders::Nobody => Self::Nobody,
             Senders::Roster => Self::Roster,
             Senders::Anybody => Self::Anybody,
@@ -101,11 +101,13 @@ impl From<Senders> for RequestSource {
 impl Watch {
     pub(crate) fn run(self, context: &Context) -> Result<ExitCode, CliError> {
         let store = context.machine.store()?;
-        let (node, _local) = context.call().node(&store, Reach::LocalNetwork)?;
-        let (once, named) = (self.once, !self.attesters.is_empty());
-        let machine = Some(context.machine.clone()).filter(|_| self.votes.is_none());
+        let call = context.call();
+        let (node, _local) = call.node(&store, Reach::LocalNetwork)?;
+        let once = self.once;
+        let named = !self.attesters.is_empty();
+        let follows_policy = self.votes.is_none();
         let config = self.override_config(context.machine.config()?.watch);
-        for name in context.call().unknown_names(config.attesters.clone())? {
+        for name in call.unknown_names(config.attesters.clone())? {
             let what = format!("unknown attester or group `{name}`");
             if named {
                 return Err(CliError::new(Code::NotFound, what)
@@ -115,8 +117,8 @@ impl Watch {
             // later.
             context.tell(&what);
         }
-        let rebuilder = context.call().rebuilder(&store, node, config.limits)?;
-        let (json, quiet) = (context.json, context.quiet);
+        let rebuilder = call.rebuilder(&store, node, config.limits)?;
+        let Context { json, quiet, .. } = *context;
         let waiting = Arc::new(AtomicUsize::new(0));
         let counter = waiting.clone();
         let observe = move |event: Event<'_>| {
@@ -135,10 +137,10 @@ impl Watch {
             context.tell(&format!("rebuilding the packages of {whose}; press Ctrl-C to stop"));
         }
         let mut watch = watch::Watch::new(rebuilder, config);
-        if let Some(machine) = machine {
-            watch = node::internal::follow_policy(watch, machine.default_call())?;
+        if follows_policy {
+            watch = node::internal::follow_policy(watch, call.clone())?;
         }
-        context.call().block_on(watch.run(observe, once))??;
+        call.block_on(watch.run(observe, once))??;
         if let left @ 1.. = waiting.load(Ordering::Relaxed) {
             let left = output::count(left, "action");
             context.tell(&format!(

@@ -7,7 +7,7 @@ use std::{path::Path, process::ExitCode, sync::Arc};
 use node::{
     eval::Mode,
     internal::{
-        pinning,
+        PackageName, pinning,
         producers::{self, Wanted},
     },
     machine::Call,
@@ -109,11 +109,14 @@ impl Subject {
             }
             Err(error)
                 if error.is_missing()
-                    && let Some(it) = pinning::started_by(&context.machine, &self.target) =>
+                    && let Some(program) = pinning::started_by(&context.machine, &self.target) =>
             {
-                return explain_installed(context, call, &store, &it, all);
+                return explain_installed(context, call, &store, &program, all);
             }
-            evaluated => evaluated?.1,
+            evaluated => {
+                let (_, evaluation) = evaluated?;
+                evaluation
+            }
         };
         explain_package(context, call, &store, &judgement, &evaluation, &self.target, all)
     }
@@ -129,7 +132,7 @@ fn explain_installed(
 ) -> Result<ExitCode, CliError> {
     let mut call = call.clone();
     let mut attribute = program.from.attribute.clone();
-    if let Ok(author) = attribute.parse() {
+    if let Ok(PackageName::Link(author)) = PackageName::parse(&attribute, None) {
         call = call.trusting(&author)?;
         attribute = author.reference().to_string();
     }
@@ -138,9 +141,12 @@ fn explain_installed(
         call.evaluate(&(&program.from).into(), Some(&attribute), Mode::Build)
     {
         let resolution = call.machine.resolve(&trust, &evaluation)?;
-        let mut outputs =
-            resolution.nodes.iter().filter(|it| it.root).filter_map(|it| it.state.outputs());
-        if outputs.any(|it| it.values().any(|it| it.nar == program.nar)) {
+        let mut outputs = resolution
+            .nodes
+            .iter()
+            .filter(|node| node.root)
+            .filter_map(|node| node.state.outputs());
+        if outputs.any(|outputs| outputs.values().any(|output| output.nar == program.nar)) {
             return explain_package(context, &call, store, &trust, &evaluation, &attribute, all);
         }
     }

@@ -107,17 +107,17 @@ impl Dashboard {
             Some(address) => TcpListener::bind(address).await,
             None => bind_to_random_address().await,
         };
-        let listener = bound.map_err(|e| {
-            let address =
-                address.map_or_else(|| "the loopback interface".into(), |a| a.to_string());
+        let listener = bound.map_err(|error| {
+            let address = address
+                .map_or_else(|| "the loopback interface".into(), |address| address.to_string());
             CliError::new(
                 Code::Failed,
-                format!("cannot listen on {address} for the dashboard: {e}"),
+                format!("cannot listen on {address} for the dashboard: {error}"),
             )
             .hint("choose another port, or turn the dashboard off with `--no-dashboard`")
         })?;
         let guard = Guard::new(listener.local_addr()?)
-            .map_err(|e| CliError::from_error(Code::Failed, &e))?;
+            .map_err(|error| CliError::from_error(Code::Failed, &error))?;
         Ok(Self { listener, guard })
     }
 
@@ -138,7 +138,7 @@ impl Dashboard {
         let Self { listener, guard } = self;
         let pages = Semaphore::new(PAGES_RENDERED_MAX);
         let names = Arc::new(PeerNames::new(node.clone()));
-        let shown = Arc::new(DashboardState {
+        let state = Arc::new(DashboardState {
             machine,
             store,
             node,
@@ -164,8 +164,8 @@ impl Dashboard {
             .route("/live.js", get(async || file("text/javascript; charset=utf-8", page::SCRIPT)))
             .route("/icon.svg", get(async || file("image/svg+xml", page::ICON)))
             .fallback(async || failed(&CliError::new(Code::NotFound, "page not found")))
-            .layer(middleware::from_fn_with_state(shown.clone(), admit))
-            .with_state(shown);
+            .layer(middleware::from_fn_with_state(state.clone(), admit))
+            .with_state(state);
         axum::serve(LimitedListener::new(listener, CONNECTIONS_MAX), router).await
     }
 }
@@ -177,11 +177,11 @@ impl Dashboard {
 async fn bind_to_random_address() -> io::Result<TcpListener> {
     let mut octets = [0; 3];
     getrandom::fill(&mut octets).map_err(io::Error::other)?;
-    let [a, b, c] = octets;
+    let [second, third, fourth] = octets;
     // The second octet is neither 0 nor 255, which excludes 127.0.0.1 and the broadcast address.
-    match TcpListener::bind((Ipv4Addr::new(127, a & 0x7f | 1, b, c), 0)).await {
+    match TcpListener::bind((Ipv4Addr::new(127, second & 0x7f | 1, third, fourth), 0)).await {
         // Only Linux assigns all of 127.0.0.0/8 to the loopback interface.
-        Err(e) if e.kind() == io::ErrorKind::AddrNotAvailable => {
+        Err(error) if error.kind() == io::ErrorKind::AddrNotAvailable => {
             TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await
         }
         bound => bound,
@@ -193,8 +193,8 @@ fn file(kind: &'static str, text: &'static str) -> Response {
 }
 
 /// Handles a request only if it is admitted, and adds the security headers to every response.
-async fn admit(State(shown): SharedState, request: Request, next: Next) -> Response {
-    let admission = shown.guard.admit(request.method(), request.uri(), request.headers());
+async fn admit(State(state): SharedState, request: Request, next: Next) -> Response {
+    let admission = state.guard.admit(request.method(), request.uri(), request.headers());
     let mut response = match admission {
         Admission::Allow => next.run(request).await,
         Admission::SetCookie(cookie) => {
@@ -223,8 +223,8 @@ struct Page {
 
 impl IntoResponse for Page {
     fn into_response(self) -> Response {
-        let Self { title, section: here, live, body } = self;
-        let html = page::frame(&title, here, live, &body);
+        let Self { title, section, live, body } = self;
+        let html = page::frame(&title, section, live, &body);
         ([(header::CONTENT_TYPE, "text/html; charset=utf-8")], html.into_string()).into_response()
     }
 }
@@ -250,9 +250,11 @@ impl DashboardState {
         let made = async {
             let _place = self.pages.acquire().await.ok()?;
             let latest = self.monitor.surveyor.latest().await?;
-            let shown = self.clone();
+            let state = self.clone();
             let make = move || match &*latest {
-                Ok(survey) => make(&shown, survey).map_or_else(|e| failed(&e), Page::into_response),
+                Ok(survey) => {
+                    make(&state, survey).map_or_else(|error| failed(&error), Page::into_response)
+                }
                 Err(error) => failed(error),
             };
             task::spawn_blocking(make).await.ok()
@@ -279,36 +281,37 @@ impl DashboardState {
 fn parse_query<T: DeserializeOwned>(
     query: Result<Query<T>, impl std::error::Error>,
 ) -> Result<T, CliError> {
-    query.map(|Query(wanted)| wanted).map_err(|e| {
-        CliError::new(Code::Usage, format!("invalid address: {e}"))
+    query.map(|Query(wanted)| wanted).map_err(|error| {
+        CliError::new(Code::Usage, format!("invalid address: {error}"))
             .hint("go back and follow a link")
     })
 }
 
 type QueryResult<T> = Result<Query<T>, axum::extract::rejection::QueryRejection>;
 
-async fn show_overview(State(shown): SharedState) -> Response {
-    let status = match shown.status().await {
+async fn show_overview(State(state): SharedState) -> Response {
+    let status = match state.status().await {
         Ok(status) => status,
         Err(error) => return failed(&error),
     };
-    let make = move |shown: &DashboardState, survey: &Survey| {
-        let mut problems = shown.monitor.problems();
-        if let Ok(Some(standing)) = shown.machine.default_call().standing(&shown.store) {
-            problems.extend(standing.faults.iter().flatten().map(|it| report::group::fault(it)));
+    let make = move |state: &DashboardState, survey: &Survey| {
+        let mut problems = state.monitor.problems();
+        if let Ok(Some(standing)) = state.machine.default_call().standing(&state.store) {
+            problems
+                .extend(standing.faults.iter().flatten().map(|fault| report::group::fault(fault)));
             problems.extend(report::group::warnings(&standing));
         }
-        let seen = shown.monitor.live.activity();
-        let body = overview::overview(survey, shown.machine.home(), &status, &seen, &problems);
+        let activity = state.monitor.live.activity();
+        let body = overview::overview(survey, state.machine.home(), &status, &activity, &problems);
         Ok(Page { title: "Overview".into(), section: "/", live: true, body })
     };
-    shown.page(make).await
+    state.page(make).await
 }
 
-async fn show_peers(State(shown): SharedState) -> Response {
-    match shown.status().await {
+async fn show_peers(State(state): SharedState) -> Response {
+    match state.status().await {
         Ok(status) => {
-            let body = overview::peers(&status, report::network::peer_labels(&shown.machine));
+            let body = overview::peers(&status, report::network::peer_labels(&state.machine));
             Page { title: "Peers".into(), section: "/peers", live: true, body }.into_response()
         }
         Err(error) => failed(&error),
@@ -316,48 +319,48 @@ async fn show_peers(State(shown): SharedState) -> Response {
 }
 
 async fn list_packages(
-    State(shown): SharedState,
+    State(state): SharedState,
     query: QueryResult<packages::Wanted>,
 ) -> Response {
-    let make = move |shown: &DashboardState, survey: &Survey| {
-        let body = packages::list(survey, &shown.names, &parse_query(query)?);
+    let make = move |state: &DashboardState, survey: &Survey| {
+        let body = packages::list(survey, &state.names, &parse_query(query)?);
         Ok(Page { title: "Packages".into(), section: "/packages", live: false, body })
     };
-    shown.page(make).await
+    state.page(make).await
 }
 
-async fn show_package(State(shown): SharedState, Path(action): Path<String>) -> Response {
-    let make = move |shown: &DashboardState, survey: &Survey| {
-        let (title, body) = packages::show(survey, &shown.store, &page::parse(&action)?)?;
+async fn show_package(State(state): SharedState, Path(action): Path<String>) -> Response {
+    let make = move |state: &DashboardState, survey: &Survey| {
+        let (title, body) = packages::show(survey, &state.store, &page::parse(&action)?)?;
         Ok(Page { title, section: "/packages", live: false, body })
     };
-    shown.page(make).await
+    state.page(make).await
 }
 
 async fn list_disagreements(
-    State(shown): SharedState,
+    State(state): SharedState,
     query: QueryResult<disagreements::Wanted>,
 ) -> Response {
     let make = move |_: &DashboardState, survey: &Survey| {
         let body = disagreements::list(survey, &parse_query(query)?);
         Ok(Page { title: "Disagreements".into(), section: "/disagreements", live: false, body })
     };
-    shown.page(make).await
+    state.page(make).await
 }
 
-async fn show_disagreement(State(shown): SharedState, Path(action): Path<String>) -> Response {
-    let make = move |shown: &DashboardState, survey: &Survey| {
-        let (title, body) = disagreements::show(survey, &shown.store, &page::parse(&action)?)?;
+async fn show_disagreement(State(state): SharedState, Path(action): Path<String>) -> Response {
+    let make = move |state: &DashboardState, survey: &Survey| {
+        let (title, body) = disagreements::show(survey, &state.store, &page::parse(&action)?)?;
         Ok(Page { title, section: "/disagreements", live: false, body })
     };
-    shown.page(make).await
+    state.page(make).await
 }
 
 /// Downloads the disputed outputs, then shows their differences.
-async fn download(State(shown): SharedState, Path(action): Path<String>) -> Response {
+async fn download(State(state): SharedState, Path(action): Path<String>) -> Response {
     let downloaded = async {
         let action = page::parse(&action)?;
-        let latest = shown.monitor.surveyor.latest().await;
+        let latest = state.monitor.surveyor.latest().await;
         let Some(Ok(survey)) = latest.as_deref() else {
             return Err(CliError::new(
                 Code::Failed,
@@ -365,9 +368,9 @@ async fn download(State(shown): SharedState, Path(action): Path<String>) -> Resp
             ));
         };
         let dispute = survey.judgement.dispute(&action)?;
-        let missing = Pair::select(&dispute, None, None)?.missing(&shown.store);
+        let missing = Pair::select(&dispute, None, None)?.missing(&state.store);
         comparison::download(
-            shown.machine.default_call().suppliers(&shown.store, Some(&shown.node))?,
+            state.machine.default_call().suppliers(&state.store, Some(&state.node))?,
             &missing,
         )
         .await?;
@@ -382,37 +385,37 @@ async fn download(State(shown): SharedState, Path(action): Path<String>) -> Resp
     }
 }
 
-async fn list_attesters(State(shown): SharedState) -> Response {
-    let make = |shown: &DashboardState, survey: &Survey| {
+async fn list_attesters(State(state): SharedState) -> Response {
+    let make = |state: &DashboardState, survey: &Survey| {
         let body =
-            attesters::list(survey, shown.machine.default_call().standing(&shown.store)?.as_ref());
+            attesters::list(survey, state.machine.default_call().standing(&state.store)?.as_ref());
         Ok(Page { title: "Attesters".into(), section: "/attesters", live: false, body })
     };
-    shown.page(make).await
+    state.page(make).await
 }
 
-async fn show_attester(State(shown): SharedState, Path(name): Path<String>) -> Response {
+async fn show_attester(State(state): SharedState, Path(name): Path<String>) -> Response {
     let make = move |_: &DashboardState, survey: &Survey| {
         let (title, body) = attesters::show(survey, &name)?;
         Ok(Page { title, section: "/attesters", live: false, body })
     };
-    shown.page(make).await
+    state.page(make).await
 }
 
-async fn show_builds(State(shown): SharedState) -> Response {
-    let mut of_commands = match running::list(shown.machine.home()) {
+async fn show_builds(State(state): SharedState) -> Response {
+    let mut in_commands = match running::list(state.machine.home()) {
         Ok(all) => all,
         Err(error) => return failed(&error.into()),
     };
-    of_commands.retain(|running| running.pid != std::process::id());
-    let body = builds::builds(&shown.monitor.live.activity(), &of_commands, shown.watches);
+    in_commands.retain(|running| running.pid != std::process::id());
+    let body = builds::builds(&state.monitor.live.activity(), &in_commands, state.watches);
     Page { title: "Builds".into(), section: "/builds", live: true, body }.into_response()
 }
 
-async fn show_policy(State(shown): SharedState, query: QueryResult<policy::Wanted>) -> Response {
-    let make = move |shown: &DashboardState, survey: &Survey| {
-        let body = policy::policy(&shown.machine, &shown.store, survey, &parse_query(query)?)?;
+async fn show_policy(State(state): SharedState, query: QueryResult<policy::Wanted>) -> Response {
+    let make = move |state: &DashboardState, survey: &Survey| {
+        let body = policy::policy(&state.machine, &state.store, survey, &parse_query(query)?)?;
         Ok(Page { title: "Policy".into(), section: "/policy", live: false, body })
     };
-    shown.page(make).await
+    state.page(make).await
 }

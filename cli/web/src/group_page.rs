@@ -12,7 +12,7 @@ use trust::{date::Day, group::Document};
 
 pub fn render(document: &Document, link: &Invitation, packages: &[Match]) -> String {
     let terms = document.terms();
-    let example = packages.first().map_or("NAME".into(), |it| quote(&it.name));
+    let example = packages.first().map_or("NAME".into(), |package| quote(&package.name));
     let page = html! {
         (DOCTYPE)
         html lang="en" {
@@ -55,9 +55,9 @@ pub fn render(document: &Document, link: &Invitation, packages: &[Match]) -> Str
                 }
                 h2 id="packages" { "Packages" }
                 dl.card {
-                    @for it in packages {
-                        dt { (it.name) @if let Some(version) = &it.version { span.dim { " " (version) } } }
-                        dd { (it.description) }
+                    @for package in packages {
+                        dt { (package.name) @if let Some(version) = &package.version { span.dim { " " (version) } } }
+                        dd { (package.description) }
                     }
                 }
                 p.dim { "This is version " (terms.number) " of the group. It is valid until " (Day::from_time(terms.expires)) "." }
@@ -69,7 +69,7 @@ pub fn render(document: &Document, link: &Invitation, packages: &[Match]) -> Str
 
 fn installation() -> Markup {
     html! {
-        @if let Some(address) = release::PUBLIC.filter(|it| !it.is_empty()) {
+        @if let Some(address) = release::PUBLIC.filter(|address| !address.is_empty()) {
             "Get Assize for Linux or macOS, or else in PowerShell."
             pre.command { "curl -fsSL " (address) "/install.sh | sh" }
             pre.command { "irm " (address) "/install.ps1 | iex" }

@@ -101,12 +101,13 @@ impl From<PushError> for CliError {
             PushError::NotHome(_) => with(Code::Key).hint("push to the place that `--new` has prepared, or create another key"),
             PushError::RolledBack(_) => with(Code::Key).hint("update your checkout; if the entries are lost, replace the builder's key"),
             PushError::Behind(_) => with(Code::Key).hint("stop using other copies of the key, and import the feed with `assize attest import FILE`"),
-            PushError::Io(_, ref cause) if let Some(cause) = cause.get_ref().and_then(|it| it.downcast_ref::<node::fetch::FetchError>()) => Self { hint: cause.hint(), ..with(Code::Failed) },
+            PushError::Io(_, ref cause) if let Some(cause) = cause.get_ref().and_then(|inner| inner.downcast_ref::<node::fetch::FetchError>()) => Self { hint: cause.hint(), ..with(Code::Failed) },
             _ => with(Code::Failed),
         }
     }
 }
 
+/// Returns the user's next step after the fault of a mirror, if there is a specific one.
 pub(crate) fn remedy(fault: &Fault) -> Option<String> {
     let login =
         format!("run `assize group login {}`", node::shell::quote(&fault.mirror.to_string()));

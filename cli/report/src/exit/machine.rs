@@ -41,7 +41,7 @@ impl From<Error> for CliError {
             Error::Open { home, source } => open_error(&home, &source),
             Error::Config { path, source } => Self::from_error(Code::Evaluation, &source)
                 .hint(format!("fix the configuration in `{}`", path.display())),
-            Error::Passphrase(error) => error.downcast().map_or_else(|_| with(Code::Key), |it| *it),
+            Error::Passphrase(error) => error.downcast().map_or_else(|_| with(Code::Key), |original| *original),
             Error::Key(_) => with(Code::Key),
             Error::NotInAgent(_) => with(Code::Key).hint("add the key with `ssh-add FILE`"),
             Error::UnknownAttester(_) => with(Code::NotFound)
@@ -237,12 +237,12 @@ impl From<SetError> for CliError {
                 let code = cause.code;
                 Self { causes: Vec::new(), ..with(code) }
                     .detail(cause.summary().0)
-                    .hint(format!("add a peer that has it, or {}", update(&name)))
+                    .hint(format!("add a peer that has it, or {}", update_hint(&name)))
             }
             SetError::Changed { name, pin, found } => with(Code::HashMismatch)
                 .detail(format!("{LOCK_FILE} has {}", pin.nar))
                 .detail(format!("{} has {found}", pin.origin))
-                .hint(format!("if you expect this, {}", update(&name))),
+                .hint(format!("if you expect this, {}", update_hint(&name))),
             SetError::SameVersion { name, origin } => with(Code::HashMismatch).hint(format!(
                 "if you expect this, run `assize add {name} {}`",
                 quote(&origin.to_string())
@@ -308,7 +308,7 @@ impl From<PublishError> for CliError {
                 "import the package in a `{BUILD_FILE}` in the project's root directory"
             )),
             PublishError::NotSelfContained(cause) => {
-                let details = Vec::from_iter(cause.map(|it| Self::from(*it).summary().0));
+                let details = Vec::from_iter(cause.map(|error| Self::from(*error).summary().0));
                 Self { causes: Vec::new(), details, ..with(Code::Evaluation) }
                     .hint("name imports and sources by their direct paths, without symlinks")
             }
@@ -317,6 +317,6 @@ impl From<PublishError> for CliError {
     }
 }
 
-fn update(set: &Name) -> String {
+fn update_hint(set: &Name) -> String {
     format!("run `assize update {set}` to use the current version")
 }

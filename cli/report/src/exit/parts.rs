@@ -3,9 +3,17 @@
 use std::{error::Error, path::Path};
 
 use node::{
-    attest::AttestError, control::ControlError, driver::DriverError, key::Doubt,
-    net::peers::PeersError, profile::ProfileError, provenance::ProvenanceError, sets::LockError,
-    shell::quote_path, watch,
+    attest::AttestError,
+    control::ControlError,
+    driver::DriverError,
+    judgement::TrustStateError,
+    key::{Doubt, KeyFileError},
+    net::peers::PeersError,
+    profile::ProfileError,
+    provenance::ProvenanceError,
+    sets::LockError,
+    shell::quote_path,
+    watch,
 };
 use protocol::{format::Newer, statement::SignError};
 use store::{AppendSignedError, OpenError};
@@ -73,9 +81,8 @@ impl From<store::GetError> for CliError {
     }
 }
 
-impl From<node::key::KeyFileError> for CliError {
-    fn from(error: node::key::KeyFileError) -> Self {
-        use node::key::KeyFileError;
+impl From<KeyFileError> for CliError {
+    fn from(error: KeyFileError) -> Self {
         let hint = match &error {
             KeyFileError::Exposed { path, .. } => {
                 format!(
@@ -101,20 +108,20 @@ impl From<node::key::KeyFileError> for CliError {
     }
 }
 
-impl From<node::judgement::TrustStateError> for CliError {
-    fn from(error: node::judgement::TrustStateError) -> Self {
-        if matches!(&error, node::judgement::TrustStateError::Io { what: "read", path, .. } if path.ends_with("group.json"))
+impl From<TrustStateError> for CliError {
+    fn from(error: TrustStateError) -> Self {
+        if matches!(&error, TrustStateError::Io { what: "read", path, .. } if path.ends_with("group.json"))
         {
             return Self::from_error(Code::Failed, &error)
                 .hint("run `assize group leave`, and join again");
         }
-        if let node::judgement::TrustStateError::Io { what: "use", source, .. } = &error
+        if let TrustStateError::Io { what: "use", source, .. } = &error
             && let Some(clash) =
-                source.get_ref().and_then(|it| it.downcast_ref::<trust::group::GroupError>())
+                source.get_ref().and_then(|inner| inner.downcast_ref::<trust::group::GroupError>())
         {
             return clash.into();
         }
-        use node::judgement::TrustStateError;
+
         match &error {
             TrustStateError::Io { .. } => Self::from_error(Code::Failed, &error),
             TrustStateError::Roster { path, .. } => {
@@ -145,26 +152,24 @@ impl From<store::IngestError> for CliError {
     }
 }
 
-impl From<store::AppendSignedError> for CliError {
-    fn from(error: store::AppendSignedError) -> Self {
+impl From<AppendSignedError> for CliError {
+    fn from(error: AppendSignedError) -> Self {
         match error {
-            store::AppendSignedError::Ingest(error) => error.into(),
-            store::AppendSignedError::Feed(_) => Self::from_error(Code::Failed, &error)
+            AppendSignedError::Ingest(error) => error.into(),
+            AppendSignedError::Feed(_) => Self::from_error(Code::Failed, &error)
                 .hint("this key has been replaced; run `assize key show` to see the current one"),
-            store::AppendSignedError::Sign(protocol::statement::SignError::Signer(error)) => {
-                error.into()
-            }
-            store::AppendSignedError::Sign(_) => Self::from_error(Code::Failed, &error),
+            AppendSignedError::Sign(SignError::Signer(error)) => error.into(),
+            AppendSignedError::Sign(_) => Self::from_error(Code::Failed, &error),
         }
     }
 }
 
-impl From<node::attest::AttestError> for CliError {
-    fn from(error: node::attest::AttestError) -> Self {
+impl From<AttestError> for CliError {
+    fn from(error: AttestError) -> Self {
         match error {
-            node::attest::AttestError::Lookup(error) => error.into(),
-            node::attest::AttestError::Append(error) => error.into(),
-            node::attest::AttestError::Key(error) => error.into(),
+            AttestError::Lookup(error) => error.into(),
+            AttestError::Append(error) => error.into(),
+            AttestError::Key(error) => error.into(),
             _ => {
                 Self::new(Code::Failed, format!("cannot sign: {error}")).hint(signing_hint(&error))
             }

@@ -39,10 +39,10 @@ pub struct Meter {
 
 impl Meter {
     /// Creates a meter for `total` bytes.
-    pub fn new(what: &'static str, total: u64, quiet: bool, json: bool) -> Self {
+    pub fn new(label: &'static str, total: u64, quiet: bool, json: bool) -> Self {
         let now = Instant::now();
         Self {
-            label: what,
+            label,
             total,
             mode: Mode::from_flags(quiet, json),
             begun: now,
@@ -74,11 +74,11 @@ impl Meter {
             Mode::Lines => LINE_INTERVAL,
             Mode::Json | Mode::Silent => return,
         };
-        let mut said = self.last_shown.lock().unwrap_or_else(PoisonError::into_inner);
-        if said.elapsed() < pause {
+        let mut last_shown = self.last_shown.lock().unwrap_or_else(PoisonError::into_inner);
+        if last_shown.elapsed() < pause {
             return;
         }
-        *said = Instant::now();
+        *last_shown = Instant::now();
         let line = line(self.begun.elapsed());
         match self.mode {
             Mode::Tree => self.paint(&line),

@@ -84,8 +84,16 @@ pub(super) fn contradiction(seq: u64) -> String {
 
 impl State {
     pub(super) fn new(root: String, now: Instant) -> Self {
-        let (running, next) = (BTreeMap::new(), Vec::new());
-        Self { root, begun: now, running, failed: 0, needed: 0, done: 0, undecided: 0, next }
+        Self {
+            root,
+            begun: now,
+            running: BTreeMap::new(),
+            failed: 0,
+            needed: 0,
+            done: 0,
+            undecided: 0,
+            next: Vec::new(),
+        }
     }
 
     /// Returns the number of executions that are neither running nor finished. Some may turn out
@@ -240,12 +248,12 @@ impl Running {
                 let line = format!("  {}: {}", self.name, compiling_begins(name, size));
                 return (percent == 0).then(|| Message::Notable(Line::default().plain(line)));
             }
-            Building::Step { step, total: of } => {
+            Building::Step { step, total } => {
                 if step == 1 {
                     self.first_step = Some(now);
                     self.begun = now;
                 }
-                self.doing = format!("step {step} of {of}");
+                self.doing = format!("step {step} of {total}");
             }
             Building::Log(log) => self.log(log),
         }
@@ -253,7 +261,7 @@ impl Running {
     }
 
     fn log(&mut self, log: &[u8]) {
-        let mut lines = log.split(|b| *b == b'\n');
+        let mut lines = log.split(|byte| *byte == b'\n');
         // `split` always yields a first item, which continues the unfinished line.
         self.extend(lines.next().unwrap_or_default());
         for next in lines {
@@ -308,7 +316,8 @@ pub(super) mod tests {
         fetches: bool,
         now: Instant,
     ) {
-        let (name, action) = (Name::new(name).unwrap(), ActionId::from_bytes([n; 32]));
+        let name = Name::new(name).unwrap();
+        let action = ActionId::from_bytes([n; 32]);
         let said = state.handle_event(&id(n), Event::Began { name: &name, action, fetches }, now);
         assert!(matches!(said, Some(Message::Started(_))));
     }

@@ -150,14 +150,19 @@ impl Branches<'_> {
 /// Truncates a line to at most `width` columns. Characters that are neither ASCII nor part of the
 /// tree count as two columns.
 fn cut(Line(pieces): Line, width: usize) -> Line {
-    let columns =
-        |c: char| if c.is_ascii() || "├└│─▶↓○∑…".contains(c) { 1 } else { 2 };
+    let columns = |character: char| {
+        if character.is_ascii() || "├└│─▶↓○∑…".contains(character) {
+            1
+        } else {
+            2
+        }
+    };
     let mut left = width;
     let mut cut = Vec::new();
     for (style, text) in pieces {
-        let fits = |c: &char| {
-            let fits = columns(*c) <= left;
-            left = if fits { left - columns(*c) } else { 0 };
+        let fits = |character: &char| {
+            let fits = columns(*character) <= left;
+            left = if fits { left - columns(*character) } else { 0 };
             fits
         };
         cut.push((style, text.chars().take_while(fits).collect()));
@@ -203,7 +208,7 @@ mod tests {
         let expected: Vec<_> = expected
             .lines()
             .map(|line| line.trim_start_matches(' '))
-            .filter(|l| !l.is_empty())
+            .filter(|line| !line.is_empty())
             .collect();
         assert_eq!(found.iter().map(|line| line.trim_start()).collect::<Vec<_>>(), expected);
     }
@@ -337,7 +342,7 @@ mod tests {
                             let text = line.text();
                             let wide = text
                                 .chars()
-                                .filter(|c| ('\u{3000}'..'\u{a000}').contains(c))
+                                .filter(|character| ('\u{3000}'..'\u{a000}').contains(character))
                                 .count();
                             assert!(
                                 text.chars().count() + wide < width.max(2),

@@ -51,13 +51,12 @@ impl Export {
     fn write_feeds(&self, context: &Context) -> Result<(), CliError> {
         let own = [SELF.to_owned()];
         let attesters = if self.attesters.is_empty() { &own[..] } else { &self.attesters };
-        let keys = attesters
-            .iter()
-            .map(|text| context.call().find_attester(text))
-            .collect::<Result<Vec<_>, _>>()?;
+        let call = context.call();
+        let keys =
+            attesters.iter().map(|text| call.find_attester(text)).collect::<Result<Vec<_>, _>>()?;
         let store = context.machine.store()?;
         if !self.attesters.is_empty() {
-            context.call().require_whole_feeds(&store)?;
+            call.require_whole_feeds(&store)?;
         }
         let count = file::write(&self.output, |file| export_feeds(&store, &keys, self.from, file))?;
         self.report(context, count)
@@ -65,8 +64,9 @@ impl Export {
 
     fn write_package(&self, context: &Context, target: &str) -> Result<(), CliError> {
         let store = context.machine.store()?;
-        let action = context.call().find_action(&store, &self.project.get(), target)?;
-        context.call().require_whole_feeds(&store)?;
+        let call = context.call();
+        let action = call.find_action(&store, &self.project.get(), target)?;
+        call.require_whole_feeds(&store)?;
         let items = node::evidence::collect(&store, [action], [])?;
         if items.is_empty() {
             let what = format!("there are no statements about {action}");
@@ -102,12 +102,13 @@ impl Export {
             return Err(CliError::new(Code::NotFound, what)
                 .hint("run `assize build --share` to share the package and sign the build"));
         };
-        let files = node::intoto::output_files(&store, &built.outputs).map_err(|e| match e {
-            GetError::Missing { .. } => {
-                CliError::from(e).hint("run `assize build` to build it again")
-            }
-            _ => e.into(),
-        })?;
+        let files =
+            node::intoto::output_files(&store, &built.outputs).map_err(|error| match error {
+                GetError::Missing { .. } => {
+                    CliError::from(error).hint("run `assize build` to build it again")
+                }
+                _ => error.into(),
+            })?;
         let known = store.action(&action)?;
         let envelope = protocol::intoto::envelope(attestation, known.as_ref(), &files, &key)?;
         file::write(&self.output, |file| Ok(writeln!(file, "{envelope}")?))

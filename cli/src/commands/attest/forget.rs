@@ -25,7 +25,7 @@ pub(crate) struct Forget {
 impl Forget {
     pub(super) fn run(self, context: &Context) -> Result<(), CliError> {
         let key: AttesterKey =
-            self.key.parse().map_err(|e: KeyError| CliError::from_error(Code::Key, &e))?;
+            self.key.parse().map_err(|error: KeyError| CliError::from_error(Code::Key, &error))?;
         let store = context.machine.store()?;
         let own = context.machine.keys().attester()?;
         let trust = TrustState::new(store.clone(), context.call().attesters()?, None, own)?;
@@ -39,8 +39,9 @@ impl Forget {
         let statements = store.head(&key)?.len();
         if statements > 0 || !store.key_evidence(&key)?.is_empty() {
             let notices = store.forget(&key);
-            Terminal { json: context.json, quiet: context.quiet }
-                .tell_repairs(&notices.map_err(|e| CliError::from_error(Code::StoreDamaged, &e))?);
+            Terminal { json: context.json, quiet: context.quiet }.tell_repairs(
+                &notices.map_err(|error| CliError::from_error(Code::StoreDamaged, &error))?,
+            );
         }
         if context.json {
             return Ok(output::json(

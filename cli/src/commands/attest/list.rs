@@ -62,8 +62,8 @@ fn list_feeds(context: &Context) -> Result<(), CliError> {
             }));
             continue;
         }
-        let reason =
-            invalidation.map_or_else(String::new, |i| format!("  {}", describe_invalidation(i)));
+        let reason = invalidation
+            .map_or_else(String::new, |cause| format!("  {}", describe_invalidation(cause)));
         let statements = output::count(statements, "statement");
         output::say(&format!("{key}  {name}  {statements}{reason}"))?;
     }
@@ -88,8 +88,8 @@ fn list_statements(context: &Context, attester: &str, from: u64) -> Result<(), C
             output::json("statement", &data)?;
             continue;
         }
-        let reason =
-            invalidation.map_or_else(String::new, |i| format!("  ({})", describe_invalidation(i)));
+        let reason = invalidation
+            .map_or_else(String::new, |cause| format!("  ({})", describe_invalidation(cause)));
         let built = match &signed.statement().body {
             Body::Built(built) => store.realisation(&built.action)?,
             _ => None,

@@ -42,14 +42,14 @@ pub(crate) struct Rebuild {
 impl Rebuild {
     pub(super) fn run(self, context: &Context) -> Result<ExitCode, CliError> {
         let store = context.machine.store()?;
-        let (node, _local) = context.call().node(&store, Reach::LocalNetwork)?;
-        let rebuilder =
-            context.call().rebuilder(&store, node, context.machine.config()?.watch.limits)?;
+        let call = context.call();
+        let (node, _local) = call.node(&store, Reach::LocalNetwork)?;
+        let rebuilder = call.rebuilder(&store, node, context.machine.config()?.watch.limits)?;
         let mut code = ExitCode::SUCCESS;
         for action in &self.actions {
-            let rebuilt = context.call().block_on(self.rebuild(context, &rebuilder, action))?;
+            let rebuilt = call.block_on(self.rebuild(context, &rebuilder, action))?;
             let (rebuilt, sources) = rebuilt.map_err(|error| rebuild_error(action, &error))?;
-            let judgement = context.call().judgement(&store, None)?;
+            let judgement = call.judgement(&store, None)?;
             let others =
                 judgement.dispute(action)?.compare_claims(rebuilt.action_result().as_ref());
             let sources = list_sources(&judgement, sources)?;
@@ -63,7 +63,9 @@ impl Rebuild {
             }
             code = match &rebuilt {
                 Rebuilt::Failed { .. } => Code::BuildFailed.into(),
-                Rebuilt::Built { .. } if others.values().any(|said| *said == Support::Refuted) => {
+                Rebuilt::Built { .. }
+                    if others.values().any(|support| *support == Support::Refuted) =>
+                {
                     Code::Disputed.into()
                 }
                 Rebuilt::Built { .. } => code,

@@ -25,20 +25,30 @@ pub(crate) struct Verify {
     file: PathBuf,
 }
 
+/// The items in a file that concern one key.
+#[derive(Default)]
+struct KeyItems {
+    statements: Vec<Signed>,
+    /// The descriptions of all other items.
+    proofs: Vec<String>,
+}
+
 impl Verify {
     pub(super) fn run(self, context: &Context) -> Result<(), CliError> {
         let bytes = evidence_file::read(&self.file)?;
-        let mut found: BTreeMap<AttesterKey, (Vec<Signed>, Vec<String>)> = BTreeMap::new();
+        let mut found: BTreeMap<AttesterKey, KeyItems> = BTreeMap::new();
         let mut skipped = 0;
-        for item in evidence::read_all(&bytes).map_err(|e| evidence_error(&self.file, &e))? {
+        for item in
+            evidence::read_all(&bytes).map_err(|error| evidence_error(&self.file, &error))?
+        {
             let Some(item) = item.transpose() else {
                 skipped += 1;
                 continue;
             };
             let item = item
                 .and_then(UnverifiedEvidence::verify)
-                .map_err(|e| evidence_error(&self.file, &e))?;
-            let (statements, proofs) = found.entry(item.attester()).or_default();
+                .map_err(|error| evidence_error(&self.file, &error))?;
+            let KeyItems { statements, proofs } = found.entry(item.attester()).or_default();
             proofs.extend(describe_proof(&item));
             if let Evidence::Statement(signed) = item {
                 statements.push(signed);
@@ -48,7 +58,7 @@ impl Verify {
         if context.json {
             let data: Vec<_> = found
                 .iter()
-                .map(|(key, (statements, proofs))| {
+                .map(|(key, KeyItems { statements, proofs })| {
                     let entries: Vec<_> = statements.iter().map(to_json).collect();
                     let count = entries.len();
                     json!({ "key": key, "statements": count, "entries": entries, "proofs": proofs })
@@ -56,7 +66,7 @@ impl Verify {
                 .collect();
             return Ok(output::json("evidence", &data)?);
         }
-        for (key, (statements, proofs)) in &found {
+        for (key, KeyItems { statements, proofs }) in &found {
             let count = output::count(statements.len(), "statement");
             output::say(&format!("{key}  {count}, all signatures valid"))?;
             for signed in statements {

@@ -50,8 +50,9 @@ pub(crate) struct Diff {
 impl Diff {
     pub(super) fn run(self, context: &Context) -> Result<(), CliError> {
         let store = context.machine.store()?;
-        let action = context.call().find_action(&store, &self.project.get(), &self.target)?;
-        let judgement = context.call().judgement(&store, None)?;
+        let call = context.call();
+        let action = call.find_action(&store, &self.project.get(), &self.target)?;
+        let judgement = call.judgement(&store, None)?;
         let dispute = judgement.dispute(&action)?;
         let between = match &self.between[..] {
             [one, other] => Some((
@@ -63,15 +64,13 @@ impl Diff {
         let pair = Pair::select(&dispute, between, self.output)?;
         let missing = pair.missing(&store);
         if !missing.is_empty() {
-            let (node, _local) = context.call().node(&store, Reach::LocalNetwork)?;
+            let (node, _local) = call.node(&store, Reach::LocalNetwork)?;
             let bytes = output::bytes(substitute::total(&missing));
             context.tell(&format!("downloading {bytes} to compare"));
-            context
-                .call()
-                .block_on(download(context.call().suppliers(&store, node.as_ref())?, &missing))??;
+            call.block_on(download(call.suppliers(&store, node.as_ref())?, &missing))??;
         }
         let difference = pair.compare(&store)?;
-        let [left, right] = [pair.left.1, pair.right.1].map(|result| {
+        let [left, right] = [pair.left, pair.right].map(|(_, result)| {
             let side = dispute.sides.iter().find(|side| side.result == *result);
             let attesters = side.map_or_else(String::new, |side| list_attesters(&side.claimants));
             format!("{} ({attesters})", pair.output)

@@ -80,7 +80,8 @@ impl Filter {
         context: &Context,
         store: &Arc<Store>,
     ) -> Result<Findings, CliError> {
-        let judgement = context.call().judgement(store, None)?;
+        let call = context.call();
+        let judgement = call.judgement(store, None)?;
         let mut disputes = Vec::new();
         for action in suspects(store)? {
             let dispute = judgement.dispute(&action)?;
@@ -90,8 +91,7 @@ impl Filter {
             }
         }
         let mut found = Findings { equivocations: equivocations(&judgement, store)?, disputes };
-        let attester =
-            self.attester.as_deref().map(|text| context.call().find_attester(text)).transpose()?;
+        let attester = self.attester.as_deref().map(|text| call.find_attester(text)).transpose()?;
         self.retain_matching(&judgement, attester, &mut found);
         found.disputes.sort_by_key(Disagreement::order);
         Ok(found)
@@ -111,9 +111,10 @@ impl Filter {
             None => key == attester,
         };
         let is_severe =
-            |gravity: SeverityArg| self.severity.is_none_or(|minimum| gravity <= minimum);
-        found.equivocations.retain(|one| {
-            is_severe(SeverityArg::Equivocation) && is_meant(one.who.as_ref(), Some(one.key))
+            |severity: SeverityArg| self.severity.is_none_or(|minimum| severity <= minimum);
+        found.equivocations.retain(|equivocator| {
+            is_severe(SeverityArg::Equivocation)
+                && is_meant(equivocator.who.as_ref(), Some(equivocator.key))
         });
         found.disputes.retain(|Disagreement { package, dispute, .. }| {
             is_severe(dispute.severity().into())

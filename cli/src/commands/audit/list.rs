@@ -23,8 +23,11 @@ impl List {
         if context.json {
             return Ok(output::json("disagreements", &found)?);
         }
-        found.equivocations.iter().try_for_each(|one| equivocation(one).print_data())?;
-        found.disputes.iter().try_for_each(|one| disagreement(one).print_data())?;
+        found
+            .equivocations
+            .iter()
+            .try_for_each(|equivocator| equivocation(equivocator).print_data())?;
+        found.disputes.iter().try_for_each(|dispute| disagreement(dispute).print_data())?;
         let n = found.equivocations.len() + found.disputes.len();
         let count = output::count(n, "disagreement");
         context.tell(&match found.disputes.first() {

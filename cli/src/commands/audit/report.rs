@@ -36,8 +36,9 @@ impl Report {
     pub(super) fn run(self, context: &Context) -> Result<(), CliError> {
         let store = context.machine.store()?;
         let found = self.filter.find_matching(context, &store)?;
-        let actions = found.disputes.iter().filter_map(|one| one.action.parse().ok());
-        let keys = found.equivocations.iter().map(|one| one.key);
+        let actions =
+            found.disputes.iter().filter_map(|disagreement| disagreement.action.parse().ok());
+        let keys = found.equivocations.iter().map(|equivocator| equivocator.key);
         let items = node::evidence::collect(&store, actions, keys)?;
         let evidence = node::evidence::encode(&items);
         let report = if context.json {
@@ -67,10 +68,12 @@ fn describe_equivocations(
     let mut lines = Vec::new();
     for item in items {
         let Evidence::Equivocation(proof) = item else { continue };
-        let Some(one) = found.equivocations.iter().find(|one| one.key == proof.attester()) else {
+        let Some(equivocator) =
+            found.equivocations.iter().find(|equivocator| equivocator.key == proof.attester())
+        else {
             continue;
         };
-        lines.push(equivocation(one));
+        lines.push(equivocation(equivocator));
         for signed in proof.statements() {
             let mut line = Line::new(describe_entry(signed)).indented(1);
             if let Body::Built(built) = &signed.statement().body {

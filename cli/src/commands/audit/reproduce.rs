@@ -1,6 +1,8 @@
 //! `assize audit reproduce`: executes an action on this machine and shows which attesters got the
 //! same result.
 
+mod traces;
+
 use std::{
     collections::BTreeMap,
     path::{Path, PathBuf},
@@ -8,15 +10,10 @@ use std::{
 };
 
 use node::{
-    build::{self, Call},
     machine::Reach,
     rebuild::{RebuildError, Rebuilder, Subject},
 };
-use protocol::{
-    id::ActionId,
-    name::Name,
-    trace::{Divergence, Event, Trace},
-};
+use protocol::{id::ActionId, name::Name, trace::Trace};
 use report::{
     Context,
     disputes::describe_result,
@@ -32,6 +29,7 @@ use trust::{
     roster::SELF,
 };
 
+use self::traces::{Comparison, Tracer, read_trace};
 use crate::args::ProjectArgs;
 
 /// Build an action again on this machine, and show who got the same result
@@ -70,23 +68,25 @@ pub(crate) struct Reproduce {
 impl Reproduce {
     pub(super) fn run(self, context: &Context, kind: &str) -> Result<ExitCode, CliError> {
         let store = context.machine.store()?;
-        let action = context.call().find_action(&store, &self.project.get(), &self.target)?;
-        let (node, _local) = context.call().node(&store, Reach::LocalNetwork)?;
-        if let (true, Some(node)) = (self.ask, &node) {
+        let call = context.call();
+        let action = call.find_action(&store, &self.project.get(), &self.target)?;
+        let (node, _local) = call.node(&store, Reach::LocalNetwork)?;
+        if self.ask
+            && let Some(node) = &node
+        {
             let request = context.machine.rebuild_request([action])?;
-            context.call().block_on(node.publish_rebuild_request(request))??;
+            call.block_on(node.publish_rebuild_request(request))??;
         }
         let traces = self
             .trace
             .iter()
             .map(|path| Ok((path.as_path(), read_trace(path, &action)?)))
             .collect::<Result<Vec<_>, CliError>>()?;
-        let rebuilder =
-            context.call().rebuilder(&store, node, context.machine.config()?.watch.limits)?;
+        let rebuilder = call.rebuilder(&store, node, context.machine.config()?.watch.limits)?;
         // An attribute belongs to the user's own project, so its sources may be private.
         let is_own = !self.target.starts_with("act:");
         let (subject, result) = execute(context, &rebuilder, &action, is_own, self.times)?;
-        let dispute = context.call().judgement(&store, None)?.dispute(&action)?;
+        let dispute = call.judgement(&store, None)?.dispute(&action)?;
         let tracer = Tracer { context, rebuilder: &rebuilder, subject: &subject, action: &action };
         let comparisons = self.compare_traces(&tracer, &traces)?;
         if let Some(to) = &self.output {
@@ -143,7 +143,7 @@ fn execute(
             let rebuilt = rebuilder.reproduce(subject.clone(), times, &|_| ()).await;
             Ok::<_, RebuildError>((subject, rebuilt))
         })?
-        .map_err(|e| rebuild_error(action, &e))?;
+        .map_err(|error| rebuild_error(action, &error))?;
     match rebuilt {
         Ok(rebuilt) => Ok((subject, rebuilt.action_result())),
         Err(RebuildError::Unstable) => Ok((subject, None)),
@@ -190,8 +190,7 @@ impl Reproduced<'_> {
                 .try_for_each(|line| output::say(&format!("here: {line}")))?,
         }
         for (name, support) in &self.attesters {
-            let (style, sign, text) = describe_support(*support);
-            output::say(&format!("{} {name}: {text}", style.paint(sign)))?;
+            output::say(&describe_support(name, *support))?;
         }
         for (name, reason) in &self.not_counted {
             output::say(&format!("{} {name}: not counted: {reason}", Style::Busy.paint("!")))?;
@@ -210,135 +209,9 @@ impl Reproduced<'_> {
     }
 }
 
-/// Reads a trace from another machine.
-fn read_trace(path: &Path, action: &ActionId) -> Result<Trace, CliError> {
-    let bytes = file::read(path, Trace::MAX_BYTES)?;
-    let trace = Trace::from_bytes(&bytes).map_err(|e| {
-        CliError::new(Code::Usage, format!("{}: {e}", path.display()))
-            .hint("choose a file that `assize audit reproduce --record FILE` wrote")
-    })?;
-    if trace.action() != action {
-        let text = format!("{} is a trace of {}, not of {action}", path.display(), trace.action());
-        return Err(CliError::new(Code::Usage, text)
-            .hint("use a trace of this action, or run the command with the action in the trace"));
-    }
-    Ok(trace)
-}
-
-/// Executes an action again to record a trace.
-struct Tracer<'a> {
-    context: &'a Context,
-    rebuilder: &'a Rebuilder,
-    subject: &'a Subject,
-    action: &'a ActionId,
-}
-
-/// The comparison of a local execution with a trace from another machine.
-struct Comparison<'a> {
-    path: &'a Path,
-    /// The number of steps and host calls in the local execution.
-    marks: usize,
-    /// The first difference, and the local host call at that point, if any.
-    divergence: Option<(Divergence, Option<Call>)>,
-}
-
-impl Tracer<'_> {
-    /// Records a trace, and the arguments of one call if requested.
-    fn trace(&self, call: Option<usize>) -> Result<(Trace, Option<Call>), CliError> {
-        let traced =
-            self.context.call().block_on(self.rebuilder.trace(self.subject, call, &|_| ()))?;
-        traced.map_err(|e| rebuild_error(self.action, &e))
-    }
-
-    /// Compares `own`, the local trace, with a trace from another machine. Executes the
-    /// action again to get the arguments of the first call that differs.
-    fn compare<'p>(
-        &self,
-        of: &'p Path,
-        own: &Trace,
-        other: &Trace,
-    ) -> Result<Comparison<'p>, CliError> {
-        let divergence = match own.first_difference(other) {
-            Some(divergence) => {
-                let shown =
-                    matches!(divergence.own_event, Some(Event::Call(_))).then_some(divergence.mark);
-                let call = if shown.is_some() { self.trace(shown)?.1 } else { None };
-                Some((divergence, call))
-            }
-            None => None,
-        };
-        Ok(Comparison { path: of, marks: own.len(), divergence })
-    }
-}
-
-impl Comparison<'_> {
-    fn to_json(&self) -> serde_json::Value {
-        let parting = self.divergence.as_ref().map(|(parting, call)| {
-            let event = |event: Option<Event>| match event {
-                Some(Event::Step) => json!("step"),
-                Some(Event::Call(function)) => json!(build::function_name(function)),
-                None => json!(null),
-            };
-            json!({
-                "step": parting.step,
-                "call": parting.call,
-                "here": event(parting.own_event),
-                "there": event(parting.other_event),
-                "shown": call,
-            })
-        });
-        json!({ "file": self.path.display().to_string(), "marks": self.marks, "divergence": parting })
-    }
-
-    fn lines(&self) -> Vec<String> {
-        let of = output::plain(&self.path.display().to_string());
-        let Some((divergence, call)) = &self.divergence else {
-            return vec![format!(
-                "{} {of}: the same {} steps and calls",
-                Style::Good.paint("✔"),
-                self.marks
-            )];
-        };
-        let Divergence { step, call: nth, own_event, other_event, .. } = *divergence;
-        let mut lines = vec![
-            format!("{} {of}: differs at call {nth} of step {step}", Style::Error.paint("✘")),
-            format!(
-                "    here:  {}",
-                call.as_ref().map_or_else(|| describe_event(own_event), describe_call)
-            ),
-        ];
-        for region in call.iter().flat_map(|call| &call.regions) {
-            let more = if region.start.len() < region.len { "…" } else { "" };
-            lines.push(format!("        {} bytes: {}{more}", region.len, region.start));
-        }
-        let same = own_event == other_event;
-        let other_text = if same {
-            "the same function, with other arguments or data".into()
-        } else {
-            describe_event(other_event)
-        };
-        lines.push(format!("    there: {other_text}"));
-        lines
-    }
-}
-
-fn describe_event(event: Option<Event>) -> String {
-    match event {
-        Some(Event::Step) => "the start of the next step".into(),
-        Some(Event::Call(function)) => build::function_name(function).unwrap_or("?").into(),
-        None => "the end of the execution".into(),
-    }
-}
-
-/// Formats a call with its arguments and its error code.
-fn describe_call(call: &Call) -> String {
-    let arguments: Vec<_> = call.arguments.iter().map(u64::to_string).collect();
-    let errno = if call.errno == 0 { String::new() } else { format!(" = errno {}", call.errno) };
-    format!("{}({}){errno}", call.function, arguments.join(", "))
-}
-
-fn describe_support(support: Support) -> (Style, &'static str, &'static str) {
-    match support {
+/// Describes in one line how an attester's claim compares with the local result.
+fn describe_support(name: &Name, support: Support) -> String {
+    let (style, sign, text) = match support {
         Support::Proven => {
             (Style::Good, "✔", "got the same result, with a correct execution proof")
         }
@@ -352,5 +225,6 @@ fn describe_support(support: Support) -> (Style, &'static str, &'static str) {
             "·",
             "undecided, because repeated executions on this machine gave different results",
         ),
-    }
+    };
+    format!("{} {name}: {text}", style.paint(sign))
 }

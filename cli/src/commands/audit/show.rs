@@ -24,8 +24,9 @@ pub(crate) struct Show {
 impl Show {
     pub(super) fn run(self, context: &Context) -> Result<(), CliError> {
         let store = context.machine.store()?;
-        let action = context.call().find_action(&store, &self.project.get(), &self.target)?;
-        let dispute = context.call().judgement(&store, None)?.dispute(&action)?;
+        let call = context.call();
+        let action = call.find_action(&store, &self.project.get(), &self.target)?;
+        let dispute = call.judgement(&store, None)?.dispute(&action)?;
         let package = displayed_name(&store, &action)?;
         if dispute.sides.is_empty() {
             let what = format!("there are no statements about {action}");

@@ -113,13 +113,14 @@ impl Machine {
         let begun = Instant::now();
         let built = self.json(&["build", "--share", "--no-substitute", package])?;
         let text = |field: &str| built[0][field].as_str().unwrap_or_default();
-        let failed = |e: IdError| CliError::from_error(Code::Failed, &e);
+        let failed = |error: IdError| CliError::from_error(Code::Failed, &error);
         let action = text("action").parse().map_err(failed)?;
         Ok(Built { action, nar: text("nar").parse().map_err(failed)?, took: begun.elapsed() })
     }
 
     pub(super) fn secret(&self) -> Result<KeyFile, CliError> {
-        Ok(Keys::new(&self.home).load_or_create()?.0)
+        let (key, _) = Keys::new(&self.home).load_or_create()?;
+        Ok(key)
     }
 
     pub(super) fn key(&self) -> Result<AttesterKey, CliError> {
@@ -127,7 +128,8 @@ impl Machine {
     }
 
     pub(super) fn store(&self) -> Result<Store, CliError> {
-        Store::open(&self.home, |_| true).map_err(|e| CliError::from_error(Code::Failed, &e))
+        Store::open(&self.home, |_| true)
+            .map_err(|error| CliError::from_error(Code::Failed, &error))
     }
 }
 

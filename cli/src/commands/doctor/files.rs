@@ -18,35 +18,18 @@ use report::{
 
 use super::{Check, State};
 
-/// Returns what it has found, or `None` if there is nothing to say.
+/// Checks one file or setting. Returns its finding, or `None` if there is nothing to say.
 type Probe = fn(&Call) -> Result<Option<String>, CliError>;
 
 const PROBES: [(&str, Probe); 12] = [
-    ("roster", |it| Ok(Some(count(it.machine.roster().read()?.len(), "attester")))),
-    ("group", |it| {
-        let Some(group) = it.machine.group()? else { return Ok(None) };
-        group.check_expiry(node::attest::now()).map_err(Error::from)?;
-        Ok(Some(group.terms().name.to_string()))
-    }),
-    ("policy", |it| {
-        Ok(it.compiled_policy()?.package_policies().next().map(|it| it.rule().to_string()))
-    }),
-    ("peers", |it| Ok(Some(count(PeersFile::new(it.machine.home()).read()?.peers.len(), "peer")))),
-    ("node key", |it| {
-        it.machine.keys().node_path().exists().then(|| it.machine.keys().node()).transpose()?;
-        Ok(None)
-    }),
-    ("proxy", |_| {
-        Ok(node::fetch::check_proxies().map(|()| None).map_err(|e| Error::Fetch(e.into()))?)
-    }),
-    ("executor", |it| Ok(it.check_helpers().map(|()| None)?)),
-    ("watch", |it| match it.unknown_watched()?.first() {
-        Some(name) => {
-            Err(CliError::new(Code::NotFound, format!("unknown attester or group `{name}`"))
-                .hint("add it with `assize trust add`, or remove it from `watch.attesters`"))
-        }
-        None => Ok(None),
-    }),
+    ("roster", roster),
+    ("group", group),
+    ("policy", policy),
+    ("peers", peers),
+    ("node key", node_key),
+    ("proxy", proxy),
+    ("executor", executor),
+    ("watch", watch),
     ("ports", ports),
     ("programs", programs),
     ("launchers", launchers),
@@ -60,10 +43,10 @@ pub(super) fn checks(context: &Context) -> Vec<Check> {
         [call.machine.config().err(), call.machine.store().err()]
             .into_iter()
             .flatten()
-            .map(|it| CliError::from(it).summary().0),
+            .map(|error| CliError::from(error).summary().0),
     );
     let check = |(name, probe): (_, Probe)| match probe(&call) {
-        Ok(found) => found.map(|it| Check::good(name, it)),
+        Ok(found) => found.map(|text| Check::good(name, text)),
         Err(error) => {
             let (found, hint) = error.summary();
             if reported.contains(&found) {
@@ -80,6 +63,53 @@ pub(super) fn checks(context: &Context) -> Vec<Check> {
         }
     };
     PROBES.into_iter().filter_map(check).collect()
+}
+
+fn roster(call: &Call) -> Result<Option<String>, CliError> {
+    Ok(Some(count(call.machine.roster().read()?.len(), "attester")))
+}
+
+fn group(call: &Call) -> Result<Option<String>, CliError> {
+    let Some(group) = call.machine.group()? else { return Ok(None) };
+    group.check_expiry(node::attest::now()).map_err(Error::from)?;
+    Ok(Some(group.terms().name.to_string()))
+}
+
+fn policy(call: &Call) -> Result<Option<String>, CliError> {
+    Ok(call.compiled_policy()?.package_policies().next().map(|part| part.rule().to_string()))
+}
+
+fn peers(call: &Call) -> Result<Option<String>, CliError> {
+    Ok(Some(count(PeersFile::new(call.machine.home()).read()?.peers.len(), "peer")))
+}
+
+fn node_key(call: &Call) -> Result<Option<String>, CliError> {
+    let keys = call.machine.keys();
+    // Reading a missing key would create it.
+    if keys.node_path().exists() {
+        keys.node()?;
+    }
+    Ok(None)
+}
+
+fn proxy(_: &Call) -> Result<Option<String>, CliError> {
+    node::fetch::check_proxies().map_err(|error| Error::Fetch(error.into()))?;
+    Ok(None)
+}
+
+fn executor(call: &Call) -> Result<Option<String>, CliError> {
+    call.check_helpers()?;
+    Ok(None)
+}
+
+fn watch(call: &Call) -> Result<Option<String>, CliError> {
+    match call.unknown_watched()?.first() {
+        Some(name) => {
+            Err(CliError::new(Code::NotFound, format!("unknown attester or group `{name}`"))
+                .hint("add it with `assize trust add`, or remove it from `watch.attesters`"))
+        }
+        None => Ok(None),
+    }
 }
 
 fn programs(call: &Call) -> Result<Option<String>, CliError> {
@@ -104,7 +134,7 @@ fn programs(call: &Call) -> Result<Option<String>, CliError> {
 
 fn launchers(call: &Call) -> Result<Option<String>, CliError> {
     let profile = call.machine.profile()?;
-    match profile.programs()?.keys().find(|it| !profile.has_launcher(it)) {
+    match profile.programs()?.keys().find(|name| !profile.has_launcher(name)) {
         Some(name) => {
             Err(CliError::new(Code::Failed, format!("the command `{name}` cannot start Assize"))
                 .hint(format!("run `assize upgrade {name}`")))
@@ -127,8 +157,8 @@ fn ports(call: &Call) -> Result<Option<String>, CliError> {
             "udp" => UdpSocket::bind((host, port)).map(drop),
             _ => TcpListener::bind((host, port)).map(drop),
         };
-        bound.map_err(|e| {
-            CliError::new(Code::Failed, format!("a node cannot listen on {address}: {e}"))
+        bound.map_err(|error| {
+            CliError::new(Code::Failed, format!("a node cannot listen on {address}: {error}"))
                 .hint("change the setting `network.listen`")
         })?;
     }
@@ -144,6 +174,9 @@ fn project(call: &Call) -> Result<Option<String>, CliError> {
         Err(Error::Project(ProjectError::NotFetched(_)) | Error::Fetch(_) | Error::Set(_)) => {
             Ok(None)
         }
-        listed => Ok(Some(count(listed?.1.attributes.len(), "attribute"))),
+        listed => {
+            let (_, evaluation) = listed?;
+            Ok(Some(count(evaluation.attributes.len(), "attribute")))
+        }
     }
 }

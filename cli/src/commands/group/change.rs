@@ -35,20 +35,22 @@ impl Change {
         let machine = &context.machine;
         machine.group()?.ok_or(MemberError::NoGroup)?;
         let mut document = self.draft.document(context)?;
-        let previous = machine.default_call().predecessor(&document)?;
-        if previous.iter().chain([&document]).any(|it| it.terms().threshold > 1) {
+        let call = context.call();
+        let previous = call.predecessor(&document)?;
+        if previous.iter().chain([&document]).any(|version| version.terms().threshold > 1) {
             return Err(CliError::new(Code::Failed, "further admins must sign this change")
                 .hint("pass the options to `assize group draft`, and let the admins run `assize group sign`"));
         }
         review_draft(context, previous.as_ref(), &document, self.yes)?;
-        machine.default_call().sign_group(&mut document)?;
-        machine.default_call().join(machine.default_call().plan_join(document.clone(), None)?)?;
+        call.sign_group(&mut document)?;
+        let plan = call.plan_join(document.clone(), None)?;
+        call.join(plan)?;
         let Some(place) = self.push.or(pushing::remembered(machine)?) else {
             tell_how_to_publish(context, &document);
             return join::print_link(context, &document);
         };
-        Push::run_and_remember(&place, context).map_err(|it| {
-            it.detail("the version exists; run `assize push DESTINATION` to publish it")
+        Push::run_and_remember(&place, context).map_err(|error| {
+            error.detail("the version exists; run `assize push DESTINATION` to publish it")
         })
     }
 }

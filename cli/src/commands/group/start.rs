@@ -43,7 +43,7 @@ const KEY_FILE: &str = "ci.key";
 /// Without `--mirror` or `--node`, the link leads to this machine's node.
 #[derive(clap::Args, Debug)]
 #[command(after_help = examples!("assize group start club --as alice --packages . --mirror https://example.org --push www --yes"))]
-#[command(mut_arg("name", |it| it.help("Name of the group")), mut_arg("remove", |it| it.hide(true)), mut_arg("delay", |it| it.hide(true)), mut_arg("admin", |it| it.hide(true)))]
+#[command(mut_arg("name", |arg| arg.help("Name of the group")), mut_arg("remove", |arg| arg.hide(true)), mut_arg("delay", |arg| arg.hide(true)), mut_arg("admin", |arg| arg.hide(true)))]
 pub(crate) struct Start {
     #[command(flatten)]
     draft: Draft,
@@ -73,61 +73,67 @@ impl Start {
                 .hint("run `assize group draft` to change that group, or use another store with `--home DIR`"));
         }
         let place = self.complete(context)?;
-        let job =
-            self.ci.as_ref().map(|it| self.installer().map(|install| (it, install))).transpose()?;
+        let job = self
+            .ci
+            .as_ref()
+            .map(|directory| self.installer().map(|install| (directory, install)))
+            .transpose()?;
         self.draft.fresh.get_or_insert(FRESH);
         if let Some((directory, _)) = &job {
             let key = machine.create_builder(directory, KEY_FILE.as_ref())?;
             self.draft.member.push(Member { name: job_name(), key: Some(key), node: None });
         }
         // The mirrors and the other members have nothing yet, which is worth no warning.
-        let mut calm = Context {
+        let mut silent = Context {
             machine: crate::context::create(Some(machine.home().into()), context.json, true)?
                 .machine,
             ..context.clone()
         };
-        calm.machine.offline = true;
+        silent.machine.offline = true;
         // The signature stays in memory unless the user agrees.
         let joined = self.draft.document(context).and_then(|mut document| {
-            machine.default_call().sign_group(&mut document)?;
-            let plan = calm.machine.default_call().plan_join(document, None)?;
+            context.call().sign_group(&mut document)?;
+            let plan = silent.call().plan_join(document, None)?;
             join::consent(context, &plan, self.yes)?;
             let document = plan.document().clone();
-            Ok(calm.machine.default_call().join(plan).map(|()| document)?)
+            Ok(silent.call().join(plan).map(|()| document)?)
         });
-        let document =
-            joined.inspect_err(|_| job.iter().for_each(|_| _ = fs::remove_file(KEY_FILE)))?;
+        if joined.is_err() && job.is_some() {
+            let _ = fs::remove_file(KEY_FILE);
+        }
+        let document = joined?;
         if let Some((directory, install)) = job {
             let workflows = directory.join(".github/workflows");
             fs::create_dir_all(&workflows)?;
             fs::write(
                 workflows.join("builder.yml"),
-                Workflow::standalone(job_name(), install).text(&calm)?,
+                Workflow::standalone(job_name(), install).text(&silent)?,
             )?;
-            Push::to(directory.clone()).write(&calm)?;
+            Push::to(directory.clone()).write(&silent)?;
         }
         let Some(place) = place else {
             context.tell("Run `assize node start`. Users join with this link, and members then start their nodes:");
-            return join::print_link(&calm, &document);
+            return join::print_link(&silent, &document);
         };
         // A job's repository is not this machine's mirror.
         let pushed = match self.push {
-            Some(_) => Push::run_and_remember(&place, &calm),
-            None => Push::to(place.clone()).run(&calm).map(drop),
+            Some(_) => Push::run_and_remember(&place, &silent),
+            None => Push::to(place.clone()).run(&silent).map(drop),
         };
-        pushed.map_err(|it| {
-            it.detail("the group exists; run `assize push DESTINATION` to publish it")
+        pushed.map_err(|error| {
+            error.detail("the group exists; run `assize push DESTINATION` to publish it")
         })?;
-        next_steps(&join::link(&calm, &document)?, &place, self.ci.as_deref())
+        next_steps(&join::link(&silent, &document)?, &place, self.ci.as_deref())
             .iter()
-            .for_each(|it| context.tell(it));
+            .for_each(|step| context.tell(step));
         Ok(())
     }
 
+    /// Returns the shell command with which the job installs Assize.
     fn installer(&self) -> Result<String, CliError> {
-        let released = node::fetch::release::PUBLIC.filter(|it| !it.is_empty());
+        let released = node::fetch::release::PUBLIC.filter(|url| !url.is_empty());
         let released =
-            released.map(|it| format!("curl -fsSL {} | sh", quote(&format!("{it}/install.sh"))));
+            released.map(|url| format!("curl -fsSL {} | sh", quote(&format!("{url}/install.sh"))));
         self.install.clone().or(released).ok_or_else(|| {
             CliError::new(
                 Code::Usage,
@@ -179,8 +185,8 @@ impl Start {
             )?;
             draft.only = names
                 .iter()
-                .flat_map(|it| it.split([' ', ',']))
-                .filter(|it| !it.is_empty())
+                .flat_map(|text| text.split([' ', ',']))
+                .filter(|name| !name.is_empty())
                 .map(Into::into)
                 .collect();
         }
@@ -208,8 +214,11 @@ fn ask<T, E: Display>(
 ) -> Result<Option<T>, CliError> {
     loop {
         let answer = confirm::answer(question)?;
-        match Some(&answer).filter(|it| !it.is_empty()).map(|it| parse(it)).transpose() {
-            Ok(value) => return Ok(value),
+        if answer.is_empty() {
+            return Ok(None);
+        }
+        match parse(&answer) {
+            Ok(value) => return Ok(Some(value)),
             Err(error) => output::print_error(&error.to_string()),
         }
     }
@@ -217,7 +226,8 @@ fn ask<T, E: Display>(
 
 fn next_steps(link: &Invitation, place: &Path, job: Option<&Path>) -> Vec<String> {
     // cron starts in another directory.
-    let place = &std::path::absolute(place).ok().filter(|it| it.exists()).unwrap_or(place.into());
+    let place =
+        &std::path::absolute(place).ok().filter(|path| path.exists()).unwrap_or(place.into());
     let mut lines = vec![
         "Users, and any other members, join with:".into(),
         format!("  assize join {}", quote(&link.to_string())),

@@ -70,16 +70,20 @@ impl Workflow {
     }
 
     pub(super) fn text(self, context: &Context) -> Result<String, CliError> {
+        let call = context.call();
         let (link, member, condition) = match self.member {
             Some(name) => {
-                let group = context.call().latest_group()?.ok_or(MemberError::NoGroup)?;
+                let group = call.latest_group()?.ok_or(MemberError::NoGroup)?;
                 group.members().get(&name).ok_or_else(|| MemberError::Unknown {
                     kind: "member",
                     name: name.to_string(),
                 })?;
-                let address =
-                    context.machine.group_file().read()?.and_then(|it| it.address?.parse().ok());
-                let link = node::internal::link(&context.call(), &group, address)?;
+                let address = context
+                    .machine
+                    .group_file()
+                    .read()?
+                    .and_then(|membership| membership.address?.parse().ok());
+                let link = node::internal::link(&call, &group, address)?;
                 (link.without_secret().to_string(), name.to_string(), "")
             }
             None => (

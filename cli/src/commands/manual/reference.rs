@@ -20,7 +20,7 @@ const START: &str = "# Commands
 type Shared = (&'static str, Vec<String>);
 
 fn visible(command: &Command) -> impl Iterator<Item = &Command> {
-    command.get_subcommands().filter(|it| !it.is_hide_set())
+    command.get_subcommands().filter(|subcommand| !subcommand.is_hide_set())
 }
 
 fn line(arg: &Arg) -> String {
@@ -28,8 +28,9 @@ fn line(arg: &Arg) -> String {
     let mut line = format!("* `{short}{arg}`: {}", arg.get_help().unwrap_or_default());
     if arg.get_action().takes_values() {
         let values = arg.get_possible_values();
-        let names =
-            Vec::from_iter(values.iter().filter(|it| !it.is_hide_set()).map(|it| it.get_name()));
+        let names = Vec::from_iter(
+            values.iter().filter(|value| !value.is_hide_set()).map(|value| value.get_name()),
+        );
         if !names.is_empty() {
             line += &format!(" [values: {}]", names.join(", "));
         }
@@ -52,12 +53,12 @@ fn lines(mut command: Command) -> Vec<String> {
 fn section(parent: &str, command: &Command, shared: &[Shared]) -> String {
     let name = format!("{parent} {}", command.get_name());
     if command.has_subcommands() {
-        return visible(command).map(|it| section(&name, it, shared)).collect();
+        return visible(command).map(|subcommand| section(&name, subcommand, shared)).collect();
     }
     let mut own = lines(command.clone());
     for (title, options) in shared {
-        if options.iter().all(|it| own.contains(it)) {
-            own.retain(|it| !options.contains(it));
+        if options.iter().all(|option| own.contains(option)) {
+            own.retain(|option| !options.contains(option));
             own.push(format!("* [{title} options](#{}-options)\n", title.to_lowercase()));
         }
     }
@@ -87,7 +88,9 @@ fn reference_matches_help_texts() {
     for (title, names) in GROUPS {
         page += &format!("\n## {title} commands\n");
         page.extend(
-            names.iter().map(|it| section("assize", root.find_subcommand(it).unwrap(), &shared)),
+            names
+                .iter()
+                .map(|name| section("assize", root.find_subcommand(name).unwrap(), &shared)),
         );
     }
     for (title, options) in shared {
@@ -97,7 +100,7 @@ fn reference_matches_help_texts() {
     for (title, text) in [("Exit codes", codes), ("Variables", ENVIRONMENT), ("Files", FILES)] {
         page += &format!("\n## {title}\n\n```text\n{text}\n```\n");
     }
-    if env::var_os("INSTA_UPDATE").is_some_and(|it| it == "always") {
+    if env::var_os("INSTA_UPDATE").is_some_and(|value| value == "always") {
         fs::write(PAGE, &page).unwrap();
     }
     assert!(fs::read_to_string(PAGE).unwrap() == page, "run the command at the top of {PAGE}");

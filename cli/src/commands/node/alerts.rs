@@ -14,6 +14,7 @@ use node::{
     Machine,
     internal::{Lookout, Records, node_settings},
     judgement::{TrustState, displayed_name},
+    machine::Call,
 };
 use platform::process;
 use report::{
@@ -49,14 +50,14 @@ pub(super) fn open(home: &Path) -> io::Result<Vec<String>> {
 
 /// Brings the open alerts up to date. `log` gets the new ones.
 pub(super) fn raise(
-    machine: &Machine,
+    call: &Call,
     store: &Arc<Store>,
     lookout: &mut Lookout,
     log: impl Fn(&str),
 ) -> Result<(), CliError> {
-    let Some(trust) = lookout.step(&machine.default_call(), store)? else { return Ok(()) };
+    let Some(trust) = lookout.step(call, store)? else { return Ok(()) };
     let found = findings(store, &trust, lookout)?;
-    let file = file(machine.home());
+    let file = file(call.machine.home());
     let known = file.read_or_discard::<Alert>()?;
     found.iter().filter(|(id, _)| !known.contains_key(*id)).for_each(|(_, text)| log(text));
     if !found.iter().eq(known.iter().map(|(id, alert)| (id, &alert.text))) {

@@ -46,6 +46,7 @@ const PAUSE_MAX: Duration = Duration::from_secs(30);
 /// Maximum number of warnings that are remembered in order not to repeat them.
 const WARNINGS_MAX: usize = 1024;
 
+/// The result of one step of a chore, which decides the pause before the next one.
 enum Pace {
     Idle,
     /// The chore has done something, and may have more to do.
@@ -169,16 +170,16 @@ impl Shared {
 
     /// Keeps this machine's votes fresh (SPEC §10.8).
     fn stay_fresh(&self) -> Step {
-        let Self { context: Context { machine, .. }, store, .. } = self;
+        let Self { context, store, .. } = self;
+        let machine = &context.machine;
+        let call = context.call();
         if let Some(own) = machine.keys().attester()?
             && (machine.unacknowledged(store)?.is_some() || node::attest::is_head_due(store, &own)?)
         {
             // A mirror may know entries of this key that the store has lost. Another chore reports
             // the failure to ask.
-            let _ = machine.default_call().ask_mirrors(store);
-            let attester = machine
-                .default_call()
-                .attester(machine.unlock_silently(machine.key()?)?, Reach::Peers);
+            let _ = call.ask_mirrors(store);
+            let attester = call.attester(machine.unlock_silently(machine.key()?)?, Reach::Peers);
             if let Some(group) = machine.unacknowledged(store)? {
                 attester.append(store, group.acknowledge())?;
             }
@@ -242,7 +243,7 @@ impl Shared {
     }
 
     fn look_out(&self, lookout: &mut Lookout) -> Step {
-        let raised = alerts::raise(&self.context.machine, &self.store, lookout, |text| {
+        let raised = alerts::raise(&self.context.call(), &self.store, lookout, |text| {
             self.background.write_warning(text)
         });
         // The next step must not take the findings as reported.

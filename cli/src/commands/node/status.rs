@@ -19,7 +19,8 @@ const MOVED: &str = "the group lists this node at another address; an admin must
 pub(super) fn print(context: &Context) -> Result<ExitCode, CliError> {
     let machine = &context.machine;
     let node = NodeClient::connect(machine.home())?;
-    let status = machine.default_call().block_on(async move { node.status().await })??;
+    let call = context.call();
+    let status = call.block_on(async move { node.status().await })??;
     let alerts = alerts::open(machine.home())?;
     let mut troubles =
         Vec::from_iter(chores::troubles(machine.home()).read_or_discard::<String>()?.into_values());
@@ -36,7 +37,7 @@ pub(super) fn print(context: &Context) -> Result<ExitCode, CliError> {
     }
     let mut lines = describe(machine, &status)?;
     // The node reports invalid settings among its troubles.
-    let duties = Duties::read(&machine.default_call()).unwrap_or_default();
+    let duties = Duties::read(&call).unwrap_or_default();
     lines.extend(duties.iter().flat_map(report::internal::duties));
     lines.extend(troubles.iter().map(|text| format!("warning    {text}")));
     lines.extend(alerts.iter().take(ALERTS_SHOWN_MAX).map(|text| format!("alert      {text}")));

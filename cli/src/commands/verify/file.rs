@@ -77,20 +77,21 @@ impl FileArgs {
             let file = std::path::absolute(file)?;
             // The current directory comes first, because a download can bring a build file along.
             let mut places = [Path::new(".")].into_iter().chain(file.ancestors());
-            let found = places.find(|it| it.join(BUILD_FILE).exists()).ok_or_else(|| {
-                CliError::new(
-                    Code::Failed,
-                    "the file is no release file, and its source is unknown",
-                )
-                .hint("add the source: a directory, or a Git address as URL#COMMIT")
-            })?;
+            let found =
+                places.find(|directory| directory.join(BUILD_FILE).exists()).ok_or_else(|| {
+                    CliError::new(
+                        Code::Failed,
+                        "the file is no release file, and its source is unknown",
+                    )
+                    .hint("add the source: a directory, or a Git address as URL#COMMIT")
+                })?;
             return Ok(Source::Directory(found.into()));
         };
         match text.strip_prefix("git+").unwrap_or(text).rsplit_once('#') {
             _ if Path::new(text).exists() => Ok(Source::Directory(text.into())),
             Some((url, revision)) if !revision.is_empty() => {
-                let local = std::path::absolute(url).ok().filter(|it| it.exists());
-                let local = local.and_then(|it| url::Url::from_file_path(it).ok());
+                let local = std::path::absolute(url).ok().filter(|path| path.exists());
+                let local = local.and_then(|path| url::Url::from_file_path(path).ok());
                 Ok(Source::Git {
                     url: local.map_or(url.into(), Into::into),
                     revision: revision.into(),
@@ -126,7 +127,10 @@ fn compare(expected: &[u8], found: &[u8]) -> Result<Difference, CliError> {
     let sides = match [expected, found].map(difference::component::sections) {
         [Some(left), Some(right)] if left != right => [left, right].map(|sections| {
             Assembly::Directory(
-                sections.into_iter().map(|(name, it)| (name.into(), Assembly::file(it))).collect(),
+                sections
+                    .into_iter()
+                    .map(|(name, content)| (name.into(), Assembly::file(content)))
+                    .collect(),
             )
         }),
         _ => [expected, found].map(Assembly::file),
@@ -135,7 +139,7 @@ fn compare(expected: &[u8], found: &[u8]) -> Result<Difference, CliError> {
         let mut archive = Vec::new();
         side.write(&[], &mut archive).map(|_| archive)
     });
-    difference::compare(&left?, &right?).map_err(|e| CliError::from_error(Code::Failed, &e))
+    difference::compare(&left?, &right?).map_err(|error| CliError::from_error(Code::Failed, &error))
 }
 
 fn print(

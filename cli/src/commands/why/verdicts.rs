@@ -82,7 +82,8 @@ fn print_next_step(
     action: &ActionId,
     verdict: &Verdict,
 ) -> Result<(), CliError> {
-    if let Some(url) = context.call().executor_of(store, action)? {
+    let call = context.call();
+    if let Some(url) = call.executor_of(store, action)? {
         output::say(&by_cluster(&url))?;
     } else if verdict.accepted().is_none() && ran_without_outputs(store, action)? {
         context.tell(&format!(
@@ -96,9 +97,9 @@ fn print_next_step(
     } else if let Some(next) =
         next_step(verdict, NodeClient::connect(context.machine.home()).is_ok())
     {
-        NodeClient::connect(context.machine.home())
-            .iter()
-            .try_for_each(|it| context.call().report_absent(it))?;
+        if let Ok(node) = NodeClient::connect(context.machine.home()) {
+            call.report_absent(&node)?;
+        }
         let next = context.hints.complete(&next);
         output::print_error(&format!("{}: {next}", Style::Hint.paint("hint")));
     }
@@ -177,10 +178,12 @@ fn print_all(
         }
         output::json("resolution", &data)?;
     }
-    let remote = BTreeMap::from_iter(remote.iter().map(|it| (it.derivation, &it.executor)));
+    let remote =
+        BTreeMap::from_iter(remote.iter().map(|result| (result.derivation, &result.executor)));
     let names: BTreeMap<_, _> =
         resolution.nodes.iter().map(|node| (node.derivation, &node.name)).collect();
-    let (mut execute, mut code) = (0, ExitCode::SUCCESS);
+    let mut execute = 0;
+    let mut code = ExitCode::SUCCESS;
     let is_whole = all || resolution.nodes.len() <= LISTED_MAX;
     let mut listed = 0;
     for node in &resolution.nodes {
@@ -198,8 +201,12 @@ fn print_all(
                 format!("{}  {}: {verdict}", Style::Busy.paint(&format!("to {todo}")), node.name)
             }
             NodeState::Blocked { on } => {
-                let on: Vec<_> =
-                    on.iter().take(5).filter_map(|id| names.get(id)).map(|n| n.as_str()).collect();
+                let on: Vec<_> = on
+                    .iter()
+                    .take(5)
+                    .filter_map(|id| names.get(id))
+                    .map(|name| name.as_str())
+                    .collect();
                 format!(
                     "{}  {}: waits for {}",
                     Style::Dim.paint("to build"),

@@ -49,22 +49,25 @@ impl Live {
 
     /// Records an event.
     pub fn record_event(&self, event: &Event<'_>) {
-        let mut seen = self.activity();
+        let mut activity = self.activity();
         match event {
             Event::Began { action, name } => {
-                let (doing, log) = ("starting".into(), Vec::new());
-                let execution =
-                    Execution { name: (*name).clone(), begun: Instant::now(), doing, log };
-                seen.executions.insert(*action, execution);
+                let execution = Execution {
+                    name: (*name).clone(),
+                    begun: Instant::now(),
+                    doing: "starting".into(),
+                    log: Vec::new(),
+                };
+                activity.executions.insert(*action, execution);
             }
             Event::Progress { action, progress } => {
-                let Some(execution) = seen.executions.get_mut(action) else { return };
+                let Some(execution) = activity.executions.get_mut(action) else { return };
                 match progress {
                     Progress::Compiling { module, percent, .. } => {
                         execution.doing = format!("compiling {module}, about {percent}%")
                     }
-                    Progress::Step { step, total: of } => {
-                        execution.doing = format!("step {step} of {of}")
+                    Progress::Step { step, total } => {
+                        execution.doing = format!("step {step} of {total}")
                     }
                     Progress::Log(bytes) => {
                         let log = &mut execution.log;
@@ -79,16 +82,16 @@ impl Live {
             | Event::Refused { action, .. }
             | Event::Postponed { action, .. }
             | Event::Paused { action } => {
-                seen.executions.remove(action);
+                activity.executions.remove(action);
             }
             Event::Skipped { .. } => {}
-            Event::Waiting { actions } => seen.waiting = *actions,
+            Event::Waiting { actions } => activity.waiting = *actions,
         }
         if !matches!(event, Event::Waiting { .. })
             && let Some(line) = describe_event(event)
         {
-            seen.events.push_front((attest::now(), line));
-            seen.events.truncate(EVENTS_MAX);
+            activity.events.push_front((attest::now(), line));
+            activity.events.truncate(EVENTS_MAX);
         }
     }
 }

@@ -4,12 +4,13 @@ use std::sync::Arc;
 
 use node::{Machine, attest, control, running};
 use platform::files::free_space;
-use report::{exit::CliError, output, statements::describe_invalidation, verdict::mark};
+use report::{exit::CliError, output, statements::describe_invalidation};
 use store::Store;
 use trust::{audit::Severity, key_status::Invalidation, roster::SELF};
 
 use super::{
     Live,
+    results::outcome_name,
     survey::{Survey, Surveyor},
 };
 
@@ -17,8 +18,17 @@ use super::{
 /// segment.
 const DISK_FULL_BYTES: u64 = 64 << 20;
 
-/// The name, the description and the value of a gauge. A gauge without a value is left out.
-type Gauge = (&'static str, &'static str, Option<u64>);
+/// One metric of `/metrics`.
+struct Gauge {
+    name: &'static str,
+    help: &'static str,
+    /// A gauge without a value is left out.
+    value: Option<u64>,
+}
+
+fn gauge(name: &'static str, help: &'static str, value: Option<u64>) -> Gauge {
+    Gauge { name, help, value }
+}
 
 pub struct Monitor {
     machine: Machine,
@@ -49,29 +59,43 @@ impl Monitor {
         let running = running::list(self.store.home()).ok().map(|all| all.len() as u64);
         let waiting = self.live.activity().waiting as u64;
         [
-            ("own_key_invalid", "1 if this machine cannot vote", Some(is_invalid.into())),
-            ("disk_free_bytes", "Free space on the disk", free_space(self.store.home())),
-            ("builds_running", "Executions in the node and in commands", running),
-            ("rebuilds_waiting", "Actions in the queue of the rebuilder", Some(waiting)),
+            gauge("own_key_invalid", "1 if this machine cannot vote", Some(is_invalid.into())),
+            gauge("disk_free_bytes", "Free space on the disk", free_space(self.store.home())),
+            gauge("builds_running", "Executions in the node and in commands", running),
+            gauge("rebuilds_waiting", "Actions in the queue of the rebuilder", Some(waiting)),
         ]
     }
 }
 
 fn survey_gauges(survey: &Survey) -> [Gauge; 7] {
-    let actions =
-        |word| Some(survey.packages.iter().filter(|it| mark(&it.outcome).2 == word).count() as u64);
+    let actions = |word| {
+        Some(
+            survey.packages.iter().filter(|package| outcome_name(&package.outcome) == word).count()
+                as u64,
+        )
+    };
     // Anyone can create a key, so unknown keys must not be able to raise an alert.
-    let disputes =
-        survey.disputes.iter().filter(|it| it.dispute.severity() != Severity::UnknownKeys);
-    let dead = survey.equivocations.iter().filter(|it| it.who.is_some());
+    let disputes = survey
+        .disputes
+        .iter()
+        .filter(|disagreement| disagreement.dispute.severity() != Severity::UnknownKeys);
+    let equivocators = survey.equivocations.iter().filter(|equivocator| equivocator.who.is_some());
     [
-        ("actions_accepted", "Actions with accepted outputs", actions("accepted")),
-        ("actions_pending", "Actions with too few votes", actions("pending")),
-        ("actions_disputed", "Actions with disputed outputs", actions("disputed")),
-        ("actions_untrusted", "Actions without a trusted vote", actions("untrusted")),
-        ("disagreements", "Actions about which voters disagree", Some(disputes.count() as u64)),
-        ("keys_equivocated", "Keys of voters that have equivocated", Some(dead.count() as u64)),
-        ("store_bytes", "Size of the store", survey.usage.as_ref().map(|usage| usage.bytes())),
+        gauge("actions_accepted", "Actions with accepted outputs", actions("accepted")),
+        gauge("actions_pending", "Actions with too few votes", actions("pending")),
+        gauge("actions_disputed", "Actions with disputed outputs", actions("disputed")),
+        gauge("actions_untrusted", "Actions without a trusted vote", actions("untrusted")),
+        gauge(
+            "disagreements",
+            "Actions about which voters disagree",
+            Some(disputes.count() as u64),
+        ),
+        gauge(
+            "keys_equivocated",
+            "Keys of voters that have equivocated",
+            Some(equivocators.count() as u64),
+        ),
+        gauge("store_bytes", "Size of the store", survey.usage.as_ref().map(|usage| usage.bytes())),
     ]
 }
 
@@ -103,7 +127,7 @@ impl control::Monitor for Monitor {
             let survey = latest.as_deref().and_then(|survey| survey.as_ref().ok());
             let version = concat!("{version=\"", env!("CARGO_PKG_VERSION"), "\"}");
             let mut text = encode("version", "Always 1", version, 1);
-            for (name, help, value) in
+            for Gauge { name, help, value } in
                 self.gauges().into_iter().chain(survey.into_iter().flat_map(survey_gauges))
             {
                 text.extend(value.map(|value| encode(name, help, "", value)));

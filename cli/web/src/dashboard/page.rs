@@ -48,8 +48,9 @@ const ID_CHARS_MAX: usize = 16;
 
 /// Renders a message that was written for a terminal. Ids and the parts in backticks become code.
 pub(super) fn prose(text: &str) -> Markup {
-    let is_id =
-        |word: &str| word.len() > 50 && word.split_once(':').is_some_and(|it| it.0.len() == 3);
+    let is_id = |word: &str| {
+        word.len() > 50 && word.split_once(':').is_some_and(|(prefix, _)| prefix.len() == 3)
+    };
     let start: String = text.chars().take(TEXT_CHARS_MAX).collect();
     html! {
         @for (n, part) in start.split('`').enumerate() {
@@ -183,8 +184,8 @@ pub(super) fn action(action: &str) -> Markup {
 
 /// Parses an action id from a URL.
 pub(super) fn parse(text: &str) -> Result<ActionId, CliError> {
-    text.parse().map_err(|e: protocol::id::IdError| {
-        CliError::from_error(report::exit::Code::NotFound, &e).hint("go back and follow a link")
+    text.parse().map_err(|error: protocol::id::IdError| {
+        CliError::from_error(report::exit::Code::NotFound, &error).hint("go back and follow a link")
     })
 }
 
@@ -218,13 +219,13 @@ pub(super) fn log(name: &str, text: &[u8], lines_max: usize) -> Markup {
 
 /// Renders links to the previous and the next page of a long list. The page number is appended to
 /// `address`.
-pub(super) fn parts(address: &str, part: usize, of: usize) -> Markup {
+pub(super) fn parts(address: &str, part: usize, total: usize) -> Markup {
     html! {
-        @if of > 1 {
+        @if total > 1 {
             nav.parts aria-label="Pages of the list" {
                 @if part > 1 { a rel="prev" href={ (address) (part - 1) } { "Previous" } }
-                span { "Page " (part) " of " (of) }
-                @if part < of { a rel="next" href={ (address) (part + 1) } { "Next" } }
+                span { "Page " (part) " of " (total) }
+                @if part < total { a rel="next" href={ (address) (part + 1) } { "Next" } }
             }
         }
     }

@@ -2,7 +2,7 @@
 
 use maud::{Markup, html};
 use protocol::name::Name;
-use report::{disputes::describe_result, output, statements::describe_invalidation};
+use report::{disputes::describe_result, output, statements::describe_invalidation, verdict::mark};
 use trust::{
     audit::{ActionResult, Claimant, Dispute, Side},
     date::Day,
@@ -22,6 +22,12 @@ fn builders<'n>(names: impl IntoIterator<Item = &'n Name>) -> String {
         [others @ .., last] if !others.is_empty() => format!("{} and {last}", others.join(", ")),
         single => single.concat(),
     }
+}
+
+/// Returns the word for an outcome, such as `accepted`.
+pub(super) fn outcome_name(outcome: &Outcome) -> &'static str {
+    let (_, _, name) = mark(outcome);
+    name
 }
 
 /// Returns the reasons for a verdict as whole sentences.
@@ -79,19 +85,20 @@ pub(super) fn cards(dispute: &Dispute) -> Markup {
 /// Leaves out this machine's execution if its signed statement says the same.
 fn distinct(side: &Side) -> impl Iterator<Item = &Claimant> {
     let is_signed = |own: &Claimant| {
-        (side.claimants.iter())
-            .any(|it| it.voter == own.voter && it.key.is_some() && it.invalidated_by.is_none())
+        (side.claimants.iter()).any(|other| {
+            other.voter == own.voter && other.key.is_some() && other.invalidated_by.is_none()
+        })
     };
-    side.claimants.iter().filter(move |it| it.key.is_some() || !is_signed(it))
+    side.claimants.iter().filter(move |claimant| claimant.key.is_some() || !is_signed(claimant))
 }
 
 fn result(result: &ActionResult) -> Markup {
     html! {
         @if let ActionResult::Built(outputs) = result {
-            @for (name, it) in outputs {
+            @for (name, output) in outputs {
                 p.dim {
                     @if outputs.len() > 1 { (Plain(name.as_str())) ": " }
-                    (output::bytes(it.size)) ", with the hash " (page::prose(&it.nar.to_string()))
+                    (output::bytes(output.size)) ", with the hash " (page::prose(&output.nar.to_string()))
                 }
             }
         } @else {
@@ -119,7 +126,7 @@ fn claim(claimant: &Claimant) -> Markup {
             }
         }
         dd.dim {
-            @if let Some(it) = &claimant.platform { (Plain(format!("It used {} on {} {}. ", it.engine, it.arch, it.os))) }
+            @if let Some(platform) = &claimant.platform { (Plain(format!("It used {} on {} {}. ", platform.engine, platform.arch, platform.os))) }
             @if let (Some(time), Some(entry)) = (claimant.time, claimant.seq) {
                 "It signed on " time { (Day::from_time(time)) } ", as entry " (entry) "."
             }

@@ -90,6 +90,9 @@ impl Tally {
     }
 }
 
+/// An attester's statement counts by month, such as `2026-11`.
+pub(super) type Record = BTreeMap<String, Tally>;
+
 /// All known actions and disagreements at one point in time.
 pub(super) struct Survey {
     /// The roster, policy and statements that the verdicts are based on.
@@ -101,9 +104,8 @@ pub(super) struct Survey {
     pub(super) equivocations: Vec<Equivocator>,
     /// The disagreements, most serious first.
     pub(super) disputes: Vec<Disagreement>,
-    /// The record of each attester in the roster. The counts are grouped by month, such as
-    /// `2026-11`.
-    pub(super) records: BTreeMap<Name, BTreeMap<String, Tally>>,
+    /// The record of each attester in the roster.
+    pub(super) records: BTreeMap<Name, Record>,
     /// The number of pending actions that each voter has not voted on.
     pub(super) missing_votes: BTreeMap<Name, usize>,
     /// The store's disk usage.
@@ -123,13 +125,14 @@ impl Survey {
         }
         actions.sort_unstable();
         actions.dedup();
-        let beyond = actions.len().saturating_sub(ACTIONS_MAX);
+        let omitted_actions = actions.len().saturating_sub(ACTIONS_MAX);
         actions.truncate(ACTIONS_MAX);
-        let mut records: BTreeMap<Name, BTreeMap<String, Tally>> = BTreeMap::new();
+        let mut records: BTreeMap<Name, Record> = BTreeMap::new();
         for (name, _) in judgement.roster().iter() {
             records.entry(name.clone()).or_default();
         }
-        let (mut packages, mut disputes) = (Vec::new(), Vec::new());
+        let mut packages = Vec::new();
+        let mut disputes = Vec::new();
         let mut missing_votes = BTreeMap::new();
         for action in actions {
             let name = displayed_name(store, &action)?;
@@ -171,17 +174,13 @@ impl Survey {
             records,
             missing_votes,
             usage,
-            omitted_actions: beyond,
+            omitted_actions,
         })
     }
 }
 
 /// Adds each statement about an action to its attester's track record.
-fn add_to_records(
-    records: &mut BTreeMap<Name, BTreeMap<String, Tally>>,
-    dispute: &Dispute,
-    now: u64,
-) {
+fn add_to_records(records: &mut BTreeMap<Name, Record>, dispute: &Dispute, now: u64) {
     for (voter, claimant, status) in dispute.claim_statuses() {
         // An attester whose clock is wrong must not create months in the future.
         let day = Day::from_time(claimant.time.unwrap_or(now).min(now)).to_string();
@@ -219,7 +218,8 @@ impl Surveyor {
                     () = to.closed() => return,
                 }
                 let begun = Instant::now();
-                let (machine, store) = (machine.clone(), store.clone());
+                let machine = machine.clone();
+                let store = store.clone();
                 let Ok(survey) = task::spawn_blocking(move || Survey::take(&machine, &store)).await
                 else {
                     return;

@@ -16,11 +16,20 @@ use super::page;
 /// Maximum number of rows on one page of a list.
 const ROWS_MAX: usize = 100;
 
-/// Returns one page of a list, its one-based number, and the total number of pages.
-fn part<T>(all: &[T], part: usize) -> (&[T], usize, usize) {
-    let of = all.len().div_ceil(ROWS_MAX).max(1);
-    let part = part.clamp(1, of);
-    (all.chunks(ROWS_MAX).nth(part - 1).unwrap_or_default(), part, of)
+/// One page of a long list.
+struct Part<'l, T> {
+    shown: &'l [T],
+    /// The number of this page, starting at 1.
+    number: usize,
+    /// The number of pages.
+    total: usize,
+}
+
+/// Returns the page of a list whose number is nearest to `wanted`.
+fn part<T>(all: &[T], wanted: usize) -> Part<'_, T> {
+    let total = all.len().div_ceil(ROWS_MAX).max(1);
+    let number = wanted.clamp(1, total);
+    Part { shown: all.chunks(ROWS_MAX).nth(number - 1).unwrap_or_default(), number, total }
 }
 
 /// Renders an outcome as a coloured word.

@@ -99,7 +99,7 @@ impl Converter<'_> {
             .strip_prefix(self.root)
             .ok()?
             .iter()
-            .any(|it| it.as_encoded_bytes().starts_with(b"."))
+            .any(|name| name.as_encoded_bytes().starts_with(b"."))
         {
             return None;
         }
@@ -108,12 +108,17 @@ impl Converter<'_> {
         Some(link)
     }
 
+    /// Converts a Markdown file to HTML, and queues the files that it links to.
     fn page(&mut self, path: &Path, markdown: &str) -> String {
         let top = "../".repeat(self.site_path(path).matches('/').count());
         let options = Options::ENABLE_TABLES | Options::ENABLE_STRIKETHROUGH;
         let events: Vec<_> = Parser::new_ext(markdown, options).collect();
         let mut ids = BTreeMap::<String, usize>::new();
-        let (mut heading, mut examples, mut has_link) = (None, String::new(), false);
+        let mut heading = None;
+        // The frames that follow the current code block.
+        let mut examples = String::new();
+        // `false` inside a link that is left out.
+        let mut has_link = false;
         let mut converted = Vec::new();
         for (n, mut event) in events.iter().cloned().enumerate() {
             match &mut event {
@@ -136,11 +141,11 @@ impl Converter<'_> {
                 }
                 Event::End(TagEnd::Link) if !has_link => continue,
                 Event::Start(Tag::CodeBlock(kind)) => {
-                    if matches!(kind, CodeBlockKind::Fenced(it) if matches!(&**it, "console" | "sh"))
+                    if matches!(kind, CodeBlockKind::Fenced(language) if matches!(&**language, "console" | "sh"))
                     {
                         examples = text_of(&events[n..])
                             .lines()
-                            .flat_map(|it| self.example(&top, it))
+                            .flat_map(|line| self.example(&top, line))
                             .collect();
                     }
                     // Keyboards can scroll only elements that have the focus.
@@ -163,6 +168,11 @@ impl Converter<'_> {
         }
         let mut body = String::new();
         pulldown_cmark::html::push_html(&mut body, converted.into_iter());
+        self.layout(&top, heading.as_deref().unwrap_or("Manual"), &body)
+    }
+
+    /// Renders a whole page around its body.
+    fn layout(&self, top: &str, heading: &str, body: &str) -> String {
         html! {
             (DOCTYPE)
             html lang="en" {
@@ -170,7 +180,7 @@ impl Converter<'_> {
                     meta charset="utf-8";
                     meta name="viewport" content="width=device-width, initial-scale=1";
                     meta http-equiv="Content-Security-Policy" content="script-src 'none'; object-src 'none'";
-                    title { (heading.as_deref().unwrap_or("Manual")) " – " (self.title) }
+                    title { (heading) " – " (self.title) }
                     link rel="stylesheet" href={ (top) "style.css" };
                     link rel="icon" href={ (top) "icon.svg" };
                 }
@@ -189,11 +199,12 @@ impl Converter<'_> {
         let (name, args) = command.split_once(" -- ").unwrap_or((command, ""));
         let mut unquoted = args.split('\'').step_by(2);
         if !self.programs.contains(&name)
-            || unquoted.any(|it| it.contains(['|', '<', '>', '$', '&', ';', '#', '\\']))
+            || unquoted.any(|part| part.contains(['|', '<', '>', '$', '&', ';', '#', '\\']))
         {
             return None;
         }
-        let [name, args] = [name, args].map(|it| byte_serialize(it.as_bytes()).collect::<String>());
+        let [name, args] =
+            [name, args].map(|text| byte_serialize(text.as_bytes()).collect::<String>());
         let frame = html! {
             details.example {
                 summary { "Try " code { (command) } " in this tab" }
@@ -208,16 +219,18 @@ impl Converter<'_> {
 fn text_of(events: &[Event<'_>]) -> String {
     let inside = events
         .iter()
-        .take_while(|it| !matches!(it, Event::End(TagEnd::Heading(_) | TagEnd::CodeBlock)));
+        .take_while(|event| !matches!(event, Event::End(TagEnd::Heading(_) | TagEnd::CodeBlock)));
     inside
-        .filter_map(|it| {
-            if let Event::Text(text) | Event::Code(text) = it { Some(&**text) } else { None }
+        .filter_map(|event| {
+            if let Event::Text(text) | Event::Code(text) = event { Some(&**text) } else { None }
         })
         .collect()
 }
 
 /// Returns the id that Git forges give to a heading.
 fn anchor(heading: &str) -> String {
-    let kept = heading.chars().filter(|c| c.is_alphanumeric() || matches!(c, ' ' | '-' | '_'));
+    let kept = heading
+        .chars()
+        .filter(|character| character.is_alphanumeric() || matches!(character, ' ' | '-' | '_'));
     kept.collect::<String>().to_lowercase().replace(' ', "-")
 }

@@ -59,8 +59,8 @@ impl Server {
             return Err(CliError::new(Code::Usage, format!("`{}` is not a site", site.display()))
                 .hint("run `assize site DIR` first"));
         }
-        let listener = TcpListener::bind(address).await.map_err(|e| {
-            CliError::new(Code::Failed, format!("cannot listen on {address}: {e}"))
+        let listener = TcpListener::bind(address).await.map_err(|error| {
+            CliError::new(Code::Failed, format!("cannot listen on {address}: {error}"))
                 .hint("choose another port for `--http`")
         })?;
         Ok(Self { listener, files: Files { store, directory: site.map(Path::real).transpose()? } })
@@ -136,7 +136,8 @@ impl Files {
     fn in_directory(&self, path: &str) -> Option<File> {
         let directory = self.directory.as_ref()?;
         // On Windows, even looking for an absolute path could contact another machine.
-        let path = platform::paths::from_program(path.as_bytes()).filter(|it| !it.has_root())?;
+        let path =
+            platform::paths::from_program(path.as_bytes()).filter(|path| !path.has_root())?;
         let found = directory.join(path).real().ok()?;
         let is_hidden = found
             .strip_prefix(directory)
@@ -150,8 +151,9 @@ impl Files {
         let store = self.store.clone();
         // The proofs are read first, so that a signed head is never ahead of the entries.
         let proofs = store.key_evidence(&key).ok()?.into_iter();
-        let proofs =
-            proofs.filter(|it| !matches!(it, Evidence::Statement(_))).flat_map(|it| it.to_bytes());
+        let proofs = proofs
+            .filter(|proof| !matches!(proof, Evidence::Statement(_)))
+            .flat_map(|proof| proof.to_bytes());
         let mut start: Vec<_> = evidence::MAGIC.iter().copied().chain(proofs).collect();
         if start == evidence::MAGIC && store.head(&key).ok()?.is_empty() {
             return None;

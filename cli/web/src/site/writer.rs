@@ -2,7 +2,7 @@
 
 use std::{
     collections::BTreeSet,
-    fs::{self},
+    fs,
     io::{self, Write as _},
     path::{Component, Path},
     sync::Arc,
@@ -41,7 +41,7 @@ impl<'w> Writer<'w> {
             report::file::read(&directory.join(super::INDEX), INDEX_BYTES_MAX).unwrap_or_default();
         FORMAT
             .check_json(&String::from_utf8_lossy(&index))
-            .map_err(|e| CliError::from_error(Code::Failed, &e))?;
+            .map_err(|error| CliError::from_error(Code::Failed, &error))?;
         let has_files = fs::read_dir(directory).is_ok_and(|mut entries| entries.next().is_some());
         match has_files && !directory.join(MARKER).exists() {
             true => Err(CliError::new(
@@ -73,8 +73,8 @@ impl<'w> Writer<'w> {
             file.write_all(content)?;
             platform::files::replace(file, &target)
         };
-        write().map_err(|e| {
-            CliError::new(Code::Failed, format!("cannot write `{}`: {e}", target.display()))
+        write().map_err(|error| {
+            CliError::new(Code::Failed, format!("cannot write `{}`: {error}", target.display()))
         })?;
         self.written.insert(path.into());
         Ok(())
@@ -125,9 +125,9 @@ impl<'w> Writer<'w> {
         let builder = &context.machine.builder(store).with_baseline(config.uses_baseline());
         let traces = stream::iter(missing).map(async |(path, build)| {
             let traced = builder.trace(build, config.limits, None, &|_| {}).await;
-            let failed = |e| {
+            let failed = |error| {
                 CliError::new(Code::Failed, "cannot record a trace")
-                    .caused_by(Some(&e))
+                    .caused_by(Some(&error))
                     .hint("add `--no-traces`")
             };
             traced.map(|(trace, _)| (path, trace)).map_err(failed)
@@ -141,8 +141,9 @@ impl<'w> Writer<'w> {
     /// Removes the files that only the last version had. Returns the size of the new version.
     pub fn finish(mut self) -> Result<u64, CliError> {
         let old = fs::read_to_string(self.directory.join(MARKER))?;
-        let is_inside =
-            |path: &&str| Path::new(path).components().all(|it| matches!(it, Component::Normal(_)));
+        let is_inside = |path: &&str| {
+            Path::new(path).components().all(|component| matches!(component, Component::Normal(_)))
+        };
         // A feed must never become shorter.
         for path in old
             .lines()

@@ -1,7 +1,5 @@
 //! The `/attesters` and `/attesters/NAME` pages: the track records of the attesters in the roster.
 
-use std::collections::BTreeMap;
-
 use maud::{Markup, html};
 use node::machine::Standing;
 use protocol::name::Name;
@@ -14,7 +12,7 @@ use trust::audit::ClaimStatus;
 use crate::dashboard::{
     page::{self, Plain},
     plot,
-    survey::{Survey, Tally},
+    survey::{Record, Survey, Tally},
 };
 
 /// Returns the name of a status.
@@ -67,7 +65,7 @@ fn standing(tally: &Tally) -> Markup {
 
 /// Renders the list of attesters.
 pub(in crate::dashboard) fn list(survey: &Survey, group: Option<&Standing>) -> Markup {
-    let row = |(name, months): (&Name, &BTreeMap<String, Tally>)| {
+    let row = |(name, months): (&Name, &Record)| {
         let sum = Tally::sum(months.values());
         html! {
             td { a href={ "/attesters/" (name.as_str()) } { (Plain(name.as_str())) } }
@@ -88,8 +86,8 @@ pub(in crate::dashboard) fn list(survey: &Survey, group: Option<&Standing>) -> M
         }
         h2 { "Terms" }
         dl.card {
-            @for (stand, meaning) in ClaimStatus::ALL.into_iter().zip(EXPLANATIONS) {
-                dt { strong { (status_name(stand)) } }
+            @for (status, meaning) in ClaimStatus::ALL.into_iter().zip(EXPLANATIONS) {
+                dt { strong { (status_name(status)) } }
                 dd.sentence { (meaning) "." }
             }
         }
@@ -101,7 +99,7 @@ pub(in crate::dashboard) fn show(
     survey: &Survey,
     name: &str,
 ) -> Result<(String, Markup), CliError> {
-    let found = survey.records.iter().find(|(one, _)| one.as_str() == name);
+    let found = survey.records.iter().find(|(known, _)| known.as_str() == name);
     let Some((name, months)) = found else {
         return Err(CliError::new(Code::NotFound, "unknown attester")
             .hint("choose one from the list of attesters"));

@@ -11,14 +11,14 @@ use crate::dashboard::{
 
 /// Renders the page.
 pub(in crate::dashboard) fn builds(
-    seen: &Activity,
-    of_commands: &[Running],
+    activity: &Activity,
+    in_commands: &[Running],
     watches: bool,
 ) -> Markup {
     let now = attest::now();
     let ago =
         |time: u64| output::duration(std::time::Duration::from_secs(now.saturating_sub(time)));
-    let events: Vec<_> = seen
+    let events: Vec<_> = activity
         .events
         .iter()
         .map(|(time, line)| {
@@ -29,7 +29,7 @@ pub(in crate::dashboard) fn builds(
         .collect();
     html! {
         p.lead {
-            @match seen.executions.len() + of_commands.len() {
+            @match activity.executions.len() + in_commands.len() {
                 0 => "Nothing is running.",
                 running => { "This machine is running " (output::count(running, "build")) "." },
             }
@@ -37,14 +37,14 @@ pub(in crate::dashboard) fn builds(
         @if !watches {
             p { "This node does not rebuild packages that others have built. To change that, start it with " code { "assize node start --watch" } "." }
         }
-        @if seen.waiting > 0 { p { "The queue has " (output::count(seen.waiting, "rebuild")) "." } }
-        @for running in of_commands {
+        @if activity.waiting > 0 { p { "The queue has " (output::count(activity.waiting, "rebuild")) "." } }
+        @for running in in_commands {
             section {
                 h2 { (Plain(&running.name)) }
                 p { (page::action(&running.action)) " for " (ago(running.began)) ", in process " (running.pid) }
             }
         }
-        @for (action, execution) in &seen.executions {
+        @for (action, execution) in &activity.executions {
             section {
                 h2 { (Plain(execution.name.as_str())) }
                 p { (page::action(&action.to_string())) " for " (output::duration(execution.begun.elapsed())) ": " (Plain(&execution.doing)) }

@@ -17,7 +17,7 @@ use trust::{
     date::Day,
 };
 
-use super::part;
+use super::{Part, part};
 use crate::dashboard::{
     page::{self, Plain},
     results,
@@ -35,12 +35,13 @@ pub(in crate::dashboard) struct Wanted {
 
 /// Renders the list of disagreements.
 pub(in crate::dashboard) fn list(survey: &Survey, wanted: &Wanted) -> Markup {
-    let has_part = |d: &&Disagreement| {
-        let mut names = d.dispute.claimants().filter_map(|(saying, _)| saying.voter.as_ref());
+    let involves_attester = |disagreement: &&Disagreement| {
+        let mut names =
+            disagreement.dispute.claimants().filter_map(|(claimant, _)| claimant.voter.as_ref());
         wanted.attester.is_empty() || names.any(|name| name.as_str() == wanted.attester)
     };
-    let found: Vec<_> = survey.disputes.iter().filter(has_part).collect();
-    let (shown, number, of) = part(&found, wanted.part);
+    let found: Vec<_> = survey.disputes.iter().filter(involves_attester).collect();
+    let Part { shown, number, total } = part(&found, wanted.part);
     let row = |Disagreement { action, package, dispute }: &&Disagreement| {
         let severity = dispute.severity();
         let style = if severity == Severity::UnknownKeys { Style::Dim } else { Style::Error };
@@ -58,9 +59,9 @@ pub(in crate::dashboard) fn list(survey: &Survey, wanted: &Wanted) -> Markup {
     let equivocations: Vec<_> = survey
         .equivocations
         .iter()
-        .filter(|one| {
+        .filter(|equivocator| {
             wanted.attester.is_empty()
-                || one.who.as_ref().is_some_and(|who| who.as_str() == wanted.attester)
+                || equivocator.who.as_ref().is_some_and(|who| who.as_str() == wanted.attester)
         })
         .map(disputes::equivocation)
         .collect();
@@ -88,7 +89,7 @@ pub(in crate::dashboard) fn list(survey: &Survey, wanted: &Wanted) -> Markup {
         }
         @if !found.is_empty() {
             (page::table("Disagreements, most serious first", &["Severity", "Package", "Between", "Last statement", "Action"], &rows))
-            (page::parts(&format!("/disagreements?attester={}&part=", wanted.attester), number, of))
+            (page::parts(&format!("/disagreements?attester={}&part=", wanted.attester), number, total))
         }
     }
 }
@@ -125,8 +126,9 @@ pub(in crate::dashboard) fn show(
                 }
             }
             (Ok(pair), Some(difference)) => {
+                @let [left, right] = [pair.left, pair.right].map(|(_, result)| who(result));
                 p { "Output " code { (Plain(pair.output.as_str())) } "." }
-                (page::side_by_side(&who(pair.left.1), &who(pair.right.1), &difference.rows()))
+                (page::side_by_side(&left, &right, &difference.rows()))
             }
         }
         h2 { "Find out who is right" }

@@ -8,7 +8,6 @@ use platform::files::free_space;
 use report::{
     file::DISK_FREE_MIN,
     output::{self, Line, Style},
-    verdict::mark,
 };
 use trust::{audit::ClaimStatus, roster::SELF};
 
@@ -17,40 +16,51 @@ use crate::dashboard::{
     live::Activity,
     page::{self, Plain},
     plot,
+    results::outcome_name,
     survey::{Survey, Tally},
 };
+
+/// A figure at the top of the overview.
+struct Fact {
+    label: &'static str,
+    value: String,
+    /// The page with the details.
+    link: Option<&'static str>,
+}
+
+impl Fact {
+    fn linked(label: &'static str, value: impl ToString, link: &'static str) -> Self {
+        Self { label, value: value.to_string(), link: Some(link) }
+    }
+}
 
 /// Renders the overview.
 pub(in crate::dashboard) fn overview(
     survey: &Survey,
     home: &Path,
     status: &NodeStatus,
-    seen: &Activity,
+    activity: &Activity,
     problems: &[String],
 ) -> Markup {
     let mut outcomes = BTreeMap::<&str, u64>::new();
     for package in &survey.packages {
-        *outcomes.entry(mark(&package.outcome).2).or_default() += 1;
+        *outcomes.entry(outcome_name(&package.outcome)).or_default() += 1;
     }
     let count = |word: &str| outcomes.get(word).copied().unwrap_or(0);
     let free = free_space(home);
-    let facts: [(&str, String, Option<&str>); 8] = [
-        ("accepted", count("accepted").to_string(), Some("/packages?outcome=accepted")),
-        ("pending", count("pending").to_string(), Some("/packages?outcome=pending")),
-        ("disputed", count("disputed").to_string(), Some("/packages?outcome=disputed")),
-        (
-            "disagreements",
-            (survey.disputes.len() + survey.equivocations.len()).to_string(),
-            Some("/disagreements"),
-        ),
-        ("peers", status.peers.len().to_string(), Some("/peers")),
-        ("statements", status.feeds.statements.to_string(), Some("/attesters")),
-        ("rebuilds to do", (seen.executions.len() + seen.waiting).to_string(), Some("/builds")),
-        (
-            "store size",
-            survey.usage.as_ref().map_or_else(|| "?".into(), |usage| output::bytes(usage.bytes())),
-            None,
-        ),
+    let disagreements = survey.disputes.len() + survey.equivocations.len();
+    let rebuilds = activity.executions.len() + activity.waiting;
+    let size =
+        survey.usage.as_ref().map_or_else(|| "?".into(), |usage| output::bytes(usage.bytes()));
+    let facts = [
+        Fact::linked("accepted", count("accepted"), "/packages?outcome=accepted"),
+        Fact::linked("pending", count("pending"), "/packages?outcome=pending"),
+        Fact::linked("disputed", count("disputed"), "/packages?outcome=disputed"),
+        Fact::linked("disagreements", disagreements, "/disagreements"),
+        Fact::linked("peers", status.peers.len(), "/peers"),
+        Fact::linked("statements", status.feeds.statements, "/attesters"),
+        Fact::linked("rebuilds to do", rebuilds, "/builds"),
+        Fact { label: "store size", value: size, link: None },
     ];
     let mut months = BTreeMap::<&str, Vec<&Tally>>::new();
     for (month, tally) in survey.records.values().flatten() {
@@ -66,10 +76,10 @@ pub(in crate::dashboard) fn overview(
     html! {
         p.lead { (summary(survey, count("accepted"), problems)) }
         ul.facts {
-            @for (what, value, link) in &facts {
+            @for Fact { label, value, link } in &facts {
                 li {
                     strong { (Plain(value)) }
-                    @match link { Some(link) => a href=(link) { (what) }, None => (what) }
+                    @match link { Some(link) => a href=(link) { (label) }, None => (label) }
                 }
             }
         }

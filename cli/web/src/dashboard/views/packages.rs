@@ -12,12 +12,12 @@ use node::judgement::{displayed_name, package_name};
 use protocol::{id::ActionId, name::Name};
 use report::{
     exit::CliError,
-    verdict::{explain, mark, next_step},
+    verdict::{explain, next_step},
 };
 use serde::Deserialize;
 use store::Store;
 
-use super::{outcome, part};
+use super::{Part, outcome, part};
 use crate::dashboard::{
     names::PeerNames,
     page::{self, Plain},
@@ -50,14 +50,14 @@ pub(in crate::dashboard) fn list(
     let peer_name =
         |package: &Package| names.get(&package.action).filter(|_| package.name == unknown);
     let is_wanted = |package: &&Package| {
-        (wanted.outcome.is_empty() || mark(&package.outcome).2 == wanted.outcome)
+        (wanted.outcome.is_empty() || results::outcome_name(&package.outcome) == wanted.outcome)
             && (wanted.q.is_empty()
                 || package.name.as_str().contains(&wanted.q)
                 || peer_name(package).is_some_and(|name| name.as_str().contains(&wanted.q))
                 || package.action.to_string().starts_with(&wanted.q))
     };
     let found: Vec<_> = survey.packages.iter().filter(is_wanted).collect();
-    let (shown, number, of) = part(&found, wanted.part);
+    let Part { shown, number, total } = part(&found, wanted.part);
     let unnamed = shown.iter().filter(|package| package.name == unknown);
     names.look_up(unnamed.map(|package| package.action));
     let row = |package: &&Package| {
@@ -93,7 +93,7 @@ pub(in crate::dashboard) fn list(
         }
         p { (found.len()) " found. Names from peers are not verified." }
         (page::table("Packages", &["Package", "Verdict", "Reason", "Votes", "Action"], &rows))
-        (page::parts(&format!("/packages?{query}&part="), number, of))
+        (page::parts(&format!("/packages?{query}&part="), number, total))
     }
 }
 
@@ -129,8 +129,8 @@ pub(in crate::dashboard) fn show(
 fn log(store: &Store, action: &ActionId) -> Result<Option<Vec<u8>>, CliError> {
     let mut file = match File::open(store.log_path(action)) {
         Ok(file) => file,
-        Err(e) if e.kind() == std::io::ErrorKind::NotFound => return Ok(None),
-        Err(e) => return Err(e.into()),
+        Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(None),
+        Err(error) => return Err(error.into()),
     };
     let length = file.metadata()?.len();
     file.seek(SeekFrom::Start(length.saturating_sub(LOG_BYTES_MAX)))?;

@@ -17,7 +17,7 @@ use serde_json::json;
 use store::Store;
 use trust::policy::Preset;
 
-use super::part;
+use super::{Part, part};
 use crate::dashboard::{
     page::{self, Plain},
     survey::Survey,
@@ -48,7 +48,7 @@ pub(in crate::dashboard) fn policy(
     wanted: &Wanted,
 ) -> Result<Markup, CliError> {
     let current = survey.judgement.policy();
-    let preset = current.package_policies().find_map(|it| it.preset());
+    let preset = current.package_policies().find_map(|part| part.preset());
     // The number of possible voters: the attesters in the roster, and this machine.
     let everybody = survey.records.len() + 1;
     let k = wanted.k.unwrap_or(1).clamp(1, everybody);
@@ -61,8 +61,8 @@ pub(in crate::dashboard) fn policy(
         None => None,
         Some(policy) => {
             let then = machine.default_call().judgement(store, Some(policy))?;
-            let (begun, trial) =
-                (Instant::now(), if wanted.all { LONG_TRIAL_TIME_MAX } else { TRIAL_TIME_MAX });
+            let begun = Instant::now();
+            let trial = if wanted.all { LONG_TRIAL_TIME_MAX } else { TRIAL_TIME_MAX };
             let mut tried = 0;
             let packages = survey.packages.iter().take_while(|_| begun.elapsed() < trial);
             let actions = packages.inspect(|_| tried += 1).map(|package| package.action);
@@ -117,7 +117,7 @@ fn changed(changes: &[Change], wanted: &Wanted, k: usize, everybody: usize) -> M
     let lost = changes.iter().filter(|change| change.now == "accepted").count();
     let won = changes.iter().filter(|change| change.then == "accepted").count();
     let packages = |n: usize| if n == 1 { "one package".into() } else { format!("{n} packages") };
-    let (shown, number, of) = part(changes, wanted.part);
+    let Part { shown, number, total } = part(changes, wanted.part);
     let row = |change: &Change| {
         html! {
             td { a href={ "/packages/" (change.action) } { (page::package(&change.package)) } }
@@ -133,7 +133,7 @@ fn changed(changes: &[Change], wanted: &Wanted, k: usize, everybody: usize) -> M
         }
         @if !rows.is_empty() {
             (page::table("Verdicts that would change", &["Package", "Change", "Action"], &rows))
-            (page::parts(&format!("/policy?rule={}&k={k}&all={}&part=", wanted.rule, wanted.all), number, of))
+            (page::parts(&format!("/policy?rule={}&k={k}&all={}&part=", wanted.rule, wanted.all), number, total))
         }
     }
 }
