@@ -31,8 +31,8 @@ pub fn confine_and_verify<'p>(
     let opens = |path: &&&Path| std::fs::File::open(path).is_ok();
     // The paths are in at most two places, such as the store and the cache.
     let samples = Vec::from_iter(readable.first().into_iter().chain(readable.last()).filter(opens));
-    confine(&readable, scratch).map_err(|e| e.to_string())?;
-    match samples.into_iter().find(|it| !opens(it)) {
+    confine(&readable, scratch).map_err(|error| error.to_string())?;
+    match samples.into_iter().find(|path| !opens(path)) {
         Some(path) => Err(format!(
             "the kernel's sandbox (Landlock) denies `{}` although it is allowed, as on a Windows drive under WSL; move it to a Linux file system",
             path.display()

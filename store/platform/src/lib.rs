@@ -36,5 +36,5 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 /// Returns the current system time, in seconds since the Unix epoch.
 pub fn now() -> u64 {
-    SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |t| t.as_secs())
+    SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |elapsed| elapsed.as_secs())
 }

@@ -18,7 +18,7 @@ pub enum Access {
 pub fn lock(file: &File, access: Access) -> io::Result<()> {
     loop {
         match files::lock(file, access == Access::Exclusive, true).map_err(io::Error::from) {
-            Err(e) if e.kind() == io::ErrorKind::Interrupted => {}
+            Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
             result => return result,
         }
     }

@@ -4,8 +4,11 @@
 pub fn windows_name(bytes: &[u8]) -> Result<&str, &'static str> {
     let name = str::from_utf8(bytes).map_err(|_| "a name that is not UTF-8")?;
     let stem = name.split('.').next().unwrap_or(name).trim_end_matches(' ').to_ascii_uppercase();
-    let port = stem.strip_prefix("COM").or(stem.strip_prefix("LPT")).and_then(|it| it.parse().ok());
-    if name.contains(|c| c < ' ' || r#"<>:"/\|?*"#.contains(c)) {
+    let port = stem
+        .strip_prefix("COM")
+        .or(stem.strip_prefix("LPT"))
+        .and_then(|suffix| suffix.parse().ok());
+    if name.contains(|character| character < ' ' || r#"<>:"/\|?*"#.contains(character)) {
         Err(r#"a name with a control character, or one of <>:"/\|?*"#)
     } else if name.ends_with(['.', ' ']) {
         Err("a name that ends in a dot or a space")

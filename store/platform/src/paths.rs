@@ -12,7 +12,17 @@ pub use crate::names::windows_name;
 pub const IGNORES_CASE: bool = cfg!(not(target_os = "linux"));
 
 /// The directories in a user's home that hold settings and secrets, although they have no dot.
-pub const SETTINGS_IN_HOME: &[&str] = cfg_select! { windows => &["AppData", "Documents/PowerShell", "Documents/WindowsPowerShell", "OneDrive/Documents/PowerShell", "OneDrive/Documents/WindowsPowerShell"], target_os = "macos" => &["Library"], _ => &[] };
+pub const SETTINGS_IN_HOME: &[&str] = cfg_select! {
+    windows => &[
+        "AppData",
+        "Documents/PowerShell",
+        "Documents/WindowsPowerShell",
+        "OneDrive/Documents/PowerShell",
+        "OneDrive/Documents/WindowsPowerShell",
+    ],
+    target_os = "macos" => &["Library"],
+    _ => &[],
+};
 
 /// The directories in which shells name open files.
 pub const DESCRIPTORS: [&str; 2] = ["/dev/fd", "/proc/self/fd"];
@@ -21,7 +31,13 @@ pub const DESCRIPTORS: [&str; 2] = ["/dev/fd", "/proc/self/fd"];
 pub const OWN_PROCESS: &str = "/proc/self";
 
 /// The extensions that make a file executable, whatever its mode is.
-const EXECUTABLE: &[&str] = cfg_select! { windows => &["bat", "cmd", "com", "dll", "exe", "js", "jse", "lnk", "msc", "ps1", "vbe", "vbs", "wsf", "wsh"], _ => &[] };
+const EXECUTABLE: &[&str] = cfg_select! {
+    windows => &[
+        "bat", "cmd", "com", "dll", "exe", "js", "jse", "lnk", "msc", "ps1", "vbe", "vbs", "wsf",
+        "wsh",
+    ],
+    _ => &[],
+};
 
 pub trait Real {
     /// Returns the absolute path without symlinks, in the form that users and other programs know.
@@ -39,8 +55,9 @@ pub fn as_stored(path: &Path) -> Option<PathBuf> {
     if !path.symlink_metadata().ok()?.is_symlink() {
         return path.real().ok();
     }
-    let all = path.parent()?.read_dir().ok()?.flatten().map(|it| it.path());
-    all.filter(|it| folded(it) == folded(path)).max_by_key(|it| it == path)
+    let siblings = path.parent()?.read_dir().ok()?.flatten().map(|entry| entry.path());
+    // The exact spelling wins in a directory that has several.
+    siblings.filter(|sibling| folded(sibling) == folded(path)).max_by_key(|sibling| sibling == path)
 }
 
 /// Returns the same value for all paths that differ only in case.
@@ -48,10 +65,14 @@ pub fn folded(path: &Path) -> PathBuf {
     path.to_string_lossy().to_lowercase().to_uppercase().into()
 }
 
+/// Returns `true` if `path` is one of [`SETTINGS_IN_HOME`], in any letter case.
 pub fn holds_settings(path: &Path, home: &Path) -> bool {
-    SETTINGS_IN_HOME.iter().any(|it| folded(&home.join(it)) == folded(path))
+    SETTINGS_IN_HOME.iter().any(|name| folded(&home.join(name)) == folded(path))
 }
 
+/// Returns `true` if the extension of a file is enough to make the system run or load it.
 pub fn is_executable_by_name(path: &Path) -> bool {
-    EXECUTABLE.iter().any(|it| path.extension().is_some_and(|found| found.eq_ignore_ascii_case(it)))
+    EXECUTABLE.iter().any(|extension| {
+        path.extension().is_some_and(|found| found.eq_ignore_ascii_case(extension))
+    })
 }

@@ -10,7 +10,7 @@ const SUFFIXES: &[&str] = if cfg!(windows) { &[".exe", ".cmd", ".bat"] } else { 
 /// Returns the user's shell.
 pub fn preferred() -> OsString {
     let usual = if cfg!(windows) { "powershell" } else { "/bin/sh" };
-    env::var_os("SHELL").filter(|it| !it.is_empty()).unwrap_or(usual.into())
+    env::var_os("SHELL").filter(|shell| !shell.is_empty()).unwrap_or(usual.into())
 }
 
 /// Returns the file name of an executable.
@@ -20,23 +20,20 @@ pub fn executable_name(command: &str) -> String {
 
 /// Like [`Command::new`], which on Windows would not find `npm.cmd`.
 pub fn command(name: &str) -> Command {
-    let is_script = |it: &PathBuf| it.extension().is_some_and(|it| it != "exe");
-    Command::new(
-        cfg!(windows)
-            .then(|| find_command(name))
-            .flatten()
-            .filter(is_script)
-            .unwrap_or(name.into()),
-    )
+    if cfg!(windows)
+        && let Some(path) = find_command(name)
+        && path.extension().is_some_and(|extension| extension != "exe")
+    {
+        return Command::new(path);
+    }
+    Command::new(name)
 }
 
 /// Quotes a word if it contains characters that are special to the shell.
 pub fn quote(word: &str) -> String {
-    let is_plain = |c: char| c.is_ascii_alphanumeric() || "_-+./:".contains(c);
-    match !word.is_empty() && word.chars().all(is_plain) {
-        true => word.to_owned(),
-        false => quoted(word),
-    }
+    let is_plain =
+        |character: char| character.is_ascii_alphanumeric() || "_-+./:".contains(character);
+    if !word.is_empty() && word.chars().all(is_plain) { word.to_owned() } else { quoted(word) }
 }
 
 /// Quotes a path, whatever characters it has.
@@ -55,7 +52,8 @@ pub fn search_path() -> Vec<PathBuf> {
 
 /// Returns the file that a shell would run for a command.
 pub fn find_command(name: &str) -> Option<PathBuf> {
-    let candidates =
-        |directory: PathBuf| SUFFIXES.iter().map(move |it| directory.join([name, it].concat()));
+    let candidates = |directory: PathBuf| {
+        SUFFIXES.iter().map(move |suffix| directory.join([name, suffix].concat()))
+    };
     search_path().into_iter().flat_map(candidates).find(|path| path.is_file())
 }

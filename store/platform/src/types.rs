@@ -26,6 +26,7 @@ pub struct Exposure {
 /// A value that differs after a file was changed or replaced. Programs cannot set it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ChangeStamp {
+    /// The file's number, and its size.
     pub(crate) identity: (u64, u64),
     /// Seconds and nanoseconds.
     pub time: (i64, i64),
@@ -48,6 +49,7 @@ pub struct Directories {
     pub config: PathBuf,
 }
 
+/// A state that a node reports to its service manager.
 #[derive(Debug, Clone, Copy)]
 pub enum Service {
     Ready,
@@ -67,6 +69,7 @@ pub enum Death {
     Other,
 }
 
+/// The type of a directory's entry. `Other` has a name for messages.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Kind {
     File,

@@ -11,9 +11,10 @@ pub fn die_with_parent(parent_id: fn() -> u32, kill_self: fn()) {
 }
 
 pub fn limit_memory(bytes: u64, used: fn() -> Option<u64>, kill_self: fn()) {
-    when(move || used().is_some_and(|it| it > bytes), kill_self);
+    when(move || used().is_some_and(|used_bytes| used_bytes > bytes), kill_self);
 }
 
+/// Starts a thread that calls `end` once `is_due` returns `true`.
 pub(crate) fn when(is_due: impl Fn() -> bool + Send + 'static, end: fn()) {
     // Without the thread, the limits of the engine and the parent's timeout still apply.
     let _ = thread::Builder::new().name("watchdog".into()).spawn(move || {

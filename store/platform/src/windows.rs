@@ -39,7 +39,7 @@ fn checked(result: i32) -> io::Result<()> {
 }
 
 fn is_any(error: &io::Error, codes: &[u32]) -> bool {
-    error.raw_os_error().is_some_and(|it| codes.contains(&it.cast_unsigned()))
+    error.raw_os_error().is_some_and(|code| codes.contains(&code.cast_unsigned()))
 }
 
 /// # Safety

@@ -12,7 +12,8 @@ use platform::ipc;
 fn connection_needs_no_accept_and_ends_for_a_waiting_reader() {
     let top = tempfile::tempdir().unwrap();
     let path = top.path().join("s");
-    let ((listener, name), (wake, stop)) = (ipc::listen(&path).unwrap(), ipc::pair().unwrap());
+    let (listener, name) = ipc::listen(&path).unwrap();
+    let (wake, stop) = ipc::pair().unwrap();
     let mut client = ipc::connect(&path).unwrap();
     let server = ipc::accept_until(&listener, &stop).unwrap().unwrap();
     assert!(ipc::is_ours(&server) && !ipc::is_readable(&server, Duration::ZERO));

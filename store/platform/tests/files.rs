@@ -17,11 +17,11 @@ use platform::{
 #[test]
 fn private_files_and_their_replacements_are_closed_to_others() {
     let top = files::temporary_in_memory("").unwrap();
-    let [directory, file] = ["d", "f"].map(|it| top.path().join(it));
+    let [directory, file] = ["d", "f"].map(|name| top.path().join(name));
     files::private_directory().create(&directory).unwrap();
     files::private_file().write(true).create(true).open(&file).unwrap();
     let [own, like] = [Readers::Owner, Readers::Like(&file)]
-        .map(|it| files::temporary_in(&directory, it).unwrap());
+        .map(|readers| files::temporary_in(&directory, readers).unwrap());
     for path in [top.path(), &directory, &file, own.path(), like.path()] {
         let exposure = files::exposure(&path.metadata().unwrap());
         assert!(!exposure.is_accessible && exposure.foreign_owner.is_none(), "{path:?}");
@@ -65,7 +65,8 @@ fn locks_exclude_each_other_but_no_reader() {
 
 #[test]
 fn positioned_access_leaves_the_cursor() {
-    let (file, mut bytes) = (tempfile::tempfile().unwrap(), [0; 2]);
+    let file = tempfile::tempfile().unwrap();
+    let mut bytes = [0; 2];
     file.write_all_at(b"abc", 1).and(file.read_exact_at(&mut bytes, 2)).unwrap();
     assert!(&bytes == b"bc" && file.read_exact_at(&mut bytes, 3).is_err());
     assert_eq!(std::io::read_to_string(file).unwrap(), "\0abc");

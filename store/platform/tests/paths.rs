@@ -30,7 +30,7 @@ fn names_that_windows_would_misread_are_refused() {
 fn every_spelling_leads_to_the_stored_one() {
     let directory = tempfile::tempdir().unwrap();
     let top = directory.path().real().unwrap();
-    let [stored, other] = ["Schlüssel", "SCHLÜSSEL"].map(|it| top.join(it));
+    let [stored, other] = ["Schlüssel", "SCHLÜSSEL"].map(|name| top.join(name));
     platform::files::create_pointer(Path::new("absent"), &stored).unwrap();
     assert_eq!(paths::as_stored(&stored).as_ref(), Some(&stored));
     assert_eq!(paths::folded(&stored), paths::folded(&other));
@@ -47,7 +47,7 @@ fn program_sees_slashes_and_reaches_no_other_machine() {
         ["//server/share/a", r"\\server\share", r"\\.\pipe\a", r"\\?\UNC\a\b", r"\??\UNC\a\b"]
     {
         assert!(
-            paths::from_program(text.as_bytes()).is_none_or(|it| paths::is_local(&it)),
+            paths::from_program(text.as_bytes()).is_none_or(|path| paths::is_local(&path)),
             "{text}"
         );
     }

@@ -22,16 +22,20 @@ fn files_behave_as_posix_says() {
     let open =
         |name, flags| fs::open_exactly(&top.path().real().unwrap().join(name), flags, 0o644.into());
     let directory = open("", OFlags::DIRECTORY).unwrap();
-    let [a, b, d] = ["a", "b", "d"].map(OsStr::new);
+    let [old_name, new_name, subdirectory] = ["a", "b", "d"].map(OsStr::new);
     for text in [b"12", b"34"] {
         let file = open("a", OFlags::WRONLY | OFlags::CREATE | OFlags::APPEND).unwrap();
         assert_eq!(io::writev(&file, &[&text[..1], &text[1..]].map(IoSlice::new)), Ok(2));
     }
-    fs::renameat(&directory, a, &directory, b)
-        .and(fs::mkdirat(&directory, d, 0o755.into()))
+    fs::renameat(&directory, old_name, &directory, new_name)
+        .and(fs::mkdirat(&directory, subdirectory, 0o755.into()))
         .unwrap();
-    let (file, mut bytes) = (open("b", OFlags::RDONLY).unwrap(), [[0; 2]; 2]);
-    assert_eq!(io::preadv(&file, &mut bytes.each_mut().map(|it| IoSliceMut::new(it)), 1), Ok(3));
+    let file = open("b", OFlags::RDONLY).unwrap();
+    let mut bytes = [[0; 2]; 2];
+    assert_eq!(
+        io::preadv(&file, &mut bytes.each_mut().map(|buffer| IoSliceMut::new(buffer)), 1),
+        Ok(3)
+    );
     assert_eq!((bytes.as_flattened(), io::ioctl_fionread(&file)), (&b"234\0"[..], Ok(4)));
     let wrong = [
         ("a", OFlags::RDONLY),
@@ -43,9 +47,9 @@ fn files_behave_as_posix_says() {
         wrong.map(|(name, how)| open(name, how).unwrap_err()),
         [Errno::NOENT, Errno::NOTDIR, Errno::ISDIR, Errno::EXIST]
     );
-    assert_eq!(fs::renameat(&directory, d, &directory, b), Err(Errno::NOTDIR));
-    fs::chmodat(&directory, b, 0o444.into()).unwrap();
-    let stat = fs::statat(&directory, b, AtFlags::SYMLINK_NOFOLLOW).unwrap();
+    assert_eq!(fs::renameat(&directory, subdirectory, &directory, new_name), Err(Errno::NOTDIR));
+    fs::chmodat(&directory, new_name, 0o444.into()).unwrap();
+    let stat = fs::statat(&directory, new_name, AtFlags::SYMLINK_NOFOLLOW).unwrap();
     assert_eq!((stat.st_mode, stat.st_ino), (0o100444, fs::fstat(&file).unwrap().st_ino));
     let mut files = Vec::new();
     fs::list(&directory, |name, _, kind| {

@@ -15,6 +15,7 @@ use platform::{
     watchdog,
 };
 
+/// Returns a command that starts this test program in a role.
 fn own(role: &str) -> Command {
     let mut command = Command::new(env::current_exe().unwrap());
     command.env("ROLE", role).stdout(Stdio::piped()).stderr(Stdio::null());
@@ -38,7 +39,7 @@ fn play(role: &str) {
         ("cpu", _) => {
             process::limit_self(1 << 30);
             process::limit_cpu(1);
-            (0..1u64 << 36).for_each(|it| _ = black_box(it));
+            (0..1u64 << 36).for_each(|n| _ = black_box(n));
         }
         ("parent", how) => {
             #[allow(clippy::zombie_processes, reason = "the child must outlive this process")]

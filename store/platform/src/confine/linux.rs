@@ -188,7 +188,8 @@ fn filters(processor: TargetArch) -> Result<[BpfProgram; 2], seccompiler::Error>
     allowed.extend([PR_SET_NAME, PR_SET_VMA].map(|option| equal("prctl", 0, option)));
     // `F_SETOWN` would send signals to other processes.
     allowed.extend(
-        [F_GETFD, F_SETFD, F_GETFL, F_DUPFD_CLOEXEC, F_ADD_SEALS].map(|c| equal("fcntl", 1, c)),
+        [F_GETFD, F_SETFD, F_GETFL, F_DUPFD_CLOEXEC, F_ADD_SEALS]
+            .map(|command| equal("fcntl", 1, command)),
     );
     // The arguments of `clone3` are in memory, where a filter cannot check them. Reporting the call
     // as unimplemented makes the C library fall back to `clone`.

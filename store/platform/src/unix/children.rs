@@ -17,7 +17,7 @@ use rustix::{
 
 use super::signals;
 
-fn converted<T>(result: nix::Result<T>) -> Result<T> {
+fn from_nix<T>(result: nix::Result<T>) -> Result<T> {
     result.map_err(|error| Errno::from_raw_os_error(error as i32))
 }
 
@@ -27,16 +27,16 @@ fn converted<T>(result: nix::Result<T>) -> Result<T> {
 /// The child calls `prepare` before it receives any signal.
 pub fn fork(prepare: impl FnOnce()) -> Result<i32> {
     signals::wait_for_thread();
-    let mask = converted(SigSet::all().thread_swap_mask(SigmaskHow::SIG_BLOCK))?;
+    let mask = from_nix(SigSet::all().thread_swap_mask(SigmaskHow::SIG_BLOCK))?;
     // SAFETY: The C library prepares its allocator for the child, and no other thread is at work.
-    let id = converted(unsafe { unistd::fork() }).map(|side| match side {
+    let id = from_nix(unsafe { unistd::fork() }).map(|side| match side {
         ForkResult::Parent { child } => child.as_raw(),
         ForkResult::Child => {
             prepare();
             signals::start_thread().map_or_else(|_| exit(126), |()| 0)
         }
     });
-    converted(mask.thread_set_mask()).and(id)
+    from_nix(mask.thread_set_mask()).and(id)
 }
 
 /// Ends a child without the handlers that belong to its parent.
@@ -49,7 +49,7 @@ pub fn exit(code: u8) -> ! {
 pub fn reap(wanted: i32, includes_stopped: bool) -> Result<Option<(i32, i32)>> {
     let mut flags = WaitPidFlag::WNOHANG;
     flags.set(WaitPidFlag::WUNTRACED, includes_stopped);
-    Ok(match converted(waitpid(Pid::from_raw(wanted), Some(flags)))? {
+    Ok(match from_nix(waitpid(Pid::from_raw(wanted), Some(flags)))? {
         WaitStatus::Exited(id, code) => Some((id.as_raw(), code << 8)),
         WaitStatus::Signaled(id, signal, _) => {
             Some((id.as_raw(), signals::in_program(signal as _)))
@@ -62,17 +62,17 @@ pub fn reap(wanted: i32, includes_stopped: bool) -> Result<Option<(i32, i32)>> {
 }
 
 pub fn kill(target: i32, signal: i32) -> Result<()> {
-    let signal = converted((signal != 0).then(|| signals::on_host(signal)).transpose())?;
-    converted(nix::sys::signal::kill(Pid::from_raw(target), signal))
+    let signal = from_nix((signal != 0).then(|| signals::on_host(signal)).transpose())?;
+    from_nix(nix::sys::signal::kill(Pid::from_raw(target), signal))
 }
 
 /// Makes a process the leader of a new group.
 pub fn start_group(process: i32) -> Result<()> {
-    converted(unistd::setpgid(Pid::from_raw(process), Pid::from_raw(0)))
+    from_nix(unistd::setpgid(Pid::from_raw(process), Pid::from_raw(0)))
 }
 
 pub fn start_session() -> Result<()> {
-    converted(unistd::setsid()).map(drop)
+    from_nix(unistd::setsid()).map(drop)
 }
 
 /// Returns the parent and the group of this process.

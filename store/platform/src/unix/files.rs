@@ -169,5 +169,5 @@ fn stamp(file: std::fs::Metadata) -> ChangeStamp {
 
 /// Returns `true` if a message contains the system's words for a full disk.
 pub fn mentions_full_disk(message: &str) -> bool {
-    [Errno::NOSPC, Errno::DQUOT].iter().any(|it| message.contains(&it.to_string()))
+    [Errno::NOSPC, Errno::DQUOT].iter().any(|errno| message.contains(&errno.to_string()))
 }

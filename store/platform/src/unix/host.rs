@@ -10,8 +10,8 @@ use crate::types::{Directories, Service};
 
 pub fn directories() -> io::Result<Directories> {
     let base = etcetera::choose_base_strategy().map_err(io::Error::other)?;
-    let [store, cache, config] =
-        [base.data_dir(), base.cache_dir(), base.config_dir()].map(|it| it.join("assize"));
+    let [store, cache, config] = [base.data_dir(), base.cache_dir(), base.config_dir()]
+        .map(|directory| directory.join("assize"));
     Ok(Directories { store, cache, config })
 }
 

@@ -107,7 +107,7 @@ pub fn accept_until(listener: &Listener, stop: &Stream) -> io::Result<Option<Str
 /// anyway.
 pub fn is_ours(stream: &Stream) -> bool {
     super::system::peer_user(stream)
-        .is_some_and(|it| [0, rustix::process::geteuid().as_raw()].contains(&it))
+        .is_some_and(|user| [0, rustix::process::geteuid().as_raw()].contains(&user))
 }
 
 /// Waits until data arrives or the connection is closed. Returns `false` if neither happens within
@@ -160,13 +160,8 @@ mod tests {
                 drop(name);
                 assert!(connect(&path).is_err() && !path.exists());
             }
-            assert_eq!(
-                fs::read_dir(path.parent().unwrap())
-                    .unwrap()
-                    .filter(|e| e.as_ref().unwrap().path().is_file())
-                    .count(),
-                0
-            );
+            let mut left = fs::read_dir(path.parent().unwrap()).unwrap();
+            assert!(!left.any(|entry| entry.unwrap().path().is_file()));
         }
     }
 }

@@ -2,6 +2,7 @@
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
+/// Lowers the soft and the hard limit of a resource.
 pub(crate) fn lower(resource: Resource, to: u64) {
     let Rlimit { maximum, .. } = getrlimit(resource);
     let to = maximum.map_or(to, |maximum| to.min(maximum));

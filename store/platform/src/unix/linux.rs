@@ -19,7 +19,9 @@ pub const PASS_THROUGH: OFlags = OFlags::PATH;
 /// Returns the sum of a process's `utime` and `stime` (proc_pid_stat(5)).
 pub fn cpu_time(pid: u32) -> Option<Duration> {
     let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
-    let fields = stat.rsplit_once(')')?.1.split_whitespace();
+    // The name of the command, in parentheses, may contain spaces.
+    let (_, after_name) = stat.rsplit_once(')')?;
+    let fields = after_name.split_whitespace();
     // Linux reports 100 ticks per second on all supported architectures.
     let time = |ticks: &str| Some(Duration::from_millis(10 * ticks.parse::<u64>().ok()?));
     fields.skip(11).take(2).map(time).sum()
@@ -28,22 +30,22 @@ pub fn cpu_time(pid: u32) -> Option<Duration> {
 /// Returns the resident memory of this process in bytes, not counting memory-mapped files. Returns
 /// `None` if the system does not report it.
 pub fn anonymous_memory() -> Option<u64> {
-    bytes("/proc/self/status", "RssAnon:")
+    size_field("/proc/self/status", "RssAnon:")
 }
 
 /// Returns the memory that new programs can use, in bytes.
 pub fn available_memory() -> Option<u64> {
-    bytes("/proc/meminfo", "MemAvailable:")
+    size_field("/proc/meminfo", "MemAvailable:")
 }
 
 pub fn is_suspended(pid: u32) -> bool {
-    field(&format!("/proc/{pid}/status"), "State:").is_some_and(|it| it.starts_with('T'))
+    field(&format!("/proc/{pid}/status"), "State:").is_some_and(|state| state.starts_with('T'))
 }
 
 /// Returns the signals that this process ignores, for example because `nohup` has started it.
 pub(crate) fn ignored_signals() -> Vec<i32> {
     let bits =
-        field("/proc/self/status", "SigIgn:").and_then(|it| u64::from_str_radix(&it, 16).ok());
+        field("/proc/self/status", "SigIgn:").and_then(|hex| u64::from_str_radix(&hex, 16).ok());
     (1..=64).filter(|signal| bits.unwrap_or(0) >> (signal - 1) & 1 != 0).collect()
 }
 
@@ -97,10 +99,19 @@ pub(crate) fn record_lock(
     fcntl(file, if only_asks { FcntlArg::F_OFD_GETLK(lock) } else { FcntlArg::F_OFD_SETLK(lock) })
 }
 
+/// Returns the rest of the first line of a file that begins with `name`.
 fn field(file: &str, name: &str) -> Option<String> {
-    Some(fs::read_to_string(file).ok()?.lines().find_map(|it| it.strip_prefix(name))?.trim().into())
+    Some(
+        fs::read_to_string(file)
+            .ok()?
+            .lines()
+            .find_map(|line| line.strip_prefix(name))?
+            .trim()
+            .into(),
+    )
 }
 
-fn bytes(file: &str, name: &str) -> Option<u64> {
+/// Returns a field that is given in kibibytes, in bytes.
+fn size_field(file: &str, name: &str) -> Option<u64> {
     Some(field(file, name)?.strip_suffix(" kB")?.parse::<u64>().ok()? << 10)
 }

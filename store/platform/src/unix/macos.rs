@@ -93,7 +93,8 @@ fn kernel_text(name: &CStr) -> Option<String> {
 }
 
 pub(crate) fn peer_user(stream: &UnixStream) -> Option<u32> {
-    Some(nix::unistd::getpeereid(stream).ok()?.0.as_raw())
+    let (user, _group) = nix::unistd::getpeereid(stream).ok()?;
+    Some(user.as_raw())
 }
 
 pub(crate) fn open_without_links(_: &Path, _: OFlags, _: Mode) -> rustix::io::Result<OwnedFd> {

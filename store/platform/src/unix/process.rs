@@ -104,9 +104,12 @@ pub fn kill_tree(child: &mut std::process::Child) -> io::Result<ExitStatus> {
 pub fn run_in_place(command: &mut Command, held: Option<File>) -> io::Error {
     let inherit = |file| {
         fcntl_dupfd_cloexec(file, DESCRIPTOR_MIN)
-            .and_then(|it| fcntl_setfd(&it, FdFlags::empty()).map(|()| it))
+            .and_then(|copy| fcntl_setfd(&copy, FdFlags::empty()).map(|()| copy))
     };
-    held.map(inherit).transpose().map_or_else(Into::into, |_held| command.exec())
+    match held.map(inherit).transpose() {
+        Ok(_inherited) => command.exec(),
+        Err(error) => error.into(),
+    }
 }
 
 /// Closes the locks and pipes that this process has inherited. May start the program anew, because

@@ -45,12 +45,17 @@ static PENDING: AtomicU32 = AtomicU32::new(0);
 static RINGER: AtomicI32 = AtomicI32::new(-1);
 static HAS_STARTED: AtomicBool = AtomicBool::new(false);
 
+/// Returns the host's signal for a number in a program.
 pub(super) fn on_host(signal: i32) -> nix::Result<Signal> {
-    RENUMBERED.iter().find(|it| it.0 == signal).map_or_else(|| signal.try_into(), |it| Ok(it.1))
+    match RENUMBERED.iter().find(|(number, _)| *number == signal) {
+        Some((_, host)) => Ok(*host),
+        None => signal.try_into(),
+    }
 }
 
+/// Returns the number in a program for a signal of the host.
 pub(super) fn in_program(signal: i32) -> i32 {
-    RENUMBERED.iter().find(|it| it.1 as i32 == signal).map_or(signal, |it| it.0)
+    RENUMBERED.iter().find(|(_, host)| *host as i32 == signal).map_or(signal, |(number, _)| *number)
 }
 
 pub fn ignored() -> Vec<i32> {
@@ -94,7 +99,8 @@ pub fn watch_too(signal: i32) -> io::Result<()> {
     Ok(set_handler(on_host(signal)?, SigHandler::Handler(handle)).map(drop)?)
 }
 
-/// Also replaces the thread that a child of `fork` lacks. Signals must then be blocked.
+/// Starts the thread that passes signals to the listeners. A child of `fork` lacks that thread, and
+/// must call this again while signals are blocked.
 pub(super) fn start_thread() -> io::Result<()> {
     let (mut bell, ringer) = io::pipe()?;
     fcntl_setfl(&ringer, OFlags::NONBLOCK)?;
@@ -108,7 +114,7 @@ pub(super) fn start_thread() -> io::Result<()> {
         HAS_STARTED.store(true, SeqCst);
         while bell.read_exact(&mut [0]).is_ok() {
             let pending = PENDING.swap(0, SeqCst);
-            for signal in (1..32).filter(|it| pending >> it & 1 != 0) {
+            for signal in (1..32).filter(|signal| pending >> signal & 1 != 0) {
                 let listeners = LISTENERS.read().unwrap_or_else(PoisonError::into_inner);
                 listeners.iter().for_each(|arrived| arrived(in_program(signal)));
             }
@@ -131,7 +137,7 @@ pub fn die_of(signal: i32) {
     let before = set_handler(signal, SigHandler::SigDfl);
     let _ = SigSet::from(signal).thread_unblock().and_then(|()| raise(signal));
     // SAFETY: The action has been in place before.
-    let _ = before.map(|it| unsafe { sigaction(signal, &it) });
+    let _ = before.map(|action| unsafe { sigaction(signal, &action) });
 }
 
 /// Returns the rest of the previous alarm, or `None` if the system has no alarms.

@@ -42,6 +42,7 @@ const KEYS: [(usize, Key); 15] = [
     (11, Key::VEOL), (12, Key::VREPRINT), (13, Key::VDISCARD), (14, Key::VWERASE), (15, Key::VLNEXT),
 ];
 
+/// Returns the sum of the bits in `table` whose modes are set.
 fn bits<Mode: Copy>(table: &[(u32, Mode)], is_set: impl Fn(Mode) -> bool) -> u32 {
     table.iter().filter(|(_, mode)| is_set(*mode)).map(|(bit, _)| bit).sum()
 }
@@ -58,11 +59,15 @@ pub fn get(fd: &OwnedFd) -> Result<Settings> {
     Ok((modes, keys))
 }
 
-pub fn set(fd: &OwnedFd, (modes, keys): Settings, discards_input: bool) -> Result<()> {
+pub fn set(
+    fd: &OwnedFd,
+    ([input, output, local], keys): Settings,
+    discards_input: bool,
+) -> Result<()> {
     let mut host = termios::tcgetattr(fd)?;
-    INPUT.iter().for_each(|(bit, mode)| host.input_modes.set(*mode, modes[0] & bit != 0));
-    OUTPUT.iter().for_each(|(bit, mode)| host.output_modes.set(*mode, modes[1] & bit != 0));
-    LOCAL.iter().for_each(|(bit, mode)| host.local_modes.set(*mode, modes[2] & bit != 0));
+    INPUT.iter().for_each(|(bit, mode)| host.input_modes.set(*mode, input & bit != 0));
+    OUTPUT.iter().for_each(|(bit, mode)| host.output_modes.set(*mode, output & bit != 0));
+    LOCAL.iter().for_each(|(bit, mode)| host.local_modes.set(*mode, local & bit != 0));
     KEYS.iter().for_each(|(n, key)| host.special_codes[*key] = keys[*n]);
     let when = if discards_input { OptionalActions::Flush } else { OptionalActions::Drain };
     termios::tcsetattr(fd, when, &host)
@@ -71,6 +76,6 @@ pub fn set(fd: &OwnedFd, (modes, keys): Settings, discards_input: bool) -> Resul
 /// Returns the rows, the columns, and the group in the foreground or 0.
 pub fn window(fd: &OwnedFd) -> Result<[i32; 3]> {
     let size = termios::tcgetwinsize(fd)?;
-    let group = termios::tcgetpgrp(fd).map_or(0, |it| it.as_raw_nonzero().get());
+    let group = termios::tcgetpgrp(fd).map_or(0, |id| id.as_raw_nonzero().get());
     Ok([size.ws_row.into(), size.ws_col.into(), group])
 }

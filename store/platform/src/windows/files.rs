@@ -25,7 +25,7 @@ use crate::types::{ChangeStamp, Readers};
 pub const TIME_STEP: u64 = 100;
 
 /// The time that a virus scanner gets to close a file.
-const PATIENCE: Duration = Duration::from_secs(10);
+const BUSY_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Maximum size of a pointer, in bytes.
 const POINTER_BYTES_MAX: u64 = 128 << 10;
@@ -63,6 +63,7 @@ impl Positioned for File {
     }
 }
 
+/// Calls `step` with the number of bytes done until all are. Fails with `end` if a step does none.
 fn repeat(
     len: usize,
     end: ErrorKind,
@@ -70,7 +71,10 @@ fn repeat(
 ) -> io::Result<()> {
     let mut done = 0;
     while done < len {
-        done += Some(step(done)?).filter(|it| *it > 0).ok_or(end)?;
+        match step(done)? {
+            0 => return Err(end.into()),
+            count => done += count,
+        }
     }
     Ok(())
 }
@@ -131,16 +135,16 @@ pub fn rename(from: impl AsRef<Path>, to: impl AsRef<Path>) -> io::Result<()> {
     let begun = Instant::now();
     loop {
         match fs::rename(&from, &to) {
-            Err(e) if !is_busy(&e) || to.as_ref().is_dir() => return Err(e),
-            Err(e) if begun.elapsed() > PATIENCE => {
+            Err(error) if !is_busy(&error) || to.as_ref().is_dir() => return Err(error),
+            Err(error) if begun.elapsed() > BUSY_TIMEOUT => {
                 return Err(io::Error::new(
-                    e.kind(),
+                    error.kind(),
                     format!(
-                        "{e}; another program, such as a virus scanner, may have the file open"
+                        "{error}; another program, such as a virus scanner, may have the file open"
                     ),
                 ));
             }
-            Err(_) => thread::sleep(PATIENCE / 500),
+            Err(_) => thread::sleep(BUSY_TIMEOUT / 500),
             Ok(()) => return Ok(()),
         }
     }
@@ -202,50 +206,55 @@ pub fn open_no_follow(path: &Path) -> io::Result<File> {
 
 /// The root of a drive and some network drives cannot be synced.
 pub fn sync_directory(path: &Path) -> io::Result<()> {
-    match open_any(path, base::GENERIC_WRITE).and_then(|it| it.sync_all()) {
-        Err(e) if is_busy(&e) || is_any(&e, &[base::ERROR_INVALID_FUNCTION]) => Ok(()),
+    match open_any(path, base::GENERIC_WRITE).and_then(|directory| directory.sync_all()) {
+        Err(error) if is_busy(&error) || is_any(&error, &[base::ERROR_INVALID_FUNCTION]) => Ok(()),
         result => result,
     }
 }
 
 pub(super) fn information(file: &File) -> io::Result<api::BY_HANDLE_FILE_INFORMATION> {
-    let mut it = Default::default();
+    let mut details = Default::default();
     // SAFETY: The file is open, and the call fills this structure.
-    checked(unsafe { api::GetFileInformationByHandle(file.as_raw_handle(), &mut it) }).map(|()| it)
+    checked(unsafe { api::GetFileInformationByHandle(file.as_raw_handle(), &mut details) })
+        .map(|()| details)
 }
 
-pub(super) fn identity(it: &api::BY_HANDLE_FILE_INFORMATION) -> (u64, u64) {
+/// Returns the number of a file's volume, and the file's number on it.
+pub(super) fn identity(details: &api::BY_HANDLE_FILE_INFORMATION) -> (u64, u64) {
     (
-        it.dwVolumeSerialNumber.into(),
-        u64::from(it.nFileIndexHigh) << 32 | u64::from(it.nFileIndexLow),
+        details.dwVolumeSerialNumber.into(),
+        u64::from(details.nFileIndexHigh) << 32 | u64::from(details.nFileIndexLow),
     )
 }
 
 /// Returns seconds and nanoseconds of the last access, modification and change.
 pub(super) fn times(file: &File) -> io::Result<[(i64, i64); 3]> {
-    let mut it = api::FILE_BASIC_INFO::default();
+    let mut basic = api::FILE_BASIC_INFO::default();
     // SAFETY: The file is open, and this class has this structure.
     checked(unsafe {
         api::GetFileInformationByHandleEx(
             file.as_raw_handle(),
             api::FileBasicInfo,
-            (&raw mut it).cast(),
-            size_of_val(&it) as u32,
+            (&raw mut basic).cast(),
+            size_of_val(&basic) as u32,
         )
     })?;
-    Ok([it.LastAccessTime, it.LastWriteTime, it.ChangeTime]
-        .map(|it| (it / 10_000_000 - EPOCH, it % 10_000_000 * 100)))
+    Ok([basic.LastAccessTime, basic.LastWriteTime, basic.ChangeTime]
+        .map(|ticks| (ticks / 10_000_000 - EPOCH, ticks % 10_000_000 * 100)))
 }
 
 pub fn is_named(file: &File, path: &Path) -> io::Result<bool> {
     let own = identity(&information(file)?);
-    Ok(open_any(path, 0).and_then(|it| information(&it)).is_ok_and(|it| identity(&it) == own))
+    Ok(open_any(path, 0)
+        .and_then(|named| information(&named))
+        .is_ok_and(|details| identity(&details) == own))
 }
 
 /// A copy can keep all times, so the file's number is mixed into the nanoseconds.
 pub fn change_stamp(path: &Path) -> io::Result<ChangeStamp> {
     let file = open_any(path, api::FILE_READ_ATTRIBUTES)?;
-    let ((_, number), [.., (seconds, rest)]) = (identity(&information(&file)?), times(&file)?);
+    let (_, number) = identity(&information(&file)?);
+    let [.., (seconds, rest)] = times(&file)?;
     Ok(ChangeStamp {
         identity: (number, file.metadata()?.len()),
         time: (seconds, (rest + (number % 999_999_937) as i64) % 1_000_000_000),
@@ -259,5 +268,5 @@ pub fn entry_stamp(entry: &std::fs::DirEntry) -> io::Result<ChangeStamp> {
 pub fn mentions_full_disk(message: &str) -> bool {
     [base::ERROR_DISK_FULL, base::ERROR_HANDLE_DISK_FULL, base::ERROR_DISK_QUOTA_EXCEEDED]
         .iter()
-        .any(|it| message.contains(&format!("(os error {it})")))
+        .any(|code| message.contains(&format!("(os error {code})")))
 }

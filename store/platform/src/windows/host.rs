@@ -6,7 +6,7 @@ use crate::types::{Directories, Service};
 
 /// `APPDATA` would copy the key to the user's other machines.
 pub fn directories() -> io::Result<Directories> {
-    let local = env::var_os("LOCALAPPDATA").map(PathBuf::from).filter(|it| it.is_absolute());
+    let local = env::var_os("LOCALAPPDATA").map(PathBuf::from).filter(|path| path.is_absolute());
     let local = local.or_else(|| Some(env::home_dir()?.join(r"AppData\Local")));
     let top = local.ok_or_else(|| io::Error::other("`LOCALAPPDATA` is not set"))?.join("assize");
     Ok(Directories {

@@ -32,6 +32,7 @@ const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
 /// Maximum number of connections that have not been accepted yet.
 const WAITING_MAX: usize = 128;
 
+/// The client's secret, and then the server's.
 type Secrets = [[u8; 32]; 2];
 
 #[derive(Debug)]
@@ -54,7 +55,11 @@ pub type AsyncListener = Listener<tokio::sync::Mutex<AsyncStream>>;
 
 impl<S> Listener<S> {
     fn next(&self) -> io::Result<Stream> {
-        self.queue.lock().ok().and_then(|it| it.try_recv().ok()).ok_or(ErrorKind::WouldBlock.into())
+        self.queue
+            .lock()
+            .ok()
+            .and_then(|queue| queue.try_recv().ok())
+            .ok_or(ErrorKind::WouldBlock.into())
     }
 }
 
@@ -78,7 +83,8 @@ pub fn listen(path: &Path) -> io::Result<(Listener, SocketName)> {
     let mut secrets = Secrets::default();
     getrandom::fill(secrets.as_flattened_mut()).map_err(io::Error::other)?;
     let content = [&socket.local_addr()?.port().to_le_bytes(), secrets.as_flattened()].concat();
-    let ((bell, ringer), (sender, queue)) = (pair()?, mpsc::sync_channel(WAITING_MAX));
+    let (bell, ringer) = pair()?;
+    let (sender, queue) = mpsc::sync_channel(WAITING_MAX);
     thread::Builder::new()
         .name("listener".into())
         .spawn(move || admit(&socket, secrets, &ringer.into(), &sender))?;
@@ -100,9 +106,10 @@ fn admit(
         else {
             continue;
         };
-        let (ringer, queue) = (ringer.clone(), queue.clone());
+        let ringer = ringer.clone();
+        let queue = queue.clone();
         let _ = thread::Builder::new().spawn(move || {
-            expect(&stream, &secrets[0])?;
+            receive_secret(&stream, &secrets[0])?;
             stream.write_all(&secrets[1])?;
             queue.send(stream).map_err(io::Error::other)?;
             (&*ringer).write_all(&[1])
@@ -110,21 +117,27 @@ fn admit(
     }
 }
 
-fn expect(mut stream: &Stream, secret: &[u8; 32]) -> io::Result<()> {
+/// Fails unless the other side sends this secret in time.
+fn receive_secret(mut stream: &Stream, secret: &[u8; 32]) -> io::Result<()> {
     let mut found = [0; 32];
     stream.set_nodelay(true).and(stream.set_read_timeout(Some(GREETING_TIMEOUT)))?;
     stream.read_exact(&mut found)?;
     // The time of the comparison must not reveal a correct beginning.
-    match found.iter().zip(secret).fold(0, |all, (a, b)| std::hint::black_box(all | a ^ b)) {
+    match found
+        .iter()
+        .zip(secret)
+        .fold(0, |difference, (a, b)| std::hint::black_box(difference | a ^ b))
+    {
         0 => stream.set_read_timeout(None),
         _ => Err(ErrorKind::PermissionDenied.into()),
     }
 }
 
 pub fn connect(path: &Path) -> io::Result<Stream> {
-    let (mut port, mut secrets) = ([0; 2], Secrets::default());
-    File::open(path).and_then(|mut it| {
-        it.read_exact(&mut port).and(it.read_exact(secrets.as_flattened_mut()))
+    let mut port = [0; 2];
+    let mut secrets = Secrets::default();
+    File::open(path).and_then(|mut file| {
+        file.read_exact(&mut port).and(file.read_exact(secrets.as_flattened_mut()))
     })?;
     let greeted = Stream::connect_timeout(
         &(Ipv4Addr::LOCALHOST, u16::from_le_bytes(port)).into(),
@@ -132,9 +145,9 @@ pub fn connect(path: &Path) -> io::Result<Stream> {
     )
     .and_then(|mut stream| {
         stream.write_all(&secrets[0])?;
-        expect(&stream, &secrets[1]).map(|()| stream)
+        receive_secret(&stream, &secrets[1]).map(|()| stream)
     });
-    greeted.map_err(|e| io::Error::new(ErrorKind::ConnectionRefused, e))
+    greeted.map_err(|error| io::Error::new(ErrorKind::ConnectionRefused, error))
 }
 
 pub fn pair() -> io::Result<(Stream, Stream)> {
@@ -171,23 +184,27 @@ pub fn close(stream: &Stream) {
 }
 
 fn readable<const N: usize>(sockets: [RawSocket; N], timeout: Option<Duration>) -> [bool; N] {
-    let mut all = sockets.map(|it| WSAPOLLFD { fd: it as _, events: POLLRDNORM, revents: 0 });
-    let has_failed = poll(&mut all, timeout).is_err();
-    all.map(|it| has_failed || it.revents != 0)
+    let mut polled =
+        sockets.map(|socket| WSAPOLLFD { fd: socket as _, events: POLLRDNORM, revents: 0 });
+    let has_failed = poll(&mut polled, timeout).is_err();
+    polled.map(|entry| has_failed || entry.revents != 0)
 }
 
-pub(super) fn poll(all: &mut [WSAPOLLFD], timeout: Option<Duration>) -> io::Result<()> {
-    let timeout =
-        timeout.and_then(|it| it.as_micros().div_ceil(1000).try_into().ok()).unwrap_or(-1);
+pub(super) fn poll(polled: &mut [WSAPOLLFD], timeout: Option<Duration>) -> io::Result<()> {
+    let timeout = timeout
+        .and_then(|timeout| timeout.as_micros().div_ceil(1000).try_into().ok())
+        .unwrap_or(-1);
     // SAFETY: The call knows the number of entries.
-    super::checked((unsafe { WSAPoll(all.as_mut_ptr(), all.len() as u32, timeout) } >= 0).into())
+    super::checked(
+        (unsafe { WSAPoll(polled.as_mut_ptr(), polled.len() as u32, timeout) } >= 0).into(),
+    )
 }
 
 /// The agent of OpenSSH listens on a pipe, which has no timeout.
 pub fn agent(_: Duration) -> io::Result<impl Read + Write> {
     let named = std::env::var("SSH_AUTH_SOCK")
         .ok()
-        .filter(|it| it.replace('\\', "/").starts_with("//./pipe/"));
+        .filter(|path| path.replace('\\', "/").starts_with("//./pipe/"));
     File::options()
         .read(true)
         .write(true)

@@ -53,7 +53,8 @@ pub fn private_file() -> OpenOptions {
 /// Allows only this user and the system, also for new entries.
 pub fn make_directory_private(path: &Path) -> io::Result<()> {
     let rules = wide(format!("D:P(A;OICI;FA;;;{})(A;OICI;FA;;;SY)", user()?));
-    let (path, mut descriptor) = (wide(path.canonicalize()?), null_mut());
+    let path = wide(path.canonicalize()?);
+    let mut descriptor = null_mut();
     // SAFETY: Both texts end in NUL. The descriptor is freed after its last use.
     unsafe {
         checked(ConvertStringSecurityDescriptorToSecurityDescriptorW(
@@ -66,18 +67,21 @@ pub fn make_directory_private(path: &Path) -> io::Result<()> {
             checked(SetFileSecurityW(path.as_ptr(), DACL_SECURITY_INFORMATION, descriptor));
         LocalFree(descriptor);
         // A file system such as FAT has no permissions.
-        result.or_else(|e| {
-            if super::is_any(&e, &[ERROR_INVALID_FUNCTION, ERROR_NOT_SUPPORTED]) {
+        result.or_else(|error| {
+            if super::is_any(&error, &[ERROR_INVALID_FUNCTION, ERROR_NOT_SUPPORTED]) {
                 Ok(())
             } else {
-                Err(e)
+                Err(error)
             }
         })
     }
 }
 
+/// Returns the security identifier of this process's user, as text.
 fn user() -> io::Result<String> {
-    let (mut token, mut text, mut buffer) = (null_mut(), null_mut(), [0u64; 32]);
+    let mut token = null_mut();
+    let mut text = null_mut();
+    let mut buffer = [0u64; 32];
     // SAFETY: The buffer is aligned, and the call knows its size. The text is read up to its NUL.
     unsafe {
         checked(OpenProcessToken(GetCurrentProcess(), TOKEN_QUERY, &mut token))?;
@@ -93,7 +97,7 @@ fn user() -> io::Result<String> {
             (*buffer.as_ptr().cast::<TOKEN_USER>()).User.Sid,
             &mut text,
         ))?;
-        let units = Vec::from_iter((0..).map(|n| *text.add(n)).take_while(|it| *it != 0));
+        let units = Vec::from_iter((0..).map(|n| *text.add(n)).take_while(|unit| *unit != 0));
         LocalFree(text.cast());
         Ok(String::from_utf16_lossy(&units))
     }

@@ -60,24 +60,24 @@ pub fn kill_self() {
 /// Returns 0 once the parent has ended.
 pub fn parent_id() -> u32 {
     static PARENT: LazyLock<io::Result<(u32, OwnedHandle)>> = LazyLock::new(|| {
-        let mut it = list::PROCESSENTRY32W {
+        let mut entry = list::PROCESSENTRY32W {
             dwSize: size_of::<list::PROCESSENTRY32W>() as u32,
             ..Default::default()
         };
         // SAFETY: Both handles are new, and the structure states its size.
         unsafe {
-            let all = owned(list::CreateToolhelp32Snapshot(list::TH32CS_SNAPPROCESS, 0))?;
-            checked(list::Process32FirstW(all.as_raw_handle(), &mut it))?;
-            while it.th32ProcessID != process::id() {
-                checked(list::Process32NextW(all.as_raw_handle(), &mut it))?;
+            let snapshot = owned(list::CreateToolhelp32Snapshot(list::TH32CS_SNAPPROCESS, 0))?;
+            checked(list::Process32FirstW(snapshot.as_raw_handle(), &mut entry))?;
+            while entry.th32ProcessID != process::id() {
+                checked(list::Process32NextW(snapshot.as_raw_handle(), &mut entry))?;
             }
             Ok((
-                it.th32ParentProcessID,
-                owned(api::OpenProcess(api::PROCESS_SYNCHRONIZE, 0, it.th32ParentProcessID))?,
+                entry.th32ParentProcessID,
+                owned(api::OpenProcess(api::PROCESS_SYNCHRONIZE, 0, entry.th32ParentProcessID))?,
             ))
         }
     });
-    PARENT.as_ref().ok().filter(|it| !has_ended(&it.1)).map_or(0, |it| it.0)
+    PARENT.as_ref().ok().filter(|(_, handle)| !has_ended(handle)).map_or(0, |(id, _)| *id)
 }
 
 fn has_ended(process: &impl std::os::windows::io::AsRawHandle) -> bool {
@@ -96,7 +96,7 @@ pub fn limit_self(memory: u64) {
 
 pub fn limit_cpu(seconds: u64) {
     watchdog::when(
-        move || system::cpu_time(process::id()).is_some_and(|it| it.as_secs() >= seconds),
+        move || system::cpu_time(process::id()).is_some_and(|time| time.as_secs() >= seconds),
         || terminate(TIME_UP),
     );
 }
@@ -113,7 +113,7 @@ pub fn lower_priority() {
 }
 
 pub fn death(status: ExitStatus) -> Option<(Death, i32)> {
-    let number = status.code().filter(|it| *it < 0)?;
+    let number = status.code().filter(|code| *code < 0)?;
     let cause = match number {
         TIME_UP => Death::TimeUp,
         KILLED => Death::Killed,
@@ -124,20 +124,21 @@ pub fn death(status: ExitStatus) -> Option<(Death, i32)> {
     Some((cause, number))
 }
 
+/// Puts a child into a new job with these limit flags.
 fn job_for(child: &Child, flags: u32) -> io::Result<OwnedHandle> {
     let mut limits = job::JOBOBJECT_EXTENDED_LIMIT_INFORMATION::default();
     limits.BasicLimitInformation.LimitFlags = flags;
     // SAFETY: The handle is new, and this class has this structure.
     unsafe {
-        let it = owned(job::CreateJobObjectW(null(), null()))?;
+        let handle = owned(job::CreateJobObjectW(null(), null()))?;
         checked(job::SetInformationJobObject(
-            it.as_raw_handle(),
+            handle.as_raw_handle(),
             job::JobObjectExtendedLimitInformation,
             (&raw const limits).cast(),
             size_of_val(&limits) as u32,
         ))?;
-        checked(job::AssignProcessToJobObject(it.as_raw_handle(), child.as_raw_handle()))
-            .map(|()| it)
+        checked(job::AssignProcessToJobObject(handle.as_raw_handle(), child.as_raw_handle()))
+            .map(|()| handle)
     }
 }
 
@@ -166,11 +167,11 @@ pub fn has_exited(child: &Child) -> io::Result<bool> {
 }
 
 pub fn kill_tree(child: &mut Child) -> io::Result<ExitStatus> {
-    match JOBS.lock().ok().and_then(|mut it| it.remove(&child.id())) {
+    match JOBS.lock().ok().and_then(|mut jobs| jobs.remove(&child.id())) {
         // SAFETY: The handle is open.
-        Some(it) => {
-            checked(unsafe { job::TerminateJobObject(it.as_raw_handle(), KILLED.cast_unsigned()) })?
-        }
+        Some(handle) => checked(unsafe {
+            job::TerminateJobObject(handle.as_raw_handle(), KILLED.cast_unsigned())
+        })?,
         None => child.kill()?,
     }
     child.wait()
@@ -203,13 +204,16 @@ pub fn unbuffered_stdout() -> io::Result<File> {
 }
 
 pub fn shutdown_requested() -> io::Result<impl Future<Output = ()>> {
-    let mut events = (ctrl_c()?, ctrl_break()?, ctrl_close()?, ctrl_shutdown()?);
+    let mut interrupt = ctrl_c()?;
+    let mut quit = ctrl_break()?;
+    let mut close = ctrl_close()?;
+    let mut shutdown = ctrl_shutdown()?;
     Ok(async move {
         tokio::select! {
-            _ = events.0.recv() => {}
-            _ = events.1.recv() => {}
-            _ = events.2.recv() => {}
-            _ = events.3.recv() => {}
+            _ = interrupt.recv() => {}
+            _ = quit.recv() => {}
+            _ = close.recv() => {}
+            _ = shutdown.recv() => {}
         }
     })
 }

@@ -21,16 +21,16 @@ pub fn try_lock(file: &File, is_exclusive: bool) -> io::Result<bool> {
 }
 
 pub fn is_locked(file: &File) -> bool {
-    [DATABASE, 0..END].iter().any(|it| {
-        let result = lock(file, it, true, false);
-        unlock(file, it);
+    [DATABASE, 0..END].iter().any(|range| {
+        let result = lock(file, range, true, false);
+        unlock(file, range);
         matches!(result, Ok(false))
     })
 }
 
-/// Locked bytes cannot be used, so locks move beyond the end of all files. A native program's lock on
-/// a whole file reaches there too.
-fn start_of(range: &Range<u64>) -> u64 {
+/// Returns the offset at which a range is really locked. Locked bytes cannot be used, so locks move
+/// beyond the end of all files. A native program's lock on a whole file reaches there too.
+fn locked_offset(range: &Range<u64>) -> u64 {
     if DATABASE.start <= range.start && range.end <= DATABASE.end {
         range.start
     } else {
@@ -38,6 +38,7 @@ fn start_of(range: &Range<u64>) -> u64 {
     }
 }
 
+/// Returns the low and the high 32 bits.
 fn halves(number: u64) -> [u32; 2] {
     [number as u32, (number >> 32) as u32]
 }
@@ -51,21 +52,22 @@ pub(super) fn lock(
 ) -> io::Result<bool> {
     let flags = if is_exclusive { api::LOCKFILE_EXCLUSIVE_LOCK } else { 0 }
         | if waits { 0 } else { api::LOCKFILE_FAIL_IMMEDIATELY };
-    let ([low, high], len, mut start) =
-        (halves(start_of(range)), halves(range.end - range.start), OVERLAPPED::default());
+    let [low, high] = halves(locked_offset(range));
+    let len = halves(range.end - range.start);
+    let mut start = OVERLAPPED::default();
     start.Anonymous.Anonymous = OVERLAPPED_0_0 { Offset: low, OffsetHigh: high };
     // SAFETY: The file is synchronous, so the call does not keep `start`.
     match checked(unsafe {
         api::LockFileEx(file.as_raw_handle(), flags, 0, len[0], len[1], &mut start)
     }) {
-        Err(e) if is_any(&e, &[ERROR_LOCK_VIOLATION]) => Ok(false),
+        Err(error) if is_any(&error, &[ERROR_LOCK_VIOLATION]) => Ok(false),
         result => result.map(|()| true),
     }
 }
 
 /// Has no effect unless exactly this range is locked.
 pub(super) fn unlock(file: &File, range: &Range<u64>) {
-    let [start, len] = [start_of(range), range.end - range.start].map(halves);
+    let [start, len] = [locked_offset(range), range.end - range.start].map(halves);
     // SAFETY: The file is open.
     unsafe { api::UnlockFile(file.as_raw_handle(), start[0], start[1], len[0], len[1]) };
 }

@@ -21,7 +21,7 @@ extern "system" fn handle(event: u32) -> i32 {
         CTRL_BREAK_EVENT => SIGQUIT,
         _ => SIGHUP,
     };
-    ARRIVED.get().map(|it| it(signal)).is_some().into()
+    ARRIVED.get().map(|arrived| arrived(signal)).is_some().into()
 }
 
 pub fn ignored() -> Vec<i32> {

@@ -43,20 +43,20 @@ pub fn cpu_time(pid: u32) -> Option<Duration> {
 }
 
 pub fn anonymous_memory() -> Option<u64> {
-    let mut it = PROCESS_MEMORY_COUNTERS::default();
+    let mut counters = PROCESS_MEMORY_COUNTERS::default();
     // SAFETY: The call knows the size of the structure.
     checked(unsafe {
-        GetProcessMemoryInfo(GetCurrentProcess(), &raw mut it, size_of_val(&it) as u32)
+        GetProcessMemoryInfo(GetCurrentProcess(), &raw mut counters, size_of_val(&counters) as u32)
     })
     .ok()?;
-    Some(it.PagefileUsage as u64)
+    Some(counters.PagefileUsage as u64)
 }
 
 pub fn available_memory() -> Option<u64> {
-    let mut it =
+    let mut status =
         MEMORYSTATUSEX { dwLength: size_of::<MEMORYSTATUSEX>() as u32, ..Default::default() };
     // SAFETY: The structure states its size.
-    checked(unsafe { GlobalMemoryStatusEx(&mut it) }).ok().map(|()| it.ullAvailPhys)
+    checked(unsafe { GlobalMemoryStatusEx(&mut status) }).ok().map(|()| status.ullAvailPhys)
 }
 
 pub fn host_name() -> Option<String> {
@@ -65,7 +65,9 @@ pub fn host_name() -> Option<String> {
 
 /// Uses the time of an empty registry key, which Windows forgets when the user signs out.
 pub fn boot_id() -> Option<String> {
-    let (name, mut key, mut time) = (wide(r"Software\AssizeBoot"), null_mut(), FILETIME::default());
+    let name = wide(r"Software\AssizeBoot");
+    let mut key = null_mut();
+    let mut time = FILETIME::default();
     let none = null_mut::<u32>();
     // SAFETY: The name ends in NUL, and all omitted results are optional.
     let status = unsafe {

@@ -12,13 +12,13 @@ use windows_sys::Win32::System::Console as api;
 use super::checked;
 
 pub fn size() -> (usize, usize) {
-    let mut it = Default::default();
+    let mut screen = Default::default();
     // SAFETY: The call fills this structure.
-    match unsafe { api::GetConsoleScreenBufferInfo(io::stderr().as_raw_handle(), &mut it) } {
+    match unsafe { api::GetConsoleScreenBufferInfo(io::stderr().as_raw_handle(), &mut screen) } {
         0 => (80, 24),
         _ => (
-            (it.srWindow.Right - it.srWindow.Left + 1) as _,
-            (it.srWindow.Bottom - it.srWindow.Top + 1) as _,
+            (screen.srWindow.Right - screen.srWindow.Left + 1) as _,
+            (screen.srWindow.Bottom - screen.srWindow.Top + 1) as _,
         ),
     }
 }
@@ -35,19 +35,21 @@ fn change_mode(console: RawHandle, change: impl FnOnce(u32) -> u32) -> io::Resul
 
 pub(super) fn enable_escapes() {
     for stream in [io::stdout().as_raw_handle(), io::stderr().as_raw_handle()] {
-        let _ = change_mode(stream, |it| it | api::ENABLE_VIRTUAL_TERMINAL_PROCESSING);
+        let _ = change_mode(stream, |mode| mode | api::ENABLE_VIRTUAL_TERMINAL_PROCESSING);
     }
 }
 
 pub fn ask_secret(prompt: &str, bytes_max: usize) -> io::Result<Vec<u8>> {
     let [input, output] =
-        ["CONIN$", "CONOUT$"].map(|it| File::options().read(true).write(true).open(it));
-    let (input, mut output) = (input?, output?);
+        ["CONIN$", "CONOUT$"].map(|name| File::options().read(true).write(true).open(name));
+    let input = input?;
+    let mut output = output?;
     output.write_all(prompt.as_bytes())?;
     let before = change_mode(input.as_raw_handle(), |_| {
         api::ENABLE_LINE_INPUT | api::ENABLE_PROCESSED_INPUT
     })?;
-    let (mut units, mut len) = (vec![0u16; bytes_max], 0);
+    let mut units = vec![0u16; bytes_max];
+    let mut len = 0;
     // SAFETY: The call writes at most this number of units.
     let read = checked(unsafe {
         api::ReadConsoleW(

@@ -73,7 +73,7 @@ fn create(parent: &Dir, name: &OsStr, content: &[u8], mark: Option<Duration>) ->
     let mut file =
         parent.open_with(name, OpenOptions::new().write(true).create_new(true))?.into_std();
     file.write_all(content)?;
-    let Some(time) = mark.map(|it| UNIX_EPOCH + it) else { return Ok(()) };
+    let Some(time) = mark.map(|since_epoch| UNIX_EPOCH + since_epoch) else { return Ok(()) };
     file.set_modified(time)?;
     if file.metadata()?.modified()? == time {
         Ok(())

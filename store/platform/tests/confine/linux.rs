@@ -13,7 +13,11 @@ use std::{
 };
 
 use platform::{confine::confine, process::STRICT};
-use rustix::process::{Pid, Signal, getppid, kill_process};
+use rustix::{
+    fs::{CWD, Mode, OFlags, ResolveFlags, open, openat, openat2},
+    io::Errno,
+    process::{Pid, Signal, getppid, kill_process},
+};
 
 /// The environment in which a worker runs.
 struct World {
@@ -62,39 +66,45 @@ const CALL_ATTACKS: &[(&str, Attempt)] = &[
     ("send a signal to the parent", |world| Ok(kill_process(world.parent, Signal::CONT)?)),
 ];
 
-/// The kinds of workers, each with an operation that it must be able to perform.
-const WORKERS: &[(&str, Attempt, Attempt)] = &[
-    (
-        "evaluate",
-        |world| enter(&[world.directory.join("project")], None),
-        |world| read(&world.input()),
-    ),
-    ("compile", |_| enter(&[], None), |_| join_thread()),
-    (
-        "build",
-        |world| enter(&[world.input()], Some(&world.scratch())),
-        |world| {
-            read(&world.input())?;
-            tempfile::tempfile_in(world.scratch())?;
-            fs::write(world.scratch().join("file"), "")?;
-            // Landlock allows these in the scratch directory, so the refusal is that of the filter.
-            use rustix::{
-                fs::{CWD, Mode, OFlags, ResolveFlags, open, openat, openat2},
-                io::Errno,
-            };
-            let file = world.scratch().join("file");
-            for emptied in [
-                open(&file, OFlags::TRUNC, Mode::empty()),
-                openat(CWD, &file, OFlags::TRUNC, Mode::empty()),
-                openat2(CWD, &file, OFlags::TRUNC, Mode::empty(), ResolveFlags::empty()),
-            ] {
-                assert_eq!(emptied.err(), Some(Errno::NOSYS));
-            }
-            fs::remove_file(world.scratch().join("file"))?;
-            join_thread()
-        },
-    ),
+/// A kind of worker.
+struct Worker {
+    name: &'static str,
+    /// Enters the worker's sandbox.
+    enter: Attempt,
+    /// An operation that the worker must be able to perform.
+    work: Attempt,
+}
+
+const WORKERS: &[Worker] = &[
+    Worker {
+        name: "evaluate",
+        enter: |world| enter(&[world.directory.join("project")], None),
+        work: |world| read(&world.input()),
+    },
+    Worker { name: "compile", enter: |_| enter(&[], None), work: |_| join_thread() },
+    Worker {
+        name: "build",
+        enter: |world| enter(&[world.input()], Some(&world.scratch())),
+        work: build,
+    },
 ];
+
+fn build(world: &World) -> io::Result<()> {
+    read(&world.input())?;
+    tempfile::tempfile_in(world.scratch())?;
+    let file = world.scratch().join("file");
+    fs::write(&file, "")?;
+    // Landlock allows these in the scratch directory, so the refusal is that of the filter.
+    for emptied in [
+        open(&file, OFlags::TRUNC, Mode::empty()),
+        openat(CWD, &file, OFlags::TRUNC, Mode::empty()),
+        openat2(CWD, &file, OFlags::TRUNC, Mode::empty(), ResolveFlags::empty()),
+    ] {
+        assert_eq!(emptied.err(), Some(Errno::NOSYS));
+    }
+    fs::remove_file(file)?;
+    join_thread()
+}
 
 fn enter(readable: &[PathBuf], scratch: Option<&Path>) -> io::Result<()> {
     confine(readable, scratch).map_err(io::Error::other)
@@ -128,7 +138,7 @@ pub(crate) fn main() -> ExitCode {
     let test = |attack: &str, is_strict: bool, code: Option<i32>| {
         let (status, error) = run("", attack, is_strict);
         assert!(status.success(), "without a sandbox, a process cannot {attack}: {error}");
-        for (worker, ..) in WORKERS {
+        for Worker { name: worker, .. } in WORKERS {
             let (status, error) = run(worker, attack, is_strict);
             assert_eq!(status.code(), code, "`worker {worker}` tries to {attack}: {error}");
         }
@@ -144,7 +154,7 @@ pub(crate) fn main() -> ExitCode {
         test(attack, false, Some(1));
         println!("test {attack} ... ok");
     }
-    for (worker, ..) in WORKERS {
+    for Worker { name: worker, .. } in WORKERS {
         let (status, error) = run(worker, "", true);
         assert!(status.success(), "`worker {worker}` cannot do its work: {status} {error}");
         println!("test work of `worker {worker}` ... ok");
@@ -175,8 +185,8 @@ fn run(worker: &str, attack: &str, is_strict: bool) -> (ExitStatus, String) {
 }
 
 fn attempt(world: &World, worker: &str, attack: &str) -> io::Result<()> {
-    let worker = WORKERS.iter().find(|(name, ..)| *name == worker);
-    if let Some((_, enter, _)) = worker
+    let worker = WORKERS.iter().find(|known| known.name == worker);
+    if let Some(Worker { enter, .. }) = worker
         && let Err(error) = enter(world)
     {
         // Exit successfully, so that this error is not mistaken for a blocked attack.
@@ -186,7 +196,7 @@ fn attempt(world: &World, worker: &str, attack: &str) -> io::Result<()> {
     let mut attacks = FILE_ATTACKS.iter().chain(CALL_ATTACKS);
     match (attacks.find(|(name, _)| *name == attack), worker) {
         (Some((_, attack)), _) => attack(world),
-        (None, Some((_, _, work))) => work(world),
+        (None, Some(Worker { work, .. })) => work(world),
         (None, None) => Err(io::ErrorKind::InvalidInput.into()),
     }
 }

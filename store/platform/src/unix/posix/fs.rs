@@ -59,8 +59,11 @@ pub fn chownat(
 
 /// Passes the name, the inode and the type of each entry.
 pub fn list(directory: &OwnedFd, mut each: impl FnMut(&[u8], u64, FileType)) -> Result<()> {
-    fs::Dir::read_from(directory)?
-        .try_for_each(|it| it.map(|it| each(it.file_name().to_bytes(), it.ino(), it.file_type())))
+    for entry in fs::Dir::read_from(directory)? {
+        let entry = entry?;
+        each(entry.file_name().to_bytes(), entry.ino(), entry.file_type());
+    }
+    Ok(())
 }
 
 /// Sets a record lock without waiting, or replaces the words by those of a lock that is in its way.
@@ -74,9 +77,12 @@ pub fn lock_record(
         libc::flock { l_type, l_whence: *whence as _, l_start: *start, l_len: *len, l_pid: 0 };
     fcntl(fd, if only_asks { FcntlArg::F_GETLK(&mut lock) } else { FcntlArg::F_SETLK(&lock) })
         .map_err(from_nix)?;
-    *kind = TYPES.iter().position(|it| *it == i32::from(lock.l_type)).unwrap_or_default() as _;
-    (*whence, *start, *len, *holder) =
-        (lock.l_whence.into(), lock.l_start, lock.l_len, lock.l_pid.into());
+    *kind =
+        TYPES.iter().position(|known| *known == i32::from(lock.l_type)).unwrap_or_default() as _;
+    *whence = lock.l_whence.into();
+    *start = lock.l_start;
+    *len = lock.l_len;
+    *holder = lock.l_pid.into();
     Ok(())
 }
 
@@ -92,6 +98,7 @@ pub fn open_exactly(path: &Path, flags: OFlags, mode: Mode) -> Result<OwnedFd> {
     }
 }
 
+/// Opens each directory of an absolute path in turn, and follows no symlink.
 fn open_stepwise(path: &Path, flags: OFlags, mode: Mode) -> Result<OwnedFd> {
     let passing = PASS_THROUGH | OFlags::DIRECTORY | OFlags::NOFOLLOW | OFlags::CLOEXEC;
     let root = openat(CWD, "/", passing, Mode::empty())?;

@@ -24,6 +24,7 @@ fn open_entry(path: &Path, rights: u32) -> Result<File> {
     Ok(File::options().access_mode(rights).custom_flags(flags).open(path)?)
 }
 
+/// Returns attributes with only a type and a mode.
 fn blank(kind: FileType, mode: u32) -> Stat {
     Stat {
         st_mode: kind as u32 | mode,
@@ -36,7 +37,8 @@ fn blank(kind: FileType, mode: u32) -> Stat {
 }
 
 fn describe(file: &File) -> Result<Stat> {
-    let (metadata, information) = (file.metadata()?, information(file)?);
+    let metadata = file.metadata()?;
+    let information = information(file)?;
     let mode = if metadata.is_dir() {
         0o755
     } else if metadata.permissions().readonly() {
@@ -44,31 +46,32 @@ fn describe(file: &File) -> Result<Stat> {
     } else {
         0o644
     };
-    let mut it = blank(FileType::of(metadata.file_type()), mode);
-    (it.st_dev, it.st_ino) = identity(&information);
-    (it.st_nlink, it.st_size, it.st_blocks) =
-        (information.nNumberOfLinks, metadata.len(), metadata.len().div_ceil(512));
+    let mut stat = blank(FileType::from_std(metadata.file_type()), mode);
+    (stat.st_dev, stat.st_ino) = identity(&information);
+    stat.st_nlink = information.nNumberOfLinks;
+    stat.st_size = metadata.len();
+    stat.st_blocks = metadata.len().div_ceil(512);
     [
-        (it.st_atime, it.st_atime_nsec),
-        (it.st_mtime, it.st_mtime_nsec),
-        (it.st_ctime, it.st_ctime_nsec),
+        (stat.st_atime, stat.st_atime_nsec),
+        (stat.st_mtime, stat.st_mtime_nsec),
+        (stat.st_ctime, stat.st_ctime_nsec),
     ] = times(file)?;
-    Ok(it)
+    Ok(stat)
 }
 
 /// Programs compare inodes to see if their output is their input, or is discarded.
 pub fn fstat(fd: &OwnedFd) -> Result<Stat> {
     Ok(match fd.object() {
         // An inherited handle may lack the right to read attributes.
-        Object::Disk(file) => describe(file).or_else(|e| {
+        Object::Disk(file) => describe(file).or_else(|error| {
             if fd.state().flags == OFlags::WRONLY {
                 Ok(blank(FileType::RegularFile, 0o644))
             } else {
-                Err(e)
+                Err(error)
             }
         })?,
-        Object::Pipe(it) => {
-            Stat { st_ino: it.as_raw_handle() as u64, ..blank(FileType::Fifo, 0o600) }
+        Object::Pipe(pipe) => {
+            Stat { st_ino: pipe.as_raw_handle() as u64, ..blank(FileType::Fifo, 0o600) }
         }
         Object::Device(_) => Stat {
             st_ino: 1 + u64::from(super::io::is_terminal(fd)),
@@ -99,14 +102,19 @@ pub fn access(path: &Path, wanted: Access) -> Result<()> {
 }
 
 fn set_times(file: &File, times: &Timestamps) -> Result<()> {
-    let time = |it: Timespec| match it.tv_nsec {
+    let time = |spec: Timespec| match spec.tv_nsec {
         UTIME_NOW => Some(SystemTime::now()),
         UTIME_OMIT => None,
-        _ => UNIX_EPOCH.checked_add(Duration::try_from(it).ok()?),
+        _ => UNIX_EPOCH.checked_add(Duration::try_from(spec).ok()?),
     };
-    let all = time(times.last_access).into_iter().fold(FileTimes::new(), FileTimes::set_accessed);
-    Ok(file
-        .set_times(time(times.last_modification).into_iter().fold(all, FileTimes::set_modified))?)
+    let mut new = FileTimes::new();
+    if let Some(accessed) = time(times.last_access) {
+        new = new.set_accessed(accessed);
+    }
+    if let Some(modified) = time(times.last_modification) {
+        new = new.set_modified(modified);
+    }
+    Ok(file.set_times(new)?)
 }
 
 pub fn futimens(fd: &OwnedFd, times: &Timestamps) -> Result<()> {
@@ -134,7 +142,7 @@ pub fn chmodat(directory: &OwnedFd, name: &OsStr, mode: Mode) -> Result<()> {
 }
 
 pub fn fchown(_: &OwnedFd, user: Option<u32>, group: Option<u32>) -> Result<()> {
-    if user.into_iter().chain(group).all(|it| it == OWNER) { Ok(()) } else { Err(Errno::PERM) }
+    if user.into_iter().chain(group).all(|id| id == OWNER) { Ok(()) } else { Err(Errno::PERM) }
 }
 
 pub fn chownat(

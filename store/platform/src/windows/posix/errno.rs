@@ -46,8 +46,8 @@ const KINDS: &[(Errno, Kind)] = &[
 
 impl From<Error> for Errno {
     fn from(error: Error) -> Self {
-        match KINDS.iter().find(|it| it.1 == error.kind()) {
-            Some(it) => it.0,
+        match KINDS.iter().find(|(_, kind)| *kind == error.kind()) {
+            Some((errno, _)) => *errno,
             None if is_any(&error, &[ERROR_LOCK_VIOLATION, ERROR_SHARING_VIOLATION]) => Self::BUSY,
             None if is_any(&error, &[ERROR_NEGATIVE_SEEK]) => Self::INVAL,
             None => Self::IO,
@@ -57,9 +57,9 @@ impl From<Error> for Errno {
 
 impl From<Errno> for Error {
     fn from(error: Errno) -> Self {
-        KINDS
-            .iter()
-            .find(|it| it.0 == error)
-            .map_or_else(|| Self::other(format!("E{error:?}")), |it| it.1.into())
+        match KINDS.iter().find(|(errno, _)| *errno == error) {
+            Some((_, kind)) => (*kind).into(),
+            None => Self::other(format!("E{error:?}")),
+        }
     }
 }

@@ -38,31 +38,37 @@ impl<'f> PollFd<'f> {
 }
 
 /// Fails with [`Errno::INTR`] after a short time, so that the caller can look for signals.
-pub fn poll(all: &mut [PollFd<'_>], timeout: Option<&Timespec>) -> Result<usize> {
-    let timeout = timeout.and_then(|it| Duration::try_from(*it).ok()).unwrap_or(Duration::MAX);
-    let (mut wait, mut sockets, mut owners) = (timeout.min(WAIT_MAX), Vec::new(), Vec::new());
-    for it in all.iter_mut() {
-        let socket = match it.fd.object() {
+pub fn poll(fds: &mut [PollFd<'_>], timeout: Option<&Timespec>) -> Result<usize> {
+    let timeout =
+        timeout.and_then(|timeout| Duration::try_from(*timeout).ok()).unwrap_or(Duration::MAX);
+    let mut wait = timeout.min(WAIT_MAX);
+    let mut sockets = Vec::new();
+    let mut owners = Vec::new();
+    for entry in fds.iter_mut() {
+        let socket = match entry.fd.object() {
             Object::Listener(socket) => socket.as_raw_socket(),
             Object::Connection(socket) => socket.as_raw_socket(),
-            Object::Pipe(pipe) if it.wanted == PollFlags::IN && peek(pipe) == Some(0) => continue,
+            Object::Pipe(pipe) if entry.wanted == PollFlags::IN && peek(pipe) == Some(0) => {
+                continue;
+            }
             _ => {
-                (it.found, wait) = (it.wanted, Duration::ZERO);
+                entry.found = entry.wanted;
+                wait = Duration::ZERO;
                 continue;
             }
         };
-        sockets.push(api::WSAPOLLFD { fd: socket as _, events: it.wanted.bits(), revents: 0 });
-        owners.push(it);
+        sockets.push(api::WSAPOLLFD { fd: socket as _, events: entry.wanted.bits(), revents: 0 });
+        owners.push(entry);
     }
     if sockets.is_empty() {
         thread::sleep(wait)
     } else {
         crate::windows::ipc::poll(&mut sockets, Some(wait))?
     }
-    for (it, socket) in owners.into_iter().zip(sockets) {
-        it.found = PollFlags::from_bits_truncate(socket.revents);
+    for (entry, socket) in owners.into_iter().zip(sockets) {
+        entry.found = PollFlags::from_bits_truncate(socket.revents);
     }
-    match all.iter().filter(|it| !it.found.is_empty()).count() {
+    match fds.iter().filter(|entry| !entry.found.is_empty()).count() {
         0 if wait < timeout => Err(Errno::INTR),
         count => Ok(count),
     }

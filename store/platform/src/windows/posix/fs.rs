@@ -26,8 +26,8 @@ pub fn fcntl_getfl(fd: &OwnedFd) -> Result<OFlags> {
 
 pub fn fcntl_setfl(fd: &OwnedFd, flags: OFlags) -> Result<()> {
     match fd.object() {
-        Object::Listener(it) => it.set_nonblocking(flags.contains(OFlags::NONBLOCK))?,
-        Object::Connection(it) => it.set_nonblocking(flags.contains(OFlags::NONBLOCK))?,
+        Object::Listener(listener) => listener.set_nonblocking(flags.contains(OFlags::NONBLOCK))?,
+        Object::Connection(stream) => stream.set_nonblocking(flags.contains(OFlags::NONBLOCK))?,
         _ => {}
     }
     for flag in [OFlags::APPEND, OFlags::NONBLOCK] {
@@ -66,7 +66,7 @@ pub fn list(directory: &OwnedFd, mut each: impl FnMut(&[u8], u64, FileType)) -> 
     }
     for entry in entries {
         let entry = entry?;
-        each(entry.file_name().as_encoded_bytes(), 0, FileType::of(entry.file_type()?));
+        each(entry.file_name().as_encoded_bytes(), 0, FileType::from_std(entry.file_type()?));
     }
     Ok(())
 }
@@ -87,7 +87,8 @@ pub fn unlinkat(directory: &OwnedFd, name: &OsStr, flags: AtFlags) -> Result<()>
 }
 
 pub fn renameat(from: &OwnedFd, old: &OsStr, to: &OwnedFd, new: &OsStr) -> Result<()> {
-    let (old, new) = (path_of(from)?.join(old), path_of(to)?.join(new));
+    let old = path_of(from)?.join(old);
+    let new = path_of(to)?.join(new);
     if old.is_dir() && new.is_dir() && new.canonicalize()? != old.canonicalize()? {
         fs::remove_dir(&new)?;
     }

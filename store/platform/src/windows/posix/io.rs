@@ -37,8 +37,12 @@ pub(super) enum Object {
     Connection(TcpStream),
 }
 
-/// A locked range, and `true` if it is exclusive.
-pub(super) type Held = (std::ops::Range<u64>, bool);
+/// A locked range of bytes.
+#[derive(Debug)]
+pub(super) struct Held {
+    pub(super) range: std::ops::Range<u64>,
+    pub(super) is_exclusive: bool,
+}
 
 /// The record locks on one file. They belong to the process, and not to a descriptor.
 #[derive(Debug)]
@@ -53,15 +57,22 @@ pub(super) struct State {
     pub(super) records: Option<Arc<Records>>,
 }
 
+/// An open object, which all duplicates of a descriptor share.
 #[derive(Debug)]
-pub struct OwnedFd(Arc<(Object, Mutex<State>)>);
+struct Description {
+    object: Object,
+    state: Mutex<State>,
+}
+
+#[derive(Debug)]
+pub struct OwnedFd(Arc<Description>);
 
 impl OwnedFd {
     pub(super) fn new(object: Object, flags: OFlags) -> Self {
-        Self(Arc::new((object, State { flags, records: None }.into())))
+        Self(Arc::new(Description { object, state: State { flags, records: None }.into() }))
     }
 
-    pub(super) fn of(file: File, flags: OFlags) -> Self {
+    pub(super) fn from_file(file: File, flags: OFlags) -> Self {
         // SAFETY: The file is open.
         let object = match unsafe { GetFileType(file.as_raw_handle()) } {
             FILE_TYPE_DISK => Object::Disk,
@@ -72,29 +83,29 @@ impl OwnedFd {
     }
 
     pub(super) fn object(&self) -> &Object {
-        &self.0.0
+        &self.0.object
     }
 
     pub(super) fn state(&self) -> MutexGuard<'_, State> {
-        self.0.1.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn file(&self) -> Result<&File> {
         match self.object() {
-            Object::Disk(it) | Object::Pipe(it) | Object::Device(it) => Ok(it),
+            Object::Disk(file) | Object::Pipe(file) | Object::Device(file) => Ok(file),
             _ => Err(Errno::INVAL),
         }
     }
 
     /// Windows would pretend to seek in a pipe.
     pub(super) fn disk(&self) -> Result<&File> {
-        if let Object::Disk(it) = self.object() { Ok(it) } else { Err(Errno::SPIPE) }
+        if let Object::Disk(file) = self.object() { Ok(file) } else { Err(Errno::SPIPE) }
     }
 }
 
 impl From<TcpListener> for OwnedFd {
-    fn from(it: TcpListener) -> Self {
-        Self::new(Object::Listener(it), OFlags::RDWR)
+    fn from(listener: TcpListener) -> Self {
+        Self::new(Object::Listener(listener), OFlags::RDWR)
     }
 }
 
@@ -102,11 +113,11 @@ pub fn standard(number: u32) -> Result<OwnedFd> {
     let handle = [io::stdin().as_handle(), io::stdout().as_handle(), io::stderr().as_handle()]
         [number as usize]
         .try_clone_to_owned()?;
-    Ok(OwnedFd::of(handle.into(), if number == 0 { OFlags::RDONLY } else { OFlags::WRONLY }))
+    Ok(OwnedFd::from_file(handle.into(), if number == 0 { OFlags::RDONLY } else { OFlags::WRONLY }))
 }
 
 pub fn is_terminal(fd: &OwnedFd) -> bool {
-    matches!(fd.object(), Object::Device(it) if it.is_terminal())
+    matches!(fd.object(), Object::Device(device) if device.is_terminal())
 }
 
 pub fn into_file(fd: OwnedFd) -> Result<File> {
@@ -123,38 +134,44 @@ pub fn retry_on_intr<T>(mut action: impl FnMut() -> Result<T>) -> Result<T> {
 
 /// Fills several buffers with one call.
 pub(super) fn scatter(
-    all: &mut [IoSliceMut<'_>],
+    buffers: &mut [IoSliceMut<'_>],
     read: impl FnOnce(&mut [u8]) -> io::Result<usize>,
 ) -> Result<usize> {
-    if let [only] = all {
+    if let [only] = buffers {
         return Ok(read(only)?);
     }
-    let mut bytes = vec![0; all.iter().map(|it| it.len()).sum::<usize>().min(JOINED_BYTES_MAX)];
+    let mut bytes =
+        vec![0; buffers.iter().map(|buffer| buffer.len()).sum::<usize>().min(JOINED_BYTES_MAX)];
     let len = read(&mut bytes)?;
-    Ok((&bytes[..len]).read_vectored(all)?)
+    Ok((&bytes[..len]).read_vectored(buffers)?)
 }
 
-fn gather(all: &[IoSlice<'_>], write: impl FnOnce(&[u8]) -> io::Result<usize>) -> Result<usize> {
-    if let [only] = all {
+/// Writes several buffers with one call.
+fn gather(
+    buffers: &[IoSlice<'_>],
+    write: impl FnOnce(&[u8]) -> io::Result<usize>,
+) -> Result<usize> {
+    if let [only] = buffers {
         return Ok(write(only)?);
     }
-    let mut bytes = vec![0; all.iter().map(|it| it.len()).sum::<usize>().min(JOINED_BYTES_MAX)];
-    let len = (&mut bytes[..]).write_vectored(all)?;
+    let mut bytes =
+        vec![0; buffers.iter().map(|buffer| buffer.len()).sum::<usize>().min(JOINED_BYTES_MAX)];
+    let len = (&mut bytes[..]).write_vectored(buffers)?;
     Ok(write(&bytes[..len])?)
 }
 
 /// The standard streams convert between UTF-8 and the console, here and in [`writev`].
-pub fn readv(fd: &OwnedFd, all: &mut [IoSliceMut<'_>]) -> Result<usize> {
+pub fn readv(fd: &OwnedFd, buffers: &mut [IoSliceMut<'_>]) -> Result<usize> {
     let mut file = fd.file()?;
     if fd.state().flags.contains(OFlags::DIRECTORY) {
         return Err(Errno::ISDIR);
     }
-    scatter(all, |to| if is_terminal(fd) { io::stdin().read(to) } else { file.read(to) })
+    scatter(buffers, |to| if is_terminal(fd) { io::stdin().read(to) } else { file.read(to) })
 }
 
-pub fn writev(fd: &OwnedFd, all: &[IoSlice<'_>]) -> Result<usize> {
+pub fn writev(fd: &OwnedFd, buffers: &[IoSlice<'_>]) -> Result<usize> {
     let mut file = fd.file()?;
-    gather(all, |bytes| match fd.object() {
+    gather(buffers, |bytes| match fd.object() {
         Object::Disk(_) if fd.state().flags.contains(OFlags::APPEND) => {
             file.seek_write(bytes, AT_END)
         }
@@ -165,14 +182,14 @@ pub fn writev(fd: &OwnedFd, all: &[IoSlice<'_>]) -> Result<usize> {
     })
 }
 
-pub fn preadv(fd: &OwnedFd, all: &mut [IoSliceMut<'_>], at: u64) -> Result<usize> {
+pub fn preadv(fd: &OwnedFd, buffers: &mut [IoSliceMut<'_>], at: u64) -> Result<usize> {
     let file = fd.disk()?;
-    scatter(all, |to| file.read_at(to, at))
+    scatter(buffers, |to| file.read_at(to, at))
 }
 
-pub fn pwritev(fd: &OwnedFd, all: &[IoSlice<'_>], at: u64) -> Result<usize> {
+pub fn pwritev(fd: &OwnedFd, buffers: &[IoSlice<'_>], at: u64) -> Result<usize> {
     let file = fd.disk()?;
-    gather(all, |bytes| file.write_at(bytes, at))
+    gather(buffers, |bytes| file.write_at(bytes, at))
 }
 
 /// Returns the number of waiting bytes, or `None` at the end.
@@ -188,11 +205,13 @@ pub(super) fn peek(pipe: &File) -> Option<u32> {
 pub fn ioctl_fionread(fd: &OwnedFd) -> Result<u64> {
     let mut count = 0;
     match fd.object() {
-        Object::Disk(it) => Ok(it.metadata()?.len().saturating_sub(fd.disk()?.stream_position()?)),
-        Object::Pipe(it) => Ok(peek(it).unwrap_or(0).into()),
+        Object::Disk(file) => {
+            Ok(file.metadata()?.len().saturating_sub(fd.disk()?.stream_position()?))
+        }
+        Object::Pipe(pipe) => Ok(peek(pipe).unwrap_or(0).into()),
         // SAFETY: The socket is open, and this request writes one number.
-        Object::Connection(it)
-            if unsafe { ioctlsocket(it.as_raw_socket() as _, FIONREAD, &mut count) } == 0 =>
+        Object::Connection(stream)
+            if unsafe { ioctlsocket(stream.as_raw_socket() as _, FIONREAD, &mut count) } == 0 =>
         {
             Ok(count.into())
         }

@@ -13,7 +13,7 @@ use super::{
 };
 
 fn connection(fd: &OwnedFd) -> Result<&TcpStream> {
-    if let Object::Connection(it) = fd.object() { Ok(it) } else { Err(Errno::NOTCONN) }
+    if let Object::Connection(stream) = fd.object() { Ok(stream) } else { Err(Errno::NOTCONN) }
 }
 
 pub fn accept(listener: &OwnedFd, is_nonblocking: bool) -> Result<OwnedFd> {
@@ -26,13 +26,16 @@ pub fn accept(listener: &OwnedFd, is_nonblocking: bool) -> Result<OwnedFd> {
 
 pub fn receive(
     fd: &OwnedFd,
-    all: &mut [IoSliceMut<'_>],
+    buffers: &mut [IoSliceMut<'_>],
     peeks: bool,
     fills: bool,
 ) -> Result<usize> {
     let mut stream = connection(fd)?;
-    scatter(all, |to| {
-        let mut done = if peeks { return stream.peek(to) } else { stream.read(to)? };
+    scatter(buffers, |to| {
+        if peeks {
+            return stream.peek(to);
+        }
+        let mut done = stream.read(to)?;
         while fills
             && done < to.len()
             && let Ok(more @ 1..) = stream.read(&mut to[done..])

@@ -42,7 +42,7 @@ pub(super) fn path_of(fd: &OwnedFd) -> Result<PathBuf> {
 pub fn open(path: &Path, mut flags: OFlags, _: Mode) -> Result<OwnedFd> {
     let path = if path == Path::new("/dev/null") { "NUL".as_ref() } else { path };
     let is_new = flags.contains(OFlags::CREATE | OFlags::EXCL);
-    match path.metadata().map(|it| it.is_dir()) {
+    match path.metadata().map(|metadata| metadata.is_dir()) {
         Ok(_) if is_new => return Err(Errno::EXIST),
         Ok(true) if flags.intersects(WRITES | OFlags::CREATE | OFlags::TRUNC) => {
             return Err(Errno::ISDIR);
@@ -70,7 +70,7 @@ pub fn open(path: &Path, mut flags: OFlags, _: Mode) -> Result<OwnedFd> {
         .create(flags.contains(OFlags::CREATE))
         .create_new(is_new)
         .truncate(flags.contains(OFlags::TRUNC));
-    Ok(OwnedFd::of(options.open(path)?, flags))
+    Ok(OwnedFd::from_file(options.open(path)?, flags))
 }
 
 pub fn open_exactly(path: &Path, flags: OFlags, mode: Mode) -> Result<OwnedFd> {

@@ -43,7 +43,7 @@ pub fn clock_gettime(clock: ClockId) -> Timespec {
             crate::windows::system::cpu_time(std::process::id())
         }
     };
-    time.and_then(|it| it.try_into().ok()).unwrap_or(Timespec { tv_sec: 0, tv_nsec: 0 })
+    time.and_then(|time| time.try_into().ok()).unwrap_or(Timespec { tv_sec: 0, tv_nsec: 0 })
 }
 
 pub fn clock_getres(_: ClockId) -> Timespec {
@@ -52,24 +52,29 @@ pub fn clock_getres(_: ClockId) -> Timespec {
 
 /// Applies this year's rules to all years.
 pub fn local_zone() -> String {
-    let mut it = Default::default();
+    let mut zone = Default::default();
     // SAFETY: The call fills this structure. After a failure, it describes UTC.
-    unsafe { GetTimeZoneInformation(&mut it) };
-    let zone = |west: i32| {
-        let ([shown, sign], hours, minutes) =
-            (if west > 0 { ['-', '+'] } else { ['+', '-'] }, west.abs() / 60, west.abs() % 60);
+    unsafe { GetTimeZoneInformation(&mut zone) };
+    let offset = |west: i32| {
+        // The name shows the offset to the east, but POSIX counts to the west.
+        let [shown, sign] = if west > 0 { ['-', '+'] } else { ['+', '-'] };
+        let hours = west.abs() / 60;
+        let minutes = west.abs() % 60;
         format!("<{shown}{hours:02}{minutes:02}>{sign}{hours}:{minutes:02}")
     };
-    let date = |it: SYSTEMTIME| {
-        format!(",M{}.{}.{}/{}:{:02}", it.wMonth, it.wDay, it.wDayOfWeek, it.wHour, it.wMinute)
+    let date = |change: SYSTEMTIME| {
+        format!(
+            ",M{}.{}.{}/{}:{:02}",
+            change.wMonth, change.wDay, change.wDayOfWeek, change.wHour, change.wMinute
+        )
     };
-    match it.DaylightDate.wMonth {
-        0 => zone(it.Bias),
+    match zone.DaylightDate.wMonth {
+        0 => offset(zone.Bias),
         _ => [
-            zone(it.Bias + it.StandardBias),
-            zone(it.Bias + it.DaylightBias),
-            date(it.DaylightDate),
-            date(it.StandardDate),
+            offset(zone.Bias + zone.StandardBias),
+            offset(zone.Bias + zone.DaylightBias),
+            date(zone.DaylightDate),
+            date(zone.StandardDate),
         ]
         .concat(),
     }

@@ -77,13 +77,13 @@ impl FileType {
             Self::Symlink,
             Self::Socket,
         ];
-        all.into_iter().find(|it| *it as u32 == mode & !0o7777).unwrap_or(Self::Unknown)
+        all.into_iter().find(|kind| *kind as u32 == mode & !0o7777).unwrap_or(Self::Unknown)
     }
 
-    pub(super) fn of(it: std::fs::FileType) -> Self {
-        match it {
-            _ if it.is_symlink() => Self::Symlink,
-            _ if it.is_dir() => Self::Directory,
+    pub(super) fn from_std(file_type: std::fs::FileType) -> Self {
+        match file_type {
+            _ if file_type.is_symlink() => Self::Symlink,
+            _ if file_type.is_dir() => Self::Directory,
             _ => Self::RegularFile,
         }
     }
@@ -121,16 +121,16 @@ pub struct Timespec {
 impl TryFrom<Duration> for Timespec {
     type Error = std::num::TryFromIntError;
 
-    fn try_from(it: Duration) -> Result<Self, Self::Error> {
-        Ok(Self { tv_sec: it.as_secs().try_into()?, tv_nsec: it.subsec_nanos().into() })
+    fn try_from(duration: Duration) -> Result<Self, Self::Error> {
+        Ok(Self { tv_sec: duration.as_secs().try_into()?, tv_nsec: duration.subsec_nanos().into() })
     }
 }
 
 impl TryFrom<Timespec> for Duration {
     type Error = std::num::TryFromIntError;
 
-    fn try_from(it: Timespec) -> Result<Self, Self::Error> {
-        Ok(Self::new(it.tv_sec.try_into()?, it.tv_nsec.try_into()?))
+    fn try_from(time: Timespec) -> Result<Self, Self::Error> {
+        Ok(Self::new(time.tv_sec.try_into()?, time.tv_nsec.try_into()?))
     }
 }
 
