@@ -23,7 +23,7 @@ pub const PERMISSIONS_MAX: usize = 16;
 /// Maximum length of a path or a variable name, in bytes.
 const VALUE_BYTES_MAX: usize = 128;
 
-/// The same for a value that the user has chosen.
+/// Maximum length of a path or a variable name that the user has chosen, in bytes.
 const OWN_VALUE_BYTES_MAX: usize = 4096;
 
 /// The fields of `access` in a derivation.
@@ -49,6 +49,7 @@ pub enum Permission {
     Connect(#[serde(with = "crate::text")] Destination),
 }
 
+/// A stored permission whose value has not been validated.
 #[derive(Deserialize)]
 struct Unchecked {
     kind: String,
@@ -85,16 +86,20 @@ impl Permission {
     /// the user.
     pub fn new(kind: &str, value: String) -> Result<Self, String> {
         match Self::parse(kind, value, VALUE_BYTES_MAX)? {
-            it if it == Self::everything() => Err("only a user can allow all files".into()),
-            it => Ok(it),
+            permission if permission == Self::everything() => {
+                Err("only a user can allow all files".into())
+            }
+            permission => Ok(permission),
         }
     }
 
     /// Like [`Permission::new`], for a permission that the user adds.
     pub fn from_user(kind: &str, value: String) -> Result<Self, String> {
         match Self::parse(kind, value, OWN_VALUE_BYTES_MAX)? {
-            it if it.is_current_directory() => Err("only a package can ask for `PWD`".into()),
-            it => Ok(it),
+            permission if permission.is_current_directory() => {
+                Err("only a package can ask for `PWD`".into())
+            }
+            permission => Ok(permission),
         }
     }
 
@@ -104,7 +109,8 @@ impl Permission {
         }
         let is_path = (value.starts_with('/') || value.starts_with("~/"))
             && value.split('/').skip(1).all(|name| !["", ".", ".."].contains(&name));
-        let is_variable = value.chars().all(|c| c.is_ascii_alphanumeric() || c == '_');
+        let is_variable =
+            value.chars().all(|character| character.is_ascii_alphanumeric() || character == '_');
         let expected = match (kind, value.parse()) {
             ("read", _) if is_path => return Ok(Self::Read(value)),
             ("write", _) if is_path => return Ok(Self::Write(value)),
@@ -126,9 +132,11 @@ impl Permission {
 
 /// Deserializes permissions with [`Permission::from_user`].
 pub fn from_user<'de, D: serde::Deserializer<'de>>(from: D) -> Result<Access, D::Error> {
-    let all = Vec::<Unchecked>::deserialize(from)?.into_iter();
-    all.map(|it| Permission::from_user(&it.kind, it.value).map_err(serde::de::Error::custom))
-        .collect()
+    Vec::<Unchecked>::deserialize(from)?
+        .into_iter()
+        .map(|Unchecked { kind, value }| Permission::from_user(&kind, value))
+        .collect::<Result<_, _>>()
+        .map_err(serde::de::Error::custom)
 }
 
 impl fmt::Display for Permission {

@@ -43,7 +43,9 @@ impl Hosts {
             return Some(Self::Address(address.to_canonical()));
         }
         let is_name = (1..=NAME_BYTES_MAX).contains(&text.len())
-            && text.chars().all(|c| c.is_ascii_alphanumeric() || "-._".contains(c));
+            && text
+                .chars()
+                .all(|character| character.is_ascii_alphanumeric() || "-._".contains(character));
         is_name.then(|| Self::Name(text.to_ascii_lowercase()))
     }
 }

@@ -55,16 +55,16 @@ async fn send(
     mut request: Request<WasiBody>,
     options: RequestOptions,
 ) -> Result<Exchange, Error> {
-    let [to_connect, to_answer, pause] =
+    let [connect_timeout, response_timeout, pause] =
         [options.connect_timeout, options.first_byte_timeout, options.between_bytes_timeout]
             .map(|limit| limit.unwrap_or(DEFAULT_TIMEOUT));
     let path = request.uri().path_and_query().cloned().map(Uri::from).unwrap_or_default();
     let uri = std::mem::replace(request.uri_mut(), path);
-    let connection = timeout(to_connect, connect(&firewall, &uri)).await;
+    let connection = timeout(connect_timeout, connect(&firewall, &uri)).await;
     let connection = connection.map_err(|_| Error::ConnectionTimeout)??;
     let (mut sender, connection) = http1::handshake(TokioIo::new(connection)).await?;
     let task = wasmtime_wasi::runtime::spawn(async { Ok(connection.await?) });
-    let response = timeout(to_answer, sender.send_request(request)).await;
+    let response = timeout(response_timeout, sender.send_request(request)).await;
     let response = response.map_err(|_| Error::ConnectionReadTimeout)??;
     Ok((response.map(|body| TimedBody::new(body, pause).boxed_unsync()), Box::new(task)))
 }

@@ -37,7 +37,7 @@ pub(crate) fn keep_addresses(linker: &mut Linker<Guest>) -> Result<()> {
             let guest = store.data_mut();
             let socket = guest.sockets().create_tcp_socket(family);
             // The index may have belonged to an earlier socket.
-            for_guest(socket.inspect(|it| _ = guest.connecting.remove(&it.rep())))
+            for_guest(socket.inspect(|socket| _ = guest.connecting.remove(&socket.rep())))
         },
     )?;
     let mut interface = linker.instance(TCP)?;
@@ -60,8 +60,9 @@ pub(crate) fn keep_addresses(linker: &mut Linker<Guest>) -> Result<()> {
     })
 }
 
-fn unspecified(family: IpSocketAddress) -> IpSocketAddress {
-    let address: IpAddr = match family {
+/// Returns the wildcard address, with port 0, of the same family as `remote`.
+fn unspecified(remote: IpSocketAddress) -> IpSocketAddress {
+    let address: IpAddr = match remote {
         IpSocketAddress::Ipv4(_) => Ipv4Addr::UNSPECIFIED.into(),
         IpSocketAddress::Ipv6(_) => Ipv6Addr::UNSPECIFIED.into(),
     };

@@ -29,6 +29,7 @@ struct Seen {
     senders: VecDeque<SocketAddr>,
 }
 
+/// Moves `new` to the front of a list, and forgets the oldest entry if the list is full.
 fn remember<T: PartialEq>(latest: &mut VecDeque<T>, new: T) {
     if let Some(position) = latest.iter().position(|old| *old == new) {
         latest.remove(position);
@@ -54,6 +55,7 @@ impl Firewall {
         })
     }
 
+    /// Reports a missing rule. Always returns `false`, so that it can end a chain of conditions.
     fn refuse(&self, missing: Rule) -> bool {
         self.host.refused(missing);
         false
@@ -81,7 +83,8 @@ impl Firewall {
     }
 
     fn is_destination(&self, address: SocketAddr) -> bool {
-        let (ip, port) = (address.ip().to_canonical(), Some(address.port()));
+        let ip = address.ip().to_canonical();
+        let port = Some(address.port());
         self.grants(&Hosts::Address(ip), port)
             || self.seen().names.iter().any(|(name, found)| *found == ip && self.grants(name, port))
     }

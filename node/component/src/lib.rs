@@ -15,7 +15,6 @@ mod connecting;
 mod firewall;
 mod names;
 mod paths;
-
 mod server;
 
 use std::{
@@ -65,8 +64,10 @@ pub trait Host: Send + Sync {
 
 /// Returns `true` if a component handles HTTP requests, and has no `main` function.
 pub fn is_http_handler(component: &Component) -> bool {
-    let ty = component.component_type();
-    let exports = |prefix| ty.exports(component.engine()).any(|(name, _)| name.starts_with(prefix));
+    let component_type = component.component_type();
+    let exports = |prefix| {
+        component_type.exports(component.engine()).any(|(name, _)| name.starts_with(prefix))
+    };
     exports("wasi:http/incoming-handler@") && !exports("wasi:cli/run@")
 }
 
@@ -117,13 +118,16 @@ struct Guest {
 }
 
 fn new_store(engine: &Engine, host: Arc<dyn Host>) -> Result<Store<Guest>> {
-    let (mut wasi, limiter) = (host.wasi()?, host.limiter());
+    let mut wasi = host.wasi()?;
+    let limiter = host.limiter();
     let firewall = Firewall::new(host);
     let checking = firewall.clone();
     wasi.allow_tcp(true).allow_udp(true).allow_ip_name_lookup(true).socket_addr_check(
         move |address, usage| Box::pin(future::ready(checking.allows_socket(address, usage))),
     );
-    let (wasi, http, mut table) = (wasi.build(), WasiHttpCtx::new(), ResourceTable::new());
+    let wasi = wasi.build();
+    let http = WasiHttpCtx::new();
+    let mut table = ResourceTable::new();
     table.set_max_capacity(RESOURCES_MAX);
     let guest = Guest {
         wasi,

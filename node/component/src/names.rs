@@ -39,7 +39,8 @@ pub(crate) fn restrict(linker: &mut Linker<Guest>) -> Result<()> {
     interface.func_wrap(
         "[method]resolve-address-stream.resolve-next-address",
         |mut store, (lookup,): (Resource<ResolveAddressStream>,)| {
-            let (guest, index) = (store.data_mut(), lookup.rep());
+            let guest = store.data_mut();
+            let index = lookup.rep();
             let next = guest.sockets().resolve_next_address(lookup);
             if let (Ok(Some(address)), Some(name)) = (&next, guest.lookups.get(&index)) {
                 let address = match *address {

@@ -142,19 +142,19 @@ pub(crate) fn restrict(linker: &mut Linker<Guest>, files: &Arc<dyn Files>) -> Re
                 place @ Place::Entry(_) => pass_on!(guest.readlink_at(place)),
                 _ => Err(io::Error::from(io::ErrorKind::InvalidInput).into()),
             };
-        "set-times-at"(fd: Fd, how: PathFlags, path: String, read: NewTimestamp, written: NewTimestamp) => {
-            let place = files.find(guest.lookup(&fd, how, &path, Write))?;
+        "set-times-at"(fd: Fd, at_flags: PathFlags, path: String, read: NewTimestamp, written: NewTimestamp) => {
+            let place = files.find(guest.lookup(&fd, at_flags, &path, Write))?;
             pass_on!(guest.set_times_at(place, no_follow; read, written))
         };
-        "stat-at"(fd: Fd, how: PathFlags, path: String) =>
-            match files.find(guest.lookup(&fd, how, &path, Read))? {
-                Place::Passage => Ok(only_type(DescriptorType::Directory)),
-                Place::Stream(_) => Ok(only_type(DescriptorType::Unknown)),
+        "stat-at"(fd: Fd, at_flags: PathFlags, path: String) =>
+            match files.find(guest.lookup(&fd, at_flags, &path, Read))? {
+                Place::Passage => Ok(stat_with_type(DescriptorType::Directory)),
+                Place::Stream(_) => Ok(stat_with_type(DescriptorType::Unknown)),
                 place => pass_on!(guest.stat_at(place, no_follow)),
             };
         // wasi-libc calls this for each entry of a listing, which must not fail at a hidden one.
-        "metadata-hash-at"(fd: Fd, how: PathFlags, path: String) =>
-            match files.find(guest.lookup(&fd, how, &path, Read)) {
+        "metadata-hash-at"(fd: Fd, at_flags: PathFlags, path: String) =>
+            match files.find(guest.lookup(&fd, at_flags, &path, Read)) {
                 Ok(place @ Place::Entry(_)) => pass_on!(guest.metadata_hash_at(place, no_follow)),
                 // Opening a pipe could block, so only its path tells it from other pipes.
                 _ => {
@@ -169,10 +169,10 @@ pub(crate) fn restrict(linker: &mut Linker<Guest>, files: &Arc<dyn Files>) -> Re
             let [old, new] = [files.find(old)?, files.find(new)?];
             guest.enter(new, |guest, to, name| pass_on!(guest.rename_at(old; to, name)))
         };
-        "open-at"(fd: Fd, how: PathFlags, path: String, open: OpenFlags, flags: DescriptorFlags) => {
+        "open-at"(fd: Fd, at_flags: PathFlags, path: String, open: OpenFlags, flags: DescriptorFlags) => {
             let writes = open.intersects(OpenFlags::CREATE | OpenFlags::TRUNCATE)
                 || flags.contains(DescriptorFlags::WRITE);
-            let place = files.find(guest.lookup(&fd, how, &path, if writes { Write } else { Read }))?;
+            let place = files.find(guest.lookup(&fd, at_flags, &path, if writes { Write } else { Read }))?;
             guest.open(place, open, flags)
         };
         "read-via-stream"(fd: Fd, at: u64) => match guest.pipe(&fd) {
@@ -191,7 +191,8 @@ pub(crate) fn restrict(linker: &mut Linker<Guest>, files: &Arc<dyn Files>) -> Re
     Ok(())
 }
 
-fn only_type(type_: DescriptorType) -> DescriptorStat {
+/// Returns attributes that reveal nothing but the type.
+fn stat_with_type(type_: DescriptorType) -> DescriptorStat {
     DescriptorStat {
         type_,
         link_count: 1,
@@ -206,7 +207,7 @@ impl Guest {
     fn lookup<'l>(
         &'l self,
         fd: &Fd,
-        how: PathFlags,
+        at_flags: PathFlags,
         path: &'l str,
         purpose: Purpose,
     ) -> Lookup<'l> {
@@ -214,7 +215,7 @@ impl Guest {
             Some(Opened::Path(directory)) => Some(directory.as_path()),
             Some(Opened::Stream) | None => None,
         };
-        Lookup { from, path, follows: how.contains(PathFlags::SYMLINK_FOLLOW), purpose }
+        Lookup { from, path, follows: at_flags.contains(PathFlags::SYMLINK_FOLLOW), purpose }
     }
 
     /// Calls a function with the directory and the name of an entry. The component never gets that
@@ -225,7 +226,7 @@ impl Guest {
         call: impl FnOnce(&mut Self, Fd, String) -> FsResult<T>,
     ) -> FsResult<T> {
         let Place::Entry(Entry { directory, path, is_writable }) = place else { return refusal() };
-        let Some(name) = path.file_name().map_or(Some("."), |it| it.to_str()) else {
+        let Some(name) = path.file_name().map_or(Some("."), |name| name.to_str()) else {
             return refusal();
         };
         let perms = if is_writable { FsPerms::ReadWrite } else { FsPerms::ReadOnly };
@@ -272,7 +273,8 @@ impl Pollable for Pipe {
 impl InputStream for Pipe {
     fn read(&mut self, size: usize) -> StreamResult<Bytes> {
         let mut bytes = vec![0; size.min(PIPE_BYTES_MAX)];
-        match self.0.read(&mut bytes).map_err(|e| StreamError::LastOperationFailed(e.into()))? {
+        let read = self.0.read(&mut bytes);
+        match read.map_err(|error| StreamError::LastOperationFailed(error.into()))? {
             0 if size > 0 => Err(StreamError::Closed),
             len => Ok(Bytes::from(bytes).slice(..len)),
         }
@@ -281,7 +283,7 @@ impl InputStream for Pipe {
 
 impl OutputStream for Pipe {
     fn write(&mut self, bytes: Bytes) -> StreamResult<()> {
-        self.0.write_all(&bytes).map_err(|e| StreamError::LastOperationFailed(e.into()))
+        self.0.write_all(&bytes).map_err(|error| StreamError::LastOperationFailed(error.into()))
     }
 
     fn flush(&mut self) -> StreamResult<()> {

@@ -62,7 +62,7 @@ impl Server {
     async fn accept(self, listener: TcpListener) {
         let connections = Arc::new(Semaphore::new(CONNECTIONS_MAX));
         loop {
-            let place = connections.clone().acquire_owned().await;
+            let permit = connections.clone().acquire_owned().await;
             let Ok((stream, _)) = listener.accept().await else {
                 tokio::time::sleep(ACCEPT_PAUSE).await;
                 continue;
@@ -75,7 +75,7 @@ impl Server {
                 .timer(TokioTimer::new())
                 .header_read_timeout(READ_TIMEOUT)
                 .serve_connection(TokioIo::new(stream), service);
-            tokio::spawn(async move { drop((connection.await, place)) });
+            tokio::spawn(async move { drop((connection.await, permit)) });
         }
     }
 
@@ -83,7 +83,7 @@ impl Server {
         self,
         request: Request<Incoming>,
     ) -> Result<Response<HyperOutgoingBody>, Infallible> {
-        let place = self.instances.clone().acquire_owned().await;
+        let permit = self.instances.clone().acquire_owned().await;
         let (sender, response) = oneshot::channel();
         let request = request.map(|body| TimedBody::new(body, READ_TIMEOUT));
         let (report_failure, mut failure) = oneshot::channel();
@@ -100,7 +100,7 @@ impl Server {
                     // Dropping the store ends the body, which the client must not take as complete.
                     ended.inspect_err(|_| _ = report_failure.send(Error::ConnectionTerminated))
                 });
-            drop(place);
+            drop(permit);
             handled.unwrap_or_else(|error| self.host.failed(error));
         });
         let Ok(Ok(response)) = response.await else {
