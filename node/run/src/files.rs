@@ -24,26 +24,19 @@ impl View {
             Purpose::Move => Use::Move,
         };
         self.settle_claims();
-        Ok(self.look_up(
-            from,
-            &from_program(path.as_bytes()).ok_or(Errno::INVAL)?,
-            follows,
-            purpose,
-        )?)
+        let path = from_program(path.as_bytes()).ok_or(Errno::INVAL)?;
+        Ok(self.look_up(from, &path, follows, purpose)?)
     }
 }
 
 /// Denies other users what the replaced file denies them, because a component cannot set modes.
 fn keep_private(moved: &Path, replaced: &Path) -> Result<(), Errno> {
-    let modes @ [own, old] = [lstat(moved)?.st_mode, lstat(replaced)?.st_mode];
+    let modes @ [moved_mode, replaced_mode] = [lstat(moved)?.st_mode, lstat(replaced)?.st_mode];
     if modes.map(FileType::from_raw_mode) != [FileType::RegularFile; 2] {
         return Ok(());
     }
-    chmodat(
-        &open_parent(moved)?,
-        last_name(moved),
-        Mode::from_raw_mode(own & (old | 0o700) & 0o777),
-    )
+    let mode = Mode::from_raw_mode(moved_mode & (replaced_mode | 0o700) & 0o777);
+    chmodat(&open_parent(moved)?, last_name(moved), mode)
 }
 
 impl Files for View {

@@ -10,6 +10,7 @@ mod files;
 pub mod profile;
 pub mod program;
 mod resolve;
+mod running;
 mod screen;
 mod script;
 mod signals;
@@ -19,30 +20,28 @@ mod view;
 use std::{
     ffi::OsString,
     io,
-    net::{IpAddr, SocketAddr},
+    net::SocketAddr,
     path::{Path, PathBuf},
-    sync::{Arc, Once},
+    sync::Arc,
 };
 
-use exec::{Abort, Limiter, load_compiled, load_component, stack_bytes, trap_message};
+use exec::{Abort, stack_bytes};
 use local::{
     cache::{self, Cache},
     tree::Tree,
 };
 use platform::paths::Real as _;
 use protocol::{id::NarHash, wrapper::Wrapper};
-use sandbox::wasi::End;
 use store::Archive;
 use tokio::sync::oneshot;
-use wasmtime::{Linker, Module, ResourceLimiter, Store, WasmBacktrace, component::Component};
-use wasmtime_wasi::{FsPerms, I32Exit, WasiCtxBuilder};
 
 pub use component::{Destination, Rule};
 use profile::commands::Commands;
 pub use resolve::real_path;
+use running::Running;
 use signals::Signals;
+use system::children::Family;
 pub use system::socket::ListenError;
-use system::{children::Family, socket::Listener};
 pub use view::{Ambiguous, Missed, Refusal, View};
 
 /// The exit code that shells report for a program that was killed by `SIGPIPE`.
@@ -115,16 +114,14 @@ impl Grants {
 
     /// Returns the directories that the program can see. With a view, the first one is its `/`.
     fn visible(&self) -> Vec<Grant> {
-        let root = |view: &Arc<View>| {
-            // A deleted directory has no path, but can still be opened.
-            let host = Some(view.current()).filter(|it| it.exists());
-            vec![Grant {
-                host: host.unwrap_or(".".as_ref()).into(),
-                guest: "/".into(),
-                read_only: false,
-            }]
+        let granted = match &self.view {
+            Some(view) => {
+                // A deleted directory has no path, but can still be opened.
+                let host = if view.current().exists() { view.current() } else { Path::new(".") };
+                vec![Grant { host: host.into(), guest: "/".into(), read_only: false }]
+            }
+            None => self.directories.clone(),
         };
-        let granted = self.view.as_ref().map_or_else(|| self.directories.clone(), root);
         [granted, self.mounts.clone()].concat()
     }
 
@@ -160,7 +157,7 @@ impl Grants {
     /// Returns an argument that names a file outside all granted directories, along with the
     /// directory that would have to be granted.
     pub fn missing_directory(&self) -> Option<(String, String)> {
-        let granted: Vec<_> = self.directories.iter().flat_map(|d| d.host.real()).collect();
+        let granted: Vec<_> = self.directories.iter().flat_map(|grant| grant.host.real()).collect();
         let is_missing = |path: PathBuf| !granted.iter().any(|host| path.starts_with(host));
         let file =
             paths_in(&self.args).find(|path| Path::new(path).real().is_ok_and(is_missing))?;
@@ -226,6 +223,7 @@ pub async fn run(
     run_with(compiled, grants, args, Arc::default(), None, Box::new(on_event)).await
 }
 
+/// Like [`run`], with arguments of any bytes. The program can start others if it has `commands`.
 async fn run_with(
     compiled: &Path,
     grants: Grants,
@@ -237,15 +235,13 @@ async fn run_with(
     platform::process::raise_descriptors();
     let thread = std::thread::Builder::new().name("guest".into()).stack_size(stack_bytes());
     let compiled = compiled.to_owned();
-    let env = system::variables(&grants.env);
-    let running =
-        Running { grants, args, env, signals, on_event: on_event.into(), refusal: Once::new() };
+    let running = Running::new(grants, args, signals, on_event.into());
     let (sender, receiver) = oneshot::channel();
     let guest = thread.spawn(move || {
         // If the receiver is gone, this process is about to exit.
         let _ = sender.send(Arc::new(running).run_all(compiled, Family::new(commands)));
     });
-    let guest = guest.map_err(|e| RunError::Start(e.to_string()))?;
+    let guest = guest.map_err(|error| RunError::Start(error.to_string()))?;
     if let Ok(result) = receiver.await {
         return result;
     }
@@ -253,203 +249,4 @@ async fn run_with(
         Ok(()) => Err(RunError::Start("its thread ended without a result".into())),
         Err(panic) => std::panic::resume_unwind(panic),
     }
-}
-
-struct Running {
-    grants: Grants,
-    /// The arguments and the variables of `grants`, without the loss of bytes that are not UTF-8.
-    args: Vec<OsString>,
-    env: Vec<OsString>,
-    signals: Arc<Signals>,
-    on_event: Arc<dyn Fn(Event) + Send + Sync>,
-    refusal: Once,
-}
-
-impl Running {
-    /// Runs the program, and then each that replaces it.
-    fn run_all(
-        mut self: Arc<Self>,
-        mut code: PathBuf,
-        mut family: Family,
-    ) -> Result<i32, RunError> {
-        let commands = family.commands.clone();
-        loop {
-            let ended = self.clone().run(&code, &mut family);
-            if ended.is_err() {
-                crate::screen::restore();
-            }
-            let Some((commands, view)) = commands.as_ref().zip(self.grants.view.as_ref()) else {
-                return ended;
-            };
-            let Some(mut next) = family.loaded.take().filter(|_| family.inherited.is_some()) else {
-                return commands.finish(&self.grants.args[0], view, ended);
-            };
-            commands.enter(&mut next);
-            self.signals.reset();
-            code = next.code;
-            self = Arc::new(Self {
-                grants: next.grants,
-                args: next.args,
-                env: next.env,
-                signals: self.signals.clone(),
-                on_event: self.on_event.clone(),
-                refusal: Once::new(),
-            });
-        }
-    }
-
-    fn run(self: Arc<Self>, compiled: &Path, family: &mut Family) -> Result<i32, RunError> {
-        let Some(component) = load_component(compiled).map_err(cannot_start)? else {
-            return self.run_module(&load_compiled(compiled).map_err(cannot_start)?, family);
-        };
-        // A component uses the streams of this process.
-        for (number, it) in family.inherited.take().into_iter().flatten().filter(|it| it.0 < 3) {
-            platform::children::redirect(number, &it.fd)
-                .map_err(|e| cannot_start(io::Error::from(e).into()))?;
-        }
-        self.run_component(&component)
-    }
-
-    fn run_component(self: Arc<Self>, component: &Component) -> Result<i32, RunError> {
-        if !self.grants.mounts.is_empty() {
-            return Err(RunError::Start(
-                "its wrapper has mounts, which a component cannot use".into(),
-            ));
-        }
-        if let Some(arg) = self.args.iter().find(|it| it.to_str().is_none()) {
-            return Err(RunError::Start(format!(
-                "the argument {arg:?} is not UTF-8, which a component requires"
-            )));
-        }
-        if let Some(ambiguous) = self.grants.view.as_ref().and_then(|it| it.ambiguous()) {
-            return ending(&ambiguous.into());
-        }
-        let files = self.grants.view.clone().map(|view| view as _);
-        let program = component::Program::link(component, files).map_err(cannot_start)?;
-        // A server must report a missing directory before its first request.
-        self.context(&self.grants.visible())?;
-        if !component::is_http_handler(component) {
-            return program.run(self).map(|ok| i32::from(!ok)).or_else(|error| ending(&error));
-        }
-        let listeners: Vec<_> = self.listen()?.into_iter().map(|it| it.socket).collect();
-        if listeners.is_empty() {
-            return Err(RunError::NeedsAddress);
-        }
-        program.serve(self, listeners).map(|()| 0).map_err(cannot_start)
-    }
-
-    fn run_module(self: Arc<Self>, module: &Module, family: &mut Family) -> Result<i32, RunError> {
-        if let Some(rule) = self.grants.network.iter().find(|rule| !matches!(rule, Rule::Tcp(_))) {
-            return Err(RunError::NeedsComponent(rule.clone()));
-        }
-        let mut linker = Linker::new(module.engine());
-        system::define(&mut linker).map_err(cannot_start)?;
-        let this = self.clone();
-        let guest = system::Guest::new(
-            &self.grants,
-            self.args.clone(),
-            &self.env,
-            std::mem::take(family),
-            self.signals.clone(),
-            || Ok(self.listen()?),
-            move || (this.on_event)(Event::Refused(None)),
-        )?;
-        let mut store = Store::new(module.engine(), guest);
-        store.limiter(|guest| &mut guest.limiter);
-        // The program may exit as early as the module's start function.
-        let ended =
-            match linker.instantiate_pre(module).map_err(cannot_start)?.instantiate(&mut store) {
-                Ok(instance) => {
-                    let main = instance.get_typed_func::<(), ()>(&mut store, "_start");
-                    main.map_err(cannot_start)?.call(&mut store, ())
-                }
-                Err(error) => Err(error),
-            };
-        *family = std::mem::take(&mut store.data_mut().family);
-        let Err(error) = ended else { return Ok(0) };
-        match store.data().limiter.failed_allocation(&error) {
-            Some(abort) => Err(RunError::Abort(abort)),
-            None => ending(&error),
-        }
-    }
-
-    fn context(&self, directories: &[Grant]) -> Result<WasiCtxBuilder, RunError> {
-        let mut builder = WasiCtxBuilder::new();
-        builder.inherit_stdio().args(&self.grants.args).envs(&self.grants.env);
-        // The guest has its thread to itself.
-        builder.allow_blocking_current_thread(true);
-        for Grant { host, guest, read_only } in directories {
-            let perms = if *read_only { FsPerms::ReadOnly } else { FsPerms::ReadWrite };
-            builder.preopened_dir(host, guest, perms).map_err(|e| RunError::Directory {
-                path: host.clone(),
-                reason: e.root_cause().to_string(),
-            })?;
-        }
-        Ok(builder)
-    }
-
-    /// Listens on all granted TCP addresses.
-    fn listen(&self) -> Result<Vec<Listener>, ListenError> {
-        let mut listeners = Vec::new();
-        for rule in &self.grants.network {
-            if let Rule::Tcp(address) = rule {
-                listeners.push(Listener::bind(*address)?);
-            }
-        }
-        for (descriptor, listener) in (3..).zip(&listeners) {
-            (self.on_event)(Event::Listening { address: listener.address, descriptor });
-        }
-        Ok(listeners)
-    }
-}
-
-impl component::Host for Running {
-    fn wasi(&self) -> wasmtime::Result<WasiCtxBuilder> {
-        Ok(self.context(&self.grants.visible())?)
-    }
-
-    fn limiter(&self) -> Box<dyn ResourceLimiter> {
-        Box::new(Limiter::new(self.grants.memory))
-    }
-
-    fn stack_bytes(&self) -> usize {
-        stack_bytes()
-    }
-
-    fn rules(&self) -> &[Rule] {
-        &self.grants.network
-    }
-
-    fn is_private(&self, address: IpAddr) -> bool {
-        access::address::private_network(address).is_some()
-    }
-
-    fn refused(&self, missing: Rule) {
-        self.refusal.call_once(|| (self.on_event)(Event::Refused(Some(missing))));
-    }
-
-    fn failed(&self, error: wasmtime::Error) {
-        if let Err(error) = ending(&error) {
-            (self.on_event)(Event::RequestFailed(error));
-        }
-    }
-}
-
-fn cannot_start(error: wasmtime::Error) -> RunError {
-    RunError::Start(format!("{error:#}"))
-}
-
-/// Returns the exit code or the failure that an engine's error stands for.
-fn ending(error: &wasmtime::Error) -> Result<i32, RunError> {
-    if let Some(I32Exit(code)) = error.downcast_ref() {
-        return Ok(*code);
-    }
-    if let Some(ambiguous) = error.downcast_ref::<Ambiguous>() {
-        return Err(RunError::Start(ambiguous.to_string()));
-    }
-    if let Some(End::Abort(abort)) = error.downcast_ref() {
-        return Err(RunError::Abort(abort.clone()));
-    }
-    let backtrace = error.downcast_ref::<WasmBacktrace>().map(exec::frames_of).unwrap_or_default();
-    Err(RunError::Trap { trap: trap_message(error), backtrace })
 }

@@ -27,6 +27,7 @@ mod copies;
 mod extras;
 mod launch;
 mod launcher;
+mod manifest;
 #[doc(hidden)]
 pub mod projects;
 mod variables;
@@ -39,24 +40,18 @@ use std::{
 };
 
 use access::Access;
-use local::document;
 use platform::{
     files::{self, sync_directory as sync},
     locks,
     shell::HAS_SCRIPTS,
 };
-use protocol::{
-    format::{Format, Newer},
-    id::NarHash,
-    name::Name,
-    wrapper::Wrapper,
-};
+use protocol::{id::NarHash, name::Name, wrapper::Wrapper};
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
 use store::roots;
 
 pub use copies::forward;
 pub use launch::{Launch, LaunchError};
+use manifest::MANIFEST;
 
 /// The first argument that a launcher passes to `assize`. It is followed by the store path, the
 /// generation name, the command name and the user's arguments.
@@ -64,15 +59,6 @@ pub const LAUNCH: &str = "--launch";
 
 /// The name of the symlink to the current generation.
 pub const CURRENT: &str = "current";
-
-/// The name of the file that describes a generation.
-const MANIFEST: &str = "generation.json";
-
-/// The format of that file. A file without `version` has version 1.
-const FORMAT: Format = Format { name: "generation", version: 1 };
-
-/// Maximum size of the manifest file, in bytes.
-const MANIFEST_BYTES_MAX: u64 = 16 << 20;
 
 /// The name prefix for temporary files.
 const TEMPORARY: &str = "tmp-";
@@ -196,56 +182,38 @@ impl Profile {
     pub fn current(&self) -> Result<Option<u32>, ProfileError> {
         let link = self.directory.join(CURRENT);
         let number = match files::read_pointer(&link) {
-            Err(e) if e.kind() == io::ErrorKind::NotFound => return Ok(None),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
             target => target.map_err(failed(&link))?.to_string_lossy().parse(),
         };
-        number.map(Some).map_err(|e| ProfileError::Damaged(link, io::Error::other(e)))
+        number.map(Some).map_err(|error| ProfileError::Damaged(link, io::Error::other(error)))
     }
 
     /// Returns the programs in the current generation.
     pub fn programs(&self) -> Result<Programs, ProfileError> {
-        self.current()?.map_or(Ok(Programs::new()), |_| Ok(self.read(CURRENT)?.programs))
+        if self.current()?.is_none() {
+            return Ok(Programs::new());
+        }
+        Ok(self.read(CURRENT)?.programs)
     }
 
     /// Returns the numbers of all generations, in ascending order.
     pub fn numbers(&self) -> Result<Vec<u32>, ProfileError> {
-        let mut numbers: Vec<u32> = self.names()?.iter().flat_map(|name| name.parse()).collect();
+        let mut numbers: Vec<u32> =
+            self.entry_names()?.iter().flat_map(|name| name.parse()).collect();
         numbers.sort_unstable();
         Ok(numbers)
     }
 
     /// Reads a generation. `name` is its number, or the name passed by a launcher.
     pub fn read(&self, name: &str) -> Result<Generation, ProfileError> {
-        Ok(self.read_manifest(name)?.0)
+        let (generation, _) = self.read_manifest(name)?;
+        Ok(generation)
     }
 
-    fn path_of(&self, name: &str) -> Result<PathBuf, ProfileError> {
+    /// Returns the directory of a generation. Without symlinks, `current` has to be resolved here.
+    fn generation_path(&self, name: &str) -> Result<PathBuf, ProfileError> {
         let number = if name == CURRENT && !HAS_SCRIPTS { self.current()? } else { None };
-        Ok(self.directory.join(number.map_or(name.into(), |it| it.to_string())))
-    }
-
-    /// Returns a generation, and the JSON from which it was read.
-    fn read_manifest(&self, name: &str) -> Result<(Generation, Value), ProfileError> {
-        let path = self.path_of(name)?.join(MANIFEST);
-        let read = || -> io::Result<Value> {
-            let text = document::read(&path, MANIFEST_BYTES_MAX)?.ok_or(io::ErrorKind::NotFound)?;
-            Ok(serde_json::from_str(&text)?)
-        };
-        let damaged = |e| ProfileError::Damaged(path.clone(), e);
-        let stored = read().map_err(damaged)?;
-        FORMAT
-            .check(stored["version"].as_u64().unwrap_or(1))
-            .map_err(|e| failed(&path)(e.into()))?;
-        Ok((Generation::deserialize(&stored).map_err(|e| damaged(e.into()))?, stored))
-    }
-
-    /// Fails if a successor of the current generation would lose a field.
-    fn check_understood(&self) -> Result<(), ProfileError> {
-        let (generation, stored) = self.read_manifest(CURRENT)?;
-        let known = manifest(&generation).map_err(failed(&self.directory))?;
-        let Some(field) = unknown_field(&stored, &known) else { return Ok(()) };
-        let cause = io::Error::other(format!("the field {field:?} {}", Newer::WORDS));
-        Err(ProfileError::Io(self.directory.join(CURRENT).join(MANIFEST), cause))
+        Ok(self.directory.join(number.map_or(name.into(), |number| number.to_string())))
     }
 
     /// Adds or replaces programs. Fails if any of them has changed since the caller took the `seen`
@@ -295,20 +263,20 @@ impl Profile {
     /// Deletes old generations, retaining the current one plus the `keep` most recent of the rest.
     /// Returns the number of generations deleted. Also forgets the projects that no longer exist.
     pub fn prune(&self, keep: usize) -> Result<usize, ProfileError> {
-        self.forget_projects(|it| !it.exists())?;
+        self.forget_projects(|project| !project.exists())?;
         let _lock = self.lock()?;
         let current = self.current()?;
         let mut old = self.numbers()?;
         old.retain(|number| Some(*number) != current);
         old.truncate(old.len().saturating_sub(keep));
-        self.doom(|name| name.parse().is_ok_and(|it| old.contains(&it)))?;
+        self.mark_for_removal(|name| name.parse().is_ok_and(|number| old.contains(&number)))?;
         self.remove_temporary()?;
         Ok(old.len())
     }
 
     /// Turns entries of the profile into temporary ones, so that none is ever half deleted.
-    fn doom(&self, is_meant: impl Fn(&str) -> bool) -> Result<(), ProfileError> {
-        for name in self.names()?.iter().filter(|it| is_meant(it)) {
+    fn mark_for_removal(&self, is_selected: impl Fn(&str) -> bool) -> Result<(), ProfileError> {
+        for name in self.entry_names()?.iter().filter(|name| is_selected(name)) {
             let path = self.directory.join(name);
             files::rename(&path, self.directory.join(format!("{TEMPORARY}{name}")))
                 .map_err(failed(&path))?;
@@ -361,20 +329,19 @@ impl Profile {
         }
         // Switch even if nothing changed: an earlier command may have been killed before it synced
         // its switch to disk.
-        generation.map(|number| self.switch(number)).transpose()?;
+        if let Some(number) = generation {
+            self.switch(number)?;
+        }
         Ok(Switch { generation, before, after })
     }
 
     /// Writes a generation to `directory` and syncs it to disk. The launchers refer to the
     /// generation as `name`.
     fn write(&self, directory: &Path, name: &str, generation: &Generation) -> io::Result<()> {
-        let manifest = serde_json::to_string_pretty(&manifest(generation)?)?;
-        if manifest.len() as u64 > MANIFEST_BYTES_MAX {
-            return Err(io::ErrorKind::FileTooLarge.into());
-        }
+        let manifest = manifest::encode(generation)?;
         self.write_extras(directory, &generation.programs)?;
-        let seconds = extras::second_commands(directory);
-        self.write_launchers(directory, name, generation.programs.keys().chain(&seconds))?;
+        let second_commands = extras::second_commands(directory);
+        self.write_launchers(directory, name, generation.programs.keys().chain(&second_commands))?;
         create(&directory.join(MANIFEST), false, &manifest)?;
         for program in generation.programs.values() {
             roots::protect(directory, &program.nar)?;
@@ -382,6 +349,7 @@ impl Profile {
         sync(directory)
     }
 
+    /// Makes a generation the current one, and puts its launchers on the `PATH`.
     fn switch(&self, number: u32) -> Result<(), ProfileError> {
         // The launchers of release `a195a45` do not follow a store that has moved. They work otherwise,
         // so a full disk need not stop a rollback.
@@ -424,13 +392,14 @@ impl Profile {
         Ok(lock)
     }
 
+    /// Removes all temporary entries, and the generations of shells that have ended.
     fn remove_temporary(&self) -> Result<(), ProfileError> {
-        for name in self.names()? {
+        for name in self.entry_names()? {
             let path = self.directory.join(&name);
             let is_unused = || locks::try_hold(&path).is_ok();
-            if name.starts_with(TEMPORARY) || name.starts_with(SHELL) && is_unused() {
+            if name.starts_with(TEMPORARY) || (name.starts_with(SHELL) && is_unused()) {
                 match local::cache::remove(&path) {
-                    Err(e) if files::is_busy(&e) => {}
+                    Err(error) if files::is_busy(&error) => {}
                     result => result.map_err(failed(&path))?,
                 }
             }
@@ -438,9 +407,9 @@ impl Profile {
         Ok(())
     }
 
-    fn names(&self) -> Result<Vec<String>, ProfileError> {
+    fn entry_names(&self) -> Result<Vec<String>, ProfileError> {
         let entries = match fs::read_dir(&self.directory) {
-            Err(e) if e.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
             entries => entries.map_err(failed(&self.directory))?,
         };
         let names = entries.map(|entry| Ok(entry?.file_name().to_string_lossy().into_owned()));
@@ -448,25 +417,7 @@ impl Profile {
     }
 }
 
-fn manifest(generation: &Generation) -> io::Result<Value> {
-    let mut manifest = serde_json::to_value(generation)?;
-    manifest["version"] = FORMAT.version.into();
-    Ok(manifest)
-}
-
-/// Returns a field at any depth of `stored` that `known` lacks.
-fn unknown_field<'v>(stored: &'v Value, known: &Value) -> Option<&'v str> {
-    match stored {
-        Value::Object(fields) => fields.iter().find_map(|(name, value)| {
-            known.get(name).map_or(Some(name.as_str()), |known| unknown_field(value, known))
-        }),
-        Value::Array(items) => {
-            items.iter().enumerate().find_map(|(n, item)| unknown_field(item, &known[n]))
-        }
-        _ => None,
-    }
-}
-
+/// Creates a read-only file, and syncs it to disk.
 fn create(path: &Path, is_executable: bool, text: &str) -> io::Result<()> {
     let mut file = File::create_new(path)?;
     file.write_all(text.as_bytes())?;

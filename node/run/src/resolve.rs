@@ -47,6 +47,7 @@ pub(crate) fn beneath(top: &Path, path: &Path, follow: bool) -> Result<PathBuf> 
     walk(top.into(), path, follow, |at| at.starts_with(top).then_some(()).ok_or(Errno::PERM))
 }
 
+/// Follows `path` from the directory `at`, one name at a time, and calls `visit` after each step.
 fn walk(
     mut at: PathBuf,
     path: &Path,
@@ -111,6 +112,7 @@ pub(crate) fn literally(from: &Path, path: &Path, real: Option<&Path>) -> Option
     (!path.as_os_str().is_empty() && !wants_directory(path)).then_some(at)
 }
 
+/// Returns `true` if a path ends in `/` or `/.`, so that it can only name a directory.
 pub(crate) fn wants_directory(path: &Path) -> bool {
     matches!(path.as_os_str().as_encoded_bytes(), [.., b'/'] | [.., b'/', b'.'])
 }
@@ -120,7 +122,8 @@ pub fn real_path(path: &Path) -> std::io::Result<PathBuf> {
     Ok(resolve(&std::path::absolute(path)?, true, |_| true)?)
 }
 
-pub(crate) fn access(reads: bool, writes: bool) -> OFlags {
+/// Returns the flag for opening a file with these rights. A file without any is opened for reading.
+pub(crate) fn access_mode(reads: bool, writes: bool) -> OFlags {
     match (reads, writes) {
         (true, true) => OFlags::RDWR,
         (false, true) => OFlags::WRONLY,
@@ -132,6 +135,7 @@ pub(crate) fn last_name(path: &Path) -> &OsStr {
     path.file_name().unwrap_or(".".as_ref())
 }
 
+/// Opens the directory of a resolved path, without following a symlink.
 pub(crate) fn open_parent(path: &Path) -> Result<OwnedFd> {
     open_exactly(path.parent().unwrap_or(path), PASS_THROUGH | OFlags::DIRECTORY, Mode::empty())
 }

@@ -19,39 +19,54 @@ const ALTERNATE_SCREEN: &[u8] = b"\x1b[?1049";
 /// Shows the cursor, and turns off colours, the keypad, the mouse and bracketed paste.
 const RESET: &[u8] = b"\x1b[?25h\x1b[0m\x1b[?1l\x1b>\x1b[?1000;1002;1003;1006;2004l";
 
-/// The terminal that this process has changed, with its settings before that.
-static ORIGINAL: Mutex<Option<(OwnedFd, Settings)>> = Mutex::new(None);
+/// The terminal that this process has changed.
+static ORIGINAL: Mutex<Option<Original>> = Mutex::new(None);
 static IS_ON_ALTERNATE_SCREEN: AtomicBool = AtomicBool::new(false);
 
-/// Returns the changes so far, for which this process is then no longer responsible.
-pub(crate) fn take_changes() -> (Option<(OwnedFd, Settings)>, bool) {
-    let original = ORIGINAL.lock().unwrap_or_else(PoisonError::into_inner).take();
-    (original, IS_ON_ALTERNATE_SCREEN.swap(false, Relaxed))
+/// A terminal with the settings that it had before its first change.
+struct Original {
+    fd: OwnedFd,
+    settings: Settings,
+}
+
+fn take_original() -> Option<Original> {
+    ORIGINAL.lock().unwrap_or_else(PoisonError::into_inner).take()
+}
+
+/// Leaves the changes so far to the parent of this process.
+pub(crate) fn forget_changes() {
+    take_original();
+    IS_ON_ALTERNATE_SCREEN.store(false, Relaxed);
 }
 
 pub(crate) fn is_changed() -> bool {
-    ORIGINAL.lock().is_ok_and(|it| it.is_some())
+    ORIGINAL.lock().is_ok_and(|original| original.is_some())
 }
 
 /// Undoes the changes of a program that had no chance to do so.
 pub(crate) fn restore() {
-    let (original, is_alternate) = take_changes();
-    let changed =
-        original.filter(|(fd, settings)| termios::get(fd).is_ok_and(|it| it != *settings));
+    let original = take_original();
+    let is_alternate = IS_ON_ALTERNATE_SCREEN.swap(false, Relaxed);
+    let changed = original.filter(|Original { fd, settings }| {
+        termios::get(fd).is_ok_and(|current| current != *settings)
+    });
     if changed.is_none() && !is_alternate {
         return;
     }
     // Errors mean that the terminal is gone.
-    let _ = changed.map(|(fd, settings)| termios::set(&fd, settings, true));
+    if let Some(Original { fd, settings }) = changed {
+        let _ = termios::set(&fd, settings, true);
+    }
     if let Some(screen) = [2, 1].into_iter().flat_map(standard).find(is_terminal) {
         let leave = [ALTERNATE_SCREEN, b"l"].concat().repeat(is_alternate.into());
         let _ = writev(&screen, &[IoSlice::new(&leave), IoSlice::new(RESET)]);
     }
 }
 
-/// Leaving a screen that is not shown would move the cursor, so [`restore`] must know.
+/// Tracks whether the output shows the alternate screen. [`restore`] must know, because leaving a
+/// screen that is not shown would move the cursor.
 pub(crate) fn note_output(buffers: &[IoSlice<'_>]) {
-    for window in buffers.iter().flat_map(|it| it.windows(ALTERNATE_SCREEN.len() + 1)) {
+    for window in buffers.iter().flat_map(|buffer| buffer.windows(ALTERNATE_SCREEN.len() + 1)) {
         if let Some([last]) = window.strip_prefix(ALTERNATE_SCREEN) {
             IS_ON_ALTERNATE_SCREEN.store(*last == b'h', Relaxed);
         }
@@ -61,7 +76,7 @@ pub(crate) fn note_output(buffers: &[IoSlice<'_>]) {
 /// Saves the settings of a terminal before their first change.
 pub(crate) fn remember(fd: &OwnedFd) -> Result<()> {
     if !is_changed() {
-        let original = (fcntl_dupfd_cloexec(fd, 3)?, termios::get(fd)?);
+        let original = Original { fd: fcntl_dupfd_cloexec(fd, 3)?, settings: termios::get(fd)? };
         *ORIGINAL.lock().unwrap_or_else(PoisonError::into_inner) = Some(original);
     }
     Ok(())

@@ -66,6 +66,7 @@ pub(crate) struct Variables {
     pub(crate) steer_script: bool,
 }
 
+/// The code that an interpreter is about to run, as far as its arguments tell.
 #[derive(Debug, Default)]
 pub(crate) struct Script {
     language: Option<&'static Language>,
@@ -73,7 +74,9 @@ pub(crate) struct Script {
     pub(crate) path: Option<PathBuf>,
     /// `true` if the main script comes from stdin.
     pub(crate) is_piped: bool,
+    /// The caller's variables that the program does not get.
     withheld: BTreeSet<String>,
+    /// The files that have been searched for variables.
     searched: Mutex<BTreeSet<PathBuf>>,
 }
 
@@ -83,49 +86,57 @@ impl Script {
         Self::in_directory(Path::new(""), args, withheld)
     }
 
+    /// Returns the script of a child. `is_passed` tells whether the child gets a variable.
     pub(crate) fn for_child(
         &self,
         directory: &Path,
         args: &[OsString],
         is_passed: impl Fn(&str) -> bool,
     ) -> Self {
-        let withheld = self.withheld.iter().filter(|it| !is_passed(it)).cloned().collect();
+        let withheld = self.withheld.iter().filter(|name| !is_passed(name)).cloned().collect();
         Self::in_directory(directory, args, withheld)
     }
 
     pub(crate) fn has_language_of(&self, other: &Self) -> bool {
-        self.language.map(|it| it.commands) == other.language.map(|it| it.commands)
+        let commands = |script: &Self| script.language.map(|language| language.commands);
+        commands(self) == commands(other)
     }
 
     fn in_directory(directory: &Path, args: &[OsString], withheld: BTreeSet<String>) -> Self {
         let [command, rest @ ..] = args else { return Self::default() };
         let command = Path::new(command).file_name().unwrap_or_default().to_string_lossy();
-        let name = command.trim_end_matches(|it: char| it.is_ascii_digit() || it == '.');
-        let language = LANGUAGES.iter().find(|it| it.commands.contains(&name));
+        let name = command
+            .trim_end_matches(|character: char| character.is_ascii_digit() || character == '.');
+        let language = LANGUAGES.iter().find(|language| language.commands.contains(&name));
         let mut script = Self { language, withheld, ..Self::default() };
-        let is_option = |it: &OsString| matches!(it.as_encoded_bytes(), [b'-', _, ..]);
-        let first = rest.iter().find(|it| !is_option(it));
+        let is_option = |arg: &OsString| matches!(arg.as_encoded_bytes(), [b'-', _, ..]);
+        let operand = rest.iter().find(|arg| !is_option(arg));
         script.is_piped = language.is_some()
             && name != "jq"
-            && first.is_none_or(|it| it == "-" || it == "/dev/stdin");
-        let flagged = rest.windows(2).find(|it| it[0] == "-f" || it[0] == "--from-file");
+            && operand.is_none_or(|arg| arg == "-" || arg == "/dev/stdin");
+        let after_option = rest
+            .windows(2)
+            .find(|pair| pair[0] == "-f" || pair[0] == "--from-file")
+            .map(|pair| &pair[1]);
         // After code or the name of a module, files are data.
-        let has_no_code = |it: &&OsString| !["-c", "-e", "-m"].iter().any(|flag| it == flag);
-        let typed = rest.iter().take_while(has_no_code).find(|it| script.is_module(it.as_ref()));
-        let typed = typed.filter(|_| name != "awk" && name != "jq");
-        let candidates = [first.filter(|_| language.is_some()), flagged.map(|it| &it[1]), typed];
-        let paths = candidates.into_iter().flatten().flat_map(|it| directory.join(it).real());
-        script.path = paths.into_iter().find(|it| it.is_file());
+        let has_no_code = |arg: &&OsString| !["-c", "-e", "-m"].iter().any(|flag| arg == flag);
+        let module = rest.iter().take_while(has_no_code).find(|arg| script.is_module(arg.as_ref()));
+        let module = module.filter(|_| name != "awk" && name != "jq");
+        let candidates = [operand.filter(|_| language.is_some()), after_option, module];
+        let mut paths = candidates.into_iter().flatten().flat_map(|arg| directory.join(arg).real());
+        script.path = paths.find(|path| path.is_file());
         script
     }
 
+    /// Returns `true` if an argument may be code, as after `python -c`.
     pub(crate) fn takes_as_code(&self, argument: &OsString) -> bool {
         self.language.is_some() && self.path.is_none() && !Path::new(argument).exists()
     }
 
     pub(crate) fn is_module(&self, path: &Path) -> bool {
-        let mut extensions = self.language.iter().flat_map(|it| it.extensions);
-        extensions.any(|it| path.extension().or(path.file_name()) == Some(it.as_ref()))
+        let mut extensions = self.language.iter().flat_map(|language| language.extensions);
+        extensions
+            .any(|extension| path.extension().or(path.file_name()) == Some(extension.as_ref()))
     }
 
     /// Returns the directory in which an interpreter looks for the script's modules.
@@ -135,60 +146,68 @@ impl Script {
 
     /// Checks a name that the program has passed to `getenv`.
     pub(crate) fn asked(&self, name: &str) -> Variables {
-        let named = self.withheld.get(name).filter(|it| !is_ambient(it)).cloned();
+        let named = self.withheld.get(name).filter(|name| !is_ambient(name)).cloned();
         // Other programs, and the libraries of other interpreters, ask for many variables by habit.
-        let steer_script =
-            named.is_some() && self.language.is_some_and(|it| it.accessors.contains(&"getenv"));
+        let steer_script = named.is_some()
+            && self.language.is_some_and(|language| language.accessors.contains(&"getenv"));
         Variables { named: named.into_iter().collect(), unknown: false, steer_script }
     }
 
+    /// Searches a file for variables, unless it belongs to a library or has been searched before.
     pub(crate) fn in_file(&self, path: &Path) -> Variables {
         let mut text = Vec::new();
-        let is_library = path.iter().any(|it| it == "site-packages" || it == "node_modules");
+        let is_library = path.iter().any(|name| name == "site-packages" || name == "node_modules");
         if !is_library
             && path.is_file()
-            && self.searched.lock().is_ok_and(|mut it| it.insert(path.into()))
+            && self.searched.lock().is_ok_and(|mut searched| searched.insert(path.into()))
         {
             // The program reports a script that cannot be read.
-            let _ =
-                File::open(path).and_then(|it| it.take(BYTES_MAX as u64).read_to_end(&mut text));
+            let _ = File::open(path)
+                .and_then(|file| file.take(BYTES_MAX as u64).read_to_end(&mut text));
         }
         self.in_code(&text, self.path.as_deref() == Some(path))
     }
 
+    /// Searches code for variables. `is_main` is `false` for the modules of a script.
     pub(crate) fn in_code(&self, code: &[u8], is_main: bool) -> Variables {
         let text = String::from_utf8_lossy(code);
-        let lines = text
-            .lines()
-            .filter(|it| !["#", "-- ", "// "].iter().any(|sign| it.trim_start().starts_with(sign)));
-        let code = Vec::from_iter(lines).join("\n");
-        let is_literal =
-            |it: &str| it.ends_with(char::is_alphanumeric) && !it.contains(char::is_lowercase);
-        let accessors = self.language.map_or(&[][..], |it| it.accessors);
+        let code = Vec::from_iter(text.lines().filter(|line| !is_comment(line))).join("\n");
+        let accessors = self.language.map_or(&[][..], |language| language.accessors);
         let mut names = match accessors {
             SIGIL => expansions(&code),
             _ => BTreeSet::from_iter(mentions(&code)),
         };
         let quoted = BTreeSet::from_iter(
-            code.split(['"', '\'']).filter(|it| it.ends_with(char::is_alphanumeric)),
+            code.split(['"', '\'']).filter(|text| text.ends_with(char::is_alphanumeric)),
         );
-        let is_indirect = accessors != SIGIL
-            && uses(&code, accessors)
-                .any(|it| !it.is_some_and(|it| is_literal(it) || quoted.contains(it)));
+        let is_direct = |name: &str| looks_like_variable(name) || quoted.contains(name);
+        let is_indirect =
+            accessors != SIGIL && uses(&code, accessors).any(|name| !name.is_some_and(is_direct));
         // As in `"A" in os.environ`, or in a call of a function of the script.
-        names.extend(quoted.into_iter().filter(|it| is_indirect && is_literal(it)));
-        let is_missed = |it: &&String| names.contains(it.as_str()) && (is_main || !is_ambient(it));
+        names.extend(quoted.into_iter().filter(|text| is_indirect && looks_like_variable(text)));
+        let is_missed =
+            |name: &&String| names.contains(name.as_str()) && (is_main || !is_ambient(name));
         let named = BTreeSet::from_iter(self.withheld.iter().filter(is_missed).cloned());
         Variables {
-            unknown: is_main && is_indirect && !self.withheld.iter().all(|it| is_ambient(it)),
-            steer_script: self.language.is_some() && !named.iter().all(|it| is_ambient(it)),
+            unknown: is_main && is_indirect && !self.withheld.iter().all(|name| is_ambient(name)),
+            steer_script: self.language.is_some() && !named.iter().all(|name| is_ambient(name)),
             named,
         }
     }
 }
 
+fn is_comment(line: &str) -> bool {
+    ["#", "-- ", "// "].iter().any(|sign| line.trim_start().starts_with(sign))
+}
+
+/// Returns `true` for a whole name such as `DRY_RUN`, and `false` for a prefix such as `APP_`.
+fn looks_like_variable(text: &str) -> bool {
+    text.ends_with(char::is_alphanumeric) && !text.contains(char::is_lowercase)
+}
+
 fn is_ambient(name: &str) -> bool {
-    AMBIENT.split(' ').any(|it| it == name || it.ends_with('_') && name.starts_with(it))
+    let is_prefix = |pattern: &str| pattern.ends_with('_') && name.starts_with(pattern);
+    AMBIENT.split(' ').any(|pattern| pattern == name || is_prefix(pattern))
 }
 
 /// Returns the names in forms such as `env.A`, `$ENV{A}`, `ENVIRON["A"]` and `os.getenv('A')`.
@@ -200,11 +219,12 @@ pub(crate) fn mentions(code: &str) -> impl Iterator<Item = &str> {
 fn expansions(code: &str) -> BTreeSet<&str> {
     fn first_word(text: &str) -> (&str, &str) {
         text.split_at(
-            text.find(|c: char| !c.is_ascii_alphanumeric() && c != '_').unwrap_or(text.len()),
+            text.find(|character: char| !character.is_ascii_alphanumeric() && character != '_')
+                .unwrap_or(text.len()),
         )
     }
-    let after_sigils = code.split('$').skip(1).map(|it| it.trim_start_matches(['{', '(']));
-    let mut names = BTreeSet::from_iter(after_sigils.map(|it| first_word(it).0));
+    let after_sigils = code.split('$').skip(1).map(|rest| rest.trim_start_matches(['{', '(']));
+    let mut names = BTreeSet::from_iter(after_sigils.map(first_word).map(|(name, _)| name));
     for (name, rest) in code.lines().map(first_word) {
         if rest.trim_start_matches([' ', '\t', ':']).starts_with('=') && !rest.contains(name) {
             names.remove(name);
@@ -215,15 +235,21 @@ fn expansions(code: &str) -> BTreeSet<&str> {
 
 /// Returns each use of an accessor, with the name that follows it.
 fn uses<'c>(code: &'c str, accessors: &'c [&str]) -> impl Iterator<Item = Option<&'c str>> {
-    let is_word = |c: char| c.is_ascii_alphanumeric() || c == '_';
-    accessors.iter().flat_map(|it| code.match_indices(it)).filter_map(move |(at, word)| {
-        let (before, after) = (&code[..at], &code[at + word.len()..]);
+    let is_word = |character: char| character.is_ascii_alphanumeric() || character == '_';
+    let matches = accessors.iter().flat_map(|accessor| code.match_indices(accessor));
+    matches.filter_map(move |(at, word)| {
+        let before = &code[..at];
+        let after = &code[at + word.len()..];
         // `.env.A` is a field of jq's input, or the name of a file.
         let is_field = word.len() == 3 && before.ends_with('.') && !before.ends_with("process.");
         let name = [".get(", ".fetch(", ".", "|.", " | .", "[", "{", "(", "\"", "'"]
             .iter()
-            .find_map(|it| after.strip_prefix(it))
-            .and_then(|it| it.trim_start_matches([' ', '"', '\'']).split(|c| !is_word(c)).next());
+            .find_map(|opening| after.strip_prefix(opening))
+            .and_then(|rest| {
+                rest.trim_start_matches([' ', '"', '\''])
+                    .split(|character| !is_word(character))
+                    .next()
+            });
         (!is_field && !before.ends_with(is_word) && !after.starts_with(is_word)).then_some(name)
     })
 }

@@ -13,11 +13,13 @@ use std::{
     time::{Duration, Instant},
 };
 
-use platform::posix::{
-    event::{PollFd, PollFlags, Timespec},
-    io::{Errno, OwnedFd, readv, writev},
+use platform::{
+    posix::{
+        event::{self, PollFd, PollFlags, Timespec},
+        io::{Errno, OwnedFd, readv, writev},
+    },
+    signals as host,
 };
-use platform::signals as host;
 
 /// The signals that ask a program to end: `SIGHUP`, `SIGINT`, `SIGQUIT` and `SIGTERM`.
 const URGENT: [i32; 4] = [1, 2, 3, 15];
@@ -37,13 +39,14 @@ const OPTIONAL: [i32; 4] = [SIGCHLD, 18, 20, 28];
 pub(crate) const STOPPING: [i32; 2] = [19, 20];
 
 /// The time in which a program must receive an urgent signal.
-const PATIENCE: Duration = Duration::from_secs(1);
+const DELIVERY_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The dispositions of a signal.
 const DEFAULT: u8 = 0;
 const IGNORE: u8 = 1;
 const HANDLE: u8 = 2;
 
+/// The state of a program's signals, which its thread shares with the thread that receives them.
 #[derive(Default)]
 pub(crate) struct Signals {
     dispositions: [AtomicU8; 32],
@@ -52,21 +55,24 @@ pub(crate) struct Signals {
     watcher: OnceLock<Watcher>,
 }
 
+/// The parts that exist only once the signals of this process are taken over.
 struct Watcher {
     bell: Option<Bell>,
+    /// Runs before a signal ends this process.
     clean_up: Box<dyn Fn() + Send + Sync>,
 }
 
 /// A pipe that becomes readable when a signal has arrived.
 struct Bell {
-    ends: [OwnedFd; 2],
+    reader: OwnedFd,
+    writer: OwnedFd,
     /// The replacement in a child, which must not share the pipe. A lock would not survive `fork`.
     next: OnceLock<Box<Bell>>,
 }
 
 impl Bell {
     fn new() -> io::Result<Option<Self>> {
-        Ok(host::bell()?.map(|ends| Self { ends, next: OnceLock::new() }))
+        Ok(host::bell()?.map(|[reader, writer]| Self { reader, writer, next: OnceLock::new() }))
     }
 
     fn newest(&self) -> &Self {
@@ -82,16 +88,17 @@ impl Signals {
     ) -> io::Result<()> {
         let watched = URGENT.into_iter().chain(OTHERS);
         let ignored = host::ignored();
-        for signal in watched.clone().filter(|it| ignored.contains(it)) {
+        for signal in watched.clone().filter(|signal| ignored.contains(signal)) {
             self.dispose(signal as usize, Some(IGNORE));
         }
-        let (bell, this) = (Bell::new()?, self.clone());
+        let bell = Bell::new()?;
+        let this = self.clone();
         self.watcher.get_or_init(|| Watcher { bell, clean_up: Box::new(clean_up) });
-        host::watch(watched, move |it| this.arrived(it))
+        host::watch(watched, move |signal| this.arrived(signal))
     }
 
-    fn bell(&self) -> Option<&[OwnedFd; 2]> {
-        Some(&self.first_bell()?.newest().ends)
+    fn bell(&self) -> Option<&Bell> {
+        self.first_bell().map(Bell::newest)
     }
 
     fn first_bell(&self) -> Option<&Bell> {
@@ -121,25 +128,26 @@ impl Signals {
 
     /// Waits for any signal, such as that for the end of a child. Fails if one is pending.
     pub(crate) fn wait_for_any(&self) -> Result<(), Errno> {
-        let [bell, _] = self.bell().ok_or(Errno::NOSYS)?;
+        let bell = &self.bell().ok_or(Errno::NOSYS)?.reader;
         if self.is_pending() {
             return Err(Errno::INTR);
         }
-        let _ = platform::posix::event::poll(&mut [PollFd::new(bell, PollFlags::IN)], None);
+        let _ = event::poll(&mut [PollFd::new(bell, PollFlags::IN)], None);
         let _ = readv(bell, &mut [io::IoSliceMut::new(&mut [0; 64])]);
         Ok(())
     }
 
+    /// Passes a signal on. If the program does not take an urgent one in time, the default applies.
     fn arrived(&self, signal: i32) {
         if !self.post(signal) {
             self.take_default_action(signal);
         }
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + DELIVERY_TIMEOUT;
         while URGENT.contains(&signal) && self.pending.load(SeqCst) >> signal & 1 != 0 {
             if Instant::now() > deadline {
                 self.take_default_action(signal);
             }
-            thread::sleep(PATIENCE / 100);
+            thread::sleep(DELIVERY_TIMEOUT / 100);
         }
     }
 
@@ -150,10 +158,13 @@ impl Signals {
             self.pending.fetch_or(1 << signal, SeqCst);
         }
         // This fails only if the bell is ringing already.
-        let _ = self.bell().map(|[_, ringer]| writev(ringer, &[io::IoSlice::new(&[1])]));
+        if let Some(bell) = self.bell() {
+            let _ = writev(&bell.writer, &[io::IoSlice::new(&[1])]);
+        }
         disposition != DEFAULT
     }
 
+    /// Sends `SIGPIPE` to the program. Returns `true` if the program handles or ignores it.
     pub(crate) fn survives_closed_pipe(&self) -> bool {
         self.post(SIGPIPE)
     }
@@ -169,10 +180,10 @@ impl Signals {
         crate::screen::restore();
         // A shell leaves a loop only for a signal, and not for an exit code. tar forgives its
         // children only a real `SIGPIPE`.
-        let is_child = self.first_bell().is_some_and(|it| it.next.get().is_some());
+        let is_child = self.first_bell().is_some_and(|bell| bell.next.get().is_some());
         let dies = URGENT.contains(&signal)
             || OTHERS.contains(&signal)
-            || is_child && [SIGKILL, SIGPIPE].contains(&signal);
+            || (is_child && [SIGKILL, SIGPIPE].contains(&signal));
         if let Some(watcher) = self.watcher.get().filter(|_| dies) {
             (watcher.clean_up)();
             host::die_of(signal);
@@ -180,29 +191,39 @@ impl Signals {
         false
     }
 
-    /// Returns the previous disposition, or `None` for an invalid signal.
+    /// Sets a disposition, unless `new` is `None`. Returns the previous one, or `None` for an
+    /// invalid signal.
     pub(crate) fn dispose(&self, signal: usize, new: Option<u8>) -> Option<u8> {
-        let it = self.dispositions.get(signal)?;
+        let disposition = self.dispositions.get(signal)?;
         if new > Some(DEFAULT)
             && OPTIONAL.contains(&(signal as i32))
             && self.watcher.get().is_some()
         {
-            // Without it, the signal keeps its default action.
+            // If this fails, the signal keeps its default action.
             let _ = host::watch_too(signal as i32);
         }
-        Some(new.map_or_else(|| it.load(SeqCst), |new| it.swap(new.min(HANDLE), SeqCst)))
+        Some(match new {
+            Some(new) => disposition.swap(new.min(HANDLE), SeqCst),
+            None => disposition.load(SeqCst),
+        })
     }
 
     pub(crate) fn has_handlers(&self) -> bool {
-        self.watcher.get().is_some() && self.dispositions.iter().any(|it| it.load(SeqCst) == HANDLE)
+        self.watcher.get().is_some()
+            && self.dispositions.iter().any(|disposition| disposition.load(SeqCst) == HANDLE)
     }
 
     pub(crate) fn is_pending(&self) -> bool {
         self.pending.load(SeqCst) != 0
     }
 
+    /// Removes and returns the pending signal with the lowest number.
     pub(crate) fn take(&self) -> Option<u32> {
-        let signal = Some(self.pending.load(SeqCst)).filter(|it| *it != 0)?.trailing_zeros();
+        let pending = self.pending.load(SeqCst);
+        if pending == 0 {
+            return None;
+        }
+        let signal = pending.trailing_zeros();
         self.pending.fetch_and(!(1 << signal), SeqCst);
         Some(signal)
     }
@@ -218,18 +239,23 @@ impl Signals {
         fds: &mut Vec<PollFd<'s>>,
         deadline: Option<Instant>,
     ) -> Result<(), Errno> {
-        let (own, bell) = (fds.len(), self.bell().map(|[bell, _]| bell));
-        fds.extend(bell.map(|it| PollFd::new(it, PollFlags::IN)));
+        let requested = fds.len();
+        let bell = self.bell().map(|bell| &bell.reader);
+        fds.extend(bell.map(|reader| PollFd::new(reader, PollFlags::IN)));
         while !self.is_pending() {
-            let left = deadline.map(|it| it.saturating_duration_since(Instant::now()));
-            match platform::posix::event::poll(
-                fds,
-                left.and_then(|it| Timespec::try_from(it).ok()).as_ref(),
-            ) {
+            let left = deadline.map(|deadline| deadline.saturating_duration_since(Instant::now()));
+            let timeout = left.and_then(|left| Timespec::try_from(left).ok());
+            match event::poll(fds, timeout.as_ref()) {
                 Ok(0) => return Ok(()),
-                Ok(_) if fds[..own].iter().any(|it| !it.revents().is_empty()) => return Ok(()),
+                Ok(_) if fds[..requested].iter().any(|fd| !fd.revents().is_empty()) => {
+                    return Ok(());
+                }
                 Err(Errno::INTR) => {}
-                Ok(_) => _ = bell.map(|it| readv(it, &mut [io::IoSliceMut::new(&mut [0; 8])])),
+                Ok(_) => {
+                    if let Some(reader) = bell {
+                        let _ = readv(reader, &mut [io::IoSliceMut::new(&mut [0; 8])]);
+                    }
+                }
                 Err(error) => return Err(error),
             }
         }

@@ -22,20 +22,24 @@ pub(crate) mod socket;
 mod terminal;
 mod zone;
 
-use std::{collections::BTreeSet, ffi::OsString, io, path::PathBuf, sync::Arc, time::Instant};
+use std::{
+    collections::BTreeSet, ffi::OsString, io, iter, path::PathBuf, sync::Arc, time::Instant,
+};
 
 use exec::Limiter;
-use platform::paths::Real as _;
-use platform::posix::{
-    fs::{self, Mode, OFlags, Stat},
-    io::{Errno, OwnedFd, standard},
+use platform::{
+    paths::Real as _,
+    posix::{
+        fs::{self, Mode, OFlags, Stat},
+        io::{Errno, OwnedFd, standard},
+    },
 };
 use sandbox::wasi::MODULE;
 use wasmtime::{Caller, Extern, Linker};
 use wasmtime_wasi::I32Exit;
 
 use crate::{Grant, Grants, RunError, resolve::open_exactly, signals::Signals, view::View};
-use descriptors::{Descriptor, Descriptors, Role};
+use descriptors::{Descriptor, Descriptors, Rights, Role};
 use memory::Memory;
 use socket::Listener;
 
@@ -56,7 +60,9 @@ pub(crate) struct Guest {
     zones: zone::Zones,
     /// `true` once the program has shown that it knows the requests.
     is_greeted: bool,
+    /// The mode that the program has requested for its next new files.
     creation_mode: Option<Mode>,
+    /// The last attributes that the program has read. A request returns the parts that WASI lacks.
     last_stat: Option<Stat>,
     /// The file whose attributes were read last.
     recent: Option<lookup::Entry>,
@@ -64,8 +70,8 @@ pub(crate) struct Guest {
     directory_locks: plain::Locks,
     /// The new files, which inherit permissions from those that they replace.
     created: BTreeSet<PathBuf>,
-    /// The old and the new path of the last file that was moved aside, as for a backup.
-    moved: Option<(PathBuf, PathBuf)>,
+    /// The last file that was moved aside, as for a backup.
+    moved: Option<paths::Move>,
     /// The part of a script that has been read from stdin.
     piped_script: Vec<u8>,
     /// Ends the program after the current call.
@@ -85,13 +91,13 @@ impl Guest {
         listen: impl FnOnce() -> Result<Vec<Listener>, RunError>,
         refused: impl FnOnce() + Send + 'static,
     ) -> Result<Self, RunError> {
-        let directories = match &grants.view {
-            Some(view) => [open_root(view)]
-                .into_iter()
-                .chain(grants.mounts.iter().map(open_granted))
-                .collect(),
-            None => grants.visible().iter().map(open_granted).collect::<Result<Vec<_>, _>>(),
-        }?;
+        let directories: Result<Vec<_>, _> = match &grants.view {
+            Some(view) => {
+                iter::once(open_root(view)).chain(grants.mounts.iter().map(open_granted)).collect()
+            }
+            None => grants.visible().iter().map(open_granted).collect(),
+        };
+        let directories = directories?;
         let listeners = listen()?;
         let mut added = socket::listen_variables(&listeners);
         added.retain(|(name, _)| grants.env.iter().all(|(given, _)| given != name));
@@ -109,7 +115,7 @@ impl Guest {
                 grants.view.is_none(),
                 family.inherited.take(),
             )
-            .map_err(|e| RunError::Start(e.to_string()))?,
+            .map_err(|error| RunError::Start(error.to_string()))?,
             family,
             started: Instant::now(),
             zones: zone::Zones::new(grants.view.is_some()),
@@ -131,16 +137,18 @@ impl Guest {
     }
 }
 
+/// Returns variables in the form `NAME=VALUE`.
 pub(crate) fn variables(pairs: &[(String, String)]) -> Vec<OsString> {
     pairs.iter().map(|(name, value)| format!("{name}={value}").into()).collect()
 }
 
-/// Paths do not begin at this descriptor, so a program also starts without a usable directory.
+/// Opens the `/` of a program that has a view. The view resolves paths without this descriptor, so
+/// `/dev/null` can replace a directory that cannot be opened.
 fn open_root(view: &View) -> Result<Descriptor, RunError> {
     let fd =
         open_exactly(view.current(), OFlags::DIRECTORY, Mode::empty()).or_else(|_| open_null());
-    let fd = fd.map_err(|e| RunError::Start(std::io::Error::from(e).to_string()))?;
-    Ok(Descriptor::new(fd, Role::Root, true, false).named("/"))
+    let fd = fd.map_err(|error| RunError::Start(std::io::Error::from(error).to_string()))?;
+    Ok(Descriptor::new(fd, Role::Root, Rights::READ).named("/"))
 }
 
 fn open_null() -> Result<OwnedFd, Errno> {
@@ -151,38 +159,49 @@ fn open_granted(grant: &Grant) -> Result<Descriptor, RunError> {
     let open = || -> io::Result<_> {
         let path = grant.host.real()?;
         let fd = open_exactly(&path, OFlags::DIRECTORY, Mode::empty())?;
-        Ok(Descriptor::new(fd, Role::File { path, writable: !grant.read_only }, true, false)
-            .named(&grant.guest))
+        let role = Role::File { path, writable: !grant.read_only };
+        Ok(Descriptor::new(fd, role, Rights::READ).named(&grant.guest))
     };
-    open().map_err(|e| RunError::Directory { path: grant.host.clone(), reason: e.to_string() })
+    open().map_err(|error| RunError::Directory {
+        path: grant.host.clone(),
+        reason: error.to_string(),
+    })
 }
 
+/// Returns the descriptors with which a program starts. After `exec`, `inherited` replaces stdin,
+/// stdout and stderr.
 fn preopen(
     listeners: Vec<Listener>,
     directories: Vec<Descriptor>,
     adds_null: bool,
     inherited: Option<Vec<(u32, Descriptor)>>,
 ) -> io::Result<Descriptors> {
-    let mut all = Descriptors::default();
+    let mut descriptors = Descriptors::default();
     for fd in 0..3 {
-        all.add(Descriptor::new(standard(fd)?, Role::Stream, fd == 0, fd != 0))?;
+        let rights = if fd == 0 { Rights::READ } else { Rights::WRITE };
+        descriptors.add(Descriptor::new(standard(fd)?, Role::Stream, rights))?;
     }
-    let listeners = listeners
-        .into_iter()
-        .map(|it| Descriptor::new(it.socket.into(), Role::Listener, true, false).named(""));
+    let listeners = listeners.into_iter().map(|listener| {
+        Descriptor::new(listener.socket.into(), Role::Listener, Rights::READ).named("")
+    });
     for descriptor in listeners.chain(directories) {
-        all.add(descriptor)?;
+        descriptors.add(descriptor)?;
     }
     if adds_null {
         // A libc opens this path as `.` in a directory of that name. Preopening `/dev` would hide
         // the relative path `dev`.
-        all.add(Descriptor::new(open_null()?, Role::Stream, true, true).named("/dev/null"))?;
+        descriptors
+            .add(Descriptor::new(open_null()?, Role::Stream, Rights::BOTH).named("/dev/null"))?;
     }
     if let Some(inherited) = inherited {
-        (0..3).try_for_each(|fd| all.close(fd).map(drop))?;
-        inherited.into_iter().try_for_each(|(fd, it)| all.set(fd, it).map(drop))?;
+        for fd in 0..3 {
+            descriptors.close(fd)?;
+        }
+        for (fd, descriptor) in inherited {
+            descriptors.set(fd, descriptor)?;
+        }
     }
-    Ok(all)
+    Ok(descriptors)
 }
 
 /// One call of a program. Each function of WASI is a method.
@@ -209,6 +228,8 @@ pub(crate) fn define(linker: &mut Linker<Guest>) -> wasmtime::Result<()> {
     Ok(())
 }
 
+/// Runs a call and then the handlers of pending signals, and returns the call's error number. Repeats
+/// an interrupted call unless a handler asks for the interruption.
 fn perform(
     caller: &mut Caller<'_, Guest>,
     name: &str,
@@ -224,7 +245,9 @@ fn perform(
             guest.recent = None;
         }
         let result = body(&mut Call { guest, memory: Memory(bytes) });
-        guest.view.iter().for_each(|it| it.settle_claims());
+        if let Some(view) = &guest.view {
+            view.settle_claims();
+        }
         if let Some(end) = guest.end.take() {
             return Err(end);
         }
@@ -246,9 +269,11 @@ fn deliver_signals(caller: &mut Caller<'_, Guest>) -> wasmtime::Result<bool> {
     let mut interrupts = false;
     while let Some(signal) = caller.data().signals.take() {
         // The handler may run between a call and the request that belongs to it.
-        let saved = (caller.data().last_stat, caller.data_mut().creation_mode.take());
+        let last_stat = caller.data().last_stat;
+        let creation_mode = caller.data_mut().creation_mode.take();
         interrupts |= deliver.typed::<u32, u32>(&*caller)?.call(&mut *caller, signal)? != 0;
-        (caller.data_mut().last_stat, caller.data_mut().creation_mode) = saved;
+        caller.data_mut().last_stat = last_stat;
+        caller.data_mut().creation_mode = creation_mode;
     }
     Ok(interrupts)
 }

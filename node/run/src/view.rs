@@ -23,8 +23,10 @@ use std::{
     },
 };
 
-use platform::paths::{self, IGNORES_CASE, folded};
-use platform::posix::io::{Errno, Result};
+use platform::{
+    paths::{self, IGNORES_CASE, folded},
+    posix::io::{Errno, Result},
+};
 
 use crate::{
     Grant,
@@ -40,26 +42,41 @@ pub(crate) use target::{Stream, Target, Use};
 const STDIO: [&str; 6] =
     ["/dev/stdin", "/dev/stdout", "/dev/stderr", "/dev/fd/0", "/dev/fd/1", "/dev/fd/2"];
 
-/// Devices that reveal nothing, and the rules of time zones.
+/// Devices that reveal nothing.
 const DEVICES: [&str; 4] = ["/dev/null", "/dev/random", "/dev/urandom", "/dev/zero"];
+
+/// The rules of time zones, which every program may read.
 const ZONES: [&str; 2] = ["/usr/share/zoneinfo", "/etc/localtime"];
 
 /// A database is corrupted by a program that sees it without the files that have these suffixes.
 const JOURNALS: [&str; 4] = ["-journal", "-shm", "-wal", ".wal"];
+
+/// The access that a grant gives to a path. `Write` includes `Read`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Level {
+    Read,
+    Write,
+}
+
+impl Level {
+    fn new(writable: bool) -> Self {
+        if writable { Self::Write } else { Self::Read }
+    }
+}
 
 /// The files that a program can use. Unless noted otherwise, paths are absolute and contain no
 /// symlinks before their last component.
 #[derive(Debug, Default)]
 pub struct View {
     current: PathBuf,
-    /// The directory of a child, which is not granted for that reason.
+    /// The working directory of a child. Unlike `current`, it grants nothing.
     working: Option<PathBuf>,
     /// `true` if the program knows `current`, and passes only absolute paths.
     is_absolute: AtomicBool,
     spellings: spellings::Spellings,
     user_home: Option<PathBuf>,
-    /// The granted files and directories. The value is `true` if they can be changed.
-    granted: BTreeMap<PathBuf, bool>,
+    /// The granted files and directories.
+    granted: BTreeMap<PathBuf, Level>,
     /// The directories and symlinks on the way to granted files.
     passages: BTreeSet<PathBuf>,
     /// The directories of named files, in which the program may create others.
@@ -68,8 +85,9 @@ pub struct View {
     stems: BTreeSet<PathBuf>,
     /// The directories in which the program may read the files in `settings`.
     above: BTreeSet<PathBuf>,
-    /// Names, or their beginnings followed by `*`.
+    /// The names of the declared files with settings. A name that ends in `*` is a prefix.
     settings: Vec<String>,
+    /// The program's arguments, joined by spaces.
     command_line: String,
     pub(crate) script: Script,
     /// The directory in which an interpreter may read the modules of its script.
@@ -86,11 +104,13 @@ pub struct View {
     /// The paths that are granted in every run, plus the directories and symlinks that lead to
     /// them.
     lasting: BTreeSet<PathBuf>,
+    /// The granted pipes and devices, by their unresolved paths.
     streams: BTreeMap<PathBuf, Stream>,
     /// The mounted directories of the program's own package.
     mounts: Vec<Grant>,
     identities: identities::Identities,
     output_records: Option<scratch::Records>,
+    /// The directory that records the symlinks that programs have made.
     link_records: Option<PathBuf>,
     temporary: Option<Arc<scratch::Temporary>>,
     claims: Arc<Mutex<scratch::Claims>>,
@@ -102,7 +122,7 @@ impl View {
     /// `user_home` must be granted explicitly. The paths in `hidden` can never be granted.
     pub fn new(current: &Path, user_home: Option<&Path>, hidden: &[PathBuf]) -> Self {
         let mut view = Self::default();
-        view.granted.insert(current.into(), true);
+        view.granted.insert(current.into(), Level::Write);
         view.current = current.into();
         let mut fix = |path: &Path| {
             let (resolved, visited) = trace(&current.join(path))?;
@@ -113,23 +133,24 @@ impl View {
         let hidden = hidden.iter().map(PathBuf::as_path).chain([Path::new("/proc")]);
         view.hidden = hidden.filter_map(&mut fix).collect();
         view.user_home = user_home.and_then(fix);
-        for settings in view
-            .user_home
-            .iter()
-            .flat_map(|home| paths::SETTINGS_IN_HOME.iter().map(|it| home.join(it)))
-        {
-            view.fixed.extend(settings.ancestors().map(Path::to_owned));
+        if let Some(home) = &view.user_home {
+            for settings in paths::SETTINGS_IN_HOME {
+                view.fixed.extend(home.join(settings).ancestors().map(Path::to_owned));
+            }
         }
         view.above.extend(current.ancestors().map(Path::to_owned));
         view.passages =
             view.above.iter().cloned().chain(["/", "/dev", "/tmp"].map(Into::into)).collect();
         view.passages.extend(trace("/tmp".as_ref()).into_iter().flat_map(|(_, visited)| visited));
-        view.streams
-            .extend(DEVICES.iter().filter_map(|it| Some((it.into(), Stream::at(it.as_ref())?))));
+        for device in DEVICES.map(Path::new) {
+            if let Some(stream) = Stream::at(device) {
+                view.streams.insert(device.into(), stream);
+            }
+        }
         for device in STDIO.into_iter().chain(DEVICES) {
             view.spellings.add_exactly(device.as_ref());
         }
-        for (path, visited) in ZONES.iter().filter_map(|it| trace(it.as_ref())) {
+        for (path, visited) in ZONES.iter().filter_map(|zone| trace(zone.as_ref())) {
             view.grant(&path, visited, false);
         }
         view
@@ -137,23 +158,29 @@ impl View {
 
     /// Lets a program that knows the home directory look for its declared settings there.
     pub(crate) fn show_home(&mut self) {
-        self.passages
-            .extend(self.user_home.iter().flat_map(|it| it.ancestors()).map(Path::to_owned));
-        self.above.extend(self.user_home.clone());
+        if let Some(home) = &self.user_home {
+            self.passages.extend(home.ancestors().map(Path::to_owned));
+            self.above.insert(home.clone());
+        }
     }
 
     /// Grants `/dev/tty`.
     pub(crate) fn add_terminal(&mut self) {
         let path = Path::new("/dev/tty");
         self.spellings.add_exactly(path);
-        self.streams.extend(Stream::at(path).map(|it| (path.into(), it)));
+        if let Some(stream) = Stream::at(path) {
+            self.streams.insert(path.into(), stream);
+        }
     }
 
     /// Grants every file that is not hidden.
     pub(crate) fn add_everything(&mut self) {
-        let roots =
-            self.user_home.iter().chain([&self.current]).filter_map(|it| it.ancestors().last());
-        self.granted.extend(roots.map(|it| (it.into(), true)));
+        let roots = self
+            .user_home
+            .iter()
+            .chain([&self.current])
+            .filter_map(|directory| directory.ancestors().last());
+        self.granted.extend(roots.map(|root| (root.into(), Level::Write)));
         self.about_machine.push("/proc".into());
         self.user_home = None;
     }
@@ -172,14 +199,17 @@ impl View {
         self.know_directory();
     }
 
+    /// Notes that the program has learned its directory, and now passes only absolute paths.
     pub(crate) fn know_directory(&self) {
         self.is_absolute.store(true, Ordering::Relaxed);
     }
 
+    /// Returns the working directory of this process's program.
     pub(crate) fn current(&self) -> &Path {
         self.working.as_ref().unwrap_or(&self.current)
     }
 
+    /// Returns the error for arguments that the program cannot tell apart, if there are any.
     pub(crate) fn ambiguous(&self) -> Option<Ambiguous> {
         self.spellings.ambiguous.clone().filter(|_| !self.is_absolute.load(Ordering::Relaxed))
     }
@@ -201,7 +231,7 @@ impl View {
     }
 
     pub(crate) fn is_mounted(&self, path: &Path) -> bool {
-        self.mounts.iter().any(|it| is_within(path, &it.host))
+        self.mounts.iter().any(|mount| is_within(path, &mount.host))
     }
 
     /// Returns the directory in which a path begins. `None` is the program's `/`.
@@ -215,7 +245,7 @@ impl View {
 
     /// Returns the readable file that a path names if it has no symlinks, without asking the system.
     pub(crate) fn shortcut(&self, from: Option<&Path>, text: &Path) -> Option<Target> {
-        if let Some(mounted) = from.filter(|it| self.is_mounted(it)) {
+        if let Some(mounted) = from.filter(|directory| self.is_mounted(directory)) {
             return Some(Target::File { path: literally(mounted, text, None)?, writable: false });
         }
         let path = literally(self.start(from, text), text, Some(&self.current))?;
@@ -224,9 +254,11 @@ impl View {
             && self.ambiguous().is_none()
             && !self.is_hidden(&path)
             && !is_within(&path, "/dev".as_ref());
-        let writable =
-            self.access(&path).filter(|_| is_plain && self.prepare_temporary(&path).is_ok())?;
-        Some(Target::File { path, writable })
+        let level = self.access(&path)?;
+        if !is_plain || self.prepare_temporary(&path).is_err() {
+            return None;
+        }
+        Some(Target::File { path, writable: level == Level::Write })
     }
 
     /// Resolves and checks a path that a program has passed.
@@ -239,14 +271,14 @@ impl View {
     ) -> Result<Target> {
         let follow = purpose.follows(text, follows)?;
         let path = self.start(from, text).join(text);
-        if from.is_some_and(|it| self.is_mounted(it)) {
+        if from.is_some_and(|directory| self.is_mounted(directory)) {
             self.mounted(&path, follow, purpose)?.spelled(text)
         } else if let Some(number) = stdio_number(&path) {
             Ok(Target::Stdio(number))
         } else if let Some(stream) = self.streams.get(&path) {
             Ok(Target::Stream(stream.clone()))
         } else if !purpose.changes()
-            && self.about_machine.iter().any(|it| path.starts_with(it))
+            && self.about_machine.iter().any(|granted| path.starts_with(granted))
             && let Some(stream) = Stream::about_machine(&path)
         {
             Ok(Target::Stream(stream))
@@ -256,15 +288,17 @@ impl View {
             if found.is_err()
                 && purpose == Use::Inspect
                 && let Some(mount) =
-                    self.mounts.iter().find(|it| Path::new(&it.guest).starts_with(&path))
+                    self.mounts.iter().find(|mount| Path::new(&mount.guest).starts_with(&path))
             {
                 return Ok(Target::Passage(mount.host.clone()));
             }
             if purpose == Use::Move {
                 self.identities.forget();
             }
-            let target = found.map_err(|it| self.refuse_path(&path, follow, purpose, it))?;
-            if let (true, Target::File { path, .. }) = (purpose.changes(), &target) {
+            let target = found.map_err(|error| self.refuse_path(&path, follow, purpose, error))?;
+            if purpose.changes()
+                && let Target::File { path, .. } = &target
+            {
                 self.check_change(path, purpose)?;
             }
             target.spelled(text)
@@ -273,7 +307,7 @@ impl View {
 
     /// Resolves and checks a path that begins in a mount, and must stay in the mounts.
     fn mounted(&self, path: &Path, follow: bool, purpose: Use) -> Result<Target> {
-        let leads_to_mount = |at: &Path| self.mounts.iter().any(|it| is_within(&it.host, at));
+        let leads_to_mount = |at: &Path| self.mounts.iter().any(|mount| is_within(&mount.host, at));
         match resolve(path, follow, |at| leads_to_mount(at) || self.is_mounted(at))? {
             path if !self.is_mounted(&path) => Err(Errno::NOENT),
             _ if purpose.changes() => Err(Errno::ROFS),
@@ -281,6 +315,7 @@ impl View {
         }
     }
 
+    /// Resolves and checks an absolute path that is neither a stream nor in a mount.
     fn file(&self, path: &Path, follow: bool, purpose: Use) -> Result<Target> {
         let is_visible = |at: &Path| {
             let is_known =
@@ -304,9 +339,11 @@ impl View {
             self.claim(&path, self.access(&path).is_none() && self.is_free(&path));
         }
         match self.access(&path) {
-            Some(writable) if writable || !purpose.changes() => Ok(Target::File { path, writable }),
+            Some(level) if level >= Level::new(purpose.changes()) => {
+                Ok(Target::File { path, writable: level == Level::Write })
+            }
             _ if path.is_dir() => Ok(Target::Passage(path)),
-            None if purpose.changes() || path.exists() && !self.is_setting(&path) => {
+            None if purpose.changes() || (path.exists() && !self.is_setting(&path)) => {
                 Err(Errno::PERM)
             }
             None if path.is_file() => Ok(Target::File { path, writable: false }),
@@ -315,9 +352,8 @@ impl View {
         }
     }
 
-    /// Returns `Some(true)` if a grant lets the program change `path`, and `Some(false)` if it can
-    /// only read it.
-    fn access(&self, path: &Path) -> Option<bool> {
+    /// Returns the highest access that any grant gives to `path`.
+    fn access(&self, path: &Path) -> Option<Level> {
         let has_no_dotfiles =
             self.user_home.as_ref().is_none_or(|home| !is_within(home, &self.current));
         if paths::SETTINGS_IN_HOME.is_empty()
@@ -325,28 +361,32 @@ impl View {
             && is_within(path, &self.current)
             && self.usual_name(path).is_none()
         {
-            return Some(true);
+            return Some(Level::Write);
         }
         let is_module = |at: &Path| {
             self.modules.as_deref() == Some(at) && (self.script.is_module(path) || path.is_dir())
         };
-        let (mut found, claims) = (None, locked(&self.claims));
+        let mut found = None;
+        let claims = locked(&self.claims);
         for at in path.ancestors() {
             found = found
                 .max(self.granted.get(at).copied())
-                .max(is_module(at).then_some(false))
-                .max(claims.paths.contains(at).then_some(true));
-            if found == Some(true) || self.is_dotfile(at) {
+                .max(is_module(at).then_some(Level::Read))
+                .max(claims.paths.contains(at).then_some(Level::Write));
+            // A grant of the home directory does not extend into its dotfiles.
+            if found == Some(Level::Write) || self.is_dotfile(at) {
                 break;
             }
         }
-        found.or_else(|| {
-            let database = JOURNALS
-                .iter()
-                .find_map(|it| path.as_os_str().as_encoded_bytes().strip_suffix(it.as_bytes()))?;
-            let database = paths::from_bytes(database)?;
-            self.granted.get(database).copied().filter(|_| !path.is_dir() && !database.is_dir())
-        })
+        found.or_else(|| self.journal_access(path))
+    }
+
+    /// Returns the access to a database if `path` is one of its journals.
+    fn journal_access(&self, path: &Path) -> Option<Level> {
+        let bytes = path.as_os_str().as_encoded_bytes();
+        let database = JOURNALS.iter().find_map(|suffix| bytes.strip_suffix(suffix.as_bytes()))?;
+        let database = paths::from_bytes(database)?;
+        self.granted.get(database).copied().filter(|_| !path.is_dir() && !database.is_dir())
     }
 
     /// Some programs find their settings by listing the directories above. If the user has asked
@@ -355,28 +395,31 @@ impl View {
         !self.settings.is_empty() && !self.names_ancestor && self.above.contains(directory)
     }
 
+    /// Returns `true` for a declared file with settings, in a directory where the program may read it.
     pub(crate) fn is_setting(&self, path: &Path) -> bool {
         let name = path.file_name().and_then(OsStr::to_str).unwrap_or_default();
-        let matches =
-            |it: &String| it.strip_suffix('*').map_or(it == name, |start| name.starts_with(start));
-        self.settings.iter().any(matches) && path.parent().is_some_and(|it| self.above.contains(it))
+        let matches = |pattern: &String| {
+            pattern.strip_suffix('*').map_or(pattern == name, |start| name.starts_with(start))
+        };
+        self.settings.iter().any(matches)
+            && path.parent().is_some_and(|parent| self.above.contains(parent))
     }
 
     /// Returns `true` for paths such as `~/.ssh` and `~/.profile`.
     fn is_dotfile(&self, path: &Path) -> bool {
         self.user_home.as_deref().is_some_and(|home| {
-            self.by_any_name(path, |it| {
-                has_dot(it) && it.parent() == Some(home) || paths::holds_settings(it, home)
+            self.by_any_name(path, |name| {
+                (has_dot(name) && name.parent() == Some(home)) || paths::holds_settings(name, home)
             })
         })
     }
 
     fn is_fixed(&self, path: &Path) -> bool {
-        self.by_any_name(path, |it| self.fixed.contains(it))
+        self.by_any_name(path, |name| self.fixed.contains(name))
     }
 
     fn is_hidden(&self, path: &Path) -> bool {
-        self.by_any_name(path, |it| self.has_hidden_name(it))
+        self.by_any_name(path, |name| self.has_hidden_name(name))
     }
 
     fn has_hidden_name(&self, path: &Path) -> bool {
@@ -391,11 +434,11 @@ impl View {
         // A path that does not exist yet keeps the program's spelling. Linux has directories
         // that ignore case too.
         let could_become =
-            |it: &PathBuf| it.as_os_str().eq_ignore_ascii_case(path) && !path.exists();
-        self.hidden.iter().any(|it| {
-            is_within(path, it)
-                || could_become(it)
-                || IGNORES_CASE && is_within(&folded(path), &folded(it))
+            |hidden: &PathBuf| hidden.as_os_str().eq_ignore_ascii_case(path) && !path.exists();
+        self.hidden.iter().any(|hidden| {
+            is_within(path, hidden)
+                || could_become(hidden)
+                || (IGNORES_CASE && is_within(&folded(path), &folded(hidden)))
         })
     }
 }
@@ -406,14 +449,14 @@ fn has_dot(path: &Path) -> bool {
 
 /// Like [`Path::starts_with`], but much faster, and only for resolved paths.
 fn is_within(path: &Path, top: &Path) -> bool {
-    let [path, top] = [path, top].map(|it| it.as_os_str().as_encoded_bytes());
+    let [path, top] = [path, top].map(|path| path.as_os_str().as_encoded_bytes());
     const SEPARATOR: u8 = std::path::MAIN_SEPARATOR as u8;
     path.strip_prefix(top)
         .is_some_and(|rest| top.ends_with(&[SEPARATOR]) || matches!(rest, [] | [SEPARATOR, ..]))
 }
 
 fn stdio_number(path: &Path) -> Option<u32> {
-    STDIO.iter().position(|it| path == Path::new(it)).map(|n| n as u32 % 3)
+    STDIO.iter().position(|name| path == Path::new(name)).map(|n| n as u32 % 3)
 }
 
 fn locked<T>(value: &Mutex<T>) -> MutexGuard<'_, T> {

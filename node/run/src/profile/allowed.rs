@@ -10,38 +10,45 @@ use protocol::{format::Format, name::Name};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::{Installed, MANIFEST_BYTES_MAX, Profile, ProfileError, failed};
+use super::{Installed, Profile, ProfileError, failed, manifest::MANIFEST_BYTES_MAX};
 
 const FILE: &str = "allowed.json";
 const FORMAT: Format = Format { name: "list of permissions", version: 1 };
 
+/// The file that a program was installed from, and its attribute without a version.
+type Package = (Option<PathBuf>, String);
+
+/// The permissions that the user has added to one command.
 #[derive(Serialize, Deserialize)]
 struct Allowed {
     /// Another package can have the same command in a shell, or in another generation.
-    package: (Option<PathBuf>, String),
+    package: Package,
     #[serde(deserialize_with = "access::from_user")]
     access: Access,
 }
 
-type All = BTreeMap<Name, Allowed>;
+type AllowedByCommand = BTreeMap<Name, Allowed>;
 
 impl Profile {
-    /// The tools of a project keep their access when it moves to another set.
-    fn package(&self, program: &Installed) -> (Option<PathBuf>, String) {
+    /// Identifies the package of a program. The tools of a project have no file, so that they keep
+    /// their access when the project moves to another set.
+    fn package(&self, program: &Installed) -> Package {
         let without_version = program.from.attribute.split('@').next().unwrap_or_default();
         (program.from.file.clone().filter(|_| self.project.is_none()), without_version.into())
     }
 
     fn allowed_file(&self) -> PathBuf {
         let project = self.project.as_deref().and_then(super::projects::owner);
-        self.directory.join(project.map_or(FILE.into(), |it| format!("{it}.{FILE}")))
+        self.directory.join(project.map_or(FILE.into(), |project| format!("{project}.{FILE}")))
     }
 
     /// Returns the permissions that the user has added to a program.
     pub fn allowed(&self, name: &Name, program: &Installed) -> Result<Access, ProfileError> {
-        let found =
-            self.read_allowed()?.remove(name).filter(|it| it.package == self.package(program));
-        Ok(found.map(|it| it.access).unwrap_or_default())
+        let found = self
+            .read_allowed()?
+            .remove(name)
+            .filter(|allowed| allowed.package == self.package(program));
+        Ok(found.map(|allowed| allowed.access).unwrap_or_default())
     }
 
     /// Changes the permissions that the user has added to a command, and returns them.
@@ -51,13 +58,14 @@ impl Profile {
         change: impl FnOnce(&mut Access),
     ) -> Result<Access, ProfileError> {
         let _lock = self.lock()?;
-        let program = self
-            .project
-            .as_ref()
-            .map_or_else(|| self.programs(), |it| Ok(self.read(it)?.programs))?
-            .remove(name)
-            .ok_or_else(|| ProfileError::NotInstalled(name.clone()))?;
-        let (mut all, mut access) = (self.read_allowed()?, self.allowed(name, &program)?);
+        let mut programs = match &self.project {
+            Some(generation) => self.read(generation)?.programs,
+            None => self.programs()?,
+        };
+        let program =
+            programs.remove(name).ok_or_else(|| ProfileError::NotInstalled(name.clone()))?;
+        let mut all = self.read_allowed()?;
+        let mut access = self.allowed(name, &program)?;
         change(&mut access);
         all.insert(
             name.clone(),
@@ -66,27 +74,27 @@ impl Profile {
         self.write_allowed(&all).map(|()| access)
     }
 
-    /// The caller must hold the lock.
+    /// Removes the added permissions of some commands. The caller must hold the lock.
     pub(super) fn forget_allowed(&self, names: &[Name]) -> Result<(), ProfileError> {
         let mut all = self.read_allowed()?;
         let removed = names.iter().filter_map(|name| all.remove(name)).count();
         if removed == 0 { Ok(()) } else { self.write_allowed(&all) }
     }
 
-    fn read_allowed(&self) -> Result<All, ProfileError> {
+    fn read_allowed(&self) -> Result<AllowedByCommand, ProfileError> {
         let path = self.allowed_file();
-        let read = || -> io::Result<All> {
+        let read = || -> io::Result<AllowedByCommand> {
             let Some(text) = document::read(&path, MANIFEST_BYTES_MAX)? else {
-                return Ok(All::new());
+                return Ok(AllowedByCommand::new());
             };
             let stored: Value = protocol::json::from_str(&text)?;
             FORMAT.check(u64::deserialize(&stored["version"])?)?;
-            Ok(All::deserialize(&stored["programs"])?)
+            Ok(AllowedByCommand::deserialize(&stored["programs"])?)
         };
         read().map_err(failed(&path))
     }
 
-    fn write_allowed(&self, all: &All) -> Result<(), ProfileError> {
+    fn write_allowed(&self, all: &AllowedByCommand) -> Result<(), ProfileError> {
         let path = self.allowed_file();
         let text = format!("{:#}\n", json!({ "version": FORMAT.version, "programs": all }));
         document::write(&path, text.as_bytes()).map_err(failed(&path))

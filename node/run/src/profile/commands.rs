@@ -5,7 +5,7 @@ use std::{
     fmt,
     io::{IoSlice, IoSliceMut, Read as _},
     path::{Path, PathBuf},
-    sync::{Mutex, OnceLock, PoisonError},
+    sync::{Mutex, MutexGuard, OnceLock, PoisonError},
     time::Duration,
 };
 
@@ -34,6 +34,9 @@ const BUNDLED: &str = "libexec/commands";
 
 /// The installed package whose bundled commands all programs get.
 const SHELL: &str = "busybox";
+
+/// The interval at which a waiting program checks whether a compilation has ended.
+const COMPILATION_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Tells the user how a command has ended, and returns its exit code.
 pub type Reporter =
@@ -89,33 +92,43 @@ impl Commands {
         }
     }
 
+    fn lineage(&self) -> MutexGuard<'_, Vec<Installed>> {
+        self.lineage.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     /// Returns the command that an absolute path stands for, whether that exists or not.
     fn name_at(&self, path: &Path) -> Option<Name> {
         let directory = path.parent()?;
         let has_launchers = directory.starts_with(&self.profile.home) && directory.ends_with("bin");
-        let has_commands = has_launchers || DIRECTORIES.iter().any(|it| directory == *it);
+        let has_commands = has_launchers || DIRECTORIES.iter().any(|usual| directory == *usual);
         Name::new(path.file_name().filter(|_| has_commands)?.to_str()?).ok()
     }
 
+    /// Returns a command of this run's generation, or else of the current one.
     fn installed(&self, name: &Name) -> Option<Installed> {
-        let within = |generation| Some(self.profile.command(generation, name).ok()?.1);
-        [&*self.generation, CURRENT].into_iter().find_map(within)
+        let within = |generation| self.profile.command(generation, name).ok();
+        let (_, program) = [&*self.generation, CURRENT].into_iter().find_map(within)?;
+        Some(program)
     }
 
+    /// Returns a command in a directory of the archive of `owner`, with the access of `owner`.
     fn packaged(&self, owner: &Installed, directory: &str, name: &Name) -> Option<Installed> {
         let archive = self.profile.archive(owner).ok()?;
         // A wrapper sorts before its module.
         let is_wanted = |file: &Name| file.as_str().trim_end_matches(".wasm") == name.as_str();
         let (_, path) =
             entries(&archive, directory).into_iter().find(|(file, _)| is_wanted(file))?;
-        let (module, wrapper) = resolve(&archive, &path).ok().filter(|it| is_module(it.0))?;
+        let (module, wrapper) =
+            resolve(&archive, &path).ok().filter(|(module, _)| is_module(module))?;
         Some(Installed { module: Modules::hash(module), path, wrapper, ..owner.clone() })
     }
 
-    /// The user's choice comes before the commands that a package brings along.
+    /// Returns the program for a command. The user's choice comes before the commands that a package
+    /// brings along.
     fn find(&self, name: &Name) -> Option<Installed> {
-        let lineage = self.lineage.lock().unwrap_or_else(PoisonError::into_inner);
-        let inside = |directory| lineage.iter().find_map(|it| self.packaged(it, directory, name));
+        let lineage = self.lineage();
+        let inside =
+            |directory| lineage.iter().find_map(|owner| self.packaged(owner, directory, name));
         let shared = || self.packaged(&self.installed(&Name::new(SHELL).ok()?)?, BUNDLED, name);
         inside("bin").or_else(|| self.installed(name)).or_else(|| inside(BUNDLED)).or_else(shared)
     }
@@ -146,9 +159,9 @@ impl Commands {
         mut env: Vec<OsString>,
     ) -> Result<Loaded> {
         let name = self.name_at(path);
-        let installed = name.as_ref().and_then(|it| self.find(it));
+        let installed = name.as_ref().and_then(|name| self.find(name));
         let code = match (&installed, name) {
-            (Some(program), _) => self.code_of(program)?,
+            (Some(program), _) => self.machine_code(program)?,
             (None, Some(name)) if !parent.shows(path) => {
                 // A search of the `PATH` goes on after the launchers.
                 let is_refused = is_native(&name, path) && !path.starts_with(&self.profile.home);
@@ -157,15 +170,17 @@ impl Commands {
             (None, _) => self.compile_file(parent, path)?,
         };
         let mut args = if args.is_empty() { vec![path.into()] } else { args.to_vec() };
-        let is_named = |entry: &OsString, name: &str| {
-            entry.as_encoded_bytes().split(|it| *it == b'=').next() == Some(name.as_bytes())
-        };
-        let mut view =
-            parent.for_child(directory, &args, |name| env.iter().any(|it| is_named(it, name)))?;
-        if installed.iter().flat_map(|it| &it.access).any(|it| it.is_current_directory()) {
+        let mut view = parent.for_child(directory, &args, |name| {
+            env.iter().any(|entry| sets_variable(entry, name))
+        })?;
+        if installed
+            .iter()
+            .flat_map(|program| &program.access)
+            .any(|permission| permission.is_current_directory())
+        {
             view.expect_absolute_paths();
         } else {
-            env.retain(|it| !is_named(it, "PWD"));
+            env.retain(|entry| !sets_variable(entry, "PWD"));
         }
         let mut grants = Grants { memory: self.memory, ..Grants::default() };
         if let Some(program @ Installed { wrapper: Some(wrapper), .. }) = &installed {
@@ -175,14 +190,14 @@ impl Commands {
             grants.mounts.iter().for_each(|mount| view.mount(mount));
             args.splice(1..1, wrapper.args.iter().map(Into::into));
             for (name, value) in &wrapper.env {
-                env.retain(|it| !is_named(it, name) || !self.is_preset(it));
-                if !env.iter().any(|it| is_named(it, name)) {
+                env.retain(|entry| !sets_variable(entry, name) || !self.is_preset(entry));
+                if !env.iter().any(|entry| sets_variable(entry, name)) {
                     env.push(format!("{name}={value}").into());
                 }
             }
         }
-        grants.args = args.iter().map(|it| it.to_string_lossy().into()).collect();
-        let pairs = env.iter().filter_map(|it| it.to_str()?.split_once('='));
+        grants.args = args.iter().map(|arg| arg.to_string_lossy().into()).collect();
+        let pairs = env.iter().filter_map(|entry| entry.to_str()?.split_once('='));
         grants.env = pairs.map(|(name, value)| (name.into(), value.into())).collect();
         grants.view = Some(view.into());
         Ok(Loaded { code, grants, args, env, installed })
@@ -190,16 +205,18 @@ impl Commands {
 
     /// Returns `true` for a variable from the wrapper of an ancestor, which can name its mounts.
     fn is_preset(&self, entry: &OsString) -> bool {
-        let lineage = self.lineage.lock().unwrap_or_else(PoisonError::into_inner);
-        let mut presets = lineage.iter().flat_map(|it| &it.wrapper).flat_map(|it| &it.env);
+        let lineage = self.lineage();
+        let mut presets =
+            lineage.iter().flat_map(|program| &program.wrapper).flat_map(|wrapper| &wrapper.env);
         presets.any(|(name, value)| *entry == *format!("{name}={value}"))
     }
 
-    fn code_of(&self, program: &Installed) -> Result<PathBuf> {
+    fn machine_code(&self, program: &Installed) -> Result<PathBuf> {
         let compile = || compile(self.profile.code(&self.cache, program, |_| ()));
         self.profile.cached_code(&self.cache, program).map_or_else(compile, Ok)
     }
 
+    /// Returns the machine code for an executable module among the files that a program can read.
     fn compile_file(&self, view: &View, path: &Path) -> Result<PathBuf> {
         let Target::File { path: real, .. } = view.look_up(None, path, true, Use::Read)? else {
             return Err(Errno::ACCESS);
@@ -221,14 +238,17 @@ impl Commands {
 
     /// Notes that this process now runs a loaded program.
     pub(crate) fn enter(&self, loaded: &mut Loaded) {
-        let mut lineage = self.lineage.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut lineage = self.lineage();
         if let Some(program) = loaded.installed.take() {
-            lineage.retain(|it| it.nar != program.nar);
+            lineage.retain(|ancestor| ancestor.nar != program.nar);
             lineage.insert(0, program);
         }
-        loaded.grants.view.iter().for_each(|view| view.check_script(&loaded.args));
+        if let Some(view) = &loaded.grants.view {
+            view.check_script(&loaded.args);
+        }
     }
 
+    /// Creates the pipe and the temporary directory that all processes of a run share.
     pub(crate) fn prepare_fork(&self, view: &View) -> Result<()> {
         if self.losses.get().is_none() {
             let pipe = platform::signals::bell().or(Err(Errno::MFILE))?.ok_or(Errno::NOSYS)?;
@@ -246,7 +266,9 @@ impl Commands {
         ended: std::result::Result<i32, RunError>,
     ) -> std::result::Result<i32, RunError> {
         let is_child = std::process::id() != self.first_process;
-        ended.iter().for_each(|code| view.settle_commands(*code, is_child));
+        if let Ok(code) = ended {
+            view.settle_commands(code, is_child);
+        }
         let Some([reader, writer]) = self.losses.get() else { return ended };
         if !is_child {
             if readv(reader, &mut [IoSliceMut::new(&mut [0])]) == Ok(1) {
@@ -256,7 +278,7 @@ impl Commands {
         }
         let ended = ended.map(|code| view.exit_code(code));
         if view.take_loss() {
-            // A full pipe says the same.
+            // If the pipe is full, the first process learns of a loss anyway.
             let _ = writev(writer, &[IoSlice::new(&[1])]);
         }
         let code = (self.report)(command, view, ended);
@@ -268,6 +290,12 @@ fn is_module(bytes: &[u8]) -> bool {
     bytes.starts_with(b"\0asm")
 }
 
+/// Returns `true` if `entry` has the form `NAME=VALUE` for this name.
+fn sets_variable(entry: &OsString, name: &str) -> bool {
+    entry.as_encoded_bytes().split(|byte| *byte == b'=').next() == Some(name.as_bytes())
+}
+
+/// Returns `true` if the command exists outside the sandbox, at `path` or on the user's `PATH`.
 fn is_native(name: &Name, path: &Path) -> bool {
     path.exists() || platform::shell::find_command(name.as_str()).is_some()
 }
@@ -279,7 +307,7 @@ fn compile<E>(compiling: impl Future<Output = std::result::Result<PathBuf, E>>) 
         let mut compiling = std::pin::pin!(compiling);
         // The program has taken `SIGCHLD`, through which Tokio may learn that the compiler has ended.
         loop {
-            if let Ok(code) = tokio::time::timeout(Duration::from_millis(50), &mut compiling).await
+            if let Ok(code) = tokio::time::timeout(COMPILATION_POLL_INTERVAL, &mut compiling).await
             {
                 return code.or(Err(Errno::NOTSUP));
             }

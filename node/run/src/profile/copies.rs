@@ -18,9 +18,13 @@ const MARKER: &str = ".generation";
 
 /// Returns `None` unless this executable is a launcher. A launcher returns only if it fails.
 pub fn forward() -> Option<io::Error> {
-    let own = (!HAS_SCRIPTS).then(env::current_exe)?.and_then(|it| it.real()).ok()?;
+    if HAS_SCRIPTS {
+        return None;
+    }
+    let own = env::current_exe().ok()?.real().ok()?;
     let generation = files::read_pointer(own.with_file_name(MARKER)).ok()?;
-    let command = own.file_stem().filter(|it| !it.eq_ignore_ascii_case("assize"))?;
+    let command = own.file_stem().filter(|stem| !stem.eq_ignore_ascii_case("assize"))?;
+    // A launcher is either `bin/NAME.exe` or `profile/GENERATION/bin/NAME.exe` in the store.
     let home = own.ancestors().nth(if generation == *CURRENT { 2 } else { 4 })?;
     let Some(assize) = Profile::new(home, &own).linked_executable() else {
         return Some(io::ErrorKind::NotFound.into());
@@ -38,8 +42,9 @@ impl Profile {
         generation: &str,
         commands: impl Iterator<Item = &'c Name>,
     ) -> io::Result<()> {
-        let mut missing = BTreeSet::from_iter(commands.map(|it| executable_name(it.as_str())));
-        missing.iter().try_for_each(|it| host_name(it.as_bytes()).map(drop))?;
+        let mut missing =
+            BTreeSet::from_iter(commands.map(|command| executable_name(command.as_str())));
+        missing.iter().try_for_each(|name| host_name(name.as_bytes()).map(drop))?;
         let staged = tempfile::Builder::new().prefix(TEMPORARY).tempdir_in(&self.directory)?;
         let copy = |from: &Path, to: &Path| {
             let mut file = tempfile::NamedTempFile::new_in(&staged)?;
@@ -65,7 +70,7 @@ impl Profile {
                 files::rename(bin.join(&name), staged.path().join(&name))?;
             }
         }
-        for path in missing.iter().map(|it| bin.join(it)) {
+        for path in missing.iter().map(|name| bin.join(name)) {
             fs::hard_link(&original, &path).or_else(|_| copy(&original, &path))?;
         }
         sync(bin)

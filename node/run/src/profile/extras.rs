@@ -25,8 +25,8 @@ const FILES_MAX: usize = 256;
 /// Maximum size of the copies from one package, in bytes.
 const BYTES_MAX: usize = 32 << 20;
 
-/// The place of each shell's completions in a package, and in a generation. A shell runs them outside
-/// the sandbox, so they must not be where it looks by itself.
+/// The directory of each shell's completions in a package, and in a generation. A shell runs them
+/// outside the sandbox, so they must not be where it looks by itself.
 const COMPLETIONS: [(&str, &str); 3] = [
     ("share/bash-completion/completions", "share/completions/bash"),
     ("share/zsh/site-functions", "share/completions/zsh"),
@@ -37,10 +37,11 @@ const COMPLETIONS: [(&str, &str); 3] = [
 pub(super) fn entries(archive: &Archive, directory: &str) -> Vec<(Name, String)> {
     let index = archive.index();
     let bytes = archive.bytes();
-    let found = index.lookup(directory.as_bytes(), bytes).map(|it| index.node_of(it));
+    let found = index.lookup(directory.as_bytes(), bytes).map(|id| index.node_of(id));
     let Some(Node::Directory(children)) = found else { return Vec::new() };
-    let plain = |it| {
-        Name::new(str::from_utf8(it).ok()?).ok().filter(|_| platform::trees::host_name(it).is_ok())
+    let plain = |bytes| {
+        let name = Name::new(str::from_utf8(bytes).ok()?).ok()?;
+        platform::trees::host_name(bytes).is_ok().then_some(name)
     };
     let entry = |id: &_| {
         let name = plain(index.name(*id, bytes))?;
@@ -59,7 +60,7 @@ fn other_programs(archive: &Archive, main: &Installed) -> BTreeMap<Name, String>
     let mut taken = vec![main.path.clone()];
     all.retain(|(_, path)| {
         resolve(archive, path).is_ok_and(|(module, wrapper)| {
-            taken.extend(wrapper.map(|it| it.module));
+            taken.extend(wrapper.map(|wrapper| wrapper.module));
             module.starts_with(b"\0asm")
         })
     });
@@ -70,21 +71,19 @@ fn other_programs(archive: &Archive, main: &Installed) -> BTreeMap<Name, String>
     all.into_iter().filter_map(command).collect()
 }
 
+/// Copies the completions, manual pages and licence texts of a package into a generation.
 fn copy_documents(archive: &Archive, command: &Name, generation: &Path) -> io::Result<()> {
-    let mut places = Vec::from_iter(COMPLETIONS.map(|(from, to)| (from.to_owned(), to.to_owned())));
-    places.extend(entries(archive, "share/man").into_iter().map(|(_, it)| (it.clone(), it)));
-    let licences = entries(archive, "share/licenses").into_iter();
-    places.extend(licences.map(|(name, from)| {
-        (
-            from,
-            format!(
-                "share/licenses/{command}/{}",
-                if name == *command { "" } else { name.as_str() }
-            ),
-        )
-    }));
+    let mut directories =
+        Vec::from_iter(COMPLETIONS.map(|(from, to)| (from.to_owned(), to.to_owned())));
+    for (_, section) in entries(archive, "share/man") {
+        directories.push((section.clone(), section));
+    }
+    for (package, from) in entries(archive, "share/licenses") {
+        let subdirectory = if package == *command { "" } else { package.as_str() };
+        directories.push((from, format!("share/licenses/{command}/{subdirectory}")));
+    }
     let mut room = BYTES_MAX;
-    for (from, to) in places {
+    for (from, to) in directories {
         for (name, path) in entries(archive, &from) {
             let Some(content) = read(archive, &path) else { continue };
             // A small file still takes a block.
@@ -97,16 +96,18 @@ fn copy_documents(archive: &Archive, command: &Name, generation: &Path) -> io::R
     Ok(())
 }
 
+/// Returns the commands of a generation that have come with an installed one.
 pub(super) fn second_commands(generation: &Path) -> Vec<Name> {
     let files = fs::read_dir(generation.join(COMMANDS)).into_iter().flatten().flatten();
-    files.filter_map(|it| Name::new(it.file_name().to_str()?).ok()).collect()
+    files.filter_map(|file| Name::new(file.file_name().to_str()?).ok()).collect()
 }
 
 impl Profile {
+    /// Writes the documents and the second commands of all programs into a generation.
     pub(super) fn write_extras(&self, generation: &Path, programs: &Programs) -> io::Result<()> {
         let usual: Value = serde_json::from_slice(self.usual_commands).unwrap_or_default();
         let mut path = search_path();
-        path.retain(|it| !it.starts_with(&self.home));
+        path.retain(|directory| !directory.starts_with(&self.home));
         let mut taken =
             Vec::from_iter(programs.keys().map(Name::to_string).chain(["assize".into()]));
         let directory = generation.join(COMMANDS);
@@ -116,8 +117,9 @@ impl Profile {
             copy_documents(&archive, owner, generation)?;
             for name in other_programs(&archive, program).keys().map(Name::as_str) {
                 // The user has not typed this name, so it must not hide `sudo`.
-                let hides = || path.iter().any(|it| it.join(executable_name(name)).exists());
-                if !taken.iter().any(|it| it.eq_ignore_ascii_case(name))
+                let hides =
+                    || path.iter().any(|directory| directory.join(executable_name(name)).exists());
+                if !taken.iter().any(|other| other.eq_ignore_ascii_case(name))
                     && (usual[owner.as_str()].get(name).is_some() || !hides())
                 {
                     taken.push(name.into());
@@ -133,14 +135,12 @@ impl Profile {
     /// Returns the second commands of a generation, each with its installed command.
     #[doc(hidden)]
     pub fn owners(&self, generation: &str) -> Result<BTreeMap<Name, Name>, ProfileError> {
-        let directory = self.path_of(generation)?;
-        let owner = |it: &Name| {
-            Name::new(fs::read_to_string(directory.join(COMMANDS).join(it.as_str())).ok()?).ok()
+        let directory = self.generation_path(generation)?;
+        let with_owner = |command: Name| {
+            let owner = fs::read_to_string(directory.join(COMMANDS).join(command.as_str())).ok()?;
+            Some((command, Name::new(owner).ok()?))
         };
-        Ok(second_commands(&directory)
-            .into_iter()
-            .filter_map(|it| owner(&it).map(|owner| (it, owner)))
-            .collect())
+        Ok(second_commands(&directory).into_iter().filter_map(with_owner).collect())
     }
 
     /// Returns the program of any command, and the installed command whose access it has.

@@ -13,15 +13,10 @@ use access::{Permission, expand};
 use exec::{Limits, ModuleError, Modules, Tier};
 use local::cache::Cache;
 use platform::paths::{NOWHERE, Real as _, from_program, is_local, respell_argument, to_program};
-
 use protocol::id::NarHash;
 use store::{Archive, roots};
 
-use super::{
-    Installed, Profile,
-    commands::Commands,
-    variables::{self, Variables},
-};
+use super::{Installed, Profile, commands::Commands, variables};
 use crate::{
     Ambiguous, Event, Grants, Rule, RunError, View, program, script::Script, signals::Signals,
 };
@@ -66,8 +61,11 @@ impl Launch {
         compiled: &Path,
         on_event: impl Fn(Event) + Send + Sync + 'static,
     ) -> Result<i32, RunError> {
-        let (signals, view) = (Arc::new(Signals::default()), self.view.clone());
-        signals.watch(move || view.clean_up()).map_err(|e| RunError::Start(e.to_string()))?;
+        let signals = Arc::new(Signals::default());
+        let view = self.view.clone();
+        signals
+            .watch(move || view.clean_up())
+            .map_err(|error| RunError::Start(error.to_string()))?;
         let ended = crate::run_with(
             compiled,
             self.grants,
@@ -77,7 +75,9 @@ impl Launch {
             Box::new(on_event),
         )
         .await;
-        ended.iter().for_each(|_| self.view.finish());
+        if ended.is_ok() {
+            self.view.finish();
+        }
         self.view.clean_up();
         ended.map(|code| self.view.exit_code(code))
     }
@@ -104,13 +104,14 @@ impl Profile {
         }
         // Baseline code exists only if the configuration, which is not read here, has allowed it.
         let has_baseline =
-            modules.path(&program.module, Tier::Baseline).is_ok_and(|it| it.exists());
+            modules.path(&program.module, Tier::Baseline).is_ok_and(|path| path.exists());
         let modules = modules.with_baseline(has_baseline);
         let archive = self.archive(program).ok();
-        let wasm =
-            archive.as_ref().and_then(|it| Some(program::resolve(it, &program.path).ok()?.0));
-        let wasm = wasm.filter(|wasm| Modules::hash(wasm) == program.module);
-        let wasm = wasm.ok_or(LaunchError::Archive(program.nar))?;
+        let (wasm, _) = archive
+            .as_ref()
+            .and_then(|archive| program::resolve(archive, &program.path).ok())
+            .filter(|(wasm, _)| Modules::hash(wasm) == program.module)
+            .ok_or(LaunchError::Archive(program.nar))?;
         let limits = Limits { memory: program.memory, ..Limits::default() };
         Ok(modules.compiled(wasm, limits.process_memory(), limits.code(), compiling).await?)
     }
@@ -130,7 +131,10 @@ impl Profile {
     ) -> Result<Grants, LaunchError> {
         let launch =
             self.launch(cache, program, args.into_iter().map(Into::into).collect(), hidden)?;
-        launch.view.ambiguous().map_or(Ok(launch.grants), |it| Err(it.into()))
+        match launch.view.ambiguous() {
+            Some(ambiguous) => Err(ambiguous.into()),
+            None => Ok(launch.grants),
+        }
     }
 
     /// Like [`Profile::grants`], for arguments of any bytes.
@@ -141,14 +145,7 @@ impl Profile {
         mut args: Vec<OsString>,
         hidden: &[PathBuf],
     ) -> Result<Launch, LaunchError> {
-        // A filter needs no directory, and a deleted one has no path.
-        let current = env::current_dir().unwrap_or_else(|_| Path::new(NOWHERE).join("deleted"));
-        let current = current.real().unwrap_or(current);
-        if !is_local(&current) {
-            return Err(LaunchError::Directory(io::Error::other(
-                "programs cannot use network drives",
-            )));
-        }
+        let current = current_directory()?;
         let user_home = env::home_dir().filter(|home| home.is_absolute());
         let mut view = View::new(
             &current,
@@ -156,12 +153,11 @@ impl Profile {
             &[hidden, &[self.executable_link()]].concat(),
         );
         view.record_links_in(self.directory.join("links"));
-        view.record_outputs_in((cache.clone(), program.module.to_string()));
+        view.record_outputs_in(cache.clone(), program.module.to_string());
         let is_trusted = program.access.contains(&Permission::everything());
-        let all: Variables = env::vars_os()
-            .filter_map(|(name, value)| name.into_string().ok().zip(value.into_string().ok()))
-            .collect();
-        let preset = program.wrapper.as_ref().map(|it| it.env.clone()).unwrap_or_default();
+        let all = variables::from_environment();
+        let preset =
+            program.wrapper.as_ref().map(|wrapper| wrapper.env.clone()).unwrap_or_default();
         let mut chosen = variables::select(&all, &preset, &args, is_trusted);
         if is_trusted {
             view.add_everything();
@@ -180,7 +176,7 @@ impl Profile {
                     view.expect_absolute_paths();
                 }
                 Permission::Env(name) => {
-                    chosen.extend(all.get(name).map(|it| (name.clone(), it.clone())))
+                    chosen.extend(all.get(name).map(|value| (name.clone(), value.clone())))
                 }
                 Permission::Listen(address) => grants.network.push(Rule::Tcp(*address)),
                 Permission::Connect(to) => grants.network.push(Rule::Connect(to.clone())),
@@ -194,14 +190,15 @@ impl Profile {
             view.add_terminal();
         }
         view.add_any_arguments(&args);
-        let withheld =
-            all.into_keys().filter(|it| !chosen.contains_key(it) && variables::can_be_granted(it));
+        let withheld = all
+            .into_keys()
+            .filter(|name| !chosen.contains_key(name) && variables::can_be_granted(name));
         view.add_script(Script::new(&args, withheld.collect()));
         view.check_script(&args);
         let withheld = view.missed().variables.into_iter().collect();
         grants.env = chosen.into_iter().collect();
         args.iter_mut().skip(1).for_each(respell_argument);
-        grants.args = args.iter().map(|it| it.to_string_lossy().into()).collect();
+        grants.args = args.iter().map(|arg| arg.to_string_lossy().into()).collect();
         if let Some(wrapper) = &program.wrapper {
             let mounts = crate::mounts(cache, wrapper, &program.nar, || self.archive(program));
             grants.mounts = mounts.map_err(LaunchError::Unpack)?;
@@ -216,11 +213,23 @@ impl Profile {
     }
 }
 
+/// Returns the real path of the directory in which a program starts.
+fn current_directory() -> Result<PathBuf, LaunchError> {
+    // A deleted directory has no path. A program that only filters its input must still start.
+    let current = env::current_dir().unwrap_or_else(|_| Path::new(NOWHERE).join("deleted"));
+    let current = current.real().unwrap_or(current);
+    if !is_local(&current) {
+        return Err(LaunchError::Directory(io::Error::other("programs cannot use network drives")));
+    }
+    Ok(current)
+}
+
 /// Grants the path of a permission.
 fn grant(view: &mut View, path: &str, writable: bool, user_home: Option<&Path>) {
     // Another separator could hide a `..` from the checks of a permission.
-    let plain = from_program(path.as_bytes()).filter(|it| to_program(it).as_os_str() == path);
-    let Some(path) = plain.and_then(|it| expand(it.to_str()?, user_home)) else { return };
+    let plain =
+        from_program(path.as_bytes()).filter(|parsed| to_program(parsed).as_os_str() == path);
+    let Some(path) = plain.and_then(|plain| expand(plain.to_str()?, user_home)) else { return };
     if let Some(parent) = path.parent().filter(|_| writable) {
         // If this fails, the program gets an error when it uses the path.
         let _ = fs::create_dir_all(parent);

@@ -5,14 +5,20 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use platform::paths::Real as _;
-use platform::shell::{HAS_SCRIPTS, executable_name, quote, search_path};
+use platform::{
+    paths::Real as _,
+    shell::{HAS_SCRIPTS, executable_name, quote, search_path},
+};
 use protocol::name::Name;
 
 use super::{CURRENT, LAUNCH, MANIFEST, Profile, ProfileError, TEMPORARY, create, failed, sync};
 use crate::resolve::{PATH_BYTES_MAX, trace};
 
+/// The name of the file that contains the path of the last installation's cache.
 const CACHE: &str = "cache";
+
+/// Maximum size of a script that counts as a launcher, in bytes.
+const SCRIPT_BYTES_MAX: u64 = 64 << 10;
 
 impl Profile {
     /// Returns the symlink through which all launchers start Assize.
@@ -24,7 +30,7 @@ impl Profile {
     pub fn last_cache(&self) -> Option<PathBuf> {
         let text =
             local::document::read(&self.directory.join(CACHE), PATH_BYTES_MAX as u64).ok()??;
-        Some(PathBuf::from(text)).filter(|it| it.is_absolute() && it.is_dir())
+        Some(PathBuf::from(text)).filter(|cache| cache.is_absolute() && cache.is_dir())
     }
 
     /// Sets [`Profile::last_cache`], if possible.
@@ -35,17 +41,20 @@ impl Profile {
     /// Returns `true` if the launcher of an installed command would start Assize.
     pub fn has_launcher(&self, command: &Name) -> bool {
         let path = self.bin().join(executable_name(command.as_str()));
-        let is_script = || {
-            local::document::read(&path, 64 << 10)
-                .is_ok_and(|it| it.is_some_and(|it| it.contains(LAUNCH)))
+        let is_launcher = if HAS_SCRIPTS {
+            let script = local::document::read(&path, SCRIPT_BYTES_MAX);
+            matches!(script, Ok(Some(text)) if text.contains(LAUNCH))
+        } else {
+            path.is_file()
         };
-        (if HAS_SCRIPTS { is_script() } else { path.is_file() })
-            && self.linked_executable().is_some()
+        is_launcher && self.linked_executable().is_some()
     }
 
+    /// Returns the executable that the launchers start.
     pub(super) fn linked_executable(&self) -> Option<PathBuf> {
-        let linked =
-            platform::files::read_pointer(self.executable_link()).ok().filter(|it| it.exists());
+        let linked = platform::files::read_pointer(self.executable_link())
+            .ok()
+            .filter(|target| target.exists());
         linked.or_else(|| platform::shell::find_command("assize"))
     }
 
@@ -54,8 +63,8 @@ impl Profile {
     pub(super) fn link_executable(&self) -> Result<(), ProfileError> {
         let on_path = search_path()
             .into_iter()
-            .filter(|it| it.is_absolute())
-            .map(|it| it.join(executable_name("assize")));
+            .filter(|directory| directory.is_absolute())
+            .map(|directory| directory.join(executable_name("assize")));
         let invoked = env::args_os().take(1).flat_map(std::path::absolute);
         let own = self.directory.real().map_err(failed(&self.directory))?;
         let is_alias = |path: &PathBuf| {
@@ -63,7 +72,7 @@ impl Profile {
             trace(path).is_some_and(|(real, visited)| {
                 real == self.executable
                     && visited.iter().all(is_lasting)
-                    && visited.iter().any(|it| it.is_symlink())
+                    && visited.iter().any(|step| step.is_symlink())
             })
         };
         let alias = on_path.chain(invoked).find(is_alias);

@@ -2,6 +2,7 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
+    env,
     ffi::OsString,
     path::Path,
 };
@@ -28,37 +29,38 @@ const COMMON: [&str; 14] = [
     "TZ",
 ];
 
-/// A package chooses its own name, so that must not be enough to get credentials.
+/// Parts of names that suggest a credential. A package chooses the name of its command, so that name
+/// must not be enough to get such a variable.
 const SECRET: [&str; 12] = [
     "AUTH", "COOKIE", "CRED", "DSN", "KEY", "PASS", "PWD", "SECRET", "SESSION", "TOKEN", "URI",
     "URL",
 ];
 
-/// `args` begins with the name of the command. The package's own variables, in `preset`, are
-/// replaced only if an argument names them.
+/// Returns the variables of this process that are UTF-8.
+pub(super) fn from_environment() -> Variables {
+    env::vars_os()
+        .filter_map(|(name, value)| name.into_string().ok().zip(value.into_string().ok()))
+        .collect()
+}
+
+/// Returns the variables that a program gets without a permission. `args` begins with the name of
+/// the command. The package's own variables, in `preset`, are replaced only if an argument names them.
 pub(super) fn select(
     all: &Variables,
     preset: &Variables,
     args: &[OsString],
     is_trusted: bool,
 ) -> Variables {
-    let command = args.first().map(|it| it.to_string_lossy().to_uppercase().replace('-', "_"));
-    let is_own = |name: &str| {
-        let rest = command.as_ref().and_then(|it| name.strip_prefix(it));
-        rest.is_some_and(|it| {
-            it.starts_with('_')
-                || ["", "ENV", "LIB", "OPT", "PATH"]
-                    .contains(&it.trim_start_matches(char::is_numeric))
-        }) && !SECRET.iter().any(|it| name.contains(it))
-    };
+    let command = args.first().map(|name| name.to_string_lossy().to_uppercase().replace('-', "_"));
+    let is_own = |name: &str| command.as_ref().is_some_and(|command| is_setting(command, name));
     let mut named = BTreeSet::new();
-    for arg in args.iter().skip(1).filter_map(|it| it.to_str()) {
+    for arg in args.iter().skip(1).filter_map(|arg| arg.to_str()) {
         // A program could create a file named `env.SECRET` and wait for a glob to match it.
         named.extend(mentions(arg).filter(|_| Path::new(arg).symlink_metadata().is_err()));
     }
     let mut chosen = all.clone();
     chosen.retain(|name, _| {
-        is_trusted && can_be_granted(name)
+        (is_trusted && can_be_granted(name))
             || COMMON.contains(&name.as_str())
             || name.starts_with("LC_")
             || is_own(name)
@@ -67,18 +69,31 @@ pub(super) fn select(
     // wasi-libc takes every locale except `C` for UTF-8, and also a missing one.
     let locale = ["LC_ALL", "LC_CTYPE", "LANG"]
         .into_iter()
-        .find(|it| all.get(*it).is_some_and(|it| !it.is_empty()));
+        .find(|name| all.get(*name).is_some_and(|value| !value.is_empty()));
     let is_bytes = |value: &str| {
-        value.split_once('.').is_some_and(|(_, it)| !it.to_lowercase().starts_with("utf"))
+        value
+            .split_once('.')
+            .is_some_and(|(_, encoding)| !encoding.to_lowercase().starts_with("utf"))
     };
-    if locale.is_none_or(|it| is_bytes(&all[it])) {
+    if locale.is_none_or(|name| is_bytes(&all[name])) {
         chosen.insert(locale.unwrap_or("LANG").into(), "C".into());
     }
     chosen.retain(|name, _| !preset.contains_key(name) || named.contains(name.as_str()));
     chosen
 }
 
-/// `PWD` is a package's choice, because it changes the paths that a program passes.
+/// Returns `true` for a variable such as `JQ_COLORS` or `PERL5LIB`, which is named after `command`
+/// and does not look like a credential. `command` must be in upper case.
+fn is_setting(command: &str, name: &str) -> bool {
+    let Some(suffix) = name.strip_prefix(command) else { return false };
+    let without_version = suffix.trim_start_matches(char::is_numeric);
+    let is_usual =
+        suffix.starts_with('_') || ["", "ENV", "LIB", "OPT", "PATH"].contains(&without_version);
+    is_usual && !SECRET.iter().any(|part| name.contains(part))
+}
+
+/// Returns `false` for the variables that a user cannot pass on. `PWD` is a package's choice, because
+/// it changes the paths that a program passes.
 pub(super) fn can_be_granted(name: &str) -> bool {
     !name.starts_with("ASSIZE_") && name != "PWD"
 }
@@ -118,8 +133,8 @@ mod tests {
 
     #[test]
     fn name_of_command_grants_no_credentials() {
-        let set =
-            ["GH", "GH_COLOURS", "GH_TOKEN", "GH_URL", "GHOST", "HOME", "TZ"].map(|it| (it, ""));
+        let set = ["GH", "GH_COLOURS", "GH_TOKEN", "GH_URL", "GHOST", "HOME", "TZ"]
+            .map(|name| (name, ""));
         assert_eq!(selected(&set, &["gh"]), "GH= GH_COLOURS= LANG=C TZ= ");
     }
 

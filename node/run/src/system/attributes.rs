@@ -24,7 +24,8 @@ const NANOSECONDS: u64 = 1_000_000_000;
 
 /// Returns the flags whose positions in `table` are set in `bits`.
 pub(super) fn select(table: &[OFlags], bits: u32) -> Result<OFlags> {
-    let chosen = table.iter().enumerate().filter(|(n, _)| bits >> n & 1 != 0).map(|(_, it)| *it);
+    let chosen =
+        table.iter().enumerate().filter(|(n, _)| bits >> n & 1 != 0).map(|(_, flag)| *flag);
     (bits >> table.len() == 0).then(|| chosen.collect()).ok_or(Errno::INVAL)
 }
 
@@ -47,28 +48,37 @@ pub(super) fn type_number(file_type: FileType) -> u8 {
 
 impl Call<'_> {
     pub(super) fn fd_fdstat_get(&mut self, fd: u32, to: u32) -> Result<()> {
-        let it = self.guest.descriptors.get(fd)?;
-        let (lacking, flags) = match it.file_type() {
+        let descriptor = self.guest.descriptors.get(fd)?;
+        let (mut lacking, flags) = match descriptor.file_type() {
             // A C library asks before each `open`.
             FileType::Directory => (SEEK | RESIZE, OFlags::empty()),
-            FileType::RegularFile | FileType::BlockDevice => (0, fs::fcntl_getfl(&it.fd)?),
+            FileType::RegularFile | FileType::BlockDevice => (0, fs::fcntl_getfl(&descriptor.fd)?),
             // Programs take a character device without these rights for a terminal.
-            FileType::CharacterDevice if !it.is_terminal() => (0, fs::fcntl_getfl(&it.fd)?),
-            _ => (SEEK, fs::fcntl_getfl(&it.fd)?),
+            FileType::CharacterDevice if !descriptor.is_terminal() => {
+                (0, fs::fcntl_getfl(&descriptor.fd)?)
+            }
+            _ => (SEEK, fs::fcntl_getfl(&descriptor.fd)?),
         };
-        let lacking =
-            lacking | if it.reads { 0 } else { READ | LIST } | if it.writes { 0 } else { WRITE };
-        let flags: u64 = (0..).zip(FLAGS).map(|(n, it)| u64::from(flags.contains(it)) << n).sum();
-        let first = u64::from(type_number(it.file_type())) | flags << 16;
-        self.memory.put_words(to, [first, ALL & !lacking, ALL])
+        if !descriptor.rights.reads {
+            lacking |= READ | LIST;
+        }
+        if !descriptor.rights.writes {
+            lacking |= WRITE;
+        }
+        let flags: u64 =
+            (0..).zip(FLAGS).map(|(n, flag)| u64::from(flags.contains(flag)) << n).sum();
+        let type_and_flags = u64::from(type_number(descriptor.file_type())) | flags << 16;
+        self.memory.put_words(to, [type_and_flags, ALL & !lacking, ALL])
     }
 
     pub(super) fn fd_fdstat_set_flags(&mut self, fd: u32, flags: u32) -> Result<()> {
-        let it = self.guest.descriptors.get(fd)?;
-        match (&it.role, descriptor_flags(flags)?) {
+        let descriptor = self.guest.descriptors.get(fd)?;
+        match (&descriptor.role, descriptor_flags(flags)?) {
             (Role::Stream, _) => Err(Errno::NOTSUP),
-            (_, flags) if it.is_socket() && !OFlags::NONBLOCK.contains(flags) => Err(Errno::INVAL),
-            (_, flags) => fs::fcntl_setfl(&it.fd, flags),
+            (_, flags) if descriptor.is_socket() && !OFlags::NONBLOCK.contains(flags) => {
+                Err(Errno::INVAL)
+            }
+            (_, flags) => fs::fcntl_setfl(&descriptor.fd, flags),
         }
     }
 
@@ -77,9 +87,12 @@ impl Call<'_> {
     }
 
     pub(super) fn fd_filestat_get(&mut self, fd: u32, to: u32) -> Result<()> {
-        let it = self.guest.descriptors.get(fd)?;
-        let stat = fs::fstat(&it.fd)?;
-        self.put_stat(to, if matches!(it.role, Role::Passage(_)) { veiled(stat) } else { stat })
+        let descriptor = self.guest.descriptors.get(fd)?;
+        let stat = fs::fstat(&descriptor.fd)?;
+        self.put_stat(
+            to,
+            if matches!(descriptor.role, Role::Passage(_)) { without_details(stat) } else { stat },
+        )
     }
 
     pub(super) fn path_filestat_get(
@@ -96,36 +109,36 @@ impl Call<'_> {
     }
 
     fn stat(&mut self, name: &Name) -> Result<Stat> {
-        self.guest.quickly(name, Use::Inspect, |guest, target| match &target {
+        self.guest.with_target(name, Use::Inspect, |guest, target| match &target {
             Target::File { path, .. } => {
                 let (directory, last) = guest.recent_parent(path)?;
                 let stat = fs::statat(directory, last, AtFlags::SYMLINK_NOFOLLOW)?;
                 let is_link = FileType::from_raw_mode(stat.st_mode) == FileType::Symlink;
                 if is_link && name.follows { Err(Errno::LOOP) } else { Ok(stat) }
             }
-            Target::Passage(path) => fs::stat(path).map(veiled),
+            Target::Passage(path) => fs::stat(path).map(without_details),
             Target::Stdio(fd) => fs::fstat(&guest.descriptors.get(*fd)?.fd),
             Target::Stream(stream) => Ok(stream.stat),
         })
     }
 
     #[allow(clippy::unnecessary_cast, reason = "the types depend on the processor")]
-    fn put_stat(&mut self, to: u32, it: Stat) -> Result<()> {
-        self.guest.last_stat = Some(it);
+    fn put_stat(&mut self, to: u32, stat: Stat) -> Result<()> {
+        self.guest.last_stat = Some(stat);
         let time = |seconds: i64, rest: u64| {
             (seconds.max(0) as u64).saturating_mul(NANOSECONDS).saturating_add(rest)
         };
         self.memory.put_words(
             to,
             [
-                it.st_dev as u64,
-                it.st_ino,
-                type_number(FileType::from_raw_mode(it.st_mode)).into(),
-                it.st_nlink as u64,
-                it.st_size as u64,
-                time(it.st_atime, it.st_atime_nsec as u64),
-                time(it.st_mtime, it.st_mtime_nsec as u64),
-                time(it.st_ctime, it.st_ctime_nsec as u64),
+                stat.st_dev as u64,
+                stat.st_ino,
+                type_number(FileType::from_raw_mode(stat.st_mode)).into(),
+                stat.st_nlink as u64,
+                stat.st_size as u64,
+                time(stat.st_atime, stat.st_atime_nsec as u64),
+                time(stat.st_mtime, stat.st_mtime_nsec as u64),
+                time(stat.st_ctime, stat.st_ctime_nsec as u64),
             ],
         )
     }
@@ -137,10 +150,8 @@ impl Call<'_> {
         modified: u64,
         flags: u32,
     ) -> Result<()> {
-        fs::futimens(
-            self.guest.descriptors.get(fd)?.changeable()?,
-            &times(accessed, modified, flags)?,
-        )
+        let file = self.guest.descriptors.get(fd)?.changeable()?;
+        fs::futimens(file, &times(accessed, modified, flags)?)
     }
 
     pub(super) fn path_filestat_set_times(
@@ -160,22 +171,23 @@ impl Call<'_> {
 }
 
 /// Removes what the attributes of a directory reveal about its entries.
-fn veiled(mut it: Stat) -> Stat {
-    (it.st_nlink, it.st_size, it.st_blocks) = (1, 0, 0);
-    (it.st_atime, it.st_mtime, it.st_ctime) = (0, 0, 0);
-    (it.st_atime_nsec, it.st_mtime_nsec, it.st_ctime_nsec) = (0, 0, 0);
-    it
+fn without_details(mut stat: Stat) -> Stat {
+    (stat.st_nlink, stat.st_size, stat.st_blocks) = (1, 0, 0);
+    (stat.st_atime, stat.st_mtime, stat.st_ctime) = (0, 0, 0);
+    (stat.st_atime_nsec, stat.st_mtime_nsec, stat.st_ctime_nsec) = (0, 0, 0);
+    stat
 }
 
+/// Converts two times with their `fstflags`, which have two bits for each: set it, or use the clock.
 fn times(accessed: u64, modified: u64, flags: u32) -> Result<Timestamps> {
-    let one = |time: u64, flags| match flags {
+    let timespec = |time: u64, flags| match flags {
         0 => Ok(Timespec { tv_sec: 0, tv_nsec: UTIME_OMIT }),
         1 => Ok(Timespec { tv_sec: (time / NANOSECONDS) as _, tv_nsec: (time % NANOSECONDS) as _ }),
         2 => Ok(Timespec { tv_sec: 0, tv_nsec: UTIME_NOW }),
         _ => Err(Errno::INVAL),
     };
     Ok(Timestamps {
-        last_access: one(accessed, flags & 3)?,
-        last_modification: one(modified, flags >> 2)?,
+        last_access: timespec(accessed, flags & 3)?,
+        last_modification: timespec(modified, flags >> 2)?,
     })
 }

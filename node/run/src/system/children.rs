@@ -12,7 +12,7 @@ use platform::{
 
 use super::{
     Call,
-    descriptors::{Descriptor, Role},
+    descriptors::{Descriptor, Rights, Role},
     requests::Words,
 };
 use crate::{
@@ -37,6 +37,9 @@ const INHERITED: std::ops::Range<u32> = 128..1024;
 /// The options of `waitpid`.
 const NO_HANG: i64 = 1;
 const STOPPED: i64 = 2;
+
+/// The low bits of the status of a child that has stopped, but not ended.
+const STOPPED_STATUS: i32 = 0x7f;
 
 /// The state of a process that outlasts `exec`.
 #[derive(Default)]
@@ -68,10 +71,10 @@ impl Call<'_> {
     }
 
     pub(super) fn pipe(&mut self, words: &mut Words) -> Result<()> {
-        for (end, fd) in children::pipe()?.into_iter().enumerate() {
-            let descriptor = Descriptor::new(fd, Role::Pipe, end == 0, end == 1);
-            words[end] = self.guest.descriptors.add(descriptor)?.into();
-        }
+        let [reader, writer] = children::pipe()?;
+        let descriptors = &mut self.guest.descriptors;
+        words[0] = descriptors.add(Descriptor::new(reader, Role::Pipe, Rights::READ))?.into();
+        words[1] = descriptors.add(Descriptor::new(writer, Role::Pipe, Rights::WRITE))?.into();
         Ok(())
     }
 
@@ -91,7 +94,7 @@ impl Call<'_> {
         family.children.clear();
         family.ancestors.push(parent);
         view.forget_refusals();
-        crate::screen::take_changes();
+        crate::screen::forget_changes();
         // The program has copies. The originals would keep the caller's pipes from closing.
         if let Ok(null) = super::open_null() {
             let _ = children::redirect(0, &null).and(children::redirect(1, &null));
@@ -105,8 +108,12 @@ impl Call<'_> {
             return Err(Errno::TOOBIG);
         }
         let bytes = self.memory.slice(at as u32, len as u32)?.to_vec();
-        let string = |it: &[u8]| Some(paths::from_bytes(it.strip_suffix(b"\0")?)?.into());
-        bytes.split_inclusive(|it| *it == 0).map(string).collect::<Option<_>>().ok_or(Errno::INVAL)
+        let string = |text: &[u8]| Some(paths::from_bytes(text.strip_suffix(b"\0")?)?.into());
+        bytes
+            .split_inclusive(|byte| *byte == 0)
+            .map(string)
+            .collect::<Option<_>>()
+            .ok_or(Errno::INVAL)
     }
 
     pub(super) fn load(
@@ -130,7 +137,8 @@ impl Call<'_> {
         let mut inherited = Vec::new();
         for pair in self.memory.slice(pairs as u32, 8 * count as u32)?.as_chunks().0 {
             let pair = u64::from_le_bytes(*pair);
-            let number = Some(pair as u32).filter(|it| *it < 3 || INHERITED.contains(it));
+            let number =
+                Some(pair as u32).filter(|number| *number < 3 || INHERITED.contains(number));
             let original = self.guest.descriptors.get((pair >> 32) as u32)?;
             inherited.push((number.ok_or(Errno::BADF)?, original.duplicate()?));
         }
@@ -141,10 +149,10 @@ impl Call<'_> {
 
     pub(super) fn wait(&mut self, [id, options, ..]: &mut Words) -> Result<()> {
         let own = &mut self.guest.family.children;
-        while *id <= 0 && !own.is_empty() || own.contains(&(*id as i32)) {
+        while (*id <= 0 && !own.is_empty()) || own.contains(&(*id as i32)) {
             match children::reap(*id as i32, *options & STOPPED != 0)? {
                 Some((child, status)) if own.contains(&child) => {
-                    if status & 0x7f != 0x7f {
+                    if status & STOPPED_STATUS != STOPPED_STATUS {
                         own.remove(&child);
                     }
                     (*id, *options) = (child.into(), status.into());
@@ -164,7 +172,8 @@ impl Call<'_> {
 
     /// Reaches the parent within this run, the children, and the groups that they lead.
     pub(super) fn send_signal(&mut self, &mut [target, signal, ..]: &mut Words) -> Result<()> {
-        let [target, signal] = [target as i32, signal as i32];
+        let target = target as i32;
+        let signal = signal as i32;
         let family = &self.guest.family;
         // An editor suspends the whole job, as the key for that would.
         if target == 0 && signals::STOPPING.contains(&signal) && crate::screen::is_changed() {

@@ -16,18 +16,18 @@ use super::{
 
 impl Call<'_> {
     pub(super) fn fd_read(&mut self, fd: u32, vectors: u32, count: u32, to: u32) -> Result<()> {
-        let it = self.guest.descriptors.readable(fd)?;
-        if it.is_socket() {
+        let descriptor = self.guest.descriptors.readable(fd)?;
+        if descriptor.is_socket() {
             return self.receive(fd, vectors, count, 0, to);
         }
-        self.guest.wait_for(it, PollFlags::IN)?;
+        self.guest.wait_for(descriptor, PollFlags::IN)?;
         let view = self.guest.view.as_ref().filter(|view| fd == 0 && view.script.is_piped);
         let code = &mut self.guest.piped_script;
-        self.memory.fill(vectors, count, to, |all: &mut [IoSliceMut<'_>]| {
-            let len = retry_on_intr(|| io::readv(&it.fd, all))?;
+        self.memory.fill(vectors, count, to, |buffers: &mut [IoSliceMut<'_>]| {
+            let len = retry_on_intr(|| io::readv(&descriptor.fd, buffers))?;
             if let Some(view) = view {
                 let room = crate::script::BYTES_MAX - code.len();
-                code.extend(all.iter().flat_map(|it| it.iter()).take(len.min(room)));
+                code.extend(buffers.iter().flat_map(|buffer| buffer.iter()).take(len.min(room)));
                 // An interpreter reads its whole script before it runs any of it.
                 if len == 0 {
                     view.refuse_variables(view.script.in_code(&std::mem::take(code), true));
@@ -45,21 +45,21 @@ impl Call<'_> {
         at: u64,
         to: u32,
     ) -> Result<()> {
-        let it = self.guest.descriptors.readable(fd)?;
-        self.memory.fill(vectors, count, to, |all| io::preadv(&it.fd, all, at))
+        let descriptor = self.guest.descriptors.readable(fd)?;
+        self.memory.fill(vectors, count, to, |buffers| io::preadv(&descriptor.fd, buffers, at))
     }
 
     pub(super) fn fd_write(&mut self, fd: u32, vectors: u32, count: u32, to: u32) -> Result<()> {
-        let it = self.guest.descriptors.writable(fd)?;
-        if it.is_socket() {
+        let descriptor = self.guest.descriptors.writable(fd)?;
+        if descriptor.is_socket() {
             return self.sock_send(fd, vectors, count, 0, to);
         }
-        self.guest.wait_for(it, PollFlags::OUT)?;
-        let result = self.memory.drain(vectors, count, to, |all| {
-            if it.is_terminal() {
-                crate::screen::note_output(all);
+        self.guest.wait_for(descriptor, PollFlags::OUT)?;
+        let result = self.memory.drain(vectors, count, to, |buffers| {
+            if descriptor.is_terminal() {
+                crate::screen::note_output(buffers);
             }
-            retry_on_intr(|| io::writev(&it.fd, all))
+            retry_on_intr(|| io::writev(&descriptor.fd, buffers))
         });
         if result == Err(Errno::PIPE) && !self.guest.signals.survives_closed_pipe() {
             self.guest.signals.take_default_action(crate::signals::SIGPIPE);
@@ -76,8 +76,8 @@ impl Call<'_> {
         at: u64,
         to: u32,
     ) -> Result<()> {
-        let it = self.guest.descriptors.writable(fd)?;
-        self.memory.drain(vectors, count, to, |all| io::pwritev(&it.fd, all, at))
+        let descriptor = self.guest.descriptors.writable(fd)?;
+        self.memory.drain(vectors, count, to, |buffers| io::pwritev(&descriptor.fd, buffers, at))
     }
 
     pub(super) fn fd_seek(&mut self, fd: u32, by: i64, whence: u32, to: u32) -> Result<()> {
@@ -87,11 +87,11 @@ impl Call<'_> {
             2 => SeekFrom::End(by),
             _ => return Err(Errno::INVAL),
         };
-        let it = self.guest.descriptors.get(fd)?;
-        if it.file_type() == FileType::Directory {
+        let descriptor = self.guest.descriptors.get(fd)?;
+        if descriptor.file_type() == FileType::Directory {
             return Err(Errno::BADF);
         }
-        self.memory.put_words(to, [fs::seek(&it.fd, from)?])
+        self.memory.put_words(to, [fs::seek(&descriptor.fd, from)?])
     }
 
     pub(super) fn fd_tell(&mut self, fd: u32, to: u32) -> Result<()> {
@@ -100,10 +100,10 @@ impl Call<'_> {
 
     /// `>>` allows a program only to add to a file.
     fn resizable(&self, fd: u32) -> Result<&Descriptor> {
-        let it = self.guest.descriptors.writable(fd)?;
-        let only_appends =
-            it.role == Role::Stream && fs::fcntl_getfl(&it.fd)?.contains(OFlags::APPEND);
-        if only_appends { Err(Errno::PERM) } else { Ok(it) }
+        let descriptor = self.guest.descriptors.writable(fd)?;
+        let only_appends = descriptor.role == Role::Stream
+            && fs::fcntl_getfl(&descriptor.fd)?.contains(OFlags::APPEND);
+        if only_appends { Err(Errno::PERM) } else { Ok(descriptor) }
     }
 
     pub(super) fn fd_filestat_set_size(&mut self, fd: u32, size: u64) -> Result<()> {
@@ -130,12 +130,15 @@ impl Call<'_> {
     }
 
     pub(super) fn fd_close(&mut self, fd: u32) -> Result<()> {
-        self.guest.descriptors.close(fd).and_then(|it| self.guest.record_locks.close(it))
+        self.guest
+            .descriptors
+            .close(fd)
+            .and_then(|descriptor| self.guest.record_locks.close(descriptor))
     }
 
     pub(super) fn fd_renumber(&mut self, from: u32, to: u32) -> Result<()> {
-        let all = &mut self.guest.descriptors;
-        all.get(to)?;
-        all.close(from).and_then(|it| all.set(to, it)).map(drop)
+        let descriptors = &mut self.guest.descriptors;
+        descriptors.get(to)?;
+        descriptors.close(from).and_then(|descriptor| descriptors.set(to, descriptor)).map(drop)
     }
 }

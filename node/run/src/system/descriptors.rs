@@ -13,6 +13,7 @@ use platform::posix::{
 /// Maximum number of open descriptors.
 const DESCRIPTORS_MAX: usize = 65_536;
 
+/// The kind of object that a descriptor refers to, which decides what a program may do with it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Role {
     /// Stdin, stdout, stderr, or a pipe or device. Its flags and attributes belong to the caller.
@@ -31,12 +32,25 @@ pub(super) enum Role {
     },
 }
 
+/// The directions in which a program may transfer data through a descriptor.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Rights {
+    pub(super) reads: bool,
+    pub(super) writes: bool,
+}
+
+impl Rights {
+    pub(super) const READ: Self = Self { reads: true, writes: false };
+    pub(super) const WRITE: Self = Self { reads: false, writes: true };
+    pub(super) const BOTH: Self = Self { reads: true, writes: true };
+}
+
 #[derive(Debug)]
 pub(crate) struct Descriptor {
     pub(crate) fd: OwnedFd,
     pub(super) role: Role,
-    pub(super) reads: bool,
-    pub(super) writes: bool,
+    pub(super) rights: Rights,
+    /// `true` once the program has used this descriptor for a lock.
     pub(super) has_locked: bool,
     /// The name under which the program finds this descriptor when it starts.
     pub(super) preopened: Option<String>,
@@ -47,12 +61,11 @@ pub(crate) struct Descriptor {
 }
 
 impl Descriptor {
-    pub(super) fn new(fd: OwnedFd, role: Role, reads: bool, writes: bool) -> Self {
+    pub(super) fn new(fd: OwnedFd, role: Role, rights: Rights) -> Self {
         Self {
             fd,
             role,
-            reads,
-            writes,
+            rights,
             has_locked: false,
             preopened: None,
             listing: None,
@@ -66,12 +79,12 @@ impl Descriptor {
     }
 
     pub(super) fn duplicate(&self) -> Result<Self> {
-        Ok(Self::new(fcntl_dupfd_cloexec(&self.fd, 3)?, self.role.clone(), self.reads, self.writes))
+        Ok(Self::new(fcntl_dupfd_cloexec(&self.fd, 3)?, self.role.clone(), self.rights))
     }
 
     pub(super) fn file_type(&self) -> FileType {
         *self.file_type.get_or_init(|| {
-            fstat(&self.fd).map_or(FileType::Unknown, |it| FileType::from_raw_mode(it.st_mode))
+            fstat(&self.fd).map_or(FileType::Unknown, |stat| FileType::from_raw_mode(stat.st_mode))
         })
     }
 
@@ -105,11 +118,11 @@ impl Descriptors {
 
     /// The caller may have opened stdout for reading too, so the host's own check is not enough.
     pub(super) fn readable(&self, fd: u32) -> Result<&Descriptor> {
-        self.get(fd).ok().filter(|it| it.reads).ok_or(Errno::BADF)
+        self.get(fd).ok().filter(|descriptor| descriptor.rights.reads).ok_or(Errno::BADF)
     }
 
     pub(super) fn writable(&self, fd: u32) -> Result<&Descriptor> {
-        self.get(fd).ok().filter(|it| it.writes).ok_or(Errno::BADF)
+        self.get(fd).ok().filter(|descriptor| descriptor.rights.writes).ok_or(Errno::BADF)
     }
 
     pub(super) fn lowest_free(&self, from: u32) -> Result<u32> {
@@ -136,7 +149,7 @@ impl Descriptors {
 
     /// Returns the paths of the open files and directories.
     pub(super) fn paths(&mut self) -> impl Iterator<Item = &mut PathBuf> {
-        self.0.iter_mut().flatten().filter_map(|it| match &mut it.role {
+        self.0.iter_mut().flatten().filter_map(|descriptor| match &mut descriptor.role {
             Role::File { path, .. } => Some(path),
             _ => None,
         })
@@ -157,7 +170,11 @@ mod tests {
     use super::*;
 
     fn null() -> Descriptor {
-        Descriptor::new(std::fs::File::open("/dev/null").unwrap().into(), Role::Stream, true, false)
+        Descriptor::new(
+            std::fs::File::open("/dev/null").unwrap().into(),
+            Role::Stream,
+            Rights::READ,
+        )
     }
 
     #[test]
@@ -171,7 +188,8 @@ mod tests {
 
     #[test]
     fn numbers_are_bounded() {
-        let (mut all, last) = (Descriptors::default(), DESCRIPTORS_MAX as u32 - 1);
+        let mut all = Descriptors::default();
+        let last = DESCRIPTORS_MAX as u32 - 1;
         assert_eq!(all.set(last, null()), Ok(last));
         assert_eq!(all.lowest_free(last), Err(Errno::MFILE));
         assert_eq!(all.set(last + 1, null()), Err(Errno::BADF));

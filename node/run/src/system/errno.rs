@@ -17,8 +17,9 @@ const ERRORS: [E; 75] = [
     E::SPIPE, E::SRCH, E::STALE, E::TIMEDOUT, E::TXTBSY, E::XDEV,
 ];
 
+/// Returns the number of an error. An error that WASI lacks becomes `EIO`.
 pub(super) fn number(error: E) -> u16 {
-    ERRORS.iter().position(|it| *it == error).map_or_else(|| number(E::IO), |n| n as u16 + 1)
+    ERRORS.iter().position(|known| *known == error).map_or_else(|| number(E::IO), |n| n as u16 + 1)
 }
 
 #[cfg(test)]

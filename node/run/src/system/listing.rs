@@ -7,6 +7,7 @@ use platform::posix::{
 
 use super::{Call, attributes::type_number, descriptors::Role};
 
+/// The size of the WASI type `dirent`, which precedes each name.
 const HEADER_BYTES: usize = 24;
 
 impl Call<'_> {
@@ -31,20 +32,25 @@ impl Call<'_> {
         };
         let is_shown = |name: &[u8]| {
             passage.is_none_or(|(path, view)| {
-                platform::paths::from_bytes(name).is_some_and(|it| view.is_setting(&path.join(it)))
+                platform::paths::from_bytes(name)
+                    .is_some_and(|name| view.is_setting(&path.join(name)))
             })
         };
         if cookie == 0 || directory.listing.is_none() {
             directory.listing = Some(list(&directory.fd, is_shown)?);
         }
-        let rest =
-            directory.listing.as_ref().and_then(|it| it.get(cookie as usize..)).unwrap_or_default();
+        let rest = directory
+            .listing
+            .as_ref()
+            .and_then(|listing| listing.get(cookie as usize..))
+            .unwrap_or_default();
         let part = &rest[..rest.len().min(len as usize)];
         self.memory.put(buffer, part)?;
         self.memory.put_u32(to, part.len() as u32)
     }
 }
 
+/// Returns the entries of a directory in WASI's encoding.
 fn list(directory: &OwnedFd, is_shown: impl Fn(&[u8]) -> bool) -> Result<Vec<u8>> {
     let mut bytes = Vec::new();
     fs::list(directory, |name, inode, file_type| {

@@ -38,6 +38,7 @@ pub(super) struct Entry {
 }
 
 impl Entry {
+    /// Opens the directory of a granted file. Fails with `otherwise` for any other target.
     pub(super) fn open(target: Target, otherwise: Errno) -> Result<Self> {
         let Target::File { path, .. } = target else { return Err(otherwise) };
         Ok(Self { directory: open_parent(&path)?, path })
@@ -59,8 +60,9 @@ impl Call<'_> {
 }
 
 impl Guest {
+    /// Resolves a path, and checks that the program may use it for this purpose.
     pub(super) fn find(&mut self, name: &Name, purpose: Use) -> Result<Target> {
-        if let Some(ambiguous) = self.view.as_ref().and_then(|it| it.ambiguous()) {
+        if let Some(ambiguous) = self.view.as_ref().and_then(|view| view.ambiguous()) {
             self.end = Some(ambiguous.into());
             return Err(Errno::INVAL);
         }
@@ -74,7 +76,7 @@ impl Guest {
                     .as_ref()
                     .filter(|_| purpose == Use::Inspect && self.is_greeted);
                 commands
-                    .and_then(|it| it.inspect(view, &Path::new("/").join(text)))
+                    .and_then(|commands| commands.inspect(view, &Path::new("/").join(text)))
                     .unwrap_or_else(|| view.look_up(None, text, *follows, purpose))
             }
             (Role::File { path, .. } | Role::Passage(path), Some(view)) => {
@@ -83,13 +85,13 @@ impl Guest {
             (Role::File { path: top, writable }, None) => {
                 let follows = purpose.follows(text, *follows)?;
                 let path = resolve::beneath(top, text, follows)?;
-                if purpose.changes() && !writable || purpose == Use::Move && path == *top {
+                if (purpose.changes() && !writable) || (purpose == Use::Move && path == *top) {
                     return Err(Errno::PERM);
                 }
                 Target::File { path, writable: *writable }.spelled(text)
             }
             (Role::Stream, _) if *text == *"." => {
-                let device = from.preopened.as_ref().and_then(|it| Stream::at(it.as_ref()));
+                let device = from.preopened.as_ref().and_then(|path| Stream::at(path.as_ref()));
                 device.map(Target::Stream).ok_or(Errno::NOTDIR)
             }
             _ => Err(Errno::NOTDIR),
@@ -102,7 +104,7 @@ impl Guest {
 
     /// Calls `action` with a path's target. Most paths have no symlinks, so the first attempt does
     /// not look for any. `action` must fail with [`Errno::LOOP`] if it meets one.
-    pub(super) fn quickly<T>(
+    pub(super) fn with_target<T>(
         &mut self,
         name: &Name,
         purpose: Use,
@@ -124,7 +126,7 @@ impl Guest {
         };
         match guess.map(|target| action(self, target)) {
             None | Some(Err(Errno::LOOP | Errno::NOTDIR)) => {
-                self.find(name, purpose).and_then(|it| action(self, it))
+                self.find(name, purpose).and_then(|target| action(self, target))
             }
             Some(result) => result,
         }
@@ -132,7 +134,7 @@ impl Guest {
 
     /// Returns the directory of a path, and the name in it. A walk asks for the same one many times.
     pub(super) fn recent_parent<'p>(&mut self, path: &'p Path) -> Result<(&OwnedFd, &'p OsStr)> {
-        let entry = match self.recent.take().filter(|it| it.path.parent() == path.parent()) {
+        let entry = match self.recent.take().filter(|entry| entry.path.parent() == path.parent()) {
             Some(entry) => entry,
             None => Entry { directory: open_parent(path)?, path: path.into() },
         };

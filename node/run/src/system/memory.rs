@@ -62,8 +62,11 @@ impl Memory<'_> {
         self.slice(to, 4)?;
         let pairs =
             self.slice(vectors, 8 * count)?.as_chunks().0.iter().copied().map(u64::from_le_bytes);
-        let all = pairs.map(|it| range(it as u32, (it >> 32) as u32)).filter(|it| !it.is_empty());
-        all.map(|it| (it.end <= self.0.len()).then_some(it).ok_or(Errno::FAULT)).collect()
+        pairs
+            .map(|pair| range(pair as u32, (pair >> 32) as u32))
+            .filter(|buffer| !buffer.is_empty())
+            .map(|buffer| if buffer.end <= self.0.len() { Ok(buffer) } else { Err(Errno::FAULT) })
+            .collect()
     }
 
     /// Lets `write` take bytes from a list of buffers, and stores their number at `to`.
@@ -75,7 +78,8 @@ impl Memory<'_> {
         write: impl FnOnce(&[IoSlice<'_>]) -> Result<usize>,
     ) -> Result<()> {
         let buffers = self.buffers(vectors, count, to)?.into_iter();
-        let written = write(&buffers.map(|it| IoSlice::new(&self.0[it])).collect::<Vec<_>>())?;
+        let written =
+            write(&buffers.map(|buffer| IoSlice::new(&self.0[buffer])).collect::<Vec<_>>())?;
         self.put_u32(to, written as u32)
     }
 
@@ -90,8 +94,8 @@ impl Memory<'_> {
     ) -> Result<()> {
         let mut buffers: Vec<_> =
             self.buffers(vectors, count, to)?.into_iter().enumerate().collect();
-        buffers.sort_unstable_by_key(|(_, it)| it.start);
-        if buffers.windows(2).any(|pair| pair[0].1.end > pair[1].1.start) {
+        buffers.sort_unstable_by_key(|(_, buffer)| buffer.start);
+        if !buffers.is_sorted_by(|(_, a), (_, b)| a.end <= b.start) {
             buffers.retain(|(n, _)| *n == 0);
         }
         let mut slices: Vec<_> = buffers.iter().map(|_| IoSliceMut::new(&mut [])).collect();

@@ -11,14 +11,16 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use platform::paths::Real as _;
-use platform::posix::{
-    fs::{FileType, Mode, OFlags, lstat},
-    io::{Errno, into_file},
+use platform::{
+    paths::Real as _,
+    posix::{
+        fs::{FileType, Mode, OFlags, lstat},
+        io::{Errno, into_file},
+    },
 };
 
 use super::{descriptors::Descriptors, lookup::Entry};
-use crate::resolve::{access, open_exactly};
+use crate::resolve::{access_mode, open_exactly};
 
 /// Maximum number of new files that are remembered for [`inherit_mode`].
 pub(super) const CREATED_MAX: usize = 65_536;
@@ -32,14 +34,13 @@ pub(super) type Locks = BTreeMap<PathBuf, File>;
 /// Locks the file that `directory` stands for, if the program has that file open. The lock lasts
 /// until the result is dropped. Another holder looks like an existing directory, so SQLite retries.
 pub(super) fn lock_for(directory: &Path, opened: &mut Descriptors) -> Result<Option<File>, Errno> {
-    let named = directory
-        .extension()
-        .filter(|it| *it == "lock")
-        .and_then(|_| directory.with_extension("").real().ok());
-    let Some(path) = named.filter(|file| file.is_file() && opened.paths().any(|it| it == file))
-    else {
+    if directory.extension().is_none_or(|extension| extension != "lock") {
         return Ok(None);
-    };
+    }
+    let Ok(path) = directory.with_extension("").real() else { return Ok(None) };
+    if !path.is_file() || !opened.paths().any(|opened_path| *opened_path == path) {
+        return Ok(None);
+    }
     let (file, is_exclusive) = match open(&path, true) {
         Ok(file) => (file, true),
         Err(_) => (open(&path, false).map_err(|_| Errno::PERM)?, false),
@@ -68,25 +69,25 @@ pub(super) fn check_unlocked(path: &Path, own: &Locks) -> Result<(), Errno> {
 
 /// Gives a new file the mode of the one that it replaces, as its program would do if it could.
 pub(super) fn inherit_mode(new: &Entry, replaced: &Entry) {
-    if let Some(old) = lstat(&replaced.path)
-        .ok()
-        .filter(|it| FileType::from_raw_mode(it.st_mode) == FileType::RegularFile)
+    if let Ok(old) = lstat(&replaced.path)
+        && FileType::from_raw_mode(old.st_mode) == FileType::RegularFile
     {
         // Some file systems have no modes.
         let _ = new.set_mode(Mode::from_raw_mode(old.st_mode & 0o777));
     }
 }
 
-/// Does the same for the ACL, unless the program has chosen another mode.
+/// Gives a new file the ACL of the one that it replaces, unless the program has chosen another mode.
 pub(super) fn inherit_acl(new: &Path, replaced: &Path) {
-    let mode = |path: &Path| lstat(path).map(|it| it.st_mode);
+    let mode = |path: &Path| lstat(path).map(|stat| stat.st_mode);
     if mode(new) == mode(replaced)
-        && let [Ok(from), Ok(to)] = [replaced, new].map(|it| open(it, false))
+        && let [Ok(from), Ok(to)] = [replaced, new].map(|path| open(path, false))
     {
         platform::acl::copy(&from, &to);
     }
 }
 
 fn open(path: &Path, writes: bool) -> Result<File, Errno> {
-    open_exactly(path, access(true, writes) | OFlags::NONBLOCK, Mode::empty()).and_then(into_file)
+    open_exactly(path, access_mode(true, writes) | OFlags::NONBLOCK, Mode::empty())
+        .and_then(into_file)
 }

@@ -35,6 +35,23 @@ enum Wait<'g> {
     Error(Errno),
 }
 
+/// One entry of a call to `poll_oneoff`.
+struct Subscription<'g> {
+    /// The program's own value, which the event repeats.
+    tag: u64,
+    /// A value of the WASI type `eventtype`.
+    kind: u64,
+    wait: Wait<'g>,
+}
+
+/// The state of a descriptor, as an event reports it.
+#[derive(Default)]
+struct Readiness {
+    bytes: u64,
+    /// `true` if the other side has closed.
+    is_closed: bool,
+}
+
 impl Call<'_> {
     /// Reports all events that have occurred, so that a busy descriptor cannot starve another.
     pub(super) fn poll_oneoff(
@@ -49,28 +66,33 @@ impl Call<'_> {
         }
         self.memory.slice(subscriptions, count * SUBSCRIPTION_BYTES)?;
         self.memory.slice(events, count * EVENT_BYTES)?;
-        let (mut waits, mut polled, mut deadlines) = (Vec::new(), Vec::new(), Vec::new());
+        let mut subscribed = Vec::new();
+        let mut polled = Vec::new();
+        let mut deadlines = Vec::new();
         for n in 0..count {
             let words = self.memory.words(subscriptions.wrapping_add(n * SUBSCRIPTION_BYTES))?;
             let wait = self.guest.condition(words)?;
             match wait {
                 Wait::Until(time) => deadlines.extend(time),
-                Wait::Ready(it, flags) => polled.push(PollFd::new(&it.fd, flags)),
+                Wait::Ready(descriptor, flags) => polled.push(PollFd::new(&descriptor.fd, flags)),
                 Wait::Error(_) => deadlines.push(Instant::now()),
             }
-            waits.push((words[0], words[1] & 0xff, wait));
+            subscribed.push(Subscription { tag: words[0], kind: words[1] & 0xff, wait });
         }
         self.guest.signals.poll(&mut polled, deadlines.into_iter().min())?;
-        let (mut results, mut happened) = (polled.iter().map(PollFd::revents), 0);
-        for (tag, kind, wait) in waits {
-            let (error, (bytes, is_closed)) = match wait {
-                Wait::Until(Some(time)) if time <= Instant::now() => (0, (0, false)),
+        let mut results = polled.iter().map(PollFd::revents);
+        let mut happened = 0;
+        for Subscription { tag, kind, wait } in subscribed {
+            let (error, Readiness { bytes, is_closed }) = match wait {
+                Wait::Until(Some(time)) if time <= Instant::now() => (0, Readiness::default()),
                 Wait::Until(_) => continue,
-                Wait::Error(error) => (errno::number(error), (0, false)),
-                Wait::Ready(it, wanted) => match results.next().filter(|it| !it.is_empty()) {
-                    Some(found) => (0, readiness(it, wanted, found)),
-                    None => continue,
-                },
+                Wait::Error(error) => (errno::number(error), Readiness::default()),
+                Wait::Ready(descriptor, wanted) => {
+                    match results.next().filter(|found| !found.is_empty()) {
+                        Some(found) => (0, readiness(descriptor, wanted, found)),
+                        None => continue,
+                    }
+                }
             };
             let event = [tag, u64::from(error) | kind << 16, bytes, is_closed.into()];
             self.memory.put_words(events.wrapping_add(happened * EVENT_BYTES), event)?;
@@ -80,21 +102,24 @@ impl Call<'_> {
     }
 }
 
-/// Returns the number of bytes, and `true` if the other side has closed.
-fn readiness(it: &Descriptor, wanted: PollFlags, found: PollFlags) -> (u64, bool) {
-    if wanted == PollFlags::OUT || it.role == Role::Listener {
-        return (1, found.intersects(PollFlags::ERR | PollFlags::HUP));
+fn readiness(descriptor: &Descriptor, wanted: PollFlags, found: PollFlags) -> Readiness {
+    if wanted == PollFlags::OUT || descriptor.role == Role::Listener {
+        return Readiness {
+            bytes: 1,
+            is_closed: found.intersects(PollFlags::ERR | PollFlags::HUP),
+        };
     }
-    let bytes = ioctl_fionread(&it.fd).unwrap_or(1);
-    (bytes, bytes == 0)
+    let bytes = ioctl_fionread(&descriptor.fd).unwrap_or(1);
+    Readiness { bytes, is_closed: bytes == 0 }
 }
 
 impl Guest {
+    /// Decodes the words of a `subscription`.
     fn condition(&self, [_, kind, subject, time, _, flags]: [u64; 6]) -> Result<Wait<'_>> {
         let ready = |flags| {
             self.descriptors
                 .get(subject as u32)
-                .map_or_else(Wait::Error, |it| Wait::Ready(it, flags))
+                .map_or_else(Wait::Error, |descriptor| Wait::Ready(descriptor, flags))
         };
         Ok(match kind as u8 {
             // CPU time does not pass while a program waits.
@@ -112,14 +137,14 @@ impl Guest {
     }
 
     /// Does the waiting of a blocking call, so that a signal for a handler can interrupt it.
-    pub(super) fn wait_for(&self, it: &Descriptor, flags: PollFlags) -> Result<()> {
+    pub(super) fn wait_for(&self, descriptor: &Descriptor, flags: PollFlags) -> Result<()> {
         if !self.signals.has_handlers()
-            || !IS_PROMPT && !it.is_socket()
-            || it.file_type() == FileType::RegularFile
-            || fcntl_getfl(&it.fd)?.contains(OFlags::NONBLOCK)
+            || (!IS_PROMPT && !descriptor.is_socket())
+            || descriptor.file_type() == FileType::RegularFile
+            || fcntl_getfl(&descriptor.fd)?.contains(OFlags::NONBLOCK)
         {
             return Ok(());
         }
-        self.signals.poll(&mut vec![PollFd::new(&it.fd, flags)], None)
+        self.signals.poll(&mut vec![PollFd::new(&descriptor.fd, flags)], None)
     }
 }

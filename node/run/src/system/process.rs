@@ -13,6 +13,7 @@ use platform::posix::{
 
 use super::{Call, Guest, descriptors::Role, memory::Memory};
 
+/// The clocks in the order of their numbers in WASI.
 const CLOCKS: [ClockId; 4] =
     [ClockId::Realtime, ClockId::Monotonic, ClockId::ProcessCPUTime, ClockId::ThreadCPUTime];
 
@@ -49,9 +50,9 @@ impl Call<'_> {
     }
 
     pub(super) fn fd_prestat_get(&mut self, fd: u32, to: u32) -> Result<()> {
-        let it = self.guest.descriptors.get(fd)?;
-        let len = it.preopened.as_ref().ok_or(Errno::BADF)?.len() as u64;
-        self.memory.put_words(to, [u64::from(it.role == Role::Listener) | len << 32])
+        let descriptor = self.guest.descriptors.get(fd)?;
+        let len = descriptor.preopened.as_ref().ok_or(Errno::BADF)?.len() as u64;
+        self.memory.put_words(to, [u64::from(descriptor.role == Role::Listener) | len << 32])
     }
 
     pub(super) fn fd_prestat_dir_name(&mut self, fd: u32, to: u32, len: u32) -> Result<()> {
@@ -81,14 +82,15 @@ impl Call<'_> {
     }
 }
 
-fn put_sizes(memory: &mut Memory<'_>, all: &[OsString], count: u32, bytes: u32) -> Result<()> {
-    memory.put_u32(count, all.len() as u32)?;
-    memory.put_u32(bytes, all.iter().map(|it| it.len() as u32 + 1).sum())
+fn put_sizes(memory: &mut Memory<'_>, strings: &[OsString], count: u32, bytes: u32) -> Result<()> {
+    memory.put_u32(count, strings.len() as u32)?;
+    memory.put_u32(bytes, strings.iter().map(|text| text.len() as u32 + 1).sum())
 }
 
-fn put_strings(memory: &mut Memory<'_>, all: &[OsString], table: u32, data: u32) -> Result<()> {
-    let (mut addresses, mut bytes) = (Vec::new(), Vec::new());
-    for text in all {
+fn put_strings(memory: &mut Memory<'_>, strings: &[OsString], table: u32, data: u32) -> Result<()> {
+    let mut addresses = Vec::new();
+    let mut bytes = Vec::new();
+    for text in strings {
         addresses.extend(data.wrapping_add(bytes.len() as u32).to_le_bytes());
         bytes.extend(text.as_encoded_bytes().iter().chain(&[0]));
     }

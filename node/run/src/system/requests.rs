@@ -10,7 +10,7 @@ use platform::posix::{
 
 use super::{Call, descriptors::Role, lookup::Name};
 use crate::{
-    resolve::open_exactly,
+    resolve::{PATH_BYTES_MAX, open_exactly},
     view::{Target, Use},
 };
 
@@ -23,6 +23,7 @@ pub(super) type Words = [i64; 8];
 const VERSION: i64 = 1;
 
 impl Call<'_> {
+    /// Performs a request on the words at an address. Its number is the position in this list.
     pub(super) fn request(&mut self, number: u64, at: u32) -> Result<()> {
         let handlers = [
             Self::hello,
@@ -66,21 +67,23 @@ impl Call<'_> {
             self.put_path(view.current(), *buffer, *size)?;
             view.know_directory();
         }
-        (self.guest.is_greeted, *version) = (true, VERSION);
+        self.guest.is_greeted = true;
+        *version = VERSION;
         Ok(())
     }
 
     fn miss_variable(&mut self, &mut [at, len, ..]: &mut Words) -> Result<()> {
         let name = self.memory.path(at as u32, len as u32)?;
-        self.guest
-            .view
-            .iter()
-            .for_each(|it| it.refuse_variables(it.script.asked(&name.to_string_lossy())));
+        if let Some(view) = &self.guest.view {
+            view.refuse_variables(view.script.asked(&name.to_string_lossy()));
+        }
         Ok(())
     }
 
     fn miss_command(&mut self, _: &mut Words) -> Result<()> {
-        self.guest.view.iter().for_each(|it| it.refuse_command());
+        if let Some(view) = &self.guest.view {
+            view.refuse_command();
+        }
         Ok(())
     }
 
@@ -106,24 +109,23 @@ impl Call<'_> {
     }
 
     fn details(&mut self, words: &mut Words) -> Result<()> {
-        let it = self.guest.last_stat.ok_or(Errno::INVAL)?;
-        let (mode, user, group) = (it.st_mode.into(), it.st_uid.into(), it.st_gid.into());
+        let stat = self.guest.last_stat.ok_or(Errno::INVAL)?;
         *words = [
-            mode,
-            user,
-            group,
-            it.st_rdev as _,
-            it.st_blksize as _,
-            it.st_blocks as _,
-            it.st_atime,
-            it.st_mtime,
+            stat.st_mode.into(),
+            stat.st_uid.into(),
+            stat.st_gid.into(),
+            stat.st_rdev as _,
+            stat.st_blksize as _,
+            stat.st_blocks as _,
+            stat.st_atime,
+            stat.st_mtime,
         ];
         Ok(())
     }
 
     fn creation_mode(&mut self, [mode, ..]: &mut Words) -> Result<()> {
         self.guest.creation_mode =
-            u32::try_from(*mode).ok().map(|it| Mode::from_raw_mode((it & 0o1777) as _));
+            u32::try_from(*mode).ok().map(|bits| Mode::from_raw_mode((bits & 0o1777) as _));
         Ok(())
     }
 
@@ -132,6 +134,7 @@ impl Call<'_> {
         Ok(())
     }
 
+    /// Returns the path in the first four words of a request.
     fn named(&self, &[fd, path, len, follows, ..]: &Words) -> Result<Name> {
         Ok(self.name(fd as u32, path as u32, len as u32)?.following(follows as u32))
     }
@@ -143,11 +146,11 @@ impl Call<'_> {
         // is applied anyway, because many programs ignore the error.
         let harmless = mode - Mode::SUID - Mode::SGID;
         if path == 0 {
-            let it = self.guest.descriptors.get(fd as u32)?;
-            if it.file_type() == FileType::Directory {
-                return fs::fchmod(it.changeable()?, mode);
+            let descriptor = self.guest.descriptors.get(fd as u32)?;
+            if descriptor.file_type() == FileType::Directory {
+                return fs::fchmod(descriptor.changeable()?, mode);
             }
-            fs::fchmod(it.changeable()?, harmless)?;
+            fs::fchmod(descriptor.changeable()?, harmless)?;
         } else {
             let entry = self.guest.entry(&self.named(words)?, Use::Write)?;
             if mode != harmless
@@ -161,8 +164,8 @@ impl Call<'_> {
     }
 
     fn chown(&mut self, words: &mut Words) -> Result<()> {
-        let [fd, path, _, _, user, group, ..] = words.map(|it| it as u32);
-        let [user, group] = [user, group].map(|it| (it != u32::MAX).then_some(it));
+        let [fd, path, _, _, user, group, ..] = words.map(|word| word as u32);
+        let [user, group] = [user, group].map(|id| (id != u32::MAX).then_some(id));
 
         if path == 0 {
             return fs::fchown(self.guest.descriptors.get(fd)?.changeable()?, user, group);
@@ -177,7 +180,7 @@ impl Call<'_> {
         let (path, writable) = match &target {
             Target::File { path, writable } => (path, *writable),
             Target::Passage(path) => {
-                (path, self.guest.view.as_ref().is_some_and(|it| it.takes_new_files(path)))
+                (path, self.guest.view.as_ref().is_some_and(|view| view.takes_new_files(path)))
             }
             Target::Stdio(_) | Target::Stream(_) => return Ok(()),
         };
@@ -194,15 +197,15 @@ impl Call<'_> {
     }
 
     fn duplicate(&mut self, [fd, to, is_exact, ..]: &mut Words) -> Result<()> {
-        let all = &mut self.guest.descriptors;
-        let to = if *is_exact == 0 { all.lowest_free(*to as u32)? } else { *to as u32 };
-        let original = all.get(*fd as u32)?;
+        let descriptors = &mut self.guest.descriptors;
+        let to = if *is_exact == 0 { descriptors.lowest_free(*to as u32)? } else { *to as u32 };
+        let original = descriptors.get(*fd as u32)?;
         if to != *fd as u32 {
             // Without that descriptor, the program could no longer open any file.
-            if all.get(to).is_ok_and(|it| it.preopened.is_some()) {
+            if descriptors.get(to).is_ok_and(|existing| existing.preopened.is_some()) {
                 return Err(Errno::BUSY);
             }
-            *fd = all.set(to, original.duplicate()?)?.into();
+            *fd = descriptors.set(to, original.duplicate()?)?.into();
         }
         Ok(())
     }
@@ -212,38 +215,32 @@ impl Call<'_> {
         if fd < 0 {
             return mapping::replace(pages, None);
         }
-        let it = self.guest.descriptors.readable(fd as u32)?;
-        if it.file_type() != FileType::RegularFile || writes != 0 && !it.writes {
+        let descriptor = self.guest.descriptors.readable(fd as u32)?;
+        if descriptor.file_type() != FileType::RegularFile
+            || (writes != 0 && !descriptor.rights.writes)
+        {
             return Err(Errno::ACCESS);
         }
-        mapping::replace(pages, Some((&it.fd, offset as u64, writes != 0)))
+        mapping::replace(pages, Some((&descriptor.fd, offset as u64, writes != 0)))
     }
 
     fn zone(&mut self, words: &mut Words) -> Result<()> {
         let [time, at, len, ..] = *words;
-        let setting = (at != 0)
-            .then(|| {
-                self.memory
-                    .slice(at as u32, (len as u32).min(crate::resolve::PATH_BYTES_MAX as u32))
-            })
-            .transpose()?;
-        let setting =
-            setting.map(|it| String::from_utf8_lossy(it.to_vec().as_slice()).into_owned());
+        let setting = if at == 0 {
+            None
+        } else {
+            let bytes = self.memory.slice(at as u32, (len as u32).min(PATH_BYTES_MAX as u32))?;
+            // Another process can change memory that maps a file, so only a copy is decoded.
+            let copy = bytes.to_vec();
+            Some(String::from_utf8_lossy(&copy).into_owned())
+        };
         let local = self.guest.zones.at(setting, time);
         let mut name = [0; 8];
-        name.iter_mut()
-            .zip(local.time_zone_designation().bytes())
-            .for_each(|(to, byte)| *to = byte);
-        *words = [
-            local.ut_offset().into(),
-            local.is_dst().into(),
-            i64::from_le_bytes(name),
-            0,
-            0,
-            0,
-            0,
-            0,
-        ];
+        for (to, byte) in name.iter_mut().zip(local.time_zone_designation().bytes()) {
+            *to = byte;
+        }
+        let name = i64::from_le_bytes(name);
+        *words = [local.ut_offset().into(), local.is_dst().into(), name, 0, 0, 0, 0, 0];
         Ok(())
     }
 

@@ -25,7 +25,7 @@ use platform::posix::{
 
 use super::{
     Call, Guest,
-    descriptors::{Descriptor, Role},
+    descriptors::{Descriptor, Rights, Role},
 };
 
 /// The WASI flag `fdflags::nonblock`.
@@ -74,7 +74,8 @@ pub(crate) fn listen_variables(listeners: &[Listener]) -> Vec<(String, String)> 
     if listeners.is_empty() {
         return vec![];
     }
-    let names: Vec<_> = listeners.iter().map(|l| format!("tcp-{}", l.address.port())).collect();
+    let names: Vec<_> =
+        listeners.iter().map(|listener| format!("tcp-{}", listener.address.port())).collect();
     vec![
         ("LISTEN_FDS".into(), listeners.len().to_string()),
         ("LISTEN_FDNAMES".into(), names.join(":")),
@@ -83,7 +84,9 @@ pub(crate) fn listen_variables(listeners: &[Listener]) -> Vec<(String, String)> 
 
 impl Guest {
     fn socket(&self, fd: u32) -> Result<&Descriptor> {
-        Some(self.descriptors.get(fd)?).filter(|it| it.is_socket()).ok_or(Errno::NOTSOCK)
+        Some(self.descriptors.get(fd)?)
+            .filter(|descriptor| descriptor.is_socket())
+            .ok_or(Errno::NOTSOCK)
     }
 }
 
@@ -103,7 +106,7 @@ impl Call<'_> {
             self.guest.wait_for(listener, PollFlags::IN)?;
         }
         let fd = accept(&listener.fd, flags == NONBLOCK)?;
-        self.guest.descriptors.set(number, Descriptor::new(fd, Role::Connection, true, true))?;
+        self.guest.descriptors.set(number, Descriptor::new(fd, Role::Connection, Rights::BOTH))?;
         self.memory.put_u32(to, number)
     }
 
@@ -129,15 +132,15 @@ impl Call<'_> {
         flags: u32,
         to: u32,
     ) -> Result<()> {
-        let it = self.guest.socket(fd)?;
+        let socket = self.guest.socket(fd)?;
         if flags & !(PEEK | WAITALL) != 0 {
             return Err(Errno::INVAL);
         }
 
-        self.guest.wait_for(it, PollFlags::IN)?;
-        self.memory.fill(vectors, count, to, |all| match all {
+        self.guest.wait_for(socket, PollFlags::IN)?;
+        self.memory.fill(vectors, count, to, |buffers| match buffers {
             [] => Ok(0),
-            _ => receive(&it.fd, all, flags & PEEK != 0, flags & WAITALL != 0),
+            _ => receive(&socket.fd, buffers, flags & PEEK != 0, flags & WAITALL != 0),
         })
     }
 
@@ -149,23 +152,23 @@ impl Call<'_> {
         flags: u32,
         to: u32,
     ) -> Result<()> {
-        let it = self.guest.socket(fd)?;
+        let socket = self.guest.socket(fd)?;
         // The standard has a flags parameter, but defines no values for it.
         if flags != 0 {
             return Err(Errno::INVAL);
         }
         // If the peer is gone, the program gets an error instead of a signal, which Rust ignores.
-        self.memory.drain(vectors, count, to, |all| send(&it.fd, all))
+        self.memory.drain(vectors, count, to, |buffers| send(&socket.fd, buffers))
     }
 
     pub(super) fn sock_shutdown(&mut self, fd: u32, how: u32) -> Result<()> {
-        let it = self.guest.socket(fd)?;
+        let socket = self.guest.socket(fd)?;
         let how = match how {
             1 => Shutdown::Read,
             2 => Shutdown::Write,
             3 => Shutdown::Both,
             _ => return Err(Errno::INVAL),
         };
-        shutdown(&it.fd, how)
+        shutdown(&socket.fd, how)
     }
 }

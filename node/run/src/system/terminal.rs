@@ -18,7 +18,7 @@ impl Call<'_> {
         let fd = &self.guest.descriptors.get(fd as u32)?.fd;
         crate::screen::remember(fd)?;
         let keys = (u128::from(high) << 64 | u128::from(low)).to_le_bytes();
-        termios::set(fd, ([input, output, local].map(|it| it as u32), keys), discards != 0)
+        termios::set(fd, ([input, output, local].map(|word| word as u32), keys), discards != 0)
     }
 
     pub(super) fn window(&mut self, words: &mut Words) -> Result<()> {

@@ -10,7 +10,14 @@ const FILE_BYTES_MAX: u64 = 1 << 20;
 pub(super) struct Zones {
     /// `true` if the program may know the zone of this machine.
     knows_local: bool,
-    last: Option<(Option<String>, TimeZone)>,
+    /// The zone that the program has asked for last.
+    last: Option<Zone>,
+}
+
+struct Zone {
+    /// The value of `TZ`.
+    setting: Option<String>,
+    rules: TimeZone,
 }
 
 impl Zones {
@@ -18,15 +25,16 @@ impl Zones {
         Self { knows_local, last: None }
     }
 
-    /// An unknown zone is UTC, as in every C library.
+    /// Returns the offset and the name of a zone at a time. An unknown zone is UTC, as in every C
+    /// library.
     pub(super) fn at(&mut self, setting: Option<String>, time: i64) -> LocalTimeType {
-        let last = self.last.take().filter(|(known, _)| *known == setting).unwrap_or_else(|| {
-            let zone = self.load(setting.as_deref()).unwrap_or_else(TimeZone::utc);
-            (setting, zone)
+        let last = self.last.take().filter(|zone| zone.setting == setting).unwrap_or_else(|| {
+            let rules = self.load(setting.as_deref()).unwrap_or_else(TimeZone::utc);
+            Zone { setting, rules }
         });
-        let found = self.last.insert(last).1.find_local_time_type(time).ok().copied();
+        let found = self.last.insert(last).rules.find_local_time_type(time).ok().copied();
         let utc = || LocalTimeType::new(0, false, Some(b"UTC")).expect("a valid name");
-        found.filter(|it| !it.time_zone_designation().is_empty()).unwrap_or_else(utc)
+        found.filter(|local| !local.time_zone_designation().is_empty()).unwrap_or_else(utc)
     }
 
     fn load(&self, setting: Option<&str>) -> Option<TimeZone> {
@@ -42,11 +50,14 @@ impl Zones {
             || name.starts_with('/')
             || name.contains("..")
             || name.contains("localtime");
-        let is_users =
+        let is_from_user =
             self.knows_local && (setting.is_none() || env::var("TZ").ok().as_deref() == setting);
+        if is_file && !is_from_user {
+            return None;
+        }
         // Without dates, C libraries take those of the United States.
         let forms = [name.into(), format!("{name},M3.2.0,M11.1.0")];
-        forms.iter().filter(|_| !is_file || is_users).find_map(|it| zones.parse_posix_tz(it).ok())
+        forms.iter().find_map(|form| zones.parse_posix_tz(form).ok())
     }
 }
 

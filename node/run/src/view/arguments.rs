@@ -8,7 +8,7 @@ use std::{
 
 use platform::paths;
 
-use super::{Ambiguous, Stream, View, scratch::stem, stdio_number};
+use super::{Ambiguous, Level, Stream, View, scratch::stem, stdio_number};
 use crate::{
     resolve::{resolve, trace},
     script::Script,
@@ -20,14 +20,14 @@ pub(crate) fn paths_in(args: &[impl AsRef<OsStr>]) -> impl Iterator<Item = &Path
     let words = args.iter().skip(1).map(AsRef::as_ref).map(|arg| match arg.as_encoded_bytes() {
         // A program could create a file named `-a=SECRET` and wait for a glob to match it.
         whole @ [b'-', _, rest @ ..] if fs::symlink_metadata(arg).is_err() => match rest {
-            [b'.', b'.', it, ..] | [it, ..] if is_separator(it) => rest,
+            [b'.', b'.', byte, ..] | [byte, ..] if is_separator(byte) => rest,
             _ if paths::from_bytes(rest).is_some_and(Path::is_absolute) => rest,
-            _ => whole.splitn(2, |it| *it == b'=').last().unwrap_or(whole),
+            _ => whole.splitn(2, |byte| *byte == b'=').last().unwrap_or(whole),
         },
         whole => whole,
     });
     words
-        .filter(|word| word.iter().any(|it| *it != b'.' && !is_separator(it)))
+        .filter(|word| word.iter().any(|byte| *byte != b'.' && !is_separator(byte)))
         .filter_map(paths::from_argument)
 }
 
@@ -36,12 +36,12 @@ fn paths_in_commands(args: &[impl AsRef<OsStr>]) -> impl Iterator<Item = &Path> 
     let operands = args.iter().skip(1).filter_map(|arg| {
         let (command, rest) = arg.as_ref().to_str()?.strip_prefix('.')?.split_once(' ')?;
         // A program could create a file with such a name, and wait for a glob to match it.
-        (command.bytes().all(|it| it.is_ascii_lowercase())
+        (command.bytes().all(|byte| byte.is_ascii_lowercase())
             && fs::symlink_metadata(arg.as_ref()).is_err())
         .then_some(rest)
     });
-    let words = operands.flat_map(str::split_whitespace).map(|it| it.trim_matches(['"', '\'']));
-    words.filter_map(|it| paths::from_argument(it.as_bytes())).filter(|it| !it.is_dir())
+    let words = operands.flat_map(str::split_whitespace).map(|word| word.trim_matches(['"', '\'']));
+    words.filter_map(|word| paths::from_argument(word.as_bytes())).filter(|path| !path.is_dir())
 }
 
 fn is_separator(byte: &u8) -> bool {
@@ -53,7 +53,9 @@ impl View {
     /// on every run.
     pub fn add_path(&mut self, path: &Path, writable: bool) {
         self.spellings.add(path);
-        self.about_machine.extend(path.starts_with("/proc").then(|| path.into()));
+        if path.starts_with("/proc") {
+            self.about_machine.push(path.into());
+        }
         if let Some((resolved, visited)) = trace(path) {
             self.lasting.extend(visited.iter().cloned());
             // The user agreed to the path, not to the target of a symlink in some checkout.
@@ -75,24 +77,24 @@ impl View {
     /// Like [`View::add_arguments`], but leaves an ambiguity until the program uses a path. By then,
     /// it may have asked for its directory.
     pub(crate) fn add_any_arguments(&mut self, args: &[impl AsRef<OsStr>]) {
-        let is_ancestor = |it: &Path| {
-            it.ends_with("..")
-                || it == "/"
-                || it.starts_with("..") && it.as_os_str().as_encoded_bytes().contains(&b'*')
+        let is_ancestor = |path: &Path| {
+            path.ends_with("..")
+                || path == "/"
+                || (path.starts_with("..") && path.as_os_str().as_encoded_bytes().contains(&b'*'))
         };
-        self.names_ancestor = args.iter().any(|it| is_ancestor(it.as_ref().as_ref()));
+        self.names_ancestor = args.iter().any(|arg| is_ancestor(arg.as_ref().as_ref()));
         self.command_line =
-            Vec::from_iter(args.iter().map(|it| it.as_ref().to_string_lossy())).join(" ");
-        let resolves = |it: &Path, test: &dyn Fn(&Path) -> bool| {
-            trace(&self.current.join(it)).is_some_and(|(end, _)| test(&end))
+            Vec::from_iter(args.iter().map(|arg| arg.as_ref().to_string_lossy())).join(" ");
+        let leads_to = |path: &Path, test: &dyn Fn(&Path) -> bool| {
+            trace(&self.current.join(path)).is_some_and(|(end, _)| test(&end))
         };
-        let parents = args.iter().map(|it| Path::new(it.as_ref())).filter(|it| {
-            it.iter().all(|name| name == "..")
-                && it.ends_with("..")
-                && resolves(it, &|end| self.may_be_project(end))
+        let parents = args.iter().map(|arg| Path::new(arg.as_ref())).filter(|path| {
+            path.iter().all(|name| name == "..")
+                && path.ends_with("..")
+                && leads_to(path, &|end| self.may_be_project(end))
         });
         let words = paths_in_commands(args)
-            .filter(|it| resolves(it, &|end| !end.ancestors().any(|at| self.is_dotfile(at))));
+            .filter(|path| leads_to(path, &|end| !end.ancestors().any(|at| self.is_dotfile(at))));
         for argument in Vec::from_iter(paths_in(args).chain(parents).chain(words)) {
             self.spellings.add_argument(argument, &self.current);
             let path = self.current.join(argument);
@@ -112,20 +114,25 @@ impl View {
 
     /// Returns `false` for a directory that has the files of many projects.
     fn may_be_project(&self, directory: &Path) -> bool {
-        let temporary = trace("/tmp".as_ref()).map(|(it, _)| it);
+        let temporary = trace("/tmp".as_ref()).map(|(resolved, _)| resolved);
         let mut shared = self.user_home.iter().chain(&temporary);
         directory.parent().is_some()
-            && !shared.any(|it| self.by_any_name(directory, |top| it.starts_with(top)))
+            && !shared.any(|shared_directory| {
+                self.by_any_name(directory, |top| shared_directory.starts_with(top))
+            })
     }
 
     /// Lets an interpreter read the modules of its script. Call this after the arguments are added.
     pub(crate) fn add_script(&mut self, script: Script) {
-        let is_granted = script.path.as_ref().is_some_and(|it| self.access(it).is_some());
-        self.modules =
-            script.directory().filter(|it| is_granted && self.may_be_project(it)).map(Into::into);
+        let is_granted = script.path.as_ref().is_some_and(|path| self.access(path).is_some());
+        self.modules = script
+            .directory()
+            .filter(|directory| is_granted && self.may_be_project(directory))
+            .map(Into::into);
         self.script = script;
     }
 
+    /// Grants the absolute path that an argument names, as far as the symlinks in it can be trusted.
     fn add_argument(&mut self, path: PathBuf) {
         // The program gets such a descriptor, but cannot open the underlying file by name.
         if stdio_number(&path).is_some() {
@@ -133,8 +140,10 @@ impl View {
         }
         let Some((resolved, visited)) = trace(&path) else { return };
         let is_descriptor =
-            paths::DESCRIPTORS.map(|it| Some(Path::new(it))).contains(&path.parent());
-        self.about_machine.extend(path.starts_with("/proc").then(|| path.clone()));
+            paths::DESCRIPTORS.map(|directory| Some(Path::new(directory))).contains(&path.parent());
+        if path.starts_with("/proc") {
+            self.about_machine.push(path.clone());
+        }
         let is_suspect = |at: &&PathBuf| !is_descriptor && self.is_suspect_link(at, &resolved);
         let suspects: Vec<_> = visited.iter().filter(is_suspect).collect();
         if !is_descriptor && self.misleads(&visited) {
@@ -142,10 +151,13 @@ impl View {
         }
         if !suspects.is_empty() {
             let writable = suspects.iter().all(|link| link.is_dir());
-            let is_too_wide =
-                self.user_home.iter().chain([&self.current]).any(|it| it.starts_with(&resolved));
-            let is_ordinary =
-                fs::metadata(&resolved).map_or(writable, |it| it.is_file() || it.is_dir());
+            let is_too_wide = self
+                .user_home
+                .iter()
+                .chain([&self.current])
+                .any(|directory| directory.starts_with(&resolved));
+            let is_ordinary = fs::metadata(&resolved)
+                .map_or(writable, |metadata| metadata.is_file() || metadata.is_dir());
             if is_ordinary && !is_too_wide && !resolved.ancestors().any(|at| self.is_dotfile(at)) {
                 self.grant_named(&resolved, visited, writable);
             }
@@ -164,26 +176,38 @@ impl View {
         }
     }
 
+    /// Grants a named path. The program may then also read settings above it, and create files
+    /// beside it.
     fn grant_named(&mut self, path: &Path, visited: Vec<PathBuf>, writable: bool) {
         // A program may create the directories of its output. A pattern such as `/a/d` names none.
-        let missing = path.ancestors().take_while(|it| !it.exists()).last();
-        let path = missing.filter(|it| it.ancestors().count() != 2).unwrap_or(path);
+        let missing = path.ancestors().take_while(|ancestor| !ancestor.exists()).last();
+        let path = missing.filter(|top| top.ancestors().count() != 2).unwrap_or(path);
         if self.grant(path, visited, writable) {
             self.above.extend(path.ancestors().skip(1).map(Path::to_owned));
             self.stems.insert(stem(path));
-            let parent = path.parent().filter(|it| it.parent().is_some() || missing.is_none());
-            self.beside.extend(parent.filter(|_| writable && !path.is_dir()).map(Path::to_owned));
+            let parent =
+                path.parent().filter(|parent| parent.parent().is_some() || missing.is_none());
+            if let Some(parent) = parent
+                && writable
+                && !path.is_dir()
+            {
+                self.beside.insert(parent.into());
+            }
         }
     }
 
-    /// Returns `true` if the program had no such access before.
+    /// Grants a resolved path, and passage through `visited`. Returns `true` if the program had no such
+    /// access before.
     pub(super) fn grant(&mut self, path: &Path, visited: Vec<PathBuf>, writable: bool) -> bool {
         if !path.parent().unwrap_or(path).is_dir() || self.is_hidden(path) {
             return false;
         }
         self.passages.extend(visited);
-        let is_new = self.access(path) < Some(writable);
-        self.granted.extend(is_new.then(|| (path.into(), writable)));
+        let level = Level::new(writable);
+        let is_new = self.access(path) < Some(level);
+        if is_new {
+            self.granted.insert(path.into(), level);
+        }
         is_new
     }
 }

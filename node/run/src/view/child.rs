@@ -23,9 +23,11 @@ impl View {
         };
         let mut spellings = Spellings::clone(&self.spellings);
         spellings.ambiguous = None;
-        super::paths_in(args).for_each(|it| spellings.add_argument(it, &working));
+        for argument in super::paths_in(args) {
+            spellings.add_argument(argument, &working);
+        }
         let mut script = self.script.for_child(&working, args, is_passed);
-        script.path.take_if(|it| !self.shows(it));
+        script.path.take_if(|path| !self.shows(path));
         Ok(Self {
             current: self.current.clone(),
             working: Some(working),
@@ -67,8 +69,10 @@ impl View {
 
     /// Notes the withheld variables that the script and the code in the arguments read.
     pub(crate) fn check_script(&self, args: &[OsString]) {
-        self.script.path.iter().for_each(|it| self.refuse_variables(self.script.in_file(it)));
-        for code in args.iter().skip(1).filter(|it| self.script.takes_as_code(it)) {
+        if let Some(path) = &self.script.path {
+            self.refuse_variables(self.script.in_file(path));
+        }
+        for code in args.iter().skip(1).filter(|arg| self.script.takes_as_code(arg)) {
             self.refuse_variables(self.script.in_code(code.as_encoded_bytes(), true));
         }
     }

@@ -11,7 +11,7 @@ use std::{
 
 use platform::posix::io::{Errno, Result};
 
-use super::View;
+use super::{Level, View};
 use crate::resolve::trace;
 
 impl View {
@@ -20,17 +20,19 @@ impl View {
         self.link_records = Some(directory);
     }
 
-    /// The name survives a move, but a link that the user makes anew gets another one.
-    fn record_of(&self, link: &Path) -> Option<PathBuf> {
-        let (target, metadata) = (fs::read_link(link).ok()?, link.symlink_metadata().ok()?);
-        let born = metadata
+    /// Returns the path of a symlink's record. The path stays the same if the link moves, but a link
+    /// that the user makes anew gets another one.
+    fn record_path(&self, link: &Path) -> Option<PathBuf> {
+        let target = fs::read_link(link).ok()?;
+        let metadata = link.symlink_metadata().ok()?;
+        let created = metadata
             .created()
             .ok()
-            .and_then(|it| it.duration_since(UNIX_EPOCH).ok())
+            .and_then(|time| time.duration_since(UNIX_EPOCH).ok())
             .unwrap_or_default();
         let identity = [
             &platform::posix::fs::lstat(link).ok()?.st_ino.to_le_bytes()[..],
-            &born.as_nanos().to_le_bytes(),
+            &created.as_nanos().to_le_bytes(),
             target.as_os_str().as_encoded_bytes(),
         ];
         Some(self.link_records.as_ref()?.join(blake3::hash(&identity.concat()).to_hex().as_str()))
@@ -38,7 +40,7 @@ impl View {
 
     fn record_link(&self, link: &Path) -> io::Result<()> {
         self.link_records.iter().try_for_each(fs::create_dir_all)?;
-        fs::write(self.record_of(link).ok_or(Errno::PERM)?, "")
+        fs::write(self.record_path(link).ok_or(Errno::PERM)?, "")
     }
 
     /// Records a symlink, or all symlinks in a directory.
@@ -53,8 +55,9 @@ impl View {
                         for entry in fs::read_dir(path)? {
                             let entry = entry?;
                             let kind = entry.file_type()?;
-                            pending
-                                .extend((kind.is_dir() || kind.is_symlink()).then(|| entry.path()));
+                            if kind.is_dir() || kind.is_symlink() {
+                                pending.push(entry.path());
+                            }
                         }
                     }
                 }
@@ -75,14 +78,14 @@ impl View {
         if !link.is_symlink() || self.is_dotfile(link) {
             return false;
         }
-        let has_home = self.user_home.as_ref().is_some_and(|it| it.starts_with(end));
+        let has_home = self.user_home.as_ref().is_some_and(|home| home.starts_with(end));
         let is_own = self.is_fixed(link)
             || link.starts_with("/dev")
             || link.ancestors().any(|at| {
                 self.is_dotfile(at) && (at.ends_with(".config") || link.parent() == Some(at))
             });
-        let leaves = link.parent().is_some_and(|it| !end.starts_with(it));
-        link.starts_with(&self.current) || leaves && !is_own && (has_home || !link.is_dir())
+        let leaves = link.parent().is_some_and(|parent| !end.starts_with(parent));
+        link.starts_with(&self.current) || (leaves && !is_own && (has_home || !link.is_dir()))
     }
 
     /// Returns `true` if a path leads through a program's symlink, or enters a dotfile only because
@@ -90,8 +93,8 @@ impl View {
     pub(super) fn misleads(&self, visited: &[PathBuf]) -> bool {
         let link = visited.iter().position(|at| self.is_untrusted_link(at));
         let (typed, linked) = visited.split_at(link.unwrap_or(visited.len()));
-        let is_recorded = |at: &Path| self.record_of(at).is_some_and(|it| it.exists());
-        linked.iter().any(|at| self.is_dotfile(at) && !typed.contains(at) || is_recorded(at))
+        let is_recorded = |at: &Path| self.record_path(at).is_some_and(|record| record.exists());
+        linked.iter().any(|at| (self.is_dotfile(at) && !typed.contains(at)) || is_recorded(at))
     }
 
     /// Returns the granted directory that contains `path`, if the program may change all of it.
@@ -100,29 +103,34 @@ impl View {
             .ancestors()
             .zip(path.ancestors().skip(1))
             .take_while(|(at, _)| !self.is_dotfile(at));
-        inside.map(|(_, parent)| parent).take_while(|it| self.access(it) == Some(true)).last()
+        inside
+            .map(|(_, parent)| parent)
+            .take_while(|directory| self.access(directory) == Some(Level::Write))
+            .last()
     }
 
+    /// Fails unless the program may have a symlink at this path.
     pub(crate) fn check_symlink(&self, link: &Path) -> Result<()> {
         let is_refused =
             self.area(link).is_none() || self.lasting.contains(link) || self.is_fixed(link);
         if is_refused { Err(Errno::PERM) } else { Ok(()) }
     }
 
-    /// A link from one area into another would outlast the grant of its file.
+    /// Fails for a link from one area into another, which would outlast the grant of its file.
     pub(crate) fn check_hard_link(&self, old: &Path, new: &Path) -> Result<()> {
         if self.area(old) != self.area(new)
-            || self.area(old).is_none() && old.parent() != new.parent()
+            || (self.area(old).is_none() && old.parent() != new.parent())
         {
             return Err(Errno::PERM);
         }
         self.check_rename(old, new)
     }
 
-    /// A relative symlink gets another target when it moves, and a directory may contain one.
+    /// Checks a move, and records the symlinks that it moves. A relative symlink gets another target
+    /// when it moves, and a directory may contain one.
     pub(crate) fn check_rename(&self, old: &Path, new: &Path) -> Result<()> {
         let stays = old.parent() == new.parent()
-            || self.area(old).is_some_and(|it| Some(it) == self.area(new));
+            || self.area(old).is_some_and(|area| Some(area) == self.area(new));
         match fs::read_link(old) {
             Ok(target) if stays && is_neighbour(new, &target) => self.check_symlink(new),
             Ok(_) if stays => {

@@ -10,7 +10,7 @@ use std::{
 
 use platform::{paths::OWN_PROCESS, posix::io::Errno};
 
-use super::{Use, View, locked};
+use super::{Level, Use, View, locked};
 use crate::{resolve::resolve, script::Variables};
 
 /// The exit code that replaces 0 after a loss. It is `EX_IOERR` of sysexits.h.
@@ -59,11 +59,13 @@ pub struct Missed {
     pub data: bool,
 }
 
+/// The importance of a refused file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Weight {
     /// Reported only if the program fails.
     Routine,
     Reported,
+    /// Reported, and the result may be incomplete.
     Loss,
 }
 
@@ -71,6 +73,7 @@ enum Weight {
 pub(super) struct Refusals {
     /// The heaviest and latest ones come last.
     files: Vec<(Weight, Refusal)>,
+    /// The last refusal that the user could avoid with a grant.
     last: Option<Refusal>,
     missed: Missed,
     /// The last native command that the program has searched for.
@@ -85,21 +88,24 @@ impl View {
     /// Returns the last file that the program was denied access to, ignoring files that cannot be
     /// granted.
     pub fn refused(&self) -> Option<PathBuf> {
-        locked(&self.refusals).last.clone().map(|it| it.path)
+        locked(&self.refusals).last.clone().map(|refusal| refusal.path)
     }
 
     /// Returns the latest refusals. A mere look for an optional file counts only after a failure.
     pub fn refusals(&self, has_failed: bool) -> Vec<Refusal> {
-        let all = locked(&self.refusals);
-        let last =
-            all.last.iter().filter(|_| has_failed && all.files.is_empty() && all.sought.is_none());
-        all.files.iter().map(|(_, it)| it).chain(last).cloned().collect()
+        let refusals = locked(&self.refusals);
+        let last = refusals
+            .last
+            .iter()
+            .filter(|_| has_failed && refusals.files.is_empty() && refusals.sought.is_none());
+        refusals.files.iter().map(|(_, refusal)| refusal).chain(last).cloned().collect()
     }
 
     pub fn missed(&self) -> Missed {
         locked(&self.refusals).missed.clone()
     }
 
+    /// Returns the exit code of the run, given that of the program.
     pub(crate) fn exit_code(&self, own: i32) -> i32 {
         if own == 0 && self.missed().data { INCOMPLETE } else { own }
     }
@@ -118,10 +124,11 @@ impl View {
         std::mem::take(&mut locked(&self.refusals).missed.data)
     }
 
+    /// Notes that the program has tried to start a native program, and returns the error for that.
     pub(crate) fn refuse_native(&self, path: &Path) -> Errno {
         let missed = &mut locked(&self.refusals).missed;
         missed.command = true;
-        missed.native = path.file_name().map(|it| it.to_string_lossy().into());
+        missed.native = path.file_name().map(|name| name.to_string_lossy().into());
         Errno::ACCESS
     }
 
@@ -131,43 +138,46 @@ impl View {
 
     /// A search for a command counts if the program then fails. Few programs check their children.
     pub(crate) fn settle_commands(&self, code: i32, is_child: bool) {
-        let all = &mut *locked(&self.refusals);
-        if code != 0 && all.missed.native.is_none() {
-            all.missed.native.clone_from(&all.sought);
+        let refusals = &mut *locked(&self.refusals);
+        if code != 0 && refusals.missed.native.is_none() {
+            refusals.missed.native.clone_from(&refusals.sought);
         }
-        all.missed.command |= all.missed.native.is_some();
-        all.missed.data |= is_child && all.missed.command && NOT_STARTED.contains(&(code as u8));
+        refusals.missed.command |= refusals.missed.native.is_some();
+        refusals.missed.data |=
+            is_child && refusals.missed.command && NOT_STARTED.contains(&(code as u8));
     }
 
     /// Leaves the refusals so far to the parent of this process.
     pub(crate) fn forget_refusals(&self) {
-        let mut all = locked(&self.refusals);
-        *all = Refusals { own_files: all.own_files.take(), ..Refusals::default() };
+        let mut refusals = locked(&self.refusals);
+        *refusals = Refusals { own_files: refusals.own_files.take(), ..Refusals::default() };
     }
 
-    /// A variable has no error, so its refusal does look like absence. A script could then
-    /// destroy what a variable such as `DRY_RUN` was meant to keep.
+    /// Notes the withheld variables that some code reads, and protects existing files from that code.
+    ///
+    /// Reading a variable cannot fail, so a withheld one looks unset. A script could then destroy what
+    /// a variable such as `DRY_RUN` was meant to keep.
     pub(crate) fn refuse_variables(&self, asked: Variables) {
-        let mut all = locked(&self.refusals);
+        let mut refusals = locked(&self.refusals);
         if asked.steer_script {
-            all.own_files.get_or_insert_default();
+            refusals.own_files.get_or_insert_default();
         }
-        all.missed.variables.extend(asked.named);
-        all.missed.unknown_variables |= asked.unknown;
+        refusals.missed.variables.extend(asked.named);
+        refusals.missed.unknown_variables |= asked.unknown;
     }
 
     /// Fails for a file that is older than the run, if the script lacks a variable.
     pub(super) fn check_change(&self, path: &Path, purpose: Use) -> Result<(), Errno> {
-        let mut all = locked(&self.refusals);
-        let Some(own) = all.own_files.as_mut() else { return Ok(()) };
+        let mut refusals = locked(&self.refusals);
+        let Some(own) = refusals.own_files.as_mut() else { return Ok(()) };
         match path.symlink_metadata() {
-            _ if path.ancestors().any(|it| own.contains(it)) => {}
+            _ if path.ancestors().any(|ancestor| own.contains(ancestor)) => {}
             Err(_) => _ = own.insert(path.into()),
-            Ok(it) if it.is_dir() && purpose == Use::Write => {}
+            Ok(metadata) if metadata.is_dir() && purpose == Use::Write => {}
             Ok(_) if is_cache(path) => return Err(Errno::ACCESS),
             Ok(_) => {
-                all.missed.protected = Some(path.into());
-                all.missed.data = true;
+                refusals.missed.protected = Some(path.into());
+                refusals.missed.data = true;
                 return Err(Errno::ACCESS);
             }
         }
@@ -185,11 +195,12 @@ impl View {
         let Ok(path) = resolve(passed, follow, |_| true) else { return error };
         let creates = purpose.changes() && path.parent().is_some_and(Path::is_dir);
         // Like a directory without permissions, a hidden one does not tell which names it has.
-        let is_closed = path.ancestors().any(|it| self.is_hidden(it) && it.exists());
-        let is_granted = !self.is_hidden(&path) && self.access(&path) >= Some(purpose.changes());
-        if !(path.symlink_metadata().is_ok() || creates || is_closed)
-            || is_granted && error != Errno::NOENT
-        {
+        let is_closed =
+            path.ancestors().any(|ancestor| self.is_hidden(ancestor) && ancestor.exists());
+        let is_granted =
+            !self.is_hidden(&path) && self.access(&path) >= Some(Level::new(purpose.changes()));
+        let is_missing = !(path.symlink_metadata().is_ok() || creates || is_closed);
+        if is_missing || (is_granted && error != Errno::NOENT) {
             return error;
         }
         if let Some(weight) = self.weigh(passed, &path, purpose) {
@@ -214,16 +225,21 @@ impl View {
         Errno::PERM
     }
 
+    /// Returns the importance of a refusal, or `None` if it is not worth a report. `path` is the
+    /// resolved form of `passed`.
     fn weigh(&self, passed: &Path, path: &Path, purpose: Use) -> Option<Weight> {
         // A project can be in such a directory too.
-        let is_in = |all: &[&str]| {
-            all.iter().any(|it| passed.starts_with(it) && !self.current.starts_with(it))
+        let is_in = |directories: &[&str]| {
+            directories.iter().any(|directory| {
+                passed.starts_with(directory) && !self.current.starts_with(directory)
+            })
         };
         let is_typed = self.command_line.contains(&*passed.to_string_lossy());
         // Archivers skip an entry of a directory if they cannot read its attributes.
-        let is_entry = path.parent().is_some_and(|it| locked(&self.refusals).listed.contains(it));
+        let is_entry =
+            path.parent().is_some_and(|parent| locked(&self.refusals).listed.contains(parent));
         Some(match purpose {
-            _ if is_entry || is_typed && purpose != Use::Inspect => Weight::Loss,
+            _ if is_entry || (is_typed && purpose != Use::Inspect) => Weight::Loss,
             _ if is_typed => Weight::Reported,
             _ if is_in(&UNREPORTED) => return None,
             _ if is_cache(path) => Weight::Routine,
@@ -233,7 +249,10 @@ impl View {
             Use::Inspect => Weight::Reported,
             // Programs fall back to stdin without the terminal.
             _ if path == "/dev/tty" => Weight::Reported,
-            Use::Read if is_in(&MACHINE) || path.ancestors().any(|it| self.is_setting(it)) => {
+            Use::Read
+                if is_in(&MACHINE)
+                    || path.ancestors().any(|ancestor| self.is_setting(ancestor)) =>
+            {
                 Weight::Reported
             }
             _ => Weight::Loss,
@@ -242,24 +261,26 @@ impl View {
 
     fn refuse(&self, path: PathBuf, writes: bool, weight: Weight) {
         let refusal = Refusal { can_be_granted: !self.is_hidden(&path), path, writes };
-        let mut all = locked(&self.refusals);
-        all.missed.data |= weight == Weight::Loss;
+        let mut refusals = locked(&self.refusals);
+        refusals.missed.data |= weight == Weight::Loss;
         if weight > Weight::Routine {
-            let earlier = all.files.extract_if(.., |(_, it)| it.path == refusal.path).last();
-            all.files.push((earlier.map_or(weight, |it| it.0.max(weight)), refusal.clone()));
-            all.files.sort_by_key(|(weight, _)| *weight);
-            if all.files.len() > REFUSALS_MAX {
-                all.files.remove(0);
+            let earlier =
+                refusals.files.extract_if(.., |(_, other)| other.path == refusal.path).last();
+            let heaviest = earlier.map_or(weight, |(earlier, _)| earlier.max(weight));
+            refusals.files.push((heaviest, refusal.clone()));
+            refusals.files.sort_by_key(|(weight, _)| *weight);
+            if refusals.files.len() > REFUSALS_MAX {
+                refusals.files.remove(0);
             }
         }
         if refusal.can_be_granted {
-            all.last = Some(refusal);
+            refusals.last = Some(refusal);
         }
     }
 }
 
 /// Programs do as well without a directory such as `__pycache__` or `.ruff_cache`.
 fn is_cache(path: &Path) -> bool {
-    let mut names = path.iter().filter_map(|it| it.to_str());
-    names.any(|it| it == "__pycache__" || it.starts_with('.') && it.ends_with("_cache"))
+    let mut names = path.iter().filter_map(|name| name.to_str());
+    names.any(|name| name == "__pycache__" || (name.starts_with('.') && name.ends_with("_cache")))
 }

@@ -10,12 +10,15 @@ use std::{
 };
 
 use local::cache::Cache;
-use platform::paths::Real as _;
-use platform::posix::io::{Errno, Result};
+use platform::{
+    paths::Real as _,
+    posix::io::{Errno, Result},
+};
 
 use super::{View, has_dot, locked};
 use crate::resolve::{last_name, resolve};
 
+/// The prefix of the names that [`View::disguise`] gives to files.
 const DISGUISE: &str = ".assize-";
 
 /// A private directory that is created when the program first uses it.
@@ -37,17 +40,21 @@ pub(super) struct Claims {
 }
 
 /// The cache that remembers a command's new files, and the name of that command.
-pub(super) type Records = (Cache, String);
+#[derive(Debug, Clone)]
+pub(super) struct Records {
+    cache: Cache,
+    command: String,
+}
 
 impl View {
     /// Lets the program use the files that its earlier runs have left beside a named one.
-    pub(crate) fn record_outputs_in(&mut self, records: Records) {
-        self.output_records = Some(records);
+    pub(crate) fn record_outputs_in(&mut self, cache: Cache, command: String) {
+        self.output_records = Some(Records { cache, command });
     }
 
     /// Returns the key of a file's record. Any change to the file gives it another key.
     fn output_record(&self, path: &Path) -> Option<(&Cache, Vec<u8>)> {
-        let (cache, command) = self.output_records.as_ref()?;
+        let Records { cache, command } = self.output_records.as_ref()?;
         let is_output =
             self.takes_new_files(path.parent()?) && path.symlink_metadata().ok()?.is_file();
         let stamp = is_output.then(|| platform::files::change_stamp(path))?.ok()?;
@@ -65,19 +72,29 @@ impl View {
     /// be meant for its caller.
     pub(crate) fn finish(&self) {
         for path in &locked(&self.claims).paths {
-            self.output_record(path).iter().for_each(|(cache, key)| cache.put(key, &[]));
+            if let Some((cache, key)) = self.output_record(path) {
+                cache.put(&key, &[]);
+            }
         }
-        if let Some(it) = &self.temporary {
-            let mut left =
-                it.path.read_dir().into_iter().flatten().flatten().flat_map(|it| it.metadata());
-            it.is_kept.get_or_init(|| left.any(|it| it.is_dir() || it.len() > 0));
+        if let Some(temporary) = &self.temporary {
+            let mut left = temporary
+                .path
+                .read_dir()
+                .into_iter()
+                .flatten()
+                .flatten()
+                .flat_map(|entry| entry.metadata());
+            temporary
+                .is_kept
+                .get_or_init(|| left.any(|metadata| metadata.is_dir() || metadata.len() > 0));
         }
     }
 
     /// Grants a directory for temporary files, and returns its path.
     pub(crate) fn add_temporary(&mut self) -> Option<PathBuf> {
-        let mut places = [env::temp_dir(), "/tmp".into()].into_iter().flat_map(|it| it.real());
-        let parent = places.find(|it| !self.is_hidden(it))?;
+        let mut places =
+            [env::temp_dir(), "/tmp".into()].into_iter().flat_map(|place| place.real());
+        let parent = places.find(|place| !self.is_hidden(place))?;
         let path = parent.join(format!("assize-{:016x}", getrandom::u64().ok()?));
         self.spellings.add_exactly(&path);
         self.grant(&path, parent.ancestors().map(Path::to_owned).collect(), true);
@@ -91,30 +108,37 @@ impl View {
         Some(path)
     }
 
+    /// Creates the directory for temporary files if the path `used` is in it.
     pub(super) fn prepare_temporary(&self, used: &Path) -> Result<()> {
-        let Some(it) = self.temporary.as_ref().filter(|it| used.starts_with(&it.path)) else {
+        let Some(temporary) =
+            self.temporary.as_ref().filter(|temporary| used.starts_with(&temporary.path))
+        else {
             return Ok(());
         };
-        let create = || platform::files::private_directory().create(&it.path).is_ok();
-        if *it.is_created.get_or_init(create) { Ok(()) } else { Err(Errno::ACCESS) }
+        let create = || platform::files::private_directory().create(&temporary.path).is_ok();
+        if *temporary.is_created.get_or_init(create) { Ok(()) } else { Err(Errno::ACCESS) }
     }
 
     /// Creates the directory for temporary files, on which several processes could not agree later.
     pub(crate) fn share_temporary(&self) {
-        // The error comes again when a program uses the directory.
-        let _ = self.temporary.as_ref().map(|it| self.prepare_temporary(&it.path));
+        if let Some(temporary) = &self.temporary {
+            // The error comes again when a program uses the directory.
+            let _ = self.prepare_temporary(&temporary.path);
+        }
     }
 
     /// Removes the directory for temporary files.
     pub(crate) fn clean_up(&self) {
-        if let Some(it) = self.temporary.as_ref().filter(|it| *it.is_created.get_or_init(|| false))
-            && it.owner == std::process::id()
-            && it.is_kept.get() != Some(&true)
+        if let Some(temporary) = &self.temporary
+            // If the directory does not exist yet, this also keeps it from being created.
+            && *temporary.is_created.get_or_init(|| false)
+            && temporary.owner == std::process::id()
+            && temporary.is_kept.get() != Some(&true)
         {
             // The program may still be creating files, which it cannot do under another name.
-            let doomed = it.path.with_extension("old");
-            let is_moved = platform::files::rename_at_once(&it.path, &doomed).is_ok();
-            let _ = fs::remove_dir_all(if is_moved { &doomed } else { &it.path });
+            let renamed = temporary.path.with_extension("old");
+            let is_moved = platform::files::rename_at_once(&temporary.path, &renamed).is_ok();
+            let _ = fs::remove_dir_all(if is_moved { &renamed } else { &temporary.path });
         }
     }
 
@@ -124,7 +148,7 @@ impl View {
 
     /// Returns `true` for a free name beside a named file.
     pub(super) fn is_free(&self, path: &Path) -> bool {
-        path.parent().is_some_and(|it| self.takes_new_files(it)) && self.is_unused(path)
+        path.parent().is_some_and(|parent| self.takes_new_files(parent)) && self.is_unused(path)
     }
 
     fn is_unused(&self, path: &Path) -> bool {
@@ -140,10 +164,11 @@ impl View {
         }
     }
 
+    /// Grants a name directly in `/tmp`, unless a file has that name.
     pub(crate) fn claim_in_tmp(&self, passed: &Path) {
         // On macOS, `/tmp` is a symlink.
         if let Ok(path) = resolve(&Path::new("/").join(passed), false, |_| true)
-            && Path::new("/tmp").real().is_ok_and(|it| path.parent() == Some(&it))
+            && Path::new("/tmp").real().is_ok_and(|tmp| path.parent() == Some(&tmp))
             && self.is_unused(&path)
         {
             self.claim(&path, true);
@@ -180,7 +205,7 @@ impl View {
         locked(&self.claims)
             .paths
             .iter()
-            .filter(|it| is_disguise(it) && it.exists())
+            .filter(|path| is_disguise(path) && path.exists())
             .cloned()
             .collect()
     }

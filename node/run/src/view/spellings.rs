@@ -67,5 +67,7 @@ impl Spellings {
 
 /// Removes `/` and `./` from the beginning of a path, as wasi-libc does.
 fn as_passed(path: &Path) -> PathBuf {
-    path.components().filter(|c| !matches!(c, Component::RootDir | Component::CurDir)).collect()
+    path.components()
+        .filter(|component| !matches!(component, Component::RootDir | Component::CurDir))
+        .collect()
 }

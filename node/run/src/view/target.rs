@@ -7,7 +7,7 @@ use platform::posix::{
     io::{Errno, OwnedFd, Result},
 };
 
-use crate::resolve::{access, wants_directory};
+use crate::resolve::{access_mode, wants_directory};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Use {
@@ -81,17 +81,18 @@ impl Stream {
     pub(super) fn about_machine(path: &Path) -> Option<Self> {
         let top = path.strip_prefix("/proc").ok()?.iter().next()?.to_str()?;
         let is_of_process =
-            top.ends_with("self") || top.starts_with(|it: char| it.is_ascii_digit());
-        let stat = fs::stat(path).ok().filter(|it| it.st_mode & 0o004 != 0 && path.is_file())?;
-        (!is_of_process && path.iter().all(|it| it != ".."))
+            top.ends_with("self") || top.starts_with(|first: char| first.is_ascii_digit());
+        let stat =
+            fs::stat(path).ok().filter(|stat| stat.st_mode & 0o004 != 0 && path.is_file())?;
+        (!is_of_process && path.iter().all(|name| name != ".."))
             .then(|| Self { path: path.into(), stat })
     }
 
     /// Fails if the stream has been replaced.
     pub(crate) fn open(&self, reads: bool, writes: bool) -> Result<OwnedFd> {
-        let flags = access(reads, writes) | OFlags::CLOEXEC | OFlags::NOCTTY;
+        let flags = access_mode(reads, writes) | OFlags::CLOEXEC | OFlags::NOCTTY;
         let fd = fs::open(&self.path, flags, Mode::empty())?;
-        let identity = |it: Stat| (it.st_dev, it.st_ino, it.st_mode);
+        let identity = |stat: Stat| (stat.st_dev, stat.st_ino, stat.st_mode);
         if identity(fs::fstat(&fd)?) == identity(self.stat) { Ok(fd) } else { Err(Errno::PERM) }
     }
 }
