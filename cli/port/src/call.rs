@@ -69,6 +69,7 @@ pub(super) struct Options {
     pub(super) include: Vec<String>,
 }
 
+/// The meaning of the arguments of one call to the compiler.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct Call {
     pub(super) stage: Stage,

@@ -35,7 +35,6 @@ use report::{
 
 use self::{
     recipe::{About, Plan, PlanError, Products, field, quote},
-    record::Record,
     source::Source,
     system::System,
     tool::Settings,
@@ -78,8 +77,8 @@ impl Port {
     pub fn run(self, context: &Context) -> Result<ExitCode, CliError> {
         let source = Source::parse(&self.source)?;
         let (guess, version) = source.name_and_version();
-        let name = Name::new(self.name.clone().unwrap_or(guess)).map_err(|e| {
-            CliError::from_error(Code::Usage, &e).hint("choose a name with `--name NAME`")
+        let name = Name::new(self.name.clone().unwrap_or(guess)).map_err(|error| {
+            CliError::from_error(Code::Usage, &error).hint("choose a name with `--name NAME`")
         })?;
         let directory = Path::new("ports").join(name.as_str());
         if directory.symlink_metadata().is_ok() {
@@ -165,7 +164,7 @@ impl Port {
         name: &Name,
     ) -> Result<String, CliError> {
         fs::write(work.path("toolchain.jsonnet"), include_str!("toolchain.jsonnet"))?;
-        let with = self.with.iter().map(|it| quote(it)).collect::<Vec<_>>().join(", ");
+        let with = self.with.iter().map(|library| quote(library)).collect::<Vec<_>>().join(", ");
         let text = format!(
             "{PROLOGUE}(import 'toolchain.jsonnet')(packages, {}, [{with}]) {{\n\
              unpacked: packages.tools.unpack({{ name: 'source', archive: assize.source('archive') }}) }}",
@@ -178,7 +177,7 @@ impl Port {
         let unpack = |attribute| {
             let archive = store.open_nar(&build(attribute)?.nar)?;
             let unpacked = archive.unpack(&work.path(attribute));
-            unpacked.map(drop).map_err(|e| CliError::from_error(Code::Failed, &e))
+            unpacked.map(drop).map_err(|error| CliError::from_error(Code::Failed, &error))
         };
         unpack("port").map_err(|error| match error.code {
             Code::Evaluation if !self.with.is_empty() => {
@@ -228,9 +227,10 @@ impl Port {
         let built = self.build(context, &project, None, &format!("\"{name}\""));
         let hint = format!("edit `{file}`, and run `assize build {name}`");
         let nar = built.map_err(|error| error.hint(hint))?.nar;
-        let programs = products.programs.keys().map(|it| format!("bin/{it}.wasm"));
-        let headers = products.headers.keys().map(|it| format!("include/{it}"));
-        let libraries = products.libraries.iter().map(|it| format!("lib/lib{}.a", it.name));
+        let programs = products.programs.keys().map(|program| format!("bin/{program}.wasm"));
+        let headers = products.headers.keys().map(|header| format!("include/{header}"));
+        let libraries =
+            products.libraries.iter().map(|library| format!("lib/lib{}.a", library.name));
         let files: Vec<_> = programs.chain(headers).chain(libraries).collect();
         if context.json {
             let nar = nar.to_string();
@@ -239,7 +239,7 @@ impl Port {
             return Ok(output::json("port", &data)?);
         }
         output::say(&format!("{nar}  {name}"))?;
-        Ok(files.iter().try_for_each(|it| output::say(&format!("  {}", output::plain(it))))?)
+        Ok(files.iter().try_for_each(|path| output::say(&format!("  {}", output::plain(path))))?)
     }
 }
 
@@ -250,26 +250,21 @@ fn write_package(
     about: &About,
     directory: &Path,
 ) -> Result<Products, CliError> {
-    let mut units = Vec::new();
-    let mut linked = Vec::new();
-    for line in fs::read_to_string(work.path("records"))?.lines() {
-        match serde_json::from_str(line).map_err(io::Error::from)? {
-            Record::Compiled(unit) => units.push(unit),
-            Record::Linked(program) => linked.push(program),
-        }
-    }
+    let (units, linked) = record::read_all(&work.path("records"))?;
     let root = work.path("src");
     let failed = |what: String, hint: &str| {
         let files = format!("the files of the build are in `{}`", root.display());
         CliError::new(Code::Failed, what).detail(files).hint(hint)
     };
-    let clean = "start from sources without built files, and make the project use $CC";
+    let clean_hint = "start from sources without built files, and make the project use $CC";
     let (products, others) = products::find(work, &linked)?;
     if products.programs.is_empty() && products.libraries.is_empty() {
-        return Err(failed("the build made no program and no static library".into(), clean));
+        return Err(failed("the build made no program and no static library".into(), clean_hint));
     }
     let plan = Plan::new(about, &products, &units, &root).map_err(|error| match error {
-        PlanError::Unrecorded(name) => failed(format!("`{name}` was not compiled by $CC"), clean),
+        PlanError::Unrecorded(name) => {
+            failed(format!("`{name}` was not compiled by $CC"), clean_hint)
+        }
         PlanError::Outside(path) => failed(
             format!("the compiler read `{}`, which is outside the sources", path.display()),
             "make the project build inside its directory",

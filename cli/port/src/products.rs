@@ -26,7 +26,7 @@ pub(super) fn find(work: &Work, linked: &[Program]) -> io::Result<(Products, Vec
     let mut products = Products::default();
     let mut archives = BTreeMap::new();
     let mut others = Vec::new();
-    for path in files(&root)?.into_iter().filter(|it| !is_below(it, "CMakeFiles")) {
+    for path in files(&root)?.into_iter().filter(|path| !is_below(path, "CMakeFiles")) {
         let content = fs::read(root.join(&path))?;
         let digest = hash(&content);
         if let Some(program) = linked.iter().rfind(|program| program.hash == digest) {
@@ -36,11 +36,11 @@ pub(super) fn find(work: &Work, linked: &[Program]) -> io::Result<(Products, Vec
             let archive = Archive::read(&root.join(&path))?;
             archives.insert(archive.name.clone(), archive);
         } else if is_installed && is_below(&path, "include") {
-            let to: PathBuf = path.iter().skip_while(|it| *it != "include").skip(1).collect();
+            let to: PathBuf = path.iter().skip_while(|name| *name != "include").skip(1).collect();
             let from = origin(&tree, &sources, &to, &content)?;
             products.headers.insert(to.to_string_lossy().into(), from.to_string_lossy().into());
         } else if is_installed
-            && path.extension().is_none_or(|it| it != "la")
+            && path.extension().is_none_or(|extension| extension != "la")
             && !UNUSED.iter().any(|directory| is_below(&path, directory))
         {
             others.push(Path::new("/").join(path));
@@ -51,15 +51,16 @@ pub(super) fn find(work: &Work, linked: &[Program]) -> io::Result<(Products, Vec
 }
 
 fn is_below(path: &Path, directory: &str) -> bool {
-    path.parent().is_some_and(|parent| parent.iter().any(|it| it == directory))
+    path.parent().is_some_and(|parent| parent.iter().any(|name| name == directory))
 }
 
 /// Returns the file in `tree` from which a header was installed. Creates one if the installation
 /// has changed the header.
 fn origin(tree: &Path, sources: &[PathBuf], header: &Path, content: &[u8]) -> io::Result<PathBuf> {
-    let mut named = sources.iter().filter(|it| it.file_name() == header.file_name());
-    if let Some(path) = named.find(|it| fs::read(tree.join(it)).is_ok_and(|it| it == content)) {
-        return Ok(path.clone());
+    for source in sources.iter().filter(|source| source.file_name() == header.file_name()) {
+        if fs::read(tree.join(source)).is_ok_and(|found| found == content) {
+            return Ok(source.clone());
+        }
     }
     let path = Path::new("installed-headers").join(header);
     super::write(&tree.join(&path), content)?;

@@ -47,13 +47,26 @@ pub(super) enum PlanError {
     Outside(PathBuf),
 }
 
-/// Files with the same options, and the index of these in [`Plan::options`].
-type Groups = Vec<(usize, Vec<String>)>;
+/// Source files that are compiled with the same options.
+#[derive(Debug)]
+struct Group {
+    /// An index into [`Plan::options`].
+    options: usize,
+    files: Vec<String>,
+}
+
+#[derive(Debug)]
+struct PlannedLibrary<'a> {
+    /// The field in `libraries`. Two directories can have libraries of the same name.
+    field: String,
+    archive: &'a Archive,
+    objects: Vec<Group>,
+}
 
 #[derive(Debug)]
 struct PlannedProgram {
     name: String,
-    objects: Groups,
+    objects: Vec<Group>,
     /// Jsonnet expressions.
     libraries: Vec<String>,
     ldflags: Vec<String>,
@@ -67,8 +80,7 @@ pub(super) struct Plan<'a> {
     units: &'a [Unit],
     root: &'a Path,
     options: Vec<Options>,
-    /// The libraries by their fields. Two directories can have libraries of the same name.
-    libraries: Vec<(String, &'a Archive, Groups)>,
+    libraries: Vec<PlannedLibrary<'a>>,
     programs: Vec<PlannedProgram>,
     /// The files of the source tree that the build needs.
     pub(super) reads: BTreeSet<String>,
@@ -83,8 +95,16 @@ impl<'a> Plan<'a> {
         root: &'a Path,
     ) -> Result<Self, PlanError> {
         let reads = products.headers.values().cloned().collect();
-        let (options, libraries, programs) = Default::default();
-        let mut plan = Self { about, products, units, root, options, libraries, programs, reads };
+        let mut plan = Self {
+            about,
+            products,
+            units,
+            root,
+            options: Vec::new(),
+            libraries: Vec::new(),
+            programs: Vec::new(),
+            reads,
+        };
         for archive in &products.libraries {
             plan.add_library(archive)?;
         }
@@ -109,43 +129,47 @@ impl<'a> Plan<'a> {
 
     /// Adds a library unless it is known, and returns its field.
     fn add_library(&mut self, archive: &'a Archive) -> Result<String, PlanError> {
-        if let Some((field, ..)) = self.libraries.iter().find(|it| it.1 == archive) {
-            return Ok(field.clone());
+        if let Some(known) = self.libraries.iter().find(|library| library.archive == archive) {
+            return Ok(known.field.clone());
         }
-        let field = match self.libraries.iter().filter(|it| it.1.name == archive.name).count() {
+        let namesakes =
+            self.libraries.iter().filter(|library| library.archive.name == archive.name);
+        let field = match namesakes.count() {
             0 => archive.name.clone(),
             n => format!("{}-{}", archive.name, n + 1),
         };
-        let groups = self.groups(&archive.members)?;
-        self.libraries.push((field.clone(), archive, groups));
+        let objects = self.groups(&archive.members)?;
+        self.libraries.push(PlannedLibrary { field: field.clone(), archive, objects });
         Ok(field)
     }
 
-    fn groups(&mut self, objects: &[Object]) -> Result<Groups, PlanError> {
-        let mut groups = Groups::new();
+    /// Finds the compilation of each object, and groups the sources by their options.
+    fn groups(&mut self, objects: &[Object]) -> Result<Vec<Group>, PlanError> {
+        let mut groups = Vec::<Group>::new();
         for object in objects {
             // Different files can give equal objects, and libtool renames some objects.
             let equal = || self.units.iter().rev().filter(|unit| unit.object.hash == object.hash);
             let unit = equal().find(|unit| unit.object.name == object.name).or(equal().next());
             let unit = unit.ok_or_else(|| PlanError::Unrecorded(object.name.clone()))?;
             for path in &unit.reads {
-                self.reads.insert(self.inside(path)?);
+                self.reads.insert(self.relative_path(path)?);
             }
             let options = self.portable(&unit.options);
-            let index = self.options.iter().position(|it| *it == options).unwrap_or_else(|| {
-                self.options.push(options);
-                self.options.len() - 1
-            });
-            let source = self.inside(&unit.source)?;
-            match groups.iter_mut().find(|group| group.0 == index) {
-                Some((_, files)) => files.push(source),
-                None => groups.push((index, vec![source])),
+            let index =
+                self.options.iter().position(|known| *known == options).unwrap_or_else(|| {
+                    self.options.push(options);
+                    self.options.len() - 1
+                });
+            let source = self.relative_path(&unit.source)?;
+            match groups.iter_mut().find(|group| group.options == index) {
+                Some(group) => group.files.push(source),
+                None => groups.push(Group { options: index, files: vec![source] }),
             }
         }
         Ok(groups)
     }
 
-    fn inside(&self, path: &Path) -> Result<String, PlanError> {
+    fn relative_path(&self, path: &Path) -> Result<String, PlanError> {
         match path.strip_prefix(self.root).map(Path::to_string_lossy) {
             Ok(inside) if inside.is_empty() => Ok(".".into()),
             Ok(inside) => Ok(inside.into_owned()),
@@ -163,7 +187,11 @@ impl<'a> Plan<'a> {
         Options {
             flags: flags.map(|flag| flag.replace(&*root, "/in/src")).collect(),
             // The compiler could not see other directories.
-            include: options.include.iter().flat_map(|it| self.inside(Path::new(it))).collect(),
+            include: options
+                .include
+                .iter()
+                .flat_map(|directory| self.relative_path(Path::new(directory)))
+                .collect(),
         }
     }
 
@@ -177,24 +205,27 @@ impl<'a> Plan<'a> {
             format!("  local cc = packages.cc {features},"),
             format!("  name:: {},", quote(name)),
         ];
-        lines.extend(version.iter().map(|it| format!("  version:: {},", quote(it))));
-        lines.extend(homepage.iter().map(|it| format!("  homepage:: {},", quote(it))));
+        lines.extend(version.iter().map(|version| format!("  version:: {},", quote(version))));
+        lines.extend(homepage.iter().map(|homepage| format!("  homepage:: {},", quote(homepage))));
         lines.push(format!("  src:: {src},"));
         if !dependencies.is_empty() {
-            let all = dependencies.iter().map(|it| format!("packages{}", index(it)));
+            let all = dependencies.iter().map(|attribute| format!("packages{}", index(attribute)));
             lines.push(list("  dependencies:: ", all, ","));
         }
         lines.push("\n  local src = packages.tools.tree({".into());
         lines.push(format!("    name: {},", quote(&format!("{name}-patched"))));
         lines.push("    src: this.src,\n    patches: this.patches,".into());
-        lines.extend(has_generated.then(|| "    add: { '.': assize.source('generated') },".into()));
+        if has_generated {
+            lines.push("    add: { '.': assize.source('generated') },".into());
+        }
         lines.push("  }),".into());
         for (n, Options { flags, include }) in self.options.iter().enumerate() {
-            lines.push(format!("  local {}(files) = cc.units({{", function(n)));
+            lines.push(format!("  local {}(files) = cc.units({{", units_function(n)));
             lines.push("    name: this.name,\n    src: src,\n    files: files,".into());
             lines.push(list("    flags: ", quoted(flags), " + this.flags,"));
-            lines
-                .extend((!include.is_empty()).then(|| list("    include: ", quoted(include), ",")));
+            if !include.is_empty() {
+                lines.push(list("    include: ", quoted(include), ","));
+            }
             if !dependencies.is_empty() {
                 lines.push("    dependencies: this.dependencies,".into());
             }
@@ -207,14 +238,16 @@ impl<'a> Plan<'a> {
     }
 
     fn library_lines(&self) -> Vec<String> {
-        let entries = self.libraries.iter().map(|(name, archive, groups)| {
-            let own = quote(&archive.name);
-            format!(
-                "    {}: cc.library({{\n      name: {own},\n{}\n    }}),",
-                field(name),
-                objects(groups)
-            )
-        });
+        let entries = self.libraries.iter().map(
+            |PlannedLibrary { field: name, archive, objects: groups }| {
+                let own = quote(&archive.name);
+                format!(
+                    "    {}: cc.library({{\n      name: {own},\n{}\n    }}),",
+                    field(name),
+                    objects(groups)
+                )
+            },
+        );
         object("  libraries:: ", entries.collect())
     }
 
@@ -227,9 +260,9 @@ impl<'a> Plan<'a> {
                 objects(&program.objects),
                 list("      libraries: ", libraries.iter().cloned(), others),
             ];
-            lines.extend(
-                (!ldflags.is_empty()).then(|| list("      ldflags: ", quoted(ldflags), ",")),
-            );
+            if !ldflags.is_empty() {
+                lines.push(list("      ldflags: ", quoted(ldflags), ","));
+            }
             lines.join("\n") + "\n    }),"
         });
         object("  programs:: ", entries.collect())
@@ -239,17 +272,21 @@ impl<'a> Plan<'a> {
         let package = self.about.name.as_str();
         let mut lines = vec!["  build:: cc.bundle({\n    name: this.name,".to_owned()];
         let programs = self.products.programs.keys().collect();
-        let is_product = |it: &&(_, &Archive, _)| self.products.libraries.contains(it.1);
-        let libraries = self.libraries.iter().filter(is_product).map(|it| &it.0).collect();
+        let libraries = self
+            .libraries
+            .iter()
+            .filter(|library| self.products.libraries.contains(library.archive))
+            .map(|library| &library.field)
+            .collect();
         let kinds: [(_, Vec<&String>); 2] = [("programs", programs), ("libraries", libraries)];
         for (kind, mut names) in kinds.into_iter().filter(|(_, names)| !names.is_empty()) {
             // The package stands for the first one.
-            names.sort_by_key(|it| {
-                *it != package && Some(it.as_str()) != package.strip_prefix("lib")
+            names.sort_by_key(|name| {
+                *name != package && Some(name.as_str()) != package.strip_prefix("lib")
             });
             lines.push(list(
                 &format!("    {kind}: "),
-                names.iter().map(|it| member(kind, it)),
+                names.iter().map(|name| member(kind, name)),
                 ",",
             ));
         }
@@ -262,15 +299,17 @@ impl<'a> Plan<'a> {
     }
 }
 
-fn function(options: usize) -> String {
+/// Returns the name of the local function that compiles files with the options at this index.
+fn units_function(options: usize) -> String {
     if options == 0 { "units".into() } else { format!("units{}", options + 1) }
 }
 
-fn objects(groups: &Groups) -> String {
+/// Formats the field `objects` of a library or a program.
+fn objects(groups: &[Group]) -> String {
     let mut text = String::new();
-    for (options, files) in groups {
+    for Group { options, files } in groups {
         let start = if text.is_empty() { "      objects: " } else { " +\n        " };
-        text += &list(&format!("{start}{}(", function(*options)), quoted(files), ")");
+        text += &list(&format!("{start}{}(", units_function(*options)), quoted(files), ")");
     }
     if text.is_empty() { "      objects: [],".into() } else { text + "," }
 }
@@ -312,9 +351,12 @@ fn quoted(texts: &[String]) -> impl Iterator<Item = String> {
 
 /// Returns `text` as a Jsonnet string.
 pub(super) fn quote(text: &str) -> String {
-    match text.contains(|c: char| c == '\'' || c == '\\' || c.is_control()) {
-        true => serde_json::Value::from(text).to_string(),
-        false => format!("'{text}'"),
+    if text.contains(|character: char| {
+        character == '\'' || character == '\\' || character.is_control()
+    }) {
+        serde_json::Value::from(text).to_string()
+    } else {
+        format!("'{text}'")
     }
 }
 
@@ -322,16 +364,18 @@ pub(super) fn quote(text: &str) -> String {
 pub(super) fn field(name: &str) -> String {
     let keywords = "assert else error false for function if import importbin importstr in local \
                     null self super tailstrict then true";
-    let is_identifier = name.starts_with(|c: char| c.is_ascii_alphabetic())
-        && name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_')
+    let is_identifier = name.starts_with(|character: char| character.is_ascii_alphabetic())
+        && name.chars().all(|character| character.is_ascii_alphanumeric() || character == '_')
         && keywords.split(' ').all(|keyword| keyword != name);
     if is_identifier { name.into() } else { quote(name) }
 }
 
+/// Returns the Jsonnet that selects a field: `.name` or `['name']`.
 fn index(name: &str) -> String {
     if field(name) == name { format!(".{name}") } else { format!("[{}]", quote(name)) }
 }
 
+/// Returns the expression for a field in one of the package's objects.
 fn member(object: &str, name: &str) -> String {
     format!("this.{object}{}", index(name))
 }

@@ -12,12 +12,14 @@ use serde::{Deserialize, Serialize};
 
 use super::call::Options;
 
+/// One line of the file `records`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum Record {
     Compiled(Unit),
     Linked(Program),
 }
 
+/// The compilation of one source file.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Unit {
     pub(super) object: Object,
@@ -33,6 +35,7 @@ pub(super) struct Object {
     pub(super) hash: String,
 }
 
+/// A linked program, with the inputs of the linker.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Program {
     pub(super) hash: String,
@@ -53,6 +56,19 @@ pub(super) struct Archive {
     /// The name without `lib` and `.a`.
     pub(super) name: String,
     pub(super) members: Vec<Object>,
+}
+
+/// Returns the compilations and the links in a file of records.
+pub(super) fn read_all(path: &Path) -> io::Result<(Vec<Unit>, Vec<Program>)> {
+    let mut units = Vec::new();
+    let mut programs = Vec::new();
+    for line in fs::read_to_string(path)?.lines() {
+        match serde_json::from_str(line)? {
+            Record::Compiled(unit) => units.push(unit),
+            Record::Linked(program) => programs.push(program),
+        }
+    }
+    Ok((units, programs))
 }
 
 pub(super) fn hash(content: &[u8]) -> String {
@@ -115,7 +131,8 @@ mod tests {
         };
         let entries =
             [("/", "index"), ("//", "x/\na-very-long-name.o/\n"), ("a.o/", "A"), ("/3", "BB")];
-        let archive = "!<arch>\n".to_owned() + &entries.map(|(a, b)| entry(a, b)).concat();
+        let archive =
+            "!<arch>\n".to_owned() + &entries.map(|(name, text)| entry(name, text)).concat();
         let expected = [("a.o", "A"), ("a-very-long-name.o", "BB")]
             .map(|(name, text)| Object { name: name.into(), hash: hash(text.as_bytes()) });
         assert_eq!(members(archive.as_bytes()), Some(expected.into()));

@@ -39,7 +39,7 @@ impl Source {
             Err(_) if text.contains(':') => text
                 .parse()
                 .map(Self::Location)
-                .map_err(|e| CliError::from_error(Code::Usage, &e).hint(hint)),
+                .map_err(|error| CliError::from_error(Code::Usage, &error).hint(hint)),
             Err(error) => Err(CliError::unreadable(Path::new(text), &error).hint(hint)),
         }
     }
@@ -71,7 +71,8 @@ impl Source {
                 };
                 let path =
                     quote(Path::new("../..").join(inside).to_string_lossy().trim_end_matches('/'));
-                let excluded = excluded.iter().map(|it| quote(it)).collect::<Vec<_>>().join(", ");
+                let excluded =
+                    excluded.iter().map(|name| quote(name)).collect::<Vec<_>>().join(", ");
                 return Ok(format!("assize.source({path}, exclude=[{excluded}])"));
             }
             Self::Archive(path) => {
@@ -118,12 +119,12 @@ fn download(
 ) -> Result<String, CliError> {
     let text = location.to_string();
     context.tell(&format!("downloading {text}"));
-    let (locations, name) = (vec![text.clone()], name.clone());
-    let ((file, hash), _scratch) =
-        context.machine.default_call().fetching(move |config, scratch| {
-            let file = newest::download(locations, &name, config, scratch)?;
-            newest::hash(&file, Algorithm::Sha256).map(|hash| (file, hash))
-        })?;
+    let locations = vec![text.clone()];
+    let name = name.clone();
+    let ((file, hash), _scratch) = context.machine.default_call().fetching(move |config, scratch| {
+        let file = newest::download(locations, &name, config, scratch)?;
+        newest::hash(&file, Algorithm::Sha256).map(|hash| (file, hash))
+    })?;
     fs::copy(file, work.path("archive"))?;
     let (kind, rest) = text.split_once(':').unwrap_or_default();
     let fields = match location {
@@ -142,9 +143,10 @@ fn split_file_name(file: &str) -> (String, Option<String>) {
     let ends = [".orig", ".tar", ".tgz", ".zip", ".crate", "+"];
     let stem = &file[..ends.iter().filter_map(|end| file.find(end)).min().unwrap_or(file.len())];
     let mut separators = stem.match_indices(['-', '_']).map(|(at, _)| at);
-    let at = separators.find(|at| stem[at + 1..].starts_with(|c: char| c.is_ascii_digit()));
+    let at = separators
+        .find(|at| stem[at + 1..].starts_with(|character: char| character.is_ascii_digit()));
     // An attribute with a dot would have to be quoted.
-    let is_foreign = |c: char| !c.is_ascii_alphanumeric() && c != '_';
+    let is_foreign = |character: char| !character.is_ascii_alphanumeric() && character != '_';
     let name = stem[..at.unwrap_or(stem.len())].replace(is_foreign, "-");
     (name.trim_matches('-').into(), at.map(|at| stem[at + 1..].into()))
 }

@@ -51,7 +51,7 @@ impl System {
         jobs: usize,
     ) -> Result<(), CliError> {
         let run = |script: &str| run_script(context, work, script);
-        let args: String = args.iter().map(|it| format!(" {}", shell::quote(it))).collect();
+        let args: String = args.iter().map(|arg| format!(" {}", shell::quote(arg))).collect();
         let mut variables = "";
         match self {
             Self::Custom(command) => return run(command),

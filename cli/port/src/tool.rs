@@ -54,6 +54,7 @@ impl From<io::Error> for Stop {
     }
 }
 
+/// The state of one call to a tool.
 struct Compiler {
     work: Work,
     memory: u64,
@@ -158,10 +159,11 @@ impl Compiler {
     }
 
     fn flags(&self, call: &Call, source: Option<&Path>) -> Vec<String> {
-        let extension = source.and_then(Path::extension).and_then(|it| it.to_str());
+        let extension = source.and_then(Path::extension).and_then(|extension| extension.to_str());
         let is_cxx = matches!(extension, Some("cpp" | "cc" | "cxx" | "c++" | "C"));
         let own = if is_cxx { &self.settings.cxx } else { &self.settings.c };
-        let include: Vec<_> = call.options.include.iter().map(|it| format!("-I{it}")).collect();
+        let include: Vec<_> =
+            call.options.include.iter().map(|directory| format!("-I{directory}")).collect();
         // Tests of `configure` fail on warnings about our own flags.
         let quiet = ["-Qunused-arguments".to_owned()];
         [own, &quiet[..], &call.options.flags, &include, &self.settings.include].concat()
@@ -201,11 +203,7 @@ impl Compiler {
                     object
                 }
                 Input::Library(name) => {
-                    let own =
-                        call.library_directories.iter().filter(|it| it.starts_with(&self.work.0));
-                    let found =
-                        own.map(|it| it.join(format!("lib{name}.a"))).find(|it| it.exists());
-                    let Some(path) = found else {
+                    let Some(path) = self.built_library(call, name) else {
                         args.push(format!("-l{name}"));
                         libraries.push(Library::Named(name.clone()));
                         continue;
@@ -213,10 +211,12 @@ impl Compiler {
                     path
                 }
             };
-            let unreadable = |e| Stop::Failed(format!("cannot read `{}`: {e}", path.display()));
-            match path.extension().is_some_and(|it| it == "a") {
-                true => libraries.push(Library::Built(Archive::read(&path).map_err(unreadable)?)),
-                false => objects.push(Object::read(&path).map_err(unreadable)?),
+            let unreadable =
+                |error| Stop::Failed(format!("cannot read `{}`: {error}", path.display()));
+            if path.extension().is_some_and(|extension| extension == "a") {
+                libraries.push(Library::Built(Archive::read(&path).map_err(unreadable)?));
+            } else {
+                objects.push(Object::read(&path).map_err(unreadable)?);
             }
             args.push(text(&path));
         }
@@ -233,6 +233,16 @@ impl Compiler {
         self.record(&Record::Linked(Program { hash: hash(&module), objects, libraries, ldflags }))
     }
 
+    /// Returns the archive that `-lNAME` stands for, if the project has built it.
+    fn built_library(&self, call: &Call, name: &str) -> Option<PathBuf> {
+        call.library_directories
+            .iter()
+            .filter(|directory| directory.starts_with(&self.work.0))
+            .map(|directory| directory.join(format!("lib{name}.a")))
+            .find(|path| path.exists())
+    }
+
+    /// Appends a record. The lock keeps the lines of parallel jobs apart.
     fn record(&self, record: &Record) -> Result<(), Stop> {
         let line = serde_json::to_string(record).map_err(io::Error::from)? + "\n";
         let mut file = fs::File::options().append(true).open(self.work.path("records"))?;
