@@ -37,7 +37,7 @@ impl Archives {
 
     /// Makes room for some archives, and returns those that are missing.
     pub fn prepare(&mut self, mut needed: Vec<NarHash>) -> Vec<NarHash> {
-        if self.0.values().map(|it| it.bytes().len()).sum::<usize>() > KEPT_BYTES_MAX {
+        if self.0.values().map(|archive| archive.bytes().len()).sum::<usize>() > KEPT_BYTES_MAX {
             self.0.retain(|nar, _| needed.contains(nar));
         }
         needed.retain(|nar| !self.0.contains_key(nar));
@@ -47,7 +47,8 @@ impl Archives {
 
 /// Returns the path and the content of each regular file.
 pub fn files(archive: &dyn Archive) -> impl Iterator<Item = (String, &[u8])> {
-    let (index, bytes) = (archive.index(), archive.bytes());
+    let index = archive.index();
+    let bytes = archive.bytes();
     let nodes = index.walk(bytes).into_iter();
     nodes
         .filter(|(_, id)| matches!(index.node_of(*id), Node::File { .. }))
@@ -60,12 +61,14 @@ pub fn replace(archive: &dyn Archive, path: &str, content: &[u8]) -> Result<Vec<
     fn copy(
         from: &dyn Archive,
         id: NodeId,
-        new: (NodeId, &[u8]),
+        replaced: NodeId,
+        new_content: &[u8],
         to: &mut Writer<Vec<u8>>,
     ) -> Result<(), WriteError> {
-        let (index, bytes) = (from.index(), from.bytes());
+        let index = from.index();
+        let bytes = from.bytes();
         let content =
-            if id == new.0 { new.1 } else { index.content(id, bytes).unwrap_or_default() };
+            if id == replaced { new_content } else { index.content(id, bytes).unwrap_or_default() };
         match index.node_of(id) {
             Node::File { executable, .. } => to.file(executable, content.len() as u64, content),
             Node::Symlink { .. } => to.symlink(content),
@@ -73,7 +76,7 @@ pub fn replace(archive: &dyn Archive, path: &str, content: &[u8]) -> Result<Vec<
                 to.directory()?;
                 for child in index.children(children) {
                     to.entry(index.name(*child, bytes))?;
-                    copy(from, *child, new, to)?;
+                    copy(from, *child, replaced, new_content, to)?;
                 }
                 to.end()
             }
@@ -84,7 +87,7 @@ pub fn replace(archive: &dyn Archive, path: &str, content: &[u8]) -> Result<Vec<
         .lookup(path.as_bytes(), archive.bytes())
         .ok_or("the file does not exist")?;
     let mut writer = Writer::new(Vec::new());
-    copy(archive, NodeId::ROOT, (id, content), &mut writer)?;
+    copy(archive, NodeId::ROOT, id, content, &mut writer)?;
     Ok(writer.finish()?)
 }
 

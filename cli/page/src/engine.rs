@@ -74,12 +74,25 @@ pub(crate) struct Module {
     has_call: bool,
 }
 
+struct Instance {
+    handle: Handle,
+    /// `true` if the instance exports `_call`.
+    has_call: bool,
+}
+
+/// An export that is being executed.
+#[derive(Clone, Copy)]
+struct Running {
+    /// The number of the instance's [`Handle`].
+    instance: u32,
+    export: Export,
+}
+
 struct Process {
     guest: Guest,
-    /// The program and then its plugins, each with `true` if it exports `_call`.
-    instances: Vec<(Handle, bool)>,
-    /// The handle of the running instance, and the export that it is executing.
-    running: (u32, Export),
+    /// The program, and then its plugins.
+    instances: Vec<Instance>,
+    running: Running,
 }
 
 pub(crate) struct Browser(());
@@ -111,6 +124,7 @@ impl Engine for Browser {
     }
 }
 
+/// Returns the script's message if its last operation has failed.
 fn failure() -> Option<String> {
     host::has_failed().then(|| String::from_utf8_lossy(&host::receive()).into())
 }
@@ -119,7 +133,7 @@ fn load(vfs: &Vfs, path: &str) -> Result<Rc<Module>, LoadError> {
     let (id, wasm) = read_module(vfs, path)?;
     let key = match id {
         Id::Packed(mount, node) => {
-            Key::Input(INPUTS.with_borrow(|it| it[mount as usize]), node.position())
+            Key::Input(INPUTS.with_borrow(|inputs| inputs[mount as usize]), node.position())
         }
         Id::Made(_) => Key::Made(blake3::hash(&wasm).into()),
     };
@@ -137,8 +151,8 @@ fn load(vfs: &Vfs, path: &str) -> Result<Rc<Module>, LoadError> {
     MODULES.with_borrow_mut(|modules| {
         // The programs that `configure` tries must not displace the compiler.
         let is_alike = |other: &Key| discriminant(other) == discriminant(&key);
-        if modules.keys().filter(|it| is_alike(it)).count() >= MODULES_MAX {
-            modules.retain(|it, _| !is_alike(it));
+        if modules.keys().filter(|other| is_alike(other)).count() >= MODULES_MAX {
+            modules.retain(|other, _| !is_alike(other));
         }
         modules.insert(key, module.clone());
     });
@@ -146,20 +160,25 @@ fn load(vfs: &Vfs, path: &str) -> Result<Rc<Module>, LoadError> {
 }
 
 fn run(module: &Module, guest: Guest) -> (Guest, End) {
-    let process = Process { guest, instances: Vec::new(), running: (0, Export::StartFunction) };
+    let running = Running { instance: 0, export: Export::StartFunction };
+    let process = Process { guest, instances: Vec::new(), running };
     PROCESSES.with_borrow_mut(|processes| processes.push(process));
     let end = start(module).err().unwrap_or(End::Exit(0));
     (PROCESSES.with_borrow_mut(Vec::pop).expect("the process is running").guest, end)
 }
 
 fn with_process<T>(work: impl FnOnce(&mut Process) -> T) -> T {
-    PROCESSES.with_borrow_mut(|all| work(all.last_mut().expect("only guests call host functions")))
+    PROCESSES.with_borrow_mut(|processes| {
+        work(processes.last_mut().expect("only guests call host functions"))
+    })
 }
 
 pub(crate) fn with_guest(
     call: &dyn Fn(&mut Guest, &mut GuestMemory) -> Result<u32, End>,
 ) -> Result<u32, End> {
-    with_process(|process| call(&mut process.guest, &mut GuestMemory::of(process.running.0)))
+    with_process(|process| {
+        call(&mut process.guest, &mut GuestMemory::from_instance(process.running.instance))
+    })
 }
 
 pub(crate) fn set_end(end: End) {
@@ -174,8 +193,9 @@ fn check() -> Result<(), End> {
 }
 
 fn call(instance: u32, export: Export, argument: u64) -> Result<u64, End> {
-    let caller =
-        with_process(|process| std::mem::replace(&mut process.running, (instance, export)));
+    let caller = with_process(|process| {
+        std::mem::replace(&mut process.running, Running { instance, export })
+    });
     let result = host::call(instance, export as u32, argument);
     check()?;
     with_process(|process| process.running = caller);
@@ -186,7 +206,9 @@ fn call(instance: u32, export: Export, argument: u64) -> Result<u64, End> {
 fn start(module: &Module) -> Result<(), End> {
     let instance = host::instantiate(module.handle.0);
     check()?;
-    with_process(|process| process.instances.push((Handle(instance), module.has_call)));
+    with_process(|process| {
+        process.instances.push(Instance { handle: Handle(instance), has_call: module.has_call });
+    });
     if module.has_start {
         call(instance, Export::StartFunction, 0)?;
     }
@@ -198,8 +220,8 @@ fn with_caller<T>(
     work: impl FnOnce(&mut Process, GuestMemory) -> Result<T, SpawnError>,
 ) -> Result<T, End> {
     with_process(|process| match process.running {
-        (_, Export::StartFunction) => Err(SpawnError::StartFunction),
-        (instance, _) => work(process, GuestMemory::of(instance)),
+        Running { export: Export::StartFunction, .. } => Err(SpawnError::StartFunction),
+        Running { instance, .. } => work(process, GuestMemory::from_instance(instance)),
     })
     .map_err(abort)
 }
@@ -212,17 +234,16 @@ pub(crate) fn plugin_load([path, len]: [u32; 2]) -> Result<u32, End> {
     let (number, module) = with_caller(|process, memory| {
         let number = process.instances.len();
         let path = spawn::plugin_path(&memory, path, len, number)?;
-        Ok((
-            number,
-            load(&process.guest.world.vfs, &path).map_err(|e| SpawnError::Module(path, e))?,
-        ))
+        let module = load(&process.guest.world.vfs, &path)
+            .map_err(|error| SpawnError::Module(path, error))?;
+        Ok((number, module))
     })?;
     start(&module).map(|()| number as u32)
 }
 
 pub(crate) fn plugin_call([number, argument]: [u64; 2]) -> Result<u64, End> {
     let instance = with_caller(|process, _| match process.instances.get(number as usize) {
-        Some((instance, true)) => Ok(instance.0),
+        Some(Instance { handle, has_call: true }) => Ok(handle.0),
         _ => Err(SpawnError::NoCall(number as u32)),
     })?;
     call(instance, Export::Call, argument)
@@ -230,21 +251,18 @@ pub(crate) fn plugin_call([number, argument]: [u64; 2]) -> Result<u64, End> {
 
 pub(crate) fn plugin_read([number, from, to, len]: [u32; 4]) -> Result<(), End> {
     with_caller(|process, mut own| {
-        let (other, _) =
-            process.instances.get(number as usize).ok_or(SpawnError::NoInstance(number))?;
-        if other.0 == process.running.0 {
+        let other = process.instances.get(number as usize).ok_or(SpawnError::NoInstance(number))?;
+        if other.handle.0 == process.running.instance {
             return Err(SpawnError::Caller(number));
         }
-        let other = GuestMemory::of(other.0);
+        let other = GuestMemory::from_instance(other.handle.0);
         for done in (0..len).step_by(COPY_BYTES_MAX as usize) {
             let piece = COPY_BYTES_MAX.min(len - done);
             let from = from
                 .checked_add(done)
-                .filter(|from| other.contains(*from, piece) && own.contains(to, len));
-            own.set(
-                u64::from(to) + u64::from(done),
-                &other.get(from.ok_or(SpawnError::OutOfBounds)?, piece),
-            );
+                .filter(|from| other.contains(*from, piece) && own.contains(to, len))
+                .ok_or(SpawnError::OutOfBounds)?;
+            own.set(u64::from(to) + u64::from(done), &other.get(from, piece));
         }
         Ok(())
     })
@@ -278,7 +296,11 @@ pub(crate) fn requests_enable([]: [u32; 0]) -> Result<(), End> {
 /// Returns `None` unless these arguments of `fd_advise` are a request.
 pub(crate) fn request(arguments: &[u64]) -> Result<Option<u32>, End> {
     let request = with_process(|process| {
-        requests::take(&mut process.guest, &GuestMemory::of(process.running.0), arguments)
+        requests::take(
+            &mut process.guest,
+            &GuestMemory::from_instance(process.running.instance),
+            arguments,
+        )
     });
     match request? {
         Some(Request::Answered(result)) => Ok(Some(result)),

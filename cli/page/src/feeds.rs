@@ -99,7 +99,9 @@ impl Feeds {
         let mut file = evidence::MAGIC.to_vec();
         if let Some(feed) = self.0.get(key) {
             let entries = feed.entries.iter().cloned().map(Evidence::Statement);
-            feed.proofs.iter().cloned().chain(entries).for_each(|it| file.extend(it.to_bytes()));
+            for item in feed.proofs.iter().cloned().chain(entries) {
+                file.extend(item.to_bytes());
+            }
         }
         file
     }
@@ -114,10 +116,9 @@ impl Feeds {
 
     pub fn statuses(&self) -> KeyStatuses {
         let mut statuses = KeyStatuses::default();
-        self.0
-            .values()
-            .flat_map(|feed| feed.proofs.iter().chain(&feed.fork))
-            .for_each(|proof| statuses.apply(proof));
+        for proof in self.0.values().flat_map(|feed| feed.proofs.iter().chain(&feed.fork)) {
+            statuses.apply(proof);
+        }
         for signed in self.entries() {
             if matches!(signed.statement().body, Body::Retract { .. } | Body::Succeed { .. })
                 && !signed.is_unknown()
@@ -180,7 +181,8 @@ impl Feed {
 
 /// Returns the items that `key` has signed, and the first reason for refusing another one.
 fn authenticate(key: AttesterKey, file: &[u8]) -> (Vec<Evidence>, Option<String>) {
-    let (mut items, mut defect) = (Vec::new(), None);
+    let mut items = Vec::new();
+    let mut defect = None;
     if !file.is_empty() {
         let read = evidence::read_all(file)
             .and_then(|mut all| all.try_for_each(|item| item.map(|item| items.push(item))));
@@ -244,9 +246,15 @@ pub fn append(
     }
     let feed = feeds.0.entry(attester).or_default();
     for attestation in attestations {
-        let is_same = |known: &Signed| matches!(&known.statement().body, Body::Built(it) if it.action == attestation.action && it.outputs == attestation.outputs);
+        let is_same = |known: &Signed| match &known.statement().body {
+            Body::Built(built) => {
+                built.action == attestation.action && built.outputs == attestation.outputs
+            }
+            _ => false,
+        };
         if !feed.entries.iter().any(is_same) {
-            let (head, body) = (feed.head(attester), Body::Built(attestation));
+            let head = feed.head(attester);
+            let body = Body::Built(attestation);
             let statement = Statement { attester, seq: head.len(), prev: head.last(), time, body };
             feed.entries.push(statement.sign(key)?);
         }
@@ -290,8 +298,11 @@ mod tests {
         for (n, file) in files.iter().enumerate() {
             feeds.add(&n.to_string(), attester(), file);
         }
-        let problems =
-            feeds.problems().iter().map(|it| format!("{} {}", it.source, it.text)).collect();
+        let problems = feeds
+            .problems()
+            .iter()
+            .map(|problem| format!("{} {}", problem.source, problem.text))
+            .collect();
         (feeds, problems)
     }
 
@@ -311,7 +322,8 @@ mod tests {
 
     #[test]
     fn withheld_items_are_named() {
-        let (short, long) = (feed(&[1]), feed(&[1, 2, 3]));
+        let short = feed(&[1]);
+        let long = feed(&[1, 2, 3]);
         let (feeds, problems) = combine(&[&short, &long, &[]]);
         assert_eq!(problems, ["0 has only 1 of 3 entries", "2 has only 0 of 3 entries"]);
         assert_eq!(feeds.export(&attester()), long);
@@ -350,10 +362,13 @@ mod tests {
     fn damaged_signature_does_not_hide_an_equivocation() {
         let mut damaged = feed(&[1, 2]);
         let signature = combine(&[&damaged]).0.entries().next().unwrap().bytes()[..64].to_vec();
-        let at = damaged.windows(64).position(|it| it == signature).unwrap();
+        let at = damaged.windows(64).position(|window| window == signature).unwrap();
         damaged[at] ^= 1;
         let is_invalid = |feeds: &Feeds| {
-            feeds.statuses().get(&attester()).is_some_and(|it| it.key_invalidation().is_some())
+            feeds
+                .statuses()
+                .get(&attester())
+                .is_some_and(|status| status.key_invalidation().is_some())
         };
         assert!(is_invalid(&combine(&[&damaged, &feed(&[3])]).0));
         let (feeds, _) = combine(&[&damaged, &feed(&[3, 4])]);

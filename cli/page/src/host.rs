@@ -63,7 +63,7 @@ pub(crate) struct GuestMemory {
 }
 
 impl GuestMemory {
-    pub(crate) fn of(instance: u32) -> Self {
+    pub(crate) fn from_instance(instance: u32) -> Self {
         Self { instance, size: size(instance) as u64 }
     }
 }

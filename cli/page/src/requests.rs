@@ -17,7 +17,8 @@ use serde_json::{Value, json};
 use trust::ledger::Execution;
 
 use crate::{
-    Result, archives, describe, feeds,
+    Result, archives, describe,
+    feeds::{self, Problem},
     host::{self, Channel},
     runner::Runner,
     site::Site,
@@ -63,7 +64,8 @@ fn now() -> u64 {
     (host::now() / 1e3) as u64
 }
 
-fn bytes(bytes: &[u8]) -> Value {
+/// Sends bytes to the script, and returns the empty answer that goes with them.
+fn send_bytes(bytes: &[u8]) -> Value {
     host::post(Channel::Bytes, bytes);
     Value::Null
 }
@@ -79,8 +81,19 @@ impl Page {
     }
 
     fn perform(&mut self, mut request: Request, given: Vec<u8>) -> Result<Value> {
-        let Self { site, runner } = self;
-        Ok(match request.0["op"].take().as_str().unwrap_or_default() {
+        let operation = request.0["op"].take();
+        self.perform_on_site(operation.as_str().unwrap_or_default(), &request, given)
+    }
+
+    /// Performs a request about feeds and verdicts. Passes any other request to the runner.
+    fn perform_on_site(
+        &mut self,
+        operation: &str,
+        request: &Request,
+        given: Vec<u8>,
+    ) -> Result<Value> {
+        let site = &mut self.site;
+        Ok(match operation {
             "graph" => {
                 site.graph = GraphFile::new(given)?;
                 Value::Null
@@ -90,12 +103,10 @@ impl Page {
                 site.feeds.add(request.text("source"), request.parse("key")?, &given);
                 Value::Null
             }
-            "feed" => bytes(&site.feeds.export(&request.parse("key")?)),
+            "feed" => send_bytes(&site.feeds.export(&request.parse("key")?)),
             "problems" => {
-                let problems = site.feeds.problems().into_iter();
-                problems
-                    .map(|it| json!({ "source": it.source, "key": it.key, "text": it.text }))
-                    .collect()
+                let to_json = |Problem { source, key, text }| json!({ "source": source, "key": key, "text": text });
+                site.feeds.problems().into_iter().map(to_json).collect()
             }
             "trust" => site.trust(
                 request.text("roster"),
@@ -114,15 +125,18 @@ impl Page {
                 };
                 let edited = |source: &NarHash| nar(&request.0["edits"][source.to_string()]);
                 let (action, about) = site.action(&request.parse("derivation")?, known, edited)?;
-                bytes(&action.to_bytes());
+                send_bytes(&action.to_bytes());
                 about
             }
             "record" => {
-                let (engine, arch, os) =
-                    (request.parse("engine")?, "unknown".parse()?, "browser".parse()?);
+                let platform = Platform {
+                    engine: request.parse("engine")?,
+                    arch: "unknown".parse()?,
+                    os: "browser".parse()?,
+                };
                 let own = Execution {
                     outputs: request.outputs()?,
-                    platform: Platform { engine, arch, os },
+                    platform,
                     transcript: Some(TranscriptHash::from_bytes(request.secret("transcript")?)),
                 };
                 site.own.insert(request.parse("action")?, own);
@@ -132,17 +146,28 @@ impl Page {
             "sign" => {
                 let key = SigningKey::from_bytes(&request.secret("secret")?);
                 let attester = AttesterKey::from_signing_key(&key);
-                bytes(&feeds::append(&given, &key, now(), site.attestations(&attester))?);
+                send_bytes(&feeds::append(&given, &key, now(), site.attestations(&attester))?);
                 json!(attester)
             }
+            _ => self.perform_on_runner(operation, request, given)?,
+        })
+    }
 
-            "prepare" => json!(
-                runner
-                    .archives
-                    .prepare(request.list("nars").map(str::parse).collect::<Result<_, _>>()?)
-            ),
+    /// Performs a request about archives and executions.
+    fn perform_on_runner(
+        &mut self,
+        operation: &str,
+        request: &Request,
+        given: Vec<u8>,
+    ) -> Result<Value> {
+        let runner = &mut self.runner;
+        Ok(match operation {
+            "prepare" => {
+                let needed = request.list("nars").map(str::parse).collect::<Result<_, _>>()?;
+                json!(runner.archives.prepare(needed))
+            }
             "addArchive" => json!(runner.archives.add(given, Some(request.parse("nar")?))?),
-            "archive" => bytes(runner.archives.get(&request.parse("nar")?)?.bytes()),
+            "archive" => send_bytes(runner.archives.get(&request.parse("nar")?)?.bytes()),
             "files" => {
                 let archive = runner.archives.get(&request.parse("nar")?)?;
                 archives::files(&*archive)
@@ -153,19 +178,13 @@ impl Page {
                 let archive = runner.archives.get(&request.parse("nar")?)?;
                 let found =
                     archive.index().lookup(request.text("path").as_bytes(), archive.bytes());
-                bytes(
-                    found
-                        .and_then(|id| archive.index().content(id, archive.bytes()))
-                        .ok_or("the file does not exist")?,
-                )
+                let content = found.and_then(|id| archive.index().content(id, archive.bytes()));
+                send_bytes(content.ok_or("the file does not exist")?)
             }
             "replace" => {
                 let archive = runner.archives.get(&request.parse("nar")?)?;
-                json!(
-                    runner
-                        .archives
-                        .add(archives::replace(&*archive, request.text("path"), &given)?, None)?
-                )
+                let changed = archives::replace(&*archive, request.text("path"), &given)?;
+                json!(runner.archives.add(changed, None)?)
             }
             "execute" => {
                 let (outputs, transcript) = runner
@@ -173,7 +192,7 @@ impl Page {
                 let transcript = blake3::Hash::from(*transcript.as_bytes()).to_hex();
                 json!({ "outputs": outputs, "transcript": transcript.as_str() })
             }
-            "trace" => bytes(&runner.trace.as_ref().ok_or("nothing was built")?.to_bytes()),
+            "trace" => send_bytes(&runner.trace.as_ref().ok_or("nothing was built")?.to_bytes()),
             "firstDifference" => json!(runner.first_difference(&Trace::from_bytes(&given)?)?),
             "drop" => {
                 runner.dropped.push((request.text("name").into(), given));

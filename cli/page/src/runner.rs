@@ -147,7 +147,8 @@ impl Runner {
         let (world, mut engine) = self.world(&build, &ActionId::from_bytes(seed), None)?;
         let mut world = world.with_terminal(Box::new(Script));
         for (name, content) in std::mem::take(&mut self.dropped) {
-            let (path, now) = (format!("out/{name}"), world.now());
+            let path = format!("out/{name}");
+            let now = world.now();
             let file = execution::create_file(&mut world, path.as_bytes());
             file.and_then(|id| world.vfs.write(id, 0, &content, now))
                 .map_err(|error| format!("cannot create `{name}`: {error}"))?;
@@ -169,12 +170,14 @@ impl Runner {
             Some(Event::Step) => "the next step",
             None => "the end",
         };
-        Ok(difference.map(|it| {
-            let (own, other) = (name(it.own_event), name(it.other_event));
-            let at = format!("call {} of step {}", it.call, it.step);
-            match own == other {
-                true => format!("{at}, {own}, has other arguments or results"),
-                false => format!("{at} is {own} here, but {other} there"),
+        Ok(difference.map(|difference| {
+            let own = name(difference.own_event);
+            let other = name(difference.other_event);
+            let at = format!("call {} of step {}", difference.call, difference.step);
+            if own == other {
+                format!("{at}, {own}, has other arguments or results")
+            } else {
+                format!("{at} is {own} here, but {other} there")
             }
         }))
     }

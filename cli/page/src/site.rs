@@ -43,6 +43,7 @@ pub struct Site {
     trust: Option<Trust>,
 }
 
+/// The visitor's roster and policy, applied to the known feeds.
 struct Trust {
     voters: Voters,
     policy: Policy,
@@ -50,17 +51,21 @@ struct Trust {
     claims: BTreeMap<ActionId, Vec<ActionClaim>>,
 }
 
-struct Lookup<'s>(&'s Trust, &'s BTreeMap<ActionId, Execution>);
+/// The claims and the executions from which outputs are resolved.
+struct Lookup<'s> {
+    trust: &'s Trust,
+    own: &'s BTreeMap<ActionId, Execution>,
+}
 
 impl OutputLookup for Lookup<'_> {
     type Error = Infallible;
 
     fn claims(&mut self, action: &ActionId) -> Result<Vec<ActionClaim>, Infallible> {
-        Ok(self.0.claims.get(action).cloned().unwrap_or_default())
+        Ok(self.trust.claims.get(action).cloned().unwrap_or_default())
     }
 
     fn execution(&mut self, action: &ActionId) -> Result<Option<Execution>, Infallible> {
-        Ok(self.1.get(action).cloned())
+        Ok(self.own.get(action).cloned())
     }
 
     fn has_archive(&mut self, _: &NarHash) -> Result<bool, Infallible> {
@@ -81,7 +86,8 @@ impl Trust {
 }
 
 fn parse_roster(text: &str) -> Result<Roster> {
-    Ok(Roster::parse(text).map_err(|e| format!("The roster is invalid: {}", describe(&e)))?)
+    Ok(Roster::parse(text)
+        .map_err(|error| format!("The roster is invalid: {}", describe(&error)))?)
 }
 
 impl Site {
@@ -101,7 +107,7 @@ impl Site {
     ) -> Result<Value> {
         let roster = parse_roster(roster)?;
         let policy = Policy::compile(policy, &roster, now)
-            .map_err(|e| format!("The policy is invalid: {}", describe(&e)))?;
+            .map_err(|error| format!("The policy is invalid: {}", describe(&error)))?;
         let statuses = self.feeds.statuses();
         let voters = Voters::new(&roster, None, &statuses, now).with_heads(self.feeds.heads(), now);
         let mut claims = BTreeMap::<_, Vec<_>>::new();
@@ -115,9 +121,11 @@ impl Site {
 
         let Trust { voters, policy, .. } = self.trust.insert(trust);
         let mut warnings: Vec<_> = policy.notes().iter().map(ToString::to_string).collect();
-        let exposures = policy.package_policies().map(|it| who_can_fool(&it, voters.ineligible()));
+        let exposures = policy
+            .package_policies()
+            .map(|package_policy| who_can_fool(&package_policy, voters.ineligible()));
         if let Some(Exposure::Coalition { operators, .. }) =
-            exposures.min_by_key(|it| it.size().unwrap_or(usize::MAX))
+            exposures.min_by_key(|exposure| exposure.size().unwrap_or(usize::MAX))
             && let [operator] = Vec::from_iter(operators).as_slice()
         {
             warnings.push(format!("{operator} alone can make this policy accept wrong outputs"));
@@ -132,22 +140,27 @@ impl Site {
                 }
                 Ineligible::Invalidated(_) => "its key is revoked",
             });
-            json!({ "name": name, "key": attester.key, "asOf": voters.as_of(name), "ineligible": ineligible })
+            json!({
+                "name": name,
+                "key": attester.key,
+                "asOf": voters.as_of(name),
+                "ineligible": ineligible,
+            })
         };
         let voters = Value::from_iter(roster.iter().map(voter));
-        Ok(
-            json!({ "voters": voters, "rules": trust::policy::words::rules(policy), "warnings": warnings }),
-        )
+        let rules = trust::policy::words::rules(policy);
+        Ok(json!({ "voters": voters, "rules": rules, "warnings": warnings }))
     }
 
-    fn chosen(&self) -> Result<&Trust> {
+    fn current_trust(&self) -> Result<&Trust> {
         Ok(self.trust.as_ref().ok_or("no roster is loaded")?)
     }
 
     fn resolve(&mut self, roots: &[DerivationId]) -> Result<Vec<ResolvedNode>> {
         self.graph.decode(roots, &mut self.derivations)?;
-        let trust = self.chosen()?;
-        let (roots, lookup) = (inserted(roots.iter().copied()), &mut Lookup(trust, &self.own));
+        let trust = self.current_trust()?;
+        let roots = inserted(roots.iter().copied());
+        let lookup = &mut Lookup { trust, own: &self.own };
         Ok(resolve::resolve(&self.derivations, &roots, lookup, &trust.voters, &trust.policy)?.nodes)
     }
 
@@ -162,7 +175,8 @@ impl Site {
         };
         let dependencies: Vec<_> = nodes.iter().map(dependencies).collect();
         let summarize = |root: &DerivationId| -> Result<Value> {
-            let (mut summary, mut is_seen) = (Summary::default(), vec![false; nodes.len()]);
+            let mut summary = Summary::default();
+            let mut is_seen = vec![false; nodes.len()];
             let mut stack = vec![index(root)];
             while let Some(at) = stack.pop() {
                 if !std::mem::replace(&mut is_seen[at], true) {
@@ -170,7 +184,7 @@ impl Site {
                     stack.extend(&dependencies[at]);
                 }
             }
-            Ok(summary.finish(&nodes[index(root)].state, self.chosen()?.is_adopted))
+            Ok(summary.finish(&nodes[index(root)].state, self.current_trust()?.is_adopted))
         };
         roots.iter().map(summarize).collect()
     }
@@ -206,30 +220,33 @@ impl Site {
         known: impl Fn(&DerivationId, &Name) -> Option<NarHash>,
         edited: impl Fn(&NarHash) -> Option<NarHash>,
     ) -> Result<(Action, Value)> {
-        let trust = self.chosen()?;
+        let trust = self.current_trust()?;
         let derivation = self.derivations.get(id).ok_or("unknown derivation")?;
         let mut action = derivation.resolve(known)?;
         if let Action::Build(build) = &mut action {
-            for (_, nar) in
-                build.inputs.iter_mut().filter(|(name, _)| build.sources.contains(*name))
-            {
-                *nar = edited(nar).unwrap_or(*nar);
+            for (name, nar) in &mut build.inputs {
+                if build.sources.contains(name) {
+                    *nar = edited(nar).unwrap_or(*nar);
+                }
             }
         }
-        let (id, policy) = (action.id(), trust.policy.for_package(derivation.name()));
-        let lookup = &mut Lookup(trust, &self.own);
+        let id = action.id();
+        let policy = trust.policy.for_package(derivation.name());
+        let lookup = &mut Lookup { trust, own: &self.own };
         let Ok((accepted, _)) =
             resolve::outputs(&id, Some(&action.outputs()), lookup, &trust.voters, &policy);
         let accepted = accepted.filter(|(_, by)| trust.is_adopted || *by == OutputSource::Local);
         let claimed =
-            trust.claims.get(&id).into_iter().flatten().filter_map(|it| match &it.result {
+            trust.claims.get(&id).into_iter().flatten().filter_map(|claim| match &claim.result {
                 ClaimedResult::Built { outputs, .. } => Some(outputs),
                 ClaimedResult::Failed { .. } => None,
             });
+        let needs_votes =
+            matches!(&action, Action::Fetch(fetch) if fetch.sri.algorithm() == Algorithm::GoModule);
         let about = json!({
             "id": id,
             "isFetch": matches!(action, Action::Fetch(_)),
-            "needsVotes": matches!(&action, Action::Fetch(it) if it.sri.algorithm() == Algorithm::GoModule),
+            "needsVotes": needs_votes,
             "inputs": Vec::from_iter(action.inputs()),
             "accepted": accepted.map(|(outputs, _)| outputs),
             "claimed": Vec::from_iter(claimed),
@@ -240,10 +257,16 @@ impl Site {
     /// Compares an execution in this browser with the claims of all voters.
     pub fn compare(&self, action: &ActionId) -> Result<Value> {
         let own = self.own.get(action).ok_or("the action was not executed here")?;
-        let claims = self.chosen()?.claims(action, own);
-        let (mut agree, mut differ, mut copied) = (Vec::new(), Vec::new(), Vec::new());
+        let claims = self.current_trust()?.claims(action, own);
+        let mut agree = Vec::new();
+        let mut differ = Vec::new();
+        let mut copied = Vec::new();
         for (voter, vote) in claims.votes().filter(|(voter, _)| voter.as_str() != SELF) {
-            if vote.outputs == own.outputs { &mut agree } else { &mut differ }.push(voter);
+            if vote.outputs == own.outputs {
+                agree.push(voter);
+            } else {
+                differ.push(voter);
+            }
         }
         let proven = claims.votes().filter(|(voter, vote)| {
             vote.execution_proof == ProofStatus::Verified && voter.as_str() != SELF
@@ -265,7 +288,9 @@ impl Site {
         let attestation = |(action, own): (&ActionId, &Execution)| Attestation {
             action: *action,
             outputs: own.outputs.clone(),
-            execution_proof: own.transcript.map(|it| it.execution_proof(attester, action)),
+            execution_proof: own
+                .transcript
+                .map(|transcript| transcript.execution_proof(attester, action)),
             platform: own.platform.clone(),
         };
         self.own.iter().map(attestation).collect()
@@ -303,11 +328,11 @@ impl<'r> Summary<'r> {
         for side in sides {
             for vote in &side.votes {
                 let votes = self.voters.entry(&vote.voter).or_default();
-                *if Some(&side.outputs) == leading {
-                    &mut votes.agreeing
+                if Some(&side.outputs) == leading {
+                    votes.agreeing += 1;
                 } else {
-                    &mut votes.differing
-                } += 1;
+                    votes.differing += 1;
+                }
                 if votes.engines.len() < ENGINES_MAX
                     && !votes.engines.contains(&&vote.platform.engine)
                 {
@@ -342,7 +367,14 @@ impl<'r> Summary<'r> {
             }
             (None, _) => ("built", "your own result needs no votes".into()),
         };
-        let voter = |(name, votes): (&&Name, &Votes<'_>)| json!({ "name": name, "agreeing": votes.agreeing, "differing": votes.differing, "engines": votes.engines });
+        let voter = |(name, votes): (&&Name, &Votes<'_>)| {
+            json!({
+                "name": name,
+                "agreeing": votes.agreeing,
+                "differing": votes.differing,
+                "engines": votes.engines,
+            })
+        };
         json!({
             "state": state,
             "reason": reason,
