@@ -53,7 +53,7 @@ pub(crate) struct Ballot<'b> {
     pub(crate) action: &'b Action,
     pub(crate) package: &'b Name,
     /// Maximum time for one builder.
-    pub(crate) patience: Duration,
+    pub(crate) time_max: Duration,
     pub(crate) watcher: &'b dyn Watcher,
 }
 
@@ -85,7 +85,7 @@ impl Builders {
         loop {
             let mut verdict = self.judge(ballot)?;
             // A new vote also makes its feed fresh.
-            if verdict.reasoning.sides.iter().flat_map(|it| &it.votes).any(|it| it.stale)
+            if verdict.reasoning.sides.iter().flat_map(|side| &side.votes).any(|vote| vote.stale)
                 && let Some(trust) = (self.reload)()
             {
                 *lock(&self.trust) = trust;
@@ -114,11 +114,12 @@ impl Builders {
             let freed = self.freed.notified();
             {
                 let (mut all, mut asked) = (lock(&self.all), lock(asked));
-                let useful = all.iter_mut().filter(|(name, it)| {
-                    it.slots > 0 && missing.contains(name) && !asked.contains(*name)
+                let useful = all.iter_mut().filter(|(name, builder)| {
+                    builder.slots > 0 && missing.contains(name) && !asked.contains(*name)
                 });
-                let (name, best) =
-                    useful.min_by_key(|(_, it)| (it.running >= it.slots, it.running))?;
+                let (name, best) = useful.min_by_key(|(_, builder)| {
+                    (builder.running >= builder.slots, builder.running)
+                })?;
                 if best.running < best.slots {
                     best.running += 1;
                     asked.insert(name.clone());
@@ -129,8 +130,9 @@ impl Builders {
         }
     }
 
+    /// Changes a builder that is still asked, and wakes the requests that wait for a slot.
     fn update<T>(&self, name: &Name, change: impl FnOnce(&mut Builder) -> T) -> Option<T> {
-        let result = lock(&self.all).get_mut(name).filter(|it| it.slots > 0).map(change);
+        let result = lock(&self.all).get_mut(name).filter(|builder| builder.slots > 0).map(change);
         self.freed.notify_waiters();
         result
     }
@@ -144,51 +146,32 @@ impl Builders {
     ) -> bool {
         while let Some((name, node)) = self.take(missing, asked).await {
             ballot.watcher.place(&place(lock(asked).iter()));
-            let fault =
-                match timeout(ballot.patience, ask_builder(&self.home, node, ballot.action.id()))
-                    .await
-                {
-                    Ok(Ok(Some(Answer::Done))) => {
-                        self.update(&name, |it| {
-                            *it = Builder {
-                                running: it.running - 1,
-                                slots: SLOTS_MAX.min(it.slots + 1),
-                                busy_seconds: 0,
-                                node,
-                            }
-                        });
-                        let vote = async {
-                            while self
-                                .judge(ballot)
-                                .is_ok_and(|it| it.reasoning.missing.contains(&name))
-                            {
-                                sleep(Duration::from_millis(40)).await;
-                            }
-                        };
-                        if timeout(VOTE_TIMEOUT, vote).await.is_ok() {
-                            return true;
-                        }
-                        "has sent no vote".into()
-                    }
-                    Ok(Ok(Some(Answer::Failed))) => {
-                        self.update(&name, |it| it.running -= 1);
-                        ballot
-                            .watcher
-                            .warn(&format!("{name} could not build `{}`", ballot.package));
+            let request = ask_builder(&self.home, node, ballot.action.id());
+            let fault = match timeout(ballot.time_max, request).await {
+                Ok(Ok(Some(Answer::Done))) => {
+                    self.speed_up(&name);
+                    if timeout(VOTE_TIMEOUT, self.wait_for_vote(ballot, &name)).await.is_ok() {
                         return true;
                     }
-                    Ok(Ok(Some(Answer::Busy))) => {
-                        if self.slow_down(&name).await {
-                            lock(asked).remove(&name);
-                            continue;
-                        }
-                        "stays busy".into()
+                    "has sent no vote".into()
+                }
+                Ok(Ok(Some(Answer::Failed))) => {
+                    self.update(&name, |builder| builder.running -= 1);
+                    ballot.watcher.warn(&format!("{name} could not build `{}`", ballot.package));
+                    return true;
+                }
+                Ok(Ok(Some(Answer::Busy))) => {
+                    if self.slow_down(&name).await {
+                        lock(asked).remove(&name);
+                        continue;
                     }
-                    Ok(Ok(Some(Answer::Refused))) => "does not have this node in `buildFor`".into(),
-                    Ok(Ok(None)) | Err(_) => "does not answer".into(),
-                    Ok(Err(error)) => format!("cannot be asked: {error}"),
-                };
-            if self.update(&name, |it| it.slots = 0).is_some() {
+                    "stays busy".into()
+                }
+                Ok(Ok(Some(Answer::Refused))) => "does not have this node in `buildFor`".into(),
+                Ok(Ok(None)) | Err(_) => "does not answer".into(),
+                Ok(Err(error)) => format!("cannot be asked: {error}"),
+            };
+            if self.update(&name, |builder| builder.slots = 0).is_some() {
                 ballot.watcher.warn(&format!("the builder {name} {fault}"));
             }
             return true;
@@ -196,23 +179,39 @@ impl Builders {
         false
     }
 
+    async fn wait_for_vote(&self, ballot: &Ballot<'_>, name: &Name) {
+        while self.judge(ballot).is_ok_and(|verdict| verdict.reasoning.missing.contains(name)) {
+            sleep(Duration::from_millis(40)).await;
+        }
+    }
+
+    /// Frees the slot of a request that a builder has completed, and grants that builder another.
+    fn speed_up(&self, name: &Name) {
+        self.update(name, |builder| {
+            builder.running -= 1;
+            builder.slots = SLOTS_MAX.min(builder.slots + 1);
+            builder.busy_seconds = 0;
+        });
+    }
+
     /// Frees the slot of a request that has found a builder busy. Returns `false` to give up.
     async fn slow_down(&self, name: &Name) -> bool {
-        let is_alone = self.update(name, |it| {
-            it.slots = 1.max(it.running - 1);
-            it.running == 1
+        let is_alone = self.update(name, |builder| {
+            builder.slots = 1.max(builder.running - 1);
+            builder.running == 1
         }) == Some(true);
         if is_alone {
             sleep(Duration::from_secs(1)).await;
         }
-        self.update(name, |it| {
-            it.running -= 1;
-            it.busy_seconds += u32::from(is_alone);
-            it.busy_seconds < BUSY_SECONDS_MAX
+        self.update(name, |builder| {
+            builder.running -= 1;
+            builder.busy_seconds += u32::from(is_alone);
+            builder.busy_seconds < BUSY_SECONDS_MAX
         }) == Some(true)
     }
 }
 
+/// Returns the text that tells the user which builders have an action.
 pub(crate) fn place<'n>(names: impl Iterator<Item = &'n Name>) -> String {
     format!("by {}", Vec::from_iter(names.map(Name::as_str)).join(", "))
 }

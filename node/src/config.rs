@@ -100,7 +100,7 @@ impl Remote {
             settings
                 .remove(key)
                 .map_or(Ok(T::default()), serde_json::from_value)
-                .map_err(|e| invalid(key, e))
+                .map_err(|error| invalid(key, error))
         }
         let node = |key, id: String| {
             protocol::text::pasted(&id).parse().map_err(|_| {
@@ -148,7 +148,9 @@ impl Config {
     ) -> Result<Settings, ConfigError> {
         let canonical = match path.real() {
             Ok(path) => path,
-            Err(e) if e.kind() == std::io::ErrorKind::NotFound => return Ok(Settings::new()),
+            Err(error) if error.kind() == std::io::ErrorKind::NotFound => {
+                return Ok(Settings::new());
+            }
             Err(source) => return Err(ConfigError::Io { path: path.into(), source }),
         };
         let (Some(root), Some(file)) = (canonical.parent(), canonical.file_name()) else {

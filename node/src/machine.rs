@@ -42,7 +42,7 @@ use std::{
 };
 
 use local::{builtin::Files, cache::Cache};
-
+use protocol::id::NarHash;
 use tokio::time::Instant;
 
 pub use self::{
@@ -69,7 +69,7 @@ pub use self::{
         outdated::Outdated,
     },
     install::{
-        installing::{InstallPlan, InstallRequest},
+        planning::{InstallPlan, InstallRequest},
         programs::{Compiled, Package},
     },
     package_name::{AuthorLink, is_release_file},
@@ -116,6 +116,20 @@ pub struct Builtin {
     pub files: Files,
     /// The hash and the compressed archive of each release's set. Lock files pin these hashes.
     pub released: &'static [(&'static str, &'static [u8])],
+}
+
+impl Builtin {
+    /// Returns the content of a file in the packages.
+    fn file(&self, path: &str) -> Option<&'static [u8]> {
+        let Files(files) = self.files;
+        files.iter().find(|(name, _)| *name == path).map(|(_, content)| *content)
+    }
+
+    /// Returns the compressed archive of the release whose set has this hash.
+    fn released_set(&self, nar: &NarHash) -> Option<&'static [u8]> {
+        let wanted = nar.to_string();
+        self.released.iter().find(|(hash, _)| *hash == wanted).map(|(_, archive)| *archive)
+    }
 }
 
 /// A store with its key, settings and peers. Each part is opened when a method needs it. Create

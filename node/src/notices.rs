@@ -13,10 +13,10 @@ const LOG_BYTES_MAX: u64 = 64 << 10;
 /// Maximum number of notices of one build.
 const NOTICES_MAX: usize = 10;
 
-pub(crate) fn of_action(store: &Store, action: &ActionId) -> Vec<String> {
+pub(crate) fn from_log(store: &Store, action: &ActionId) -> Vec<String> {
     let mut log = Vec::new();
     let _ = File::open(store.log_path(action))
-        .and_then(|it| it.take(LOG_BYTES_MAX).read_to_end(&mut log));
+        .and_then(|file| file.take(LOG_BYTES_MAX).read_to_end(&mut log));
     let log = String::from_utf8_lossy(&log);
     log.lines()
         .filter_map(|line| line.strip_prefix(PREFIX))

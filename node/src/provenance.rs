@@ -102,11 +102,11 @@ impl Producers {
 
     /// Returns the actions that produced an archive, according to the statements. At most
     /// [`PRODUCERS_MAX`] actions are returned, lowest rank first.
-    pub(crate) fn of(&self, nar: &NarHash) -> Vec<ActionId> {
+    pub(crate) fn all(&self, nar: &NarHash) -> Vec<ActionId> {
         self.ranked(nar).into_iter().map(|(_, action)| action).collect()
     }
 
-    /// Like [`Producers::of`], but returns only the actions with the lowest rank.
+    /// Like [`Producers::all`], but returns only the actions with the lowest rank.
     pub(crate) fn best(&self, nar: &NarHash) -> Vec<ActionId> {
         let ranked = self.ranked(nar);
         let best = ranked.first().map(|(rank, _)| *rank);
@@ -286,7 +286,7 @@ impl ProvenanceJudge {
         self.producers.read(&self.store, voters, voters.keys().map(|(key, _)| *key))?;
         let mut candidates = BTreeSet::new();
         for nar in missing {
-            candidates.extend(self.producers.of(&nar));
+            candidates.extend(self.producers.all(&nar));
             candidates.extend(self.store.producers(&nar)?);
         }
         self.unknown.retain(|_, asked| asked.elapsed() < UNKNOWN_INTERVAL);
@@ -340,11 +340,11 @@ mod tests {
         producers.found.extend((0..100).map(|n| (nar, action(n), None)));
         producers.found.insert((nar, action(200), Some(1)));
         assert_eq!(producers.best(&nar), [action(0), action(200)]);
-        assert_eq!(producers.of(&nar).len(), PRODUCERS_MAX);
+        assert_eq!(producers.all(&nar).len(), PRODUCERS_MAX);
         producers.found.insert((nar, action(201), Some(1)));
         producers.found.insert((nar, action(201), Some(2)));
         assert_eq!(producers.best(&nar), [action(201)]);
-        assert_eq!(producers.of(&nar)[..3], [201, 0, 200].map(action));
-        assert!(producers.of(&NarHash::from_bytes([2; 32])).is_empty());
+        assert_eq!(producers.all(&nar)[..3], [201, 0, 200].map(action));
+        assert!(producers.all(&NarHash::from_bytes([2; 32])).is_empty());
     }
 }

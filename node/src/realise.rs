@@ -223,7 +223,8 @@ impl Known for Knowledge<'_> {
             return Ok(Some(known.outputs));
         }
 
-        let Some(substituter) = self.substituter.filter(|it| it.accepts(action)) else {
+        let Some(substituter) = self.substituter.filter(|substituter| substituter.accepts(action))
+        else {
             return self.helpers.result(action, node.derivation.name());
         };
         let name = node.derivation.name();
@@ -236,7 +237,8 @@ impl Known for Knowledge<'_> {
             }
             Action::Fetch(_) | Action::Build(_) => false,
         };
-        let is_private = |it: &Output| self.has(&it.nar) && !self.store.is_shared_nar(&it.nar);
+        let is_private =
+            |output: &Output| self.has(&output.nar) && !self.store.is_shared_nar(&output.nar);
         let is_hidden =
             |outputs: &Outputs| substituter.hides_private && outputs.values().any(is_private);
         let accepted = verdict
@@ -247,7 +249,7 @@ impl Known for Knowledge<'_> {
         if accepted.is_some() && verdict.reasoning.alarm {
             self.observer.on_event(&node.id, Event::Alarm { name, verdict: &verdict });
         }
-        accepted.map_or_else(|| self.helpers.result(action, name), |it| Ok(Some(it)))
+        accepted.map_or_else(|| self.helpers.result(action, name), |outputs| Ok(Some(outputs)))
     }
 
     fn has(&self, nar: &NarHash) -> bool {
@@ -338,7 +340,7 @@ impl Realiser {
             self.observer.on_progress(&schedule.counts());
             let Some(ended) = running.join_next().await else { break };
             let (task, result) =
-                ended.unwrap_or_else(|it| std::panic::resume_unwind(it.into_panic()));
+                ended.unwrap_or_else(|panic| std::panic::resume_unwind(panic.into_panic()));
             downloads -= usize::from(task.substitute.is_some());
             compilers = compilers.saturating_sub(1);
             match result {
@@ -351,12 +353,14 @@ impl Realiser {
                     schedule.finished(task.node, outputs, &known)?;
                 }
                 Err(RealiseError::Substitute(_))
-                    if known.substituter.is_none_or(|it| !it.has_mirrors()) =>
+                    if known.substituter.is_none_or(|substituter| !substituter.has_mirrors()) =>
                 {
                     schedule.download_failed(task.node, &known)?
                 }
                 Err(RealiseError::Substitute(_))
-                    if known.substituter.is_some_and(|it| it.may_execute_instead(&task)) =>
+                    if known
+                        .substituter
+                        .is_some_and(|substituter| substituter.may_execute_instead(&task)) =>
                 {
                     schedule.execute_instead(task.node, &known)?
                 }
@@ -368,19 +372,26 @@ impl Realiser {
                 }),
             }
         }
-        for root in roots {
-            if let Some((Some(action), Some(outputs))) = schedule.state(root)
-                && outputs.values().all(|output| self.builder.store().contains(&output.nar))
-            {
-                realised.roots.insert(*root, (action.id(), outputs.clone()));
-            }
-        }
+        realised.roots = self.stored_roots(&schedule, roots);
         let is_up_to_date = schedule.counts().done == 0 && realised.failed.is_empty();
         if !is_up_to_date || !self.is_signing_complete(&schedule, &known, roots) {
             realised.private = self.sign_all(&schedule, &known, &realised.executed)?;
         }
         self.remember(roots, &realised.roots, self.options.share && is_shared(&schedule, &known));
         Ok(realised)
+    }
+
+    /// Returns the roots whose outputs are known and in the store.
+    fn stored_roots(&self, schedule: &Schedule<'_>, roots: &BTreeSet<DerivationId>) -> memo::Roots {
+        let mut stored = memo::Roots::new();
+        for root in roots {
+            if let Some((Some(action), Some(outputs))) = schedule.state(root)
+                && outputs.values().all(|output| self.builder.store().contains(&output.nar))
+            {
+                stored.insert(*root, (action.id(), outputs.clone()));
+            }
+        }
+        stored
     }
 
     /// Returns `true` if nothing is left to share and the roots need no new signature. This spares
@@ -452,7 +463,7 @@ impl Realiser {
 
     /// Returns `true` if missing outputs can be downloaded from peers.
     fn can_download(&self) -> bool {
-        self.options.substituter.as_ref().is_some_and(|substitutes| substitutes.can_download())
+        self.options.substituter.as_ref().is_some_and(|substituter| substituter.can_download())
     }
 
     /// Executes a task, or downloads its outputs, and records the result. If different outputs are
@@ -462,9 +473,11 @@ impl Realiser {
         task: Task,
         derivation: Derivation,
     ) -> impl Future<Output = (Task, Result<Outputs, RealiseError>)> + Send + 'static {
-        let (builder, options, observer) =
-            (self.builder.clone(), self.options.clone(), self.observer.clone());
-        let (helpers, slots) = (self.helpers.clone(), self.slots.clone());
+        let builder = self.builder.clone();
+        let options = self.options.clone();
+        let observer = self.observer.clone();
+        let helpers = self.helpers.clone();
+        let slots = self.slots.clone();
         async move {
             let id = task.derivation;
             let fetches = task.substitute.is_some() || matches!(task.action, Action::Fetch(_));
@@ -488,11 +501,11 @@ impl Realiser {
                 derivation: &derivation,
                 lock: &lock,
             };
-            let executed = if let (Some(outputs), Some(substitutes)) =
+            let executed = if let (Some(outputs), Some(substituter)) =
                 (&task.substitute, &options.substituter)
             {
                 let downloaded =
-                    download(builder.store(), substitutes, &task, outputs, &*observer).await;
+                    download(builder.store(), substituter, &task, outputs, &*observer).await;
                 match (downloaded, &task.action) {
                     (Err(error), _) => return (task, Err(error.into())),
                     (Ok(()), Action::Build(_)) => {
@@ -508,29 +521,9 @@ impl Realiser {
             } else {
                 placement.execute().await.inspect(|_| placement.show_notices())
             };
-            let mut result = executed.and_then(|placed| {
-                let executed = match placed {
-                    Placed::Here(executed) => executed,
-                    Placed::Elsewhere(outputs) => return Ok(outputs),
-                };
-                let recorded = record(
-                    builder.store(),
-                    options.attester.as_ref().map(Attester::public).as_ref(),
-                    &task.action,
-                    Some(task.derivation),
-                    derivation.name(),
-                    &executed,
-                    begun.elapsed(),
-                )?;
-                // A signing error does not make the execution fail, because the recorded result can
-                // be signed later. `sign_all` tries again and reports the error once.
-                if let Some(recorded) = recorded
-                    && let Ok(Some(attested)) =
-                        sign(builder.store(), &options, &task.action, &recorded)
-                {
-                    observer.on_event(&id, Event::Attested(&attested));
-                }
-                Ok(executed.outputs)
+            let mut result = executed.and_then(|placed| match placed {
+                Placed::Here(executed) => placement.record(executed, begun.elapsed()),
+                Placed::Elsewhere(outputs) => Ok(outputs),
             });
             // Other users need votes on fetches too. Builders get the file from this machine.
             if fetches && result.is_ok() {
@@ -571,7 +564,8 @@ async fn claim(
         let own = options.attester.as_ref().map(Attester::public);
         Ok((lock, Retractions::load(store, own.as_ref())?.valid_result(store, &action)?))
     });
-    let is_complete = |outputs: &Outputs| outputs.values().all(|it| store.contains(&it.nar));
+    let is_complete =
+        |outputs: &Outputs| outputs.values().all(|output| store.contains(&output.nar));
     match found.map_err(RealiseError::Lookup) {
         Ok((_, Some(built))) if !options.again && is_complete(&built.outputs) => {
             observer.on_event(&task.derivation, Event::Reused(begun.elapsed()));
@@ -649,9 +643,12 @@ async fn fetch_file(
     // If this future is dropped, the guard is dropped, too. The thread then stops before it
     // reads the next part of the file.
     let cancel = Cancel(Arc::new(AtomicBool::new(false)));
-    let (flag, store, realise_options) =
-        (cancel.0.clone(), builder.store().clone(), realise_options.clone());
-    let (fetch, observer, id) = (fetch.clone(), observer.clone(), task.derivation);
+    let flag = cancel.0.clone();
+    let store = builder.store().clone();
+    let realise_options = realise_options.clone();
+    let fetch = fetch.clone();
+    let observer = observer.clone();
+    let id = task.derivation;
     let work = move || obtain(&store, &fetch, &realise_options.fetch, &flag, &*observer, &id);
     on_thread(work).await
 }

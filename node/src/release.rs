@@ -63,7 +63,8 @@ impl FromStr for Reference {
         if publisher.parse::<AttesterKey>().is_err() {
             name(publisher)?;
         }
-        let (rest, version) = rest.split_once('@').map_or((rest, None), |(a, b)| (a, Some(b)));
+        let (rest, version) =
+            rest.split_once('@').map_or((rest, None), |(name, version)| (name, Some(version)));
         Ok(Self {
             publisher: publisher.into(),
             name: name(rest)?,
@@ -77,6 +78,15 @@ impl fmt::Display for Reference {
         write!(f, "{}/{}", self.publisher, self.name)?;
         self.version.iter().try_for_each(|version| write!(f, "@{version}"))
     }
+}
+
+/// A file or a directory that an evaluation has used.
+struct Part {
+    /// The path in the source tree.
+    path: Vec<u8>,
+    /// `None` if only the path must exist.
+    packed: Option<Packed>,
+    is_source: bool,
 }
 
 /// Creates a source tree from the files that an evaluation has used.
@@ -99,16 +109,18 @@ pub fn collect(cache: &Cache, request: &Request, uses: &[FileUse]) -> io::Result
         if !request.contains(path) {
             return Err(io::Error::other(format!("`{}` has changed", path.display())));
         }
-        let packed = exclude.map(|it| Packed::from_path(cache, &request.host_path(path), &it));
-        parts.push((used, target(path), packed.transpose()?));
+        let packed =
+            exclude.map(|patterns| Packed::from_path(cache, &request.host_path(path), &patterns));
+        let is_source = matches!(used, FileUse::Source(_));
+        parts.push(Part { path: target(path), packed: packed.transpose()?, is_source });
     }
     let mut all = Assembly::default();
-    for (used, path, packed) in &parts {
+    for Part { path, packed, is_source } in &parts {
         // A source may have converted an imported file.
-        if matches!(used, FileUse::Source(_)) || !all.contains(path) {
+        if *is_source || !all.contains(path) {
             all.add(
                 path,
-                packed.as_ref().map(|it| Assembly::from(&it.archive)).unwrap_or_default(),
+                packed.as_ref().map(|packed| Assembly::from(&packed.archive)).unwrap_or_default(),
             )?;
         }
     }

@@ -163,7 +163,7 @@ impl<'d> Schedule<'d> {
     /// Moves the fetches that only peers can serve to the front, and returns their number.
     pub(crate) fn advance_peer_archives(&mut self) -> usize {
         let (first, rest): (Vec<_>, Vec<_>) =
-            self.ready.iter().partition(|it| peer_archive(self.derivation(**it)).is_some());
+            self.ready.iter().partition(|node| peer_archive(self.derivation(**node)).is_some());
         self.ready = first.iter().chain(&rest).copied().collect();
         first.len()
     }
@@ -202,7 +202,7 @@ impl<'d> Schedule<'d> {
             let execute = match &outputs {
                 None => true,
                 Some(outputs) => {
-                    root && (self.again || !outputs.values().all(|o| known.has(&o.nar)))
+                    root && (self.again || !outputs.values().all(|output| known.has(&output.nar)))
                 }
             };
             if let Some(outputs) = outputs {
@@ -256,7 +256,9 @@ impl<'d> Schedule<'d> {
                         Input::Output { derivation, output } => {
                             let Some(from) = self.graph.index_of(derivation) else { continue };
                             let outputs = self.nodes[from].outputs.as_ref();
-                            let nar = outputs.and_then(|o| o.get(output)).map(|o| o.nar);
+                            let nar = outputs
+                                .and_then(|outputs| outputs.get(output))
+                                .map(|found| found.nar);
                             if !nar.is_some_and(|nar| known.has(&nar)) {
                                 missing.insert(from);
                             }
@@ -454,7 +456,7 @@ mod tests {
     }
 
     fn graph(list: &[&Derivation]) -> BTreeMap<DerivationId, Derivation> {
-        list.iter().map(|d| (d.id(), (*d).clone())).collect()
+        list.iter().map(|derivation| (derivation.id(), (*derivation).clone())).collect()
     }
 
     /// Builds everything, and returns the names of the executed derivations. The output of an
@@ -475,7 +477,7 @@ mod tests {
                 assert!(world.has(nar), "the inputs are in the store before the execution");
             }
             let name = &build.recipe.steps[0].args[0];
-            let inputs: String = build.inputs.values().map(|n| n.to_string()).collect();
+            let inputs: String = build.inputs.values().map(|nar| nar.to_string()).collect();
             let nar = NarHash::from_archive(format!("{name}{inputs}").as_bytes());
             let outputs = Outputs::from([(Name::out(), Output { nar, size: 1 })]);
             world.bytes.borrow_mut().insert(nar);
@@ -520,7 +522,8 @@ mod tests {
         // The store is empty, so everything is executed again.
         assert_eq!(run(&world, &all, c.id()), ["a", "b", "c"]);
         world.bytes.borrow_mut().retain(|nar| {
-            *nar == c_nar || world.realised.borrow().values().any(|o| o[&Name::out()].nar == *nar)
+            *nar == c_nar
+                || world.realised.borrow().values().any(|outputs| outputs[&Name::out()].nar == *nar)
         });
         assert_eq!(run(&world, &all, c.id()), [""; 0]);
     }

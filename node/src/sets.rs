@@ -67,13 +67,14 @@ impl Origin {
     }
 
     pub(crate) fn is_of(&self, group: &Document) -> bool {
-        matches!(self, Self::Release(it) if it.name == group.release_name())
+        matches!(self, Self::Release(reference) if reference.name == group.release_name())
     }
 }
 
 /// Returns `true` for the files of a group's set, which has its library and its own sets with it.
 pub(crate) fn is_source_tree(path: &Path) -> bool {
-    let is_directory = |name| path.join(name).symlink_metadata().is_ok_and(|it| it.is_dir());
+    let is_directory =
+        |name| path.join(name).symlink_metadata().is_ok_and(|metadata| metadata.is_dir());
     is_directory("@") && is_directory(release::PROJECT)
 }
 
@@ -83,7 +84,7 @@ impl FromStr for Origin {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let location = |text: &str| text.parse::<Location>().map_err(|e| e.to_string());
+        let location = |text: &str| text.parse::<Location>().map_err(|error| error.to_string());
         match text.split_once(':') {
             None if text == "builtin" => Ok(Self::Builtin),
             Some(("git+https" | "git+http", _)) => {
@@ -188,15 +189,15 @@ pub fn read(root: &Path) -> Result<Pins, LockError> {
             Lock { version, .. } => Err(io::Error::other(format!("unknown version {version}"))),
         }
     };
-    read().map_err(|e| LockError(root.into(), e))
+    read().map_err(|error| LockError(root.into(), error))
 }
 
 /// Adds or replaces pins, atomically. Concurrent changes to other pins are kept.
 pub fn write(root: &Path, changed: Pins) -> Result<(), LockError> {
-    let failed = |e| LockError(root.into(), e);
+    let failed = |error| LockError(root.into(), error);
     let _turn = platform::locks::hold(root).map_err(failed)?;
     let lock = Lock { version: FORMAT, sets: read(root)?.into_iter().chain(changed).collect() };
-    let text = serde_json::to_string_pretty(&lock).map_err(|e| failed(e.into()))? + "\n";
+    let text = serde_json::to_string_pretty(&lock).map_err(|error| failed(error.into()))? + "\n";
     document::write_source(&root.join(LOCK_FILE), &text).map_err(failed)
 }
 
@@ -223,10 +224,15 @@ pub fn directories<E: From<LockError>>(
             let key = format!("{parent}@{name}");
             if is_source_tree(&path) {
                 let mut inner = release::request_at(&path, "", eval::Mode::List)
-                    .map_err(|e| LockError(root.into(), e))?;
+                    .map_err(|error| LockError(root.into(), error))?;
                 // Only with its own library does the set give the derivations that have votes.
                 found.extend(inner.sets.remove_entry("@").filter(|_| parent.is_empty()));
-                found.extend(inner.sets.into_iter().map(|(name, it)| (key.clone() + &name, it)));
+                found.extend(
+                    inner
+                        .sets
+                        .into_iter()
+                        .map(|(name, directory)| (key.clone() + &name, directory)),
+                );
                 found.insert(key, inner.root);
                 continue;
             }

@@ -81,17 +81,17 @@ pub fn is_cargo(directory: &Path) -> bool {
 pub fn is_make(directory: &Path) -> bool {
     ["configure", "GNUmakefile", "Makefile", "makefile"]
         .iter()
-        .any(|it| directory.join(it).is_file())
+        .any(|name| directory.join(name).is_file())
 }
 
 /// `sh.program` decides which of these it uses.
 fn has_build_system(directory: &Path) -> bool {
     let others = ["CMakeLists.txt", "configure.ac", "configure.in", "meson.build"];
-    is_make(directory) || others.iter().any(|it| directory.join(it).is_file())
+    is_make(directory) || others.iter().any(|name| directory.join(name).is_file())
 }
 
 fn sources(directory: &Path, extensions: &[&str]) -> Vec<PathBuf> {
-    let paths = fs::read_dir(directory).into_iter().flatten().flatten().map(|it| it.path());
+    let paths = fs::read_dir(directory).into_iter().flatten().flatten().map(|entry| entry.path());
     paths
         .filter(|path| extensions.iter().any(|end| path.extension() == Some(end.as_ref())))
         .collect()
@@ -99,32 +99,38 @@ fn sources(directory: &Path, extensions: &[&str]) -> Vec<PathBuf> {
 
 /// Returns `true` if a source in one of these directories of a project has one of the texts.
 fn mentions(project: &Path, directories: &[&str], extensions: &[&str], texts: &[&str]) -> bool {
-    let files = directories.iter().flat_map(|it| sources(&project.join(it), extensions));
-    let mut contents = files.filter_map(|it| local::document::read(&it, SOURCE_BYTES_MAX).ok()?);
+    let files =
+        directories.iter().flat_map(|directory| sources(&project.join(directory), extensions));
+    let mut contents =
+        files.filter_map(|file| local::document::read(&file, SOURCE_BYTES_MAX).ok()?);
     contents.any(|content| texts.iter().any(|text| content.contains(text)))
 }
 
 /// Returns the fields of `sh.program` that the sources call for.
 fn fields(project: &Path) -> String {
     let usual = [".", "lib", "source", "src"];
-    let is_cxx =
-        usual.iter().any(|it| !sources(&project.join(it), &["cc", "cpp", "cxx"]).is_empty());
+    let is_cxx = usual
+        .iter()
+        .any(|directory| !sources(&project.join(directory), &["cc", "cpp", "cxx"]).is_empty());
     let calls =
         ["system(", "system (", "popen(", "popen (", "/bin/sh", "posix_spawnp", "execvp", "execlp"];
     let runs_commands = mentions(project, &usual, &["c", "cc", "cpp", "cxx"], &calls);
-    let all = [(is_cxx, "exceptions:: true"), (runs_commands, "commands:: [packages.busybox]")];
-    all.iter()
-        .filter(|(is_needed, _)| *is_needed)
-        .flat_map(|(_, field)| ["\n    ", field, ","])
-        .collect()
+    let mut fields = String::new();
+    if is_cxx {
+        fields += "\n    exceptions:: true,";
+    }
+    if runs_commands {
+        fields += "\n    commands:: [packages.busybox],";
+    }
+    fields
 }
 
 /// Returns a file of a project that `directory` already has.
 pub(crate) fn existing(directory: &Path) -> Option<PathBuf> {
     [BUILD_FILE, LOCK_FILE]
         .iter()
-        .map(|it| directory.join(it))
-        .find(|it| it.symlink_metadata().is_ok())
+        .map(|name| directory.join(name))
+        .find(|path| path.symlink_metadata().is_ok())
 }
 
 /// Creates a project that imports `packages`. Never overwrites an existing file.
@@ -145,7 +151,7 @@ pub fn create(directory: &Path, name: &Name, packages: Pin) -> Result<(), Templa
     } else if has_build_system(directory) {
         MAKE_BUILD.replace("FIELDS", &fields(directory)).replace("NAME", name.as_str())
     } else {
-        let has_c = |it: &str| !sources(&directory.join(it), &["c"]).is_empty();
+        let has_c = |subdirectory: &str| !sources(&directory.join(subdirectory), &["c"]).is_empty();
         if !has_c("src") && !has_c(".") {
             fs::create_dir_all(directory.join("src"))?;
             File::create_new(directory.join("src/main.c"))?.write_all(MAIN.as_bytes())?;

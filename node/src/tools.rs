@@ -47,7 +47,7 @@ pub(crate) fn nearest(name: &str) -> Option<PathBuf> {
     env::current_dir()
         .ok()?
         .ancestors()
-        .find(|it| it.join(name).symlink_metadata().is_ok())
+        .find(|directory| directory.join(name).symlink_metadata().is_ok())
         .map(Path::to_owned)
 }
 
@@ -65,7 +65,7 @@ impl Tools {
         let path = directory.join(FILE);
         let read = || {
             // A checkout can have a symlink to a secret, or to a device that never answers.
-            if path.symlink_metadata().is_ok_and(|it| !it.is_file()) {
+            if path.symlink_metadata().is_ok_and(|metadata| !metadata.is_file()) {
                 return Err(io::Error::other("it is not a regular file"));
             }
             let Some(text) = document::read(&path, FILE_BYTES_MAX)? else { return Ok(None) };

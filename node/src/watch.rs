@@ -8,6 +8,8 @@
 //! A running node receives new statements in the background, so this module only has to scan the
 //! store for them.
 
+mod scan;
+
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap, HashSet},
     str::FromStr,
@@ -15,18 +17,13 @@ use std::{
     time::{Duration, Instant},
 };
 
-use attest::{
-    internal::audience::Audience,
-    judgement::{TrustState, TrustStateError},
-};
+use attest::{internal::audience::Audience, judgement::TrustStateError};
 use exec::{Limits, Progress};
-use protocol::{
-    glob::Glob, id::ActionId, key::AttesterKey, name::Name, statement::Body, time::Time,
-};
+use protocol::{glob::Glob, id::ActionId, key::AttesterKey, name::Name, time::Time};
 use serde::Deserialize;
 use store::LookupError;
 use tokio::{
-    task::{self, JoinSet, spawn_blocking},
+    task::{self, JoinSet},
     time,
 };
 use trust::{
@@ -35,18 +32,16 @@ use trust::{
     rebuild::{Queue, RebuildCandidate},
 };
 
-use crate::rebuild::{RebuildError, Rebuilder, Rebuilt};
+use self::scan::{Need, Scan, Scanned};
+use crate::{
+    rebuild::{RebuildError, Rebuilder, Rebuilt},
+    supplier::on_thread,
+};
 
 /// Minimum interval between two scans of the store.
 const SCAN_INTERVAL_MIN: Duration = Duration::from_secs(1);
 
-/// Maximum number of statements that one scan reads from a feed.
-const SCANNED_STATEMENTS_MAX: usize = 10_000;
-
 const SECONDS_PER_DAY: u64 = 86_400;
-
-/// Time without news after which a voter loses its turns. A running node has news every hour.
-const ABSENCE: Duration = Duration::from_hours(2);
 
 /// Configuration of a rebuilder.
 #[derive(Debug, Clone, PartialEq, Deserialize)]
@@ -229,8 +224,15 @@ pub struct Watch {
 pub(crate) struct Schedule {
     hours: Option<Hours>,
     seconds_per_day: Option<u64>,
-    /// The current day, in days since the Unix epoch, and the total execution time on that day.
-    spent: Mutex<(u64, Duration)>,
+    spent: Mutex<Spent>,
+}
+
+/// The total execution time on one day.
+#[derive(Default)]
+struct Spent {
+    /// The number of days since the Unix epoch.
+    day: u64,
+    time: Duration,
 }
 
 impl Schedule {
@@ -244,17 +246,18 @@ impl Schedule {
     pub(crate) fn spend(&self, took: Duration) -> bool {
         let now = attest::now();
         let mut spent = self.spent.lock().unwrap_or_else(PoisonError::into_inner);
-        if spent.0 != now / SECONDS_PER_DAY {
-            *spent = (now / SECONDS_PER_DAY, Duration::ZERO);
+        let day = now / SECONDS_PER_DAY;
+        if spent.day != day {
+            *spent = Spent { day, time: Duration::ZERO };
         }
-        spent.1 += took;
+        spent.time += took;
         self.hours.is_none_or(|hours| hours.contain(now))
-            && self.seconds_per_day.is_none_or(|most| spent.1.as_secs() < most)
+            && self.seconds_per_day.is_none_or(|most| spent.time.as_secs() < most)
     }
 
     /// Returns the execution time that remains today, if there is a limit.
     pub(crate) fn time_left(&self) -> Option<Duration> {
-        let (_, spent) = *self.spent.lock().unwrap_or_else(PoisonError::into_inner);
+        let spent = self.spent.lock().unwrap_or_else(PoisonError::into_inner).time;
         Some(Duration::from_secs(self.seconds_per_day?).saturating_sub(spent))
     }
 
@@ -287,7 +290,7 @@ impl Watch {
     /// Begins with an empty queue if the wanted number of votes has changed.
     fn update_votes(&mut self) {
         if let Some(votes) =
-            task::block_in_place(&self.wanted_votes).filter(|it| *it != self.config.votes)
+            task::block_in_place(&self.wanted_votes).filter(|votes| *votes != self.config.votes)
         {
             Arc::make_mut(&mut self.config).votes = votes;
             self.queue = Queue::new(self.rebuilder.attester(), votes);
@@ -369,7 +372,9 @@ impl Watch {
     }
 
     fn offer(&mut self, Need { action, candidate, since }: Need) {
-        self.checks.as_mut().map(|checks| checks.remove(&action));
+        if let Some(checks) = &mut self.checks {
+            checks.remove(&action);
+        }
         let Some(candidate) = candidate.filter(|_| !self.refused.contains(&action)) else {
             return self.queue.done(&action);
         };
@@ -418,19 +423,15 @@ impl Watch {
                 .concat();
         let changed = changed.into_iter().take(REBUILD_QUEUE_MAX).collect();
         self.requested = requested;
-        let (seen, config, rebuilder) =
-            (self.seen.clone(), self.config.clone(), self.rebuilder.clone());
-        let (requested, room) = (self.requested.clone(), REBUILD_QUEUE_MAX - self.queue.len());
-        let scan_task = spawn_blocking(move || {
-            let store_scan = Scan { seen, actions: changed };
-            store_scan.run(&rebuilder, &config, &trust, &requested, room)
-        });
-        let (seen, candidates) = match scan_task.await {
-            Ok(looked) => looked?,
-            Err(panic) => std::panic::resume_unwind(panic.into_panic()),
-        };
+        let scan = Scan { seen: self.seen.clone(), actions: changed };
+        let config = self.config.clone();
+        let rebuilder = self.rebuilder.clone();
+        let requested = self.requested.clone();
+        let room = REBUILD_QUEUE_MAX - self.queue.len();
+        let scanned = on_thread(move || scan.run(&rebuilder, &config, &trust, &requested, room));
+        let Scanned { seen, needs } = scanned.await?;
         self.seen = seen;
-        candidates.into_iter().for_each(|need| self.offer(need));
+        needs.into_iter().for_each(|need| self.offer(need));
         Ok(())
     }
 
@@ -517,91 +518,6 @@ async fn execute(
     let rebuilt = rebuilder.rebuild(subject, &progress).await;
     spend();
     rebuilt.map(Some)
-}
-
-/// A scan of the store.
-struct Scan {
-    seen: BTreeMap<AttesterKey, u64>,
-    actions: BTreeSet<ActionId>,
-}
-
-/// An action whose claims or requests have changed.
-struct Need {
-    action: ActionId,
-    /// `None` if this machine has already signed a statement about the action.
-    candidate: Option<RebuildCandidate>,
-    /// The time of the first claim.
-    since: Option<Time>,
-}
-
-type Needs = (BTreeMap<AttesterKey, u64>, Vec<Need>);
-
-impl Scan {
-    /// Reads new statements, and determines which actions still have to be executed. An action is
-    /// not executed if this machine has already signed a statement about it.
-    fn run(
-        mut self,
-        rebuilder: &Rebuilder,
-        config: &Config,
-        trust: &TrustState,
-        requested: &RequestedActions,
-        room: usize,
-    ) -> Result<Needs, LookupError> {
-        let store = rebuilder.store();
-        let own = rebuilder.attester();
-        for (key, name) in trust.voters().keys() {
-            let groups = || trust.roster().get(name).map(|attester| &attester.groups);
-            let named = |entry: &Name| {
-                entry == name || groups().is_some_and(|groups| groups.contains(entry))
-            };
-            let followed = config.attesters.is_empty() || config.attesters.iter().any(named);
-            if *key == own || !followed {
-                continue;
-            }
-            let seen = self.seen.entry(*key).or_default();
-            if store.head(key)?.len() <= *seen {
-                continue;
-            }
-            for signed in store.statements(key, *seen).take(SCANNED_STATEMENTS_MAX) {
-                // If the queue is full, a later scan reads the rest.
-                if self.actions.len() >= room {
-                    break;
-                }
-                let signed = signed?;
-                *seen = signed.statement().seq.saturating_add(1);
-                match &signed.statement().body {
-                    Body::Built(built) => _ = self.actions.insert(built.action),
-                    Body::Failed(failed) => _ = self.actions.insert(failed.action),
-                    Body::Release(_) | Body::Retract { .. } | Body::Succeed { .. } => {}
-                }
-            }
-        }
-        let is_present = |voter| {
-            trust.voters().as_of(voter).is_some_and(|time| attest::now() < time + ABSENCE.as_secs())
-        };
-        let mut candidates = Vec::new();
-        for action in self.actions {
-            let claims = store.claims(&action)?;
-            let claimants = claims.iter().map(|signed| signed.statement().attester).collect();
-            let since = claims
-                .iter()
-                .map(|signed| Time(signed.statement().time.saturating_mul(1000)))
-                .min();
-            let others =
-                trust.voters().keys().filter(|(_, voter)| is_present(voter)).map(|(key, _)| *key);
-            let claims = trust.claims(&action)?;
-            let candidate = RebuildCandidate::from_claims(
-                &own,
-                &action,
-                &claims,
-                &claimants,
-                requested.get(&action),
-                others,
-            );
-            candidates.push(Need { action, candidate, since });
-        }
-        Ok((self.seen, candidates))
-    }
 }
 
 #[cfg(test)]

@@ -1,4 +1,5 @@
 //! Uses [`Machine`] without the command line.
+#![allow(deprecated, reason = "the methods that released programs call must keep working")]
 
 #[allow(unreachable_pub, reason = "the file is also the root of a crate")]
 #[path = "../examples/build.rs"]

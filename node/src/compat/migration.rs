@@ -73,7 +73,7 @@ impl Migration {
         }
         for (action, outputs) in fetches {
             if was_public
-                || has_old_builds && outputs.values().any(|it| store.is_shared_nar(&it.nar))
+                || has_old_builds && outputs.values().any(|output| store.is_shared_nar(&output.nar))
             {
                 sharing::share(store, &action, &outputs)?;
             }

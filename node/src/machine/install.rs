@@ -1,6 +1,8 @@
 //! Installs programs, and pins the tools of projects.
 
-pub(crate) mod installing;
+mod candidates;
+mod installing;
 pub(crate) mod pinning;
+pub(crate) mod planning;
 pub(crate) mod programs;
 pub(crate) mod saved_bills;

@@ -10,7 +10,7 @@ use tokio::time::Instant;
 
 use super::{
     AuthorLink, BuildOptions, Call,
-    group::news::Contact,
+    group::contact::Contact,
     purpose::{Authorship, Feeds, Purpose},
 };
 

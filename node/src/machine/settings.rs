@@ -53,7 +53,8 @@ impl Call {
 impl Machine {
     /// Returns `true` if the settings say at how many votes a rebuilder stops.
     pub(crate) fn limits_votes(&self) -> Result<bool> {
-        Ok(self.settings()?.1.get("watch").is_some_and(|watch| watch.get("votes").is_some()))
+        let (_, settings) = self.settings()?;
+        Ok(settings.get("watch").is_some_and(|watch| watch.get("votes").is_some()))
     }
 
     /// Returns the path of the configuration file.
@@ -68,13 +69,18 @@ impl Machine {
 
     /// Reads the configuration. Reports the user's settings that a store's file hides.
     pub fn config(&self) -> Result<Config> {
-        Ok(self.whole_config()?.0)
+        self.whole_config().map(|(config, _)| config)
+    }
+
+    /// Reads the settings that [`Config`] has no fields for. Fails if any setting is invalid.
+    pub(crate) fn remote_settings(&self) -> Result<Remote> {
+        self.whole_config().map(|(_, remote)| remote)
     }
 
     pub(crate) fn whole_config(&self) -> Result<(Config, Remote)> {
         let (path, mut settings) = self.settings()?;
-        let remote = Remote::take(&mut settings).map_err(|e| failed(path, e))?;
-        Ok((Config::from_settings(settings).map_err(|e| failed(path, e))?, remote))
+        let remote = Remote::take(&mut settings).map_err(|error| failed(path, error))?;
+        Ok((Config::from_settings(settings).map_err(|error| failed(path, error))?, remote))
     }
 
     pub(crate) fn invalid_setting(&self, key: &str, why: impl std::fmt::Display) -> Error {
@@ -86,14 +92,14 @@ impl Machine {
     fn settings(&self) -> Result<(&Path, Settings)> {
         let read = |path| {
             Config::settings(&self.paths.executable, self.cache(), path)
-                .map_err(|e| failed(path, e))
+                .map_err(|error| failed(path, error))
         };
         let mut path = self.config_file();
         let mut settings = read(path)?;
         match self.covered_config() {
             Some(user) if is_generated_config(path) => {
                 let base = read(user)?;
-                if base.get("policy").is_some_and(|it| Some(it) != settings.get("policy")) {
+                if base.get("policy").is_some_and(|policy| Some(policy) != settings.get("policy")) {
                     self.notify_hidden(user, &["policy".into()]);
                 }
                 settings = base.into_iter().chain(settings).collect();

@@ -22,13 +22,16 @@ impl Machine {
                     .cache
                     .iter()
                     .chain([&self.paths.home])
-                    .filter(|it| store::create_home(it).is_ok())
+                    .filter(|directory| store::create_home(directory).is_ok())
             };
-            let found =
-                private().find(|it| platform::files::is_writable(it)).or_else(|| private().next());
+            let found = private()
+                .find(|directory| platform::files::is_writable(directory))
+                .or_else(|| private().next());
             // Opening the store reports the cause.
             Cache::new(
-                &found.and_then(|it| it.real().ok()).unwrap_or(platform::paths::NOWHERE.into()),
+                &found
+                    .and_then(|directory| directory.real().ok())
+                    .unwrap_or(platform::paths::NOWHERE.into()),
             )
         })
     }
@@ -55,8 +58,9 @@ impl Machine {
 
     fn open_store(&self, open: impl FnOnce() -> Result<Store, OpenError>) -> Result<Arc<Store>> {
         self.create_home()?;
-        let migration = Migration::begin(self.home()).map_err(|e| self.open_error(e.into()))?;
-        let store = open().map_err(|e| self.open_error(e))?;
+        let migration =
+            Migration::begin(self.home()).map_err(|error| self.open_error(error.into()))?;
+        let store = open().map_err(|error| self.open_error(error))?;
         if migration.was_public() {
             self.notify(Event::Migrating);
         }
@@ -69,7 +73,7 @@ impl Machine {
 
     /// Creates the store directory and checks that no other user can modify it.
     pub fn create_home(&self) -> Result<()> {
-        store::create_home(self.home()).map_err(|e| self.open_error(e))
+        store::create_home(self.home()).map_err(|error| self.open_error(error))
     }
 
     fn open_error(&self, source: OpenError) -> Error {
@@ -97,8 +101,7 @@ impl Machine {
     pub fn profile(&self) -> Result<Profile> {
         self.create_home()?;
         let mut profile = Profile::new(self.home(), &self.paths.executable);
-        let table = self.builtin.files.0.iter().find(|it| it.0 == "commands.json");
-        profile.usual_commands = table.map_or(&[], |it| it.1);
+        profile.usual_commands = self.builtin.file("commands.json").unwrap_or_default();
         Ok(profile)
     }
 }

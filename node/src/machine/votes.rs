@@ -1,6 +1,6 @@
 //! Collects, judges and signs votes.
 
-pub(crate) mod dissent;
+mod dissent;
 pub(crate) mod judging;
 pub(crate) mod peers;
 pub(crate) mod producers;

@@ -3,7 +3,7 @@
 
 use std::{io, sync::Arc, time::Duration};
 
-use attest::{judgement::TrustState, sharing};
+use attest::{Attester, judgement::TrustState, sharing};
 use cluster::Cluster;
 use exec::{BuildError, Builder, Executor, Outcome, Progress, Watcher};
 use protocol::{
@@ -48,9 +48,10 @@ pub(crate) struct OwnCluster {
 impl OwnCluster {
     fn may_build(&self, package: &Name) -> bool {
         let policy = self.trust.policy().for_package(package);
-        let only_self =
-            || policy.rule().voters().iter().all(|it| it.name().as_str() == trust::roster::SELF);
-        !policy.preset().map_or_else(only_self, |it| it == Preset::LocalOnly)
+        let only_self = || {
+            policy.rule().voters().iter().all(|voter| voter.name().as_str() == trust::roster::SELF)
+        };
+        !policy.preset().map_or_else(only_self, |preset| preset == Preset::LocalOnly)
     }
 
     /// Returns `true` unless a vote, or an earlier local execution, has other outputs.
@@ -66,7 +67,7 @@ impl OwnCluster {
             .reasoning
             .sides
             .iter()
-            .all(|it| it.outputs == *outputs))
+            .all(|side| side.outputs == *outputs))
     }
 }
 
@@ -126,8 +127,8 @@ pub(super) struct Placement<'p> {
 
 impl Watcher for Placement<'_> {
     fn progress(&self, progress: Progress<'_>) {
-        self.lock.showing(|it: Progress<'_>| {
-            self.observer.on_event(&self.task.derivation, Event::Building(it))
+        self.lock.showing(|progress: Progress<'_>| {
+            self.observer.on_event(&self.task.derivation, Event::Building(progress))
         })(progress);
     }
 
@@ -146,7 +147,7 @@ fn unrecorded(source: io::Error) -> RealiseError {
 
 impl Placement<'_> {
     pub(super) fn show_notices(&self) {
-        for notice in crate::notices::of_action(self.builder.store(), &self.task.action.id()) {
+        for notice in crate::notices::from_log(self.builder.store(), &self.task.action.id()) {
             self.warn(&format!("{}: {notice}", self.derivation.name()));
         }
     }
@@ -173,6 +174,34 @@ impl Placement<'_> {
             Some(transcript) => Placed::Here(Executed { outputs, transcript }),
             None => Placed::Elsewhere(outputs),
         })
+    }
+
+    /// Records and signs the result of a local execution, and returns its outputs.
+    pub(super) fn record(
+        &self,
+        executed: Executed,
+        took: Duration,
+    ) -> Result<Outputs, RealiseError> {
+        let Self { builder, options, observer, task, derivation, .. } = self;
+        let own = options.attester.as_ref().map(Attester::public);
+        let recorded = super::record(
+            builder.store(),
+            own.as_ref(),
+            &task.action,
+            Some(task.derivation),
+            derivation.name(),
+            &executed,
+            took,
+        )?;
+        // A signing error does not make the execution fail, because the recorded result can be
+        // signed later. `sign_all` tries again and reports the error once.
+        if let Some(recorded) = recorded
+            && let Ok(Some(attested)) =
+                super::sign(builder.store(), options, &task.action, &recorded)
+        {
+            observer.on_event(&task.derivation, Event::Attested(&attested));
+        }
+        Ok(executed.outputs)
     }
 
     async fn run(&self, executor: &dyn Executor) -> Result<Outcome, BuildError> {
@@ -253,14 +282,15 @@ impl Placement<'_> {
         let (store, action, package) =
             (self.builder.store(), &self.task.action, self.derivation.name());
         let share = |outputs: &Outputs| {
-            sharing::share(store, action, outputs).map_err(|e| RealiseError::Lookup(e.into()))
+            sharing::share(store, action, outputs)
+                .map_err(|error| RealiseError::Lookup(error.into()))
         };
         store.record_all(&[Fact::Action(action.clone())]).map_err(RealiseError::Record)?;
         share(&Outputs::new())?;
-        let patience =
+        let time_max =
             Duration::from_secs(self.options.limits.seconds.saturating_add(TRANSFER_SECONDS));
         let verdict = builders
-            .vote(&Ballot { action, package, patience, watcher: self })
+            .vote(&Ballot { action, package, time_max, watcher: self })
             .await
             .map_err(RealiseError::Lookup)?;
         let Some(outputs) = verdict.accepted() else { return Ok(None) };
@@ -274,7 +304,9 @@ impl Placement<'_> {
         }
         // The store may have had the outputs as private archives.
         share(outputs)?;
-        self.place(&builders::place(verdict.reasoning.sides[0].votes.iter().map(|it| &it.voter)));
+        self.place(&builders::place(
+            verdict.reasoning.sides[0].votes.iter().map(|vote| &vote.voter),
+        ));
         Ok(Some(outputs.clone()))
     }
 }

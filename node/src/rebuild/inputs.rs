@@ -132,7 +132,7 @@ impl InputRebuild<'_> {
         let candidates = loop {
             let mut candidates = self.candidates(missing, Producers::best)?;
             if candidates.is_empty() {
-                candidates = self.candidates(missing, Producers::of)?;
+                candidates = self.candidates(missing, Producers::all)?;
             }
             if !candidates.is_empty() {
                 break candidates;

@@ -90,7 +90,8 @@ impl ReleaseFile {
         FORMAT
             .check_label(program::read(&archive, "version").unwrap_or_default())
             .map_err(io::Error::from)?;
-        let items = program::read(&archive, EVIDENCE).filter(|it| it.len() <= EVIDENCE_BYTES_MAX);
+        let items =
+            program::read(&archive, EVIDENCE).filter(|bytes| bytes.len() <= EVIDENCE_BYTES_MAX);
         let mut verify = attest::verifier();
         let items = evidence::read(items.ok_or(ReleaseFileError::Format)?)?;
         let evidence =
@@ -104,7 +105,7 @@ impl ReleaseFile {
     pub fn unpack(&self, cache: &Cache) -> Result<Tree, ReleaseFileError> {
         tree::check_files(&self.archive)?;
         let top = self.archive.index().node_of(NodeId::ROOT);
-        if !matches!(top, Node::Directory(it) if it.len() == [SUMS, EVIDENCE, OUTPUT, SOURCE].len())
+        if !matches!(top, Node::Directory(entries) if entries.len() == [SUMS, EVIDENCE, OUTPUT, SOURCE].len())
         {
             return Err(ReleaseFileError::Format);
         }
@@ -134,7 +135,7 @@ impl ReleaseFile {
     pub fn add_output(&self, store: &Store) -> Result<(), source::SourceError> {
         let mut file = store.temp().map_err(source::SourceError::Temp)?;
         self.part(OUTPUT)
-            .and_then(|it| it.write(&[], &mut file))
+            .and_then(|part| part.write(&[], &mut file))
             .map_err(source::SourceError::Temp)?;
         let added = store.add_archive_file(file, Some(self.output.nar));
         added
@@ -158,7 +159,7 @@ fn sums(archive: &Archive, top: &str) -> String {
         let path = format!("{top}/{path}").trim_matches('/').to_owned();
         if let Node::File { .. } = archive.index().node_of(id)
             && Path::new(&path).starts_with(OUTPUT)
-            && path.chars().all(|c| matches!(c, ' '..='~') && c != '\\')
+            && path.chars().all(|letter| matches!(letter, ' '..='~') && letter != '\\')
             && let Some(content) = archive.index().content(id, archive.bytes())
         {
             lines.push((path, HEXLOWER.encode(&Sha256::digest(content))));

@@ -39,7 +39,7 @@ pub(crate) async fn unpack_with(
     litter: &[&str],
 ) -> io::Result<(Tree, Vec<String>)> {
     let input = |name, path| -> io::Result<_> {
-        let nar = source::hash(path, &[]).map_err(|it| io::Error::other(it.cause))?;
+        let nar = source::hash(path, &[]).map_err(|error| io::Error::other(error.cause))?;
         source::add(builder.store(), path, &[], nar).map_err(io::Error::other)?;
         Ok((Name::new(name).expect("the name is valid"), nar))
     };
@@ -69,11 +69,12 @@ pub(crate) async fn unpack_with(
     })?;
     let output =
         builder.store().open_nar(&built.outputs[&Name::out()].nar).map_err(io::Error::other)?;
-    let mut notices = crate::notices::of_action(builder.store(), &Action::Build(action).id());
+    let mut notices = crate::notices::from_log(builder.store(), &Action::Build(action).id());
     let mut files = &Assembly::from(&output);
     if let Assembly::Directory(entries) = files {
-        let (beside, entries): (Vec<_>, Vec<_>) =
-            entries.iter().partition(|(name, _)| litter.iter().any(|it| it.as_bytes() == *name));
+        let (beside, entries): (Vec<_>, Vec<_>) = entries
+            .iter()
+            .partition(|(name, _)| litter.iter().any(|junk| junk.as_bytes() == *name));
         if let [(_, only @ Assembly::Directory(_))] = entries[..] {
             notices
                 .extend(beside.iter().map(|(name, _)| format!("left out {}", name.escape_ascii())));

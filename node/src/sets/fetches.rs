@@ -45,7 +45,7 @@ pub fn find(request: &Request, evaluation: &Evaluation) -> Vec<OwnFetch> {
         let Kind::Fetch(fetch) = derivation.kind() else { continue };
         let Some(Ok(location)) = fetch.locations.first().map(|text| text.parse()) else { continue };
         let has = |file: &PathBuf, literal: &String| {
-            quoted(literal).iter().any(|it| texts[file].contains(it))
+            quoted(literal).iter().any(|form| texts[file].contains(form))
         };
         let hash = fetch.sri.to_string();
         // Lock files have the hexadecimal form too, but their own tools update them.
@@ -91,10 +91,10 @@ fn replace_version(text: &mut String, fetch: usize, old: &str, new: &str) {
     const FIELD: &str = "version:: ";
     let values = text.match_indices(FIELD).map(|(at, _)| at + FIELD.len());
     let mut values = Vec::from_iter(
-        values.filter(|at| quoted(old).iter().any(|it| text[*at..].starts_with(it))),
+        values.filter(|at| quoted(old).iter().any(|form| text[*at..].starts_with(form))),
     );
     if values.len() > 1 {
-        values.retain(|&at| braces_around(text, at).is_some_and(|it| it.contains(&fetch)));
+        values.retain(|&at| braces_around(text, at).is_some_and(|braces| braces.contains(&fetch)));
     }
     if let Some(at) = values.into_iter().min_by_key(|at| at.abs_diff(fetch)) {
         text.replace_range(at + 1..at + 1 + old.len(), new);

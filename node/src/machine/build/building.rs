@@ -13,9 +13,11 @@ use store::Store;
 use crate::{
     machine::{
         Allowed, Call, Error, Event, LocalNode, Reach, Result, Unattended,
-        build::ignored_files::mention_omitted,
-        build::moved_fetches::Checked,
-        build::supply::Intent,
+        build::{
+            ignored_files::mention_omitted,
+            moved_fetches::{Checked, Stage},
+            supply::Intent,
+        },
         label,
         project::{evaluation::roots, locating::foreign_root},
         purpose::Purpose,
@@ -42,6 +44,15 @@ pub struct BuildOptions {
     /// undone.
     pub share: bool,
     pub allowed: Allowed,
+}
+
+/// The outputs that an evaluation is about to read.
+pub(crate) struct ReadOutputs {
+    pub(crate) realised: Realised,
+    /// `true` if the outputs may rest on votes.
+    pub(crate) has_votes: bool,
+    /// The temporary node, which later rounds of the evaluation use again.
+    pub(crate) node: Option<LocalNode>,
 }
 
 impl Call {
@@ -79,6 +90,7 @@ impl Call {
         self.attempt(store, root, evaluation, options, Intent::Build)
     }
 
+    /// Like [`Call::build_some`], with the intent that decides whether builds may replace downloads.
     fn attempt(
         &self,
         store: &Arc<Store>,
@@ -118,7 +130,7 @@ impl Call {
         }
         if share {
             let reads = BTreeSet::from_iter(
-                evaluation.derivations.reads.outputs.iter().map(|it| it.derivation),
+                evaluation.derivations.reads.outputs.iter().map(|read| read.derivation),
             );
             let mut read = Realised::default();
             if !reads.is_empty() && realised.failed.is_empty() {
@@ -173,13 +185,13 @@ impl Call {
         Ok(realised.roots.into_iter().map(|(id, (_, outputs))| (id, outputs)).collect())
     }
 
-    /// Also returns `true` if the result may rest on votes, and the temporary node.
+    /// Builds or downloads the outputs that an incomplete evaluation needs.
     pub(crate) fn build_for_evaluation(
         &self,
         store: &Arc<Store>,
         root: &Path,
         needed: &Evaluation,
-    ) -> Result<(Realised, bool, Option<LocalNode>)> {
+    ) -> Result<ReadOutputs> {
         self.machine.add_sources(store, needed)?;
         if self.request.reading.share {
             self.machine.check_sources(self.request.reading.allowed, store, needed)?;
@@ -199,7 +211,7 @@ impl Call {
             needed,
             &roots(needed),
         )?;
-        Ok((complete(realised)?, has_votes, node))
+        Ok(ReadOutputs { realised: complete(realised)?, has_votes, node })
     }
 
     /// Fails for a missing compiler before the first crate is fetched, unless builders have done the
@@ -212,7 +224,7 @@ impl Call {
     ) -> Result<()> {
         let reads = &needed.derivations.reads;
         let is_missing = |id: &DerivationId| {
-            peer_archive(&needed.derivations[id]).is_some_and(|it| !store.contains(&it))
+            peer_archive(&needed.derivations[id]).is_some_and(|output| !store.contains(&output))
         };
         let missing = BTreeSet::from_iter(reads.compilers.iter().copied().filter(is_missing));
         if missing.is_empty()
@@ -221,9 +233,9 @@ impl Call {
             return Ok(());
         }
         if reads.is_selecting {
-            missing.iter().for_each(|id| {
-                self.machine.notify(Event::CompilerMissing(needed.derivations[id].name()))
-            });
+            for id in &missing {
+                self.machine.notify(Event::CompilerMissing(needed.derivations[id].name()));
+            }
             return Ok(());
         }
         complete(self.realise(
@@ -269,7 +281,7 @@ impl Call {
         evaluation: &Evaluation,
         roots: &BTreeSet<DerivationId>,
     ) -> Result<Realised> {
-        let checked = self.check_addresses(store, evaluation, roots, false)?;
+        let checked = self.check_addresses(store, evaluation, roots, Stage::BeforeBuild)?;
         let observer = EndOnDrop(self.machine.frontend.building(names));
         let realiser =
             Realiser::new(self.machine.builder(store), options.clone(), observer.0.clone())
@@ -283,16 +295,14 @@ impl Call {
         }
         realised.failed.iter_mut().for_each(|failed| mention_omitted(failed, evaluation));
         if options.keep_going {
-            realised
-                .failed
-                .iter()
-                .skip(1)
-                .for_each(|failed| self.machine.console.also_failed(failed));
+            for failed in realised.failed.iter().skip(1) {
+                self.machine.console.also_failed(failed);
+            }
         }
         self.machine.check_cluster(store, &realised.executed)?;
         self.check_dissent(store, evaluation, roots);
         if realised.failed.is_empty() && checked == Checked::All {
-            self.check_addresses(store, evaluation, roots, true)?;
+            self.check_addresses(store, evaluation, roots, Stage::AfterBuild)?;
         }
         Ok(realised)
     }
@@ -339,7 +349,7 @@ impl Call {
         let is_alone = self.machine.group()?.is_none()
             && (options.no_substitute || self.attesters()?.is_empty());
         let is_here = |(_, outputs): &State| {
-            outputs.as_ref().is_some_and(|all| all.values().all(|it| store.contains(&it.nar)))
+            outputs.as_ref().is_some_and(|all| all.values().all(|nar| store.contains(&nar.nar)))
         };
         if is_alone || self.known_with(store, evaluation, Arc::default())?.values().all(is_here) {
             return Ok((None, None));

@@ -21,6 +21,7 @@ const RECIPES: [(&str, &str); 2] = [
     ("go", "needs x86-64 Linux, and takes about three minutes on two cores"),
 ];
 
+/// A script that makes a compiler on this machine.
 pub struct Recipe {
     pub name: &'static str,
     pub needs: &'static str,
@@ -58,15 +59,17 @@ pub fn find(machine: &Machine, wanted: &str) -> Result<Option<Recipe>> {
 
 impl Call {
     /// Offers to make a file that could not be fetched. Returns `true` if the store now has it.
-    pub(crate) fn offer_recipe(
+    pub(super) fn offer_recipe(
         &self,
         store: &Store,
         evaluation: &Evaluation,
         realised: &Realised,
     ) -> Result<bool> {
-        let failed =
-            realised.failed.iter().filter_map(|it| evaluation.derivations.get(&it.derivation));
-        let missing = failed.filter_map(peer_archive).find(|it| !store.contains(it));
+        let failed = realised
+            .failed
+            .iter()
+            .filter_map(|failure| evaluation.derivations.get(&failure.derivation));
+        let missing = failed.filter_map(peer_archive).find(|nar| !store.contains(nar));
         let Some(nar) = missing.filter(|_| !self.request.offline) else { return Ok(false) };
         if let Some(recipe) = find(&self.machine, &nar.to_string())? {
             self.machine.console.offer(&recipe);

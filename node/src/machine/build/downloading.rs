@@ -26,8 +26,12 @@ use trust::{
 use crate::{
     machine::{
         Call, Error, ListedSource, LocalNode, PackageError, Project, ProjectError, Reach,
-        RequestedOutput, Result, build::outputs::outputs_of_action, list_sources,
-        project::evaluation::roots, project::read_outputs, purpose::Purpose, requested_outputs,
+        RequestedOutput, Result,
+        build::{moved_fetches::Stage, outputs::outputs_of_action},
+        list_sources,
+        project::{evaluation::roots, read_outputs},
+        purpose::Purpose,
+        requested_outputs,
     },
     provenance::{JudgedProvenance, ProvenanceJudge},
     substitute,
@@ -72,7 +76,10 @@ pub struct FetchPlan {
     pub sources: Vec<ListedSource>,
     /// The requested actions that are not accepted.
     pub unaccepted: Vec<JudgedProvenance>,
-    connection: (Option<NodeClient>, Option<LocalNode>),
+    /// The client that downloads from peers.
+    node: Option<NodeClient>,
+    /// The node that this client talks to, unless one was running already.
+    temporary_node: Option<LocalNode>,
 }
 
 impl Call {
@@ -88,7 +95,8 @@ impl Call {
     ) -> Result<FetchPlan> {
         let call = self.without_builds().with_policy(request.policy.clone());
         let end = Instant::now() + request.wait;
-        let mut connection = None;
+        // The node of an earlier round serves the later ones.
+        let mut temporary_node = None;
         for _ in 0..read_outputs::ROUNDS_MAX {
             request.wait = end.saturating_duration_since(Instant::now());
             request.evaluation = match call.evaluate_all(project, attributes, Mode::Build) {
@@ -96,19 +104,19 @@ impl Call {
                 evaluated => evaluated?.1,
             };
             let mut plan = call.plan_fetch(store, &request, &on_wait)?;
-            plan.connection.1 = plan.connection.1.or(connection.take());
+            plan.temporary_node = plan.temporary_node.or(temporary_node.take());
             let evaluation = &request.evaluation;
             if plan.outputs.is_none() {
                 return Ok(plan);
             }
             if !evaluation.is_incomplete {
-                call.check_addresses(store, evaluation, &roots(evaluation), true)?;
+                call.check_addresses(store, evaluation, &roots(evaluation), Stage::AfterBuild)?;
                 return call.check_reads(store, evaluation).map(|()| plan);
             }
             call.fetch(store, &plan, |_| {})?;
             let outputs = plan.roots.iter().map(|(id, (_, outputs))| (*id, outputs)).collect();
             call.machine.save_answers(store, evaluation, &outputs, true)?;
-            connection = plan.connection.1;
+            temporary_node = plan.temporary_node;
         }
         Err(ProjectError::TooManyRounds(read_outputs::ROUNDS_MAX).into())
     }
@@ -122,7 +130,7 @@ impl Call {
         on_wait: impl FnOnce(&FetchPlan),
     ) -> Result<FetchPlan> {
         let FetchRequest { evaluation, actions, policy, wait } = request;
-        let (node, local) = self.node(store, Reach::LocalNetwork)?;
+        let (node, temporary_node) = self.node(store, Reach::LocalNetwork)?;
         let begun = Instant::now();
         let mut on_wait = Some(on_wait);
         let mut requester = RebuildRequester::new(node.as_ref());
@@ -136,7 +144,7 @@ impl Call {
             let checked_at = Instant::now();
             let resolution = judgement.resolve(&evaluation.derivations, &roots(evaluation))?;
             self.machine.report_dissent(&resolution);
-            let mut plan = FetchPlan::make(store, &resolution, evaluation);
+            let mut plan = FetchPlan::from_resolution(store, &resolution, evaluation);
             for action in actions {
                 let judged = self.block_on(judge.judge(&judgement, *action))??;
                 self.machine.report_provenance(store, &judged)?;
@@ -151,7 +159,7 @@ impl Call {
             }
             if plan.outputs.is_some() || begun.elapsed() >= *wait {
                 requester.cancel(self);
-                return Ok(FetchPlan { connection: (node, local), ..plan });
+                return Ok(FetchPlan { node, temporary_node, ..plan });
             }
             if let Some(on_wait) = on_wait.take() {
                 on_wait(&plan);
@@ -171,7 +179,7 @@ impl Call {
         progress: impl Fn(u64),
     ) -> Result<()> {
         plan.accepted()?;
-        let node = plan.connection.0.as_ref();
+        let node = plan.node.as_ref();
         self.block_on(
             self.suppliers(store, node)?.download(&plan.download, |done, _| progress(done)),
         )?
@@ -187,10 +195,9 @@ impl FetchPlan {
     /// Returns the requested outputs, or the reason why they are not accepted.
     pub fn accepted(&self) -> Result<&[RequestedOutput]> {
         let is_disputed = |verdict: &Verdict| verdict.outcome == Outcome::Disputed;
-        match (
-            &self.outputs,
-            self.lines.iter().find(|(_, it)| it.as_ref().is_some_and(is_disputed)),
-        ) {
+        let disputed =
+            self.lines.iter().find(|(_, verdict)| verdict.as_ref().is_some_and(is_disputed));
+        match (&self.outputs, disputed) {
             (Some(outputs), _) => Ok(outputs),
             (None, Some((name, _))) => Err(PackageError::Disputed(name.clone()).into()),
             (None, None) => Err(PackageError::Pending.into()),
@@ -198,7 +205,7 @@ impl FetchPlan {
     }
 
     /// Decides which outputs of an evaluation are accepted, based on the known statements.
-    fn make(store: &Store, resolution: &Resolution, evaluation: &Evaluation) -> Self {
+    fn from_resolution(store: &Store, resolution: &Resolution, evaluation: &Evaluation) -> Self {
         let lines = verdicts(resolution);
         let execute = resolution.nodes.iter().filter_map(|node| match &node.state {
             NodeState::Execute { action, .. } => Some(*action),

@@ -34,11 +34,12 @@ impl Allowed {
         if self.ignored || !directory.is_dir() {
             return Ok(());
         }
-        let project = directory.ancestors().find(|it| it.join(eval::BUILD_FILE).exists());
+        let project =
+            directory.ancestors().find(|ancestor| ancestor.join(eval::BUILD_FILE).exists());
         let mut ignored = local::ignored::in_archive(project, directory, &store.open_nar(nar)?);
         if self.hidden {
             ignored.retain(|path| {
-                !path.file_name().is_some_and(|it| it.as_encoded_bytes().starts_with(b"."))
+                !path.file_name().is_some_and(|name| name.as_encoded_bytes().starts_with(b"."))
             });
         }
         if ignored.is_empty() {
@@ -55,7 +56,7 @@ impl Machine {
         let checkout = Checkout::new(root);
         if !allowed.ignored {
             let mut omitted = checkout.omitted(root, &exclude)?;
-            omitted.retain(|it| !exclude[0].matches(it.as_str().as_bytes()));
+            omitted.retain(|glob| !exclude[0].matches(glob.as_str().as_bytes()));
             if !omitted.is_empty() {
                 self.notify(Event::Omitted(&omitted));
             }
@@ -73,24 +74,26 @@ impl Machine {
         evaluation: &Evaluation,
     ) -> Result<()> {
         // Package sets and releases are public already.
-        let mut own = evaluation.sources.iter().filter(|it| !self.cache().has_tree_with(&it.path));
+        let mut own =
+            evaluation.sources.iter().filter(|source| !self.cache().has_tree_with(&source.path));
         own.try_for_each(|source| allowed.check(store, &source.path, &source.hash))
     }
 }
 
 /// Adds a line to the log of a failure that an omitted file may have caused.
-pub(crate) fn mention_omitted(failed: &mut Failed, evaluation: &Evaluation) {
+pub(super) fn mention_omitted(failed: &mut Failed, evaluation: &Evaluation) {
     let RealiseError::Build(BuildError::Failed { tail, .. }) = &mut failed.error else { return };
     let Ok(graph) = Graph::new(&evaluation.derivations, &[failed.derivation].into()) else {
         return;
     };
     let uses = |nar| {
-        graph.nodes().iter().any(|node| {
-        matches!(node.derivation.kind(), Kind::Build(build) if build.inputs.values().any(|it| *it == Input::Nar(nar)))
-    })
+        graph.nodes().iter().any(|node| match node.derivation.kind() {
+            Kind::Build(build) => build.inputs.values().any(|input| *input == Input::Nar(nar)),
+            Kind::Fetch(_) => false,
+        })
     };
     if let Some(hint) =
-        eval::omission_hint(evaluation.sources.iter().filter(|it| uses(it.hash)), tail)
+        eval::omission_hint(evaluation.sources.iter().filter(|source| uses(source.hash)), tail)
     {
         *tail = format!("{}\nassize: {hint}", tail.trim_end());
     }

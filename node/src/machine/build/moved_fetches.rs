@@ -17,25 +17,40 @@ use crate::{
     machine::{Call, Error, Result, notice::Notice},
     realise::Failed,
     schedule::peer_archive,
-    supplier::on_thread,
 };
 
+/// The extent to which the locations of fetches are confirmed.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Checked {
+pub(super) enum Checked {
     /// No location of some file has answered, and the user has been warned.
     Partly,
     All,
 }
 
+/// The time of a check.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Stage {
+    BeforeBuild,
+    /// The files are in the store, so the locations of new ones are recorded.
+    AfterBuild,
+}
+
+/// The answer of a single location.
+enum Answer {
+    SameFile,
+    OtherFile(FetchError),
+    Unavailable(FetchError),
+}
+
 impl Call {
     /// Downloads each file again that this store knows from other locations. Fails if it differs.
-    /// Call this before a build, and again with `is_built`, which records the new files.
-    pub(crate) fn check_addresses(
+    /// Call this before a build, and again after it.
+    pub(super) fn check_addresses(
         &self,
         store: &Store,
         evaluation: &Evaluation,
         roots: &BTreeSet<DerivationId>,
-        is_built: bool,
+        stage: Stage,
     ) -> Result<Checked> {
         // This spares a finished build from decoding its derivations.
         let memo = format!("addresses {:?} {roots:?}", self.machine.home());
@@ -47,10 +62,10 @@ impl Call {
             if let Kind::Fetch(fetch) = derivation.kind()
                 && peer_archive(derivation).is_none()
             {
-                checked = checked.min(self.check_address(store, id, fetch, is_built)?);
+                checked = checked.min(self.check_address(store, id, fetch, stage)?);
             }
         }
-        if is_built && checked == Checked::All {
+        if stage == Stage::AfterBuild && checked == Checked::All {
             self.machine.cache().put(memo.as_bytes(), &[]);
         }
         Ok(checked)
@@ -61,7 +76,7 @@ impl Call {
         store: &Store,
         id: &DerivationId,
         fetch: &Fetch,
-        is_built: bool,
+        stage: Stage,
     ) -> Result<Checked> {
         let action =
             Action::Fetch(FetchAction { sri: fetch.sri.clone(), executable: fetch.executable })
@@ -71,21 +86,28 @@ impl Call {
             .machine
             .cache()
             .get(key.as_bytes())
-            .and_then(|it| serde_json::from_slice(&it).ok());
+            .and_then(|bytes| serde_json::from_slice(&bytes).ok());
         let mut known: BTreeSet<String> = record.unwrap_or_default();
-        let new = Vec::from_iter(fetch.locations.iter().filter(|it| !known.contains(*it)).cloned());
+        let new = Vec::from_iter(
+            fetch.locations.iter().filter(|location| !known.contains(*location)).cloned(),
+        );
         // The journal outlasts the cache, but has only the id of the derivation.
         let is_first = known.is_empty()
-            && store.realisation(&action)?.and_then(|it| it.derivation).is_none_or(|it| it == *id);
-        if new.is_empty() || is_first && !is_built {
+            && store
+                .realisation(&action)?
+                .and_then(|built| built.derivation)
+                .is_none_or(|derivation| derivation == *id);
+        if new.is_empty() || is_first && stage == Stage::BeforeBuild {
             return Ok(Checked::All);
         }
         let mut failures = Vec::new();
         for location in new {
             let single = Fetch { locations: vec![location.clone()], ..fetch.clone() };
-            match if is_first { Ok(()) } else { self.fetch_again(store, single)? } {
-                Ok(()) => _ = known.insert(location),
-                Err(error @ FetchError::Hash { .. }) => {
+            // A file's first locations need no confirmation, because it has no earlier version.
+            let answer = if is_first { Answer::SameFile } else { self.fetch_again(store, single)? };
+            match answer {
+                Answer::SameFile => _ = known.insert(location),
+                Answer::OtherFile(error) => {
                     let failed = Failed {
                         derivation: *id,
                         name: fetch.name.clone(),
@@ -94,7 +116,7 @@ impl Call {
                     };
                     return Err(Error::Failed(failed.into()));
                 }
-                Err(error) => failures.push(error),
+                Answer::Unavailable(error) => failures.push(error),
             }
         }
         self.machine.cache().put(key.as_bytes(), serde_json::json!(known).to_string().as_bytes());
@@ -110,14 +132,19 @@ impl Call {
         Ok(Checked::Partly)
     }
 
-    fn fetch_again(&self, store: &Store, fetch: Fetch) -> Result<Result<(), FetchError>> {
+    fn fetch_again(&self, store: &Store, fetch: Fetch) -> Result<Answer> {
         let mut config = self.machine.config()?.fetch;
         config.offline |= self.request.offline;
         let parent = store.home().join("fetch");
         std::fs::create_dir_all(&parent)?;
         let work = tempfile::Builder::new().prefix("client-").tempdir_in(parent)?;
-        self.block_on(on_thread(move || {
+        let confirmed = self.block_on_thread(move || {
             fetch::origin::confirm(&fetch, &config, work.path(), &AtomicBool::new(false))
-        }))
+        })?;
+        Ok(match confirmed {
+            Ok(()) => Answer::SameFile,
+            Err(error @ FetchError::Hash { .. }) => Answer::OtherFile(error),
+            Err(error) => Answer::Unavailable(error),
+        })
     }
 }

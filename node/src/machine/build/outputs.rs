@@ -43,7 +43,7 @@ pub fn requested_outputs(
     for root in &evaluation.roots {
         let Some((action, outputs)) = realised.get(&root.derivation) else { continue };
         let chosen: BTreeMap<_, _> = match &root.output {
-            Some(name) => outputs.iter().filter(|(n, _)| *n == name).collect(),
+            Some(name) => outputs.iter().filter(|(output, _)| *output == name).collect(),
             None => outputs.iter().collect(),
         };
         for (name, output) in chosen {
@@ -62,7 +62,7 @@ pub fn requested_outputs(
 }
 
 /// Returns all outputs of an action that was requested by its id.
-pub(crate) fn outputs_of_action(
+pub(super) fn outputs_of_action(
     action: &ActionId,
     outputs: &Outputs,
 ) -> impl Iterator<Item = RequestedOutput> {

@@ -1,21 +1,13 @@
-//! Sets up the machines that build for this one, and builds for others.
+//! Sets up the machines that build for this one: its owner's cluster, and trusted builders.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
-    time::{Duration, Instant},
 };
 
-use attest::Attested;
 use cluster::Cluster;
 use eval::Evaluation;
-use net::{
-    control::NodeClient,
-    driver::{
-        NodeEvent,
-        execute::{Answer, Handler},
-    },
-};
+use net::control::NodeClient;
 use protocol::{
     graph::Graph,
     id::{ActionId, DerivationId},
@@ -24,18 +16,13 @@ use protocol::{
 };
 use serde::Serialize;
 use store::Store;
-use tokio::sync::{Semaphore, SetOnce};
+use tokio::sync::SetOnce;
 
 use crate::{
     builders::Builders,
     machine::{Call, Event, Machine, Result},
     realise::{Helpers, OwnCluster},
-    rebuild::{RebuildError, Rebuilder, Rebuilt},
-    running,
 };
-
-/// Maximum time for a requester's statement to arrive, which names the file of a fetch.
-const STATEMENT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A result that builds use, although no vote and no local execution supports it.
 #[derive(Debug, Serialize)]
@@ -56,7 +43,7 @@ impl Call {
     }
 
     /// A shared build needs votes, which a cluster cannot give. Builders must not see a private one.
-    pub(crate) fn helpers(&self, store: &Arc<Store>, is_shared: bool) -> Result<Arc<Helpers>> {
+    pub(super) fn helpers(&self, store: &Arc<Store>, is_shared: bool) -> Result<Arc<Helpers>> {
         let (config, remote) = self.machine.whole_config()?;
         let is_offline = self.request.offline || config.fetch.offline;
         if let Some(settings) = remote.executor.filter(|_| !is_shared) {
@@ -73,8 +60,10 @@ impl Call {
             return Ok(Arc::default());
         }
         let trust = self.judgement(store, None)?;
-        if let Some(name) =
-            remote.builders.keys().find(|name| trust.roster().iter().all(|(it, _)| it != *name))
+        if let Some(name) = remote
+            .builders
+            .keys()
+            .find(|name| trust.roster().iter().all(|(known, _)| known != *name))
         {
             return Err(self
                 .machine
@@ -107,12 +96,12 @@ impl Call {
         let helpers = self.helpers(store, false)?;
         let mut results = Vec::new();
         let Helpers::Cluster(own) = &*helpers else { return Ok(results) };
-        let roots = BTreeSet::from_iter(evaluation.roots.iter().map(|it| it.derivation));
+        let roots = BTreeSet::from_iter(evaluation.roots.iter().map(|root| root.derivation));
         let graph = Graph::new(&evaluation.derivations, &roots)
             .map_err(crate::schedule::ScheduleError::<store::LookupError>::from)?;
         let nodes = graph.nodes();
-        let mut unknown = Vec::from_iter(nodes.iter().map(|it| it.dependencies.len()));
-        let mut ready = Vec::from_iter(nodes.iter().filter(|it| it.dependencies.is_empty()));
+        let mut unknown = Vec::from_iter(nodes.iter().map(|node| node.dependencies.len()));
+        let mut ready = Vec::from_iter(nodes.iter().filter(|node| node.dependencies.is_empty()));
         let mut known = BTreeMap::<DerivationId, Outputs>::new();
         while let Some(node) = ready.pop() {
             let Ok(action) =
@@ -121,8 +110,8 @@ impl Call {
                 continue;
             };
             let name = node.derivation.name();
-            let mut outputs =
-                own.trust.outputs(&action.id(), Some(&action), name)?.0.map(|(outputs, _)| outputs);
+            let (trusted, _) = own.trust.outputs(&action.id(), Some(&action), name)?;
+            let mut outputs = trusted.map(|(outputs, _)| outputs);
             if outputs.is_none() {
                 outputs = helpers.result(&action, name)?;
                 results.extend(outputs.is_some().then(|| ClusterResult {
@@ -132,7 +121,7 @@ impl Call {
                     executor: own.cluster.settings().url.clone(),
                 }));
             }
-            known.extend(outputs.map(|it| (node.id, it)));
+            known.extend(outputs.map(|outputs| (node.id, outputs)));
             for &next in &node.dependents {
                 unknown[next] -= 1;
                 ready.extend((unknown[next] == 0).then(|| &nodes[next]));
@@ -140,89 +129,24 @@ impl Call {
         }
         Ok(results)
     }
-
-    /// Returns the handler with which a node builds for the peers in `buildFor`, if there are any.
-    pub fn builder_for_peers(
-        &self,
-        store: &Arc<Store>,
-        node: NodeClient,
-        log: impl Fn(NodeEvent) + Send + Sync + 'static,
-    ) -> Result<Option<Handler>> {
-        let (config, remote) = self.machine.whole_config()?;
-        if remote.build_for.is_empty() {
-            return Ok(None);
-        }
-        let rebuilder = self.rebuilder(store, Some(node.clone()), config.watch.limits)?;
-        let shared = Arc::new((
-            rebuilder,
-            Semaphore::new(config.watch.jobs.min(Semaphore::MAX_PERMITS)),
-            node,
-            log,
-        ));
-        Ok(Some(Arc::new(move |peer, action| {
-            let (is_listed, shared) = (remote.build_for.contains(&peer), shared.clone());
-            Box::pin(async move {
-                let (rebuilder, slots, node, log) = &*shared;
-                if !is_listed {
-                    return Answer::Refused;
-                }
-                let Ok(_slot) = slots.try_acquire() else { return Answer::Busy };
-                // A command that has locked the action may be waiting for this very peer.
-                if let Ok(Some(other)) = running::find(rebuilder.store().home(), &action)
-                    && other.pid != std::process::id()
-                {
-                    return Answer::Failed;
-                }
-                let why = match rebuild(rebuilder, action).await {
-                    Ok(Rebuilt::Built { attested: Attested::Private, .. }) => {
-                        "the build is private here".into()
-                    }
-                    Ok(Rebuilt::Built { .. }) => {
-                        // This makes the node announce the vote at once.
-                        let _ = node.status().await;
-                        return Answer::Done;
-                    }
-                    Ok(Rebuilt::Failed { failure, .. }) => failure.to_string(),
-                    Err(error) => error.to_string(),
-                };
-                log(NodeEvent::Warning {
-                    message: format!("cannot build {action} for {peer}: {why}"),
-                });
-                Answer::Failed
-            })
-        })))
-    }
 }
 
 impl Machine {
     /// Discards the cluster's results if one of these local executions contradicts them.
-    pub(crate) fn check_cluster(&self, store: &Store, executed: &[ActionId]) -> Result<()> {
+    pub(super) fn check_cluster(&self, store: &Store, executed: &[ActionId]) -> Result<()> {
         if executed.is_empty() {
             return Ok(());
         }
-        let Some(settings) = self.whole_config()?.1.executor else { return Ok(()) };
+        let Some(settings) = self.remote_settings()?.executor else { return Ok(()) };
         let results = cluster::Results::open(self.home(), &settings)?;
         for action in executed {
             if let Some(local) = store.realisation(action)?
-                && results.get(action).is_some_and(|it| it != local.outputs)
+                && results.get(action).is_some_and(|remote| remote != local.outputs)
             {
                 results.discard()?;
                 self.notify(Event::ClusterRefuted(&local.name));
             }
         }
         Ok(())
-    }
-}
-
-async fn rebuild(rebuilder: &Rebuilder, action: ActionId) -> Result<Rebuilt, RebuildError> {
-    let _inputs = running::inhibit_gc(rebuilder.store()).await?;
-    let (subject, begun) = (rebuilder.find(action).await?, Instant::now());
-    loop {
-        match rebuilder.rebuild(subject.clone(), &|_| ()).await {
-            Err(RebuildError::NoFile { .. }) if begun.elapsed() < STATEMENT_TIMEOUT => {
-                tokio::time::sleep(Duration::from_millis(100)).await
-            }
-            result => return result,
-        }
     }
 }

@@ -58,7 +58,7 @@ pub fn announce_builds<'p>(
 
 impl Call {
     /// Fails if a package of the group must be neither downloaded nor built now.
-    pub(crate) fn check_supply(
+    pub(super) fn check_supply(
         &self,
         store: &Arc<Store>,
         root: &Path,
@@ -102,7 +102,7 @@ impl Call {
     }
 
     /// Returns the test for the derivations whose failed download no build may replace.
-    pub(crate) fn needs_download(&self, evaluation: &Evaluation, intent: Intent) -> NeedsDownload {
+    pub(super) fn needs_download(&self, evaluation: &Evaluation, intent: Intent) -> NeedsDownload {
         let packages = roots(evaluation);
         let current_silence = self.watch_silence();
         Arc::new(move |derivation: &DerivationId| {
@@ -151,7 +151,7 @@ impl Call {
         self.build(store, root, evaluation, options)
     }
 
-    /// Never returns [`Backing::Lapsed`], because that depends on the latest news.
+    /// Never returns [`Backing::Lapsed`], because that depends on the latest statements.
     fn backing(&self, root: &Path, evaluation: &Evaluation) -> Result<Backing> {
         let Some(group) = self.machine.group()?.filter(|_| self.is_judged_by_group(root)) else {
             return Ok(Backing::Independent);

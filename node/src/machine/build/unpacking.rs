@@ -37,7 +37,9 @@ fn record(home: &Path, to: &Path) -> io::Result<PathBuf> {
 }
 
 fn hash(path: &Path) -> io::Result<String> {
-    local::source::hash(path, &[]).map(|it| it.to_string()).map_err(|it| io::Error::other(it.cause))
+    local::source::hash(path, &[])
+        .map(|nar| nar.to_string())
+        .map_err(|error| io::Error::other(error.cause))
 }
 
 /// Fails unless `to` is free, or has exactly what was last written there.
@@ -48,7 +50,7 @@ pub fn check(home: &Path, to: &Path) -> Result<(), DeliveryError> {
         return Ok(());
     }
     match record(home, to).and_then(fs::read_to_string) {
-        Ok(written) if hash(to).is_ok_and(|it| it == written) => Ok(()),
+        Ok(written) if hash(to).is_ok_and(|current| current == written) => Ok(()),
         Ok(_) => Err(DeliveryError::Changed(to.into())),
         Err(_) => Err(DeliveryError::Foreign(to.into())),
     }
@@ -60,7 +62,7 @@ pub fn deliver(store: &Store, outputs: &[RequestedOutput], to: &Path) -> Result<
     to.parent().map_or(Ok(()), fs::create_dir_all).map_err(failed)?;
     let (parent, whole) = split(to).map_err(failed)?;
     let scratch = tempfile::Builder::new().prefix(".assize-").tempdir_in(parent).map_err(failed)?;
-    let [new, old] = ["new", "old"].map(|it| scratch.path().join(it));
+    let [new, old] = ["new", "old"].map(|name| scratch.path().join(name));
     let written = unpack(store, outputs, &new).and_then(|()| hash(&new)).map_err(failed)?;
     // The path may have changed during the build.
     check(store.home(), to)?;

@@ -22,19 +22,20 @@ use crate::machine::{Call, Project, Result};
 
 /// One attribute of one of the group's sets.
 #[derive(Debug, Clone)]
-pub(crate) struct Job {
-    pub(crate) root: PathBuf,
-    pub(crate) attribute: String,
+pub(super) struct Job {
+    pub(super) root: PathBuf,
+    pub(super) attribute: String,
     /// The attribute's position in its set.
     position: usize,
     is_share: bool,
     tally: Tally,
 }
 
-pub(crate) struct Agenda {
-    pub(crate) group: Document,
-    pub(crate) member: Name,
-    pub(crate) jobs: Vec<Job>,
+/// The remaining jobs of one member.
+pub(super) struct Agenda {
+    pub(super) group: Document,
+    pub(super) member: Name,
+    pub(super) jobs: Vec<Job>,
     turns: Turns,
     /// The time at which the work began. The others may have begun just then, too.
     begun: u64,
@@ -43,14 +44,23 @@ pub(crate) struct Agenda {
 }
 
 /// The most urgent job, by its index.
-pub(crate) struct Turn {
-    pub(crate) index: usize,
-    pub(crate) duty: Duty,
+pub(super) struct Turn {
+    pub(super) index: usize,
+    pub(super) duty: Duty,
+}
+
+/// The order of jobs. Fields are compared in their order, and the lowest value comes first.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Urgency {
+    duty: Duty,
+    /// The member's place among the builders of the package. Checks are ordered by lot alone.
+    place: Option<usize>,
+    lot: u64,
 }
 
 impl Agenda {
     /// Lists the packages of the current and the next set. `only` replaces their attributes.
-    pub(crate) fn new(call: &Call, group: Document, member: Name, only: &[String]) -> Result<Self> {
+    pub(super) fn new(call: &Call, group: Document, member: Name, only: &[String]) -> Result<Self> {
         let begun = attest::now();
         let turns = Turns::from_document(&group);
         let mut jobs = Vec::new();
@@ -68,20 +78,20 @@ impl Agenda {
         Ok(Self { group, member, jobs, turns, begun, lots: RandomState::new() })
     }
 
-    pub(crate) fn next(&mut self, call: &Call, store: &Arc<Store>) -> Result<Option<Turn>> {
+    pub(super) fn next(&mut self, call: &Call, store: &Arc<Store>) -> Result<Option<Turn>> {
         if let Some(index) = self.jobs.iter().position(|job| job.is_share) {
             return Ok(Some(Turn { index, duty: Duty::Share }));
         }
         let onlooker = call.onlooker(&self.group);
         let trust = onlooker.judgement(store, None)?;
         let is_at_work = |member: &Name| {
-            let last_news = trust.voters().as_of(member).unwrap_or(0).max(self.begun);
-            attest::now() < last_news + SILENCE_MAX.as_secs()
+            let last_seen = trust.voters().as_of(member).unwrap_or(0).max(self.begun);
+            attest::now() < last_seen + SILENCE_MAX.as_secs()
         };
         let urgency = |job: &Job| {
             let duty = self.turns.duty(&self.member, job.position, &job.tally, is_at_work);
             let place = (duty != Duty::Check).then(|| self.turns.place(&self.member, job.position));
-            (duty, place, self.lots.hash_one(&job.attribute))
+            Urgency { duty, place, lot: self.lots.hash_one(&job.attribute) }
         };
         // Counting votes needs an evaluation, so only the jobs that might be next are counted again.
         let mut counted = BTreeSet::new();
@@ -89,7 +99,7 @@ impl Agenda {
             self.jobs.iter_mut().enumerate().min_by_key(|(_, job)| urgency(job))
         {
             if job.tally.is_accepted || !counted.insert(index) {
-                return Ok(Some(Turn { index, duty: urgency(job).0 }));
+                return Ok(Some(Turn { index, duty: urgency(job).duty }));
             }
             job.tally = job.resolve(&onlooker, &trust).as_ref().map(tally).unwrap_or_default();
         }
@@ -99,7 +109,7 @@ impl Agenda {
 
 impl Job {
     /// Returns `None` if the package cannot be evaluated without a build, or not at all.
-    pub(crate) fn resolve(&self, onlooker: &Call, trust: &TrustState) -> Option<Resolution> {
+    pub(super) fn resolve(&self, onlooker: &Call, trust: &TrustState) -> Option<Resolution> {
         let (_, evaluation) =
             onlooker.evaluate(&Project::at(&self.root), Some(&self.attribute), Mode::Build).ok()?;
         onlooker.machine.resolve(trust, &evaluation).ok()
@@ -108,7 +118,7 @@ impl Job {
 
 impl Call {
     /// Returns a silent call that judges by the group's policy, and builds nothing.
-    pub(crate) fn onlooker(&self, group: &Document) -> Self {
+    pub(super) fn onlooker(&self, group: &Document) -> Self {
         self.unattended().without_builds().with(|request| {
             request.policy = Some(group.terms().policy.clone());
             request.deadline = None;
@@ -118,7 +128,7 @@ impl Call {
 
 /// Counts the members that have voted on all roots.
 fn tally(resolution: &Resolution) -> Tally {
-    let of_verdict = |verdict: &Verdict| {
+    let count_votes = |verdict: &Verdict| {
         let votes = verdict.reasoning.sides.iter().flat_map(|side| &side.votes);
         Tally {
             voters: votes.map(|vote| vote.voter.clone()).collect(),
@@ -127,7 +137,7 @@ fn tally(resolution: &Resolution) -> Tally {
     };
     let roots = resolution.nodes.iter().filter(|node| node.root).map(|node| match &node.state {
         NodeState::Accepted { verdict, .. } | NodeState::Execute { verdict, .. } => {
-            of_verdict(verdict)
+            count_votes(verdict)
         }
         NodeState::Blocked { .. } => Tally::default(),
     });

@@ -7,16 +7,17 @@ use store::{GcOptions, LookupError, Store};
 
 use crate::machine::{Machine, Result};
 
-pub(crate) struct Space {
+/// The free space on the store's disk during one run of builds.
+pub(super) struct Space {
     begun: SystemTime,
     /// The free bytes at the start, or after the last collection.
     free: u64,
     /// `true` if the push needs the remaining space.
-    pub(crate) is_used_up: bool,
+    pub(super) is_used_up: bool,
 }
 
 impl Space {
-    pub(crate) fn new(store: &Store) -> Self {
+    pub(super) fn new(store: &Store) -> Self {
         Self {
             begun: SystemTime::now(),
             free: free_space(store.home()).unwrap_or(0),
@@ -26,22 +27,28 @@ impl Space {
 
     /// Removes the results of this run's steps if they have taken a third of the space, or if the disk
     /// `was_full`. Their votes need no archives. Returns `true` if anything was removed.
-    pub(crate) fn reclaim(
+    pub(super) fn reclaim(
         &mut self,
         machine: &Machine,
         store: &Store,
         was_full: bool,
     ) -> Result<bool> {
-        if !was_full && free_space(store.home()).is_none_or(|it| it >= self.free / 3 * 2) {
+        if !was_full && free_space(store.home()).is_none_or(|free| free >= self.free / 3 * 2) {
             return Ok(false);
         }
         let mut options = GcOptions { dry_run: true, keep: [].into(), older_than: None };
-        let (new, old): (Vec<_>, Vec<_>) =
-            store.gc(&options)?.nars.into_iter().partition(|it| it.added_at >= self.begun);
+        let (new, old): (Vec<_>, Vec<_>) = store
+            .gc(&options)?
+            .nars
+            .into_iter()
+            .partition(|archive| archive.added_at >= self.begun);
         options.dry_run = false;
-        options.keep.extend(machine.offered().chain(old.iter().map(|it| it.hash)));
-        let finished: u64 =
-            new.iter().filter(|it| options.keep.contains(&it.hash)).map(|it| it.size).sum();
+        options.keep.extend(machine.offered().chain(old.iter().map(|archive| archive.hash)));
+        let finished: u64 = new
+            .iter()
+            .filter(|archive| options.keep.contains(&archive.hash))
+            .map(|archive| archive.size)
+            .sum();
         let removed = match store.gc(&options) {
             Err(LookupError::InUse) => 0,
             report => report?.nars.len(),

@@ -1,32 +1,26 @@
-//! Drafts and signs the versions of a group.
+//! Drafts and signs the versions of a group. `drafted_sets.rs` chooses their package sets.
 
 use std::time::Duration;
 
 use attest::{internal::audience::Audience, key::KeyFileError};
-use eval::Mode;
-use local::tree::{Packed, Tree};
 use mirror::Address;
 use protocol::{internal::secret::Secret, key::AttesterKey, name::Name, ticket::Ticket};
 use serde_json::{Value, json};
-use store::{Assembly, LookupError};
+use store::LookupError;
 use trust::{
-    group::{Document, GroupError, PackageSet, Terms},
+    group::{Document, GroupError, Terms},
     roster::{Attester, Roster},
 };
 
-use crate::{
-    machine::{
-        Allowed, Call, Error, Machine, MemberError, Project, Result, error::extra::ExtraError,
-        group::logins, group::rival_versions, notice::Notice, release::publishing::add_tree,
-    },
-    release::{self, PROJECT},
+use crate::machine::{
+    Allowed, Call, Error, Machine, MemberError, Project, Result,
+    error::extra::ExtraError,
+    group::{logins, rival_versions},
+    notice::Notice,
 };
 
 /// Time after which a new version expires.
 const LIFE: Duration = Duration::from_hours(365 * 24);
-
-/// The attribute in which a set lists the packages that `assize eval --list` omits.
-const HIDDEN_PACKAGES: &str = "hiddenPackages";
 
 /// A new member. Without a key, it is copied from the user's roster.
 #[derive(Debug, Clone)]
@@ -91,7 +85,9 @@ impl Call {
         let names = |members: &Roster| json!(Vec::from_iter(members.iter().map(|(name, _)| name)));
         let names_everybody = terms.policy["rule"]["of"] == names(&members);
         let admins = terms.admins.len();
-        changes.remove.iter().try_for_each(|it| remove(&mut terms, &mut members, it))?;
+        for name in &changes.remove {
+            remove(&mut terms, &mut members, name)?;
+        }
         self.machine.add_members(&mut members, changes, current.is_none())?;
         for new in changes.members.iter().flat_map(|member| &member.node).chain(&additions.nodes) {
             terms.peers.retain(|old| old.parse().is_ok_and(|old: Ticket| old.node != new.node));
@@ -100,13 +96,13 @@ impl Call {
         if members.is_empty() {
             return Err(MemberError::NoMembers.into());
         }
-        add(&mut terms.admins, changes.admins.iter().copied());
-        add(&mut terms.mirrors, changes.mirrors.iter().map(ToString::to_string));
+        add_missing(&mut terms.admins, changes.admins.iter().copied());
+        add_missing(&mut terms.mirrors, changes.mirrors.iter().map(ToString::to_string));
         if terms.admins.len() != admins {
             terms.threshold = terms.admins.len() / 2 + 1;
         }
         // A founder who began alone must not end up with a rule of one vote.
-        if names_everybody && current.as_ref().is_none_or(|it| it.members().len() == 1) {
+        if names_everybody && current.as_ref().is_none_or(|current| current.members().len() == 1) {
             terms.policy["rule"]["atLeast"] = json!(members.len() / 2 + 1);
         }
         if names_everybody {
@@ -114,7 +110,9 @@ impl Call {
         }
         match &changes.policy {
             Some(Value::Object(fields)) => {
-                fields.iter().for_each(|(key, it)| terms.policy[key] = it.clone())
+                for (key, value) in fields {
+                    terms.policy[key] = value.clone();
+                }
             }
             Some(other) => terms.policy = other.clone(),
             None => {}
@@ -143,12 +141,14 @@ impl Call {
     /// is an admin of either one, or if another draft has already replaced that version.
     pub fn predecessor(&self, draft: &Document) -> Result<Option<Document>> {
         let own = self.machine.key()?.attester();
-        let current =
-            self.latest_group()?.filter(|it| it.first() == draft.first() && it.id() != draft.id());
-        if let Some(current) = current.as_ref().filter(|it| !draft.follows(it)) {
+        let current = self
+            .latest_group()?
+            .filter(|latest| latest.first() == draft.first() && latest.id() != draft.id());
+        if let Some(current) = current.as_ref().filter(|current| !draft.follows(current)) {
             return Err(GroupError::NotNext(current.terms().number).into());
         }
-        let is_admin = current.iter().chain([draft]).any(|it| it.terms().admins.contains(&own));
+        let is_admin =
+            current.iter().chain([draft]).any(|version| version.terms().admins.contains(&own));
         match is_admin {
             true => Ok(current),
             false => Err(MemberError::NotAdmin(own).into()),
@@ -160,99 +160,6 @@ impl Call {
         let key = self.machine.unlocked_key()?;
         rival_versions::remember_signature(&self.machine, draft)?;
         Ok(draft.add_signature(key.attester(), key.sign_message(&draft.message())?)?)
-    }
-
-    fn change_packages(
-        &self,
-        terms: &mut Terms,
-        current: Option<&Document>,
-        changes: &Changes,
-    ) -> Result<()> {
-        let now = attest::now();
-        let used = current.map(|it| it.packages(now).clone());
-        terms.packages.retain(|set| Some(set) == used.as_ref() || set.from > now);
-        let tree = match (&changes.packages, terms.packages.last()) {
-            (None, Some(_)) if changes.only.is_empty() => return Ok(()),
-            (None, Some(newest)) => self.tree_from_peers(newest.archive())?,
-            (project, _) => {
-                terms.assize = own_version();
-                self.pin_packages(project.as_ref().unwrap_or(&Project::builtin()), changes.allowed)?
-            }
-        };
-        let known = terms.packages.iter().find(|set| set.archive() == tree.archive);
-        let first_use =
-            if used.is_some() { now.saturating_add(changes.delay.as_secs()) } else { now };
-        let from = known.map_or(first_use, |set| set.from);
-        let attributes = match (&changes.only[..], terms.packages.last()) {
-            ([], Some(last)) => self.kept_attributes(last, &tree)?,
-            ([all], _) if all == "." => self.attributes(&tree, &[])?,
-            (only, _) => self.attributes(&tree, only)?,
-        };
-        let new = PackageSet { nar: tree.archive.nar, size: tree.archive.size, from, attributes };
-        terms.packages = used.filter(|_| from > now).into_iter().chain([new]).collect();
-        Ok(())
-    }
-
-    /// Returns the packages of `new` that the members have built so far, or all if they built all.
-    fn kept_attributes(&self, last: &PackageSet, new: &Tree) -> Result<Vec<String>> {
-        // A set that is lost or broken must still be replaceable.
-        let all = self.tree_from_peers(last.archive()).and_then(|it| self.attributes(&it, &[]));
-        if all.is_ok_and(|it| it == last.attributes) {
-            return self.attributes(new, &[]);
-        }
-        let mut kept = Vec::new();
-        for attribute in last.attributes.chunks(1) {
-            match self.attributes(new, attribute) {
-                Err(error) if error.is_missing() => {}
-                found => kept.extend(found?),
-            }
-        }
-        Ok(kept)
-    }
-
-    /// Adds a source tree to the store, with a project, its sets and this version's library.
-    fn pin_packages(&self, project: &Project, allowed: Allowed) -> Result<Tree> {
-        let store = self.machine.store()?;
-        let cache = self.machine.cache();
-        let mut parts: Vec<(String, _)> = Vec::new();
-        if project.builtin {
-            parts.push((PROJECT.into(), self.machine.builtin_set()?.path));
-        } else {
-            let request = self.request(project, None, None, Mode::List)?;
-            let copy = self.machine.copy_project(&request.root, allowed)?;
-            add_tree(&store, &copy)?;
-            allowed.check(&store, &request.root, &copy.archive.nar)?;
-            parts.extend(request.sets.into_iter().chain([(PROJECT.into(), copy.path)]));
-        }
-        let packed = parts.iter().map(|(_, from)| Packed::from_path(cache, from, &[]));
-        let packed = packed.collect::<std::io::Result<Vec<_>>>()?;
-        let mut all = Assembly::default();
-        for ((name, _), part) in parts.iter().zip(&packed) {
-            all.add(name, Assembly::from(&part.archive))?;
-        }
-        eval::pin_library(&mut all)?;
-        let tree = Tree::assemble(cache, &all)?;
-        add_tree(&store, &tree).map(|()| tree)
-    }
-
-    /// Returns `only` if the set has these attributes, or all packages if `only` is empty.
-    fn attributes(&self, tree: &Tree, only: &[String]) -> Result<Vec<String>> {
-        let evaluate = |attribute: &str, mode| {
-            self.evaluate_request(&release::request(tree, attribute, mode)?)
-        };
-        if !only.is_empty() {
-            return only.iter().map(|it| evaluate(it, Mode::List).map(|_| it.clone())).collect();
-        }
-        let hidden: Vec<String> = match evaluate(HIDDEN_PACKAGES, Mode::Json) {
-            Err(error) if error.is_missing() => Vec::new(),
-            listed => serde_json::from_str(&listed?.json.unwrap_or_default()).map_err(|_| {
-                GroupError::Field { field: HIDDEN_PACKAGES, rule: "be a list of attributes" }
-            })?,
-        };
-        let mut visible = evaluate("", Mode::List)?.attributes;
-        visible
-            .retain(|it| matches!(it.kind.as_str(), "derivation" | "output" | "object" | "error"));
-        Ok(visible.into_iter().map(|it| it.path).chain(hidden).collect())
     }
 }
 
@@ -287,11 +194,13 @@ impl Machine {
     fn add_members(&self, members: &mut Roster, changes: &Changes, is_new: bool) -> Result<()> {
         let user = self.roster().read()?;
         // The user's notes are private.
-        let mut add = |name: &Name, it| {
-            members.add(name.clone(), Attester { note: None, ..it }).map_err(GroupError::Roster)
+        let mut add = |name: &Name, attester| {
+            members
+                .add(name.clone(), Attester { note: None, ..attester })
+                .map_err(GroupError::Roster)
         };
         for (name, attester) in user.iter() {
-            if is_new && changes.members.iter().all(|it| it.name != *name) {
+            if is_new && changes.members.iter().all(|member| member.name != *name) {
                 add(name, attester.clone())?;
             }
         }
@@ -331,27 +240,32 @@ impl Machine {
     }
 }
 
-fn own_version() -> Name {
+pub(super) fn own_version() -> Name {
     Name::new(env!("CARGO_PKG_VERSION")).expect("a version is a valid name")
 }
 
-fn add<T: PartialEq>(list: &mut Vec<T>, items: impl Iterator<Item = T>) {
-    items.for_each(|item| list.extend(Some(item).filter(|it| !list.contains(it))));
+fn add_missing<T: PartialEq>(list: &mut Vec<T>, items: impl Iterator<Item = T>) {
+    for item in items {
+        if !list.contains(&item) {
+            list.push(item);
+        }
+    }
 }
 
+/// Removes the member, the admin, the mirror or the node that `name` stands for.
 fn remove(terms: &mut Terms, members: &mut Roster, name: &str) -> Result<()> {
     let pasted = protocol::text::pasted(name);
-    let address = name.parse().map(|it: Address| it.to_string()).unwrap_or_default();
+    let address = name.parse().map(|address: Address| address.to_string()).unwrap_or_default();
     let node = |ticket: &str| net::peers::id_of(&ticket.parse::<Ticket>().ok()?.node);
     let named = node(&pasted).or(pasted.parse().ok());
     let removed =
         terms.peers.extract_if(.., |ticket| named.is_some() && node(ticket) == named).count()
-            + terms.admins.extract_if(.., |it| it.to_string() == pasted).count()
-            + terms.mirrors.extract_if(.., |it| *it == address).count();
+            + terms.admins.extract_if(.., |admin| admin.to_string() == pasted).count()
+            + terms.mirrors.extract_if(.., |mirror| *mirror == address).count();
     match name.parse().ok().and_then(|name| members.remove(&name).ok()) {
-        Some(member) => terms
-            .peers
-            .retain(|it| it.parse().is_ok_and(|it: Ticket| it.attester != Some(member.key))),
+        Some(member) => terms.peers.retain(|text| {
+            text.parse().is_ok_and(|ticket: Ticket| ticket.attester != Some(member.key))
+        }),
         None if removed > 0 => {}
         None => {
             return Err(MemberError::Unknown {

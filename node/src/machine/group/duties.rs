@@ -29,10 +29,13 @@ pub use self::{
 };
 use crate::{
     config::NodeSettings,
-    machine::{Call, Machine, Result},
+    machine::{
+        Call, Machine, Result,
+        group::{contact::Timeouts, pushing},
+    },
 };
 
-/// Interval at which the mirrors are asked. Nodes announce their news.
+/// Interval at which the mirrors are asked. Nodes announce their new versions.
 const MIRROR_INTERVAL: Duration = Duration::from_mins(1);
 
 /// Time for which announcements are ignored after one that has brought nothing. Any peer can make one.
@@ -79,14 +82,14 @@ impl Duties {
             },
             seed_bytes: stated.unwrap_or(SEED_BYTES_DEFAULT),
             evicts: stated.is_some(),
-            mirror: crate::machine::group::pushing::remembered(machine)?,
+            mirror: pushing::remembered(machine)?,
             group,
             member,
         }))
     }
 }
 
-/// Gets the news of the group.
+/// Gets the group's new versions and votes.
 #[derive(Default)]
 pub struct Follower {
     asked_at: Option<Instant>,
@@ -109,7 +112,7 @@ impl Follower {
         }
         *self =
             Self { asked_at: Some(Instant::now()), announcements, was_false_alarm: is_announced };
-        call.get_news(store, false)?;
+        call.contact_sources(store, Timeouts::Short)?;
         self.was_false_alarm &= call.machine.group()? == Some(before);
         Ok(())
     }
@@ -138,5 +141,5 @@ impl Retry {
 }
 
 pub fn node_settings(machine: &Machine) -> Result<NodeSettings> {
-    Ok(machine.whole_config()?.1.node)
+    Ok(machine.remote_settings()?.node)
 }

@@ -18,8 +18,9 @@ use trust::{
 
 use crate::{
     machine::{
-        Call, Error, MemberError, Result, error::extra::ExtraError, group::news::advance,
-        group::rival_versions,
+        Call, Error, MemberError, Result,
+        error::extra::ExtraError,
+        group::{contact::advance, rival_versions},
     },
     release,
 };
@@ -60,7 +61,7 @@ impl Call {
     }
 
     /// Like [`Call::plan_join`], and also asks the nodes of a link, which must be connected.
-    pub(crate) fn plan_join_by(
+    pub(super) fn plan_join_by(
         &self,
         chosen: Document,
         address: Option<Address>,
@@ -70,14 +71,16 @@ impl Call {
         let before = self.machine.group_file().read()?;
         rival_versions::check(&self.machine)?;
         // A file stands for the link that `push` would print.
-        let implied =
-            before.as_ref().map_or(chosen.terms().mirrors.first(), |it| it.address.as_ref());
-        let implied: Option<Address> = implied.and_then(|it| it.parse().ok());
+        let implied = before
+            .as_ref()
+            .map_or(chosen.terms().mirrors.first(), |membership| membership.address.as_ref());
+        let implied: Option<Address> = implied.and_then(|text| text.parse().ok());
         // Until the user has agreed, a file must not direct requests into a private network.
         let address = address.or(implied.clone().filter(|_| before.is_some()));
         let asker = if address.is_some() { self.clone() } else { self.unattended() };
-        let mut chain =
-            before.clone().map_or_else(|| Chain::new(chosen.clone(), now), |it| Ok(it.chain))?;
+        let mut chain = before
+            .clone()
+            .map_or_else(|| Chain::new(chosen.clone(), now), |membership| Ok(membership.chain))?;
         let known = chain.current().terms().number;
         while let Some(mirrors) = asker.mirrors_of(address.clone(), Some(&chain))? {
             let known = chain.clone();
@@ -115,7 +118,10 @@ impl Call {
                 None => TrustStateError::Policy(error).into(),
             })?,
             has_own_policy: own.is_some(),
-            after: Membership { chain, address: address.or(implied).map(|it| it.to_string()) },
+            after: Membership {
+                chain,
+                address: address.or(implied).map(|address| address.to_string()),
+            },
         })
     }
 
@@ -190,7 +196,7 @@ impl Call {
     /// Returns the project directory of a group's set.
     pub(crate) fn set_directory(&self, set: &PackageSet) -> Result<PathBuf> {
         let tree: Tree =
-            self.tree_from_peers(set.archive()).map_err(|it| MemberError::Set(it.into()))?;
+            self.tree_from_peers(set.archive()).map_err(|error| MemberError::Set(error.into()))?;
         Ok(release::request(&tree, "", eval::Mode::List)?.root)
     }
 
@@ -202,8 +208,8 @@ impl Call {
     /// Returns the source tree if `root` is the project of a group's set, which may be an earlier one.
     pub(crate) fn group_tree<'r>(&self, root: &'r Path) -> Option<&'r Path> {
         let is_cached = |tree: &&Path| tree.parent() == Some(&self.machine.cache().trees());
-        root.parent().filter(is_cached).filter(|it| {
-            self.request.authorship.publisher().is_none() && crate::sets::is_source_tree(it)
+        root.parent().filter(is_cached).filter(|tree| {
+            self.request.authorship.publisher().is_none() && crate::sets::is_source_tree(tree)
         })
     }
 }

@@ -19,7 +19,7 @@ fn file(machine: &Machine) -> Records {
 /// Stores or removes the secret of an address. Returns `true` if it had one.
 pub fn set(machine: &Machine, address: &Address, secret: Option<&str>) -> Result<bool> {
     let address = address.to_string();
-    if secret.is_some_and(|it| Logins::default().add(&address, it).is_none()) {
+    if secret.is_some_and(|secret| Logins::default().add(&address, secret).is_none()) {
         return Err(io::Error::other("expected one line with `USER:PASSWORD` or a token").into());
     }
     machine.create_home()?;
@@ -30,14 +30,14 @@ pub fn set(machine: &Machine, address: &Address, secret: Option<&str>) -> Result
     Ok(old.is_some())
 }
 
-pub(crate) fn read(machine: &Machine) -> Result<Logins> {
+pub(super) fn read(machine: &Machine) -> Result<Logins> {
     let mut logins = Logins::default();
     for_each(machine, |address, secret| logins.add(address, secret))?;
     Ok(logins)
 }
 
 /// Returns `true` if this process has a login for a mirror.
-pub(crate) fn covers(machine: &Machine, mirror: &str) -> Result<bool> {
+pub(super) fn covers(machine: &Machine, mirror: &str) -> Result<bool> {
     let mut is_covered = false;
     for_each(machine, |address, _| {
         is_covered |= mirror.starts_with(address);

@@ -15,8 +15,10 @@ use trust::{
 
 use crate::machine::{
     BuildOptions, Call, Error, MemberError, Project, Reach, Result,
-    group::agenda::{Agenda, Job},
-    group::disk_space::Space,
+    group::{
+        agenda::{Agenda, Job},
+        disk_space::Space,
+    },
     notice::Notice,
     purpose::Purpose,
 };
@@ -110,7 +112,7 @@ impl Call {
     }
 
     /// Returns a call that shares its builds, and counts only the votes of `member`.
-    pub(crate) fn as_member(
+    pub(super) fn as_member(
         &self,
         member: &Name,
         jobs: Option<usize>,
@@ -130,9 +132,9 @@ impl Call {
         let feeds: Vec<_> = trust
             .voters()
             .keys()
-            .map(|(key, _)| store.head(key).map(|it| (key, it.last())))
+            .map(|(key, _)| store.head(key).map(|head| (key, head.last())))
             .collect::<Result<_, _>>()?;
-        let present = BTreeSet::from_iter(self.machine.offered().filter(|it| store.contains(it)));
+        let present = BTreeSet::from_iter(self.machine.offered().filter(|nar| store.contains(nar)));
         let may_sign = (self.machine.config()?.attests(), self.machine.keys().doubt()?);
         let all =
             (BTreeSet::from_iter(work), feeds, trust.voters().ineligible(), present, may_sign);
@@ -185,7 +187,7 @@ impl Call {
         Ok(result)
     }
 
-    pub(crate) fn build_attribute(
+    pub(super) fn build_attribute(
         &self,
         store: &Arc<Store>,
         root: PathBuf,
@@ -211,8 +213,8 @@ impl Call {
 
 fn is_full_disk(error: &Error) -> bool {
     let first: &dyn std::error::Error =
-        if let Error::Failed(it) = error { &it.error } else { error };
+        if let Error::Failed(failed) = error { &failed.error } else { error };
     // Errors from other processes arrive as text.
-    std::iter::successors(Some(first), |it| it.source())
-        .any(|it| platform::files::mentions_full_disk(&it.to_string()))
+    std::iter::successors(Some(first), |cause| cause.source())
+        .any(|cause| platform::files::mentions_full_disk(&cause.to_string()))
 }

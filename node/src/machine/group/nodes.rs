@@ -1,4 +1,4 @@
-//! Asks the group's nodes for votes and for new versions, as `mirrors.rs` asks its mirrors.
+//! Asks the group's nodes for votes and for new versions, as `contact.rs` asks its mirrors.
 
 use std::time::Duration;
 
@@ -21,18 +21,18 @@ const COMPANY_INTERVAL: Duration = Duration::from_millis(20);
 
 /// The result of asking the nodes.
 #[derive(Clone, Copy, Default)]
-pub(crate) struct NodesAsked {
+pub(super) struct NodesAsked {
     /// `true` if a node of the group has answered, or if this machine has a listed one.
-    pub(crate) has_answer: bool,
+    pub(super) has_answer: bool,
     /// `true` if not even another peer has connected.
-    pub(crate) is_alone: bool,
+    pub(super) is_alone: bool,
     /// `true` if a named node has not connected.
-    pub(crate) has_absent: bool,
+    pub(super) has_absent: bool,
 }
 
 impl Call {
     /// Waits until the store has the votes that the peers of `node` have.
-    pub(crate) fn ask_nodes(&self, node: &NodeClient, has_mirror: bool) -> Result<NodesAsked> {
+    pub(super) fn ask_nodes(&self, node: &NodeClient, has_mirror: bool) -> Result<NodesAsked> {
         let is_synced = self.block_on(wait_for_votes(node, has_mirror))??;
         let status = self.block_on(node.status())??;
         let is_alone = status.peers.is_empty();
@@ -73,7 +73,7 @@ impl Call {
 
     /// Adds the versions after `known` that peers have. They must agree with those that mirrors
     /// have already added. `secret` is that of a link.
-    pub(crate) fn advance_by_nodes(
+    pub(super) fn advance_by_nodes(
         &self,
         chain: &mut Chain,
         known: u64,
@@ -134,7 +134,7 @@ impl Machine {
     }
 
     /// Returns `true` if the group's document names this store's node.
-    pub(crate) fn is_listed(&self) -> Result<bool> {
+    pub(super) fn is_listed(&self) -> Result<bool> {
         let Some(group) = self.group()?.filter(|_| self.keys().has_node()) else {
             return Ok(false);
         };

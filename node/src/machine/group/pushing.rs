@@ -2,35 +2,23 @@
 
 use std::{
     collections::BTreeSet,
-    fs::{self, File},
-    io::Write as _,
-    path::Path,
+    path::{Path, PathBuf},
     sync::Arc,
 };
 
-use attest::internal::{audience::Audience, ties::Ties};
-use attest::{key::KeyFile, summary::Summary};
-use eval::Evaluation;
-use mirror::{Destination, PushError, diskless, hosting, push};
-use platform::paths::Real as _;
-use protocol::{
-    derivation::Kind,
-    evidence::Evidence,
-    id::{NarHash, bare},
-    key::AttesterKey,
-    location::Location,
-    name::Name,
-    output::Outputs,
+use attest::{
+    internal::{audience::Audience, ties::Ties},
+    key::KeyFile,
+    summary::Summary,
 };
+use mirror::{Destination, PushError, diskless, hosting, push};
+use protocol::{evidence::Evidence, id::NarHash, key::AttesterKey, name::Name};
 use store::Store;
 use trust::{group::Document, roster::SELF};
 
 use crate::machine::{
     Call, Machine, MemberError, Reach, Result, error::extra::ExtraError, purpose::Feeds,
 };
-
-/// The directory in the store with an empty file for each archive that users need.
-const OFFERED: &str = "offered";
 
 /// Maximum size of another member's feed at a builder's home. A forge refuses a whole commit for one
 /// large file.
@@ -47,6 +35,7 @@ pub enum Archives {
     All,
 }
 
+/// The result of [`Call::push`].
 pub struct Pushed {
     /// The compressed size of each new archive.
     pub archives: Vec<u64>,
@@ -72,7 +61,7 @@ pub fn push(
 }
 
 /// Returns the destination of the last `--push`, unless the group has no mirror any more.
-pub fn remembered(machine: &Machine) -> Result<Option<std::path::PathBuf>> {
+pub fn remembered(machine: &Machine) -> Result<Option<PathBuf>> {
     let Some(place) = Ties::read(machine.home())?.mirror else { return Ok(None) };
     Ok(machine.group()?.is_none_or(|group| !group.terms().mirrors.is_empty()).then_some(place))
 }
@@ -81,7 +70,7 @@ pub fn remembered(machine: &Machine) -> Result<Option<std::path::PathBuf>> {
 pub fn revision(machine: &Machine, store: &Store) -> Result<String> {
     let mut feeds = Vec::new();
     for key in store.attesters()? {
-        // Each push signs a head, so a new head alone is no news.
+        // Each push signs a head, so a new head alone is no change.
         let proofs = store
             .key_evidence(&key)?
             .iter()
@@ -128,33 +117,33 @@ impl Call {
         let group = self.latest_group()?;
         let own = self.machine.keys().attesters()?;
         let builder = builder.map(|key| self.machine.unlock(key)).transpose()?;
-        let mut keys = BTreeSet::from_iter(
-            group.iter().flat_map(|it| it.members().iter()).map(|(_, it)| it.key),
-        );
-        match builder.as_ref().map(KeyFile::attester) {
-            Some(key)
-                if group
-                    .iter()
-                    .flat_map(|it| &it.terms().admins)
-                    .chain(&own)
-                    .any(|it| *it == key) =>
-            {
+        let members = group.iter().flat_map(|group| group.members().iter());
+        let mut keys = BTreeSet::from_iter(members.map(|(_, member)| member.key));
+        if let Some(key) = builder.as_ref().map(KeyFile::attester) {
+            let is_admin = group.as_ref().is_some_and(|group| group.terms().admins.contains(&key));
+            if is_admin || own.contains(&key) {
                 return Err(MemberError::KeyInUse(key).into());
             }
-            Some(key) => _ = keys.remove(&key),
-            None => keys.extend(self.sign_own(&store, &to)?),
+            keys.remove(&key);
+        } else {
+            keys.extend(self.sign_own(&store, &to)?);
         }
         let trust = self.judgement(&store, Some("local-only".into()))?;
+        // A voter may have signed with earlier keys.
         let voters = BTreeSet::from_iter(keys.iter().filter_map(|key| trust.voters().name_of(key)));
         keys.extend(
             trust.voters().keys().filter(|(_, name)| voters.contains(name)).map(|(key, _)| key),
         );
         let releases =
             self.machine.releases(&trust, &Name::new(SELF).expect("the name is valid"), None)?;
-        let releases =
-            releases.newest().filter(|it| builder.is_none() && it.release.package.is_some());
-        let releases =
-            releases.map(|it| (it.signed.statement().attester, it.release.name.clone())).collect();
+        let releases = releases
+            .newest()
+            .filter(|published| builder.is_none() && published.release.package.is_some());
+        let releases = releases
+            .map(|published| {
+                (published.signed.statement().attester, published.release.name.clone())
+            })
+            .collect();
         let nars = self.archives(&store, archives, group.as_ref())?;
         let bytes_max = if builder.is_some() { COPIED_BYTES_MAX } else { usize::MAX };
         let membership = self.machine.group_file().read()?;
@@ -169,15 +158,11 @@ impl Call {
         let write = move || -> Result<Pushed, PushError> {
             let archives = push::archives_or_parts(&to, &store, &Vec::from_iter(nars), splits)?;
             hosting::protect_from_git(&to)?;
-            membership.iter().try_for_each(|it| push::documents(&to, &it.chain))?;
+            membership.iter().try_for_each(|membership| push::documents(&to, &membership.chain))?;
             let signed = builder.map(|key| diskless::sign(&to, &store, &key, group.as_ref()));
             let (signed, ends) = signed.transpose()?.unwrap_or_default();
-            push::feeds(&to, &store, keys, ends, bytes_max).map(|()| Pushed {
-                archives,
-                signed,
-                group,
-                releases,
-            })
+            push::feeds(&to, &store, keys, ends, bytes_max)?;
+            Ok(Pushed { archives, signed, group, releases })
         };
         Ok(self.block_on_thread(write)??)
     }
@@ -206,9 +191,9 @@ impl Call {
         if kind == Archives::None {
             return Ok(nars);
         }
-        for set in group.iter().flat_map(|it| &it.terms().packages) {
+        for set in group.iter().flat_map(|group| &group.terms().packages) {
             self.published_archive(store, set.archive())
-                .map_err(|it| MemberError::Set(it.into()))?;
+                .map_err(|error| MemberError::Set(error.into()))?;
             nars.insert(set.nar);
         }
         nars.extend(self.machine.offered());
@@ -216,7 +201,7 @@ impl Call {
         nars.extend(releases.flat_map(|(_, nars)| nars));
         if kind == Archives::All {
             for built in store.realisations()? {
-                nars.extend(built?.outputs.values().map(|it| it.nar));
+                nars.extend(built?.outputs.values().map(|output| output.nar));
             }
         }
         Ok(nars)
@@ -226,7 +211,7 @@ impl Call {
     fn sign_own(&self, store: &Arc<Store>, to: &Destination) -> Result<Vec<AttesterKey>> {
         let own = self.machine.keys().attesters()?;
         let Some(key) = self.machine.keys().attester()? else { return Ok(own) };
-        let is_member = self.machine.group()?.is_some_and(|it| it.member(&own).is_some());
+        let is_member = self.machine.group()?.is_some_and(|group| group.member(&own).is_some());
         if !is_member && own.len() == 1 && store.head(&key)?.is_empty() {
             return Ok(Vec::new());
         }
@@ -250,25 +235,6 @@ impl Call {
 }
 
 impl Machine {
-    /// Creates the key of a builder without a disk, and makes `place` its home.
-    pub fn create_builder(&self, place: &Path, key_file: &Path) -> Result<AttesterKey> {
-        let store = self.store()?;
-        let to = self.destination(&store, place)?;
-        let failed = |error| MemberError::KeyFile(key_file.into(), error);
-        let directory =
-            std::path::absolute(key_file)?.with_file_name(".").real().map_err(failed)?;
-        if place.real().is_ok_and(|place| directory.starts_with(place)) {
-            return Err(MemberError::KeyInMirror(key_file.into()).into());
-        }
-        let key = KeyFile::generate()?;
-        let mut file = platform::files::temporary_in(&directory, platform::files::Readers::Owner)
-            .and_then(|it| Ok(it.persist_noclobber(key_file)?))
-            .map_err(failed)?;
-        file.write_all(key.to_text().as_bytes()).and_then(|()| file.sync_all()).map_err(failed)?;
-        diskless::create(&to, key.attester()).inspect_err(|_| _ = fs::remove_file(key_file))?;
-        Ok(key.attester())
-    }
-
     /// Returns the group's version if this machine is a member, and has not acknowledged it yet.
     /// After a clock was ahead, another acknowledgement makes the feed fresh again.
     pub fn unacknowledged(&self, store: &Store) -> Result<Option<Document>> {
@@ -279,49 +245,11 @@ impl Machine {
         let is_member = group.member(&self.keys().attesters()?).is_some();
         let is_ahead =
             attest::news::is_ahead(&attest::key_status(store, &key)?, &store.head(&key)?);
-        let is_due = is_ahead || last.is_none_or(|it| it.number < group.terms().number);
+        let is_due = is_ahead || last.is_none_or(|last| last.number < group.terms().number);
         Ok((is_member && is_due).then_some(group))
     }
 
-    /// Records that users of a package need these outputs, and that its builders need its `nar:`
-    /// files. Private and missing archives are left out.
-    pub(crate) fn offer<'o>(
-        &self,
-        store: &Store,
-        evaluation: &Evaluation,
-        outputs: impl IntoIterator<Item = &'o Outputs>,
-    ) -> Result<()> {
-        let mut nars =
-            Vec::from_iter(outputs.into_iter().flat_map(Outputs::values).map(|it| it.nar));
-        for derivation in evaluation.derivations.values() {
-            let Kind::Fetch(fetch) = derivation.kind() else { continue };
-            nars.extend(fetch.locations.iter().filter_map(|it| match it.parse() {
-                Ok(Location::Archive(archive)) => Some(archive.nar),
-                _ => None,
-            }));
-        }
-        self.offer_archives(store, nars)
-    }
-
-    pub(crate) fn offer_archives(
-        &self,
-        store: &Store,
-        nars: impl IntoIterator<Item = NarHash>,
-    ) -> Result<()> {
-        let directory = self.home().join(OFFERED);
-        fs::create_dir_all(&directory)?;
-        for nar in nars.into_iter().filter(|nar| store.is_shared_nar(nar)) {
-            File::options().append(true).create(true).open(directory.join(bare(&nar)))?;
-        }
-        Ok(())
-    }
-
-    pub(crate) fn offered(&self) -> impl Iterator<Item = NarHash> {
-        let marks = fs::read_dir(self.home().join(OFFERED)).into_iter().flatten().flatten();
-        marks.flat_map(|it| format!("nar:{}", it.file_name().display()).parse())
-    }
-
-    fn destination(&self, store: &Store, place: &Path) -> Result<Destination> {
+    pub(super) fn destination(&self, store: &Store, place: &Path) -> Result<Destination> {
         Ok(Destination::open(place, store, &self.config()?.fetch)?)
     }
 }

@@ -8,7 +8,7 @@ use trust::group::{Document, GroupError};
 
 use crate::machine::{Machine, Result};
 
-pub(crate) fn proofs(machine: &Machine) -> Records {
+pub(super) fn proofs(machine: &Machine) -> Records {
     Records(machine.home().join("splits.json"))
 }
 
@@ -23,27 +23,28 @@ pub fn find(machine: &Machine) -> Result<Option<[Document; 2]>> {
     else {
         return Ok(None);
     };
-    let [one, other] = texts.map(|it| Document::parse(it.as_bytes()));
+    let [one, other] = texts.map(|text| Document::parse(text.as_bytes()));
     Ok(Some([one?, other?]))
 }
 
-pub(crate) fn check(machine: &Machine) -> Result<()> {
-    find(machine)?.map_or(Ok(()), |[it, _]| Err(GroupError::Fork(it.terms().number).into()))
+pub(super) fn check(machine: &Machine) -> Result<()> {
+    find(machine)?.map_or(Ok(()), |[rival, _]| Err(GroupError::Fork(rival.terms().number).into()))
 }
 
-pub(crate) fn remember(machine: &Machine, both: [Document; 2]) -> Result<()> {
+pub(super) fn remember(machine: &Machine, both: [Document; 2]) -> Result<()> {
     let group = both[0].first().to_string();
-    Ok(proofs(machine).change(|all| _ = all.insert(group, both.map(|it| it.to_string())))?)
+    Ok(proofs(machine)
+        .change(|all| _ = all.insert(group, both.map(|version| version.to_string())))?)
 }
 
 /// Returns `true` if this store has signed another successor of the same version.
 pub fn has_signed_rival(machine: &Machine, draft: &Document) -> Result<bool> {
     let mut all = signed(machine).read::<BTreeSet<GroupId>>()?;
-    let rivals = draft.terms().previous.and_then(|it| all.remove(&it.to_string()));
-    Ok(rivals.into_iter().flatten().any(|it| it != draft.id()))
+    let rivals = draft.terms().previous.and_then(|previous| all.remove(&previous.to_string()));
+    Ok(rivals.into_iter().flatten().any(|rival| rival != draft.id()))
 }
 
-pub(crate) fn remember_signature(machine: &Machine, draft: &Document) -> Result<()> {
+pub(super) fn remember_signature(machine: &Machine, draft: &Document) -> Result<()> {
     let Some(previous) = draft.terms().previous else { return Ok(()) };
     Ok(signed(machine).change::<BTreeSet<_>, _>(|all| {
         _ = all.entry(previous.to_string()).or_default().insert(draft.id())

@@ -39,6 +39,7 @@ pub struct Report {
     pub incomplete: Vec<String>,
 }
 
+/// The result for one package.
 #[derive(Default, Serialize)]
 pub struct Checked {
     pub name: String,
@@ -56,6 +57,7 @@ pub struct Checked {
     pub is_pinned: bool,
 }
 
+/// An advisory that applies to a component.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Finding {
@@ -71,49 +73,66 @@ pub struct Finding {
 pub fn check(call: &Call, request: &Request) -> Result<Report> {
     let mut report = Report::default();
     let subjects = subjects(call, request, &mut report.incomplete)?;
-    let answers = request.ask(call, subjects.iter().map(|it| &it.bill), request.download)?;
+    let answers =
+        request.ask(call, subjects.iter().map(|subject| &subject.bill), request.download)?;
     report.incomplete.extend(
         answers
             .doubts
             .values()
-            .map(|it| format!("{it}; renew it with `--data DIRECTORY --download`")),
+            .map(|doubt| format!("{doubt}; renew it with `--data DIRECTORY --download`")),
     );
-    report.packages = subjects.iter().map(|it| request.judge(it, &answers)).collect();
+    report.packages = subjects.iter().map(|subject| request.judge(subject, &answers)).collect();
 
+    check_upgrades(call, request, &subjects, &mut report.packages)?;
+    Ok(report)
+}
+
+/// Records for each finding in an installed program whether an upgrade would remove it.
+fn check_upgrades(
+    call: &Call,
+    request: &Request,
+    subjects: &[Subject],
+    results: &mut [Checked],
+) -> Result<()> {
     let mut upgrades = Vec::new();
-    for (subject, checked) in subjects.iter().zip(&mut report.packages) {
+    for (subject, checked) in subjects.iter().zip(results) {
         let Some(program) = &subject.installed else { continue };
         if let PackageName::ReleaseFile(_) = PackageName::from_installed(program)? {
             continue;
         }
         checked.is_pinned =
-            program.from.file.as_ref().is_some_and(|it| call.machine.cache().has_tree_with(it));
+            program.from.file.as_ref().is_some_and(|file| call.machine.cache().has_tree_with(file));
         if checked.advisories.is_empty() {
             continue;
         }
         let project =
             if checked.is_pinned { Project::builtin() } else { Project::from(&program.from) };
-        match bills::packages(call, &project, Some(&program.from.attribute)).map(|mut it| it.pop())
+        match bills::packages(call, &project, Some(&program.from.attribute))
+            .map(|mut found| found.pop())
         {
             Ok(Some(new)) if new.bill != subject.bill => upgrades.push((checked, new)),
-            Ok(_) => checked.advisories.iter_mut().for_each(|it| it.upgrade_helps = Some(false)),
+            Ok(_) => checked
+                .advisories
+                .iter_mut()
+                .for_each(|finding| finding.upgrade_helps = Some(false)),
             Err(error @ crate::machine::Error::Interrupted) => return Err(error),
             Err(cause) => call
                 .machine
                 .tell(Notice::UpgradeNotChecked { program: &subject.name, cause: &cause }),
         }
     }
-    let answers = request.ask(call, upgrades.iter().map(|(_, it)| &it.bill), false)?;
+    let answers = request.ask(call, upgrades.iter().map(|(_, new)| &new.bill), false)?;
     for (checked, new) in upgrades {
         let after = request.judge(&new, &answers);
         // A component that has moved out of OSV's sight is not thereby fixed.
         let is_known = answers.doubts.is_empty() && after.uncovered.is_subset(&checked.uncovered);
         for old in &mut checked.advisories {
-            let stays = after.advisories.iter().any(|it| it.advisory.is_same(&old.advisory));
+            let stays =
+                after.advisories.iter().any(|finding| finding.advisory.is_same(&old.advisory));
             old.upgrade_helps = (stays || is_known).then_some(!stays);
         }
     }
-    Ok(report)
+    Ok(())
 }
 
 fn subjects(
@@ -160,8 +179,9 @@ impl Request {
         bills: impl Iterator<Item = &'b Bill>,
         download: bool,
     ) -> Result<Answers> {
-        let queries =
-            BTreeSet::from_iter(bills.flat_map(|it| self.components(it)).filter_map(Query::new));
+        let queries = BTreeSet::from_iter(
+            bills.flat_map(|bill| self.components(bill)).filter_map(Query::new),
+        );
         let mut config = call.machine.config()?.fetch.clone();
         config.offline |= call.request.offline;
         let answers = match &self.data {
@@ -198,10 +218,9 @@ impl Request {
             for advisory in answers.about(component) {
                 if advisory.is_patched {
                     checked.patched.insert(advisory.id);
-                } else if advisory
-                    .names()
-                    .any(|name| self.ignored.iter().any(|it| it.eq_ignore_ascii_case(name)))
-                {
+                } else if advisory.names().any(|name| {
+                    self.ignored.iter().any(|ignored| ignored.eq_ignore_ascii_case(name))
+                }) {
                     checked.ignored.insert(advisory.id);
                 } else if advisory.is_unimportant() && !self.all {
                     checked.unimportant.insert(advisory.id);

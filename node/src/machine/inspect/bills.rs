@@ -9,8 +9,7 @@ use crate::{
     machine::{
         Call, Project, Result, Supply,
         error::extra::ExtraError,
-        install::pinning,
-        install::saved_bills::{of_package, saved},
+        install::{pinning, saved_bills},
         label,
         notice::Notice,
         package_name::PackageName,
@@ -23,6 +22,7 @@ use crate::{
 /// The attribute in which a set records the contents of its packages.
 const RECORDED: &str = "packageContents";
 
+/// A package or an installed program, with its bill of materials.
 pub struct Subject {
     pub name: String,
     pub bill: Bill,
@@ -37,7 +37,7 @@ pub fn find(call: &Call, project: &Project, name: Option<&str>) -> Result<Vec<Su
     if project.is_named() || matches!(package, PackageName::Link(_) | PackageName::ReleaseFile(_)) {
         return packages(call, project, Some(name));
     }
-    let program = match Tools::find()?.filter(|it| it.tools.contains_key(name)) {
+    let program = match Tools::find()?.filter(|tools| tools.tools.contains_key(name)) {
         Some(_) => Some(
             pinning::pinned(&call.machine.unattended(), project, name)?
                 .ok_or(ExtraError::InactiveTools)?,
@@ -59,7 +59,10 @@ pub(crate) fn packages(call: &Call, project: &Project, name: Option<&str>) -> Re
         let is_shadowed = matches!(package, PackageName::Release(_))
             && call.unattended().defines(project, name)?;
         if !is_shadowed && let Some(OpenedRelease { call, found }) = open_release(call, &package)? {
-            let bill = of_package(&call.evaluate_release(&found, Mode::Build)?, Some(&found));
+            let bill = saved_bills::from_evaluation(
+                &call.evaluate_release(&found, Mode::Build)?,
+                Some(&found),
+            );
             return Ok(vec![Subject { name: found.name(), bill, installed: None }]);
         }
     }
@@ -78,7 +81,7 @@ pub(crate) fn installed(call: &Call, name: &str, program: Installed) -> Result<S
         let is_same = matches!(supply, Supply::Store { nar } | Supply::Download { nar, .. } if nar == program.nar);
         is_same.then(|| Some(packages(call, &project, Some(attribute)).ok()?.pop()?.bill))?
     };
-    let bill = saved(&call.machine, &program)?
+    let bill = saved_bills::saved(&call.machine, &program)?
         .or_else(unchanged)
         .ok_or_else(|| ExtraError::NoBill(name.into()))?;
     Ok(Subject { name: name.into(), bill, installed: Some(program) })

@@ -17,6 +17,7 @@ use crate::{
     tools::{Tool, Tools, nearest},
 };
 
+/// The changes to the pins that the user has asked for.
 #[derive(Default)]
 pub struct Changes {
     pub add: Vec<String>,
@@ -25,6 +26,7 @@ pub struct Changes {
     pub update: bool,
 }
 
+/// The new pins with their packages, before anything is downloaded or written.
 pub struct Plan {
     /// The requests that the user has not approved yet, each as a line.
     pub requests: BTreeSet<String>,
@@ -38,20 +40,21 @@ pub struct Plan {
     approved: BTreeSet<String>,
 }
 
+/// Returns the current Git checkout, unless it contains the user's home directory.
 fn own_checkout() -> Option<PathBuf> {
-    nearest(".git").filter(|it| env::home_dir().is_none_or(|home| !home.starts_with(it)))
+    nearest(".git").filter(|top| env::home_dir().is_none_or(|home| !home.starts_with(top)))
 }
 
 /// Returns the tools to change. A checkout gets its own file, even if a directory above it has one.
 pub fn find(changes: &Changes) -> io::Result<Option<Tools>> {
     let checkout = own_checkout().filter(|_| !changes.add.is_empty());
-    Ok(Tools::find()?.filter(|it| checkout.is_none_or(|top| it.directory.starts_with(top))))
+    Ok(Tools::find()?.filter(|tools| checkout.is_none_or(|top| tools.directory.starts_with(top))))
 }
 
 pub fn plan(call: &Call, old: Option<Tools>, changes: &Changes) -> Result<Plan> {
     let mut wanted =
-        BTreeSet::from_iter(old.iter().flat_map(|it| it.tools.keys()).chain(&changes.add));
-    if let Some(name) = changes.remove.iter().find(|it| !wanted.remove(it)) {
+        BTreeSet::from_iter(old.iter().flat_map(|old| old.tools.keys()).chain(&changes.add));
+    if let Some(name) = changes.remove.iter().find(|name| !wanted.remove(name)) {
         return Err(ExtraError::NotPinned(name.clone()).into());
     }
     let mut tools = match &old {
@@ -68,21 +71,26 @@ pub fn plan(call: &Call, old: Option<Tools>, changes: &Changes) -> Result<Plan> 
     let set = if sets::is_source_tree(&tree) { tree.join(PROJECT) } else { tree };
     let profile = call.machine.profile()?;
     let mut kept = profile.earlier_programs(&tools.directory, &set)?;
-    kept.retain(|_, it| {
-        tools.tools.get(&it.from.attribute) == Some(&pin(it)) && wanted.remove(&it.from.attribute)
+    kept.retain(|_, program| {
+        tools.tools.get(&program.from.attribute) == Some(&pin(program))
+            && wanted.remove(&program.from.attribute)
     });
     let is_known = is_known(&call.machine, &tools.set)?;
     let install = call.plan_tools(&set, wanted, is_known, &kept)?;
 
     let mut requests = BTreeSet::new();
     let mut approved = BTreeSet::new();
-    requests.extend((!is_known).then(|| unknown(&tools.set)));
+    requests.extend((!is_known).then(|| unknown_set_request(&tools.set)));
     for ((name, access), from) in install.commands().zip(install.selections()) {
         let is_typed = changes.add.contains(&from.attribute)
             && (from.attribute == name.as_str() || find_command(name.as_str()).is_none());
         let command = format!("`{name}` becomes a command, from the package {:?}", from.attribute);
-        if is_typed { &mut approved } else { &mut requests }.insert(command);
-        requests.extend(access.iter().map(|it| format!("`{name}` may {it}")));
+        if is_typed {
+            approved.insert(command);
+        } else {
+            requests.insert(command);
+        }
+        requests.extend(access.iter().map(|permission| format!("`{name}` may {permission}")));
     }
     let requests = &requests - &profile.approved(&tools.directory)?;
     Ok(Plan { approved: &approved | &requests, requests, old, tools, kept, install })
@@ -96,9 +104,9 @@ pub fn apply(call: &Call, plan: Plan, options: &BuildOptions) -> Result<Tools> {
         let found = pin(program);
         let pinned = tools.tools.entry(program.from.attribute.clone()).or_insert(found.clone());
         if *pinned != found {
-            let [pinned, found] = [pinned, &found].map(|it| match &it.version {
-                Some(version) => format!("{version} ({})", it.nar),
-                None => it.nar.to_string(),
+            let [pinned, found] = [pinned, &found].map(|tool| match &tool.version {
+                Some(version) => format!("{version} ({})", tool.nar),
+                None => tool.nar.to_string(),
             });
             return Err(ExtraError::OtherTool { name: name.to_string(), pinned, found }.into());
         }
@@ -127,7 +135,9 @@ pub fn started_by(machine: &Machine, command: &str) -> Option<Installed> {
     let mut generations = tools.map(|tools| tools.generation()).into_iter().chain([CURRENT.into()]);
     let profile = machine.profile().ok()?;
     let command = command.parse().ok()?;
-    generations.find_map(|generation| Some(profile.command(&generation, &command).ok()?.1))
+    generations.find_map(|generation| {
+        profile.command(&generation, &command).ok().map(|(_, program)| program)
+    })
 }
 
 /// Returns the program that the current directory pins under this name, if the user has approved it.
@@ -146,12 +156,12 @@ pub fn pinned(machine: &Machine, project: &Project, name: &str) -> Result<Option
     let mut programs = machine.profile()?.read(&tools.generation())?.programs;
     Ok(programs
         .remove(name)
-        .or_else(|| programs.into_values().find(|it| it.from.attribute == name)))
+        .or_else(|| programs.into_values().find(|program| program.from.attribute == name)))
 }
 
 /// Reports the dissent that the store knows of. The programs work even if they cannot be evaluated.
 pub fn check_dissent<'p>(call: &Call, programs: impl IntoIterator<Item = &'p Installed>) {
-    if call.attesters().is_ok_and(|it| it.is_empty()) {
+    if call.attesters().is_ok_and(|roster| roster.is_empty()) {
         return;
     }
     let Ok(store) = call.machine.store() else { return };
@@ -170,10 +180,15 @@ pub fn is_trusted(call: &Call, tools: &Tools) -> Result<bool> {
     // A colleague may have pinned a set that this store has not heard of yet.
     let _ = call.latest_group();
     Ok(is_known(&call.machine, &tools.set)?
-        || call.machine.profile()?.approved(&tools.directory)?.contains(&unknown(&tools.set)))
+        || call
+            .machine
+            .profile()?
+            .approved(&tools.directory)?
+            .contains(&unknown_set_request(&tools.set)))
 }
 
-fn unknown(set: &Pin) -> String {
+/// Returns the request to approve a set that the user does not trust yet.
+fn unknown_set_request(set: &Pin) -> String {
     format!("the packages are {}, which neither this Assize nor your group lists", set.nar)
 }
 
@@ -186,7 +201,8 @@ fn set_name() -> protocol::name::Name {
 }
 
 fn is_of_other_group(machine: &Machine, tools: &Tools) -> Result<bool> {
-    Ok(tools.group.is_some() && !machine.group()?.is_some_and(|it| tools.set.origin.is_of(&it)))
+    Ok(tools.group.is_some()
+        && !machine.group()?.is_some_and(|group| tools.set.origin.is_of(&group)))
 }
 
 /// Returns a file without tools, for the set of the group or else for the built-in one.
@@ -213,9 +229,11 @@ fn current_link(call: &Call) -> Result<Option<String>> {
 /// Returns `true` for a set that the user trusts anyway. A file can claim any origin for a hash.
 fn is_known(machine: &Machine, set: &Pin) -> Result<bool> {
     let group = machine.group_file().read()?;
-    let mut listed =
-        group.iter().flat_map(|it| it.chain.versions()).flat_map(|it| &it.terms().packages);
-    Ok(listed.any(|it| it.nar == set.nar)
-        || machine.builtin.released.iter().any(|it| it.0 == set.nar.to_string())
+    let mut listed = group
+        .iter()
+        .flat_map(|membership| membership.chain.versions())
+        .flat_map(|version| &version.terms().packages);
+    Ok(listed.any(|known| known.nar == set.nar)
+        || machine.builtin.released_set(&set.nar).is_some()
         || machine.builtin_set()?.archive.nar == set.nar)
 }

@@ -70,7 +70,7 @@ impl Call {
         self.machine.report_provenance(store, &judged)?;
         let Some(outputs) = &judged.outputs else {
             let is_disputed =
-                judged.open_verdicts().values().any(|v| matches!(v.outcome, Outcome::Disputed));
+                judged.open_verdicts().values().any(|verdict| verdict.outcome == Outcome::Disputed);
             return Err(PackageError::NotAccepted { action, is_disputed }.into());
         };
         let nar = choose_output(outputs, None)?;
@@ -95,7 +95,7 @@ impl Call {
         let path = chosen.or(package.main.as_deref()).map(str::to_owned);
         // If no executable is WebAssembly, that is the error, and choosing one would not help.
         let is_wasm = |path: &String| {
-            program::resolve(&archive, path).is_ok_and(|it| it.0.starts_with(b"\0asm"))
+            program::resolve(&archive, path).is_ok_and(|(content, _)| content.starts_with(b"\0asm"))
         };
         let native = || programs().pop().filter(|_| !programs().iter().any(is_wasm));
         let path = path

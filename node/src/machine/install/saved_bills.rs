@@ -16,8 +16,8 @@ const FORMAT: Format = Format { name: "bill of materials", version: 1 };
 /// Maximum size of a saved bill, in bytes.
 const BYTES_MAX: u64 = 64 << 20;
 
-/// `evaluation` must have exactly one root.
-pub(crate) fn of_package(evaluation: &Evaluation, release: Option<&Found>) -> Bill {
+/// Returns the bill of a package. `evaluation` must have exactly one root.
+pub(crate) fn from_evaluation(evaluation: &Evaluation, release: Option<&Found>) -> Bill {
     let mut root = evaluation.roots[0].clone();
     if let Some(release) = release.map(Found::release) {
         root.name = release.name.clone();
@@ -28,21 +28,15 @@ pub(crate) fn of_package(evaluation: &Evaluation, release: Option<&Found>) -> Bi
 
 /// Another package with the same output must not replace the bill.
 fn path(machine: &Machine, program: &Installed) -> PathBuf {
-    let key = blake3::hash(
-        json!([
-            program.nar,
-            program.from.file.as_ref().map(|it| it.to_string_lossy()),
-            program.from.attribute
-        ])
-        .to_string()
-        .as_bytes(),
-    );
+    let file = program.from.file.as_ref().map(|file| file.to_string_lossy());
+    let identity = json!([program.nar, file, program.from.attribute]);
+    let key = blake3::hash(identity.to_string().as_bytes());
     store::roots::directory(machine.home()).join("bills").join(format!("{key}.json"))
 }
 
-pub(crate) fn save(machine: &Machine, program: &Installed, bill: &Bill) -> io::Result<()> {
+pub(super) fn save(machine: &Machine, program: &Installed, bill: &Bill) -> io::Result<()> {
     let path = path(machine, program);
-    if saved(machine, program).is_ok_and(|it| it.as_ref() == Some(bill)) {
+    if saved(machine, program).is_ok_and(|old| old.as_ref() == Some(bill)) {
         return Ok(());
     }
     path.parent().map_or(Ok(()), fs::create_dir_all)?;
@@ -60,5 +54,5 @@ pub(crate) fn saved(machine: &Machine, program: &Installed) -> io::Result<Option
     FORMAT
         .check(file.get("version").and_then(Value::as_u64).unwrap_or(1))
         .map_err(io::Error::other)?;
-    Ok(file.remove("bill").and_then(|it| serde_json::from_value(it).ok()))
+    Ok(file.remove("bill").and_then(|bill| serde_json::from_value(bill).ok()))
 }

@@ -3,6 +3,7 @@
 use eval::{Request, checkout::Wanted};
 use fetch::git;
 use local::tree::{self, Tree};
+use platform::paths::Real as _;
 
 use crate::machine::{Call, Error, Result, notice::Notice, purpose::Authorship};
 
@@ -30,12 +31,13 @@ impl Call {
     }
 
     /// Adds the commit that an evaluation lacks to its request. Returns any other error.
-    pub(crate) fn supply_commit(
+    pub(super) fn supply_commit(
         &self,
         request: &mut Request,
         error: eval::EvalError,
     ) -> Result<()> {
-        let wanted = Wanted::from_error(&error).filter(|it| !request.sets.contains_key(&it.key()));
+        let wanted =
+            Wanted::from_error(&error).filter(|wanted| !request.sets.contains_key(&wanted.key()));
         let wanted = wanted.ok_or(Error::Eval(error))?;
         let may_read_private = match self.request.authorship {
             Authorship::Own => !self.machine.cache().has_tree_with(&request.root),
@@ -45,13 +47,13 @@ impl Call {
         let is_foreign = !(wanted.is_named_by_project && may_read_private);
         let key = wanted.key();
         let Wanted { url, commit: revision, .. } = wanted;
-        let found = self.commit_tree(git::Request {
+        let (_, tree) = self.commit_tree(git::Request {
             url,
             revision,
             is_foreign,
             has_foreign_submodules: is_foreign,
-        });
-        request.sets.insert(key, platform::paths::Real::real(&*found?.1.path)?);
+        })?;
+        request.sets.insert(key, tree.path.real()?);
         Ok(())
     }
 }

@@ -57,9 +57,10 @@ impl From<&Selection> for Project {
 impl Call {
     /// Returns the project in a directory above the current one, if it has this attribute.
     fn project_above(&self, attribute: &str) -> Result<Option<Project>> {
-        let file = crate::tools::nearest(BUILD_FILE).map(|it| it.join(BUILD_FILE));
-        let is_own =
-            |it: &PathBuf| it.symlink_metadata().is_ok_and(|it| !platform::files::is_foreign(&it));
+        let file = crate::tools::nearest(BUILD_FILE).map(|directory| directory.join(BUILD_FILE));
+        let is_own = |file: &PathBuf| {
+            file.symlink_metadata().is_ok_and(|metadata| !platform::files::is_foreign(&metadata))
+        };
         let Some(file) = file.filter(is_own) else { return Ok(None) };
         let project = Project::at(file.with_file_name(""));
 
@@ -94,7 +95,7 @@ impl Call {
             .builtin
             .files
             .in_cache(self.machine.cache())
-            .map_err(|e| ProjectError::Builtin(e).into())
+            .map_err(|error| ProjectError::Builtin(error).into())
     }
 
     /// Returns the canonical root directory, and the file to evaluate relative to it.
@@ -137,7 +138,7 @@ impl Call {
         mode: Mode,
     ) -> Result<Request> {
         // An empty attribute and `.` both mean the top-level value of the file.
-        let attribute = attribute.filter(|a| !matches!(*a, "" | ".")).map(str::to_owned);
+        let attribute = attribute.filter(|text| !matches!(*text, "" | ".")).map(str::to_owned);
         let (root, file) = self.locate(project, attribute.is_none() && mode == Mode::Build)?;
         if let Some(tree) = self.group_tree(&root) {
             return Ok(Request { attribute, ..release::request_at(tree, "", mode)? });
@@ -168,6 +169,7 @@ impl Call {
         let first = attribute.split('.').next().unwrap_or_default();
         if !has_build_file()? {
             let above = match PackageName::parse(attribute, None) {
+                _ if first.contains('/') => None,
                 Ok(PackageName::Attribute(_) | PackageName::ReleaseFile(_)) => {
                     self.project_above(first)?
                 }

@@ -20,11 +20,8 @@ impl Call {
     pub(crate) fn pinned_set(&self, name: &Name, pin: &Pin) -> Result<Tree> {
         if pin.origin == Origin::Builtin && Tree::find(self.machine.cache(), &pin.nar).is_none() {
             self.machine.create_home()?;
-            match self.machine.builtin.released.iter().find(|(nar, _)| *nar == pin.nar.to_string())
-            {
-                Some((_, archive)) => {
-                    local::builtin::unpack_released(self.machine.cache(), archive)?
-                }
+            match self.machine.builtin.released_set(&pin.nar) {
+                Some(archive) => local::builtin::unpack_released(self.machine.cache(), archive)?,
                 None => self.machine.builtin_set()?,
             };
         }
@@ -58,7 +55,7 @@ impl Call {
 
     /// Downloads the newest version of a set, and returns its pin.
     pub fn pin_newest(&self, name: &Name, origin: &Origin) -> Result<Pin> {
-        let of_archive = |location: Location| {
+        let version_and_locations = |location: Location| {
             (
                 newest::package(&location).map(|(_, version)| version.into()),
                 vec![location.to_string()],
@@ -75,20 +72,20 @@ impl Call {
                 ));
             }
             Origin::Release(_)
-                if let Some(group) = self.latest_group()?.filter(|it| origin.is_of(it)) =>
+                if let Some(group) = self.latest_group()?.filter(|group| origin.is_of(group)) =>
             {
                 self.check_quorum(&self.machine.store()?)?;
                 let tree = self.tree_from_peers(group.packages(attest::now()).archive())?;
                 return Ok(Pin::new(origin.clone(), None, vec![], &tree));
             }
             Origin::Release(reference) => return self.pin_release(reference),
-            Origin::Archive(location) => of_archive(location),
-            Origin::Registry(any) => of_archive(
-                self.fetching(move |config, scratch| {
+            Origin::Archive(location) => version_and_locations(location),
+            Origin::Registry(any) => {
+                let (location, _) = self.fetching(move |config, scratch| {
                     newest::location(&any, None, config, scratch)
-                })?
-                .0,
-            ),
+                })?;
+                version_and_locations(location)
+            }
             Origin::Git { repository, reference } => {
                 let missing = SetError::NoReference {
                     repository: repository.clone(),
@@ -129,7 +126,7 @@ impl Call {
         let mut closest = None;
         for location in locations {
             match self.set_at(name, location, pinned) {
-                Ok(tree) if pinned.is_none_or(|it| it == tree.archive.nar) => return Ok(tree),
+                Ok(tree) if pinned.is_none_or(|nar| nar == tree.archive.nar) => return Ok(tree),
                 Ok(other) => closest = Some(Ok(other)),
                 Err(error @ Error::Set(_)) => _ = closest.get_or_insert(Err(error)),
                 Err(Error::Fetch(error))
@@ -145,6 +142,7 @@ impl Call {
         })
     }
 
+    /// Downloads and unpacks the archive at one location.
     fn set_at(&self, name: &Name, location: &str, pinned: Option<NarHash>) -> Result<Tree> {
         let builder = self.machine.builder(&self.machine.store()?);
         let label = name.clone();
@@ -172,7 +170,7 @@ impl Call {
         }
         let (tree, notices) =
             unpacked.map_err(|source| SetError::Unpack { name: name.clone(), source })?;
-        notices.iter().for_each(|it| self.machine.notify(Event::Unpacked(it)));
+        notices.iter().for_each(|notice| self.machine.notify(Event::Unpacked(notice)));
         Ok(tree)
     }
 
@@ -185,8 +183,8 @@ impl Call {
         let mut config = self.machine.config()?.fetch;
         config.offline |= self.request.offline;
         let scratch = tree::scratch(self.machine.cache())?;
-        let result =
-            self.block_on_thread(move || work(&config, scratch.path()).map(|it| (it, scratch)))?;
+        let result = self
+            .block_on_thread(move || work(&config, scratch.path()).map(|done| (done, scratch)))?;
         result.map_err(|error| Error::Fetch(error.into()))
     }
 }

@@ -75,12 +75,11 @@ impl Call {
             } else if !self.request.purpose.may_build() {
                 return Err(ProjectError::NotFetched(evaluation.into()).into());
             } else {
-                let (realised, has_votes, node) =
-                    self.build_for_evaluation(store, &request.root, &evaluation)?;
+                let read = self.build_for_evaluation(store, &request.root, &evaluation)?;
                 let outputs =
-                    realised.roots.iter().map(|(id, (_, outputs))| (*id, outputs)).collect();
-                self.machine.save_answers(store, &evaluation, &outputs, has_votes)?;
-                nodes.push(node);
+                    read.realised.roots.iter().map(|(id, (_, outputs))| (*id, outputs)).collect();
+                self.machine.save_answers(store, &evaluation, &outputs, read.has_votes)?;
+                nodes.push(read.node);
             }
         }
         Err(ProjectError::TooManyRounds(ROUNDS_MAX).into())
@@ -100,7 +99,7 @@ impl Call {
         store: &Arc<Store>,
         evaluation: &Evaluation,
     ) -> Result<Vec<OutputUse>> {
-        let roots = BTreeSet::from_iter(voted(evaluation).map(|it| it.derivation));
+        let roots = BTreeSet::from_iter(voted(evaluation).map(|read| read.derivation));
         if roots.is_empty() {
             return Ok(Vec::new());
         }
@@ -117,7 +116,8 @@ impl Call {
 impl Machine {
     /// Judges the roots of an evaluation, and the outputs that it has read with this store's help.
     pub fn resolve(&self, trust: &TrustState, evaluation: &Evaluation) -> Result<Resolution> {
-        let reads = evaluation.derivations.reads.outputs.iter().map(|it| it.derivation).collect();
+        let reads =
+            evaluation.derivations.reads.outputs.iter().map(|read| read.derivation).collect();
         let read = trust.resolve(&evaluation.derivations, &reads)?;
         let mut roots = roots(evaluation);
         roots.extend(accepted(&read).into_keys());
@@ -134,7 +134,7 @@ impl Machine {
     ) -> Result<()> {
         for root in &needed.roots {
             if let Some(output) =
-                outputs.get(&root.derivation).and_then(|it| it.get(root.output.as_ref()?))
+                outputs.get(&root.derivation).and_then(|named| named.get(root.output.as_ref()?))
             {
                 let archive = store.open_nar(&output.nar)?;
                 eval::save_voted_answer(
@@ -150,7 +150,7 @@ impl Machine {
 }
 
 fn voted(evaluation: &Evaluation) -> impl Iterator<Item = &OutputUse> {
-    evaluation.derivations.reads.outputs.iter().filter(|it| it.voted.is_some())
+    evaluation.derivations.reads.outputs.iter().filter(|read| read.voted.is_some())
 }
 
 /// Returns the known outputs of the roots.

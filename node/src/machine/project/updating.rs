@@ -29,6 +29,13 @@ pub struct Pinned {
     pub hash: String,
 }
 
+/// A fetch with its new location and hash, which are not in the project's files yet.
+struct Edit {
+    fetch: OwnFetch,
+    location: Location,
+    hash: Sri,
+}
+
 impl Change {
     fn from_set(name: &Name, old: Option<&Pin>, new: &Pin) -> Self {
         let state = |pin: &Pin| Pinned { version: pin.version.clone(), hash: pin.nar.to_string() };
@@ -67,7 +74,8 @@ impl Call {
         dry_run: bool,
     ) -> Result<Vec<Change>> {
         let root = self.own_root(project)?;
-        let (mut pins, mut changed) = (sets::read(&root)?, Pins::new());
+        let mut pins = sets::read(&root)?;
+        let mut changed = Pins::new();
         let mut changes = Vec::new();
         for (name, old) in pins.iter().filter(|(name, _)| selects(names, name.as_str())) {
             let new = self.pin_newest(name, &old.origin)?;
@@ -97,11 +105,10 @@ impl Call {
                 self.machine.tell(Notice::NoSecurityArchive);
             }
             let old = fetch.clone();
-            if let Some((location, hash)) =
-                self.fetching(move |config, dir| old.newest(config, dir))?.0
-            {
+            let (newest, _) = self.fetching(move |config, scratch| old.newest(config, scratch))?;
+            if let Some((location, hash)) = newest {
                 changes.push(Change::from_fetch(&fetch, &location, &hash));
-                edits.push((fetch, location, hash));
+                edits.push(Edit { fetch, location, hash });
             }
         }
         // Nothing is written until all downloads have succeeded.
@@ -109,9 +116,9 @@ impl Call {
             if !changed.is_empty() {
                 sets::write(&root, changed)?;
             }
-            edits
-                .iter()
-                .try_for_each(|(fetch, location, hash)| fetch.replace(&root, location, hash))?;
+            for Edit { fetch, location, hash } in &edits {
+                fetch.replace(&root, location, hash)?;
+            }
         }
         Ok(changes)
     }

@@ -102,7 +102,7 @@ impl Call {
     ) -> Result<(Release, Signed)> {
         let PublishOptions { version, description, allowed } = options;
         if let Some(path) =
-            draft.files(store)?.into_iter().find(|it| it.contains("/.") && !allowed.hidden)
+            draft.files(store)?.into_iter().find(|path| path.contains("/.") && !allowed.hidden)
         {
             return Err(PublishError::Hidden(path).into());
         }
@@ -162,7 +162,7 @@ impl Call {
             // Users of the set may have another version of Assize, with other built-in packages.
             for (name, pin) in sets::read(&draft.source.path)?
                 .iter()
-                .filter(|(_, it)| it.origin == Origin::Builtin)
+                .filter(|(_, pin)| pin.origin == Origin::Builtin)
             {
                 add_tree(store, &self.pinned_set(name, pin)?)?;
                 nars.insert(pin.nar);

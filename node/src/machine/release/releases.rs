@@ -73,7 +73,9 @@ impl Call {
         let Published { signed, release } = &file.published;
         let publisher = self.machine.publisher(&trust, &signed.statement().attester.to_string())?;
         let valid = self.machine.releases(&trust, &publisher, Some(signed))?;
-        if valid.get(&release.name, Some(&release.version)).is_none_or(|it| it.release != *release)
+        if valid
+            .get(&release.name, Some(&release.version))
+            .is_none_or(|published| published.release != *release)
         {
             let Release { name, version, .. } = release.clone();
             return Err(ReleaseError::Withdrawn { publisher, name, version }.into());
@@ -144,7 +146,7 @@ impl Call {
         let root = single_root(evaluation, &found.label())?;
         let resolution = trust.resolve(&evaluation.derivations, &[root.derivation].into())?;
         if let Some(outputs) =
-            resolution.nodes.iter().find(|it| it.root).and_then(|it| it.state.outputs())
+            resolution.nodes.iter().find(|node| node.root).and_then(|node| node.state.outputs())
         {
             found.check_output(choose_output(outputs, root.output.as_ref())?)?;
         }

@@ -4,6 +4,7 @@
 //! `share` does not apply to it.
 
 use std::{
+    cmp::Reverse,
     path::{Path, PathBuf},
     sync::Arc,
 };
@@ -38,6 +39,7 @@ pub enum Source {
     Git { url: String, revision: String },
 }
 
+/// A file, and the source that is claimed to give it.
 pub struct Check<'c> {
     pub path: &'c Path,
     pub content: &'c [u8],
@@ -49,6 +51,7 @@ pub struct Check<'c> {
     pub reads_private_git: bool,
 }
 
+/// The result of [`check`]. The caller compares the contents.
 pub struct Checked {
     /// The directory, or the address with its commit.
     pub source: String,
@@ -82,10 +85,10 @@ pub fn check(call: &Call, check: &Check<'_>) -> Result<Checked> {
     let options =
         BuildOptions { no_substitute: call.request.reading.no_substitute, ..Default::default() };
     let realised = call.build(&store, foreign_root(), &evaluation, &options)?;
-    let (output, path, content) =
+    let Counterpart { output, path, content } =
         counterpart(&store, requested_outputs(&evaluation, &realised.roots), check)?;
     let trust = call.judgement(&store, None)?;
-    let root = evaluation.roots.iter().find(|it| label(it) == output.attribute);
+    let root = evaluation.roots.iter().find(|root| label(root) == output.attribute);
     let root = root.expect("each output belongs to a root");
     let archive = Output { nar: output.nar, size: output.size };
     let judged = Judged {
@@ -109,16 +112,7 @@ fn open(call: &Call, check: &Check<'_>) -> Result<(PathBuf, String)> {
                 is_foreign: false,
                 has_foreign_submodules: !check.reads_private_git,
             })?;
-            let attributes = tree.path.join(".gitattributes");
-            let text = (!attributes.is_symlink())
-                .then(|| std::fs::read_to_string(attributes).ok())
-                .flatten();
-            for rule in ["eol=crlf", "filter=lfs"]
-                .iter()
-                .filter(|it| text.as_ref().is_some_and(|text| text.contains(**it)))
-            {
-                call.machine.tell(Notice::IgnoredGitAttribute(rule));
-            }
+            report_ignored_attributes(call, &tree);
             (real(&tree.path)?, format!("{}#{commit}", git::shown(url)))
         }
     };
@@ -128,15 +122,27 @@ fn open(call: &Call, check: &Check<'_>) -> Result<(PathBuf, String)> {
     }
 }
 
+/// Reports the rules in a commit's `.gitattributes` that would give a clone other files.
+fn report_ignored_attributes(call: &Call, commit: &Tree) {
+    let path = commit.path.join(".gitattributes");
+    if path.is_symlink() {
+        return;
+    }
+    let Ok(text) = std::fs::read_to_string(path) else { return };
+    for rule in ["eol=crlf", "filter=lfs"] {
+        if text.contains(rule) {
+            call.machine.tell(Notice::IgnoredGitAttribute(rule));
+        }
+    }
+}
+
 /// Returns the project's pins. Warns of each set that is not Assize's own, since it chooses the
 /// compilers.
 fn pins(call: &Call, root: &Path) -> Result<Pins> {
     let mut pins = sets::read(root)?;
     for (name, pin) in &mut pins {
         let own = call.pin_newest(name, &Origin::Builtin)?;
-        if pin.nar == own.nar
-            || call.machine.builtin.released.iter().any(|it| it.0 == pin.nar.to_string())
-        {
+        if pin.nar == own.nar || call.machine.builtin.released_set(&pin.nar).is_some() {
             continue;
         }
         if pin.origin == Origin::Builtin && matches!(call.pinned_set(name, pin), Err(Error::Set(_)))
@@ -162,7 +168,7 @@ fn evaluate(
     call.machine.add_sources(store, &evaluation)?;
     let mut has_copy = false;
     for source in &evaluation.sources {
-        has_copy |= files(&store.open_nar(&source.hash)?).any(|(_, it)| it == file);
+        has_copy |= files(&store.open_nar(&source.hash)?).any(|(_, content)| content == file);
     }
     if !has_copy {
         return Ok(evaluation);
@@ -191,35 +197,59 @@ fn remove_copies(tree: &mut Assembly<'_>, file: &[u8]) -> bool {
     match tree {
         Assembly::File { content, .. } => *content == file,
         Assembly::Directory(entries) if !entries.is_empty() => {
-            entries.retain(|_, it| !remove_copies(it, file));
+            entries.retain(|_, entry| !remove_copies(entry, file));
             entries.is_empty()
         }
         _ => false,
     }
 }
 
-/// Chooses the file to compare with. The name counts first, so that one output cannot pass as another.
+/// The file in an output that corresponds to the checked one.
+struct Counterpart {
+    output: RequestedOutput,
+    path: String,
+    content: Vec<u8>,
+}
+
+/// The resemblance of a file to the checked one. Fields are compared in their order. The path counts
+/// first, so that one output cannot pass as another.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Likeness {
+    /// The number of equal components at the end of both paths.
+    common_components: usize,
+    has_same_content: bool,
+    /// `true` if the first four bytes are equal, which usually tell the type of a file.
+    has_same_magic: bool,
+    size_difference: Reverse<usize>,
+}
+
+impl Check<'_> {
+    fn likeness(&self, path: &str, content: &[u8]) -> Likeness {
+        let components = Path::new(path).iter().rev().zip(self.path.iter().rev());
+        Likeness {
+            common_components: components.take_while(|(a, b)| a == b).count(),
+            has_same_content: content == self.content,
+            has_same_magic: content.first_chunk::<4>() == self.content.first_chunk(),
+            size_difference: Reverse(content.len().abs_diff(self.content.len())),
+        }
+    }
+}
+
+/// Chooses the file to compare with.
 fn counterpart(
     store: &Store,
     outputs: Vec<RequestedOutput>,
     check: &Check<'_>,
-) -> Result<(RequestedOutput, String, Vec<u8>)> {
-    let likeness = |path: &str, content: &[u8]| {
-        let names = Path::new(path).iter().rev().zip(check.path.iter().rev());
-        (
-            names.take_while(|(one, other)| one == other).count(),
-            content == check.content,
-            content.first_chunk::<4>() == check.content.first_chunk(),
-            std::cmp::Reverse(content.len().abs_diff(check.content.len())),
-        )
-    };
+) -> Result<Counterpart> {
     let mut candidates = Vec::new();
     for output in outputs {
         store.check_nar(&output.nar)?;
         let archive = store.open_nar(&output.nar)?;
-        let best = files(&archive).max_by_key(|(path, content)| likeness(path, content));
-        candidates.extend(best.map(|(path, content)| (output, path, content.to_vec())));
+        let best = files(&archive).max_by_key(|(path, content)| check.likeness(path, content));
+        if let Some((path, content)) = best {
+            candidates.push(Counterpart { output, path, content: content.to_vec() });
+        }
     }
-    let best = candidates.into_iter().max_by_key(|(_, path, content)| likeness(path, content));
+    let best = candidates.into_iter().max_by_key(|file| check.likeness(&file.path, &file.content));
     Ok(best.ok_or(PackageError::NoOutputs)?)
 }

@@ -4,7 +4,7 @@ use std::{collections::BTreeSet, sync::Arc};
 
 use eval::Evaluation;
 use protocol::{
-    id::{ActionId, DerivationId},
+    id::{ActionId, DerivationId, NarHash},
     name::Name,
     output::Outputs,
 };
@@ -32,7 +32,7 @@ impl Call {
         evaluation: &Evaluation,
         roots: &BTreeSet<DerivationId>,
     ) {
-        if self.attesters().is_ok_and(|it| it.is_empty()) {
+        if self.attesters().is_ok_and(|roster| roster.is_empty()) {
             return;
         }
         // Without a mirror, a light client would warn about each vote that it has never needed.
@@ -49,35 +49,37 @@ impl Call {
     /// Switches to an earlier generation. Dissent may have arrived since its programs were installed.
     pub fn rollback(&self, generation: Option<u32>) -> Result<Switch> {
         let switch = self.machine.profile()?.rollback(generation)?;
-        let check = || -> Result<()> {
-            let restored =
-                switch.after.iter().filter(|(name, it)| switch.before.get(*name) != Some(it));
-            for (name, program) in
-                restored.filter(|_| self.attesters().is_ok_and(|it| !it.is_empty()))
-            {
-                let store = self.machine.store()?;
-                let Some(origin) = producers::find(self, &store, &Wanted::Output(program.nar))?
-                else {
-                    continue;
-                };
-                let trust = self.judgement(&store, None)?;
-                let (known, verdict) = trust.outputs(&origin.action, None, name)?;
-                let mut all = known
-                    .iter()
-                    .map(|it| &it.0)
-                    .chain(verdict.reasoning.sides.iter().map(|it| &it.outputs));
-                let used = all.find(|it| it.values().any(|it| it.nar == program.nar));
-                self.machine.report_verdict(name, &origin.action, used, &verdict);
-                self.machine.report_provenance(
-                    &store,
-                    &self.judge_provenance(&store, None, &trust, origin.action)?,
-                )?;
-            }
-            Ok(())
-        };
         // A rollback must also work when nothing else does.
-        check().unwrap_or_else(|cause| self.machine.tell(Notice::DissentUnknown(&cause)));
+        if let Err(cause) = self.check_restored(&switch) {
+            self.machine.tell(Notice::DissentUnknown(&cause));
+        }
         Ok(switch)
+    }
+
+    /// Reports the known dissent about the programs that a switch has brought back.
+    fn check_restored(&self, switch: &Switch) -> Result<()> {
+        for (name, program) in &switch.after {
+            let is_restored = switch.before.get(name) != Some(program);
+            if is_restored && self.attesters().is_ok_and(|roster| !roster.is_empty()) {
+                self.check_program(name, program.nar)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn check_program(&self, name: &Name, nar: NarHash) -> Result<()> {
+        let store = self.machine.store()?;
+        let Some(origin) = producers::find(self, &store, &Wanted::Output(nar))? else {
+            return Ok(());
+        };
+        let trust = self.judgement(&store, None)?;
+        let (known, verdict) = trust.outputs(&origin.action, None, name)?;
+        let voted = verdict.reasoning.sides.iter().map(|side| &side.outputs);
+        let mut all = known.iter().map(|(outputs, _)| outputs).chain(voted);
+        let used = all.find(|outputs| outputs.values().any(|output| output.nar == nar));
+        self.machine.report_verdict(name, &origin.action, used, &verdict);
+        let judged = self.judge_provenance(&store, None, &trust, origin.action)?;
+        self.machine.report_provenance(&store, &judged)
     }
 }
 
@@ -121,8 +123,9 @@ impl Machine {
             .reasoning
             .sides
             .iter()
-            .filter(|it| used.is_some_and(|used| *used != it.outputs));
-        let voters = Vec::from_iter(others.flat_map(|it| &it.votes).map(|it| it.voter.as_str()));
+            .filter(|side| used.is_some_and(|used| *used != side.outputs));
+        let voters =
+            Vec::from_iter(others.flat_map(|side| &side.votes).map(|vote| vote.voter.as_str()));
         if !voters.is_empty() {
             self.tell(Notice::Dissent { action, name, voters: &voters });
         } else if verdict.outcome == Outcome::Disputed {

@@ -79,7 +79,7 @@ impl Call {
         };
         let own = self.machine.keys().attester()?;
         let roster = self.attesters()?;
-        let light = self.light_feeds(store)?.map(|it| it as _);
+        let light = self.light_feeds(store)?.map(|feeds| feeds as _);
         let trust = TrustState::with_excerpts(
             store.clone(),
             roster,
@@ -107,8 +107,8 @@ impl Call {
 
     /// Returns the user's policy, or else that of the group.
     pub fn chosen_policy(&self) -> Result<Option<serde_json::Value>> {
-        let of_group = self.machine.group()?.map(|it| it.terms().policy.clone());
-        Ok(self.request.policy.clone().or(self.machine.config()?.policy).or(of_group))
+        let group_policy = self.machine.group()?.map(|group| group.terms().policy.clone());
+        Ok(self.request.policy.clone().or(self.machine.config()?.policy).or(group_policy))
     }
 
     /// Returns the policy that applies, without opening the store.

@@ -86,7 +86,9 @@ impl Call {
         {
             self.machine.notify(Event::NotSynced);
         }
-        node.iter().try_for_each(|it| self.report_absent(it))?;
+        if let Some(node) = &node {
+            self.report_absent(node)?;
+        }
         Ok((node, local))
     }
 
@@ -99,16 +101,18 @@ impl Call {
         Ok(())
     }
 
-    /// Returns the names of those peers.
+    /// Returns the names of the peers that a node is not connected to.
     pub fn absent(&self, node: &NodeClient) -> Result<Vec<String>> {
-        let absent = self.block_on(node.status())?.map(|it| it.absent).unwrap_or_default();
+        let absent = self.block_on(node.status())?.map(|status| status.absent).unwrap_or_default();
         if absent.is_empty() {
             return Ok(Vec::new());
         }
         let owners = net::internal::tickets::owners(self.machine.home())?;
         let roster = self.attesters()?;
         let name = |id: &String| {
-            let owner = roster.iter().find(|(_, it)| owners.get(id) == Some(&it.key.to_string()));
+            let owner = roster
+                .iter()
+                .find(|(_, attester)| owners.get(id) == Some(&attester.key.to_string()));
             owner.map_or_else(|| id.clone(), |(name, _)| format!("{name} ({id})"))
         };
         Ok(absent.iter().map(name).collect())

@@ -13,17 +13,27 @@ use store::{Archive, Store};
 
 use crate::machine::{Call, Result};
 
+/// The thing whose producer is sought.
 pub enum Wanted<'w> {
     Output(NarHash),
     /// A file with this content. Votes name only whole outputs, so the output must be in the store.
     File(&'w [u8]),
 }
 
+/// An action, with its output that is or contains the wanted thing.
 pub struct Origin {
     pub action: ActionId,
     pub nar: NarHash,
     /// `true` if the output is the one that this machine uses for the action.
     pub is_used: bool,
+}
+
+/// The drawbacks of a producer, with the gravest first. The lowest rank is the best.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Rank {
+    is_unused: bool,
+    is_unaccepted: bool,
+    has_no_votes: bool,
 }
 
 /// Returns the path and the content of each regular file in an archive.
@@ -40,7 +50,10 @@ pub fn find(call: &Call, store: &Arc<Store>, wanted: &Wanted<'_>) -> Result<Opti
     call.require_whole_feeds(store)?;
     let trust = call.judgement(store, None)?;
     let contains = |nar: &NarHash, file: &[u8]| {
-        store.contains(nar) && store.open_nar(nar).is_ok_and(|it| files(&it).any(|it| it.1 == file))
+        store.contains(nar)
+            && store
+                .open_nar(nar)
+                .is_ok_and(|archive| files(&archive).any(|(_, content)| content == file))
     };
     let is_wanted = |output: &&Output| match wanted {
         Wanted::Output(nar) => output.nar == *nar,
@@ -49,27 +62,33 @@ pub fn find(call: &Call, store: &Arc<Store>, wanted: &Wanted<'_>) -> Result<Opti
     let mut claimed = Vec::new();
     for built in store.realisations()? {
         let built = built?;
-        claimed.extend(built.outputs.values().find(is_wanted).map(|it| (built.action, *it)));
+        claimed
+            .extend(built.outputs.values().find(is_wanted).map(|output| (built.action, *output)));
     }
     for action in store.attested_actions()? {
         for claim in store.claims(&action)? {
             if let Body::Built(vote) = &claim.statement().body {
-                claimed.extend(vote.outputs.values().find(is_wanted).map(|it| (action, *it)));
+                claimed
+                    .extend(vote.outputs.values().find(is_wanted).map(|output| (action, *output)));
             }
         }
     }
     let mut found = Vec::new();
     for (action, output) in claimed {
         let (known, verdict) = trust.outputs(&action, None, &Name::unknown())?;
-        let is_used = known.is_some_and(|(all, _)| all.values().any(|it| *it == output));
+        let is_used = known.is_some_and(|(all, _)| all.values().any(|other| *other == output));
         // A committed file also passes through the steps that only copy sources.
         let is_passed_on = matches!(
             (wanted, store.action(&action)?),
             (Wanted::File(file), Some(protocol::action::Action::Build(build)))
-                if build.sources.iter().any(|it| contains(&build.inputs[it], file))
+                if build.sources.iter().any(|source| contains(&build.inputs[source], file))
         );
         if !is_passed_on {
-            let rank = (!is_used, verdict.accepted().is_none(), verdict.reasoning.sides.is_empty());
+            let rank = Rank {
+                is_unused: !is_used,
+                is_unaccepted: verdict.accepted().is_none(),
+                has_no_votes: verdict.reasoning.sides.is_empty(),
+            };
             found.push((rank, Origin { action, nar: output.nar, is_used }));
         }
     }

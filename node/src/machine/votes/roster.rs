@@ -18,7 +18,7 @@ impl Call {
             let was_valid = self.attesters().is_ok();
             let result = change(roster)?;
             let own = self.machine.keys().attesters().map_err(Error::from)?;
-            match group.map_or_else(|| Ok(roster.clone()), |it| it.extend(roster, &own)) {
+            match group.map_or_else(|| Ok(roster.clone()), |group| group.extend(roster, &own)) {
                 Ok(all) => self.keep_policy_valid(self.chosen_policy().ok().flatten(), &all)?,
                 Err(conflict) if was_valid => return Err(Error::from(conflict).into()),
                 Err(_) => {}
@@ -34,7 +34,7 @@ impl Call {
         policy: Option<serde_json::Value>,
         roster: &Roster,
     ) -> Result<()> {
-        match policy.map(|it| Policy::compile(&it, roster, attest::now())) {
+        match policy.map(|policy| Policy::compile(&policy, roster, attest::now())) {
             Some(Err(error)) if self.compiled_policy().is_ok() => {
                 Err(Error::BreaksPolicy(error.into()))
             }

@@ -134,7 +134,7 @@ impl Machine {
 
     /// Returns `true` if the user allows builds for others without a process sandbox.
     pub fn builds_unconfined(&self) -> Result<bool> {
-        Ok(self.whole_config()?.1.build_unconfined)
+        Ok(self.remote_settings()?.build_unconfined)
     }
 
     /// Fails unless this machine may execute other people's builds.
@@ -186,7 +186,8 @@ impl FeedSync for AskPeers {
                 let result = self.ask(store, own).map_err(|error| with_causes(&error));
                 (Instant::now(), result)
             };
-            last.get_or_insert_with(ask).1.clone()
+            let (_, result) = last.get_or_insert_with(ask);
+            result.clone()
         })
     }
 }
@@ -206,7 +207,7 @@ fn with_causes(error: &dyn std::error::Error) -> String {
 
 /// Returns the passphrase in the content of a file.
 pub fn passphrase_line(file: &[u8]) -> Vec<u8> {
-    first_line(protocol::text::decode(file).as_ref().map_or(file, |it| it.as_bytes())).into()
+    first_line(protocol::text::decode(file).as_ref().map_or(file, |text| text.as_bytes())).into()
 }
 
 fn first_line(text: &[u8]) -> &[u8] {

@@ -6,25 +6,36 @@ use std::{
     time::{Duration, Instant},
 };
 
-use attest::{group::Membership, internal::ties::Ties, judgement::Excerpts as _, key::Doubt};
-use mirror::{Address, Fault, LightFeeds, Mirrors, Problem, Wanted};
+use attest::key::Doubt;
+use mirror::{Address, Fault, LightFeeds, Mirrors, Wanted};
 use net::{control::NodeClient, driver::NodeStatus};
 use store::Store;
-use trust::group::{Chain, Document};
+use trust::group::Chain;
 
 use crate::{
     machine::{
-        Call, Error, Event, Machine, MemberError, Reach, Result, Standing,
-        error::extra::ExtraError, group::logins, group::nodes::NodesAsked, group::rival_versions,
-        notice::Notice, purpose::Feeds,
+        Call, Event, Reach, Result,
+        error::extra::ExtraError,
+        group::{logins, nodes::NodesAsked, rival_versions},
+        notice::Notice,
+        purpose::Feeds,
     },
     supplier::{Explained, Mirrored, Supplier as _, Suppliers, on_thread},
 };
 
-/// Minimum interval between two rounds of requests for news.
+/// Minimum interval between two rounds of requests.
 const CONTACT_INTERVAL: Duration = Duration::from_secs(30);
 
+/// The first fault of each mirror.
 type Faults = Arc<Mutex<Vec<Arc<Fault>>>>;
+
+/// The time that mirrors get to answer.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Timeouts {
+    Short,
+    /// The timeouts and retries of fetches.
+    Long,
+}
 
 /// The last round of requests.
 #[derive(Clone)]
@@ -32,11 +43,10 @@ pub(crate) struct Contact {
     at: Instant,
     /// `None` if the machine is offline.
     mirrors: Option<Arc<Mirrors>>,
-    /// `true` if the requests had the timeouts and retries of fetches.
-    is_patient: bool,
+    timeouts: Timeouts,
     faults: Faults,
-    light: Option<Arc<LightFeeds>>,
-    pub(crate) nodes: NodesAsked,
+    pub(super) light: Option<Arc<LightFeeds>>,
+    pub(super) nodes: NodesAsked,
     /// `false` if the group has only nodes.
     has_mirrors: bool,
 }
@@ -44,6 +54,11 @@ pub(crate) struct Contact {
 impl Contact {
     fn has_working_mirror(&self) -> bool {
         self.has_mirrors && self.mirrors.as_ref().is_some_and(|mirrors| !mirrors.is_cut_off())
+    }
+
+    /// Returns the first fault of each mirror, or `None` if the machine is offline.
+    pub(super) fn faults(&self) -> Option<Vec<Arc<Fault>>> {
+        self.mirrors.is_some().then(|| lock(&self.faults).clone())
     }
 
     /// Returns `true` if the machine is online, but neither a mirror nor a node works.
@@ -63,24 +78,6 @@ fn lock<T>(value: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 impl Call {
-    /// Returns the state of the group, without using the network.
-    pub fn standing(&self, store: &Arc<Store>) -> Result<Option<Standing>> {
-        let Some(document) = self.machine.group()? else { return Ok(None) };
-        let trust = self.judgement(store, Some(document.terms().policy.clone()))?;
-        let contact = lock(&self.request.contact).clone().filter(|it| it.mirrors.is_some());
-        Ok(Some(Standing { document, trust, faults: contact.map(|it| lock(&it.faults).clone()) }))
-    }
-
-    /// Fails if the group can accept nothing. Its set may then be outdated, with known faults.
-    pub(crate) fn check_quorum(&self, store: &Arc<Store>) -> Result<()> {
-        let Some(Standing { document, trust, .. }) = self.standing(store)? else { return Ok(()) };
-        document.check_expiry(attest::now())?;
-        match trust.policy().has_quorum(trust.voters()) {
-            true => Ok(()),
-            false => Err(MemberError::NoQuorum(document.terms().name.clone()).into()),
-        }
-    }
-
     /// Returns the mirrors and the peers of `node`. The mirrors come first, unless one is failing.
     pub fn suppliers(&self, store: &Arc<Store>, node: Option<&NodeClient>) -> Result<Suppliers> {
         let peers =
@@ -95,13 +92,15 @@ impl Call {
         Ok(suppliers)
     }
 
-    /// Gets the news from all mirrors and nodes, unless this machine has just done so.
+    /// Asks all mirrors and nodes for new versions and votes, unless this machine has just done so.
     pub fn ask_mirrors(&self, store: &Arc<Store>) -> Result<()> {
-        if lock(&self.request.contact).as_ref().is_some_and(|it| it.at.elapsed() < CONTACT_INTERVAL)
+        if lock(&self.request.contact)
+            .as_ref()
+            .is_some_and(|contact| contact.at.elapsed() < CONTACT_INTERVAL)
         {
             return Ok(());
         }
-        self.get_news(store, false)
+        self.contact_sources(store, Timeouts::Short)
     }
 
     pub(crate) fn last_contact(&self) -> Option<Contact> {
@@ -118,29 +117,33 @@ impl Call {
         lock(&self.request.contact).as_ref()?.mirrors.clone()
     }
 
-    /// Asks again with the patience of a fetch, if a mirror's fault may have passed. Returns `true`
+    /// Asks again with the timeouts of a fetch, if a mirror's fault may have passed. Returns `true`
     /// if it has asked. Only an operation that lacks votes waits so long.
     pub(crate) fn insist(&self, store: &Arc<Store>) -> Result<bool> {
-        let has_insisted = lock(&self.request.contact).as_ref().is_some_and(|it| it.is_patient);
-        let Some(mirror) = self.mirrors().and_then(|it| it.unreached()).filter(|_| !has_insisted)
+        let has_insisted = lock(&self.request.contact)
+            .as_ref()
+            .is_some_and(|contact| contact.timeouts == Timeouts::Long);
+        let Some(mirror) =
+            self.mirrors().and_then(|mirrors| mirrors.unreached()).filter(|_| !has_insisted)
         else {
             return Ok(false);
         };
         self.machine.tell(Notice::WaitingForMirror(&mirror));
-        self.get_news(store, true).map(|()| true)
+        self.contact_sources(store, Timeouts::Long).map(|()| true)
     }
 
-    pub(crate) fn get_news(&self, store: &Arc<Store>, is_patient: bool) -> Result<()> {
+    /// Runs a round of requests, and adopts the new versions of the group that it brings.
+    pub(super) fn contact_sources(&self, store: &Arc<Store>, timeouts: Timeouts) -> Result<()> {
         let mut temporary = None;
         let contact = loop {
             let group = self.machine.group_file().read()?;
             let typed = match (&self.request.author, &group) {
                 (Some(author), _) => Some(author.address.clone()),
-                (None, Some(group)) => group.address.as_ref().and_then(|it| it.parse().ok()),
+                (None, Some(group)) => group.address.as_ref().and_then(|text| text.parse().ok()),
                 (None, None) => return Ok(()),
             };
             let chain = group.as_ref().map(|group| &group.chain);
-            let mut contact = self.contact(typed, chain, is_patient)?;
+            let mut contact = self.new_contact(typed, chain, timeouts)?;
             let Some(mirrors) = contact.mirrors.clone() else { break contact };
             rival_versions::check(&self.machine)?;
             // The node connects while the mirrors answer.
@@ -164,7 +167,9 @@ impl Call {
         };
         let light = Some(self.load_light_feeds(store, contact.mirrors.clone())?);
         *lock(&self.request.contact) = Some(Contact { at: Instant::now(), light, ..contact });
-        self.standing(store)?.inspect(|it| self.machine.notify(Event::Standing(it)));
+        if let Some(standing) = self.standing(store)? {
+            self.machine.notify(Event::Standing(&standing));
+        }
         Ok(())
     }
 
@@ -199,7 +204,7 @@ impl Call {
             && !machine.group_has_nodes()?
             && net::peers::PeersFile::new(machine.home()).read()?.peers.is_empty()
             // The peers of a running node may still supply entries of this key's feed.
-&& node.is_none_or(|node| node.synced_key.is_some() && node.feeds.missing == 0)
+            && node.is_none_or(|node| node.synced_key.is_some() && node.feeds.missing == 0)
         {
             keys.change_doubt(|doubt| doubt.filter(|doubt| *doubt != Doubt::Rebooted))?;
         }
@@ -211,77 +216,31 @@ impl Call {
         Ok(self.block_on(node.status())?.map(Some)?)
     }
 
-    /// Returns a call that downloads even long feeds completely, to audit or to relay them.
-    #[must_use]
-    pub fn with_whole_feeds(&self) -> Self {
-        self.with(|request| {
-            request.feeds = Feeds::Whole;
-            request.contact = Arc::default();
-        })
-    }
-
-    /// Replaces all excerpts with whole feeds, for an operation that searches the store's statements.
-    pub fn require_whole_feeds(&self, store: &Arc<Store>) -> Result<()> {
-        let partial = || -> Result<_> {
-            Ok(self.light_feeds(store)?.and_then(|it| Some(it.feeds().first()?.0.attester())))
-        };
-        if partial()?.is_none() {
-            return Ok(());
-        }
-        let whole = self.with_whole_feeds();
-        whole.ask_mirrors(store)?;
-        lock(&self.request.contact).clone_from(&lock(&whole.request.contact));
-        partial()?.map_or(Ok(()), |key| Err(MemberError::PartialFeed(key).into()))
-    }
-
-    /// Returns the excerpts that go beyond the feeds in the store.
-    pub(crate) fn light_feeds(&self, store: &Store) -> Result<Option<Arc<LightFeeds>>> {
-        match lock(&self.request.contact).clone() {
-            Some(contact) => Ok(contact.light),
-            None => self.machine.group()?.map(|_| self.load_light_feeds(store, None)).transpose(),
-        }
-    }
-
-    fn load_light_feeds(
-        &self,
-        store: &Store,
-        mirrors: Option<Arc<Mirrors>>,
-    ) -> Result<Arc<LightFeeds>> {
-        let roster = self.attesters()?;
-        let voters = roster.iter().map(|(_, it)| it.key).collect();
-        let frontend = self.machine.frontend.clone();
-        let names = roster.clone();
-        let report = move |key: &_| {
-            frontend.notify(Event::VotesUnavailable { key, name: names.name_of(key) })
-        };
-        let mut feeds =
-            LightFeeds::load(store, self.machine.cache(), voters, mirrors, Box::new(report))?;
-        let console = self.machine.console.clone();
-        feeds.on_false_index = Box::new(move |key| {
-            console.notice(Notice::FalseIndex { key, name: roster.name_of(key) })
-        });
-        Ok(feeds.into())
+    /// Makes the last round of another call that of this one.
+    pub(super) fn take_contact_from(&self, other: &Self) {
+        *lock(&self.request.contact) = other.last_contact();
     }
 
     /// Makes the next operation ask the mirrors again.
-    pub(crate) fn forget_mirrors(&self) {
+    pub(super) fn forget_mirrors(&self) {
         *lock(&self.request.contact) = None;
     }
 
     /// Returns the mirrors of a group that the store need not have joined.
-    pub(crate) fn mirrors_of(
+    pub(super) fn mirrors_of(
         &self,
         typed: Option<Address>,
         chain: Option<&Chain>,
     ) -> Result<Option<Arc<Mirrors>>> {
-        Ok(self.contact(typed, chain, false)?.mirrors)
+        Ok(self.new_contact(typed, chain, Timeouts::Short)?.mirrors)
     }
 
-    fn contact(
+    /// Prepares a round of requests. `typed` is the address in a link, beside the mirrors in `chain`.
+    fn new_contact(
         &self,
         typed: Option<Address>,
         chain: Option<&Chain>,
-        is_patient: bool,
+        timeouts: Timeouts,
     ) -> Result<Contact> {
         let config = self.machine.config()?.fetch;
         let faults = Faults::default();
@@ -289,24 +248,24 @@ impl Call {
         let frontend = self.machine.frontend.clone();
         let report = Arc::new(move |fault: Fault| {
             let mut seen = lock(&seen);
-            if seen.iter().all(|it| it.mirror != fault.mirror) {
+            if seen.iter().all(|earlier| earlier.mirror != fault.mirror) {
                 frontend.notify(Event::Mirror(&fault));
                 seen.push(fault.into());
             }
         });
-        let listed = chain.map_or(&[][..], |it| &it.current().terms().mirrors);
+        let listed = chain.map_or(&[][..], |chain| &chain.current().terms().mirrors);
         let has_mirrors = typed.is_some() || !listed.is_empty();
         let is_online = !self.request.offline && !config.offline;
         let logins = is_online.then(|| logins::read(&self.machine)).transpose()?;
-        let mirrors = logins.map(|it| {
+        let mirrors = logins.map(|logins| {
             Mirrors::new(&config, typed, listed, report)
-                .with(&it, self.request.mirror_copy.as_deref(), is_patient)
+                .with(&logins, self.request.mirror_copy.as_deref(), timeouts == Timeouts::Long)
                 .into()
         });
         Ok(Contact {
             at: Instant::now(),
             mirrors,
-            is_patient,
+            timeouts,
             faults,
             light: None,
             nodes: NodesAsked::default(),
@@ -314,14 +273,19 @@ impl Call {
         })
     }
 
+    /// Returns the mirrors as a supplier, with the feeds that this call wants.
     fn mirrored(&self, store: &Arc<Store>, mirrors: Arc<Mirrors>) -> Result<Mirrored> {
         let group = self.machine.group()?.map(Arc::new);
-        let members = group.iter().flat_map(|it| it.members().iter()).map(|(_, it)| it.key);
-        let keys =
-            self.request.author.as_ref().map_or_else(|| members.collect(), |it| vec![it.key]);
+        let members =
+            group.iter().flat_map(|group| group.members().iter()).map(|(_, member)| member.key);
+        let keys = self
+            .request
+            .author
+            .as_ref()
+            .map_or_else(|| members.collect(), |author| vec![author.key]);
         let own = self.machine.keys().attesters()?;
         let is_light = self.request.feeds == Feeds::Excerpts
-            && group.iter().all(|it| it.member(&own).is_none());
+            && group.iter().all(|group| group.member(&own).is_none());
         Ok(Mirrored {
             mirrors,
             store: store.clone(),
@@ -331,66 +295,8 @@ impl Call {
     }
 }
 
-impl Machine {
-    /// Returns the last known version of the group that the store has joined.
-    pub fn group(&self) -> Result<Option<Document>> {
-        Ok(self.group_file().read()?.map(|it| it.chain.current().clone()))
-    }
-
-    /// Returns this machine's name in the group, if it is a member.
-    pub(crate) fn member_name(&self) -> Result<Option<protocol::name::Name>> {
-        let own = self.keys().attesters()?;
-        Ok(self.group()?.and_then(|group| group.member(&own).cloned()))
-    }
-
-    /// Records whether the group is private (SPEC §24.4). `faults` are those of its mirrors, if they
-    /// were asked. Only mirrors that answer without a login show that the group is public.
-    pub(crate) fn mark_privacy(
-        &self,
-        group: &Membership,
-        faults: Option<&[Arc<Fault>]>,
-    ) -> Result<()> {
-        let document = group.chain.current();
-        let mirrors = &document.terms().mirrors;
-        let refusals = faults
-            .unwrap_or_default()
-            .iter()
-            .filter(|fault| matches!(fault.problem, Problem::Login));
-        let mut is_private =
-            trust::internal::secret(document).is_some() || refusals.count() >= mirrors.len().max(1);
-        for mirror in mirrors.iter().chain(&group.address) {
-            is_private |= logins::covers(self, mirror)?;
-        }
-        let ties = Ties::read(self.home())?;
-        if is_private && faults.is_none() && ties.private.is_none() && ties.mirror.is_some() {
-            Ties::change(self.home(), |ties| ties.mirror = None)?;
-            self.tell(Notice::PushesStopped);
-        }
-        if is_private || faults.is_some_and(<[_]>::is_empty) {
-            Ties::change(self.home(), |ties| ties.private = is_private.then(|| document.first()))?;
-        }
-        Ok(())
-    }
-
-    /// Stores new versions. Another command may have been faster, or have left the group.
-    fn adopt(&self, chain: &Chain) -> Result<()> {
-        self.group_file().change(|stored| {
-            let mut stored: Membership = stored.ok_or(MemberError::NoGroup)?;
-            let old = stored.chain.current().clone();
-            chain
-                .versions()
-                .iter()
-                .try_for_each(|it| stored.chain.adopt(it.clone(), attest::now()))?;
-            stored.forget_removed_address();
-            self.mark_privacy(&stored, None)?;
-            self.notify(Event::GroupChanged { old: &old, new: stored.chain.current() });
-            Ok::<_, Error>(stored)
-        })
-    }
-}
-
 /// Returns the chain with all later versions that the mirrors have, if there are any.
-pub(crate) fn advance(mirrors: &Mirrors, mut chain: Chain) -> Result<Option<Chain>> {
+pub(super) fn advance(mirrors: &Mirrors, mut chain: Chain) -> Result<Option<Chain>> {
     let known = chain.versions().len();
     while mirrors.advance(&mut chain)? {}
     Ok((chain.versions().len() > known).then_some(chain))

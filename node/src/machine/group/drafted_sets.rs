@@ -1,0 +1,117 @@
+//! Chooses the package sets of a draft, and the packages in them that the members build.
+
+use eval::Mode;
+use local::tree::{Packed, Tree};
+use store::Assembly;
+use trust::group::{Document, GroupError, PackageSet, Terms};
+
+use crate::{
+    machine::{
+        Allowed, Call, Changes, Project, Result, group::drafting::own_version,
+        release::publishing::add_tree,
+    },
+    release::{self, PROJECT},
+};
+
+/// The attribute in which a set lists the packages that `assize eval --list` omits.
+const HIDDEN_PACKAGES: &str = "hiddenPackages";
+
+impl Call {
+    /// Replaces the sets in `terms`. Users keep the current set until the delay of a new one is over.
+    pub(super) fn change_packages(
+        &self,
+        terms: &mut Terms,
+        current: Option<&Document>,
+        changes: &Changes,
+    ) -> Result<()> {
+        let now = attest::now();
+        let used = current.map(|current| current.packages(now).clone());
+        terms.packages.retain(|set| Some(set) == used.as_ref() || set.from > now);
+        let tree = match (&changes.packages, terms.packages.last()) {
+            (None, Some(_)) if changes.only.is_empty() => return Ok(()),
+            (None, Some(newest)) => self.tree_from_peers(newest.archive())?,
+            (project, _) => {
+                terms.assize = own_version();
+                self.pin_packages(project.as_ref().unwrap_or(&Project::builtin()), changes.allowed)?
+            }
+        };
+        let known = terms.packages.iter().find(|set| set.archive() == tree.archive);
+        let first_use =
+            if used.is_some() { now.saturating_add(changes.delay.as_secs()) } else { now };
+        let from = known.map_or(first_use, |set| set.from);
+        let attributes = match (&changes.only[..], terms.packages.last()) {
+            ([], Some(last)) => self.kept_attributes(last, &tree)?,
+            ([all], _) if all == "." => self.attributes(&tree, &[])?,
+            (only, _) => self.attributes(&tree, only)?,
+        };
+        let new = PackageSet { nar: tree.archive.nar, size: tree.archive.size, from, attributes };
+        terms.packages = used.filter(|_| from > now).into_iter().chain([new]).collect();
+        Ok(())
+    }
+
+    /// Returns the packages of `new` that the members have built so far, or all if they built all.
+    fn kept_attributes(&self, last: &PackageSet, new: &Tree) -> Result<Vec<String>> {
+        // A set that is lost or broken must still be replaceable.
+        let all = self.tree_from_peers(last.archive()).and_then(|tree| self.attributes(&tree, &[]));
+        if all.is_ok_and(|attributes| attributes == last.attributes) {
+            return self.attributes(new, &[]);
+        }
+        let mut kept = Vec::new();
+        for attribute in last.attributes.chunks(1) {
+            match self.attributes(new, attribute) {
+                Err(error) if error.is_missing() => {}
+                found => kept.extend(found?),
+            }
+        }
+        Ok(kept)
+    }
+
+    /// Adds a source tree to the store, with a project, its sets and this version's library.
+    fn pin_packages(&self, project: &Project, allowed: Allowed) -> Result<Tree> {
+        let store = self.machine.store()?;
+        let cache = self.machine.cache();
+        let mut parts: Vec<(String, _)> = Vec::new();
+        if project.builtin {
+            parts.push((PROJECT.into(), self.machine.builtin_set()?.path));
+        } else {
+            let request = self.request(project, None, None, Mode::List)?;
+            let copy = self.machine.copy_project(&request.root, allowed)?;
+            add_tree(&store, &copy)?;
+            allowed.check(&store, &request.root, &copy.archive.nar)?;
+            parts.extend(request.sets.into_iter().chain([(PROJECT.into(), copy.path)]));
+        }
+        let packed = parts.iter().map(|(_, from)| Packed::from_path(cache, from, &[]));
+        let packed = packed.collect::<std::io::Result<Vec<_>>>()?;
+        let mut all = Assembly::default();
+        for ((name, _), part) in parts.iter().zip(&packed) {
+            all.add(name, Assembly::from(&part.archive))?;
+        }
+        eval::pin_library(&mut all)?;
+        let tree = Tree::assemble(cache, &all)?;
+        add_tree(&store, &tree).map(|()| tree)
+    }
+
+    /// Returns `only` if the set has these attributes, or all packages if `only` is empty.
+    fn attributes(&self, tree: &Tree, only: &[String]) -> Result<Vec<String>> {
+        let evaluate = |attribute: &str, mode| {
+            self.evaluate_request(&release::request(tree, attribute, mode)?)
+        };
+        if !only.is_empty() {
+            return only
+                .iter()
+                .map(|attribute| evaluate(attribute, Mode::List).map(|_| attribute.clone()))
+                .collect();
+        }
+        let hidden: Vec<String> = match evaluate(HIDDEN_PACKAGES, Mode::Json) {
+            Err(error) if error.is_missing() => Vec::new(),
+            listed => serde_json::from_str(&listed?.json.unwrap_or_default()).map_err(|_| {
+                GroupError::Field { field: HIDDEN_PACKAGES, rule: "be a list of attributes" }
+            })?,
+        };
+        let mut visible = evaluate("", Mode::List)?.attributes;
+        visible.retain(|listed| {
+            matches!(listed.kind.as_str(), "derivation" | "output" | "object" | "error")
+        });
+        Ok(visible.into_iter().map(|listed| listed.path).chain(hidden).collect())
+    }
+}

@@ -1,0 +1,65 @@
+//! Keeps excerpts of long feeds, and gets the whole feeds for the operations that need them.
+
+use std::sync::Arc;
+
+use attest::judgement::Excerpts as _;
+use mirror::{LightFeeds, Mirrors};
+use store::Store;
+
+use crate::machine::{Call, Event, MemberError, Result, notice::Notice, purpose::Feeds};
+
+impl Call {
+    /// Returns a call that downloads even long feeds completely, to audit or to relay them.
+    #[must_use]
+    pub fn with_whole_feeds(&self) -> Self {
+        self.with(|request| {
+            request.feeds = Feeds::Whole;
+            request.contact = Arc::default();
+        })
+    }
+
+    /// Replaces all excerpts with whole feeds, for an operation that searches the store's statements.
+    pub fn require_whole_feeds(&self, store: &Arc<Store>) -> Result<()> {
+        let partial = || -> Result<_> {
+            Ok(self
+                .light_feeds(store)?
+                .and_then(|light| light.feeds().first().map(|(head, _)| head.attester())))
+        };
+        if partial()?.is_none() {
+            return Ok(());
+        }
+        let whole = self.with_whole_feeds();
+        whole.ask_mirrors(store)?;
+        self.take_contact_from(&whole);
+        partial()?.map_or(Ok(()), |key| Err(MemberError::PartialFeed(key).into()))
+    }
+
+    /// Returns the excerpts that go beyond the feeds in the store.
+    pub(crate) fn light_feeds(&self, store: &Store) -> Result<Option<Arc<LightFeeds>>> {
+        match self.last_contact() {
+            Some(contact) => Ok(contact.light),
+            None => self.machine.group()?.map(|_| self.load_light_feeds(store, None)).transpose(),
+        }
+    }
+
+    pub(super) fn load_light_feeds(
+        &self,
+        store: &Store,
+        mirrors: Option<Arc<Mirrors>>,
+    ) -> Result<Arc<LightFeeds>> {
+        let roster = self.attesters()?;
+        let voters = roster.iter().map(|(_, attester)| attester.key).collect();
+        let frontend = self.machine.frontend.clone();
+        let names = roster.clone();
+        let report = move |key: &_| {
+            frontend.notify(Event::VotesUnavailable { key, name: names.name_of(key) })
+        };
+        let mut feeds =
+            LightFeeds::load(store, self.machine.cache(), voters, mirrors, Box::new(report))?;
+        let console = self.machine.console.clone();
+        feeds.on_false_index = Box::new(move |key| {
+            console.notice(Notice::FalseIndex { key, name: roster.name_of(key) })
+        });
+        Ok(feeds.into())
+    }
+}

@@ -1,0 +1,39 @@
+//! Finds out whether the store's group is private.
+
+use std::sync::Arc;
+
+use attest::{group::Membership, internal::ties::Ties};
+use mirror::{Fault, Problem};
+
+use crate::machine::{Machine, Result, group::logins, notice::Notice};
+
+impl Machine {
+    /// Records whether the group is private (SPEC §24.4). `faults` are those of its mirrors, if they
+    /// were asked. Only mirrors that answer without a login show that the group is public.
+    pub(super) fn mark_privacy(
+        &self,
+        group: &Membership,
+        faults: Option<&[Arc<Fault>]>,
+    ) -> Result<()> {
+        let document = group.chain.current();
+        let mirrors = &document.terms().mirrors;
+        let refusals = faults
+            .unwrap_or_default()
+            .iter()
+            .filter(|fault| matches!(fault.problem, Problem::Login));
+        let mut is_private =
+            trust::internal::secret(document).is_some() || refusals.count() >= mirrors.len().max(1);
+        for mirror in mirrors.iter().chain(&group.address) {
+            is_private |= logins::covers(self, mirror)?;
+        }
+        let ties = Ties::read(self.home())?;
+        if is_private && faults.is_none() && ties.private.is_none() && ties.mirror.is_some() {
+            Ties::change(self.home(), |ties| ties.mirror = None)?;
+            self.tell(Notice::PushesStopped);
+        }
+        if is_private || faults.is_some_and(<[_]>::is_empty) {
+            Ties::change(self.home(), |ties| ties.private = is_private.then(|| document.first()))?;
+        }
+        Ok(())
+    }
+}

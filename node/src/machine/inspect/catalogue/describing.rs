@@ -1,0 +1,105 @@
+//! Describes one package, and the way in which this machine would get it.
+
+use std::{collections::BTreeSet, time::Duration};
+
+use eval::Mode;
+use net::{control::NodeClient, peers::PeersFile};
+use protocol::{id::NarHash, name::Name};
+use serde::Serialize;
+
+use super::Entry;
+use crate::{
+    machine::{
+        Call, Error, FetchRequest, PackageError, Project, ProjectError, Result,
+        package_name::PackageName, purpose::Purpose, single_root,
+    },
+    schedule::peer_archive,
+};
+
+/// The way in which this machine would get a package.
+#[derive(Serialize)]
+#[serde(tag = "by", rename_all = "camelCase")]
+pub enum Supply {
+    Store {
+        nar: NarHash,
+    },
+    Download {
+        nar: NarHash,
+        bytes: u64,
+    },
+    /// `missing` has the files that no server offers, and that the store lacks.
+    Build {
+        missing: BTreeSet<Name>,
+    },
+    /// The group can accept nothing, so its set may be outdated.
+    Refused {
+        reason: String,
+    },
+}
+
+impl Call {
+    /// Describes a package or a release. May download accepted outputs that its evaluation reads.
+    pub fn describe(&self, project: &Project, attribute: &str) -> Result<(Entry, Supply)> {
+        let package = PackageName::parse(attribute, project.file.as_deref())?;
+        if let PackageName::Link(author) = &package {
+            return self.trusting(author)?.describe(project, &author.reference().to_string());
+        }
+        let is_alone = self.machine.group()?.is_none()
+            && self.request.author.is_none()
+            && (self.attesters()?.is_empty()
+                || PeersFile::new(self.machine.home()).read()?.peers.is_empty()
+                    && NodeClient::connect(self.machine.home()).is_err());
+        let call = self.with_purpose(Purpose::Describe).with(|request| request.offline |= is_alone);
+        let store = self.machine.store()?;
+        let mut entry = self
+            .indexed(project, attribute)?
+            .unwrap_or_else(|| Entry { name: attribute.into(), ..Entry::default() });
+        let request = FetchRequest {
+            evaluation: Default::default(),
+            actions: vec![],
+            policy: self.request.policy.clone(),
+            wait: Duration::ZERO,
+        };
+        let plan = match call.plan_fetch_of(&store, project, &[attribute.into()], request, |_| {}) {
+            Err(Error::Package(PackageError::Download(_))) => Default::default(),
+            plan => plan?,
+        };
+        let evaluation = match call.evaluate(project, Some(attribute), Mode::Build) {
+            Err(Error::Project(ProjectError::NotFetched(needed))) => *needed,
+            evaluated => evaluated.map(|(_, evaluation)| evaluation)?,
+        };
+        if !evaluation.is_incomplete {
+            let root = single_root(&evaluation, attribute)?.clone();
+            entry = Entry {
+                version: root.version,
+                description: root.description,
+                about: root.about,
+                access: root.access,
+                ..entry
+            };
+        }
+        let output = plan.outputs.iter().flatten().max_by_key(|output| output.output == "out");
+        let was_built_here = plan.lines.iter().any(|(_, verdict)| verdict.is_none());
+        let is_of_group = !matches!(package, PackageName::Release(_))
+            && self.is_judged_by_group(&call.project_path(project, false)?);
+        if let Some(Err(error)) = is_of_group.then(|| self.check_quorum(&store)) {
+            return Ok((entry, Supply::Refused { reason: error.to_string() }));
+        }
+        let supply = match output {
+            Some(output) if plan.download.is_empty() => Supply::Store { nar: output.nar },
+            Some(output) if !was_built_here => Supply::Download {
+                nar: output.nar,
+                bytes: crate::substitute::total(&plan.download),
+            },
+            _ => {
+                let missing = evaluation.derivations.values().filter(|derivation| {
+                    peer_archive(derivation).is_some_and(|nar| !store.contains(&nar))
+                });
+                Supply::Build {
+                    missing: missing.map(|derivation| derivation.name().clone()).collect(),
+                }
+            }
+        };
+        Ok((entry, supply))
+    }
+}
