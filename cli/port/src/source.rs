@@ -121,10 +121,11 @@ fn download(
     context.tell(&format!("downloading {text}"));
     let locations = vec![text.clone()];
     let name = name.clone();
-    let ((file, hash), _scratch) = context.machine.default_call().fetching(move |config, scratch| {
-        let file = newest::download(locations, &name, config, scratch)?;
-        newest::hash(&file, Algorithm::Sha256).map(|hash| (file, hash))
-    })?;
+    let ((file, hash), _scratch) =
+        context.machine.default_call().fetching(move |config, scratch| {
+            let file = newest::download(locations, &name, config, scratch)?;
+            newest::hash(&file, Algorithm::Sha256).map(|hash| (file, hash))
+        })?;
     fs::copy(file, work.path("archive"))?;
     let (kind, rest) = text.split_once(':').unwrap_or_default();
     let fields = match location {

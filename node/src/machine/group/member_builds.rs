@@ -90,7 +90,7 @@ impl Call {
             agenda.jobs.rotate_left((attest::now() / 86_400 * 7919) as usize % all.len());
         }
         let mut builder = self.as_member(member, jobs, deadline);
-        if Some(member) != own {
+        if Some(member) != own && self.request.purpose.may_build() {
             builder.request.purpose = Purpose::BuildForKeyFile;
         }
         let key = format!("group build {:?} {member}", self.machine.home());

@@ -8,7 +8,7 @@ use std::{
 use net::{
     control::NodeClient,
     driver::{Command, Driver, NodeEvent, execute::Requester},
-    internal::Handle,
+    internal::{FAREWELL_TIMEOUT, Handle},
     peers::PeersFile,
 };
 use store::Store;
@@ -59,7 +59,9 @@ impl Drop for LocalNode {
                 let _ = self.commands.send(Command::Stop).await;
                 let _ = running.await;
             };
-            let _ = runtime.block_on(async { tokio::time::timeout(SHUTDOWN_TIMEOUT, end).await });
+            let _ = runtime.block_on(async {
+                tokio::time::timeout(FAREWELL_TIMEOUT + SHUTDOWN_TIMEOUT, end).await
+            });
             runtime.shutdown_background();
         }
     }
