@@ -89,7 +89,7 @@ pub enum RebuildError {
     TooLarge { bytes: u64, limit: u64 },
     /// The action is a fetch, and none of the attested archives contains the file with the expected
     /// hash.
-    #[error("no attester in the roster has the file for the fetch {action}")]
+    #[error("no builder in the roster has the file for the fetch {action}")]
     NoFile { action: ActionId },
     /// Some inputs are neither sources nor outputs of actions that could be found.
     #[error("no known action produces {}", names(.inputs))]

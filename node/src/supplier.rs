@@ -215,9 +215,9 @@ pub enum SubstituteError {
     NoNode,
     #[error("cannot download {nar}: {}", describe(*why))]
     DownloadFailed { nar: NarHash, why: DownloadError },
-    #[error("other attesters agree on {nar}, which is not the file with the hash {wanted}")]
+    #[error("other builders agree on {nar}, which is not the file with the hash {wanted}")]
     Other {
-        /// The archive that other attesters agree on.
+        /// The archive that other builders agree on.
         nar: NarHash,
         /// The expected hash of the file, from the derivation.
         wanted: Sri,

@@ -105,7 +105,7 @@ pub struct Equivocation(Box<[Signed; 2]>);
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum EquivocationError {
     /// The statements are from different attesters.
-    #[error("the statements are from different attesters: `{first}` and `{second}`")]
+    #[error("the statements are from different builders: `{first}` and `{second}`")]
     Attesters {
         /// The attester of the first statement.
         first: AttesterKey,

@@ -129,7 +129,8 @@ fn check(line: &str, output: CommandOutput) -> String {
 /// Adds the examples of `command` and of its subcommands to `examples`. Panics if a help text does
 /// not end with one or two examples of its command.
 fn collect_examples(shell: &Shell, command: &str, examples: &mut Vec<(String, Vec<String>)>) {
-    let help = shell.ok(&format!("assize {command} --help"));
+    let asked = if command.is_empty() { "--all" } else { command };
+    let help = shell.ok(&format!("assize {asked} --help"));
     let (help, end) = help.rsplit_once("\nExamples:\n").unwrap_or((&help, ""));
     let lines: Vec<_> = end.lines().map(|line| line.trim_start().to_owned()).collect();
     let start = format!("assize {command}");

@@ -53,7 +53,9 @@ fn transcript(script: &str) -> String {
 
 #[test]
 fn help() {
-    insta::assert_snapshot!(transcript("assize --help\nassize install --help\nassize trust -h"));
+    insta::assert_snapshot!(transcript(
+        "assize --help\nassize help --all\nassize install --help\nassize trust -h"
+    ));
 }
 
 #[test]

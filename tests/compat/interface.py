@@ -20,6 +20,8 @@ local objects = {
 
 def commands(place: Place, command: str) -> Iterator[str]:
     text = place.ok("me", f"{command} --help")
+    if "assize help --all" in text:
+        text = place.ok("me", "help --all")
     yield from (f"exit {code}" for code in re.findall(r"^ +(\d+)  ", text.partition("Exit codes")[2], re.M))
     for entry in re.split(r"\n(?= {2,6}-[-\w])", text.partition("\nOptions:")[2])[1:]:
         head = re.split(r"  |\n", entry.strip())[0]

@@ -175,7 +175,7 @@ fn manual_commands_have_documented_output() {
     carol.sandbox.fails(
         &["audit", "diff", "double", "--between", "alice", "zoe"],
         4,
-        &["unknown attester `zoe`"],
+        &["unknown builder `zoe`"],
     );
     carol.sandbox.fails(&["audit", "list", "--since", "yesterday"], 2, &["is not a date"]);
     carol.sandbox.ok(["audit", "report", "-o", "report.html"]);

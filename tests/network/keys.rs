@@ -213,7 +213,7 @@ fn user_with_fresh_policy(alice: &Machine) -> Machine {
     send_feed(alice, &user);
     assert!(user.wait_for_verdict("a", 0).contains("alice: agrees, as of 3 days ago"));
     user.sandbox.configure("{ policy: { preset: 'one', fresh: '2 days' } }");
-    assert!(user.wait_for_verdict("a", 10).contains("the policy requires more recent news"));
+    assert!(user.wait_for_verdict("a", 10).contains("the policy requires a more recent signature"));
     user
 }
 
@@ -252,7 +252,7 @@ fn new_head_does_not_hide_withheld_retraction() {
     sh(&alice, &format!("{past} $0 attest retract 0; $0 attest publish"));
     alice.sandbox.ok(["attest", "export", "--from", "9", "-o", "head"]);
     assert_eq!(user.sandbox.ok(["attest", "import", &path(&alice, "head")]), "1 new, 0 known\n");
-    user.sandbox.fails(&["fetch", "--offline", "a"], 10, &["no recent news from alice"]);
+    user.sandbox.fails(&["fetch", "--offline", "a"], 10, &["no recent signature from alice"]);
     send_feed(&alice, &user);
     assert!(user.wait_for_verdict("a", 10).contains("retracted by entry 1"));
     let revoked = sh(&alice, "$0 key revoke --now --since 1; $0 key rotate; $0 attest publish");

@@ -324,7 +324,7 @@ fn makers_of_executed_programs_can_deceive() {
     let command = format!("assize who-can-fool-me -f {} hello numbers.primes", packages.display());
     let answer = workspace.ok("alice", &command);
     let (hello, primes) = answer.trim_end().rsplit_once('\n').unwrap();
-    assert!(primes.starts_with("`numbers.primes`: no attester"), "{answer}");
+    assert!(primes.starts_with("`numbers.primes`: no builder"), "{answer}");
     let manual = fs::read_to_string(repository().join("docs/policy.md")).unwrap();
     let documented = blocks(&manual, "console")[0].split_once('\n').unwrap().1;
     let (before_hash, after_hash) = documented.trim_end().split_once('…').unwrap();

@@ -384,7 +384,7 @@ fn fetch_refuses_wrong_file_despite_votes() {
     dave.sandbox.fails(
         &["fetch", "file"],
         102,
-        &["other attesters agree on nar:", "is not the file with the hash"],
+        &["other builders agree on nar:", "is not the file with the hash"],
     );
     // The wrong archive is now in the store, but the build does not use it.
     let output = dave.sandbox.run(["build", "file"]);
@@ -408,7 +408,7 @@ fn fetch_refuses_wrong_file_despite_votes() {
     erin.sandbox.fails(
         &["attest", "rebuild", &fetch_action],
         4,
-        &["no attester in the roster has the file"],
+        &["no builder in the roster has the file"],
     );
     assert!(!erin.store().contains(&wrong));
     // A rebuilder also downloads the correct file from a peer that has it, and discards incorrect

@@ -55,7 +55,7 @@ pub enum GroupError {
     Expired(u64),
     #[error("the group's member `{name}` conflicts with your roster")]
     Clash { name: Name, source: Box<RosterError> },
-    #[error("`{0}` has different attesters in your roster and in the group's document")]
+    #[error("`{0}` has different builders in your roster and in the group's document")]
     Pool(Name),
 }
 

@@ -183,8 +183,8 @@ impl fmt::Display for Note {
                 match attesters {
                     1.. if *preset == Preset::Solo => f.write_str("the group `mine` is empty"),
                     0 => f.write_str("the roster is empty"),
-                    1 => f.write_str("the roster has only one attester"),
-                    n => write!(f, "the roster has only {n} attesters"),
+                    1 => f.write_str("the roster has only one builder"),
+                    n => write!(f, "the roster has only {n} builders"),
                 }
             }
             Self::NeedsSelf { at } => {
@@ -193,7 +193,7 @@ impl fmt::Display for Note {
             Self::Expired { at, expired } => {
                 write!(
                     f,
-                    "{at}: cannot be met, because these voters have expired: {}",
+                    "{at}: cannot be met, because these builders have expired: {}",
                     list(expired)
                 )
             }
@@ -257,7 +257,7 @@ pub enum PolicyFault {
     #[error("`{0}` and `{1}` cannot be used together")]
     ConflictingFields(&'static str, &'static str),
     /// No attester, group or rule has this name.
-    #[error("unknown attester, group or rule `{name}`{}", did_you_mean(.meant))]
+    #[error("unknown builder, group or rule `{name}`{}", did_you_mean(.meant))]
     UnknownName {
         /// The unknown name.
         name: String,
@@ -296,7 +296,7 @@ pub enum PolicyFault {
         of: usize,
     },
     /// The rule requires more distinct operators than there are among its voters.
-    #[error("needs at least {need} operators, but its voters have only {of}")]
+    #[error("needs at least {need} operators, but its builders have only {of}")]
     TooFewOperators {
         /// Number of required operators.
         need: usize,
@@ -317,7 +317,7 @@ pub enum PolicyFault {
         second: usize,
     },
     /// A rule with `distinct` contains a nested rule.
-    #[error("with `distinct`, `of` can contain only attesters and groups")]
+    #[error("with `distinct`, `of` can contain only builders and groups")]
     DistinctNested,
     /// Named rules refer to each other in a cycle.
     #[error("rules refer to each other: {}", .0.join(" → "))]

@@ -111,7 +111,7 @@ pub enum RosterError {
         found: u64,
     },
     /// The roster has too many attesters.
-    #[error("{found} attesters, but at most {limit} are allowed", limit = limits::ATTESTERS_MAX)]
+    #[error("{found} builders, but at most {limit} are allowed", limit = limits::ATTESTERS_MAX)]
     TooMany {
         /// Number of attesters.
         found: usize,
@@ -167,7 +167,7 @@ pub enum RosterError {
         second: AttesterKey,
     },
     /// An attester and a group have the same name.
-    #[error("`{name}` is an attester and also a group that `{member}` is in; rename one of them")]
+    #[error("`{name}` is a builder and also a group that `{member}` is in; rename one of them")]
     NameIsGroup {
         /// The name.
         name: Name,
@@ -215,7 +215,7 @@ pub enum RosterError {
         character: char,
     },
     /// The roster has no attester with this name.
-    #[error("unknown attester `{name}`{}", did_you_mean(.meant))]
+    #[error("unknown builder `{name}`{}", did_you_mean(.meant))]
     UnknownAttester {
         /// The unknown name.
         name: Name,
@@ -262,7 +262,7 @@ impl<'de> Deserialize<'de> for Pairs {
             type Value = Pairs;
 
             fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                f.write_str("an object that maps names to attesters")
+                f.write_str("an object that maps names to builders")
             }
 
             fn visit_map<A: de::MapAccess<'de>>(self, mut map: A) -> Result<Pairs, A::Error> {
@@ -567,7 +567,7 @@ mod tests {
         roster.regroup(&name("a"), groups("h")).unwrap();
         assert_eq!(roster.get(&name("a")).unwrap().groups, groups("h"));
         let error = roster.regroup(&name("aa"), groups("h")).unwrap_err();
-        assert_eq!(error.to_string(), "unknown attester `aa`; did you mean `a`?");
+        assert_eq!(error.to_string(), "unknown builder `aa`; did you mean `a`?");
         assert_eq!(roster.remove(&name("a")).unwrap().key, key(1));
         assert!(matches!(roster.remove(&name("a")), Err(RosterError::UnknownAttester { .. })));
         assert_eq!(roster.name_of(&key(1)), None);

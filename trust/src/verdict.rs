@@ -489,7 +489,7 @@ impl fmt::Display for Verdict {
                     write!(f, "; has {have}")?;
                 }
                 if self.stale_voters().next().is_some() {
-                    write!(f, "; no recent news from {}", list(self.stale_voters()))?;
+                    write!(f, "; no recent signature from {}", list(self.stale_voters()))?;
                 }
             }
             Outcome::Disputed => {
@@ -499,7 +499,7 @@ impl fmt::Display for Verdict {
                     write!(f, "{separator}{}", voters(side))?;
                 }
             }
-            Outcome::Untrusted => write!(f, "untrusted: none of the rule's voters has voted")?,
+            Outcome::Untrusted => write!(f, "untrusted: none of the rule's builders has voted")?,
         }
         if self.accepted().is_some() && sides.len() > 1 {
             let word = if self.reasoning.alarm { "ALARM: " } else { "" };

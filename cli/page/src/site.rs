@@ -133,7 +133,7 @@ impl Site {
         let voter = |(name, attester): (&Name, &trust::roster::Attester)| {
             let ineligible = voters.ineligible().get(name).map(|reason| match reason {
                 Ineligible::Expired { .. } => "its entry has expired",
-                Ineligible::SameAs { .. } => "it has the key of another voter",
+                Ineligible::SameAs { .. } => "it has the key of another builder",
                 Ineligible::TooManySuccessors => "its key has too many successors",
                 Ineligible::Invalidated(Invalidation::Equivocated) => {
                     "its key has signed two different feeds"

@@ -42,7 +42,7 @@ function describe (site, it) {
       paragraph('Verdict: ', badge(verdict), ` – ${verdict.reason.replace(/^accepted: |`/g, '')}`),
       list(verdict.dissent.map(text => element('span', { className: 'error' }, text.replaceAll('`', '')))),
       result && element('p', { className: 'dim' }, `The result has ${size(result.size)}, and the hash `, element('code', {}, result.nar), '.')),
-    verdict.voters.length > 0 && table(['Builder', 'Builds', 'Engine', 'News'], verdict.voters.map(voter), 'stacked')
+    verdict.voters.length > 0 && table(['Builder', 'Builds', 'Engine', 'Last signed'], verdict.voters.map(voter), 'stacked')
   ]
 }
 
@@ -142,7 +142,7 @@ function rebuildSection (site, runner, it) {
     const others = names(all.flatMap(it => [...it.differ, ...it.copied]))
     const unconfirmed = all.filter(it => it.agree.length === 0).length
     const done = `${count(all.length, 'build')} in ${seconds(begun)}`
-    if (others) return [`Different from the claims of ${others}. Finished ${done}.`, 'error']
+    if (others) return [`Different from the results of ${others}. Finished ${done}.`, 'error']
     if (unconfirmed > 0) return [`Built: ${done}. For ${unconfirmed} of them, there is no vote to compare with.`, 'pending']
     return [`Identical: ${done}, with the same outputs as ${names(all.flatMap(it => it.agree))}.`, 'accepted']
   }, finding)

@@ -41,7 +41,7 @@ export function trustView (site) {
     element('code', {}, key)
   ]
   const update = () => fill(current,
-    section(site.choice ? 'Your roster' : 'The roster that this site proposes', table(['Builder', 'News', 'Key'], site.trust.voters.map(voter), 'stacked')),
+    section(site.choice ? 'Your roster' : 'The roster that this site proposes', table(['Builder', 'Last signed', 'Key'], site.trust.voters.map(voter), 'stacked')),
     list(site.trust.rules.map(sentence)),
     list(site.trust.warnings.map(text => element('span', { className: 'pending' }, sentence(`warning: ${text}`)))),
     section('Mirrors', list(site.mirrors.map(url => element('code', {}, url)))))

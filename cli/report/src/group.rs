@@ -224,7 +224,7 @@ fn obstacle(standing: &Standing, member: &Name) -> Option<String> {
             format!("knows a version {number} of the group that no mirror or node has supplied")
         }
         Obstacle::Future => {
-            "has news from the future, so your clock is slow, or theirs was fast".into()
+            "has a signature from the future, so your clock is slow, or theirs was fast".into()
         }
     })
 }

@@ -146,7 +146,7 @@ pub fn changes(
 /// Describes the fewest operators that could deceive this machine.
 pub fn exposure(exposure: &Exposure) -> String {
     let Exposure::Coalition { operators, voters, smallest } = exposure else {
-        return "no attester, because only local builds are accepted".into();
+        return "no builder, because only local builds are accepted".into();
     };
     let least = if *smallest { "" } else { "at most " };
     let keys =

@@ -31,7 +31,7 @@ pub fn rebuild_error(action: &ActionId, error: &RebuildError) -> CliError {
         RebuildError::NoOrigin { .. } => (
             Code::NotFound,
             format!(
-                "run `assize trust add NAME TICKET` to follow the attester that has built them, or take them on trust with `assize attest rebuild --unverified-inputs {action}`"
+                "run `assize trust add NAME TICKET` to follow the builder that has built them, or take them on trust with `assize attest rebuild --unverified-inputs {action}`"
             ),
         ),
         RebuildError::WrongProducers { .. } => {

@@ -89,7 +89,7 @@ pub fn explain(action: &ActionId, package: &Name, verdict: &Verdict) -> Vec<Line
     }
     if reasoning.unknown_keys > 0 {
         lines.push(Line::new(format!(
-            "not counted: claims from {}",
+            "not counted: statements from {}",
             output::count(reasoning.unknown_keys, "unknown key")
         )));
     }
@@ -126,7 +126,9 @@ fn add_rule_lines(
                 VoterStatus::Unproven => {
                     line.and("agrees, but without the required execution proof")
                 }
-                VoterStatus::Stale => line.and("agreed, but the policy requires more recent news"),
+                VoterStatus::Stale => {
+                    line.and("agreed, but the policy requires a more recent signature")
+                }
                 VoterStatus::Differs => line.and_styled(Style::Error, "got different outputs"),
                 VoterStatus::Nothing => {
                     match excluded.iter().any(|claim| claim.voter.as_str() == node.rule) {
@@ -235,7 +237,7 @@ pub fn next_step(verdict: &Verdict, has_node: bool) -> Option<String> {
             }
         }),
         Outcome::Disputed => Some(
-            "run `assize build --rebuild` to find out who is right, and `assize trust remove NAME` to stop trusting an attester"
+            "run `assize build --rebuild` to find out who is right, and `assize trust remove NAME` to stop trusting a builder"
                 .into(),
         ),
     }

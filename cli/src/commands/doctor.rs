@@ -108,7 +108,7 @@ impl Doctor {
 /// Returns a warning if the group has too few fresh members to accept anything.
 fn stale_group(call: &Call) -> Option<Check> {
     let trust = call.standing(&call.machine.store().ok()?).ok()??.trust;
-    let found = "too few members have recent news, so nothing is accepted";
+    let found = "too few members have signed recently, so nothing is accepted";
     (!trust.policy().has_quorum(trust.voters()))
         .then(|| Check::problem(State::Warning, "group", found, "run `assize group show`"))
 }
@@ -122,7 +122,7 @@ fn network(call: &Call) -> Result<Vec<Check>, Error> {
     let faults = call.standing(&store)?.and_then(|standing| standing.faults).unwrap_or_default();
     let mut found = Vec::from_iter(faults.iter().map(|fault| report::group::fault(fault)));
     found.extend(absent.map(|peers| report::network::unreachable(&peers)));
-    let remedy = "check your connection, then ask its operator";
+    let remedy = "check your connection, then ask its owner";
     Ok(found
         .into_iter()
         .map(|text| Check::problem(State::Warning, "network", text, remedy))

@@ -37,7 +37,7 @@ const PACKAGES_SHOWN_MAX: usize = 6;
 ///
 /// For an attribute, also considers its dependencies, and lists the fetched files that provide the
 /// build's compilers and other programs. With --attester, shows which verdicts depend on one
-/// attester.
+/// builder.
 #[derive(clap::Args, Debug)]
 #[command(after_help = examples!("assize who-can-fool-me", "assize who-can-fool-me lua"))]
 pub(crate) struct WhoCanFoolMe {
@@ -48,7 +48,7 @@ pub(crate) struct WhoCanFoolMe {
     #[command(flatten)]
     project: ProjectArgs,
 
-    /// Show which verdicts would change if this attester lied, or did not vote
+    /// Show which verdicts would change if this builder lied, or did not vote
     #[arg(long, value_name = "NAME", conflicts_with = "attributes")]
     attester: Option<Name>,
 }
@@ -160,8 +160,8 @@ fn print_impact(
     attester: &Name,
 ) -> Result<ExitCode, CliError> {
     if judgement.roster().get(attester).is_none() {
-        return Err(CliError::new(Code::NotFound, format!("unknown attester `{attester}`"))
-            .hint("run `assize trust list` to list the attesters"));
+        return Err(CliError::new(Code::NotFound, format!("unknown builder `{attester}`"))
+            .hint("run `assize trust list` to list the builders"));
     }
     let policy: &Policy = judgement.policy();
     let mut actions = Vec::new();

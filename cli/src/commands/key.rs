@@ -71,7 +71,7 @@ pub(crate) enum KeyCommand {
     },
     /// Replace the key with a new one
     ///
-    /// The old key names its successor, so both count as one voter for everyone who trusts the old
+    /// The old key names its successor, so both count as one builder for everyone who trusts the old
     /// key.
     #[command(after_help = examples!("assize key rotate"))]
     Rotate {
@@ -210,7 +210,7 @@ fn rotate(context: &Context, ssh_key: Option<&Path>) -> Result<(), CliError> {
     }
     output::say(&successor.to_string())?;
     context.tell(match attest::key_status(&store, &from)?.successor() == Some(successor) {
-        true => "people who trust the old key count the new one as the same voter, once they have the old key's feed",
+        true => "people who trust the old key count the new one as the same builder, once they have the old key's feed",
         false => "the old key no longer counts and cannot name a successor; share the new key with the people who trust you",
     });
     context.tell("make a new backup, and restart any node or command that rebuilds packages");

@@ -67,7 +67,7 @@ pub(crate) struct Site {
     name: Name,
 
     /// Policy that the page proposes: a preset, a rule such as `2 of alice,bob,carol`, or a file
-    /// [default: that of your group, or `majority`, or `one` if there is a single attester]
+    /// [default: that of your group, or `majority`, or `one` if there is a single builder]
     #[arg(long, value_name = "POLICY")]
     policy: Option<String>,
 

@@ -26,26 +26,26 @@ const ACTIONS_SHOWN_MAX: usize = 10;
 
 /// Choose whose builds you trust
 ///
-/// You give each attester a name, which nobody else can change. Connecting to a peer does not mean
-/// trusting it. The policy (`assize policy`) sets how many trusted attesters must agree.
+/// You give each builder a name, which nobody else can change. Connecting to a peer does not mean
+/// trusting it. The policy (`assize policy`) sets how many trusted builders must agree.
 #[derive(clap::Subcommand, Debug)]
 #[command(after_help = examples!("assize trust list", "assize trust list --json"))]
 pub(crate) enum TrustCommand {
-    /// Trust an attester, under a name of your choice
+    /// Trust a builder, under a name of your choice
     #[command(after_help = examples!("assize trust add alice key:rkeohxlubhyzl7ks3mwtzos5olfgocn7dwkbeg7toseadnapn5ois7qm"))]
     Add {
-        /// Your name for the attester
+        /// Your name for the builder
         name: Name,
         /// Key from `assize key show`, or ticket from `assize peer invite`
         #[arg(value_name = "KEY|TICKET", value_parser = key_or_ticket)]
         key: AttesterKey,
-        /// Group that the attester belongs to; can be repeated
+        /// Group that the builder belongs to; can be repeated
         #[arg(short, long = "group", value_name = "GROUP")]
         groups: Vec<Name>,
-        /// Person who runs the attester, if they run several
+        /// Person or company that controls the builder's key, if they control several
         #[arg(long, value_name = "NAME")]
         operator: Option<Name>,
-        /// Last day on which the attester counts, as YYYY-MM-DD
+        /// Last day on which the builder counts, as YYYY-MM-DD
         #[arg(long, value_name = "DATE", value_parser = day)]
         until: Option<Day>,
         /// Note for yourself
@@ -55,33 +55,33 @@ pub(crate) enum TrustCommand {
         #[arg(long)]
         replace: bool,
     },
-    /// List the attesters that you trust
+    /// List the builders that you trust
     #[command(after_help = examples!("assize trust list", "assize trust list --json"))]
     List,
-    /// Stop trusting an attester, and list the actions that are no longer accepted
+    /// Stop trusting a builder, and list the actions that are no longer accepted
     #[command(after_help = examples!("assize trust remove alice"))]
     Remove {
-        /// Your name for the attester
+        /// Your name for the builder
         name: Name,
     },
-    /// Set the groups of an attester; if none are given, remove it from all groups
+    /// Set the groups of a builder; if none are given, remove it from all groups
     #[command(after_help = examples!("assize trust group alice friends"))]
     Group {
-        /// Your name for the attester
+        /// Your name for the builder
         name: Name,
-        /// Complete list of the attester's groups
+        /// Complete list of the builder's groups
         groups: Vec<Name>,
     },
     /// Print the roster, for others to import
     ///
-    /// The notes include the tickets that you have added, so that the attesters find each other.
+    /// The notes include the tickets that you have added, so that the builders find each other.
     #[command(after_help = examples!("assize trust export --as office > roster.json"))]
     Export {
         /// Include this machine, under this name
         #[arg(long = "as", value_name = "NAME")]
         own_name: Option<Name>,
     },
-    /// Add the attesters from a roster printed by `export`
+    /// Add the builders from a roster printed by `export`
     ///
     /// Fails if a name or a key is already used by a different entry in your roster.
     #[command(after_help = examples!("assize trust import roster.json"))]
@@ -357,7 +357,7 @@ fn import(context: &Context, path: &std::path::Path) -> Result<(), CliError> {
     if context.json {
         return Ok(output::json("import", &json!({ "added": count }))?);
     }
-    context.tell(&format!("added {}", output::count(count, "attester")));
+    context.tell(&format!("added {}", output::count(count, "builder")));
     print_policy_notes(context, before);
     Ok(())
 }

@@ -32,7 +32,7 @@ use report::{
 #[derive(clap::Args, Debug)]
 #[command(after_help = examples!("assize watch --once", "assize watch --once --package 'lua*'"))]
 pub(crate) struct Watch {
-    /// Attesters or groups whose builds are checked [default: everyone in the roster]
+    /// Builders or roster groups to check [default: everyone in the roster]
     #[arg(value_name = "NAME")]
     attesters: Vec<Name>,
 
@@ -108,7 +108,7 @@ impl Watch {
         let follows_policy = self.votes.is_none();
         let config = self.override_config(context.machine.config()?.watch);
         for name in call.unknown_names(config.attesters.clone())? {
-            let what = format!("unknown attester or group `{name}`");
+            let what = format!("unknown builder or roster group `{name}`");
             if named {
                 return Err(CliError::new(Code::NotFound, what)
                     .hint("run `assize trust list` to list them"));

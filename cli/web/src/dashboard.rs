@@ -389,7 +389,7 @@ async fn list_attesters(State(state): SharedState) -> Response {
     let make = |state: &DashboardState, survey: &Survey| {
         let body =
             attesters::list(survey, state.machine.default_call().standing(&state.store)?.as_ref());
-        Ok(Page { title: "Attesters".into(), section: "/attesters", live: false, body })
+        Ok(Page { title: "Builders".into(), section: "/attesters", live: false, body })
     };
     state.page(make).await
 }

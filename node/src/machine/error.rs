@@ -72,7 +72,7 @@ pub enum Error {
     Passphrase(Box<dyn std::error::Error + Send + Sync>),
     #[error("ssh-agent does not have {0}")]
     NotInAgent(AttesterKey),
-    #[error("unknown attester `{0}`")]
+    #[error("unknown builder `{0}`")]
     UnknownAttester(String),
     #[error("nothing was changed, because your policy would become invalid")]
     BreaksPolicy(#[source] Box<trust::policy::PolicyError>),
@@ -322,7 +322,7 @@ pub enum MemberError {
     NotAdmin(AttesterKey),
     #[error("the group has no {kind} `{name}`")]
     Unknown { kind: &'static str, name: String },
-    #[error("too few members of `{0}` have recent news, so nothing is accepted")]
+    #[error("too few members of `{0}` have signed recently, so nothing is accepted")]
     NoQuorum(Name),
     #[error("this machine has only a part of the feed of {0}, and cannot get the rest")]
     PartialFeed(protocol::key::AttesterKey),

@@ -141,8 +141,8 @@ pub(super) fn liars(extent: Extent) -> Plot {
     policies.insert("3 of 20".into(), json!({ "rule": { "atLeast": 3, "of": "everyone" } }));
     let even = |_: &[usize], index: usize| index % 4 < 2;
     panels(
-        "Verdicts when some attesters tell the same lie, and 9 of 10 attest",
-        "of 20 attesters lie",
+        "Verdicts when some builders tell the same lie, and 9 of 10 attest",
+        "of 20 builders lie",
         &policies,
         |policy, percent| {
             let packages = extent.select(20, 2000);
@@ -169,8 +169,8 @@ pub(super) fn diversity(extent: Extent) -> Plot {
         ("4 of 20".to_owned(), json!({ "rule": { "atLeast": 4, "of": "everyone" } })),
     ]);
     panels(
-        "Verdicts when one of two engines is wrong, and 1 of 4 attesters attests",
-        "of 20 attesters run the wrong engine",
+        "Verdicts when one of two engines is wrong, and 1 of 4 builders attests",
+        "of 20 builders run the wrong engine",
         &policies,
         |policy, percent| {
             let packages = extent.select(20, 2000);

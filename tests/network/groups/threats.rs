@@ -103,7 +103,8 @@ fn hiding_everywhere_makes_a_member_stale(club: &Club) {
         "all.json",
         r#"{ "rule": { "atLeast": "all", "of": ["alice", "bob", "carol"] }, "fresh": "3 days" }"#,
     );
-    club.exits(10, "later=+4d dave fetch a --policy all.json").has("no recent news from carol");
+    club.exits(10, "later=+4d dave fetch a --policy all.json")
+        .has("no recent signature from carol");
 }
 
 fn frozen_group_accepts_nothing(club: &Club) {

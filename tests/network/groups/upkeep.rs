@@ -113,7 +113,7 @@ fn cause_of_staleness_is_named_and_a_wrong_clock_is_repaired() {
     let club = club();
     club.found()
         .exits(10, "join dave; later=-2h dave fetch a")
-        .has("alice has news from the future");
+        .has("alice has a signature from the future");
     club.ok("later=+30d push bob; later=+4d; push alice bob; dave fetch b");
     club.exits(10, "later=+4d; change; push alice bob; rm $DEST/*/group/2; dave install app")
         .has("bob knows a version 2");

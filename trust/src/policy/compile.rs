@@ -280,7 +280,7 @@ impl<'a> Compiler<'a> {
                 return ambiguous("a preset or keyword");
             }
             if self.roster.get(&parsed).is_some() {
-                return ambiguous("an attester");
+                return ambiguous("a builder");
             }
             if self.roster.group(&parsed).next().is_some() {
                 return ambiguous("a group");

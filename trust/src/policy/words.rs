@@ -53,7 +53,7 @@ pub fn rules(policy: &Policy) -> Vec<String> {
         let (count, unit) = if hours % 24 == 0 { (hours / 24, "day") } else { (hours, "hour") };
         let plural = if count == 1 { "" } else { "s" };
         format!(
-            "votes count for {count} {unit}{plural} after a member's last news, and mirrors can hide news for that long"
+            "votes count for {count} {unit}{plural} after a member's last signature, and mirrors can hide statements for that long"
         )
     });
     policy.package_policies().map(requirement).chain(fresh).collect()

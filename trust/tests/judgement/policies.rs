@@ -79,7 +79,7 @@ fn strict_requires_different_operators_and_platforms() {
     );
     compile("a, b", json!("strict")).unwrap();
     let error = compile("a op=me, b op=me", json!("strict")).unwrap_err();
-    assert_eq!(error, "policy: needs at least 3 operators, but its voters have only 2");
+    assert_eq!(error, "policy: needs at least 3 operators, but its builders have only 2");
 }
 
 #[test]
@@ -334,7 +334,7 @@ fn exemptions_are_noted_once() {
         notes(people, json!({ "preset": "local-only", "exemptions": [exemption] }))
     };
     let nobody = "`one` accepts only this machine's own builds, because the roster is empty";
-    let expired = "cannot be met, because these voters have expired: a, b, c";
+    let expired = "cannot be met, because these builders have expired: a, b, c";
     let alone = "cannot be met without this machine's own build";
     let three = "a until=1, b until=1, c until=1";
     for (people, rule, note) in [
@@ -357,7 +357,7 @@ fn notes_describe_unreachable_rules() {
     );
     assert_eq!(
         notes("a", json!("majority")),
-        "policy: `majority` accepts only this machine's own builds, because the roster has only one attester"
+        "policy: `majority` accepts only this machine's own builds, because the roster has only one builder"
     );
     assert_eq!(notes("a, b", json!("majority")), "");
     assert_eq!(
@@ -373,7 +373,7 @@ fn notes_describe_unreachable_rules() {
     assert_eq!(notes("", json!("local-only")), "");
     assert_eq!(
         notes("a", json!("two-thirds")),
-        "policy: `two-thirds` accepts only this machine's own builds, because the roster has only one attester"
+        "policy: `two-thirds` accepts only this machine's own builds, because the roster has only one builder"
     );
     assert_eq!(
         notes("a", rule(json!({ "atLeast": "all", "of": "everyone" }))),
@@ -381,7 +381,7 @@ fn notes_describe_unreachable_rules() {
     );
     assert_eq!(
         notes("a, b until=1, c until=1", rule(json!({ "atLeast": 2, "of": ["a", "b", "c"] }))),
-        "policy.rule: cannot be met, because these voters have expired: b, c"
+        "policy.rule: cannot be met, because these builders have expired: b, c"
     );
     assert_eq!(
         notes("a until=1", json!("one")),
@@ -412,14 +412,14 @@ fn invalid_rules_are_refused() {
         json!({ "executionProof": [] }),
         "policy.executionProof: expected `any`, `present`, `known` or `verified`, found a list",
     );
-    refused(rule(json!("zed")), "policy.rule: unknown attester, group or rule `zed`");
+    refused(rule(json!("zed")), "policy.rule: unknown builder, group or rule `zed`");
     refused(
         rule(json!("bbo")),
-        "policy.rule: unknown attester, group or rule `bbo`; did you mean `bob`?",
+        "policy.rule: unknown builder, group or rule `bbo`; did you mean `bob`?",
     );
     refused(
         rule(json!("friend")),
-        "policy.rule: unknown attester, group or rule `friend`; did you mean `friends`?",
+        "policy.rule: unknown builder, group or rule `friend`; did you mean `friends`?",
     );
     refused(
         rule(json!("everyone")),
@@ -484,7 +484,7 @@ fn invalid_rules_are_refused() {
     };
     refused(
         distinct(json!(2), json!(["dave", "erin"]), json!("operator")),
-        "policy.rule: needs at least 2 operators, but its voters have only 1",
+        "policy.rule: needs at least 2 operators, but its builders have only 1",
     );
     refused(
         distinct(json!("all"), json!(["bob", "bob"]), json!("arch")),
@@ -501,7 +501,7 @@ fn invalid_rules_are_refused() {
     let nested = json!([{ "atLeast": 2, "of": "friends" }]);
     refused(
         distinct(json!(1), nested, json!("arch")),
-        "policy.rule: with `distinct`, `of` can contain only attesters and groups",
+        "policy.rule: with `distinct`, `of` can contain only builders and groups",
     );
 }
 
@@ -514,7 +514,7 @@ fn invalid_named_rules_are_refused() {
     );
     refused(
         rules(json!({ "bob": "alice" })),
-        "policy.rules: the rule `bob` has the same name as an attester",
+        "policy.rules: the rule `bob` has the same name as a builder",
     );
     refused(
         rules(json!({ "friends": "alice" })),
@@ -526,7 +526,7 @@ fn invalid_named_rules_are_refused() {
     );
     refused(
         rules(json!({ "x": "nobody" })),
-        "policy.rules.x: unknown attester, group or rule `nobody`",
+        "policy.rules.x: unknown builder, group or rule `nobody`",
     );
     refused(rules(json!({ "x": "x" })), "policy.rules.x: rules refer to each other: x → x");
     let circle = json!({ "x": { "atLeast": 1, "of": ["bob", "y"] }, "y": "z", "z": "x" });
@@ -563,7 +563,7 @@ fn invalid_overrides_and_exemptions_are_refused() {
     );
     refused(
         overrides(json!([{ "rule": "nobody", "package": "x" }])),
-        "policy.overrides[0].rule: unknown attester, group or rule `nobody`",
+        "policy.overrides[0].rule: unknown builder, group or rule `nobody`",
     );
     refused(
         overrides(json!([{ "rule": "bob", "package": "x", "why": "" }])),
@@ -601,7 +601,7 @@ fn invalid_overrides_and_exemptions_are_refused() {
     // An expired exemption is still validated.
     let mut over = exemption("rule", json!("nobody"));
     over["exemptions"][0]["until"] = json!("2020-01-01");
-    refused(over, "policy.exemptions[0].rule: unknown attester, group or rule `nobody`");
+    refused(over, "policy.exemptions[0].rule: unknown builder, group or rule `nobody`");
 }
 
 /// A deeply nested policy is rejected before it consumes much time or memory.
@@ -786,7 +786,7 @@ fn verdict_is_formatted_as_one_line() {
         ("hold", "a:1 b:1 c:2", "disputed: a, b against c"),
         ("alarm", "a:1", "pending: needs 2 of 3: a, b, c; has 1; no vote yet from b, c"),
         ("alarm", "a:1 b:2", "pending: needs 2 of 3: a, b, c; has 1; no vote yet from c"),
-        ("alarm", "", "untrusted: none of the rule's voters has voted; no vote yet from a, b, c"),
+        ("alarm", "", "untrusted: none of the rule's builders has voted; no vote yet from a, b, c"),
     ] {
         assert_eq!(line(two(dissent), says), expected);
     }

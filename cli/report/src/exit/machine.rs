@@ -45,7 +45,7 @@ impl From<Error> for CliError {
             Error::Key(_) => with(Code::Key),
             Error::NotInAgent(_) => with(Code::Key).hint("add the key with `ssh-add FILE`"),
             Error::UnknownAttester(_) => with(Code::NotFound)
-                .hint("run `assize trust list` to list the attesters, or use a key (`key:…`)"),
+                .hint("run `assize trust list` to list the builders, or use a key (`key:…`)"),
             Error::BreaksPolicy(_) => with(Code::Policy)
                 .hint("change the policy first; `assize policy show` names its file"),
             Error::Unconfined(_) => {

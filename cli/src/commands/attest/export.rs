@@ -18,7 +18,7 @@ use crate::{args::ProjectArgs, evidence_file::export_feeds};
 #[derive(clap::Args, Debug)]
 #[command(after_help = examples!("assize attest export -o builds.evidence", "assize attest export --in-toto lua -o lua.intoto.json"))]
 pub(crate) struct Export {
-    /// Attesters: names from `assize trust list`, `self`, or keys [default: self]
+    /// Builders: names from `assize trust list`, `self`, or keys [default: self]
     #[arg(value_name = "NAME|key:…")]
     attesters: Vec<String>,
     /// First entry to export
@@ -28,7 +28,7 @@ pub(crate) struct Export {
     /// with SLSA provenance in a DSSE envelope
     #[arg(long, value_name = "ATTR|act:…", conflicts_with_all = ["attesters", "from"])]
     in_toto: Option<String>,
-    /// Instead of feeds, write the statements of all attesters about one package, and the evidence
+    /// Instead of feeds, write the statements of all builders about one package, and the evidence
     /// against their keys
     #[arg(long, value_name = "ATTR|act:…", conflicts_with_all = ["attesters", "from", "in_toto"])]
     package: Option<String>,

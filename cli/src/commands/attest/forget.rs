@@ -12,13 +12,13 @@ use trust::roster::SELF;
 
 use crate::terminal::Terminal;
 
-/// Remove the statements of an attester that is no longer in your roster
+/// Remove the statements of a builder that is no longer in your roster
 ///
 /// This frees the disk space that the statements take up. Other nodes keep their copies.
 #[derive(clap::Args, Debug)]
 #[command(after_help = examples!("assize attest forget key:qe4xodvipulv6vvdkrtmgtd6ztfy3curwtxdpis56yhvxd6jwokmowzy"))]
 pub(crate) struct Forget {
-    /// Key of the attester (`key:…`)
+    /// Key of the builder (`key:…`)
     key: String,
 }
 

@@ -14,11 +14,11 @@ use trust::{date::Day, key_status::KeyStatus, roster::SELF};
 /// Maximum number of successors to follow when checking whether a key belongs to this machine.
 const SUCCESSIONS_MAX: usize = 64;
 
-/// List all known feeds, or the statements of one attester
+/// List all known feeds, or the statements of one builder
 #[derive(clap::Args, Debug)]
 #[command(after_help = examples!("assize attest list self", "assize attest list self --from 1"))]
 pub(crate) struct List {
-    /// Attester: a name from `assize trust list`, `self`, or a key
+    /// Builder: a name from `assize trust list`, `self`, or a key
     #[arg(value_name = "NAME|key:…")]
     attester: Option<String>,
     /// First entry to list

@@ -20,7 +20,7 @@ use web::dashboard::page;
 
 use crate::args::ProjectArgs;
 
-/// Show where the outputs of two attesters differ
+/// Show where the outputs of two builders differ
 ///
 /// Missing outputs are downloaded from connected nodes. Downloading them for a comparison does not
 /// mean accepting them.
@@ -30,8 +30,8 @@ pub(crate) struct Diff {
     /// Attribute of the project, or action (`act:…`)
     #[arg(value_name = "ATTR|act:…")]
     target: String,
-    /// Two attesters to compare: names from `assize trust list`, `self`, or keys [default: the two
-    /// results with the most attesters]
+    /// Two builders to compare: names from `assize trust list`, `self`, or keys [default: the two
+    /// results with the most builders]
     #[arg(long, value_name = "NAME", num_args = 2)]
     between: Vec<String>,
     /// Output to compare [default: the first that differs]

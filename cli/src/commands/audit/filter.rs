@@ -19,7 +19,7 @@ pub(crate) struct Filter {
     /// Only packages that match a pattern, such as `lua*`
     #[arg(long, value_name = "PATTERN")]
     package: Option<Glob>,
-    /// Only disagreements that involve this attester: a name from `assize trust list`, `self`, or a
+    /// Only disagreements that involve this builder: a name from `assize trust list`, `self`, or a
     /// key
     #[arg(long, value_name = "NAME|key:…")]
     attester: Option<String>,
@@ -40,16 +40,16 @@ fn day(text: &str) -> Result<Day, String> {
 enum SeverityArg {
     /// A key signed two contradictory statements, and has lost all its votes
     Equivocation,
-    /// Trusted attesters disagree about the outputs
+    /// Trusted builders disagree about the outputs
     Dissent,
-    /// A trusted attester signed two different results
+    /// A trusted builder signed two different results
     Contradiction,
-    /// A trusted attester copied a result: the execution proof is wrong
+    /// A trusted builder copied a result: the execution proof is wrong
     #[value(alias = compat::WITNESS)]
     WrongProof,
-    /// A trusted attester reports that the build fails
+    /// A trusted builder reports that the build fails
     Failure,
-    /// Unknown keys claim different results
+    /// Unknown keys report different results
     #[value(alias = compat::STRANGERS)]
     UnknownKeys,
 }

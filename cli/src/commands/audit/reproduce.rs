@@ -201,7 +201,7 @@ impl Reproduced<'_> {
             .try_for_each(|line| output::say(&line))?;
         if let Some((name, _)) = self.attesters.iter().find(|(_, support)| support.is_wrong()) {
             output::print_error(&format!(
-                "{}: run `assize trust remove {name}` to stop trusting {name}; an attester can withdraw a wrong result with `assize attest retract`",
+                "{}: run `assize trust remove {name}` to stop trusting {name}; a builder can withdraw a wrong result with `assize attest retract`",
                 Style::Hint.paint("hint")
             ));
         }

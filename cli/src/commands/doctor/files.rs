@@ -66,7 +66,7 @@ pub(super) fn checks(context: &Context) -> Vec<Check> {
 }
 
 fn roster(call: &Call) -> Result<Option<String>, CliError> {
-    Ok(Some(count(call.machine.roster().read()?.len(), "attester")))
+    Ok(Some(count(call.machine.roster().read()?.len(), "builder")))
 }
 
 fn group(call: &Call) -> Result<Option<String>, CliError> {
@@ -105,8 +105,8 @@ fn executor(call: &Call) -> Result<Option<String>, CliError> {
 fn watch(call: &Call) -> Result<Option<String>, CliError> {
     match call.unknown_watched()?.first() {
         Some(name) => {
-            Err(CliError::new(Code::NotFound, format!("unknown attester or group `{name}`"))
-                .hint("add it with `assize trust add`, or remove it from `watch.attesters`"))
+            Err(CliError::new(Code::NotFound, format!("unknown builder or group `{name}`"))
+                .hint("add it with `assize trust add`, or remove it from `watch.builders`"))
         }
         None => Ok(None),
     }

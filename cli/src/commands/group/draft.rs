@@ -68,7 +68,7 @@ pub(crate) struct Draft {
     #[arg(long, value_name = "POLICY")]
     policy: Option<String>,
 
-    /// Time for which votes count after a member's last news, unless the policy's file sets it
+    /// Time for which votes count after a member's last signature, unless the policy's file sets it
     #[arg(long, value_name = "TIME", value_parser = parse_duration)]
     pub(super) fresh: Option<Duration>,
 

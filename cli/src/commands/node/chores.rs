@@ -96,11 +96,11 @@ pub(super) fn spawn(context: &Context, store: &Arc<Store>, log: &Arc<Mutex<Log>>
         shared: Arc::new(Shared { context, store: store.clone(), background }),
         tasks: JoinSet::new(),
     };
-    chores.repeat("others get no news from this machine", (), |shared, ()| shared.stay_fresh());
-    chores.repeat("there is no news from the group", Follower::default(), Shared::follow);
+    chores.repeat("the votes of this machine become stale", (), |shared, ()| shared.stay_fresh());
+    chores.repeat("this node gets no updates from the group", Follower::default(), Shared::follow);
     chores.repeat("this member builds nothing", Worker::default(), Shared::build);
     chores.repeat("this node keeps nothing for the group", Seeder::default(), Shared::seed);
-    chores.repeat("the mirror gets no news", None, Shared::push);
+    chores.repeat("the mirror gets no updates", None, Shared::push);
     chores.repeat("dissent may go unnoticed", Lookout::default(), Shared::look_out);
     chores.repeat("alerts are not delivered", (), |shared, ()| {
         alerts::deliver(&shared.context.machine).map(|()| Pace::Idle)

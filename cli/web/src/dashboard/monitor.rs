@@ -87,12 +87,12 @@ fn survey_gauges(survey: &Survey) -> [Gauge; 7] {
         gauge("actions_untrusted", "Actions without a trusted vote", actions("untrusted")),
         gauge(
             "disagreements",
-            "Actions about which voters disagree",
+            "Actions about which builders disagree",
             Some(disputes.count() as u64),
         ),
         gauge(
             "keys_equivocated",
-            "Keys of voters that have equivocated",
+            "Keys of builders that have equivocated",
             Some(equivocators.count() as u64),
         ),
         gauge("store_bytes", "Size of the store", survey.usage.as_ref().map(|usage| usage.bytes())),

@@ -20,7 +20,7 @@ const PAGES: [(&str, &str); 7] = [
     ("/", "Overview"),
     ("/packages", "Packages"),
     ("/disagreements", "Disagreements"),
-    ("/attesters", "Attesters"),
+    ("/attesters", "Builders"),
     ("/builds", "Builds"),
     ("/policy", "Policy"),
     ("/peers", "Peers"),

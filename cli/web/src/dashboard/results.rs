@@ -44,7 +44,7 @@ pub(super) fn reasons(Verdict { outcome, reasoning }: &Verdict) -> String {
     let votes = reasoning.sides.iter().flat_map(|side| &side.votes);
     let ignored = builders(votes.filter(|vote| !vote.counts).map(|vote| &vote.voter));
     if !ignored.is_empty() {
-        sentences.push(format!("Your policy needs a proof or recent news from {ignored}."));
+        sentences.push(format!("Your policy needs a proof or a recent signature from {ignored}."));
     }
     match outcome {
         Outcome::Untrusted => sentences.push("No builder that your policy names has voted.".into()),

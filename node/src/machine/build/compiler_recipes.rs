@@ -17,7 +17,7 @@ use crate::{
 
 /// The directory of each recipe, with its needs and its cost.
 const RECIPES: [(&str, &str); 2] = [
-    ("rust", "needs rustup on x86-64 Linux, and takes 10 to 20 minutes on two cores"),
+    ("rust", "needs rustup on x86-64 Linux, and takes up to an hour on two cores"),
     ("go", "needs x86-64 Linux, and takes about three minutes on two cores"),
 ];
 

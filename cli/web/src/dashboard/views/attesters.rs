@@ -29,12 +29,12 @@ pub(super) fn status_name(status: ClaimStatus) -> &'static str {
 
 /// The explanation of each status, in the order of [`ClaimStatus::ALL`].
 const EXPLANATIONS: [&str; ClaimStatus::ALL.len()] = [
-    "this machine or another trusted attester got the same result, and nobody got a different one",
-    "no other trusted attester has a result yet, and this machine has not executed the action",
-    "another trusted attester got a different result, and this machine has not executed the action",
+    "this machine or another trusted builder got the same result, and nobody got a different one",
+    "no other trusted builder has a result yet, and this machine has not executed the action",
+    "another trusted builder got a different result, and this machine has not executed the action",
     "the result was copied: an execution on this machine shows that the execution proof is wrong",
     "an execution on this machine gave a different result",
-    "the attester retracted the statement, or its key no longer counts",
+    "the builder retracted the statement, or its key no longer counts",
 ];
 
 const HEADS: [&str; 2] = ["Attestations", "Execution proofs"];
@@ -79,7 +79,7 @@ pub(in crate::dashboard) fn list(survey: &Survey, group: Option<&Standing>) -> M
         @if rows.is_empty() {
             p { "The roster is empty, so only builds of this machine count. To trust someone else, run " code { "assize join LINK" } " or " code { "assize trust add NAME TICKET" } "." }
         } @else {
-            (page::table("Attesters", &["Name", "Standing", HEADS[0], HEADS[1]], &rows))
+            (page::table("Builders", &["Name", "Standing", HEADS[0], HEADS[1]], &rows))
         }
         @if let Some(standing) = group {
             details { summary { "The group that they belong to" } (page::lines(&report::group::describe(standing, survey.judgement.policy()))) }
@@ -101,8 +101,8 @@ pub(in crate::dashboard) fn show(
 ) -> Result<(String, Markup), CliError> {
     let found = survey.records.iter().find(|(known, _)| known.as_str() == name);
     let Some((name, months)) = found else {
-        return Err(CliError::new(Code::NotFound, "unknown attester")
-            .hint("choose one from the list of attesters"));
+        return Err(CliError::new(Code::NotFound, "unknown builder")
+            .hint("choose one from the list of builders"));
     };
     let bars: Vec<_> = months
         .iter()
@@ -124,15 +124,15 @@ pub(in crate::dashboard) fn show(
                 @if let Some(note) = &attester.note { dt { "Note" } dd { (Plain(note)) } }
             }
         }
-        p { a href={ "/disagreements?attester=" (name.as_str()) } { "Disagreements that involve this attester" } }
+        p { a href={ "/disagreements?attester=" (name.as_str()) } { "Disagreements that involve this builder" } }
         h2 { "Record" }
         @if bars.is_empty() {
-            p { "No statements by this attester are known." }
+            p { "No statements by this builder are known." }
         } @else {
             (plot::bars("Attestations by month and status", &ClaimStatus::ALL.map(status_name), &bars))
             (page::table("Record by month", &["Month", HEADS[0], HEADS[1]], &rows))
         }
-        p { "To stop trusting this attester, run " code { "assize trust remove " (name.as_str()) } "." }
+        p { "To stop trusting this builder, run " code { "assize trust remove " (name.as_str()) } "." }
     };
     Ok((name.as_str().to_owned(), body))
 }

@@ -133,7 +133,7 @@ pub(in crate::dashboard) fn show(
         }
         h2 { "Find out who is right" }
         p { "Build it on this machine: run " code { "assize audit reproduce " (action) } "." }
-        p { "An attester can withdraw a wrong result with " code { "assize attest retract" } ". To stop trusting an attester, run " code { "assize trust remove NAME" } "." }
+        p { "A builder can withdraw a wrong result with " code { "assize attest retract" } ". To stop trusting a builder, run " code { "assize trust remove NAME" } "." }
     };
     Ok((format!("Disagreement about {}", output::plain(page::title(&package))), body))
 }

@@ -87,9 +87,9 @@ pub(in crate::dashboard) fn overview(
         (page::lines(&health(survey, status, free, problems)))
         h2 { "Attestations by month" }
         @if bars.is_empty() {
-            p { "There are no attestations from trusted attesters yet. To trust someone, run " code { "assize trust add NAME TICKET" } "." }
+            p { "There are no attestations from trusted builders yet. To trust someone, run " code { "assize trust add NAME TICKET" } "." }
         } @else {
-            (plot::bars("Attestations of trusted attesters, by month and status", &ClaimStatus::ALL.map(attesters::status_name), &bars))
+            (plot::bars("Attestations of trusted builders, by month and status", &ClaimStatus::ALL.map(attesters::status_name), &bars))
         }
         p.dim {
             "Version " (status.version) ", running for " (output::duration(std::time::Duration::from_secs(status.uptime)))
@@ -200,7 +200,7 @@ pub(in crate::dashboard) fn peers(status: &NodeStatus, label: impl Fn(&str) -> S
     }
     html! {
         p.lead { "This node is connected to " (output::count(status.peers.len(), "peer")) "." }
-        p { "Its id is " code { (Plain(&status.node)) } ". Connecting to a peer does not mean trusting it. Trusted builders are in the list of " a href="/attesters" { "attesters" } "." }
+        p { "Its id is " code { (Plain(&status.node)) } ". Connecting to a peer does not mean trusting it. Those that you trust are in the list of " a href="/attesters" { "builders" } "." }
         ul { @for address in &status.addresses { li { code { (Plain(address.to_string())) } } } }
         (page::table("Peers", &["State", "Node", "Address"], &rows))
         p { "To invite someone, run " code { "assize peer invite" } "." }

@@ -85,7 +85,7 @@ pub(in crate::dashboard) fn policy(
             label {
                 "Rule"
                 select name="rule" {
-                    option value="k" selected[wanted.rule == "k"] { "at least this many voters" }
+                    option value="k" selected[wanted.rule == "k"] { "at least this many builders" }
                     @for preset in Preset::ALL {
                         option value=(preset.name()) selected[wanted.rule == preset.name()] { (preset.name()) }
                     }
