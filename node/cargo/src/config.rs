@@ -2,73 +2,87 @@
 
 use std::collections::BTreeMap;
 
-use serde_json::Value;
-
 use crate::{
     Outline, Platform, Result,
     flags::Flags,
-    outline::{CONFIG_FILES, ancestors, entries, join, strings},
+    paths::{CONFIG_FILES, ancestors, join},
     platform::Destination,
+    schema::config::{ConfigFile, PlatformTable, Words},
 };
 
-/// The paths and contents of the files that apply in a directory. Later ones take precedence.
+/// The configuration that applies in a directory.
 #[derive(Default)]
-pub(crate) struct Config(pub(crate) Vec<(String, Value)>);
+pub(crate) struct Config {
+    /// Later layers take precedence.
+    pub(crate) layers: Vec<Layer>,
+}
 
-/// Returns a setting that is either a list, or words in one string.
-pub(crate) fn words(value: &Value) -> Vec<String> {
-    value
-        .as_str()
-        .map_or_else(|| strings(value), |it| it.split_whitespace().map(Into::into).collect())
+/// One file of the configuration.
+pub(crate) struct Layer {
+    pub(crate) path: String,
+    pub(crate) file: ConfigFile,
 }
 
 impl Config {
-    pub(crate) fn read(workspace: &Outline, directory: &str) -> Result<Self> {
-        let mut files = Vec::new();
-        for directory in ancestors(directory) {
-            let paths = CONFIG_FILES.map(|it| join(directory, it));
-            if let Some(path) = paths.into_iter().find(|it| workspace.has(it)) {
-                files.insert(0, (path.clone(), workspace.toml(&path)?));
+    pub(crate) fn read(outline: &Outline, directory: &str) -> Result<Self> {
+        let mut layers = Vec::new();
+        for ancestor in ancestors(directory) {
+            let paths = CONFIG_FILES.map(|name| join(ancestor, name));
+            if let Some(path) = paths.into_iter().find(|path| outline.has(path)) {
+                layers.push(Layer { file: outline.read(&path)?, path });
             }
         }
-        Ok(Self(files))
-    }
-
-    pub(crate) fn tables(&self) -> impl DoubleEndedIterator<Item = &Value> {
-        self.0.iter().map(|(_, table)| table)
+        layers.reverse();
+        Ok(Self { layers })
     }
 
     /// Returns the first of our platforms in `build.target`.
     pub(crate) fn target(&self) -> Option<Platform> {
-        let named = self.tables().rev().find_map(|it| it["build"].get("target"))?;
-        words(named).iter().find_map(|it| Platform::from_triple(it))
+        let triples = self.layers.iter().rev().find_map(|layer| layer.file.build.target.get())?;
+        triples.to_vec().iter().find_map(|triple| Platform::from_triple(triple))
     }
 
     /// Returns a platform with the flags `first`, and with its `rustflags`.
     pub(crate) fn destination(&self, platform: Platform, first: &[String]) -> Destination {
-        let with = |flags: Vec<String>| Destination::new(platform, Flags([first, &flags].concat()));
+        let with_flags = |configured: &[String]| {
+            Destination::new(platform, Flags { words: [first, configured].concat() })
+        };
+        let mut destination = with_flags(&[]);
         // The flags can satisfy further conditions. Cargo also stops after the second round.
-        with(self.rustflags(&with(self.rustflags(&with(Vec::new())))))
+        for _ in 0..2 {
+            destination = with_flags(&self.rustflags(&destination));
+        }
+        destination
     }
 
+    /// Returns the flags of the conditions that hold. Only if there are none, `[build]` applies.
     fn rustflags(&self, destination: &Destination) -> Vec<String> {
         let mut tables =
-            Vec::from_iter(self.tables().flat_map(|it| target_tables(it, destination)));
+            Vec::from_iter(self.layers.iter().flat_map(|layer| layer.tables_for(destination)));
+        // Cargo takes the table of the triple first, and then the others in alphabetical order.
         tables.sort_by_key(|(condition, _)| (condition.starts_with("cfg("), *condition));
-        let own = tables.chunk_by(|one, other| one.0 == other.0);
-        let own = Vec::from_iter(own.flat_map(|same| merged_flags(same.iter().map(|it| it.1))));
-        if own.is_empty() { merged_flags(self.tables().map(|it| &it["build"])) } else { own }
+        let mut flags = Vec::new();
+        for same_condition in tables.chunk_by(|(a, _), (b, _)| a == b) {
+            let settings = same_condition.iter().filter_map(|(_, table)| table.rustflags.get());
+            flags.extend(merged(settings));
+        }
+        if flags.is_empty() {
+            merged(self.layers.iter().filter_map(|layer| layer.file.build.rustflags.get()))
+        } else {
+            flags
+        }
     }
 
     /// Returns the table `[env]`.
     pub(crate) fn variables(&self) -> BTreeMap<String, String> {
         let mut variables = BTreeMap::new();
-        for (file, table) in &self.0 {
-            for (name, entry) in entries(&table["env"]) {
-                let value = entry.as_str().or(entry["value"].as_str()).unwrap_or_default();
-                let value = match entry["relative"] == true {
-                    true => format!("/{}", join(&format!("in/src/{file}/../.."), value)),
-                    false => value.into(),
+        for Layer { path, file } in &self.layers {
+            for (name, variable) in file.env.iter() {
+                let written = variable.value.as_str().unwrap_or_default();
+                let value = if variable.relative.is_true() {
+                    format!("/{}", join(&format!("in/src/{path}/../.."), written))
+                } else {
+                    written.into()
                 };
                 variables.insert(name.clone(), value);
             }
@@ -77,21 +91,27 @@ impl Config {
     }
 }
 
-/// Returns the tables `[target.CONDITION]` of one file whose conditions hold.
-pub(crate) fn target_tables<'c>(
-    file: &'c Value,
-    destination: &Destination,
-) -> impl Iterator<Item = (&'c String, &'c Value)> {
-    entries(&file["target"]).filter(|(condition, _)| {
-        Platform::from_triple(condition) == Some(destination.platform)
-            || condition.parse().is_ok_and(|it| destination.matches(&it))
-    })
+impl Layer {
+    /// Returns the tables `[target.CONDITION]` whose conditions hold, each after its condition.
+    pub(crate) fn tables_for(
+        &self,
+        destination: &Destination,
+    ) -> impl Iterator<Item = (&String, &PlatformTable)> {
+        self.file.conditional.iter().filter(|(condition, _)| {
+            Platform::from_triple(condition) == Some(destination.platform)
+                || condition.parse().is_ok_and(|parsed| destination.matches(&parsed))
+        })
+    }
 }
 
-/// Lists from several files are joined, whereas a string replaces the earlier ones.
-fn merged_flags<'c>(tables: impl Iterator<Item = &'c Value>) -> Vec<String> {
-    tables.map(|it| &it["rustflags"]).fold(Vec::new(), |earlier, value| match value.is_string() {
-        true => words(value),
-        false => [earlier, words(value)].concat(),
-    })
+/// Merges one setting of several files. Lists are joined, whereas a string replaces earlier words.
+fn merged<'c>(settings: impl Iterator<Item = &'c Words>) -> Vec<String> {
+    let mut words = Vec::new();
+    for setting in settings {
+        if let Words::Text(_) = setting {
+            words.clear();
+        }
+        words.extend(setting.to_vec());
+    }
+    words
 }

@@ -9,7 +9,6 @@ use crate::{
     Error, Kind, Locked, Options, Outline, Platform, Result,
     lock::Lock,
     manifest::{Dependency, Manifest, Phase},
-    outline::{MANIFEST_FILE, entries, join},
     platform::Destination,
     workspace::Workspace,
 };
@@ -43,6 +42,33 @@ pub(crate) struct Graph {
 /// The request that enables all dependencies that are not optional.
 const REQUIRED: &str = "";
 
+/// The meaning of a text in the syntax of `[features]`.
+enum Request<'t> {
+    /// The text [`REQUIRED`].
+    Required,
+    /// `dep:NAME`.
+    Dependency(&'t str),
+    /// `DEPENDENCY/FEATURE`, or `DEPENDENCY?/FEATURE`. The question mark stays in the name.
+    DependencyFeature {
+        dependency: &'t str,
+    },
+    Feature(&'t str),
+}
+
+impl<'t> Request<'t> {
+    fn parse(text: &'t str) -> Self {
+        if text == REQUIRED {
+            Self::Required
+        } else if let Some(name) = text.strip_prefix("dep:") {
+            Self::Dependency(name)
+        } else if let Some((dependency, _)) = text.split_once('/') {
+            Self::DependencyFeature { dependency }
+        } else {
+            Self::Feature(text)
+        }
+    }
+}
+
 struct Resolver<'r> {
     graph: Graph,
     workspace: &'r Workspace<'r>,
@@ -50,10 +76,20 @@ struct Resolver<'r> {
     fetch: &'r mut dyn FnMut(&Locked) -> Option<Outline>,
     /// `None` for a package that has not been fetched.
     manifests: BTreeMap<usize, Option<Rc<Manifest>>>,
+    /// The requests that have not been applied yet.
     queue: Vec<(Key, String)>,
 }
 
 impl Graph {
+    pub(crate) fn locked(&self, key: Key) -> &Locked {
+        &self.lock.packages[key.package]
+    }
+
+    /// Returns the nodes whose files are in the workspace's source.
+    pub(crate) fn local_nodes(&self) -> impl Iterator<Item = (&Key, &Node)> {
+        self.nodes.iter().filter(|(key, _)| self.locked(**key).is_local())
+    }
+
     pub(crate) fn destination(&self, is_host: bool) -> &Destination {
         if is_host { &self.host } else { &self.target }
     }
@@ -61,7 +97,10 @@ impl Graph {
     /// Returns `true` if a dependency is declared for the platform that would use it.
     fn applies(&self, key: Key, dependency: &Dependency) -> bool {
         let is_host = key.is_host || dependency.phase == Phase::Build;
-        dependency.condition.as_ref().is_none_or(|it| self.destination(is_host).matches(it))
+        dependency
+            .condition
+            .as_ref()
+            .is_none_or(|condition| self.destination(is_host).matches(condition))
     }
 
     /// Returns `true` if a node has the feature `NAME` or `DEPENDENCY/NAME`.
@@ -110,13 +149,15 @@ impl Resolver<'_> {
             let package = self.graph.lock.local(manifest.name(), manifest.version())?;
             let key = self.add(package, &manifest, false);
             self.graph.roots.push(key);
-            self.queue.extend((!self.options.no_default_features).then(|| (key, "default".into())));
+            if !self.options.no_default_features {
+                self.queue.push((key, "default".into()));
+            }
+            let has_dependency =
+                |name: &str| manifest.dependencies.iter().any(|dependency| dependency.name == name);
             for feature in &self.options.features {
                 let request = match feature.split_once('/') {
                     Some((name, own)) if name == manifest.name() => own,
-                    Some((name, _)) if manifest.dependencies.iter().any(|it| it.name == name) => {
-                        feature
-                    }
+                    Some((name, _)) if has_dependency(name) => feature,
                     None if manifest.features.contains_key(feature) => feature,
                     _ => continue,
                 };
@@ -133,6 +174,7 @@ impl Resolver<'_> {
         }
     }
 
+    /// Adds the node of a package unless it exists, and requests its required dependencies.
     fn add(&mut self, package: usize, manifest: &Rc<Manifest>, is_host: bool) -> Key {
         let key = Key { package, is_host: is_host || manifest.find(&[Kind::Macro]).is_some() };
         self.graph.nodes.entry(key).or_insert_with(|| Node {
@@ -147,31 +189,37 @@ impl Resolver<'_> {
 
     fn apply(&mut self, key: Key, request: &str) -> Result<()> {
         let manifest = self.node(key).manifest.clone();
-        if request == REQUIRED {
-            self.enable(key, |it| !it.is_optional)
-        } else if let Some(name) = request.strip_prefix("dep:") {
-            self.enable(key, |it| it.name == name)
-        } else if let Some((name, _)) = request.split_once('/') {
-            // `name?/feature` matches no dependency here.
-            if manifest
-                .dependencies
-                .iter()
-                .any(|it| it.name == name && it.is_optional && self.graph.applies(key, it))
-            {
-                self.queue.push((key, format!("dep:{name}")));
-                self.queue.extend(manifest.features.get(name).map(|_| (key, name.into())));
+        match Request::parse(request) {
+            Request::Required => self.enable(key, |dependency| !dependency.is_optional)?,
+            Request::Dependency(name) => self.enable(key, |dependency| dependency.name == name)?,
+            Request::DependencyFeature { dependency: name } => {
+                // `name?/feature` matches no dependency here.
+                let is_optional = manifest.dependencies.iter().any(|dependency| {
+                    dependency.name == name
+                        && dependency.is_optional
+                        && self.graph.applies(key, dependency)
+                });
+                if is_optional {
+                    self.queue.push((key, format!("dep:{name}")));
+                    if manifest.features.contains_key(name) {
+                        self.queue.push((key, name.into()));
+                    }
+                }
+                self.forward(key, request);
             }
-            self.forward(key, request);
-            Ok(())
-        } else if let Some(implied) = manifest.features.get(request) {
-            self.node(key).features.insert(request.into());
-            self.queue.extend(implied.iter().map(|it| (key, it.clone())));
-            Ok(())
-        } else if request == "default" {
-            Ok(())
-        } else {
-            Err(Error::NoFeature { package: manifest.name().into(), feature: request.into() })
+            Request::Feature(name) => match manifest.features.get(name) {
+                Some(implied) => {
+                    self.node(key).features.insert(name.into());
+                    self.queue.extend(implied.iter().map(|further| (key, further.clone())));
+                }
+                None if name == "default" => {}
+                None => {
+                    let package = manifest.name().into();
+                    return Err(Error::NoFeature { package, feature: name.into() });
+                }
+            },
         }
+        Ok(())
     }
 
     /// Passes a request such as `serde/std` on to the dependencies that are enabled so far.
@@ -185,6 +233,7 @@ impl Resolver<'_> {
         }
     }
 
+    /// Enables the wanted dependencies of a node, and passes its earlier requests on to them.
     fn enable(&mut self, key: Key, is_wanted: impl Fn(&Dependency) -> bool) -> Result<()> {
         let manifest = self.node(key).manifest.clone();
         let is_tested = self.options.tests && self.graph.roots.contains(&key);
@@ -204,37 +253,47 @@ impl Resolver<'_> {
             let child =
                 self.add(package, &manifest, key.is_host || dependency.phase == Phase::Build);
             self.node(key).dependencies.insert(position, child);
-            self.queue.extend(dependency.features.iter().map(|it| (child, it.clone())));
+            self.queue.extend(dependency.features.iter().map(|feature| (child, feature.clone())));
         }
-        self.node(key).requests.clone().iter().for_each(|request| self.forward(key, request));
+        for request in self.node(key).requests.clone() {
+            self.forward(key, &request);
+        }
         Ok(())
     }
 
+    /// Reads the manifest of a package. Returns `None` if the package has not been fetched.
     fn load(&mut self, package: usize, dependency: &Dependency) -> Result<Option<Manifest>> {
-        let locked = &self.graph.lock.0[package];
-        if locked.source.is_some() {
-            let Some(outline) = (self.fetch)(locked) else { return Ok(None) };
-            return Ok(Some(match locked.hash {
-                Some(_) => Manifest::read(&outline, "")?,
-                None => {
-                    let root = outline.toml(MANIFEST_FILE).unwrap_or_default();
-                    Workspace { outline: &outline, directory: String::new(), root }
-                        .find(&locked.name)?
-                }
-            }));
+        let locked = &self.graph.lock.packages[package];
+        if locked.is_local() {
+            return local_manifest(self.workspace, locked, dependency).map(Some);
         }
-        let Workspace { outline, directory: top, root } = self.workspace;
-        let patches = entries(&root["patch"]).flat_map(|(_, table)| entries(table));
-        let patches = patches.filter_map(|(_, patch)| Some(join(top, patch["path"].as_str()?)));
-        for directory in dependency.path.clone().into_iter().chain(patches) {
-            let manifest = Manifest::read(outline, &directory)?;
-            if manifest.name() == locked.name && manifest.version() == locked.version {
-                let is_member = dependency.path.is_some()
-                    && root["workspace"].is_object()
-                    && !self.workspace.is_excluded(&directory);
-                return Ok(Some(Manifest { is_member, ..manifest }));
-            }
-        }
-        Err(Error::Outdated(locked.name.clone()))
+        (self.fetch)(locked).map(|outline| fetched_manifest(&outline, locked)).transpose()
     }
+}
+
+/// Finds a package at the path of the dependency, or else among the patches.
+fn local_manifest(
+    workspace: &Workspace<'_>,
+    locked: &Locked,
+    dependency: &Dependency,
+) -> Result<Manifest> {
+    for directory in dependency.path.clone().into_iter().chain(workspace.patch_directories()) {
+        let manifest = Manifest::read(workspace.outline, &directory)?;
+        if manifest.name() == locked.name && manifest.version() == locked.version {
+            let is_member = dependency.path.is_some()
+                && workspace.table().is_some()
+                && !workspace.is_excluded(&directory);
+            return Ok(Manifest { is_member, ..manifest });
+        }
+    }
+    Err(Error::Outdated(locked.name.clone()))
+}
+
+fn fetched_manifest(outline: &Outline, locked: &Locked) -> Result<Manifest> {
+    if locked.hash.is_some() {
+        return Manifest::read(outline, "");
+    }
+    // A Git repository can have the package in any directory, and needs no manifest in its root.
+    let root = outline.manifest("").unwrap_or_default();
+    Workspace { outline, directory: String::new(), root }.find(&locked.name)
 }

@@ -1,12 +1,13 @@
 //! Lists the settings that would change Cargo's result, but that a plan does not follow.
 
-use serde_json::Value;
+use serde_json::{Map, Value};
 
 use crate::{
     Outline, Platform,
-    config::{Config, target_tables, words},
-    outline::{CONFIG_FILES, MANIFEST_FILE, TOOLCHAIN_FILES, ancestors, entries, join},
+    config::{Config, Layer},
+    paths::{CONFIG_FILES, MANIFEST_FILE, TOOLCHAIN_FILES, in_ancestors},
     platform::Destination,
+    schema::{config::Words, manifest::ManifestFile},
 };
 
 /// The keys of Cargo's configuration that are followed, or that cannot change an output. All others
@@ -17,75 +18,112 @@ const HARMLESS_IN_BUILD: &str =
     "build-dir dep-info-basedir jobs rustdoc rustdocflags rustflags target target-dir";
 const HARMLESS_IN_TARGET: &str = "runner rustdocflags rustflags";
 
-fn others<'t>(table: &'t Value, known: &'t str) -> impl Iterator<Item = &'t String> {
-    entries(table).map(|(key, _)| key).filter(|key| known.split(' ').all(|it| it != *key))
-}
+/// The options of `-C` that a build does not follow.
+const IGNORED_CODEGEN: [&str; 5] =
+    ["linker", "linker-flavor", "llvm-args", "passes", "profile-use"];
 
+/// Lists the settings in Cargo's configuration and in `rustflags`.
 pub(crate) fn in_config(config: &Config, destination: &Destination) -> Vec<String> {
     let mut warnings = Vec::new();
-    for (file, table) in &config.0 {
-        let mut keys = Vec::new();
-        for key in others(table, HARMLESS) {
-            keys.extend((!table[key].is_object()).then(|| key.clone()));
-            keys.extend(entries(&table[key]).map(|(inner, _)| format!("{key}.{inner}")));
+    for layer in &config.layers {
+        let path = &layer.path;
+        for key in ignored_keys(layer, destination) {
+            warnings.push(format!("`{key}` in `{path}` is ignored"));
         }
-        keys.extend(others(&table["build"], HARMLESS_IN_BUILD).map(|it| format!("build.{it}")));
-        for (name, table) in target_tables(table, destination) {
-            keys.extend(others(table, HARMLESS_IN_TARGET).map(|it| format!("target.{name}.{it}")));
-        }
-        warnings.extend(keys.iter().map(|key| format!("`{key}` in `{file}` is ignored")));
-        let used = destination.platform;
-        for target in words(&table["build"]["target"]) {
-            warnings.extend((Platform::from_triple(&target) != Some(used)).then(|| {
-                format!(
-                    "the target `{target}` in `{file}` is ignored; this build is for {}",
-                    used.triple()
-                )
-            }));
+        for target in layer.file.build.target.get().into_iter().flat_map(Words::to_vec) {
+            if Platform::from_triple(&target) != Some(destination.platform) {
+                warnings.push(format!(
+                    "the target `{target}` in `{path}` is ignored; this build is for {}",
+                    destination.platform.triple()
+                ));
+            }
         }
     }
-    let flags = ["linker", "linker-flavor", "llvm-args", "passes", "profile-use"].into_iter();
-    let flags = flags.filter(|it| destination.flags.codegen(it).next().is_some());
-    warnings.extend(flags.map(|it| format!("`-C {it}` in `rustflags` is ignored")));
+    for option in IGNORED_CODEGEN {
+        if destination.flags.codegen(option).next().is_some() {
+            warnings.push(format!("`-C {option}` in `rustflags` is ignored"));
+        }
+    }
     warnings
+}
+
+/// Returns the dotted keys in one file that are not known to be harmless.
+fn ignored_keys(layer: &Layer, destination: &Destination) -> Vec<String> {
+    let mut keys = Vec::new();
+    for (key, value) in entries_except(layer.file.json(), HARMLESS) {
+        match value {
+            Value::Object(table) => keys.extend(table.keys().map(|inner| format!("{key}.{inner}"))),
+            _ => keys.push(key.clone()),
+        }
+    }
+    for (key, _) in entries_except(layer.file.build.json(), HARMLESS_IN_BUILD) {
+        keys.push(format!("build.{key}"));
+    }
+    for (condition, table) in layer.tables_for(destination) {
+        for (key, _) in entries_except(table.json(), HARMLESS_IN_TARGET) {
+            keys.push(format!("target.{condition}.{key}"));
+        }
+    }
+    keys
+}
+
+fn entries_except<'t>(
+    table: &'t Map<String, Value>,
+    harmless: &'t str,
+) -> impl Iterator<Item = (&'t String, &'t Value)> {
+    table.iter().filter(|(key, _)| harmless.split(' ').all(|known| known != *key))
 }
 
 /// Lists the files that would apply to a build in `directory`. `version` is that of our compiler.
 pub(crate) fn in_directory(
-    workspace: &Outline,
+    outline: &Outline,
     config: &Config,
     directory: &str,
     version: &str,
 ) -> Vec<String> {
-    let present = |names: [&'static str; 2]| {
-        let paths = ancestors(directory).flat_map(move |at| names.map(|name| join(at, name)));
-        paths.filter(|it| workspace.has(it))
-    };
-    let unread = present(CONFIG_FILES).filter(|it| config.0.iter().all(|(file, _)| file != it));
-    let mut warnings = Vec::from_iter(unread.map(|file| format!("`{file}` is ignored")));
-    if let Some(file) = present(TOOLCHAIN_FILES).next() {
-        let table = workspace.toolchain(&file);
-        let wanted = table["channel"].as_str().or(table["path"].as_str()).unwrap_or(version);
+    let mut warnings = Vec::new();
+    for path in in_ancestors(directory, &CONFIG_FILES) {
+        if outline.has(&path) && config.layers.iter().all(|layer| layer.path != path) {
+            warnings.push(format!("`{path}` is ignored"));
+        }
+    }
+    if let Some(path) = in_ancestors(directory, &TOOLCHAIN_FILES).find(|path| outline.has(path)) {
+        let toolchain = outline.toolchain(&path);
+        let wanted = toolchain.channel.as_str().or(toolchain.path.as_str()).unwrap_or(version);
         if wanted != version && !version.starts_with(&format!("{wanted}.")) {
             warnings.push(format!(
-                "the toolchain `{wanted}` in `{file}` is ignored; the compiler is Rust {version}"
+                "the toolchain `{wanted}` in `{path}` is ignored; the compiler is Rust {version}"
             ));
         }
     }
     warnings
 }
 
-pub(crate) fn in_manifest(root: &Value) -> Vec<String> {
-    let keys = ["cargo-features", "replace"].into_iter().filter(|it| root.get(it).is_some());
-    let mut warnings =
-        Vec::from_iter(keys.map(|it| format!("`{it}` in `{MANIFEST_FILE}` is ignored")));
-    let [package, workspace] = [&root["package"], &root["workspace"]];
-    let edition = package["edition"].as_str().or(workspace["package"]["edition"].as_str());
-    let default = if package.is_object() && edition >= Some("2021") { "2" } else { "1" };
-    if workspace["resolver"].as_str().or(package["resolver"].as_str()).unwrap_or(default) == "1" {
+/// Lists the settings in the manifest of a workspace.
+pub(crate) fn in_manifest(root: &ManifestFile) -> Vec<String> {
+    let mut warnings = Vec::new();
+    for (key, field) in [("cargo-features", &root.cargo_features), ("replace", &root.replace)] {
+        if field.is_present() {
+            warnings.push(format!("`{key}` in `{MANIFEST_FILE}` is ignored"));
+        }
+    }
+    if uses_first_resolver(root) {
         warnings.push(format!(
             "resolver 1 is ignored, so crates may get fewer features; add `resolver = \"2\"` to `{MANIFEST_FILE}`"
         ));
     }
     warnings
+}
+
+fn uses_first_resolver(root: &ManifestFile) -> bool {
+    let package = root.package.get();
+    let workspace = root.workspace.get();
+    let declared = workspace.and_then(|workspace| workspace.resolver.as_str());
+    if let Some(resolver) = declared.or_else(|| package?.resolver.as_str()) {
+        return resolver == "1";
+    }
+    // Only the edition of a root package implies a later resolver.
+    let Some(package) = package else { return true };
+    let edition = package.edition.as_str().or_else(|| workspace?.package.edition.as_str());
+    edition.is_none_or(|edition| edition < "2021")
 }

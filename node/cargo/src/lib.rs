@@ -1,7 +1,8 @@
 //! Computes the compilations of a Cargo workspace, as Cargo would for WebAssembly.
 //!
 //! ```text
-//! outline.rs ─▶ manifest.rs, lock.rs, config.rs ─▶ graph.rs: features ─▶ units.rs: arguments of rustc
+//! outline.rs ─▶ schema/: the files as written ─▶ manifest.rs, lock.rs, config.rs
+//!            ─▶ graph.rs: features ─▶ units.rs: arguments of rustc
 //! ```
 //!
 //! `Cargo.lock` has already chosen all versions. This crate does no I/O.
@@ -16,10 +17,12 @@ mod manifest;
 #[doc(hidden)]
 pub mod modules;
 mod outline;
+mod paths;
 mod platform;
 mod profile;
 #[doc(hidden)]
 pub mod project;
+mod schema;
 mod units;
 mod workspace;
 
@@ -27,9 +30,9 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-pub use lock::Locked;
 pub use outline::{Outline, parse_toml};
 pub use platform::Platform;
+pub use schema::lock::Locked;
 
 /// The equivalent of Cargo's command line.
 #[derive(Debug, Clone, Default, Deserialize)]
@@ -122,7 +125,7 @@ pub enum Error {
 impl Error {
     pub fn hint(&self) -> Option<&'static str> {
         match self {
-            Self::NoFile(file) if file.ends_with(outline::LOCK_FILE) => {
+            Self::NoFile(file) if file.ends_with(paths::LOCK_FILE) => {
                 Some("run `cargo generate-lockfile`")
             }
             Self::NoFile(_) => Some(

@@ -2,88 +2,85 @@
 
 use data_encoding::{BASE64, HEXLOWER};
 use semver::{Version, VersionReq};
-use serde::{Deserialize, Serialize};
 
 use crate::{
-    Error, Result,
+    Error, Locked, Result,
     manifest::Dependency,
-    outline::{LOCK_FILE, join},
+    paths::{LOCK_FILE, join},
+    schema::lock::LockFile,
     workspace::Workspace,
 };
 
-/// A package in the lock file.
-#[derive(Debug, Clone, Serialize, Deserialize)]
-pub struct Locked {
-    pub name: String,
-    pub version: String,
-    /// The registry or the Git repository. `None` for a package in the workspace.
-    pub source: Option<String>,
-    /// The hash of the `.crate` file, as `assize.fetch` expects it.
-    #[serde(rename(deserialize = "checksum"))]
-    pub hash: Option<String>,
-    /// Each has the form `NAME`, `NAME VERSION` or `NAME VERSION (SOURCE)`.
-    #[serde(default, skip_serializing)]
-    dependencies: Vec<String>,
-}
-
 impl Locked {
-    fn is(&self, reference: &str) -> bool {
-        let source = self.source.as_deref().and_then(|it| it.split('#').next()).unwrap_or_default();
-        let words = reference.split(' ').map(|word| word.trim_matches(['(', ')']));
-        words.zip([&self.name, &self.version, source]).all(|(word, own)| word == own)
+    /// Returns `true` for a package whose files are in the workspace's source.
+    pub(crate) fn is_local(&self) -> bool {
+        self.source.is_none()
+    }
+
+    fn depends_on(&self, other: &Self) -> bool {
+        // A reference omits the commit of a Git repository.
+        let source = other.source.as_deref().and_then(|source| source.split('#').next());
+        let identity = [&other.name, &other.version, source.unwrap_or_default()];
+        self.dependencies.iter().any(|reference| {
+            let words = reference.split(' ').map(|word| word.trim_matches(['(', ')']));
+            words.zip(identity).all(|(word, expected)| word == expected)
+        })
     }
 }
 
-pub(crate) struct Lock(pub(crate) Vec<Locked>);
+pub(crate) struct Lock {
+    pub(crate) packages: Vec<Locked>,
+}
 
 impl Lock {
     pub(crate) fn read(workspace: &Workspace<'_>) -> Result<Self> {
         let invalid = |why| Error::Invalid { file: LOCK_FILE.into(), why };
-        let packages = Vec::<Locked>::deserialize(
-            &workspace.outline.toml(&join(&workspace.directory, LOCK_FILE))?["package"],
-        );
-        let mut packages = packages.map_err(|error| invalid(error.to_string()))?;
+        let file: LockFile = workspace.outline.read(&join(&workspace.directory, LOCK_FILE))?;
+        let mut packages = file.packages().map_err(|error| invalid(error.to_string()))?;
         for hash in packages.iter_mut().filter_map(|package| package.hash.as_mut()) {
             let digest = HEXLOWER.decode(hash.as_bytes());
             let digest = digest.map_err(|_| invalid(format!("`{hash}` is not a checksum")))?;
             *hash = format!("sha256-{}", BASE64.encode(&digest));
         }
-        Ok(Self(packages))
+        Ok(Self { packages })
     }
 
     /// Returns the position of a package in the workspace.
     pub(crate) fn local(&self, name: &str, version: &str) -> Result<usize> {
-        let is_wanted =
-            |it: &Locked| it.source.is_none() && it.name == name && it.version == version;
-        self.0
+        self.packages
             .iter()
-            .position(is_wanted)
+            .position(|package| {
+                package.is_local() && package.name == name && package.version == version
+            })
             .ok_or_else(|| Error::Outdated(format!("{name} {version}")))
     }
 
     /// Returns the position of the package that was chosen for a dependency of `parent`.
     pub(crate) fn chosen(&self, parent: usize, dependency: &Dependency) -> Result<usize> {
-        let Dependency { package, requirement, path, is_git, .. } = dependency;
-        let parsed = requirement.as_deref().map(VersionReq::parse);
-        let fits = |it: &Locked| match (&parsed, Version::parse(&it.version)) {
-            (Some(Ok(requirement)), Ok(version)) => requirement.matches(&version),
-            (requirement, _) => requirement.is_none(),
+        let parent = &self.packages[parent];
+        let requirement = dependency.requirement.as_deref().map(VersionReq::parse);
+        let has_required_version = |candidate: &Locked| match &requirement {
+            None => true,
+            Some(Ok(requirement)) => Version::parse(&candidate.version)
+                .is_ok_and(|version| requirement.matches(&version)),
+            Some(Err(_)) => false,
         };
-        let parent = &self.0[parent];
-        let is_listed = |it: &Locked| parent.dependencies.iter().any(|reference| it.is(reference));
-        let has_declared_source = |it: &Locked| match path {
-            Some(_) => it.source == parent.source,
-            None => it.source.is_some() && it.hash.is_none() == *is_git,
+        // A patch changes the source, so the declared one is only preferred.
+        let has_declared_source = |candidate: &Locked| match dependency.path {
+            Some(_) => candidate.source == parent.source,
+            None => !candidate.is_local() && candidate.hash.is_none() == dependency.is_git,
         };
-        let candidates = self.0.iter().enumerate();
-        let candidates =
-            candidates.filter(|(_, it)| it.name == *package && is_listed(it) && fits(it));
-        let (position, _) =
-            candidates.max_by_key(|(_, it)| has_declared_source(it)).ok_or_else(|| {
-                Error::Outdated(
-                    requirement.iter().fold(package.clone(), |name, it| name + " " + it),
-                )
-            })?;
-        Ok(position)
+        let candidates = self.packages.iter().enumerate().filter(|(_, candidate)| {
+            candidate.name == dependency.package
+                && parent.depends_on(candidate)
+                && has_required_version(candidate)
+        });
+        match candidates.max_by_key(|(_, candidate)| has_declared_source(candidate)) {
+            Some((position, _)) => Ok(position),
+            None => Err(Error::Outdated(match &dependency.requirement {
+                Some(requirement) => format!("{} {requirement}", dependency.package),
+                None => dependency.package.clone(),
+            })),
+        }
     }
 }

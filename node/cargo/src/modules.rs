@@ -5,11 +5,13 @@ use std::{collections::BTreeMap, path::Path};
 use serde::Serialize;
 
 use crate::{
-    Kind, Outline, Platform, Result,
+    Outline, Platform, Result,
     config::Config,
     manifest::{Dependency, Manifest, Phase},
-    outline::{TOOLCHAIN_FILES, ancestors, join, strings},
+    outline,
+    paths::{TOOLCHAIN_FILES, in_ancestors},
     project::Request,
+    schema::manifest::ManifestFile,
     workspace::{Workspace, excludes},
 };
 
@@ -37,37 +39,49 @@ impl Module {
         target: Option<Platform>,
     ) -> Result<Self> {
         let configured = target.or(Config::read(workspace.outline, &manifest.directory)?.target());
-        let files =
-            ancestors(&manifest.directory).flat_map(|at| TOOLCHAIN_FILES.map(|it| join(at, it)));
-        let mut installed =
-            files.flat_map(|it| strings(&workspace.outline.toolchain(&it)["targets"]));
-        let enabler = |wanted: &Dependency| {
-            let enables =
-                |it: &String| it.trim_start_matches("dep:").split('/').next() == Some(&wanted.name);
-            let features = manifest
-                .features
-                .iter()
-                .filter(|(_, all)| wanted.is_optional && all.iter().any(enables));
-            // The code usually tests for a feature of its own, and not for the implied one.
-            features
-                .map(|(name, _)| name)
-                .min_by_key(|it| (*it != "default", **it == wanted.name))
-                .cloned()
-        };
-        let normal = manifest.dependencies.iter().filter(|it| it.phase == Phase::Normal);
+        let installed_target =
+            in_ancestors(&manifest.directory, &TOOLCHAIN_FILES).find_map(|path| {
+                let triples = workspace.outline.toolchain(&path).targets;
+                triples.iter().find_map(|triple| Platform::from_triple(triple))
+            });
+        let dependencies = manifest
+            .dependencies
+            .iter()
+            .filter(|dependency| dependency.phase == Phase::Normal)
+            .map(|dependency| (dependency.package.clone(), enabling_feature(manifest, dependency)))
+            .collect();
         Ok(Self {
             name: manifest.name().into(),
             workspace: workspace.directory.clone(),
             target: configured.unwrap_or(Platform::Unknown),
             is_library: manifest.has_cdylib(),
             is_configured: configured.is_some(),
-            installed_target: installed.find_map(|it| Platform::from_triple(&it)),
-            dependencies: normal.map(|it| (it.package.clone(), enabler(it))).collect(),
+            installed_target,
+            dependencies,
         })
     }
 }
 
-fn libraries(all: Vec<Manifest>) -> Vec<Manifest> {
+/// Returns a feature that enables a dependency, or `None` if the dependency is not optional.
+fn enabling_feature(manifest: &Manifest, dependency: &Dependency) -> Option<String> {
+    if !dependency.is_optional {
+        return None;
+    }
+    let enables = |request: &String| {
+        request.trim_start_matches("dep:").split('/').next() == Some(&dependency.name)
+    };
+    let features = manifest.features.iter().filter(|(_, implied)| implied.iter().any(enables));
+    // The code usually tests for a feature of its own, and not for the implied one.
+    let rank = |name: &&String| match name.as_str() {
+        "default" => 0,
+        name if name != dependency.name => 1,
+        _ => 2,
+    };
+    features.map(|(name, _)| name).min_by_key(rank).cloned()
+}
+
+/// Returns the packages that have a `cdylib`.
+fn libraries(all: impl IntoIterator<Item = Manifest>) -> Vec<Manifest> {
     all.into_iter().filter(Manifest::has_cdylib).collect()
 }
 
@@ -76,7 +90,7 @@ fn libraries(all: Vec<Manifest>) -> Vec<Manifest> {
 pub fn selected(outline: &Outline, request: &Request) -> Result<Vec<Module>> {
     let workspace = Workspace::read(outline, &request.directory)?;
     let describe = |all: Vec<Manifest>| -> Result<Vec<_>> {
-        all.iter().map(|it| Module::new(&workspace, it, request.target)).collect()
+        all.iter().map(|package| Module::new(&workspace, package, request.target)).collect()
     };
     let mut defaults = workspace.selected(&request.options.packages)?;
     if !request.options.packages.is_empty() {
@@ -86,14 +100,14 @@ pub fn selected(outline: &Outline, request: &Request) -> Result<Vec<Module>> {
         return describe(libraries(defaults));
     }
     // The bindings of a library are usually not a default member.
-    let mut found = describe(libraries(workspace.members()?))?;
-    if found.is_empty() {
-        defaults.retain(|it| it.find(&[Kind::Program]).is_some());
-        found.extend(
-            describe(defaults)?.into_iter().filter(|it| it.is_configured && !it.target.has_wasi()),
-        );
+    let members = libraries(workspace.members()?);
+    if !members.is_empty() {
+        return describe(members);
     }
-    Ok(found)
+    defaults.retain(Manifest::has_program);
+    let mut programs = describe(defaults)?;
+    programs.retain(|module| module.is_configured && !module.target.has_wasi());
+    Ok(programs)
 }
 
 /// Returns each member with a `cdylib`. Without one, returns the packages outside the workspace that
@@ -102,27 +116,26 @@ pub fn candidates(outline: &Outline) -> Result<Vec<Module>> {
     let workspace = Workspace::read(outline, "")?;
     let members = workspace.members()?;
     if members.iter().any(Manifest::has_cdylib) {
-        return libraries(members).iter().map(|it| Module::new(&workspace, it, None)).collect();
+        return libraries(members)
+            .iter()
+            .map(|member| Module::new(&workspace, member, None))
+            .collect();
     }
-    let mut others =
-        libraries(outline.packages().flat_map(|at| Manifest::read(outline, at)).collect());
-    others.retain(|other| members.iter().any(|it| other.paths.contains(&it.directory)));
-    others
+    let is_member = |path: &String| members.iter().any(|member| member.directory == *path);
+    libraries(workspace.all_packages())
         .iter()
-        .map(|it| Module::new(&Workspace::read(outline, &it.directory)?, it, None))
+        .filter(|package| package.dependency_paths().any(is_member))
+        .map(|wrapper| Module::new(&Workspace::read(outline, &wrapper.directory)?, wrapper, None))
         .collect()
 }
 
 /// Returns `true` if Cargo would build a program in the root of the source.
 pub fn has_programs(outline: &Outline) -> Result<bool> {
-    Ok(Workspace::read(outline, "")?
-        .selected(&[])?
-        .iter()
-        .any(|it| it.find(&[Kind::Program]).is_some()))
+    Ok(Workspace::read(outline, "")?.selected(&[])?.iter().any(Manifest::has_program))
 }
 
 /// Returns `true` if Cargo would take a manifest for the workspace of the package at a relative path.
 pub fn is_workspace_of(manifest: &str, package: &Path) -> bool {
-    crate::parse_toml(manifest)
-        .is_ok_and(|it| it["workspace"].is_object() && !excludes(&it, package))
+    let Ok(file) = outline::parse::<ManifestFile>(manifest) else { return false };
+    file.workspace.get().is_some_and(|table| !excludes(table, package))
 }

@@ -1,26 +1,28 @@
 //! The part of a source tree that a plan depends on.
 
 use std::{
+    borrow::Cow,
     collections::{BTreeMap, BTreeSet},
     path::Path,
     rc::Rc,
 };
 
 use protocol::nar::{Index, Node, NodeId};
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use serde_json::Value;
 
-use crate::{Error, Result};
-
-pub(crate) const MANIFEST_FILE: &str = "Cargo.toml";
-
-pub(crate) const LOCK_FILE: &str = "Cargo.lock";
-
-pub(crate) const README_FILES: [&str; 3] = ["README.md", "README.txt", "README"];
-
-pub(crate) const CONFIG_FILES: [&str; 2] = [".cargo/config", ".cargo/config.toml"];
-
-pub(crate) const TOOLCHAIN_FILES: [&str; 2] = ["rust-toolchain", "rust-toolchain.toml"];
+use crate::{
+    Error, Result,
+    paths::{
+        CONFIG_FILES, LOCK_FILE, MANIFEST_FILE, README_FILES, TOOLCHAIN_FILES, is_within, join,
+        package_directory,
+    },
+    schema::{
+        config::{ConfigFile, Toolchain, ToolchainFile},
+        lenient::{self, Field},
+        manifest::{DEFAULT_VERSION, ManifestFile},
+    },
+};
 
 /// Maximum length of a string that is taken for a path, in bytes.
 const NAMED_PATH_BYTES_MAX: usize = 256;
@@ -36,30 +38,21 @@ pub struct Outline(BTreeMap<String, String>);
 impl Outline {
     pub fn of_archive(index: &Index, archive: &[u8]) -> Result<Self> {
         let mut files = BTreeMap::new();
-        let mut total = 0;
+        let mut total_bytes = 0;
         let mut pending = vec![(Rc::from(""), NodeId::ROOT)];
         while let Some((parent, id)) = pending.pop() {
             let path = join(&parent, &String::from_utf8_lossy(index.name(id, archive)));
             let is_symlink = matches!(index.node_of(id), Node::Symlink { .. });
-            let mut settings = CONFIG_FILES.iter().chain(&TOOLCHAIN_FILES);
-            let is_setting = settings.any(|it| Path::new(&path).ends_with(it));
-            let is_read =
-                path == LOCK_FILE || is_setting && !is_symlink || directory_of(&path).is_some();
-            let content = index.content(id, archive).unwrap_or_default();
-            let named =
-                (path.ends_with(".rs") || is_symlink && !is_setting).then(|| upward_paths(content));
-            let text = if is_read { Some(content) } else { named.as_deref().map(str::as_bytes) };
-            let is_readme = README_FILES.iter().any(|it| Path::new(&path).ends_with(it));
-            let text = text.or(is_readme.then_some(b""));
-            total += path.len() + text.map_or(0, <[u8]>::len);
-            if total > BYTES_MAX {
+            let text = kept_text(&path, index.content(id, archive).unwrap_or_default(), is_symlink);
+            total_bytes += path.len() + text.as_deref().map_or(0, <[u8]>::len);
+            if total_bytes > BYTES_MAX {
                 return Err(Error::TooLarge { limit: BYTES_MAX });
             }
             if let Node::Directory(children) = index.node_of(id) {
                 let path = Rc::<str>::from(path);
-                pending.extend(index.children(children).iter().map(|id| (path.clone(), *id)));
+                pending.extend(index.children(children).iter().map(|child| (path.clone(), *child)));
             } else if let Some(text) = text {
-                files.insert(path, protocol::text::decode_lossy(text).into_owned());
+                files.insert(path, protocol::text::decode_lossy(&text).into_owned());
             }
         }
         Ok(Self(files))
@@ -67,17 +60,17 @@ impl Outline {
 
     /// Returns the directory of each crate that `cargo vendor` has copied, by `NAME-VERSION`.
     pub fn vendored(&self) -> Result<BTreeMap<String, String>> {
-        let Some(file) = CONFIG_FILES.iter().find(|it| self.has(it)) else { return Ok([].into()) };
-        let sources = &self.toml(file)?["source"];
-        let replacements = entries(sources)
-            .filter_map(|(_, it)| sources[it["replace-with"].as_str()?]["directory"].as_str());
-        let vendors = Vec::from_iter(replacements.map(|it| join("", it)));
         let mut found = BTreeMap::new();
-        for directory in self.packages().filter(|it| vendors.contains(&join(it, ".."))) {
-            let package = &self.toml(&join(directory, MANIFEST_FILE))?["package"];
-            let [name, version] =
-                ["name", "version"].map(|it| package[it].as_str().unwrap_or("0.0.0"));
-            found.insert(format!("{name}-{version}"), directory.into());
+        let Some(path) = CONFIG_FILES.iter().find(|path| self.has(path)) else { return Ok(found) };
+        let config: ConfigFile = self.read(path)?;
+        let vendors = Vec::from_iter(config.vendor_directories().map(|vendor| join("", vendor)));
+        for directory in self.packages() {
+            if vendors.contains(&join(directory, "..")) {
+                let package = self.manifest(directory)?.package.into_valid().unwrap_or_default();
+                let [name, version] = [&package.name, &package.version]
+                    .map(|field| field.as_str().unwrap_or(DEFAULT_VERSION));
+                found.insert(format!("{name}-{version}"), directory.into());
+            }
         }
         Ok(found)
     }
@@ -94,19 +87,13 @@ impl Outline {
     /// from the file or from the package, so both count.
     pub(crate) fn named_outside(&self, package: &str) -> BTreeSet<String> {
         let mut paths = BTreeSet::new();
-        for file in self.below(package).map(|it| join(package, it)) {
-            for named in self.0[&file].lines().filter(|it| it.starts_with("../")) {
+        for file in self.below(package).map(|inside| join(package, inside)) {
+            for named in self.0[&file].lines().filter(|line| line.starts_with("../")) {
                 paths.extend([join(package, named), join(&join(&file, ".."), named)]);
             }
         }
-        paths.retain(|it| !Path::new(it).starts_with(package));
+        paths.retain(|path| !is_within(path, package));
         paths
-    }
-
-    /// Returns the table in a file for rustup. The file may also have only the channel.
-    pub(crate) fn toolchain(&self, path: &str) -> Value {
-        let plain = |_| serde_json::json!({ "channel": self.0.get(path).map(|it| it.trim()) });
-        self.toml(path).map_or_else(plain, |it| it["toolchain"].clone())
     }
 
     /// Returns the paths below a directory, relative to it.
@@ -117,12 +104,27 @@ impl Outline {
 
     /// Returns the directories that contain a manifest.
     pub(crate) fn packages(&self) -> impl Iterator<Item = &str> {
-        self.0.keys().filter_map(|path| directory_of(path))
+        self.0.keys().filter_map(|path| package_directory(path))
     }
 
-    pub(crate) fn toml(&self, path: &str) -> Result<Value> {
+    /// Reads the manifest in a directory.
+    pub(crate) fn manifest(&self, directory: &str) -> Result<ManifestFile> {
+        self.read(&join(directory, MANIFEST_FILE))
+    }
+
+    /// Returns the table in a file for rustup. The file may also have only the channel.
+    pub(crate) fn toolchain(&self, path: &str) -> Toolchain {
+        let Some(text) = self.0.get(path) else { return Toolchain::default() };
+        match parse::<ToolchainFile>(text) {
+            Ok(file) => file.toolchain,
+            Err(_) => Toolchain { channel: Field::Valid(text.trim().into()), ..Default::default() },
+        }
+    }
+
+    /// Reads a TOML file as a type of [`crate::schema`].
+    pub(crate) fn read<T: DeserializeOwned + Default>(&self, path: &str) -> Result<T> {
         let text = self.0.get(path).ok_or_else(|| Error::NoFile(path.into()))?;
-        parse_toml(text).map_err(|why| Error::Invalid { file: path.into(), why })
+        parse(text).map_err(|why| Error::Invalid { file: path.into(), why })
     }
 }
 
@@ -135,52 +137,40 @@ pub fn parse_toml(text: &str) -> std::result::Result<Value, String> {
     })
 }
 
-/// Returns the strings in a text that contain `../`, from there to the last complete name.
-fn upward_paths(text: &[u8]) -> String {
-    let strings = text.split(|it| *it == b'"').filter(|it| it.len() <= NAMED_PATH_BYTES_MAX);
-    let paths = strings.flat_map(str::from_utf8).filter(|it| !it.contains('\n')).filter_map(|it| {
-        let path = &it[it.find("../")?..];
-        let Some(end) = path.find(['{', '*', '?', ',', '!']) else { return Some(path) };
-        Some(&path[..=path[..end].rfind('/')?])
-    });
-    BTreeSet::from_iter(paths).into_iter().flat_map(|it| [it, "\n"]).collect()
+/// Parses a TOML document as a type of [`crate::schema`]. Only invalid TOML is an error.
+pub(crate) fn parse<T: DeserializeOwned + Default>(text: &str) -> std::result::Result<T, String> {
+    Ok(lenient::from_value(&parse_toml(text)?))
 }
 
-/// Returns a directory and those above it. The last one is the root.
-pub(crate) fn ancestors(directory: &str) -> impl Iterator<Item = &str> {
-    std::iter::successors(Some(directory), |it| {
-        (!it.is_empty()).then(|| it.rsplit_once('/').unwrap_or_default().0)
-    })
-}
-
-pub(crate) fn directory_of(path: &str) -> Option<&str> {
-    let (directory, name) = path.rsplit_once('/').unwrap_or(("", path));
-    (name == MANIFEST_FILE).then_some(directory)
-}
-
-/// Joins two paths, and removes `.` and `..` where possible.
-pub(crate) fn join(directory: &str, path: &str) -> String {
-    let mut names = Vec::new();
-    for name in directory.split('/').chain(path.split('/')) {
-        match name {
-            "" | "." => {}
-            ".." if names.pop_if(|last| *last != "..").is_some() => {}
-            name => names.push(name),
-        }
+/// Returns the text that an outline has for a file, or `None` if the outline omits the file.
+fn kept_text<'c>(path: &str, content: &'c [u8], is_symlink: bool) -> Option<Cow<'c, [u8]>> {
+    let is_one_of = |names: &[&str]| names.iter().any(|name| Path::new(path).ends_with(name));
+    let is_setting = is_one_of(&CONFIG_FILES) || is_one_of(&TOOLCHAIN_FILES);
+    if path == LOCK_FILE || is_setting && !is_symlink || package_directory(path).is_some() {
+        Some(Cow::Borrowed(content))
+    } else if path.ends_with(".rs") || is_symlink && !is_setting {
+        Some(Cow::Owned(upward_paths(content).into_bytes()))
+    } else if is_one_of(&README_FILES) {
+        Some(Cow::Borrowed(&[]))
+    } else {
+        None
     }
-    names.join("/")
 }
 
-/// Returns the entries of a table, or nothing for any other value.
-pub(crate) fn entries(table: &Value) -> impl Iterator<Item = (&String, &Value)> {
-    table.as_object().into_iter().flatten()
+/// Returns the paths that lead upwards in the strings of a text, one in each line.
+fn upward_paths(text: &[u8]) -> String {
+    let paths: BTreeSet<&str> = text.split(|byte| *byte == b'"').filter_map(upward_path).collect();
+    paths.into_iter().flat_map(|path| [path, "\n"]).collect()
 }
 
-/// Returns the elements of an array, or nothing for any other value.
-pub(crate) fn elements(array: &Value) -> impl Iterator<Item = &Value> {
-    array.as_array().into_iter().flatten()
-}
-
-pub(crate) fn strings(array: &Value) -> Vec<String> {
-    elements(array).filter_map(Value::as_str).map(Into::into).collect()
+/// Returns the part of a string from `../` to the last complete name.
+fn upward_path(string: &[u8]) -> Option<&str> {
+    if string.len() > NAMED_PATH_BYTES_MAX || string.contains(&b'\n') {
+        return None;
+    }
+    let string = str::from_utf8(string).ok()?;
+    let path = &string[string.find("../")?..];
+    // A placeholder or a wildcard can stand for any file in its directory.
+    let Some(end) = path.find(['{', '*', '?', ',', '!']) else { return Some(path) };
+    Some(&path[..=path[..end].rfind('/')?])
 }

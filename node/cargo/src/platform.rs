@@ -35,7 +35,7 @@ const SETTINGS: [(&str, &str); 8] = [
 ];
 
 /// The features of the processor `generic`.
-const GENERIC: &str =
+const GENERIC_FEATURES: &str =
     "bulk-memory,multivalue,mutable-globals,nontrapping-fptoint,reference-types,sign-ext";
 
 impl Platform {
@@ -61,31 +61,24 @@ impl Platform {
 pub(crate) struct Destination {
     pub(crate) platform: Platform,
     pub(crate) flags: Flags,
+    /// The features of the processor.
     pub(crate) features: BTreeSet<String>,
     cfg: Vec<Cfg>,
 }
 
 impl Destination {
     pub(crate) fn new(platform: Platform, flags: Flags) -> Self {
-        let (os, environment, processor, own) = match platform {
-            Platform::Wasip1 => ("wasi", "p1", "generic", "+crt-static"),
-            Platform::Wasip2 => ("wasi", "p2", "generic", "+crt-static"),
-            Platform::Unknown => ("unknown", "", "generic", ""),
-            Platform::V1None => ("none", "", "mvp", "+mutable-globals"),
+        let features = processor_features(platform, &flags);
+        let (os, environment) = match platform {
+            Platform::Wasip1 => ("wasi", "p1"),
+            Platform::Wasip2 => ("wasi", "p2"),
+            Platform::Unknown => ("unknown", ""),
+            Platform::V1None => ("none", ""),
         };
-        let mut features = BTreeSet::new();
-        if flags.codegen("target-cpu").last().unwrap_or(processor) != "mvp" {
-            features.extend(GENERIC.split(',').map(String::from));
-        }
-        let lists = [own].into_iter().chain(flags.codegen("target-feature"));
-        for change in lists.flat_map(|it| it.split(',')) {
-            features.extend(change.strip_prefix('+').map(String::from));
-            features.extend((change == "+relaxed-simd").then(|| "simd128".into()));
-            features.retain(|it| change.strip_prefix('-') != Some(it));
-        }
-        let pairs = (SETTINGS.into_iter().chain([("target_os", os), ("target_env", environment)]))
-            .flat_map(|(name, all)| all.split(',').map(move |it| (name, it)))
-            .chain(features.iter().map(|it| ("target_feature", it.as_str())));
+        let settings = SETTINGS.into_iter().chain([("target_os", os), ("target_env", environment)]);
+        let pairs = settings
+            .flat_map(|(name, values)| values.split(',').map(move |value| (name, value)))
+            .chain(features.iter().map(|feature| ("target_feature", feature.as_str())));
         let cfg = pairs.flat_map(|(name, value)| format!("{name}={value:?}").parse());
         let cfg = cfg.chain(flags.values("--cfg").flat_map(str::parse)).collect();
         Self { platform, flags, features, cfg }
@@ -109,4 +102,29 @@ impl Destination {
         }
         values.into_iter().map(|(name, all)| (name, all.join(","))).collect()
     }
+}
+
+/// Returns the features of the processor, after the changes by the platform and by the flags.
+fn processor_features(platform: Platform, flags: &Flags) -> BTreeSet<String> {
+    let (processor, platform_changes) = match platform {
+        Platform::Wasip1 | Platform::Wasip2 => ("generic", "+crt-static"),
+        Platform::Unknown => ("generic", ""),
+        Platform::V1None => ("mvp", "+mutable-globals"),
+    };
+    let mut features = BTreeSet::new();
+    if flags.codegen("target-cpu").last().unwrap_or(processor) != "mvp" {
+        features.extend(GENERIC_FEATURES.split(',').map(String::from));
+    }
+    let lists = [platform_changes].into_iter().chain(flags.codegen("target-feature"));
+    for change in lists.flat_map(|list| list.split(',')) {
+        if let Some(added) = change.strip_prefix('+') {
+            features.insert(added.into());
+            if added == "relaxed-simd" {
+                features.insert("simd128".into());
+            }
+        } else if let Some(removed) = change.strip_prefix('-') {
+            features.remove(removed);
+        }
+    }
+    features
 }

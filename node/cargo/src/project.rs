@@ -11,17 +11,23 @@ use serde_json::Value;
 use crate::{
     Error, Locked, Options, Outline, Plan, Platform, Result,
     config::Config,
-    graph::{Graph, Node},
+    graph::Graph,
     ignored,
-    outline::{LOCK_FILE, MANIFEST_FILE, README_FILES, elements, join},
+    manifest::Manifest,
+    outline,
+    paths::{LOCK_FILE, MANIFEST_FILE, README_FILES, join},
     profile::Profiles,
+    schema::lock::LockFile,
     units,
     workspace::Workspace,
 };
 
-/// The newest rules. From 2 on, a plan follows Cargo's configuration and `lto`, and a package gets
+/// The newest rules.
+const RULES_MAX: u32 = 2;
+
+/// The first rules under which a plan follows Cargo's configuration and `lto`, and a package gets
 /// the files outside its directory that it names.
-const RULES: u32 = 2;
+const RULES_WITH_CONFIG: u32 = 2;
 
 #[derive(Default, Deserialize)]
 #[serde(default)]
@@ -64,57 +70,61 @@ pub struct Planned {
     pub warnings: BTreeSet<String>,
 }
 
+/// Like [`crate::plan`], under the rules and with the further settings of a request.
 pub fn plan(
     outline: &Outline,
     request: &Request,
     fetch: &mut dyn FnMut(&Locked) -> Option<Outline>,
 ) -> Result<Planned> {
-    let Request { options, rules, modules, .. } = request;
-    if *rules > RULES {
+    let &Request { ref options, rules, modules, .. } = request;
+    if rules > RULES_MAX {
         let why = format!("the packages need the rules {rules}; upgrade Assize");
         return Err(Error::Invalid { file: "assize.lock".into(), why });
     }
+    let follows_config = rules >= RULES_WITH_CONFIG;
     let workspace = Workspace::read(outline, &request.directory)?;
     let selected = workspace.selected(&options.packages)?;
     let first = selected.first();
-    let directory = first.map(|it| it.directory.clone()).unwrap_or_default();
-    let config = match rules {
-        ..2 => Config::default(),
-        _ => Config::read(outline, if *modules { &directory } else { &workspace.directory })?,
+    let directory = first.map(|package| package.directory.clone()).unwrap_or_default();
+    let config = if follows_config {
+        Config::read(outline, if modules { &directory } else { &workspace.directory })?
+    } else {
+        Config::default()
     };
     let target = request.target.or(config.target()).unwrap_or_default();
     let destination = config.destination(target, &request.rustflags);
     let profile = options.profile.as_deref().unwrap_or("release");
     let profiles = Profiles::new(&workspace.root, &config, profile, &destination.flags)?;
     let graph = Graph::resolve(destination, &workspace, options, fetch)?;
-    let lto = *rules >= 2 && !options.tests && profiles.has_lto();
+    let lto = follows_config && !options.tests && profiles.has_lto();
     let variables = config.variables();
-    let wishes = units::Wishes { tests: options.tests, modules: *modules, lto, variables };
-    let mut plan = units::plan(&graph, &profiles, &wishes)?;
+    let choices = units::Choices { tests: options.tests, modules, lto, variables };
+    let mut plan = units::plan(&graph, &profiles, &choices)?;
     let mut warnings = BTreeSet::new();
-    if *rules >= 2 {
-        add_named_files(outline, &graph, &wishes.variables, &mut plan);
+    if follows_config {
+        add_named_files(outline, &graph, &choices.variables, &mut plan);
         add_variables(outline, &graph, &mut plan);
-        warnings.extend([profiles.ignored(), ignored::in_manifest(&workspace.root)].concat());
+        warnings.extend(profiles.ignored());
+        warnings.extend(ignored::in_manifest(&workspace.root));
         warnings.extend(ignored::in_config(&config, &graph.target));
         let version = request.version.as_deref().unwrap_or_default();
         for package in &selected {
             warnings.extend(ignored::in_directory(outline, &config, &package.directory, version));
         }
     }
-    let last = plan.roots.iter().map(|it| &plan.units[*it]).rfind(|it| !it.is_host);
-    let used = BTreeSet::from_iter(plan.units.iter().map(|it| it.package));
+    let last_root = plan.roots.iter().map(|root| &plan.units[*root]).rfind(|unit| !unit.is_host);
+    let used = BTreeSet::from_iter(plan.units.iter().map(|unit| unit.package));
     Ok(Planned {
         target,
-        modules: *modules,
+        modules,
         lto,
-        debug: last.is_some_and(|it| it.ldflags.is_empty()),
-        opt_level: last.map_or("0".into(), |it| it.opt_level.clone()),
-        rustflags: graph.target.flags.0,
+        debug: last_root.is_some_and(|unit| unit.ldflags.is_empty()),
+        opt_level: last_root.map_or("0".into(), |unit| unit.opt_level.clone()),
+        rustflags: graph.target.flags.words,
         features: graph.target.features,
-        used: used.into_iter().map(|it| graph.lock.0[it].clone()).collect(),
-        manifest: first.map(|it| it.package.clone()).unwrap_or_default(),
-        documents: first.map(|it| it.documents.clone()).unwrap_or_default(),
+        used: used.into_iter().map(|position| graph.lock.packages[position].clone()).collect(),
+        manifest: first.map(Manifest::package_json).unwrap_or_default(),
+        documents: first.map(|package| package.documents.clone()).unwrap_or_default(),
         directory,
         warnings,
         plan,
@@ -123,39 +133,41 @@ pub fn plan(
 
 /// Gives each package of the workspace the files outside its directory that it may read.
 fn add_named_files(
-    workspace: &Outline,
+    outline: &Outline,
     graph: &Graph,
     variables: &BTreeMap<String, String>,
     plan: &mut Plan,
 ) {
-    for (key, node) in &graph.nodes {
-        let package = &mut plan.packages[key.package];
-        if package.locked.source.is_none() && !node.manifest.directory.is_empty() {
-            let mut paths = workspace.named_outside(&node.manifest.directory);
-            paths.extend(node.manifest.documents.values().cloned().chain([MANIFEST_FILE.into()]));
-            paths.extend(
-                variables.values().filter_map(|it| Some(it.strip_prefix("/in/src")?.into())),
-            );
-            let patterns = paths.iter().filter(|it| !it.starts_with("..")).map(|it| join(it, "**"));
-            package.files = node.manifest.files.iter().cloned().chain(patterns).collect();
+    for (key, node) in graph.local_nodes() {
+        let manifest = &node.manifest;
+        if manifest.directory.is_empty() {
+            continue;
         }
+        let mut paths = outline.named_outside(&manifest.directory);
+        paths.extend(manifest.documents.values().cloned());
+        paths.insert(MANIFEST_FILE.into());
+        let in_variables = variables.values().filter_map(|value| value.strip_prefix("/in/src"));
+        paths.extend(in_variables.map(String::from));
+        let in_source = paths.iter().filter(|path| !path.starts_with(".."));
+        let patterns = in_source.map(|path| join(path, "**"));
+        plan.packages[key.package].files = manifest.files.iter().cloned().chain(patterns).collect();
     }
 }
 
 /// Sets the variables of Cargo that the first rules lack.
-fn add_variables(workspace: &Outline, graph: &Graph, plan: &mut Plan) {
-    let own = graph.nodes.iter().filter(|(key, _)| graph.lock.0[key.package].source.is_none());
-    for (key, Node { manifest, .. }) in own {
-        let readme = README_FILES.into_iter().find(|it| {
-            manifest.package.get("readme").is_none_or(|given| given == true)
-                && workspace.has(&join(&manifest.directory, it))
+fn add_variables(outline: &Outline, graph: &Graph, plan: &mut Plan) {
+    for (key, node) in graph.local_nodes() {
+        let manifest = &node.manifest;
+        let readme = README_FILES.into_iter().find(|name| {
+            manifest.has_usual_readme() && outline.has(&join(&manifest.directory, name))
         });
-        // Without this, the macros of CosmWasm export nothing.
-        let primary = graph.roots.contains(key).then_some("1");
-        for unit in plan.units.iter_mut().filter(|it| it.package == key.package) {
-            for (name, value) in [("CARGO_PKG_README", readme), ("CARGO_PRIMARY_PACKAGE", primary)]
-            {
-                unit.env.extend(value.map(|it| (name.into(), it.into())));
+        for unit in plan.units.iter_mut().filter(|unit| unit.package == key.package) {
+            if let Some(readme) = readme {
+                unit.env.insert("CARGO_PKG_README".into(), readme.into());
+            }
+            // Without this, the macros of CosmWasm export nothing.
+            if graph.roots.contains(key) {
+                unit.env.insert("CARGO_PRIMARY_PACKAGE".into(), "1".into());
             }
         }
     }
@@ -163,8 +175,7 @@ fn add_variables(workspace: &Outline, graph: &Graph, plan: &mut Plan) {
 
 /// Returns the version of a package in the text of a lock file.
 pub fn locked_version(lock: &str, name: &str) -> Option<String> {
-    let lock = crate::parse_toml(lock).ok()?;
-    Some(elements(&lock["package"]).find(|it| it["name"] == name)?["version"].as_str()?.into())
+    outline::parse::<LockFile>(lock).ok()?.version(name)
 }
 
 /// Adds a lock file to an outline that has none. Returns `true` if `read` has provided one.
@@ -174,5 +185,10 @@ pub fn supply_lock(
     read: impl FnOnce(&str) -> Option<String>,
 ) -> bool {
     let path = join(&request.directory, LOCK_FILE);
-    !outline.has(&path) && read(&path).map(|it| outline.insert(&path, it)).is_some()
+    if outline.has(&path) {
+        return false;
+    }
+    let Some(text) = read(&path) else { return false };
+    outline.insert(&path, text);
+    true
 }

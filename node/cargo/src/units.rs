@@ -6,16 +6,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::{
     Error, Kind, Package, Plan, Result, Unit,
     graph::{Graph, Key},
-    manifest::{Phase, Target, variable},
-    outline::strings,
+    manifest::{Phase, Target},
     platform::{Destination, Platform},
-    profile::{Profile, Profiles},
+    profile::Profiles,
+    schema::profile::Profile,
 };
 
 const LIBRARIES: &[Kind] = &[Kind::Library, Kind::Macro];
 
 /// The choices that apply to all units.
-pub(crate) struct Wishes {
+pub(crate) struct Choices {
     pub(crate) tests: bool,
     /// Link a `cdylib` instead of the programs. Its unit has the kind [`Kind::Program`].
     pub(crate) modules: bool,
@@ -23,39 +23,45 @@ pub(crate) struct Wishes {
     pub(crate) variables: BTreeMap<String, String>,
 }
 
-struct Planner<'p> {
-    wishes: &'p Wishes,
-    graph: &'p Graph,
-    profiles: &'p Profiles,
-    plan: Plan,
-    /// The unit of each target and of its tests. `None` while its dependencies are being planned.
-    planned: BTreeMap<(Key, usize, bool), Option<usize>>,
+/// The identity of a unit.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct UnitKey {
+    node: Key,
+    /// The position of the target in its manifest.
+    target: usize,
+    /// `true` for the unit of the tests in the target.
+    is_test: bool,
 }
 
-pub(crate) fn plan(graph: &Graph, profiles: &Profiles, wishes: &Wishes) -> Result<Plan> {
-    let tests = wishes.tests;
+enum Progress {
+    /// The dependencies of the unit are being planned.
+    Begun,
+    /// The unit has this position in the plan.
+    Done(usize),
+}
+
+struct Planner<'p> {
+    choices: &'p Choices,
+    graph: &'p Graph,
+    profiles: &'p Profiles<'p>,
+    plan: Plan,
+    progress: BTreeMap<UnitKey, Progress>,
+}
+
+pub(crate) fn plan(graph: &Graph, profiles: &Profiles<'_>, choices: &Choices) -> Result<Plan> {
     let mut plan = Plan::default();
-    plan.packages
-        .extend(graph.lock.0.iter().map(|it| Package { locked: it.clone(), files: vec![] }));
-    for (key, node) in
-        graph.nodes.iter().filter(|(key, _)| graph.lock.0[key.package].source.is_none())
-    {
+    for locked in &graph.lock.packages {
+        plan.packages.push(Package { locked: locked.clone(), files: Vec::new() });
+    }
+    for (key, node) in graph.local_nodes() {
         plan.packages[key.package].files.clone_from(&node.manifest.files);
     }
-    let mut planner = Planner { wishes, graph, profiles, plan, planned: BTreeMap::new() };
-    for key in &graph.roots {
-        let node = &graph.nodes[key];
-        for (position, Target { kind, table, .. }) in node.manifest.targets.iter().enumerate() {
-            let is_wanted = match kind {
-                _ if tests => table["test"] != false,
-                _ if planner.is_module(*key) => *kind == Kind::Library,
-                _ if wishes.modules => *kind == Kind::Program && !graph.target.platform.has_wasi(),
-                _ => *kind != Kind::Test,
-            };
-            let has_features =
-                strings(&table["required-features"]).iter().all(|it| graph.has_feature(node, it));
-            if is_wanted && has_features && *kind != Kind::Script {
-                let unit = planner.unit(*key, position, tests)?;
+    let mut planner = Planner { choices, graph, profiles, plan, progress: BTreeMap::new() };
+    for &key in &graph.roots {
+        for (position, target) in graph.nodes[&key].manifest.targets.iter().enumerate() {
+            if planner.is_root(key, target) {
+                let wanted = UnitKey { node: key, target: position, is_test: choices.tests };
+                let unit = planner.unit(wanted)?;
                 planner.plan.roots.push(unit);
             }
         }
@@ -64,8 +70,25 @@ pub(crate) fn plan(graph: &Graph, profiles: &Profiles, wishes: &Wishes) -> Resul
 }
 
 impl Planner<'_> {
+    /// Returns `true` if a target of a selected package is built for its own sake.
+    fn is_root(&self, key: Key, target: &Target) -> bool {
+        let is_wanted = match target.kind {
+            Kind::Script => false,
+            _ if self.choices.tests => !target.table.test.is_false(),
+            kind if self.is_module(key) => kind == Kind::Library,
+            kind if self.choices.modules => {
+                kind == Kind::Program && !self.graph.target.platform.has_wasi()
+            }
+            kind => kind != Kind::Test,
+        };
+        let node = &self.graph.nodes[&key];
+        let required = &target.table.required_features;
+        is_wanted && required.iter().all(|feature| self.graph.has_feature(node, feature))
+    }
+
+    /// Returns `true` if the library of a package is linked as a `cdylib`.
     fn is_module(&self, key: Key) -> bool {
-        self.wishes.modules
+        self.choices.modules
             && self.graph.roots.contains(&key)
             && self.graph.nodes[&key].manifest.has_cdylib()
     }
@@ -75,24 +98,32 @@ impl Planner<'_> {
         let Destination { platform, flags, .. } = self.graph.destination(is_host);
         let target =
             (*platform != Platform::HOST).then(|| format!("--target={}", platform.triple()));
-        let lto = (self.wishes.lto && kind == Kind::Program && !is_host).then(|| "-Clto".into());
-        target.into_iter().chain(lto).chain(flags.0.clone()).collect()
+        let lto = (self.choices.lto && kind == Kind::Program && !is_host).then(|| "-Clto".into());
+        target.into_iter().chain(lto).chain(flags.words.clone()).collect()
     }
 
-    /// Returns the position of the unit for a target, or for the tests in it.
-    fn unit(&mut self, key: Key, target: usize, is_test: bool) -> Result<usize> {
-        if let Some(known) = self.planned.get(&(key, target, is_test)) {
-            return known.ok_or_else(|| Error::Cycle(self.graph.lock.0[key.package].name.clone()));
+    /// Returns the position of a unit, and plans the unit if it is new.
+    fn unit(&mut self, wanted: UnitKey) -> Result<usize> {
+        let UnitKey { node, target, is_test } = wanted;
+        match self.progress.get(&wanted) {
+            Some(Progress::Done(position)) => return Ok(*position),
+            Some(Progress::Begun) => {
+                return Err(Error::Cycle(self.graph.locked(node).name.clone()));
+            }
+            None => {}
         }
-        self.planned.insert((key, target, is_test), None);
-        let unit = self.create(key, &self.graph.nodes[&key].manifest.targets[target], is_test)?;
-        self.planned.insert((key, target, is_test), Some(self.plan.units.len()));
+        self.progress.insert(wanted, Progress::Begun);
+        let unit = self.create(node, &self.graph.nodes[&node].manifest.targets[target], is_test)?;
+        let position = self.plan.units.len();
         self.plan.units.push(unit);
-        Ok(self.plan.units.len() - 1)
+        self.progress.insert(wanted, Progress::Done(position));
+        Ok(position)
     }
 
-    fn first(&mut self, key: Key, kinds: &[Kind]) -> Result<Option<usize>> {
-        self.graph.nodes[&key].manifest.find(kinds).map(|it| self.unit(key, it, false)).transpose()
+    /// Returns the position of the unit for a package's first target of one of these kinds.
+    fn first_unit(&mut self, node: Key, kinds: &[Kind]) -> Result<Option<usize>> {
+        let target = self.graph.nodes[&node].manifest.find(kinds);
+        target.map(|target| self.unit(UnitKey { node, target, is_test: false })).transpose()
     }
 
     /// Returns the libraries that a target can name.
@@ -106,16 +137,16 @@ impl Planner<'_> {
                 Phase::Normal => kind != Kind::Script,
                 Phase::Development => is_test,
             };
-            if is_used && let Some(unit) = self.first(*child, LIBRARIES)? {
+            if is_used && let Some(unit) = self.first_unit(*child, LIBRARIES)? {
                 let is_renamed = dependency.name != dependency.package;
                 let name = if is_renamed { &dependency.name } else { &self.plan.units[unit].name };
                 externs.insert(name.replace('-', "_"), unit);
             }
         }
-        if matches!(kind, Kind::Program | Kind::Test) {
-            externs.extend(
-                self.first(key, LIBRARIES)?.map(|it| (self.plan.units[it].name.clone(), it)),
-            );
+        if matches!(kind, Kind::Program | Kind::Test)
+            && let Some(library) = self.first_unit(key, LIBRARIES)?
+        {
+            externs.insert(self.plan.units[library].name.clone(), library);
         }
         Ok(externs)
     }
@@ -123,11 +154,10 @@ impl Planner<'_> {
     /// Returns the flags that select a crate and its language.
     fn source_flags(&self, key: Key, target: &Target, is_test: bool) -> Vec<String> {
         let node = &self.graph.nodes[&key];
-        let locked = &self.graph.lock.0[key.package];
-        let edition =
-            target.table["edition"].as_str().or(node.manifest.package["edition"].as_str());
+        let locked = self.graph.locked(key);
+        let edition = target.table.edition.as_str().or(node.manifest.package.edition.as_str());
         let mode = match target.kind {
-            _ if is_test && target.table["harness"] == false => "--cfg=test",
+            _ if is_test && target.table.harness.is_false() => "--cfg=test",
             _ if is_test => "--test",
             Kind::Library if self.is_module(key) => "--crate-type=cdylib",
             Kind::Library => "--crate-type=lib",
@@ -146,17 +176,19 @@ impl Planner<'_> {
             Some(_) => flags.push("--cap-lints=allow".into()),
             None => flags.extend(node.manifest.lints.clone()),
         }
-        flags.extend((target.kind == Kind::Macro).then(|| "--extern=proc_macro".into()));
+        if target.kind == Kind::Macro {
+            flags.push("--extern=proc_macro".into());
+        }
         flags.extend(node.features.iter().map(|feature| format!("--cfg=feature=\"{feature}\"")));
         flags
     }
 
     fn create(&mut self, key: Key, target: &Target, is_test: bool) -> Result<Unit> {
         let manifest = &self.graph.nodes[&key].manifest;
-        let locked = &self.graph.lock.0[key.package];
+        let locked = self.graph.locked(key);
         let is_script = target.kind == Kind::Script;
         let is_host = key.is_host || is_script;
-        let profile = self.profiles.of(manifest, is_host);
+        let profile = self.profiles.for_package(manifest, is_host);
         let crate_name = target.name.replace('-', "_");
         let kind = match target.kind {
             _ if is_test => Kind::Test,
@@ -174,32 +206,31 @@ impl Planner<'_> {
             needs.extend(further.iter().filter(|_| *kind != Kind::Macro).chain([&position]));
         }
         let mut needs = Vec::from_iter(needs);
+        // Positions differ between projects, so the flags follow the order of the ids.
         needs.sort_by_key(|position: &usize| &self.plan.units[*position].id);
         let origin = locked.hash.as_deref().or(locked.source.as_deref()).unwrap_or_default();
         let identity = format!("{origin} {} {is_host} {}", locked.version, flags.join(" "));
         let hash = format!("{:.16}", blake3::hash(identity.as_bytes()).to_hex());
         flags.extend([format!("-Cmetadata={hash}"), format!("-Cextra-filename=-{hash}")]);
-        flags
-            .extend(needs.iter().map(|it| format!("-Ldependency=/in/{}", self.plan.units[*it].id)));
+        for position in &needs {
+            flags.push(format!("-Ldependency=/in/{}", self.plan.units[*position].id));
+        }
 
-        let mut env = self.wishes.variables.clone();
+        let mut env = self.choices.variables.clone();
         env.extend(manifest.variables());
         env.insert("CARGO_CRATE_NAME".into(), crate_name.clone());
-        env.extend(
-            (target.kind == Kind::Program).then(|| ("CARGO_BIN_NAME".into(), target.name.clone())),
-        );
-        env.extend(
-            (target.kind == Kind::Test).then(|| ("CARGO_TARGET_TMPDIR".into(), "/tmp".into())),
-        );
-        let script = if is_script { None } else { self.first(key, &[Kind::Script])? };
+        if target.kind == Kind::Program {
+            env.insert("CARGO_BIN_NAME".into(), target.name.clone());
+        } else if target.kind == Kind::Test {
+            env.insert("CARGO_TARGET_TMPDIR".into(), "/tmp".into());
+        }
+        let script = if is_script { None } else { self.first_unit(key, &[Kind::Script])? };
         let mut script_settings = Vec::new();
         if script.is_some() {
             // The scripts of dependent packages may read the generated files.
-            let is_kept = manifest.package["links"].is_string() && kind == Kind::Library;
-            env.insert(
-                "OUT_DIR".into(),
-                if is_kept { "/out/script" } else { "/build/script" }.into(),
-            );
+            let is_kept = manifest.links().is_some() && kind == Kind::Library;
+            let directory = if is_kept { "/out/script" } else { "/build/script" };
+            env.insert("OUT_DIR".into(), directory.into());
             script_settings = self.script_settings(key, &profile)?;
         }
         Ok(Unit {
@@ -210,7 +241,7 @@ impl Planner<'_> {
             is_host,
             flags,
             env,
-            opt_level: profile.get("opt-level"),
+            opt_level: profile.opt_level.as_str().into(),
             ldflags: profile.ldflags(),
             needs,
             script,
@@ -218,6 +249,7 @@ impl Planner<'_> {
         })
     }
 
+    /// Returns the value of [`Unit::script_settings`].
     fn script_settings(&mut self, key: Key, profile: &Profile) -> Result<Vec<String>> {
         let node = &self.graph.nodes[&key];
         let destination = self.graph.destination(key.is_host);
@@ -226,30 +258,28 @@ impl Planner<'_> {
         set("TARGET", &destination.platform.triple());
         set("HOST", &Platform::HOST.triple());
         set("NUM_JOBS", "1");
-        set("CARGO_ENCODED_RUSTFLAGS", &destination.flags.0.join("\x1f"));
-        set("PROFILE", self.profiles.base);
-        set("OPT_LEVEL", &profile.get("opt-level"));
+        set("CARGO_ENCODED_RUSTFLAGS", &destination.flags.words.join("\x1f"));
+        set("PROFILE", self.profiles.base.variable());
+        set("OPT_LEVEL", profile.opt_level.as_str());
         set("DEBUG", &(profile.debuginfo() != "0").to_string());
         set("CARGO_CFG_FEATURE", &Vec::from_iter(node.features.clone()).join(","));
-        if profile.get("debug-assertions") == "true" {
+        if profile.debug_assertions.as_str() == "true" {
             set("CARGO_CFG_DEBUG_ASSERTIONS", "");
         }
-        if let Some(links) = node.manifest.package["links"].as_str() {
+        if let Some(links) = node.manifest.links() {
             set("CARGO_MANIFEST_LINKS", links);
         }
         for feature in &node.features {
-            set(&variable("CARGO_FEATURE", feature), "1");
+            set(&format!("CARGO_FEATURE_{}", feature.to_uppercase().replace('-', "_")), "1");
         }
         let mut settings: Vec<_> =
-            variables.iter().map(|(name, it)| format!("{name}={it}")).collect();
+            variables.iter().map(|(name, value)| format!("{name}={value}")).collect();
         for (position, child) in &node.dependencies {
             if node.manifest.dependencies[*position].phase == Phase::Normal
-                && self.graph.nodes[child].manifest.package["links"].is_string()
+                && self.graph.nodes[child].manifest.links().is_some()
+                && let Some(library) = self.first_unit(*child, LIBRARIES)?
             {
-                settings.extend(
-                    self.first(*child, LIBRARIES)?
-                        .map(|it| format!("/in/{}", self.plan.units[it].id)),
-                );
+                settings.push(format!("/in/{}", self.plan.units[library].id));
             }
         }
         Ok(settings)

@@ -3,12 +3,12 @@
 use std::path::Path;
 
 use protocol::glob::Glob;
-use serde_json::Value;
 
 use crate::{
     Error, Outline, Result,
     manifest::Manifest,
-    outline::{MANIFEST_FILE, join, strings},
+    paths::{MANIFEST_FILE, join},
+    schema::manifest::{ManifestFile, WorkspaceTable},
 };
 
 pub(crate) struct Workspace<'o> {
@@ -16,77 +16,111 @@ pub(crate) struct Workspace<'o> {
     pub(crate) outline: &'o Outline,
     pub(crate) directory: String,
     /// The manifest in that directory.
-    pub(crate) root: Value,
+    pub(crate) root: ManifestFile,
 }
 
-/// Returns `true` if a manifest excludes the directory at a relative path from its workspace.
-pub(crate) fn excludes(root: &Value, path: &Path) -> bool {
-    strings(&root["workspace"]["exclude"]).iter().any(|it| path.starts_with(join("", it)))
+/// Returns `true` if a workspace excludes the directory at a relative path.
+pub(crate) fn excludes(table: &WorkspaceTable, path: &Path) -> bool {
+    table.exclude.iter().any(|excluded| path.starts_with(join("", excluded)))
 }
 
 impl<'o> Workspace<'o> {
     pub(crate) fn read(outline: &'o Outline, directory: &str) -> Result<Self> {
-        let root = outline.toml(&join(directory, MANIFEST_FILE))?;
-        Ok(Self { outline, directory: join("", directory), root })
+        Ok(Self { outline, directory: join("", directory), root: outline.manifest(directory)? })
     }
 
+    /// Returns the table `[workspace]`. A package that stands alone has none.
+    pub(crate) fn table(&self) -> Option<&WorkspaceTable> {
+        self.root.workspace.get()
+    }
+
+    fn has_root_package(&self) -> bool {
+        self.root.package.get().is_some()
+    }
+
+    /// Returns `true` if a directory is outside the workspace, or below a path in `exclude`.
     pub(crate) fn is_excluded(&self, directory: &str) -> bool {
-        Path::new(directory)
-            .strip_prefix(&self.directory)
-            .ok()
-            .is_none_or(|it| excludes(&self.root, it))
+        match Path::new(directory).strip_prefix(&self.directory) {
+            Ok(inside) => self.table().is_some_and(|table| excludes(table, inside)),
+            Err(_) => true,
+        }
+    }
+
+    /// Returns the directories of the packages in the tables `[patch]`.
+    pub(crate) fn patch_directories(&self) -> impl Iterator<Item = String> {
+        let patches = self.root.patches.values().flat_map(|source| source.values());
+        patches.filter_map(|patch| Some(join(&self.directory, patch.path.as_str()?)))
     }
 
     /// Returns the packages with these names, or else the default members.
     pub(crate) fn selected(&self, names: &[String]) -> Result<Vec<Manifest>> {
-        match self.root["workspace"].get("default-members") {
-            _ if !names.is_empty() => names.iter().map(|name| self.find(name)).collect(),
-            Some(patterns) => self.matching(patterns),
-            None if self.root["package"].is_object() => {
-                Ok(vec![Manifest::read(self.outline, &self.directory)?])
-            }
-            None => self.members(),
+        if !names.is_empty() {
+            names.iter().map(|name| self.find(name)).collect()
+        } else if let Some(patterns) = self.table().and_then(|table| table.default_members.get()) {
+            self.matching(patterns)
+        } else if self.has_root_package() {
+            Ok(vec![Manifest::read(self.outline, &self.directory)?])
+        } else {
+            self.members()
         }
     }
 
     /// Finds a package by its name. A member takes precedence over a copy elsewhere in the source.
-    /// Manifests that are invalid may be test data, and are skipped.
     pub(crate) fn find(&self, name: &str) -> Result<Manifest> {
-        let others = self.outline.packages().flat_map(|at| Manifest::read(self.outline, at));
-        let mut all = self.members().into_iter().flatten().chain(others);
-        all.find(|it| it.name() == name).ok_or_else(|| Error::NoPackage(name.into()))
+        let members = self.members().unwrap_or_default();
+        let mut all = members.into_iter().chain(self.all_packages());
+        all.find(|package| package.name() == name).ok_or_else(|| Error::NoPackage(name.into()))
+    }
+
+    /// Returns all packages in the source. Invalid manifests may be test data, and are skipped.
+    pub(crate) fn all_packages(&self) -> impl Iterator<Item = Manifest> {
+        self.outline.packages().flat_map(|directory| Manifest::read(self.outline, directory))
     }
 
     pub(crate) fn members(&self) -> Result<Vec<Manifest>> {
-        let mut members = self.matching(&self.root["workspace"]["members"])?;
+        let mut members = match self.table() {
+            Some(table) => self.matching(&table.members)?,
+            None => Vec::new(),
+        };
         // Path dependencies inside the workspace are members too.
-        let mut pending = Vec::from_iter(members.iter().flat_map(|it| it.paths.clone()));
-        pending.extend(self.root["package"].is_object().then(|| self.directory.clone()));
-        while let Some(path) = pending.pop() {
-            if self.outline.has(&join(&path, MANIFEST_FILE))
-                && !self.is_excluded(&path)
-                && members.iter().all(|it| it.directory != path)
+        let mut pending =
+            Vec::from_iter(members.iter().flat_map(Manifest::dependency_paths).cloned());
+        if self.has_root_package() {
+            pending.push(self.directory.clone());
+        }
+        while let Some(directory) = pending.pop() {
+            if self.outline.has(&join(&directory, MANIFEST_FILE))
+                && !self.is_excluded(&directory)
+                && members.iter().all(|member| member.directory != directory)
             {
-                let member = Manifest::read(self.outline, &path)?;
-                pending.extend(
-                    member.paths.iter().filter(|_| self.root["workspace"].is_object()).cloned(),
-                );
+                let member = Manifest::read(self.outline, &directory)?;
+                if self.table().is_some() {
+                    pending.extend(member.dependency_paths().cloned());
+                }
                 members.push(member);
             }
         }
         Ok(members)
     }
 
-    fn matching(&self, patterns: &Value) -> Result<Vec<Manifest>> {
-        let is_in = |patterns, at: &str| {
-            strings(patterns).iter().map(|it| join(&self.directory, it)).any(|it| {
-                it == at
-                    || !at.is_empty() && Glob::new(it).is_ok_and(|it| it.matches(at.as_bytes()))
+    /// Returns the packages that match a pattern, unless they match one in `exclude`.
+    fn matching(&self, patterns: &[String]) -> Result<Vec<Manifest>> {
+        let excluded = self.table().map_or(&[][..], |table| &table.exclude);
+        self.outline
+            .packages()
+            .filter(|directory| {
+                self.matches(patterns, directory) && !self.matches(excluded, directory)
             })
-        };
-        let excluded = &self.root["workspace"]["exclude"];
-        let directories =
-            self.outline.packages().filter(|at| is_in(patterns, at) && !is_in(excluded, at));
-        directories.map(|at| Manifest::read(self.outline, at)).collect()
+            .map(|directory| Manifest::read(self.outline, directory))
+            .collect()
+    }
+
+    fn matches(&self, patterns: &[String], directory: &str) -> bool {
+        patterns.iter().map(|pattern| join(&self.directory, pattern)).any(|pattern| {
+            // A wildcard would also match the empty path of the root.
+            pattern == directory
+                || !directory.is_empty()
+                    && Glob::new(pattern).is_ok_and(|glob| glob.matches(directory.as_bytes()))
+        })
     }
 }

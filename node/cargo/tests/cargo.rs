@@ -16,7 +16,7 @@ fn outline(directory: &Path) -> Outline {
 
 fn try_outline(directory: &Path) -> Result<Outline, Error> {
     let mut archive = Vec::new();
-    let exclude = ["**/target", ".git"].map(|it| Glob::new(it).unwrap());
+    let exclude = ["**/target", ".git"].map(|pattern| Glob::new(pattern).unwrap());
     store::pack(directory, &exclude, &mut archive).unwrap();
     Outline::of_archive(&Index::read(&archive).unwrap(), &archive)
 }
@@ -46,8 +46,11 @@ fn compare(workspace: &str, command: &str, options: Value) {
     let is_compiled =
         |unit: &&Value| !unit["platform"].is_null() && unit["mode"] != "run-custom-build";
     let describe = |unit: &Value| {
-        let externs = list(&unit["dependencies"]).iter().map(|it| text(&it["extern_crate_name"]));
-        let externs: BTreeSet<_> = externs.filter(|it| !it.starts_with("build_script_")).collect();
+        let externs = list(&unit["dependencies"])
+            .iter()
+            .map(|dependency| text(&dependency["extern_crate_name"]));
+        let externs: BTreeSet<_> =
+            externs.filter(|name| !name.starts_with("build_script_")).collect();
         let version = text(&unit["pkg_id"]).rsplit(['@', '#']).next();
         let target = &unit["target"];
         json!([
@@ -66,21 +69,24 @@ fn compare(workspace: &str, command: &str, options: Value) {
     let metadata =
         cargo(&directory, &format!("metadata --format-version=1 --filter-platform={triple}"));
     let manifests: BTreeMap<_, _> = (list(&metadata["packages"]).iter())
-        .map(|it| {
-            ((text(&it["name"]), text(&it["version"])), Path::new(text(&it["manifest_path"])))
+        .map(|package| {
+            (
+                (text(&package["name"]), text(&package["version"])),
+                Path::new(text(&package["manifest_path"])),
+            )
         })
         .collect();
     let target = serde_json::from_value(triple.into()).unwrap();
     let options = serde_json::from_value(options).unwrap();
-    let plan = cargo_plan::plan_for(target, &outline(&directory), &options, &mut |it| {
-        manifests[&(&*it.name, &*it.version)].parent().map(outline)
+    let plan = cargo_plan::plan_for(target, &outline(&directory), &options, &mut |locked| {
+        manifests[&(&*locked.name, &*locked.version)].parent().map(outline)
     });
     let plan = plan.unwrap();
     let found = plan.units.iter().filter(|unit| !unit.is_host).map(|unit| {
         let values = |prefix| -> Vec<_> {
             unit.flags
                 .iter()
-                .filter_map(|it| it.strip_prefix(prefix)?.split(['"', '=']).next())
+                .filter_map(|flag| flag.strip_prefix(prefix)?.split(['"', '=']).next())
                 .collect()
         };
         let version = &plan.packages[unit.package].locked.version;
@@ -136,7 +142,8 @@ fn plan(manifest: &str, lock: &str, options: &Options) -> Result<Vec<Kind>, Stri
         "src/lib.rs": "",
     });
     let plan = cargo_plan::plan(&serde_json::from_value(files).unwrap(), options, &mut |_| None);
-    plan.map(|plan| plan.units.iter().map(|unit| unit.kind).collect()).map_err(|e| e.to_string())
+    plan.map(|plan| plan.units.iter().map(|unit| unit.kind).collect())
+        .map_err(|error| error.to_string())
 }
 
 #[test]
