@@ -48,13 +48,16 @@ pub struct Contents {
 impl Bill {
     pub fn contents(&self) -> Contents {
         let mut contents = Contents::default();
-        for it in &self.contains {
-            contents.components.entry(it.name.clone()).or_default().extend(it.version.clone());
-            contents.unlicensed.extend(it.licenses.is_empty().then(|| it.name.clone()));
+        for component in &self.contains {
+            let versions = contents.components.entry(component.name.clone()).or_default();
+            versions.extend(component.version.clone());
+            if component.licenses.is_empty() {
+                contents.unlicensed.insert(component.name.clone());
+            }
         }
-        for it in self.contains.iter().chain([&self.package]) {
-            contents.licenses.extend(it.licenses.iter().cloned());
-            contents.gaps.extend(it.gaps.iter().map(|gap| format!("{}: {gap}", it.name)));
+        for Component { name, licenses, gaps, .. } in self.contains.iter().chain([&self.package]) {
+            contents.licenses.extend(licenses.iter().cloned());
+            contents.gaps.extend(gaps.iter().map(|gap| format!("{name}: {gap}")));
         }
         contents
     }
@@ -76,29 +79,36 @@ impl Bill {
 impl Component {
     /// Returns one valid SPDX expression.
     pub(crate) fn license(&self) -> Option<String> {
-        let terms = self.licenses.iter().map(|it| match licenses::reference(it) {
+        let terms = self.licenses.iter().map(|term| match licenses::reference(term) {
             Some(id) => id,
-            None if it.contains(" OR ") && self.licenses.len() > 1 => format!("({it})"),
-            None => it.clone(),
+            None if term.contains(" OR ") && self.licenses.len() > 1 => format!("({term})"),
+            None => term.clone(),
         });
-        terms.reduce(|all, it| format!("{all} AND {it}"))
+        terms.reduce(|earlier, term| format!("{earlier} AND {term}"))
     }
 }
 
-/// Returns the number of bits and the digits of a SHA-2 hash. That of a Go module is of no file.
-pub(crate) fn checksum(hash: &str) -> Option<(usize, String)> {
-    let hash = hash
-        .parse::<Sri>()
-        .ok()
-        .filter(|it| matches!(it.algorithm(), Algorithm::Sha256 | Algorithm::Sha512))?;
-    Some((hash.digest().len() * 8, HEXLOWER.encode(hash.digest())))
+/// The SHA-2 hash of a file.
+pub(crate) struct Checksum {
+    pub(crate) bits: usize,
+    pub(crate) hex: String,
+}
+
+impl Checksum {
+    /// Returns `None` for other hashes, such as that of a Go module, which is of no file.
+    pub(crate) fn parse(sri: &str) -> Option<Self> {
+        let sri: Sri = sri.parse().ok()?;
+        matches!(sri.algorithm(), Algorithm::Sha256 | Algorithm::Sha512)
+            .then(|| Self { bits: sri.digest().len() * 8, hex: HEXLOWER.encode(sri.digest()) })
+    }
 }
 
 /// Removes the fields that are `null` or empty, which the formats' schemas refuse.
 pub(crate) fn pruned(mut object: serde_json::Value) -> serde_json::Value {
     if let Some(fields) = object.as_object_mut() {
-        fields
-            .retain(|_, it| !it.is_null() && it != "" && !it.as_array().is_some_and(Vec::is_empty));
+        fields.retain(|_, field| {
+            !field.is_null() && field != "" && !field.as_array().is_some_and(Vec::is_empty)
+        });
     }
     object
 }

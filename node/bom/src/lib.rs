@@ -8,6 +8,7 @@
 
 #[doc(hidden)]
 pub mod bill;
+mod component;
 #[doc(hidden)]
 pub mod cyclonedx;
 mod graph;

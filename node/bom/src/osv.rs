@@ -15,9 +15,12 @@ pub use self::record::Record;
 use crate::{bill::Component, purl::Purl};
 
 /// The release of Debian for a package URL that names none.
-const DEBIAN: &str = "13";
+const DEFAULT_DEBIAN_RELEASE: &str = "13";
 
-const CODE_NAMES: [(&str, u8); 3] = [("bookworm", 12), ("trixie", 13), ("forky", 14)];
+const DEBIAN_CODE_NAMES: [(&str, u8); 3] = [("bookworm", 12), ("trixie", 13), ("forky", 14)];
+
+/// Debian's rating for a fault that has no effect on security.
+const UNIMPORTANT: &str = "unimportant";
 
 #[derive(Debug, thiserror::Error)]
 #[error("cannot read OSV's data from `{}`", protocol::plain::escape_line(.place))]
@@ -25,8 +28,6 @@ pub struct DataError {
     place: String,
     source: Cause,
 }
-
-const UNIMPORTANT: &str = "unimportant";
 
 type Cause = Box<dyn std::error::Error + Send + Sync>;
 
@@ -38,6 +39,7 @@ pub struct Query {
     version: String,
 }
 
+/// The records that affect each query.
 #[derive(Default)]
 pub struct Answers {
     records: BTreeMap<Query, Vec<Arc<Record>>>,
@@ -63,42 +65,42 @@ impl Query {
     /// Returns `None` for a component that OSV cannot know.
     pub fn new(component: &Component) -> Option<Self> {
         let Purl { kind, name, version, qualifiers } = Purl::parse(&component.purl)?;
-        let version = version?;
+        let mut version = version?;
         let (ecosystem, name) = match &*kind {
             "cargo" => ("crates.io".into(), name),
             "npm" => ("npm".into(), name),
             "pypi" => ("PyPI".into(), name),
             "golang" => {
-                return Some(Self {
-                    ecosystem: "Go".into(),
-                    name,
-                    version: version.trim_start_matches('v').into(),
-                });
+                version = version.trim_start_matches('v').into();
+                ("Go".into(), name)
             }
             "github" => ("GIT".into(), format!("https://github.com/{name}")),
             "deb" => {
-                let release =
-                    qualifiers.get("distro").map_or(DEBIAN, |it| it.trim_start_matches("debian-"));
-                (
-                    format!(
-                        "Debian:{}",
-                        CODE_NAMES
-                            .iter()
-                            .find(|it| it.0 == release)
-                            .map(|it| it.1)
-                            .or(release.parse().ok())?
-                    ),
-                    name.strip_prefix("debian/")?.into(),
-                )
+                let release = debian_release(qualifiers.get("distro").map(String::as_str))?;
+                (format!("Debian:{release}"), name.strip_prefix("debian/")?.into())
             }
             _ => return None,
         };
         Some(Self { ecosystem, name, version })
     }
 
-    /// Returns the ecosystem without its release.
     fn family(&self) -> &str {
-        self.ecosystem.split(':').next().unwrap_or_default()
+        family(&self.ecosystem)
+    }
+}
+
+/// Returns an ecosystem without its release, such as `Debian` for `Debian:13`.
+fn family(ecosystem: &str) -> &str {
+    ecosystem.split(':').next().unwrap_or_default()
+}
+
+/// Returns the number of the release in the qualifier `distro` of a package URL.
+fn debian_release(distro: Option<&str>) -> Option<u8> {
+    let release =
+        distro.map_or(DEFAULT_DEBIAN_RELEASE, |distro| distro.trim_start_matches("debian-"));
+    match DEBIAN_CODE_NAMES.iter().find(|(code_name, _)| *code_name == release) {
+        Some((_, number)) => Some(*number),
+        None => release.parse().ok(),
     }
 }
 
@@ -108,40 +110,50 @@ impl Advisory {
     }
 
     pub fn is_same(&self, other: &Self) -> bool {
-        self.names().any(|it| *it == other.id || other.aliases.contains(it))
+        self.names().any(|name| *name == other.id || other.aliases.contains(name))
     }
 
     pub fn is_unimportant(&self) -> bool {
         self.severity.as_deref() == Some(UNIMPORTANT)
     }
+
+    /// Adds another description of the same fault. The values of `self` take precedence.
+    fn merged_with(self, other: Self) -> Self {
+        let mut aliases = BTreeSet::from_iter(self.names().chain(other.names()).cloned());
+        aliases.remove(&self.id);
+        // A fault is unimportant only if both descriptions say so.
+        let severity = if self.is_unimportant() {
+            other.severity
+        } else {
+            self.severity.or(other.severity.filter(|severity| severity != UNIMPORTANT))
+        };
+        Self {
+            id: self.id,
+            aliases,
+            summary: self.summary,
+            severity,
+            fixed_in: self.fixed_in.or(other.fixed_in),
+            is_patched: self.is_patched || other.is_patched,
+        }
+    }
 }
 
 impl Answers {
+    /// Returns one advisory for each fault of a component.
     pub fn about(&self, component: &Component) -> Vec<Advisory> {
         let Some(query) = Query::new(component) else { return Vec::new() };
         let mut records = Vec::from_iter(self.records.get(&query).into_iter().flatten());
-        records.sort_by_key(|it| &it.id);
-        let mut all: Vec<Advisory> = Vec::new();
+        records.sort_by_key(|record| &record.id);
+        let mut advisories: Vec<Advisory> = Vec::new();
         for record in records {
-            let mut new = record.advisory(&query, component);
-            for old in Vec::from_iter(all.extract_if(.., |it| it.is_same(&new))) {
-                let mut aliases = BTreeSet::from_iter(old.names().chain(new.names()).cloned());
-                aliases.remove(&old.id);
-                let is_minor = old.is_unimportant();
-                new = Advisory {
-                    aliases,
-                    severity: if is_minor {
-                        new.severity
-                    } else {
-                        old.severity.or(new.severity.filter(|it| it != UNIMPORTANT))
-                    },
-                    fixed_in: old.fixed_in.or(new.fixed_in),
-                    is_patched: old.is_patched || new.is_patched,
-                    ..old
-                };
+            let mut advisory = record.advisory(&query, component);
+            let same =
+                Vec::from_iter(advisories.extract_if(.., |earlier| earlier.is_same(&advisory)));
+            for earlier in same {
+                advisory = earlier.merged_with(advisory);
             }
-            all.push(new);
+            advisories.push(advisory);
         }
-        all
+        advisories
     }
 }

@@ -18,27 +18,34 @@ pub(crate) struct Purl {
 
 /// Returns the name under which PyPI knows a project (PEP 503).
 pub(crate) fn python_name(name: &str) -> String {
-    Vec::from_iter(name.split(['-', '_', '.']).filter(|it| !it.is_empty())).join("-").to_lowercase()
+    Vec::from_iter(name.split(['-', '_', '.']).filter(|word| !word.is_empty()))
+        .join("-")
+        .to_lowercase()
+}
+
+/// Returns `true` if a text can be a kind, or the key of a qualifier.
+fn is_word(text: &str) -> bool {
+    !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_lowercase() || byte == b'_')
 }
 
 impl Purl {
     pub(crate) fn new(kind: &str, name: &str, version: Option<&str>) -> Self {
         let name = if kind == "pypi" { python_name(name) } else { name.into() };
-        let version = version.filter(|it| !it.is_empty()).map(Into::into);
+        let version = version.filter(|version| !version.is_empty()).map(Into::into);
         Self { kind: kind.into(), name, version, qualifiers: BTreeMap::new() }
     }
 
     /// Also accepts characters that should be escaped, because authors write such URLs by hand.
     pub(crate) fn parse(text: &str) -> Option<Self> {
-        let decode = |it| percent_decode_str(it).decode_utf8_lossy().into_owned();
-        let is_word =
-            |it: &str| !it.is_empty() && it.bytes().all(|it| it.is_ascii_lowercase() || it == b'_');
+        let decode = |escaped| percent_decode_str(escaped).decode_utf8_lossy().into_owned();
         let (kind, rest) = text.split('#').next()?.strip_prefix("pkg:")?.split_once('/')?;
         let (rest, qualifiers) = rest.split_once('?').unwrap_or((rest, ""));
         let (name, version) =
-            rest.rsplit_once('@').filter(|it| !it.0.is_empty()).unwrap_or((rest, ""));
-        let pairs =
-            qualifiers.split('&').filter_map(|it| it.split_once('=')).filter(|it| is_word(it.0));
+            rest.rsplit_once('@').filter(|(name, _)| !name.is_empty()).unwrap_or((rest, ""));
+        let pairs = qualifiers
+            .split('&')
+            .filter_map(|pair| pair.split_once('='))
+            .filter(|(key, _)| is_word(key));
         (is_word(kind) && !name.is_empty()).then(|| Self {
             qualifiers: pairs.map(|(key, value)| (key.into(), decode(value))).collect(),
             ..Self::new(kind, &decode(name), Some(&decode(version)))
@@ -53,12 +60,8 @@ impl fmt::Display for Purl {
             write!(f, "@{}", utf8_percent_encode(version, ESCAPED))?;
         }
         for (index, (key, value)) in self.qualifiers.iter().enumerate() {
-            write!(
-                f,
-                "{}{key}={}",
-                if index == 0 { '?' } else { '&' },
-                utf8_percent_encode(value, ESCAPED)
-            )?;
+            let separator = if index == 0 { '?' } else { '&' };
+            write!(f, "{separator}{key}={}", utf8_percent_encode(value, ESCAPED))?;
         }
         Ok(())
     }

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use serde_json::{Value, json};
 
 use crate::{
-    bill::{Bill, Component, checksum, pruned},
+    bill::{Bill, Checksum, Component, pruned},
     licenses,
 };
 
@@ -15,25 +15,26 @@ const UNKNOWN: &str = "NOASSERTION";
 
 /// The format demands the time `created`, as in `1970-01-01T00:00:00Z`.
 pub fn document(bill: &Bill, created: &str) -> Value {
-    let relation = |from: &str, kind, to: &str| json!({ "spdxElementId": from, "relationshipType": kind, "relatedSpdxElement": to });
-    let mut packages = vec![package(&bill.package, PACKAGE)];
-    packages[0]["sourceInfo"] = format!("built as {}", bill.derivation).into();
-    let mut relationships = vec![relation(DOCUMENT, "DESCRIBES", PACKAGE)];
-    let all = bill.contains.iter().chain(&bill.tools);
-    for (index, it) in all.clone().enumerate() {
-        let id = format!("SPDXRef-{:.16}", blake3::hash(it.purl.as_bytes()).to_hex().as_str());
-        packages.push(package(it, &id));
-        relationships.push(match index < bill.contains.len() {
-            true => relation(PACKAGE, "CONTAINS", &id),
-            false => relation(&id, "BUILD_TOOL_OF", PACKAGE),
-        });
+    let mut root = package(&bill.package, PACKAGE);
+    root["sourceInfo"] = format!("built as {}", bill.derivation).into();
+    let mut packages = vec![root];
+    let mut relationships = vec![relationship(DOCUMENT, "DESCRIBES", PACKAGE)];
+    for component in &bill.contains {
+        let id = element_id(component);
+        packages.push(package(component, &id));
+        relationships.push(relationship(PACKAGE, "CONTAINS", &id));
     }
-    let terms = BTreeSet::from_iter(all.chain([&bill.package]).flat_map(|it| &it.licenses));
-    let unlisted = |term: &String| {
-        Some(
-            json!({ "licenseId": licenses::reference(term)?, "name": term, "extractedText": term }),
-        )
-    };
+    for tool in &bill.tools {
+        let id = element_id(tool);
+        packages.push(package(tool, &id));
+        relationships.push(relationship(&id, "BUILD_TOOL_OF", PACKAGE));
+    }
+    let components = bill.contains.iter().chain(&bill.tools).chain([&bill.package]);
+    let terms = BTreeSet::from_iter(components.flat_map(|component| &component.licenses));
+    let unlisted = terms.into_iter().filter_map(|term| {
+        let id = licenses::reference(term)?;
+        Some(json!({ "licenseId": id, "name": term, "extractedText": term }))
+    });
     pruned(json!({
         "spdxVersion": "SPDX-2.3",
         "dataLicense": "CC0-1.0",
@@ -43,34 +44,57 @@ pub fn document(bill: &Bill, created: &str) -> Value {
         "creationInfo": { "created": created, "creators": ["Tool: assize"] },
         "packages": packages,
         "relationships": relationships,
-        "hasExtractedLicensingInfos": Vec::from_iter(terms.into_iter().filter_map(unlisted)),
+        "hasExtractedLicensingInfos": Vec::from_iter(unlisted),
     }))
 }
 
-fn package(it: &Component, id: &str) -> Value {
-    let downloads = it.downloads.iter().map(|(location, hash)| format!("from {location} ({hash})"));
-    let patches = it.patches.iter().map(|(name, fixes)| match fixes.is_empty() {
-        true => format!("with {name}"),
-        false => {
-            format!("with {name}, which fixes {}", Vec::from_iter(fixes.iter().cloned()).join(", "))
-        }
+fn element_id(component: &Component) -> String {
+    format!("SPDXRef-{:.16}", blake3::hash(component.purl.as_bytes()).to_hex().as_str())
+}
+
+fn relationship(from: &str, kind: &str, to: &str) -> Value {
+    json!({ "spdxElementId": from, "relationshipType": kind, "relatedSpdxElement": to })
+}
+
+fn package(component: &Component, id: &str) -> Value {
+    // The checksums of a package are all of one file.
+    let checksum = match Vec::from_iter(component.downloads.values())[..] {
+        [only] => Checksum::parse(only),
+        _ => None,
+    };
+    let checksums = checksum.map(|Checksum { bits, hex }| {
+        json!([{ "algorithm": format!("SHA{bits}"), "checksumValue": hex }])
     });
-    let hash = it
-        .downloads
-        .values()
-        .next()
-        .filter(|_| it.downloads.len() == 1)
-        .and_then(|it| checksum(it));
     pruned(json!({
         "SPDXID": id,
-        "name": it.name,
-        "versionInfo": it.version,
+        "name": component.name,
+        "versionInfo": component.version,
         "downloadLocation": UNKNOWN,
         "filesAnalyzed": false,
-        "checksums": hash.map(|(bits, digits)| json!([{ "algorithm": format!("SHA{bits}"), "checksumValue": digits }])),
-        "licenseDeclared": it.license().unwrap_or(UNKNOWN.into()),
-        "sourceInfo": Vec::from_iter(downloads.chain(patches)).join("\n"),
-        "comment": Vec::from_iter(it.gaps.iter().cloned()).join("\n"),
-        "externalRefs": [{ "referenceCategory": "PACKAGE-MANAGER", "referenceType": "purl", "referenceLocator": it.purl }],
+        "checksums": checksums,
+        "licenseDeclared": component.license().unwrap_or(UNKNOWN.into()),
+        "sourceInfo": source_info(component),
+        "comment": Vec::from_iter(component.gaps.iter().cloned()).join("\n"),
+        "externalRefs": [{
+            "referenceCategory": "PACKAGE-MANAGER",
+            "referenceType": "purl",
+            "referenceLocator": component.purl,
+        }],
     }))
+}
+
+/// Returns a line for each download and for each patch.
+fn source_info(component: &Component) -> String {
+    let mut lines = Vec::new();
+    for (location, hash) in &component.downloads {
+        lines.push(format!("from {location} ({hash})"));
+    }
+    for (name, fixes) in &component.patches {
+        lines.push(if fixes.is_empty() {
+            format!("with {name}")
+        } else {
+            format!("with {name}, which fixes {}", Vec::from_iter(fixes.iter().cloned()).join(", "))
+        });
+    }
+    lines.join("\n")
 }

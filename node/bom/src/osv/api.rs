@@ -11,6 +11,7 @@ use serde::Deserialize;
 use serde_json::json;
 
 use super::{Answers, Cause, DataError, Query, Record, copy::parse};
+use crate::bill::pruned;
 
 pub const ADDRESS: &str = "https://api.osv.dev/";
 
@@ -43,77 +44,95 @@ struct Listed {
     id: String,
 }
 
+/// The request for one page of the advisories about a component.
+struct PageRequest<'q> {
+    query: &'q Query,
+    /// The token from the previous page. It is empty for the first page.
+    token: String,
+}
+
+/// The queries that each advisory concerns, by the id of the advisory.
+type Concerned<'q> = BTreeMap<String, BTreeSet<&'q Query>>;
+
 pub fn ask(config: &Config, queries: &BTreeSet<Query>) -> Result<Answers, DataError> {
-    let ask = || -> Result<_, Cause> {
-        let service = Service::new(config, ADDRESS)?;
-        let found = list(&service, queries)?;
-        let mut answers = Answers::default();
-        for group in Vec::from_iter(found).chunks(DOWNLOADS_MAX) {
-            let records = thread::scope(|scope| {
-                let threads = Vec::from_iter(
-                    group.iter().map(|(id, _)| scope.spawn(|| record(&service, id))),
-                );
-                Result::<Vec<_>, _>::from_iter(
-                    threads.into_iter().map(|it| it.join().expect("a download does not panic")),
-                )
-            })?;
-            for (record, (_, queries)) in
-                records.iter().zip(group).filter(|it| it.0.withdrawn.is_none())
-            {
-                for &query in queries {
-                    answers.records.entry(query.clone()).or_default().push(record.clone());
-                }
+    answers(config, queries).map_err(|source| DataError { place: ADDRESS.into(), source })
+}
+
+fn answers(config: &Config, queries: &BTreeSet<Query>) -> Result<Answers, Cause> {
+    let service = Service::new(config, ADDRESS)?;
+    let mut answers = Answers::default();
+    for group in Vec::from_iter(list(&service, queries)?).chunks(DOWNLOADS_MAX) {
+        let records = download_records(&service, group.iter().map(|(id, _)| id.as_str()))?;
+        for (record, (_, concerned)) in records.into_iter().zip(group) {
+            if record.withdrawn.is_some() {
+                continue;
+            }
+            let record = Arc::new(record);
+            for &query in concerned {
+                answers.records.entry(query.clone()).or_default().push(record.clone());
             }
         }
-        Ok(answers)
-    };
-    ask().map_err(|source| DataError { place: ADDRESS.into(), source })
+    }
+    Ok(answers)
 }
 
-fn record(service: &Service, id: &str) -> Result<Arc<Record>, Cause> {
-    parse(service.get(&["v1", "vulns", id])?).map(Arc::new)
-}
-
-/// Returns the queries that each advisory concerns. Each query has its own pages, which can be empty.
-fn list<'q>(
+/// Downloads all records at once. Returns them in the order of their ids.
+fn download_records<'i>(
     service: &Service,
-    queries: &'q BTreeSet<Query>,
-) -> Result<BTreeMap<String, BTreeSet<&'q Query>>, Cause> {
-    let mut found = BTreeMap::<_, BTreeSet<_>>::new();
-    let mut pending = Vec::from_iter(queries.iter().map(|it| (it, String::new())));
+    ids: impl Iterator<Item = &'i str>,
+) -> Result<Vec<Record>, Cause> {
+    let download =
+        |id: &str| -> Result<Record, Cause> { parse(service.get(&["v1", "vulns", id])?) };
+    thread::scope(|scope| {
+        let threads = Vec::from_iter(ids.map(|id| scope.spawn(move || download(id))));
+        threads
+            .into_iter()
+            .map(|thread| thread.join().expect("a download does not panic"))
+            .collect()
+    })
+}
+
+/// Lists the advisories about all queries. Each query has its own pages, which can be empty.
+fn list<'q>(service: &Service, queries: &'q BTreeSet<Query>) -> Result<Concerned<'q>, Cause> {
+    let mut found = Concerned::new();
+    let mut pending =
+        Vec::from_iter(queries.iter().map(|query| PageRequest { query, token: String::new() }));
     for _ in 0..PAGES_MAX {
         for batch in std::mem::take(&mut pending).chunks(BATCH_MAX) {
-            let queries = batch.iter().map(|(Query { ecosystem, name, version }, token)| {
-                crate::bill::pruned(json!({ "package": { "ecosystem": ecosystem, "name": name }, "version": version, "page_token": token }))
-            });
-            let Batch { results } = parse(
-                service
-                    .post(&["v1", "querybatch"], &json!({ "queries": Vec::from_iter(queries) }))?,
-            )?;
-            if results.len() != batch.len() {
-                return Err(format!(
-                    "the service has answered {} of {} queries",
-                    results.len(),
-                    batch.len()
-                )
-                .into());
-            }
-            for (page, &(query, _)) in results.into_iter().zip(batch) {
-                page.vulns
-                    .into_iter()
-                    .for_each(|it| _ = found.entry(it.id).or_default().insert(query));
-                pending.extend(
-                    (!page.next_page_token.is_empty()).then_some((query, page.next_page_token)),
-                );
+            for (page, &PageRequest { query, .. }) in pages(service, batch)?.into_iter().zip(batch)
+            {
+                for listed in page.vulns {
+                    found.entry(listed.id).or_default().insert(query);
+                }
+                if !page.next_page_token.is_empty() {
+                    pending.push(PageRequest { query, token: page.next_page_token });
+                }
             }
             if found.len() > RECORDS_MAX {
                 return Err(format!("the service lists more than {RECORDS_MAX} advisories").into());
             }
         }
     }
-    if pending.is_empty() {
-        Ok(found)
-    } else {
-        Err(format!("an answer has more than {PAGES_MAX} pages").into())
+    if !pending.is_empty() {
+        return Err(format!("an answer has more than {PAGES_MAX} pages").into());
     }
+    Ok(found)
+}
+
+/// Returns one page for each request.
+fn pages(service: &Service, batch: &[PageRequest<'_>]) -> Result<Vec<Page>, Cause> {
+    let queries = batch.iter().map(|PageRequest { query, token }| {
+        pruned(json!({
+            "package": { "ecosystem": query.ecosystem, "name": query.name },
+            "version": query.version,
+            "page_token": token,
+        }))
+    });
+    let body = json!({ "queries": Vec::from_iter(queries) });
+    let Batch { results } = parse(service.post(&["v1", "querybatch"], &body)?)?;
+    if results.len() != batch.len() {
+        let why = format!("the service has answered {} of {} queries", results.len(), batch.len());
+        return Err(why.into());
+    }
+    Ok(results)
 }

@@ -26,6 +26,10 @@ const DEPTH_MAX: usize = 8;
 
 const DAY_SECONDS: u64 = 24 * 60 * 60;
 
+/// Length of the date at the start of a timestamp, in bytes.
+const DATE_BYTES: usize = "1970-01-01".len();
+
+/// Reads a JSON document of bounded length.
 pub(super) fn parse<T: DeserializeOwned>(from: impl Read) -> Result<T, Cause> {
     let mut bytes = Vec::new();
     if from.take(BYTES_MAX + 1).read_to_end(&mut bytes)? as u64 > BYTES_MAX {
@@ -41,25 +45,7 @@ pub fn download(
     queries: &BTreeSet<Query>,
 ) -> Result<(), DataError> {
     for family in BTreeSet::from_iter(queries.iter().map(Query::family)) {
-        let directory = directory.join(family);
-        let download = || -> Result<(), Cause> {
-            let mut reply =
-                Service::new(config, ADDRESS)?.get(&[family, ARCHIVE])?.take(config.limit);
-            fs::create_dir_all(&directory)
-                .map_err(|error| format!("cannot create `{}`: {error}", directory.display()))?;
-            let mut file =
-                tempfile::Builder::new().make_in(&directory, |it| File::create_new(it))?;
-            io::copy(&mut reply, &mut file)?;
-            if reply.limit() == 0 {
-                return Err("the file exceeds the setting `fetch.limit`".into());
-            }
-            rawzip::ZipArchive::from_file(
-                file.reopen()?,
-                &mut vec![0; rawzip::RECOMMENDED_BUFFER_SIZE],
-            )?;
-            Ok(platform::files::replace(file, directory.join(ARCHIVE)).map(drop)?)
-        };
-        download().map_err(|source| DataError {
+        download_archive(config, family, &directory.join(family)).map_err(|source| DataError {
             place: format!("{ADDRESS}{family}/{ARCHIVE}"),
             source,
         })?;
@@ -67,6 +53,23 @@ pub fn download(
     Ok(())
 }
 
+fn download_archive(config: &Config, family: &str, directory: &Path) -> Result<(), Cause> {
+    let mut reply = Service::new(config, ADDRESS)?.get(&[family, ARCHIVE])?.take(config.limit);
+    fs::create_dir_all(directory)
+        .map_err(|error| format!("cannot create `{}`: {error}", directory.display()))?;
+    let mut file = tempfile::Builder::new().make_in(directory, |path| File::create_new(path))?;
+    io::copy(&mut reply, &mut file)?;
+    if reply.limit() == 0 {
+        return Err("the file exceeds the setting `fetch.limit`".into());
+    }
+    // A reply that is no archive must not replace the previous copy.
+    rawzip::ZipArchive::from_file(file.reopen()?, &mut vec![0; rawzip::RECOMMENDED_BUFFER_SIZE])?;
+    platform::files::replace(file, directory.join(ARCHIVE))?;
+    Ok(())
+}
+
+/// Finds the records about the queries, and doubts data that is older than `days_max`.
+///
 /// An ecosystem is as old as its newest record, because copying a file renews the file's own time.
 pub fn search(
     path: &Path,
@@ -75,10 +78,14 @@ pub fn search(
     days_max: u64,
 ) -> Result<Answers, DataError> {
     let mut search = Search { now, ..Search::default() };
-    queries.iter().for_each(|it| search.queries.entry(it.subject()).or_default().push(it));
+    for query in queries {
+        search.queries.entry(query.subject()).or_default().push(query);
+    }
     search.visit(path, None, 0)?;
     for Query { ecosystem, .. } in queries {
-        let doubt = match search.archived.get(ecosystem).or(search.newest.get(ecosystem)) {
+        // A single new file beside an archive does not renew the archive.
+        let newest = search.newest_archived.get(ecosystem).or(search.newest_loose.get(ecosystem));
+        let doubt = match newest {
             None => format!("the copy has no data for {ecosystem}"),
             Some(day) if now.saturating_sub(day.end()).div_ceil(DAY_SECONDS) > days_max => {
                 format!("the data for {ecosystem} is from {day}, more than {days_max} days ago")
@@ -94,10 +101,18 @@ pub fn search(
 struct Search<'q> {
     now: u64,
     queries: BTreeMap<Subject<'q>, Vec<&'q Query>>,
-    newest: BTreeMap<String, Day>,
-    /// The same for archives. A single new file beside one does not renew it.
-    archived: BTreeMap<String, Day>,
+    /// The day of each ecosystem's newest record in an archive.
+    newest_archived: BTreeMap<String, Day>,
+    /// The day of each ecosystem's newest record in a file of its own.
+    newest_loose: BTreeMap<String, Day>,
     answers: Answers,
+}
+
+/// The kind of file that holds a record.
+#[derive(Clone, Copy)]
+enum Storage {
+    Archived,
+    Loose,
 }
 
 impl Search<'_> {
@@ -109,37 +124,33 @@ impl Search<'_> {
         depth: usize,
     ) -> Result<(), DataError> {
         let failed = |source: Cause| DataError { place: path.display().to_string(), source };
-        let metadata = fs::metadata(path).map_err(|it| failed(it.into()))?;
+        let metadata = fs::metadata(path).map_err(|error| failed(error.into()))?;
         let directory = if metadata.is_dir() { path } else { path.parent().unwrap_or(path) };
-        let family = family.or(FAMILIES.into_iter().find(|it| directory.ends_with(it)));
-        if family
-            .is_some_and(|it| !self.queries.keys().any(|(ecosystem, _)| ecosystem.starts_with(it)))
-        {
+        let family = family.or(FAMILIES.into_iter().find(|name| directory.ends_with(name)));
+        if family.is_some_and(|family| !self.is_wanted(family)) {
             return Ok(());
         }
         if metadata.is_dir() {
             if depth == DEPTH_MAX {
-                return Err(failed(
-                    format!("directories are nested more than {DEPTH_MAX} levels deep").into(),
-                ));
+                let why = format!("directories are nested more than {DEPTH_MAX} levels deep");
+                return Err(failed(why.into()));
             }
-            let entries = fs::read_dir(path)
-                .and_then(io::Result::<Vec<_>>::from_iter)
-                .map_err(|it| failed(it.into()))?;
-            let mut visible =
-                entries.iter().filter(|it| !it.file_name().as_encoded_bytes().starts_with(b"."));
-            return visible.try_for_each(|it| self.visit(&it.path(), family, depth + 1));
+            let entries = fs::read_dir(path).and_then(io::Result::<Vec<_>>::from_iter);
+            for entry in entries.map_err(|error| failed(error.into()))? {
+                if !entry.file_name().as_encoded_bytes().starts_with(b".") {
+                    self.visit(&entry.path(), family, depth + 1)?;
+                }
+            }
+            return Ok(());
         }
         let open = || File::open(path).map_err(Cause::from);
-        match path
-            .extension()
-            .unwrap_or_default()
-            .to_ascii_lowercase()
-            .to_str()
-            .filter(|_| metadata.is_file())
-        {
-            Some("zip") => open().and_then(|it| self.add_archive(it, family)).map_err(failed),
-            Some("json") => open().and_then(parse).map(|it| self.add(it, family)).map_err(failed),
+        let extension = path.extension().unwrap_or_default().to_ascii_lowercase();
+        match extension.to_str().filter(|_| metadata.is_file()) {
+            Some("zip") => open().and_then(|file| self.add_archive(file, family)).map_err(failed),
+            Some("json") => {
+                self.add(open().and_then(parse).map_err(failed)?, family, Storage::Loose);
+                Ok(())
+            }
             _ if depth == 0 => {
                 Err(failed("expected a directory, or a file that ends in `.zip` or `.json`".into()))
             }
@@ -147,11 +158,14 @@ impl Search<'_> {
         }
     }
 
+    fn is_wanted(&self, family: &str) -> bool {
+        self.queries.keys().any(|subject| subject.ecosystem.starts_with(family))
+    }
+
     fn add_archive(&mut self, file: File, family: Option<&str>) -> Result<(), Cause> {
         let mut buffer = vec![0; rawzip::RECOMMENDED_BUFFER_SIZE];
         let zip = rawzip::ZipArchive::from_file(file, &mut buffer)?;
         let mut entries = zip.entries(&mut buffer);
-        std::mem::swap(&mut self.newest, &mut self.archived);
         while let Some(header) = entries.next_entry()? {
             let name = String::from_utf8_lossy(header.file_path().as_bytes()).into_owned();
             if !name.ends_with(".json") || name.starts_with("__MACOSX/") {
@@ -162,41 +176,44 @@ impl Search<'_> {
                 rawzip::CompressionMethod::STORE => Box::new(entry.reader()),
                 _ => Box::new(flate2::read::DeflateDecoder::new(entry.reader())),
             };
+            let record = parse(entry.verifying_reader(reader));
             self.add(
-                parse(entry.verifying_reader(reader))
-                    .map_err(|error| format!("{name:?}: {error}"))?,
+                record.map_err(|error| format!("{name:?}: {error}"))?,
                 family,
+                Storage::Archived,
             );
         }
-        std::mem::swap(&mut self.newest, &mut self.archived);
         Ok(())
     }
 
-    fn add(&mut self, record: Record, family: Option<&str>) {
+    fn add(&mut self, record: Record, family: Option<&str>, storage: Storage) {
         let record = Arc::new(record);
+        let modified = record.modified.get(..DATE_BYTES).and_then(Day::parse);
         // One wrong date must not keep a copy young.
-        let day = record
-            .modified
-            .get(..10)
-            .and_then(Day::parse)
-            .filter(|it| it.end() <= self.now + 2 * DAY_SECONDS);
+        let modified = modified.filter(|day| day.end() <= self.now + 2 * DAY_SECONDS);
         let subjects = BTreeSet::from_iter(record.subjects());
         // The archive of one ecosystem has a few records that also name others.
         let is_own = |ecosystem: &str| match family {
             Some(family) => ecosystem.starts_with(family),
-            None => subjects.iter().all(|it| it.0.split(':').next() == ecosystem.split(':').next()),
+            None => subjects
+                .iter()
+                .all(|other| super::family(other.ecosystem) == super::family(ecosystem)),
+        };
+        let newest = match storage {
+            Storage::Archived => &mut self.newest_archived,
+            Storage::Loose => &mut self.newest_loose,
         };
         for subject in &subjects {
-            if let Some(day) = day.filter(|_| is_own(subject.0)) {
-                self.newest
-                    .entry(subject.0.into())
-                    .and_modify(|it| *it = day.max(*it))
-                    .or_insert(day);
-            }
-            for &query in
-                self.queries.get(subject).into_iter().flatten().filter(|it| record.affects(it))
+            if let Some(day) = modified
+                && is_own(subject.ecosystem)
             {
-                self.answers.records.entry(query.clone()).or_default().push(record.clone());
+                let known = newest.entry(subject.ecosystem.into()).or_insert(day);
+                *known = day.max(*known);
+            }
+            for &query in self.queries.get(subject).into_iter().flatten() {
+                if record.affects(query) {
+                    self.answers.records.entry(query.clone()).or_default().push(record.clone());
+                }
             }
         }
     }
