@@ -18,7 +18,7 @@ use protocol::{
 };
 use serde::{Deserialize, Serialize};
 
-use super::{Question, Root};
+use super::{About, Question, Root};
 
 /// Maximum length of a file that is read, and total length of the paths in a tree, in bytes.
 const BYTES_MAX: usize = 32 << 20;
@@ -34,6 +34,32 @@ pub struct OutputUse {
     pub(super) question: Question,
     /// The archive, if the answer rests on votes.
     pub voted: Option<NarHash>,
+}
+
+/// A question about an output that has no saved answer.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct OpenQuestion {
+    pub(super) derivation: DerivationId,
+    pub(super) output: Name,
+    pub(super) question: Question,
+}
+
+impl OpenQuestion {
+    /// Returns the root with which an incomplete evaluation asks for the answer.
+    pub(super) fn into_root(self) -> Root {
+        Root {
+            attribute: String::new(),
+            derivation: self.derivation,
+            name: Name::unknown(),
+            output: Some(self.output),
+            main: None,
+            access: [].into(),
+            description: None,
+            version: None,
+            about: About::default(),
+            question: Some(self.question),
+        }
+    }
 }
 
 impl OutputUse {
@@ -52,6 +78,7 @@ impl OutputUse {
     }
 }
 
+/// Returns the hash with which a saved answer begins if it rests on votes.
 pub(super) fn voted_archive(answer: &[u8]) -> Option<NarHash> {
     str::from_utf8(answer.get(..HASH_BYTES)?).ok()?.parse().ok()
 }
@@ -63,12 +90,15 @@ impl Question {
             serde_json::to_vec(&answer).expect("an answer has only strings as keys")
         }
         match self {
-            Self::Outline => json(Outline::of_archive(index, archive).map_err(|e| e.to_string())),
+            Self::Outline => {
+                json(Outline::of_archive(index, archive).map_err(|error| error.to_string()))
+            }
             Self::Files => json(files(index, archive)),
             Self::Text(path) => json(text(index, archive, path)),
         }
     }
 
+    /// Returns the file for the answer about an output.
     pub(super) fn path(
         &self,
         directory: &Path,
@@ -135,7 +165,9 @@ pub fn save_voted_answer(
     let (Some(question), Some(output)) = (&root.question, &root.output) else { return Ok(()) };
     fs::create_dir_all(directory)?;
     let mut file = tempfile::NamedTempFile::new_in(directory)?;
-    voted.map_or(Ok(()), |nar| write!(file, "{nar}"))?;
+    if let Some(nar) = voted {
+        write!(file, "{nar}")?;
+    }
     file.write_all(&question.answer(archive.index(), archive.bytes()))?;
     platform::files::replace(file, question.path(directory, &root.derivation, output))?;
     Ok(())

@@ -55,11 +55,14 @@ impl Path {
 fn unquote(text: &str) -> Option<(String, &str)> {
     let mut name = String::new();
     let mut chars = text.char_indices();
-    while let Some((at, c)) = chars.next() {
-        match c {
+    while let Some((at, character)) = chars.next() {
+        match character {
             '"' => return Some((name, &text[at + 1..])),
-            '\\' => name.push(chars.next()?.1),
-            c => name.push(c),
+            '\\' => {
+                let (_, escaped) = chars.next()?;
+                name.push(escaped);
+            }
+            other => name.push(other),
         }
     }
     None
@@ -71,7 +74,9 @@ impl fmt::Display for Path {
             if n > 0 {
                 f.write_str(".")?;
             }
-            let plain = |c: char| c.is_alphanumeric() || matches!(c, '_' | '-' | '+');
+            let plain = |character: char| {
+                character.is_alphanumeric() || matches!(character, '_' | '-' | '+')
+            };
             if name.chars().all(plain) && !name.is_empty() {
                 f.write_str(name)?;
             } else {

@@ -89,16 +89,16 @@ pub fn evaluate_cached(
 ) -> Result<Evaluation, EvalError> {
     let limits = EvalLimits::default();
     let omissions = Omissions::new(request, cache.has_tree_with(&request.root));
-    let (Ok(key), Ok(file)) = (serde_json::to_vec(request), platform::files::change_stamp(exe))
+    let (Ok(key), Ok(stamp)) = (serde_json::to_vec(request), platform::files::change_stamp(exe))
     else {
         return evaluate_with(exe, request, &limits, &omissions, on_trace);
     };
-    let identity = format!("{file:?}");
+    let identity = format!("{stamp:?}");
     let cached = cache.get(&key).and_then(|entry| read(&entry, &identity));
-    let is_current = |it: &Evaluation| {
+    let is_current = |cached: &Evaluation| {
         let answers = request.outlines.as_deref().unwrap_or(Path::new(""));
-        it.derivations.reads.outputs.iter().all(|read| read.is_current(answers))
-            && it.uses.iter().all(|used| omissions.is_current(used) && used.is_current(request))
+        cached.derivations.reads.outputs.iter().all(|read| read.is_current(answers))
+            && cached.uses.iter().all(|used| omissions.is_current(used) && used.is_current(request))
     };
     if let Some(cached) = cached.filter(is_current) {
         return Ok(cached);
@@ -128,15 +128,8 @@ fn read(mut entry: &[u8], identity: &str) -> Option<Evaluation> {
 }
 
 fn write(evaluation: &Evaluation, identity: String) -> Option<Vec<u8>> {
-    let head = [
-        identity.into_bytes(),
-        serde_json::to_vec(&(
-            evaluation,
-            &evaluation.derivations.reads,
-            &evaluation.derivations.notes,
-        ))
-        .ok()?,
-    ];
+    let Derivations { reads, notes, .. } = &evaluation.derivations;
+    let head = [identity.into_bytes(), serde_json::to_vec(&(evaluation, reads, notes)).ok()?];
     let mut entry = Vec::new();
     for part in head.into_iter().chain(evaluation.derivations.values().map(Derivation::to_bytes)) {
         entry.extend(u32::try_from(part.len()).ok()?.to_le_bytes());

@@ -14,6 +14,7 @@ use super::{
     session::Session,
 };
 
+// The reasons in `Fault::Source` by which `Wanted::from_error` recognizes a missing commit.
 const FOR_PROJECT: &str = "the project's Git dependency has not been fetched";
 const FOR_OTHER: &str = "the Git dependency has not been fetched";
 
@@ -30,11 +31,8 @@ impl Wanted {
     fn parse(origin: &str, is_named_by_project: bool) -> Option<Self> {
         let (url, commit) = origin.strip_prefix("git+")?.rsplit_once('#')?;
         let url = url.split('?').next()?.into();
-        (commit.len() == 40 && commit.bytes().all(|it| it.is_ascii_hexdigit())).then(|| Self {
-            url,
-            commit: commit.into(),
-            is_named_by_project,
-        })
+        let is_commit = commit.len() == 40 && commit.bytes().all(|byte| byte.is_ascii_hexdigit());
+        is_commit.then(|| Self { url, commit: commit.into(), is_named_by_project })
     }
 
     pub fn from_error(error: &EvalError) -> Option<Self> {
@@ -57,9 +55,9 @@ pub(super) fn source(session: &Rc<Session>, call: &Call<'_>) -> Result<Val> {
     let origin = call.value(0)?.to_string()?.to_string();
     let is_named_by_project = matches!(
         handle::token(&call.value(1)?)?,
-        Some(Token::Source(it)) if session.request.split(&it.path).0.is_empty()
+        Some(Token::Source(named_by)) if session.request.set_key(&named_by.path).is_empty()
     );
-    let why = match Wanted::parse(&origin, is_named_by_project).map(|it| it.key()) {
+    let why = match Wanted::parse(&origin, is_named_by_project).map(|wanted| wanted.key()) {
         Some(key) if session.request.sets.contains_key(&key) => {
             return Ok(handle::source(session, call.at, key.into(), Vec::new(), false));
         }

@@ -6,12 +6,12 @@
 use std::{fs, rc::Rc};
 
 use jrsonnet_evaluator::{Error, ObjValueBuilder, Result, Val, val::ArrValue};
-use protocol::nar::Index;
+use protocol::{glob::Glob, id::DerivationId, name::Name, nar::Index};
 use serde::de::DeserializeOwned;
 
 use super::{
     Question,
-    answers::{HASH_BYTES, OutputUse, voted_archive},
+    answers::{HASH_BYTES, OpenQuestion, OutputUse, voted_archive},
     error::Fault,
     handle::{self, Token},
     native::Call,
@@ -35,39 +35,47 @@ pub(super) fn ask<T: DeserializeOwned>(
         let found = describe(handle);
         return Err(fail(&format!("`src` must be a source or a derivation, not {found}")));
     };
-    let parse =
-        |json: Vec<u8>| serde_json::from_slice::<std::result::Result<T, String>>(&json).ok();
     let answer = if let Token::Source(source) = &token {
         // This makes the evaluation depend on the files.
         handle::pack(session, source)?;
+        let patterns = source.patterns(session).map_err(|fault| session.fail(fault))?;
         let mut archive = Vec::new();
-        let path = session.request.host_path(&source.path);
-        local::originals::pack(
-            &path,
-            &source.patterns(session).map_err(|it| session.fail(it))?,
-            &mut archive,
-        )
-        .map_err(|e| fail(&e))?;
-        parse(question.answer(&Index::read(&archive).map_err(|e| fail(&e))?, &archive))
+        local::originals::pack(&session.request.host_path(&source.path), &patterns, &mut archive)
+            .map_err(|error| fail(&error))?;
+        let index = Index::read(&archive).map_err(|error| fail(&error))?;
+        serde_json::from_slice(&question.answer(&index, &archive)).ok()
     } else {
-        let (node, output) = token.output().map_err(|e| fail(&e))?.expect("it is not a source");
-        let derivation = handle::resolve(session, node)?;
-        let Some(directory) = &session.request.outlines else { return Ok(None) };
-        let mut saved =
-            fs::read(question.path(directory, &derivation, &output)).unwrap_or_default();
-        let voted = voted_archive(&saved);
-        let answer = parse(saved.split_off(voted.map_or(0, |_| HASH_BYTES)));
-        match answer {
-            None => session.unbuilt.borrow_mut().insert((derivation, output, question)),
-            Some(_) => {
-                session.reads.borrow_mut().insert(OutputUse { derivation, output, question, voted })
-            }
-        };
-        answer
+        let selected = token.output().map_err(|why| fail(&why))?;
+        let (node, output) = selected.expect("the handle is not a source");
+        saved_answer(session, handle::resolve(session, node)?, output, question)
     };
     answer.transpose().map_err(|why| fail(&format!("{why} in {}", token.described())))
 }
 
+/// The answer to a question, or the reason why the archive has none.
+type Answer<T> = std::result::Result<T, String>;
+
+/// Returns the answer about an output, and records its use. Without an answer, records the question.
+fn saved_answer<T: DeserializeOwned>(
+    session: &Session,
+    derivation: DerivationId,
+    output: Name,
+    question: Question,
+) -> Option<Answer<T>> {
+    let directory = session.request.outlines.as_ref()?;
+    let saved = fs::read(question.path(directory, &derivation, &output)).unwrap_or_default();
+    let voted = voted_archive(&saved);
+    let json = if voted.is_some() { &saved[HASH_BYTES..] } else { &saved[..] };
+    let answer = serde_json::from_slice(json).ok();
+    if answer.is_some() {
+        session.reads.borrow_mut().insert(OutputUse { derivation, output, question, voted });
+    } else {
+        session.unbuilt.borrow_mut().insert(OpenQuestion { derivation, output, question });
+    }
+    answer
+}
+
+/// Answers a question about the first argument of a call. Fails if there is no answer yet.
 fn require<T: DeserializeOwned>(
     session: &Session,
     function: &str,
@@ -96,10 +104,11 @@ fn arguments<'s>(
 /// Implements `glob(src, patterns, exclude=[])`.
 pub(super) fn glob(session: &Rc<Session>, call: &Call<'_>) -> Result<Val> {
     let args = arguments(session, "glob", call, 1, &["patterns", "exclude"])?;
-    let (patterns, exclude) = (args.globs("patterns")?, args.globs("exclude")?);
+    let patterns = args.globs("patterns")?;
+    let exclude = args.globs("exclude")?;
     let mut files: Vec<String> = require(session, "glob", call, Question::Files)?;
     files.retain(|path| {
-        let matches = |glob: &protocol::glob::Glob| glob.matches(path.as_bytes());
+        let matches = |glob: &Glob| glob.matches(path.as_bytes());
         patterns.iter().any(matches) && !exclude.iter().any(matches)
     });
     Ok(Val::Arr(ArrValue::eager(files.into_iter().map(Val::from).collect())))
@@ -114,20 +123,16 @@ pub(super) fn read(session: &Rc<Session>, call: &Call<'_>) -> Result<Val> {
 /// Implements `parseToml(text)`.
 pub(super) fn parse_toml(session: &Rc<Session>, call: &Call<'_>) -> Result<Val> {
     let text = arguments(session, "parseToml", call, 0, &["text"])?.text("text")?;
-    let fail = |why: String| failed(session, "parseToml", why);
-    let json = cargo_plan::parse_toml(&protocol::text::decode_lossy(text.as_bytes()))
-        .map_err(|why| match session.file_with(&text) {
-            Some(file) => session.fail_in_data(
-                &file,
-                Fault::Runtime {
-                    message: format!("invalid TOML in {why}"),
-                    hint: Some(
-                        "repair the file, or let the program that wrote it write it again".into(),
-                    ),
-                },
-            ),
-            None => fail(why),
-        })?
-        .to_string();
-    serde_json::from_slice(json.as_bytes()).map_err(|e| fail(e.to_string()))
+    let document = cargo_plan::parse_toml(&protocol::text::decode_lossy(text.as_bytes()))
+        .map_err(|why| toml_error(session, &text, &why))?;
+    serde_json::from_slice(document.to_string().as_bytes())
+        .map_err(|error| failed(session, "parseToml", error))
+}
+
+/// Returns the error for invalid TOML. If the text is that of an imported file, the error names it.
+fn toml_error(session: &Session, text: &str, why: &str) -> Error {
+    let Some(file) = session.file_with(text) else { return failed(session, "parseToml", why) };
+    let message = format!("invalid TOML in {why}");
+    let hint = "repair the file, or let the program that wrote it write it again";
+    session.fail_in_data(&file, Fault::Runtime { message, hint: Some(hint.into()) })
 }

@@ -22,10 +22,8 @@ pub struct SourceLocation {
 impl SourceLocation {
     /// Returns the location of the byte at offset `byte` of `text`.
     pub(super) fn from_byte_offset(file: String, text: &str, byte: usize) -> Self {
-        let byte =
-            (0..=byte.min(text.len())).rev().find(|b| text.is_char_boundary(*b)).unwrap_or(0);
-        let before = &text[..byte];
-        let line = before.bytes().filter(|b| *b == b'\n').count() + 1;
+        let before = &text[..text.floor_char_boundary(byte)];
+        let line = before.bytes().filter(|byte| *byte == b'\n').count() + 1;
         let column = before.rsplit('\n').next().unwrap_or("").chars().count() + 1;
         let fit = |n: usize| u32::try_from(n).unwrap_or(u32::MAX);
         Self { file, line: fit(line), column: fit(column) }
@@ -85,7 +83,9 @@ impl EvalError {
 
 /// Removes control characters except newlines and tabs.
 pub(super) fn clean(text: &str) -> String {
-    text.chars().filter(|c| !c.is_control() || matches!(c, '\n' | '\t')).collect()
+    text.chars()
+        .filter(|character| !character.is_control() || matches!(character, '\n' | '\t'))
+        .collect()
 }
 
 impl fmt::Display for EvalError {
@@ -144,7 +144,7 @@ pub enum Fault {
         hint: Option<String>,
     },
     /// A value depends on itself.
-    #[error("infinite recursion{}", .attribute.as_ref().map(|a| format!(" in `{a}`")).unwrap_or_default())]
+    #[error("infinite recursion{}", .attribute.as_ref().map(|path| format!(" in `{path}`")).unwrap_or_default())]
     InfiniteRecursion {
         /// The attribute that was being evaluated.
         attribute: Option<String>,
@@ -338,7 +338,7 @@ fn cycle(names: &[String]) -> String {
 }
 
 fn during(doing: &Option<String>) -> String {
-    doing.as_ref().map(|d| format!(", while {d}")).unwrap_or_default()
+    doing.as_ref().map(|activity| format!(", while {activity}")).unwrap_or_default()
 }
 
 impl Fault {

@@ -46,7 +46,7 @@ impl FileUse {
             }
             Self::Import { path, hash } => {
                 request.contains(path)
-                    && request.read(path).is_ok_and(|it| blake3::hash(&it) == *hash)
+                    && request.read(path).is_ok_and(|bytes| blake3::hash(&bytes) == *hash)
             }
             Self::Source(source) => {
                 let path = request.host_path(&source.path);
@@ -73,6 +73,12 @@ impl Request {
             Some((key, directory)) => (key, directory, rest.as_path()),
             None => ("", &self.root, path),
         }
+    }
+
+    /// Returns the key of the set that contains `path`. The key of the project itself is empty.
+    pub(super) fn set_key<'a>(&'a self, path: &'a Path) -> &'a str {
+        let (key, _, _) = self.split(path);
+        key
     }
 
     /// Returns the location of a file on this machine.
@@ -103,11 +109,9 @@ impl Request {
             None => (key, directory, beside),
             Some(rest) => {
                 let (name, inside) = rest.split_once('/').unwrap_or((rest, BUILD_FILE));
-                match self
-                    .sets
-                    .get_key_value(&format!("{key}@{name}"))
-                    .filter(|_| !name.contains('@'))
-                {
+                // A name with `@` would reach the sets of another set.
+                let set = self.sets.get_key_value(&format!("{key}@{name}"));
+                match set.filter(|_| !name.contains('@')) {
                     Some((key, directory)) => (key.as_str(), directory.as_path(), inside.into()),
                     None if directory.join(&beside).exists() => (key, directory, beside),
                     None => return Err(format!("there is no package set `{name}` in assize.lock")),
@@ -120,7 +124,7 @@ impl Request {
         let canonical = directory.join(relative).real().map_err(describe_error)?;
         let inside = canonical.strip_prefix(directory).map_err(|_| "it is outside the project")?;
         let resolved: PathBuf = Path::new(key).iter().chain(inside).collect();
-        match self.split(&resolved).0 {
+        match self.set_key(&resolved) {
             found if found == key => Ok(platform::paths::with_slashes(&resolved).into()),
             found => Err(format!("`{found}` is also the name of a package set")),
         }

@@ -37,6 +37,13 @@ pub fn pin_library(tree: &mut store::Assembly<'_>) -> std::io::Result<()> {
 /// Maximum combined size of all imported files, in bytes.
 const TOTAL_BYTES_MAX: u64 = 64 << 20;
 
+/// An import, with the location of its keyword.
+#[derive(Clone)]
+struct LocatedImport {
+    import: Import,
+    at: SourceLocation,
+}
+
 /// Resolves and reads imports for the evaluator.
 #[derive(Trace)]
 pub(super) struct Imports {
@@ -47,11 +54,13 @@ pub(super) struct Imports {
     read: RefCell<BTreeMap<PathBuf, Vec<u8>>>,
     /// Files that are safe to parse, with their imports.
     #[trace(skip)]
-    scanned: RefCell<BTreeMap<PathBuf, Vec<(Import, SourceLocation)>>>,
+    scanned: RefCell<BTreeMap<PathBuf, Vec<LocatedImport>>>,
+    /// The files that count towards `total_bytes`.
     #[trace(skip)]
     counted: RefCell<BTreeSet<PathBuf>>,
     #[trace(skip)]
-    total: Cell<u64>,
+    total_bytes: Cell<u64>,
+    /// The files that are imported as text or as bytes, by the names that the evaluator has for them.
     #[trace(skip)]
     data: RefCell<BTreeMap<String, (PathBuf, Kind)>>,
 }
@@ -63,20 +72,30 @@ impl Imports {
             read: RefCell::default(),
             scanned: RefCell::default(),
             counted: RefCell::default(),
-            total: Cell::new(0),
+            total_bytes: Cell::new(0),
             data: RefCell::default(),
         }
     }
 
+    /// Returns the path of the library that replaces the built-in one, if the request has one.
+    fn pinned_library(&self) -> Option<PathBuf> {
+        let is_pinned = self.session.request.sets.contains_key(LIBRARY_SET);
+        is_pinned.then(|| Path::new(LIBRARY_SET).join(LIBRARY))
+    }
+
     /// Finds the import of `path` in the file `from`. Returns `None` if the file does not contain
     /// the path as a string literal.
-    fn find(&self, from: &Path, path: &str) -> Option<(Import, SourceLocation)> {
+    fn find(&self, from: &Path, path: &str) -> Option<LocatedImport> {
         let scanned = self.scanned.borrow();
-        let same = scanned.get(from)?.iter().filter(|(import, _)| import.path == path);
+        let same = scanned.get(from)?.iter().filter(|found| found.import.path == path);
         // If a file is imported both as code and as data, it will be parsed, so the code import
         // takes precedence.
-        same.min_by_key(|(import, _)| (import.kind != Kind::Code, import.kind != Kind::Data))
-            .cloned()
+        let rank = |found: &&LocatedImport| match found.import.kind {
+            Kind::Code => 0,
+            Kind::Data => 1,
+            Kind::Text => 2,
+        };
+        same.min_by_key(rank).cloned()
     }
 
     /// Returns the contents of a file, reading it unless it is already in `self.read`.
@@ -88,19 +107,19 @@ impl Imports {
         }
         let bytes = self.session.read(path)?;
         if self.counted.borrow_mut().insert(path.to_owned()) {
-            self.total.set(self.total.get() + bytes.len() as u64);
+            self.total_bytes.set(self.total_bytes.get() + bytes.len() as u64);
         }
-        if self.total.get() > TOTAL_BYTES_MAX {
+        if self.total_bytes.get() > TOTAL_BYTES_MAX {
             return Err(format!(
                 "the imported files have more than {TOTAL_BYTES_MAX} bytes in total"
             ));
         }
         let text = match kind {
-            Kind::Code => text::decode(&bytes).map(|it| text::unix_lines(&it)),
+            Kind::Code => text::decode(&bytes).map(|code| text::unix_lines(&code)),
             Kind::Text => text::decode_data(&bytes).map(Into::into),
             Kind::Data => return Ok(bytes),
         };
-        text.map(String::into_bytes).map_err(|e| e.to_string())
+        text.map(String::into_bytes).map_err(|error| error.to_string())
     }
 
     /// Resolves an import and scans the file. `kind` is `None` if the kind of import could not be
@@ -133,28 +152,25 @@ impl Imports {
         path: &Path,
         import: &str,
         at: Option<SourceLocation>,
-        parsed: bool,
+        will_be_parsed: bool,
     ) -> Result<()> {
         let failed =
             |why| self.session.fail_at(at.clone(), Fault::Import { path: import.to_owned(), why });
         let name = path.to_string_lossy().into_owned();
         let bytes = self.load(path, Kind::Code).map_err(failed)?;
-        let text = match std::str::from_utf8(&bytes) {
-            Ok(text) => text,
-            Err(_) => return Err(failed("it is not UTF-8".into())),
-        };
+        let text = str::from_utf8(&bytes).map_err(|_| failed("it is not UTF-8".into()))?;
         let imports = nesting::scan(text).map_err(|found| {
             let at = found.at(&name, text);
             self.session.fail_at(Some(at), found.fault())
         })?;
         let imports = imports.into_iter().map(|import| {
             let at = SourceLocation::from_byte_offset(name.clone(), text, import.byte);
-            (import, at)
+            LocatedImport { import, at }
         });
         self.scanned.borrow_mut().insert(path.to_owned(), imports.collect());
         self.read.borrow_mut().insert(path.to_owned(), bytes);
-        if parsed {
-            self.session.watch.parsing(name);
+        if will_be_parsed {
+            self.session.activity.parsing(name);
         }
         Ok(())
     }
@@ -163,20 +179,15 @@ impl Imports {
 impl ImportResolver for Imports {
     fn resolve_from(&self, from: &SourcePath, path: &str) -> Result<SourcePath> {
         if path == LIBRARY {
-            if self.session.request.sets.contains_key(LIBRARY_SET) {
-                self.resolve_and_scan(
-                    &Path::new(LIBRARY_SET).join(LIBRARY),
-                    LIBRARY,
-                    Some(Kind::Code),
-                    None,
-                )?;
+            if let Some(pinned) = self.pinned_library() {
+                self.resolve_and_scan(&pinned, LIBRARY, Some(Kind::Code), None)?;
             }
             return Ok(SourcePath::new(SourceVirtual(LIBRARY.into())));
         }
         let from = project_file(from).unwrap_or(Path::new(""));
         let found = self.find(from, path);
-        let kind = found.as_ref().map(|(import, _)| import.kind);
-        self.resolve_and_scan(from, path, kind, found.map(|(_, at)| at))
+        let kind = found.as_ref().map(|found| found.import.kind);
+        self.resolve_and_scan(from, path, kind, found.map(|found| found.at))
     }
 
     /// Resolves the path of the file to evaluate, which is relative to the root.
@@ -185,20 +196,16 @@ impl ImportResolver for Imports {
     }
 
     fn load_file_contents(&self, resolved: &SourcePath) -> Result<Vec<u8>> {
-        let pinned = Path::new(LIBRARY_SET).join(LIBRARY);
-        let pinned =
-            self.session.request.sets.contains_key(LIBRARY_SET).then_some(pinned.as_path());
-        let data = self.data.borrow();
-        let data = data
-            .get(&resolved.to_string())
-            .filter(|_| project_file(resolved).is_none())
-            .map(|(path, kind)| (path.as_path(), *kind));
-        let Some((path, kind)) =
-            data.or(project_file(resolved).or(pinned).map(|it| (it, Kind::Code)))
-        else {
+        let (path, kind) = if let Some(path) = project_file(resolved) {
+            (path.to_owned(), Kind::Code)
+        } else if let Some(data) = self.data.borrow().get(&resolved.to_string()) {
+            data.clone()
+        } else if let Some(pinned) = self.pinned_library() {
+            (pinned, Kind::Code)
+        } else {
             return Ok(LIBRARY_TEXT.into());
         };
-        self.load(path, kind).map_err(|why| -> Error {
+        self.load(&path, kind).map_err(|why| -> Error {
             self.session.fail(Fault::Import { path: path.to_string_lossy().into_owned(), why })
         })
     }

@@ -46,6 +46,13 @@ pub(super) fn write(
     Ok(writer.out)
 }
 
+/// Returns the value as JSON on one line. Fails if the value contains a handle.
+pub(super) fn write_data(session: &Session, val: &Val) -> Result<String> {
+    write(session, val, None, &mut |token| {
+        Err(session.fail(Fault::Text { handle: token.described() }))
+    })
+}
+
 impl Writer<'_> {
     fn value(&mut self, val: &Val) -> Result<()> {
         if self.path.len() > DEPTH_MAX {
@@ -67,7 +74,7 @@ impl Writer<'_> {
         }
         match val {
             Val::Null => self.out.push_str("null"),
-            Val::Bool(b) => self.out.push_str(if *b { "true" } else { "false" }),
+            Val::Bool(flag) => self.out.push_str(if *flag { "true" } else { "false" }),
             Val::Num(n) => write!(self.out, "{n}").expect("writing to a string never fails"),
             Val::Str(text) => self.text(&text.clone().into_flat()),
             Val::Arr(array) => {
@@ -110,16 +117,16 @@ impl Writer<'_> {
         mut write: impl FnMut(&mut Self, T) -> Result<()>,
     ) -> Result<()> {
         self.out.push(open);
-        let mut any = false;
+        let mut has_items = false;
         for item in items {
-            if any {
+            if has_items {
                 self.out.push(',');
             }
-            any = true;
+            has_items = true;
             self.line(1);
             write(self, item)?;
         }
-        if any {
+        if has_items {
             self.line(0);
         }
         self.out.push(close);
@@ -139,7 +146,7 @@ impl Writer<'_> {
     }
 
     fn text(&mut self, text: &str) {
-        if text.bytes().any(|b| b < b' ' || b == b'"' || b == b'\\') {
+        if text.bytes().any(|byte| byte < b' ' || byte == b'"' || byte == b'\\') {
             self.out.push_str(&serde_json::Value::from(text).to_string());
         } else {
             self.out.push('"');

@@ -52,10 +52,9 @@ impl ContextInitializer for Globals {
     }
 
     fn populate(&self, file: Source, builder: &mut ContextBuilder) {
-        self.session.watch.parsed();
-        let library =
-            file.source_path().downcast_ref::<SourceVirtual>().is_some_and(|v| &*v.0 == LIBRARY);
-        if library {
+        self.session.activity.parsed();
+        let virtual_file = file.source_path().downcast_ref::<SourceVirtual>();
+        if virtual_file.is_some_and(|SourceVirtual(name)| &**name == LIBRARY) {
             builder.bind("native", Thunk::evaluated(self.native.clone()));
         }
         let mut original = ContextBuilder::dangerous_empty_state();
@@ -153,14 +152,14 @@ fn reveal_location(at: &Val) -> Option<Span> {
 fn source(session: &Rc<Session>, call: &Call<'_>) -> Result<Val> {
     let mut args = ObjValueBuilder::new();
     args.field("path").value(call.value(0)?);
-    args.field("exclude").value(call.arg(1).map_or(Ok(Val::Null), |exclude| exclude.evaluate())?);
+    args.field("exclude").value(call.value(1)?);
     args.field("includeIgnored").value(call.value(2)?);
     let args =
         Fields::new(session, "source", args.build(), &["path", "exclude", "includeIgnored"])?;
     let path = args.text("path")?;
     let exclude: Vec<Glob> = args.globs("exclude")?;
     let refused = |why: String| session.fail(Fault::Source { path: path.clone(), why });
-    let Some(file) = call.at.and_then(|at| project_file(at.0.source_path())) else {
+    let Some(file) = call.at.and_then(|Span(file, ..)| project_file(file.source_path())) else {
         return Err(refused(
             "call `assize.source` directly instead of passing it to a function of `std`".into(),
         ));
@@ -182,7 +181,8 @@ fn check(session: &Rc<Session>, call: &Call<'_>) -> Result<Val> {
         };
         array.iter().map(|name| Ok(name?.to_string()?.to_string())).collect()
     };
-    let (known, required) = (names(call.value(2)?)?, names(call.value(3)?)?);
+    let known = names(call.value(2)?)?;
+    let required = names(call.value(3)?)?;
     let known: Vec<&str> = known.iter().chain(&required).map(String::as_str).collect();
     let args = object_arg(session, &function, &call.value(1)?)?;
     Fields::new(session, &*function, args, &known)?.check_required(&required)?;

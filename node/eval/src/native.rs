@@ -54,9 +54,9 @@ impl Native {
         params: &[&'static str],
         body: impl Fn(&Call<'_>) -> Result<Val> + 'static,
     ) -> Val {
-        let param = |p: &&'static str| {
-            let optional = p.strip_prefix('?');
-            let name = ParamName::new_static(optional.unwrap_or(p));
+        let param = |written: &&'static str| {
+            let optional = written.strip_prefix('?');
+            let name = ParamName::new_static(optional.unwrap_or(written));
             BuiltinParam::new(name, ParamDefault::exists(optional.is_some()))
         };
         let params = params.iter().map(param).collect();
@@ -100,7 +100,7 @@ impl<T: Clone + 'static> Opaque<T> {
         let Val::Func(FuncVal::Builtin(builtin)) = val else {
             return None;
         };
-        (***builtin).as_any().downcast_ref::<Self>().map(|opaque| opaque.0.clone())
+        (***builtin).as_any().downcast_ref::<Self>().map(|Self(hidden)| hidden.clone())
     }
 }
 

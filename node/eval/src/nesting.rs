@@ -8,8 +8,11 @@
 //! The scan also detects brackets that are never closed. The parser would take exponential time to
 //! report them.
 
+mod lexer;
+
 use std::ops::Range;
 
+use self::lexer::{Lexer, Token};
 use super::error::{Fault, SourceLocation};
 
 /// Maximum depth of nested brackets. In measurements, the worker's stack (`worker.rs`) had room for
@@ -61,7 +64,7 @@ impl ScanError {
 /// Checks a Jsonnet file and returns its imports.
 pub(super) fn scan(text: &str) -> Result<Vec<Import>, ScanError> {
     let mut scan = Scan { imports: Vec::new(), import: None, open: vec![Bracket::new(b' ', 0)] };
-    let mut lexer = Lexer { text: text.as_bytes(), at: 0 };
+    let mut lexer = Lexer::new(text);
     while let Some((byte, token)) = lexer.next() {
         scan.token(byte, token)?;
     }
@@ -79,7 +82,7 @@ pub(super) fn scan(text: &str) -> Result<Vec<Import>, ScanError> {
 /// Returns the range of the innermost pair of braces around `byte`. Braces in strings and comments
 /// do not count.
 pub fn braces_around(text: &str, byte: usize) -> Option<Range<usize>> {
-    let mut lexer = Lexer { text: text.as_bytes(), at: 0 };
+    let mut lexer = Lexer::new(text);
     let mut open = Vec::new();
     while let Some((at, token)) = lexer.next() {
         match token {
@@ -108,27 +111,6 @@ fn closing(open: u8) -> char {
     }
 }
 
-#[derive(Debug, Clone, Copy, PartialEq)]
-enum Token<'a> {
-    Word(&'a [u8]),
-    /// The content of a plain string, as written in the file.
-    Text(&'a [u8]),
-    Open(u8),
-    Close(u8),
-    Comma,
-    Semicolon,
-    /// A character that is part of an operator.
-    Operator,
-    /// A number, a text block, `:`, `.`, `$`, or a character that the parser will reject.
-    Other,
-    /// A number with a leading zero, which other Jsonnet implementations reject.
-    BadNumber,
-    /// An unterminated string.
-    BadText,
-    /// `|||` that does not start a valid text block. It is not an operator either.
-    BadBlock,
-}
-
 struct Scan {
     imports: Vec<Import>,
     /// If the previous token was an import keyword, its offset and the kind of import.
@@ -146,7 +128,7 @@ struct Bracket {
     /// The maximum depth of the expressions that have been read.
     max_depth: usize,
     /// `true` at the start of an object member.
-    member: bool,
+    is_at_member: bool,
 }
 
 /// An expression that is being read. Its syntax tree has a depth of at most `nodes + child`.
@@ -158,7 +140,13 @@ struct Expression {
 
 impl Bracket {
     fn new(open: u8, byte: usize) -> Self {
-        Self { open, byte, expressions: vec![Expression::default()], max_depth: 0, member: true }
+        Self {
+            open,
+            byte,
+            expressions: vec![Expression::default()],
+            max_depth: 0,
+            is_at_member: true,
+        }
     }
 
     /// Ends the innermost expression. If an enclosing expression is still open, the innermost
@@ -167,10 +155,10 @@ impl Bracket {
         let Some(Expression { nodes, child }) = self.expressions.pop() else {
             return;
         };
-        let deep = nodes + child;
+        let depth = nodes + child;
         match self.expressions.last_mut() {
-            Some(outer) => outer.child = outer.child.max(deep),
-            None => self.max_depth = self.max_depth.max(deep),
+            Some(outer) => outer.child = outer.child.max(depth),
+            None => self.max_depth = self.max_depth.max(depth),
         }
     }
 }
@@ -184,14 +172,14 @@ impl Scan {
                 byte,
             });
         }
-        let first = std::mem::replace(&mut self.innermost().member, false);
+        let begins_member = std::mem::replace(&mut self.innermost().is_at_member, false);
         match token {
-            Token::Word(word) => self.word(byte, word, first),
+            Token::Word(word) => self.word(byte, word, begins_member),
             Token::Operator => self.node(byte),
             Token::Comma => {
                 let bracket = self.innermost();
                 bracket.end_expression();
-                bracket.member = bracket.expressions.is_empty();
+                bracket.is_at_member = bracket.expressions.is_empty();
                 bracket.expressions.push(Expression::default());
                 Ok(())
             }
@@ -206,8 +194,8 @@ impl Scan {
             Token::Open(open) => {
                 self.open.push(Bracket::new(open, byte));
                 match self.open.len() - 1 {
-                    deep if deep > BRACKET_DEPTH_MAX => {
-                        Err(too_deep(byte, "brackets", deep, BRACKET_DEPTH_MAX))
+                    depth if depth > BRACKET_DEPTH_MAX => {
+                        Err(too_deep(byte, "brackets", depth, BRACKET_DEPTH_MAX))
                     }
                     _ => Ok(()),
                 }
@@ -228,7 +216,7 @@ impl Scan {
         self.open.last_mut().expect("the file itself is never closed")
     }
 
-    fn word(&mut self, byte: usize, word: &[u8], first: bool) -> Result<(), ScanError> {
+    fn word(&mut self, byte: usize, word: &[u8], begins_member: bool) -> Result<(), ScanError> {
         match word {
             b"import" => self.import = Some((byte, Kind::Code)),
             b"importstr" => self.import = Some((byte, Kind::Text)),
@@ -238,7 +226,7 @@ impl Scan {
                 let bracket = self.innermost();
                 // A `local` or `assert` that is a member of an object ends with a comma. Anywhere
                 // else, it ends with a semicolon.
-                if !(first && bracket.open == b'{') {
+                if !(begins_member && bracket.open == b'{') {
                     bracket.expressions.push(Expression::default());
                 }
                 return Ok(());
@@ -261,8 +249,8 @@ impl Scan {
     fn check(&mut self, byte: usize) -> Result<(), ScanError> {
         match self.expression() {
             Expression { nodes, child } if *nodes + *child > TREE_DEPTH_MAX => {
-                let deep = *nodes + *child;
-                Err(too_deep(byte, "expressions", deep, TREE_DEPTH_MAX))
+                let depth = *nodes + *child;
+                Err(too_deep(byte, "expressions", depth, TREE_DEPTH_MAX))
             }
             _ => Ok(()),
         }
@@ -275,8 +263,8 @@ impl Scan {
             bracket.end_expression();
         }
         match bracket.max_depth {
-            deep if deep > TREE_DEPTH_MAX => {
-                Err(too_deep(byte, "expressions", deep, TREE_DEPTH_MAX))
+            depth if depth > TREE_DEPTH_MAX => {
+                Err(too_deep(byte, "expressions", depth, TREE_DEPTH_MAX))
             }
             _ => Ok(()),
         }
@@ -304,139 +292,6 @@ impl Scan {
 
 fn too_deep(byte: usize, what: &str, found: usize, limit: usize) -> ScanError {
     ScanError { byte, fault: Fault::TooDeep { items: what.into(), found, limit } }
-}
-
-/// Splits Jsonnet code into tokens. The lexer finds the end of a string or comment exactly where
-/// the parser does. Text that the parser rejects may be split in any way.
-struct Lexer<'a> {
-    text: &'a [u8],
-    at: usize,
-}
-
-impl<'a> Lexer<'a> {
-    fn next(&mut self) -> Option<(usize, Token<'a>)> {
-        self.skip_blank();
-        let start = self.at;
-        let rest = &self.text[start..];
-        let token = match *rest.first()? {
-            b'"' | b'\'' => self.string(rest[0], true),
-            b'@' if matches!(rest.get(1), Some(b'"' | b'\'')) => {
-                self.at += 1;
-                self.string(rest[1], false)
-            }
-            b'|' if rest.starts_with(b"|||") => match text_block_len(rest) {
-                Some(len) => {
-                    self.at += len;
-                    Token::Other
-                }
-                None => self.one(Token::BadBlock),
-            },
-            digit @ b'0'..=b'9' => {
-                self.at += number_len(rest);
-                let leading_zero = digit == b'0' && rest.get(1).is_some_and(u8::is_ascii_digit);
-                if leading_zero { Token::BadNumber } else { Token::Other }
-            }
-            b'_' | b'a'..=b'z' | b'A'..=b'Z' => {
-                let word = |b: &u8| *b == b'_' || b.is_ascii_alphanumeric();
-                let len = rest.iter().take_while(|b| word(b)).count();
-                self.at += len;
-                Token::Word(&rest[..len])
-            }
-            open @ (b'(' | b'[' | b'{') => self.one(Token::Open(open)),
-            close @ (b')' | b']' | b'}') => self.one(Token::Close(close)),
-            b',' => self.one(Token::Comma),
-            b';' => self.one(Token::Semicolon),
-            b'!' | b'~' | b'+' | b'-' | b'*' | b'/' | b'%' | b'&' | b'|' | b'^' | b'<' | b'>'
-            | b'=' | b'?' => self.one(Token::Operator),
-            _ => self.one(Token::Other),
-        };
-        Some((start, token))
-    }
-
-    fn one(&mut self, token: Token<'a>) -> Token<'a> {
-        self.at += 1;
-        token
-    }
-
-    fn skip_blank(&mut self) {
-        loop {
-            let rest = &self.text[self.at..];
-            let skipped = match rest {
-                [b' ' | b'\t' | b'\r' | b'\n', ..] => 1,
-                [b'#', ..] | [b'/', b'/', ..] => {
-                    rest.iter().position(|b| *b == b'\n').unwrap_or(rest.len())
-                }
-                [b'/', b'*', tail @ ..] => match tail.windows(2).position(|w| w == b"*/") {
-                    Some(len) => len + 4,
-                    None => rest.len(),
-                },
-                _ => return,
-            };
-            self.at += skipped;
-        }
-    }
-
-    /// Reads a string that starts at the current position. Escaped quotes do not end it. In a
-    /// verbatim string, doubled quotes do not end it either.
-    fn string(&mut self, quote: u8, escapes: bool) -> Token<'a> {
-        let start = self.at + 1;
-        let mut at = start;
-        while at < self.text.len() {
-            match self.text[at] {
-                b'\\' if escapes => at += 2,
-                b if b == quote && !escapes && self.text.get(at + 1) == Some(&quote) => at += 2,
-                b if b == quote => break,
-                _ => at += 1,
-            }
-        }
-        self.at = (at + 1).min(self.text.len());
-        if at < self.text.len() { Token::Text(&self.text[start..at]) } else { Token::BadText }
-    }
-}
-
-/// Returns the length of the number at the start of `text`: digits, a fraction and an exponent.
-fn number_len(text: &[u8]) -> usize {
-    let digits = |from: usize| text[from..].iter().take_while(|b| b.is_ascii_digit()).count();
-    let mut len = digits(0);
-    if text.get(len) == Some(&b'.') && digits(len + 1) > 0 {
-        len += 1 + digits(len + 1);
-    }
-    if matches!(text.get(len), Some(b'e' | b'E')) {
-        let sign = usize::from(matches!(text.get(len + 1), Some(b'+' | b'-')));
-        if len + 1 + sign < text.len() && digits(len + 1 + sign) > 0 {
-            len += 1 + sign + digits(len + 1 + sign);
-        }
-    }
-    len
-}
-
-/// Returns the length of the text block at the start of `text`, or `None` if the parser would
-/// reject the block.
-fn text_block_len(text: &[u8]) -> Option<usize> {
-    let blank = |b: &&u8| matches!(b, b' ' | b'\t');
-    let line_end = |at: usize| text[at..].iter().position(|b| *b == b'\n').map(|n| at + n + 1);
-    let mut at = 3 + usize::from(text.get(3) == Some(&b'-'));
-    // The parser would also accept a comment here, but this check rejects it.
-    at += text[at..].iter().take_while(|b| matches!(b, b' ' | b'\t' | b'\r')).count();
-    if text.get(at) != Some(&b'\n') {
-        return None;
-    }
-    at += text[at..].iter().take_while(|b| **b == b'\n').count();
-    let prefix = text[at..].iter().take_while(blank).count();
-    if prefix == 0 {
-        return None;
-    }
-    at = line_end(at)?;
-    loop {
-        let indent = text[at..].iter().take_while(blank).count();
-        if text.get(at) == Some(&b'\n') {
-            at += 1;
-        } else if indent >= prefix {
-            at = line_end(at)?;
-        } else {
-            return text[at + indent..].starts_with(b"|||").then_some(at + indent + 3);
-        }
-    }
 }
 
 #[cfg(test)]
@@ -525,7 +380,8 @@ mod tests {
     fn imports_are_found() {
         let found =
             scan("local a = import 'a.libsonnet'; importstr @\"b\" + (import 'c')").unwrap();
-        let found: Vec<_> = found.iter().map(|i| (i.path.as_str(), i.kind, i.byte)).collect();
+        let found: Vec<_> =
+            found.iter().map(|import| (import.path.as_str(), import.kind, import.byte)).collect();
         assert_eq!(
             found,
             [("a.libsonnet", Kind::Code, 10), ("b", Kind::Text, 32), ("c", Kind::Code, 50)]

@@ -22,6 +22,7 @@ pub struct Note {
     pub tools: BTreeSet<Name>,
 }
 
+/// A component, as its author describes it.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields, expecting = "a component")]
 pub struct Declared {
@@ -35,6 +36,7 @@ pub struct Declared {
     pub bundled: Vec<Declared>,
 }
 
+/// The value of `billOfMaterials`.
 #[derive(Default, Deserialize)]
 #[serde(default, deny_unknown_fields, rename_all = "camelCase", expecting = "an object")]
 pub(super) struct Field {
@@ -48,23 +50,30 @@ pub(super) trait Node {
     fn id(&self) -> Option<DerivationId>;
 }
 
+/// The field of one handle.
+pub(super) struct Declaration {
+    /// The derivation of the handle, or `None` for a source.
+    pub(super) node: Option<Rc<dyn Node>>,
+    pub(super) field: Field,
+}
+
 /// The declarations so far.
 #[derive(Default)]
 pub(super) struct Pending {
-    pub(super) handles: HashMap<ObjValue, (Option<Rc<dyn Node>>, Field)>,
+    pub(super) handles: HashMap<ObjValue, Declaration>,
     /// A source has no derivation, so its components belong to those that use it.
     pub(super) sources: Vec<(Rc<dyn Node>, ObjValue)>,
+    /// The inputs that are tools, each after the derivation that has it.
     pub(super) tools: Vec<(Rc<dyn Node>, Name)>,
 }
 
 impl Pending {
+    /// Returns the notes of the derivations that have been resolved.
     pub(super) fn resolved(&self) -> Notes {
         let mut notes = Notes::new();
-        for (node, field) in self.handles.values() {
-            if let Some(id) = node
-                .as_ref()
-                .and_then(|it| it.id())
-                .filter(|_| field.is_complete || !field.components.is_empty())
+        for Declaration { node, field } in self.handles.values() {
+            if let Some(id) = node.as_ref().and_then(|node| node.id())
+                && (field.is_complete || !field.components.is_empty())
             {
                 let note = notes.entry(id).or_default();
                 note.components.extend(field.components.iter().cloned());
@@ -73,11 +82,8 @@ impl Pending {
         }
         for (user, handle) in &self.sources {
             if let Some(id) = user.id() {
-                notes
-                    .entry(id)
-                    .or_default()
-                    .components
-                    .extend(self.handles[handle].1.components.iter().cloned());
+                let components = self.handles[handle].field.components.iter().cloned();
+                notes.entry(id).or_default().components.extend(components);
             }
         }
         for (user, input) in &self.tools {

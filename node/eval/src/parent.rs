@@ -27,6 +27,9 @@ const TRACE_LINES_MAX: usize = 10_000;
 /// Maximum length of a line that is read from stderr, in bytes.
 const LINE_BYTES_MAX: u64 = 64 << 10;
 
+/// Maximum length of the worker's runtime messages, in bytes. The last line may exceed it.
+const RUNTIME_BYTES_MAX: usize = 4096;
+
 /// Maximum number of queued events. When the queue is full, the worker has to wait.
 const QUEUED_EVENTS_MAX: usize = 256;
 
@@ -76,13 +79,13 @@ pub(super) fn evaluate_with(
     let mut output = listen(&mut child, limits, end, &mut on_trace, &answer);
     // A worker that has closed both pipes exits on its own. Any other worker is no longer needed,
     // so it is killed.
-    if !output.complete() {
+    if !output.is_complete() {
         let _ = child.kill();
     }
-    let status = child.wait().map_err(|e| worker_error(&e))?;
-    let complete = output.complete() && status.success();
+    let status = child.wait().map_err(|error| worker_error(&error))?;
+    let has_succeeded = output.is_complete() && status.success();
     match output.answer.take() {
-        Some(answer) if complete => answer,
+        Some(answer) if has_succeeded => answer,
         _ => Err(output.fault(status, limits).into()),
     }
 }
@@ -103,13 +106,13 @@ fn start(
             .sets
             .values()
             .chain([&request.root])
-            .filter_map(|it| local::originals::find(it))
+            .filter_map(|directory| local::originals::find(directory))
             .collect(),
         memory: limits.memory,
         cpu_seconds: limits.time.as_secs().max(1) + 1,
         answer_bytes: limits.answer,
     };
-    let job = serde_json::to_vec(&job).map_err(|e| Fault::Worker { why: e.to_string() })?;
+    let job = serde_json::to_vec(&job).map_err(|error| Fault::Worker { why: error.to_string() })?;
     if job.len() as u64 >= JOB_BYTES_MAX {
         return Err(Fault::Worker { why: "the request is too long".into() }.into());
     }
@@ -119,7 +122,7 @@ fn start(
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())
         .spawn()
-        .map_err(|e| worker_error(&e))?;
+        .map_err(|error| worker_error(&error))?;
     let (input, lines) = mpsc::sync_channel(1);
     if let Some(mut stdin) = child.stdin.take() {
         // A worker that does not read its stdin must not block the caller, so a separate thread
@@ -146,7 +149,9 @@ enum Event {
 #[derive(Default)]
 struct WorkerOutput {
     answer: Option<Result<Evaluation, EvalError>>,
-    closed: usize,
+    closed_pipes: usize,
+    /// The number of lines from `std.trace` so far.
+    trace_lines: usize,
     /// The last activity that the worker reported.
     doing: Option<String>,
     /// Messages from the worker's Rust runtime.
@@ -164,7 +169,8 @@ fn listen(
 ) -> WorkerOutput {
     let (send, events) = mpsc::sync_channel(QUEUED_EVENTS_MAX);
     if let Some(stdout) = child.stdout.take() {
-        let (send, limit) = (send.clone(), limits.answer.saturating_add(1 << 20));
+        let send = send.clone();
+        let limit = limits.answer.saturating_add(1 << 20);
         thread::spawn(move || {
             // If the worker has timed out, the receiver has been dropped and sending fails.
             let _ = send.send(Event::Answer(wire::read(stdout.take(limit)).into()));
@@ -174,7 +180,7 @@ fn listen(
     if let Some(stderr) = child.stderr.take() {
         thread::spawn(move || {
             let mut stderr = BufReader::new(stderr);
-            while let Some(line) = line(&mut stderr) {
+            while let Some(line) = next_line(&mut stderr) {
                 if send.send(Event::Line(line)).is_err() {
                     return;
                 }
@@ -183,15 +189,14 @@ fn listen(
         });
     }
     let mut output = WorkerOutput::default();
-    let mut traces = 0;
-    while !output.complete() {
+    while !output.is_complete() {
         match events.recv_timeout(end.saturating_duration_since(Instant::now())) {
             Ok(Event::Line(line)) => match line.strip_prefix(QUESTION) {
                 Some(question) if Instant::now() < end => answer(question),
-                _ => output.line(&line, &mut traces, on_trace),
+                _ => output.add_line(&line, on_trace),
             },
             Ok(Event::Answer(answer)) => output.answer = Some(*answer),
-            Ok(Event::Closed) => output.closed += 1,
+            Ok(Event::Closed) => output.closed_pipes += 1,
             Err(mpsc::RecvTimeoutError::Timeout) => {
                 output.timed_out = true;
                 return output;
@@ -203,7 +208,7 @@ fn listen(
 }
 
 /// Returns the next line, or `None` at the end. Long lines are split.
-fn line(from: &mut impl BufRead) -> Option<String> {
+fn next_line(from: &mut impl BufRead) -> Option<String> {
     let mut line = Vec::new();
     let read = from.by_ref().take(LINE_BYTES_MAX).read_until(b'\n', &mut line);
     match read {
@@ -213,21 +218,21 @@ fn line(from: &mut impl BufRead) -> Option<String> {
 }
 
 impl WorkerOutput {
-    fn complete(&self) -> bool {
-        self.closed == 2
+    fn is_complete(&self) -> bool {
+        self.closed_pipes == 2
     }
 
-    fn line(&mut self, line: &str, traces: &mut usize, on_trace: &mut dyn FnMut(&str)) {
+    fn add_line(&mut self, line: &str, on_trace: &mut dyn FnMut(&str)) {
         if let Some(doing) = line.strip_prefix(DOING) {
-            self.doing = Some(clean(doing)).filter(|d| !d.is_empty());
+            self.doing = Some(clean(doing)).filter(|activity| !activity.is_empty());
         } else if let Some(text) = line.strip_prefix(TRACE) {
-            *traces += 1;
-            match (*traces).cmp(&TRACE_LINES_MAX) {
+            self.trace_lines += 1;
+            match self.trace_lines.cmp(&TRACE_LINES_MAX) {
                 std::cmp::Ordering::Less => on_trace(&clean(text)),
                 std::cmp::Ordering::Equal => on_trace("further output from std.trace is not shown"),
                 std::cmp::Ordering::Greater => {}
             }
-        } else if self.runtime.len() < 4096 {
+        } else if self.runtime.len() < RUNTIME_BYTES_MAX {
             self.runtime.push_str(&clean(line));
             self.runtime.push('\n');
         }

@@ -23,7 +23,7 @@ pub fn answer(bytes: &[u8]) -> Result<Vec<u8>, super::EvalError> {
         uses,
         is_incomplete,
     };
-    answer.end(Ok(outcome)).map_err(|e| Fault::Worker { why: e.to_string() })?;
+    answer.end(Ok(outcome)).map_err(|error| Fault::Worker { why: error.to_string() })?;
     drop(answer);
     Ok(again)
 }

@@ -26,7 +26,7 @@ pub(super) fn describe(val: &Val) -> String {
     }
     match val {
         Val::Null => "null".into(),
-        Val::Bool(b) => format!("the boolean {b}"),
+        Val::Bool(flag) => format!("the boolean {flag}"),
         Val::Num(n) => format!("the number {n}"),
         Val::Str(_) => "a string".into(),
         Val::Arr(_) => "an array".into(),
@@ -87,7 +87,8 @@ impl<'a> Fields<'a> {
             return Err(self.type_error(path, "an object", val));
         };
         let prefix = format!("{}{path}.", self.prefix);
-        let (kind, named) = (self.kind.clone(), self.named.clone());
+        let kind = self.kind.clone();
+        let named = self.named.clone();
         let this = Self { session: self.session, kind, named, prefix, object: object.clone() };
         this.check_known(known)?;
         Ok(this)
@@ -113,9 +114,9 @@ impl<'a> Fields<'a> {
                 return Err(self.session.fail(Fault::UnknownField {
                     object: self.description(),
                     nearest: nearest(&field, known.iter().copied())
-                        .map(|n| format!("{}{n}", self.prefix)),
+                        .map(|name| format!("{}{name}", self.prefix)),
                     field: format!("{}{field}", self.prefix),
-                    known: known.iter().map(|k| (*k).to_owned()).collect(),
+                    known: known.iter().map(|name| (*name).to_owned()).collect(),
                 }));
             }
         }
@@ -157,7 +158,7 @@ impl<'a> Fields<'a> {
             self.object.run_assertions()?;
             return Ok(None);
         }
-        Ok(self.object.get(field)?.filter(|v| !matches!(v, Val::Null)))
+        Ok(self.object.get(field)?.filter(|val| !matches!(val, Val::Null)))
     }
 
     fn required(&self, field: &str) -> Result<Val> {
@@ -175,7 +176,7 @@ impl<'a> Fields<'a> {
         fields.iter().find(absent).map_or(Ok(()), |field| Err(self.missing(field)))
     }
 
-    fn text_of(&self, path: impl Fn() -> String, val: &Val) -> Result<String> {
+    fn expect_text(&self, path: impl Fn() -> String, val: &Val) -> Result<String> {
         match val {
             Val::Str(text) => Ok(text.clone().into_flat().to_string()),
             other => Err(self.type_error(&path(), "a string", other)),
@@ -183,24 +184,25 @@ impl<'a> Fields<'a> {
     }
 
     pub(super) fn text(&self, field: &str) -> Result<String> {
-        self.text_of(|| field.to_owned(), &self.required(field)?)
+        self.expect_text(|| field.to_owned(), &self.required(field)?)
     }
 
     pub(super) fn optional_text(&self, field: &str) -> Result<Option<String>> {
-        self.optional(field)?.map(|val| self.text_of(|| field.to_owned(), &val)).transpose()
+        self.optional(field)?.map(|val| self.expect_text(|| field.to_owned(), &val)).transpose()
     }
 
     pub(super) fn name(&self, field: &str) -> Result<Name> {
-        Name::new(self.text(field)?).map_err(|e| self.rule_error(field, e))
+        Name::new(self.text(field)?).map_err(|error| self.rule_error(field, error))
     }
 
     pub(super) fn path(&self, field: &str) -> Result<GuestPath> {
-        GuestPath::new(self.text(field)?).map_err(|e| self.rule_error(field, e))
+        GuestPath::new(self.text(field)?).map_err(|error| self.rule_error(field, error))
     }
 
     pub(super) fn optional_path(&self, field: &str) -> Result<Option<GuestPath>> {
         let text = self.optional_text(field)?;
-        text.map(|text| GuestPath::new(text).map_err(|e| self.rule_error(field, e))).transpose()
+        text.map(|text| GuestPath::new(text).map_err(|error| self.rule_error(field, error)))
+            .transpose()
     }
 
     pub(super) fn flag(&self, field: &str) -> Result<bool> {
@@ -244,7 +246,7 @@ impl<'a> Fields<'a> {
     }
 
     pub(super) fn texts(&self, field: &str) -> Result<Vec<String>> {
-        self.array(field, |path, val| self.text_of(path, &val))
+        self.array(field, |path, val| self.expect_text(path, &val))
     }
 
     /// Returns a set of names, or `None` if the field is missing.
@@ -254,8 +256,8 @@ impl<'a> Fields<'a> {
         }
         let mut names = BTreeSet::new();
         self.array(field, |path, val| {
-            let name =
-                Name::new(self.text_of(path, &val)?).map_err(|e| self.rule_error(&path(), e))?;
+            let name = Name::new(self.expect_text(path, &val)?)
+                .map_err(|error| self.rule_error(&path(), error))?;
             if !names.insert(name) {
                 return Err(self.rule_error(&path(), "duplicate name"));
             }
@@ -266,7 +268,8 @@ impl<'a> Fields<'a> {
 
     pub(super) fn globs(&self, field: &str) -> Result<Vec<Glob>> {
         self.array(field, |path, val| {
-            Glob::new(self.text_of(path, &val)?).map_err(|e| self.rule_error(&path(), e))
+            Glob::new(self.expect_text(path, &val)?)
+                .map_err(|error| self.rule_error(&path(), error))
         })
     }
 
@@ -283,7 +286,7 @@ impl<'a> Fields<'a> {
 
     pub(super) fn text_map(&self, field: &str) -> Result<BTreeMap<String, String>> {
         let entries = self.entries(field)?.into_iter();
-        let text = |name: &IStr, val: &Val| self.text_of(|| format!("{field}.{name}"), val);
+        let text = |name: &IStr, val: &Val| self.expect_text(|| format!("{field}.{name}"), val);
         entries.map(|(name, val)| Ok((name.to_string(), text(&name, &val)?))).collect()
     }
 

@@ -5,6 +5,7 @@ use std::{rc::Rc, sync::Arc};
 
 use super::{
     About, Attribute, Mode, Pack, Reads, Request, Root,
+    answers::OpenQuestion,
     attribute::Path,
     error::{EvalError, Fault, SourceLocation},
     handle::{self, Token},
@@ -19,7 +20,8 @@ use super::{
 use jrsonnet_evaluator::{
     Error, IStr, ObjValue, Result, State, Val,
     parser::{
-        BinaryOpType, Expr, FieldName, LocExpr, Member, ObjBody, ParserSettings, Source, parse,
+        BinaryOpType, Expr, FieldName, LocExpr, Member, ObjBody, ParserSettings, Source, Span,
+        parse,
     },
     stack::limit_stack_depth,
 };
@@ -31,15 +33,15 @@ const SEARCH_DEPTH_MAX: usize = 32;
 /// Maximum number of attributes listed in an error.
 const LISTED_ATTRIBUTES_MAX: usize = 50;
 
-/// Evaluates `request`. Passes each derivation to `made` as soon as it is created, always after its
-/// inputs.
+/// Evaluates `request`. Passes each derivation to `on_derivation` as soon as it is created, always
+/// after its inputs.
 pub(super) fn run(
     request: &Request,
     pack: Pack,
-    watch: Arc<Activity>,
-    made: OnDerivation,
+    activity: Arc<Activity>,
+    on_derivation: OnDerivation,
 ) -> std::result::Result<Outcome, EvalError> {
-    let session = Rc::new(Session::new(request.clone(), pack, watch, made));
+    let session = Rc::new(Session::new(request.clone(), pack, activity, on_derivation));
     let _limit = limit_stack_depth(CALL_DEPTH_MAX);
     let mut run = Run { session: session.clone(), at: Path::default() };
     let result = run.request(request);
@@ -48,42 +50,39 @@ pub(super) fn run(
     let sources = session.sources();
     let unbuilt = session.unbuilt.take();
     if !unbuilt.is_empty() {
-        let root = |(derivation, output, question)| Root {
-            attribute: String::new(),
-            derivation,
-            name: Name::unknown(),
-            output: Some(output),
-            main: None,
-            access: [].into(),
-            description: None,
-            version: None,
-            about: About::default(),
-            question: Some(question),
-        };
-        let wanted =
-            request.attribute.as_deref().and_then(|it| Path::parse(it).ok()).unwrap_or_default();
+        let wanted = request.attribute.as_deref().and_then(|text| Path::parse(text).ok());
+        let wanted = wanted.unwrap_or_default();
         let reads = Reads {
             compilers: Vec::from_iter(session.compilers.take()),
             is_selecting: run.at.0.len() < wanted.0.len(),
             ..reads
         };
-        let roots = unbuilt.into_iter().map(root).collect();
+        let roots = unbuilt.into_iter().map(OpenQuestion::into_root).collect();
         return Ok(Outcome { roots, sources, reads, is_incomplete: true, ..Outcome::default() });
     }
     let result = result.map_err(|error| {
         let attribute = run.at.to_string();
-        let mut error = session.explain(&error, Some(attribute.as_str()).filter(|a| !a.is_empty()));
+        let mut error =
+            session.explain(&error, Some(attribute.as_str()).filter(|path| !path.is_empty()));
         error.at.get_or_insert_with(|| locate_attribute(request, &run.at));
         error.cleaned()
     });
     match result {
         Ok(outcome) => Ok(Outcome { reads, sources, ..outcome }),
-        Err(error) if reads.outputs.iter().all(|it| it.voted.is_none()) => Err(error),
+        Err(error) if reads.outputs.iter().all(|read| read.voted.is_none()) => Err(error),
+        // An answer from votes may have caused the error, so the caller must check those first.
         Err(error) => {
             let reads = Reads { failure: Some(error.into()), ..reads };
             Ok(Outcome { reads, sources, is_incomplete: true, ..Outcome::default() })
         }
     }
+}
+
+/// A handle that the selected value contains.
+struct Found {
+    path: Path,
+    token: Token,
+    val: Val,
 }
 
 struct Run {
@@ -120,17 +119,17 @@ impl Run {
             let inner = at.join(name);
             self.at = inner.clone();
             let Val::Obj(object) = &val else {
-                let (path, parent) = (inner.to_string(), path_or_dot(&at));
                 return Err(self.session.fail(Fault::NoAttributes {
-                    path,
-                    parent,
+                    path: inner.to_string(),
+                    parent: path_or_dot(&at),
                     found: describe(&val),
                 }));
             };
             let Some(field) = object.get(IStr::from(name.as_str()))? else {
                 return Err(self.session.fail(missing_attribute(object, &at, name)));
             };
-            (val, at) = (field, inner);
+            val = field;
+            at = inner;
         }
         Ok(val)
     }
@@ -149,21 +148,20 @@ impl Run {
             }));
         }
         let mut roots = Vec::new();
-        for (path, token, val) in handles {
+        for Found { path, token, val } in handles {
             self.at = path.clone();
             let (node, output) = match token {
                 Token::Derivation(node) => (node, None),
                 Token::Output(node, output) => (node, Some(output)),
                 Token::Source(_) => continue,
             };
-            let derivation =
-                match handle::declarations::read(&self.session, &val, Some(&node), None)
-                    .and_then(|()| handle::resolve(&self.session, &node))
-                {
-                    // The result is incomplete. The other roots can ask their questions in this round.
-                    Err(_) if !self.session.unbuilt.borrow().is_empty() => continue,
-                    result => result?,
-                };
+            let resolved = handle::declarations::read(&self.session, &val, Some(&node), None)
+                .and_then(|()| handle::resolve(&self.session, &node));
+            let derivation = match resolved {
+                // The result is incomplete. The other roots can ask their questions in this round.
+                Err(_) if !self.session.unbuilt.borrow().is_empty() => continue,
+                result => result?,
+            };
             let text = |field| node.metadata(&self.session, field);
             roots.push(Root {
                 attribute: path.to_string(),
@@ -188,17 +186,12 @@ impl Run {
 
     /// Collects the derivations in a value, along with their paths. Unless the value is itself a
     /// derivation, searches its visible fields.
-    fn collect(
-        &mut self,
-        val: &Val,
-        path: &Path,
-        into: &mut Vec<(Path, Token, Val)>,
-    ) -> Result<()> {
+    fn collect(&mut self, val: &Val, path: &Path, into: &mut Vec<Found>) -> Result<()> {
         self.at = path.clone();
         match (handle::token(val)?, val) {
             (Some(Token::Source(_)), _) => Ok(()),
             (Some(token), _) => {
-                into.push((path.clone(), token, val.clone()));
+                into.push(Found { path: path.clone(), token, val: val.clone() });
                 if let (Mode::All, Val::Obj(package)) = (self.session.request.mode, val)
                     && path.0.len() < SEARCH_DEPTH_MAX
                     && let Some(check) = package.get("check".into())?
@@ -209,10 +202,9 @@ impl Run {
             }
             (None, Val::Obj(object)) => {
                 if path.0.len() >= SEARCH_DEPTH_MAX {
-                    let (items, found) = ("attributes".into(), path.0.len());
                     return Err(self.session.fail(Fault::TooDeep {
-                        items,
-                        found,
+                        items: "attributes".into(),
+                        found: path.0.len(),
                         limit: SEARCH_DEPTH_MAX,
                     }));
                 }
@@ -261,11 +253,10 @@ impl Run {
         let mut versions = serde_json::Map::new();
         if let (None, Val::Obj(object)) = (handle::token(selected)?, selected) {
             for name in object.fields() {
-                attributes.push(self.attribute_of(object, &name, path));
-                versions.extend(
-                    self.version_of(object, &name)
-                        .map(|it| (path.join(&name).to_string(), it.into())),
-                );
+                attributes.push(self.listed_attribute(object, &name, path));
+                if let Some(version) = self.known_version(object, &name) {
+                    versions.insert(path.join(&name).to_string(), version.into());
+                }
             }
         }
         Ok(Outcome {
@@ -275,18 +266,18 @@ impl Run {
         })
     }
 
-    /// A version is not worth a build.
-    fn version_of(&self, object: &ObjValue, name: &IStr) -> Option<String> {
-        let Token::Derivation(node) = handle::token(&object.get(name.clone()).ok()??).ok()?? else {
-            return None;
-        };
+    /// Returns the version of the derivation in a field, unless only a build could reveal it.
+    fn known_version(&self, object: &ObjValue, name: &IStr) -> Option<String> {
+        let Ok(Some(field)) = object.get(name.clone()) else { return None };
+        let Ok(Some(Token::Derivation(node))) = handle::token(&field) else { return None };
+        // Listing must not cause builds, so the questions that the version raises are dropped.
         let unbuilt = self.session.unbuilt.take();
         let version = node.metadata(&self.session, "version");
         self.session.unbuilt.replace(unbuilt);
         version.ok()?
     }
 
-    fn attribute_of(&self, object: &ObjValue, name: &IStr, path: &Path) -> Attribute {
+    fn listed_attribute(&self, object: &ObjValue, name: &IStr, path: &Path) -> Attribute {
         let described = || -> Result<(String, Option<String>)> {
             let val = object.get(name.clone())?.unwrap_or_default();
             Ok(match handle::token(&val)? {
@@ -333,7 +324,8 @@ fn locate_attribute(request: &Request, path: &Path) -> SourceLocation {
     let mut found = None;
     for name in &path.0 {
         let Some(inner) = literal_field(&expr, name) else { break };
-        found = Some(inner.span().1);
+        let Span(_, start, _) = inner.span();
+        found = Some(start);
         expr = inner;
     }
     found.map_or(whole, |byte| SourceLocation::from_byte_offset(name, &text, byte as usize))
@@ -342,13 +334,16 @@ fn locate_attribute(request: &Request, path: &Path) -> SourceLocation {
 /// Returns the value of the field `name` if `expr` is an object literal.
 fn literal_field(expr: &LocExpr, name: &str) -> Option<LocExpr> {
     match expr.expr() {
-        Expr::LocalExpr(_, inner) | Expr::AssertExpr(_, inner) | Expr::Parened(inner) => literal_field(inner, name),
-        Expr::BinaryOp(left, BinaryOpType::Add, right) => literal_field(right, name).or_else(|| literal_field(left, name)),
-        Expr::Obj(ObjBody::MemberList(members)) => members.iter().find_map(|member| match member {
-            Member::Field(member) if matches!(&member.name, FieldName::Fixed(n) if &**n == name) => {
-                Some(member.value.clone())
-            }
-            _ => None,
+        Expr::LocalExpr(_, inner) | Expr::AssertExpr(_, inner) | Expr::Parened(inner) => {
+            literal_field(inner, name)
+        }
+        Expr::BinaryOp(left, BinaryOpType::Add, right) => {
+            literal_field(right, name).or_else(|| literal_field(left, name))
+        }
+        Expr::Obj(ObjBody::MemberList(members)) => members.iter().find_map(|member| {
+            let Member::Field(field) = member else { return None };
+            let is_wanted = matches!(&field.name, FieldName::Fixed(fixed) if &**fixed == name);
+            is_wanted.then(|| field.value.clone())
         }),
         _ => None,
     }
@@ -360,8 +355,10 @@ fn path_or_dot(path: &Path) -> String {
 
 fn missing_attribute(object: &ObjValue, at: &Path, name: &str) -> Fault {
     let fields: Vec<IStr> =
-        object.fields_ex(true).into_iter().filter(|f| handle::is_public(f)).collect();
-    let known = fields.iter().take(LISTED_ATTRIBUTES_MAX).map(|f| at.join(f).to_string()).collect();
-    let nearest = nearest(name, fields.iter().map(|f| &**f)).map(|n| at.join(&n).to_string());
+        object.fields_ex(true).into_iter().filter(|field| handle::is_public(field)).collect();
+    let known =
+        fields.iter().take(LISTED_ATTRIBUTES_MAX).map(|field| at.join(field).to_string()).collect();
+    let nearest =
+        nearest(name, fields.iter().map(|field| &**field)).map(|field| at.join(&field).to_string());
     Fault::MissingAttribute { path: at.join(name).to_string(), nearest, known }
 }

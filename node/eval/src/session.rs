@@ -24,6 +24,7 @@ use protocol::{
 
 use super::{
     FileUse, Pack, Request, SourceUse,
+    answers::OpenQuestion,
     error::{EvalError, Fault, SourceLocation, clean},
 };
 
@@ -52,32 +53,48 @@ pub(super) struct Base {
 /// A value for each path with its `exclude`.
 type BySource<T> = RefCell<BTreeMap<(PathBuf, Vec<Glob>), T>>;
 
+/// A fault, with its location if that is known without a trace.
+#[derive(Clone)]
+struct Failure {
+    at: Option<SourceLocation>,
+    fault: Fault,
+}
+
+impl From<Fault> for Failure {
+    fn from(fault: Fault) -> Self {
+        Self { at: None, fault }
+    }
+}
+
 /// The state of one evaluation.
 pub(super) struct Session {
     pub(super) request: Request,
     /// The questions about outputs that have no saved answers.
-    pub(super) unbuilt: RefCell<BTreeSet<(DerivationId, Name, super::Question)>>,
+    pub(super) unbuilt: RefCell<BTreeSet<OpenQuestion>>,
+    /// The outputs whose saved answers were used.
     pub(super) reads: RefCell<BTreeSet<super::OutputUse>>,
+    /// The fetches of the compilers for which outputs are read.
     pub(super) compilers: RefCell<BTreeSet<DerivationId>>,
     pub(super) notes: RefCell<super::notes::Pending>,
     uses: RefCell<BTreeSet<FileUse>>,
-    pub(super) watch: Arc<Activity>,
+    pub(super) activity: Arc<Activity>,
     pack: Pack,
     /// Called with the canonical encoding of each new derivation.
     on_derivation: RefCell<OnDerivation>,
+    /// The derivations that `on_derivation` has got.
     known: RefCell<BTreeSet<DerivationId>>,
     sources: BySource<NarHash>,
     omitted: BySource<Vec<Glob>>,
     bases: RefCell<BTreeMap<BTreeSet<Name>, Base>>,
-    failures: RefCell<Vec<(Option<SourceLocation>, Fault)>>,
+    failures: RefCell<Vec<Failure>>,
 }
 
 impl Session {
     pub(super) fn new(
         request: Request,
         pack: Pack,
-        watch: Arc<Activity>,
-        made: OnDerivation,
+        activity: Arc<Activity>,
+        on_derivation: OnDerivation,
     ) -> Self {
         Self {
             request,
@@ -86,9 +103,9 @@ impl Session {
             compilers: RefCell::default(),
             notes: RefCell::default(),
             uses: RefCell::default(),
-            watch,
+            activity,
             pack,
-            on_derivation: RefCell::new(made),
+            on_derivation: RefCell::new(on_derivation),
             known: RefCell::default(),
             sources: RefCell::default(),
             omitted: RefCell::default(),
@@ -121,20 +138,17 @@ impl Session {
     /// Returns `exclude` with the paths in a source that the project does not track. A package set has
     /// none.
     pub(super) fn with_omitted(&self, path: &Path, exclude: &[Glob]) -> Result<Vec<Glob>, Fault> {
-        if !self.watch.report || !self.request.split(path).0.is_empty() {
+        if !self.activity.has_parent || !self.request.set_key(path).is_empty() {
             return Ok(exclude.into());
         }
-        Ok(match self.omitted.borrow_mut().entry((path.into(), exclude.into())) {
-            Entry::Occupied(known) => known.get().clone(),
-            Entry::Vacant(new) => new
-                .insert(
-                    super::omitted::ask_parent(path, exclude).map_err(|why| Fault::Source {
-                        path: path.to_string_lossy().into(),
-                        why,
-                    })?,
-                )
-                .clone(),
-        })
+        match self.omitted.borrow_mut().entry((path.into(), exclude.into())) {
+            Entry::Occupied(known) => Ok(known.get().clone()),
+            Entry::Vacant(unknown) => {
+                let patterns = super::omitted::ask_parent(path, exclude)
+                    .map_err(|why| Fault::Source { path: path.to_string_lossy().into(), why })?;
+                Ok(unknown.insert(patterns).clone())
+            }
+        }
     }
 
     /// Returns the NAR hash of a source. Each source is hashed only once. `path` is relative to the
@@ -167,10 +181,10 @@ impl Session {
         let used = FileUse::Import { path: path.into(), hash: blake3::hash(&bytes).into() };
         self.uses.borrow_mut().insert(used);
         if bytes.contains(&b'\r') {
-            let patterns = self.with_omitted(path, &[]).map_err(|it| it.to_string())?;
+            let patterns = self.with_omitted(path, &[]).map_err(|fault| fault.to_string())?;
             if patterns.contains(&store::Conversion::UnixLines.pattern(b"")) {
                 // As a source, the file is converted in a release too.
-                self.pack(path, &patterns).map_err(|it| it.to_string())?;
+                self.pack(path, &patterns).map_err(|fault| fault.to_string())?;
                 return Ok(store::Conversion::unix_lines(&bytes));
             }
         }
@@ -207,14 +221,15 @@ impl Session {
     pub(super) fn fail_at(&self, at: Option<SourceLocation>, fault: Fault) -> Error {
         self.uses.borrow_mut().insert(FileUse::Failure);
         let mut failures = self.failures.borrow_mut();
-        failures.push((at, fault));
+        failures.push(Failure { at, fault });
         ErrorKind::RuntimeError(format!("{MARK}{}", failures.len() - 1).into()).into()
     }
 
     /// Returns the imported file that has this text.
     pub(super) fn file_with(&self, text: &str) -> Option<PathBuf> {
-        let has_text =
-            |bytes: Vec<u8>| protocol::text::decode_data(&bytes).is_ok_and(|it| it == text);
+        let has_text = |bytes: Vec<u8>| {
+            protocol::text::decode_data(&bytes).is_ok_and(|decoded| decoded == text)
+        };
         self.uses.borrow().iter().find_map(|used| match used {
             FileUse::Import { path, .. } if self.request.read(path).is_ok_and(has_text) => {
                 Some(path.clone())
@@ -242,34 +257,34 @@ impl Session {
                 break;
             }
         }
-        let (known, mut fault) = self.fault(error.error(), attribute);
+        let Failure { at: known, mut fault } = self.failure(error.error(), attribute);
         if let Fault::Runtime { message, hint } = &mut fault
             && let Some(omitted) = super::omission_hint(self.sources().iter(), message)
         {
-            *hint = Some(
-                hint.take()
-                    .map_or(omitted.clone(), |first| format!("{omitted}; otherwise, {first}")),
-            );
+            *hint = Some(match hint.take() {
+                Some(other) => format!("{omitted}; otherwise, {other}"),
+                None => omitted,
+            });
         }
+        // Only `fail_in_data` blames a whole file.
         if known.as_ref().is_some_and(|at| at.line == 0) {
             trace.clear();
         }
         EvalError { at: known.or(innermost), fault: Box::new(fault), trace }
     }
 
-    fn fault(&self, error: &ErrorKind, attribute: Option<&str>) -> (Option<SourceLocation>, Fault) {
-        let runtime = |message: String, hint| {
-            (
-                None,
-                Fault::Runtime {
-                    message: clean(&message),
-                    hint: Option::map(hint, |h: String| clean(&h)),
-                },
-            )
+    /// Returns the failure that an error stands for, or translates an error of jrsonnet.
+    fn failure(&self, error: &ErrorKind, attribute: Option<&str>) -> Failure {
+        let runtime = |message: String, hint: Option<String>| {
+            Failure::from(Fault::Runtime {
+                message: clean(&message),
+                hint: hint.as_deref().map(clean),
+            })
         };
         match error {
             ErrorKind::RuntimeError(message) => {
-                let number = message.strip_prefix(MARK).and_then(|n| n.parse::<usize>().ok());
+                let number =
+                    message.strip_prefix(MARK).and_then(|digits| digits.parse::<usize>().ok());
                 match number.and_then(|n| self.failures.borrow().get(n).cloned()) {
                     Some(failure) => failure,
                     None => runtime(message.to_string(), None),
@@ -277,17 +292,22 @@ impl Session {
             }
             ErrorKind::ImportSyntaxError { path, error } => {
                 let text = path.code();
-                let at =
-                    SourceLocation::from_byte_offset(name_of(path), text, error.location.offset);
+                let at = SourceLocation::from_byte_offset(
+                    display_name(path),
+                    text,
+                    error.location.offset,
+                );
                 let found = text.get(error.location.offset..).and_then(|rest| rest.chars().next());
-                let found = found
-                    .map_or("the end of the file".into(), |c| format!("`{}`", c.escape_debug()));
-                (Some(at), Fault::Parse { expected: expected(&error.expected.to_string()), found })
+                let found = found.map_or("the end of the file".into(), |next| {
+                    format!("`{}`", next.escape_debug())
+                });
+                let expected = shortened_alternatives(&error.expected.to_string());
+                Failure { at: Some(at), fault: Fault::Parse { expected, found } }
             }
             ErrorKind::InfiniteRecursionDetected => {
-                (None, Fault::InfiniteRecursion { attribute: attribute.map(str::to_owned) })
+                Fault::InfiniteRecursion { attribute: attribute.map(str::to_owned) }.into()
             }
-            ErrorKind::StackOverflow => (None, Fault::CallsTooDeep { limit: CALL_DEPTH_MAX }),
+            ErrorKind::StackOverflow => Fault::CallsTooDeep { limit: CALL_DEPTH_MAX }.into(),
             ErrorKind::NoSuchField(name, similar) => {
                 runtime(format!("no field `{name}`"), suggestion(similar))
             }
@@ -296,7 +316,7 @@ impl Session {
             }
             ErrorKind::ImportBadFileUtf8(path) => {
                 let path = path.to_string();
-                (None, Fault::Import { path, why: "it is not UTF-8".into() })
+                Fault::Import { path, why: "it is not UTF-8".into() }.into()
             }
             other => {
                 let text = other.to_string();
@@ -310,11 +330,11 @@ impl Session {
 }
 
 fn suggestion<T: std::fmt::Display>(similar: &[T]) -> Option<String> {
-    similar.first().map(|s| format!("did you mean `{s}`?"))
+    similar.first().map(|name| format!("did you mean `{name}`?"))
 }
 
 /// Shortens the parser's list of expected alternatives.
-fn expected(all: &str) -> String {
+fn shortened_alternatives(all: &str) -> String {
     let all = all.strip_prefix("one of ").unwrap_or(all);
     let parts: Vec<&str> = all.split(", ").collect();
     match parts.len() {
@@ -324,7 +344,7 @@ fn expected(all: &str) -> String {
 }
 
 /// Returns a file's name for use in messages.
-fn name_of(source: &Source) -> String {
+fn display_name(source: &Source) -> String {
     match project_file(source.source_path()) {
         Some(path) => path.to_string_lossy().into_owned(),
         None => source.source_path().to_string(),
@@ -333,26 +353,28 @@ fn name_of(source: &Source) -> String {
 
 /// Returns the location of a span, or `None` if the span is not in a project file.
 pub(super) fn span_location(span: &Span) -> Option<SourceLocation> {
-    project_file(span.0.source_path())?;
-    Some(SourceLocation::from_byte_offset(name_of(&span.0), span.0.code(), span.1 as usize))
+    let Span(source, start, _) = span;
+    project_file(source.source_path())?;
+    Some(SourceLocation::from_byte_offset(display_name(source), source.code(), *start as usize))
 }
 
 /// The current activity of an evaluation. Another thread can read it.
 #[derive(Default)]
 pub(super) struct Activity {
     parsing: Mutex<Option<(String, Instant)>>,
-    report: bool,
+    /// `true` in a worker process, whose parent gets reports and answers questions.
+    has_parent: bool,
 }
 
 impl Activity {
     /// Creates an activity that is also reported on stderr.
     pub(super) fn reporting() -> Self {
-        Self { report: true, ..Self::default() }
+        Self { has_parent: true, ..Self::default() }
     }
 
     /// Records that the parser has started to parse a file.
     pub(super) fn parsing(&self, file: String) {
-        if self.report {
+        if self.has_parent {
             super::stderr::report(&format!("parsing {file}"));
         }
         *self.parsing.lock().unwrap_or_else(PoisonError::into_inner) = Some((file, Instant::now()));
@@ -360,8 +382,8 @@ impl Activity {
 
     /// Records that the parser has finished.
     pub(super) fn parsed(&self) {
-        let was = self.parsing.lock().unwrap_or_else(PoisonError::into_inner).take();
-        if self.report && was.is_some() {
+        let finished = self.parsing.lock().unwrap_or_else(PoisonError::into_inner).take();
+        if self.has_parent && finished.is_some() {
             super::stderr::report("");
         }
     }

@@ -118,7 +118,9 @@ fn separator(call: &Call<'_>) -> Result<Val> {
 }
 
 fn characters(text: &str) -> Val {
-    Val::Arr(ArrValue::eager(text.chars().map(|c| Val::string(c.to_string())).collect()))
+    Val::Arr(ArrValue::eager(
+        text.chars().map(|character| Val::string(character.to_string())).collect(),
+    ))
 }
 
 /// Implements RFC 7396. Fields are evaluated lazily. A derivation is treated as an atomic value,
@@ -129,13 +131,15 @@ fn merge_patch(target: &Val, patch: Val) -> Result<Val> {
     let mut merged = ObjValueBuilder::new();
     let is_changed = |field: &IStr| changes.has_field(field.clone());
     for field in target.iter().flat_map(ObjValue::fields).filter(|field| !is_changed(field)) {
-        let (from, name) = (target.clone(), field.clone());
+        let from = target.clone();
+        let name = field.clone();
         merged.field(field).try_thunk(lazy(move || value(from.as_ref(), &name)))?;
     }
     for field in changes.fields() {
         let change = value(Some(&changes), &field)?;
         if !matches!(change, Val::Null) {
-            let (from, name) = (target.clone(), field.clone());
+            let from = target.clone();
+            let name = field.clone();
             let merge = move || merge_patch(&value(from.as_ref(), &name)?, change);
             merged.field(field).try_thunk(lazy(merge))?;
         }

@@ -24,16 +24,14 @@ pub(super) fn report(doing: &str) {
 
 /// Sends `std.trace` output to the parent.
 pub(super) fn trace(text: &str) {
-    let end = (0..=TRACE_BYTES_MAX.min(text.len()))
-        .rev()
-        .find(|b| text.is_char_boundary(*b))
-        .unwrap_or(0);
+    let end = text.floor_char_boundary(TRACE_BYTES_MAX);
     let dots = if end < text.len() { "…" } else { "" };
     for line in format!("{}{dots}", &text[..end]).lines() {
         write_line(TRACE, line);
     }
 }
 
+/// Sends a question to the parent.
 pub(super) fn ask(json: &str) {
     // If the parent is gone, reading the answer fails.
     let _ = std::io::stderr().lock().write_all(format!("{QUESTION}{json}\n").as_bytes());

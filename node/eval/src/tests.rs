@@ -49,13 +49,15 @@ impl Project {
 
     #[track_caller]
     fn build(&self, attribute: &str) -> Evaluation {
-        self.run(attribute, Mode::Build).unwrap_or_else(|e| panic!("{e}\n{:#?}", e.trace))
+        self.run(attribute, Mode::Build)
+            .unwrap_or_else(|error| panic!("{error}\n{:#?}", error.trace))
     }
 
     #[track_caller]
     fn json(&self, attribute: &str) -> serde_json::Value {
-        let evaluation =
-            self.run(attribute, Mode::Json).unwrap_or_else(|e| panic!("{e}\n{:#?}", e.trace));
+        let evaluation = self
+            .run(attribute, Mode::Json)
+            .unwrap_or_else(|error| panic!("{error}\n{:#?}", error.trace));
         serde_json::from_str(&evaluation.json.unwrap()).unwrap()
     }
 
@@ -71,9 +73,9 @@ impl Project {
 fn evaluate_here(request: &Request) -> Result<Evaluation, EvalError> {
     let mut file = tempfile::tempfile().unwrap();
     let answer = Arc::new(wire::Answer::new(file.try_clone().unwrap(), u64::MAX));
-    let made = answer.clone();
-    let made = Box::new(move |encoding: &[u8]| made.derivation(encoding));
-    let result = run::run(request, pack, Arc::new(Activity::default()), made);
+    let sink = answer.clone();
+    let on_derivation = Box::new(move |encoding: &[u8]| sink.derivation(encoding));
+    let result = run::run(request, pack, Arc::new(Activity::default()), on_derivation);
     answer.end(result).unwrap();
     file.rewind().unwrap();
     wire::read(file)
@@ -96,7 +98,7 @@ fn pack(path: &Path, exclude: &[Glob]) -> Result<NarHash, PackFailed> {
             into.extend(fs::read_link(path).unwrap().to_string_lossy().bytes());
         } else if path.is_dir() {
             let mut entries: Vec<_> =
-                fs::read_dir(path).unwrap().map(|e| e.unwrap().path()).collect();
+                fs::read_dir(path).unwrap().map(|entry| entry.unwrap().path()).collect();
             entries.sort();
             entries.iter().for_each(|entry| add(top, entry, exclude, into));
         } else {
@@ -169,9 +171,9 @@ fn fields_outside_the_path_are_not_evaluated() {
            \"x y\": { z:: assize.derivation({ name: 'z', steps: s, outputs: ['dev', 'out'] }) } }",
     );
     assert_eq!(only_build(&project.build("a.b")).name.as_str(), "b");
-    let z = project.build("\"x y\".z.dev");
-    assert_eq!(z.roots[0].output, Some(Name::new("dev").unwrap()));
-    assert_eq!(z.roots[0].attribute, "\"x y\".z.dev");
+    let quoted = project.build("\"x y\".z.dev");
+    assert_eq!(quoted.roots[0].output, Some(Name::new("dev").unwrap()));
+    assert_eq!(quoted.roots[0].attribute, "\"x y\".z.dev");
     project.fails("d", "build.jsonnet:2:74: d");
 }
 
@@ -204,7 +206,7 @@ fn object_selects_all_its_derivations() {
            c: assize.source('.') }",
     );
     let evaluation = project.build("");
-    let roots: Vec<_> = evaluation.roots.iter().map(|r| r.attribute.as_str()).collect();
+    let roots: Vec<_> = evaluation.roots.iter().map(|root| root.attribute.as_str()).collect();
     assert_eq!(roots, ["a.x", "b", "o"]);
     assert_eq!(evaluation.roots[2].output, Some(Name::out()));
     assert!(evaluation.sources.is_empty());
@@ -297,6 +299,7 @@ fn converting_a_handle_to_a_string_fails() {
 }
 
 #[test]
+#[allow(clippy::too_many_lines, reason = "a flat list of cases")]
 fn invalid_derivations_are_reported_with_hints() {
     #[track_caller]
     fn fails(args: &str, expected: &str, hint: &str) {
@@ -405,16 +408,21 @@ fn fetch_arguments_become_locations() {
         let evaluation =
             Project::with_build_file(&format!("assize.fetch({{ hash: h }} + {{ {args} }})"))
                 .run("", Mode::Build);
-        evaluation.map(|e| match e.derivations[&e.roots[0].derivation].kind() {
-            Kind::Fetch(fetch) => fetch.clone(),
-            Kind::Build(_) => panic!("a build"),
+        evaluation.map(|evaluation| {
+            match evaluation.derivations[&evaluation.roots[0].derivation].kind() {
+                Kind::Fetch(fetch) => fetch.clone(),
+                Kind::Build(_) => panic!("a build"),
+            }
         })
     };
     let good = |args, name: &str, locations: &[&str]| {
         let fetch = fetch(args).unwrap();
         assert_eq!(
             (fetch.name.as_str(), &fetch.locations[..]),
-            (name, &locations.iter().map(|l| (*l).to_owned()).collect::<Vec<_>>()[..])
+            (
+                name,
+                &locations.iter().map(|location| (*location).to_owned()).collect::<Vec<_>>()[..]
+            )
         );
     };
     good("url: 'https://example.org/a.tar.gz'", "a.tar.gz", &["https://example.org/a.tar.gz"]);
@@ -549,7 +557,8 @@ fn values_are_printed_and_listed() {
            s: assize.source('.'), n: 1.5, e: error 'e', f(x): x, z: { y: error 'y' }, h:: 1, t: true, nul: null, a: [] }",
     );
     let list = project.run("", Mode::List).unwrap().attributes;
-    let list: Vec<_> = list.iter().map(|a| format!("{} {}", a.path, a.kind)).collect();
+    let list: Vec<_> =
+        list.iter().map(|attribute| format!("{} {}", attribute.path, attribute.kind)).collect();
     assert_eq!(
         list,
         [
@@ -672,7 +681,8 @@ fn project_directory_does_not_change_ids() {
            args: [std.thisFile] }], inputs: { s: a.source('../src') }, stdin: { s: a.source('../src').path } })"),
         ("src/x", "x"),
     ];
-    let (one, two) = (Project::new(&files), Project::new(&files));
+    let one = Project::new(&files);
+    let two = Project::new(&files);
     let nested = Project::new(&[]);
     for (path, text) in files {
         let path = nested.root.join("deeper/and deeper").join(path);
@@ -865,8 +875,11 @@ fn c_compiler_creates_its_commands() {
 #[test]
 fn manual_examples_are_valid() {
     let manual = include_str!("../../../docs/jsonnet.md");
-    let examples: Vec<&str> =
-        manual.split("```jsonnet\n").skip(1).map(|e| e.split("```").next().unwrap()).collect();
+    let examples: Vec<&str> = manual
+        .split("```jsonnet\n")
+        .skip(1)
+        .map(|rest| rest.split("```").next().unwrap())
+        .collect();
     assert_eq!(examples.len(), 10);
     for example in examples {
         let project = Project::new(&[

@@ -15,6 +15,7 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     io::{self, BufReader, BufWriter, Read, Write},
+    path::Component,
     sync::{Mutex, PoisonError},
 };
 
@@ -140,14 +141,25 @@ impl<W: Write> Writer<W> {
 /// if the answer is invalid.
 pub(super) fn read(from: impl Read) -> Result<Evaluation, EvalError> {
     let mut from = BufReader::with_capacity(BUFFER_BYTES, from);
-    let answer = read_all(&mut from);
+    let received = read_all(&mut from);
     // Read the rest even after an error. Otherwise, the worker would fail with a write error, which
     // would mask its original error.
     let _ = io::copy(&mut from, &mut io::sink());
-    answer.map_err(|why| EvalError::from(Fault::Answer { why }))?
+    let invalid = |why| EvalError::from(Fault::Answer { why });
+    let Received { derivations, end } = received.map_err(invalid)?;
+    match end {
+        End::Failed(error) => Err(error),
+        End::Made(outcome) => checked_evaluation(outcome, derivations).map_err(invalid),
+    }
 }
 
-fn read_all(from: &mut impl Read) -> Result<Result<Evaluation, EvalError>, String> {
+/// An answer that has been decoded, but whose references have not been checked.
+struct Received {
+    derivations: BTreeMap<DerivationId, Derivation>,
+    end: End,
+}
+
+fn read_all(from: &mut impl Read) -> Result<Received, String> {
     if bytes(from)? != MAGIC {
         return Err("it does not begin with the expected header".into());
     }
@@ -163,7 +175,7 @@ fn read_all(from: &mut impl Read) -> Result<Result<Evaluation, EvalError>, Strin
                 encoding.resize(len, 0);
                 from.read_exact(&mut encoding).map_err(describe_error)?;
                 let (id, derivation) = Derivation::decode_with_id(&encoding)
-                    .map_err(|e| format!("invalid derivation: {e}"))?;
+                    .map_err(|error| format!("invalid derivation: {error}"))?;
                 derivations.insert(id, derivation);
             }
             [END] => break,
@@ -174,54 +186,53 @@ fn read_all(from: &mut impl Read) -> Result<Result<Evaluation, EvalError>, Strin
     let mut json = Vec::new();
     from.by_ref().take(len).read_to_end(&mut json).map_err(describe_error)?;
     if (json.len() as u64) < len {
-        return Err(EARLY.into());
+        return Err(TRUNCATED.into());
     }
     if from.read(&mut [0]).map_err(describe_error)? != 0 {
         return Err("there is more data after its end".into());
     }
-    match serde_json::from_slice(&json).map_err(|e| e.to_string())? {
-        End::Failed(error) => Ok(Err(error)),
-        End::Made(Outcome {
-            mut roots,
-            mut wanted,
-            reads,
-            notes,
-            mut sources,
-            json,
-            attributes,
-            uses,
-            is_incomplete,
-        }) => {
-            sources.iter().try_for_each(check_source)?;
-            wanted.extend(reads.outputs.iter().map(|it| it.derivation));
-            wanted.extend(&reads.compilers);
-            let needed = needed(&roots, wanted, &derivations)?;
-            derivations.retain(|id, _| needed.derivations.contains(id));
-            sources.retain(|source| needed.archives.contains(&source.hash));
-            for root in &mut roots {
-                root.name = derivations[&root.derivation].name().clone();
-            }
-            let mut evaluation = Evaluation {
-                roots,
-                derivations: derivations.into(),
-                sources,
-                json,
-                attributes,
-                uses,
-                is_incomplete,
-            };
-            evaluation.derivations.reads = reads;
-            evaluation.derivations.notes = notes;
-            Ok(Ok(evaluation))
-        }
-    }
+    let end = serde_json::from_slice(&json).map_err(|error| error.to_string())?;
+    Ok(Received { derivations, end })
 }
 
-const EARLY: &str = "it is truncated";
+/// Checks the references of an outcome, and drops the derivations and sources that it does not need.
+fn checked_evaluation(
+    outcome: Outcome,
+    mut derivations: BTreeMap<DerivationId, Derivation>,
+) -> Result<Evaluation, String> {
+    let Outcome {
+        mut roots,
+        mut wanted,
+        reads,
+        notes,
+        mut sources,
+        json,
+        attributes,
+        uses,
+        is_incomplete,
+    } = outcome;
+    sources.iter().try_for_each(check_source)?;
+    wanted.extend(reads.outputs.iter().map(|read| read.derivation));
+    wanted.extend(&reads.compilers);
+    let needed = needed(&roots, wanted, &derivations)?;
+    derivations.retain(|id, _| needed.derivations.contains(id));
+    sources.retain(|source| needed.archives.contains(&source.hash));
+    for root in &mut roots {
+        root.name = derivations[&root.derivation].name().clone();
+    }
+    let derivations = derivations.into();
+    let mut evaluation =
+        Evaluation { roots, derivations, sources, json, attributes, uses, is_incomplete };
+    evaluation.derivations.reads = reads;
+    evaluation.derivations.notes = notes;
+    Ok(evaluation)
+}
+
+const TRUNCATED: &str = "it is truncated";
 
 fn describe_error(error: io::Error) -> String {
     match error.kind() {
-        io::ErrorKind::UnexpectedEof => EARLY.into(),
+        io::ErrorKind::UnexpectedEof => TRUNCATED.into(),
         _ => error.to_string(),
     }
 }
@@ -233,8 +244,7 @@ fn bytes<const N: usize>(from: &mut impl Read) -> Result<[u8; N], String> {
 }
 
 fn check_source(source: &SourceUse) -> Result<(), String> {
-    let plain = |c: std::path::Component<'_>| matches!(c, std::path::Component::Normal(_));
-    if !source.path.components().all(plain) {
+    if !source.path.components().all(|component| matches!(component, Component::Normal(_))) {
         return Err(format!("the source `{}` is not in the root directory", source.path.display()));
     }
     Ok(())

@@ -79,16 +79,14 @@ pub fn worker(pack: Pack) -> ExitCode {
 fn read_job() -> Result<Job, String> {
     let mut text = Vec::new();
     let stdin = std::io::stdin().lock();
-    stdin.take(JOB_BYTES_MAX).read_until(b'\n', &mut text).map_err(|e| e.to_string())?;
-    let job: Job = serde_json::from_slice(&text).map_err(|e| e.to_string())?;
+    stdin.take(JOB_BYTES_MAX).read_until(b'\n', &mut text).map_err(|error| error.to_string())?;
+    let job: Job = serde_json::from_slice(&text).map_err(|error| error.to_string())?;
     process::limit_self(job.memory);
     process::limit_cpu(job.cpu_seconds);
     process::die_with_parent();
-    job.originals
-        .iter()
-        .cloned()
-        .try_for_each(local::originals::open)
-        .map_err(|e| e.to_string())?;
+    for original in &job.originals {
+        local::originals::open(original.clone()).map_err(|error| error.to_string())?;
+    }
     let outlines = job.request.outlines.iter().filter(|directory| directory.exists());
     let readable = [&job.request.root].into_iter().chain(job.request.sets.values()).chain(outlines);
     confine::confine_and_verify(readable.map(AsRef::as_ref), None)?;
@@ -108,7 +106,7 @@ fn panic_fault(message: String) -> Fault {
 /// Evaluates on a thread with a large stack while this thread watches the parser. Either thread can
 /// complete the answer.
 fn evaluate(job: Job, pack: Pack, answer: Answer<File>) -> std::io::Result<()> {
-    let watch = Arc::new(Activity::reporting());
+    let activity = Arc::new(Activity::reporting());
     let answer = Arc::new(answer);
     let (send, receive) = mpsc::sync_channel(1);
     let panic_message = Arc::new(Mutex::new(String::new()));
@@ -116,31 +114,33 @@ fn evaluate(job: Job, pack: Pack, answer: Answer<File>) -> std::io::Result<()> {
     std::panic::set_hook(Box::new(move |info| {
         let message = clean(info.payload_as_str().unwrap_or("panic")).replace('\n', " ");
         let line = info.location().map_or(0, std::panic::Location::line);
-        let file = info.location().map_or("", |l| l.file().rsplit('/').next().unwrap_or(""));
+        let file = info.location().map_or("", |at| at.file().rsplit('/').next().unwrap_or(""));
         *hook_message.lock().unwrap_or_else(PoisonError::into_inner) =
             format!("{message} ({file}:{line})");
     }));
-    let (watched, answered) = (watch.clone(), answer.clone());
+    let thread_activity = activity.clone();
+    let thread_answer = answer.clone();
     let spawned =
         thread::Builder::new().name("evaluation".into()).stack_size(STACK_BYTES).spawn(move || {
-            let made = answered.clone();
-            let made = Box::new(move |encoding: &[u8]| made.derivation(encoding));
-            let result =
-                catch_unwind(AssertUnwindSafe(|| run::run(&job.request, pack, watched, made)));
+            let sink = thread_answer.clone();
+            let on_derivation = Box::new(move |encoding: &[u8]| sink.derivation(encoding));
+            let result = catch_unwind(AssertUnwindSafe(|| {
+                run::run(&job.request, pack, thread_activity, on_derivation)
+            }));
             let result = result.unwrap_or_else(|_| {
                 let message = panic_message.lock().unwrap_or_else(PoisonError::into_inner).clone();
                 Err(panic_fault(message).into())
             });
             // The main thread waits for this message, unless it has completed the answer itself.
-            let _ = send.send(answered.end(result));
+            let _ = send.send(thread_answer.end(result));
             // If this thread exited, it would drop the evaluator's thread-local values, which may
             // be nested deeply enough to overflow the stack.
             loop {
                 thread::park();
             }
         });
-    if let Err(e) = spawned {
-        return answer.end(Err(Fault::Worker { why: e.to_string() }.into()));
+    if let Err(error) = spawned {
+        return answer.end(Err(Fault::Worker { why: error.to_string() }.into()));
     }
     loop {
         match receive.recv_timeout(PARSE_CHECK_INTERVAL) {
@@ -152,7 +152,7 @@ fn evaluate(job: Job, pack: Pack, answer: Answer<File>) -> std::io::Result<()> {
                 return answer.end(Err(fault.into()));
             }
         }
-        if let Some(file) = watch.parsing_longer_than(PARSE_TIMEOUT) {
+        if let Some(file) = activity.parsing_longer_than(PARSE_TIMEOUT) {
             let fault = Fault::SlowToParse { seconds: PARSE_TIMEOUT.as_secs() };
             return answer.end(Err(EvalError {
                 at: Some(SourceLocation::whole_file(file)),

@@ -30,7 +30,7 @@ fn main() -> ExitCode {
     if args == ["worker", "evaluate"] {
         return worker(pack);
     }
-    let only = args.iter().find(|a| !a.starts_with('-'));
+    let only = args.iter().find(|arg| !arg.starts_with('-'));
     let mut failed = 0;
     for case in cases() {
         if only.is_some_and(|only| !case.name.contains(only.as_str())) {
@@ -126,12 +126,17 @@ fn panicked(fault: &Fault) -> bool {
 const BUILD: &str = "local a = import 'assize.libsonnet'; ";
 
 fn cases() -> Vec<Case> {
+    let groups = [parser_cases(), recursion_cases(), size_cases(), access_cases(), library_cases()];
+    groups.into_iter().flatten().collect()
+}
+
+/// Returns the attacks on the parser.
+fn parser_cases() -> Vec<Case> {
     let n = 100_000;
     let nested = |open: &str, inner: &str, close: &str, n: usize| {
         format!("{}{inner}{}", open.repeat(n), close.repeat(n))
     };
     vec![
-        // Attacks on the parser.
         case("open brackets", "[".repeat(n), too_deep),
         case("nested arrays", nested("[", "1", "]", n), too_deep),
         case("nested parentheses", nested("(", "1", ")", n), too_deep),
@@ -157,19 +162,24 @@ fn cases() -> Vec<Case> {
         case("hidden by comment", format!("/* [ */ {}", "[".repeat(n)), too_deep),
         case("hidden by string", format!("@'\\' + {}", "[".repeat(n)), too_deep),
         // The error includes a line number only if the parser is fast enough.
-        case_without_line("most brackets allowed", nested("[", "1 1", "]", 12), |f| {
-            syntax(f) || slow(f)
+        case_without_line("most brackets allowed", nested("[", "1 1", "]", 12), |fault| {
+            syntax(fault) || slow(fault)
         }),
         case_without_line("backtracking", nested("[", "1 1", "]", 400), slow),
         case_without_line("nested comprehensions", nested("[", "1", " for a in b]", 60), slow),
         case("wrong bracket", "{ a: [1, 2 }", syntax),
         case("zeros", "\0\0\0", syntax),
         case("unfinished string", "{ a: 'b }", syntax),
-        // Infinite or deep recursion in the evaluator.
+    ]
+}
+
+/// Returns the cases of infinite or deep recursion in the evaluator.
+fn recursion_cases() -> Vec<Case> {
+    vec![
         case_without_line("self", "local a = a; a", recursion),
         case("mutual", "{ a: $.b, b: $.a }", recursion),
-        case("array of itself", "{ a: local a = [a]; std.toString(a) }", |f| {
-            recursion(f) || exhausted(f)
+        case("array of itself", "{ a: local a = [a]; std.toString(a) }", |fault| {
+            recursion(fault) || exhausted(fault)
         }),
         case("endless call", "{ a: local f(n) = f(n + 1); f(0) }", recursion),
         case_without_line(
@@ -177,13 +187,13 @@ fn cases() -> Vec<Case> {
             "{ a: local f(n) = { b: f(n + 1).b }; f(0).b }",
             exhausted,
         ),
-        case_without_line("endless tail call", "local f(n) = f(n + 1) tailstrict; f(0)", |f| {
-            recursion(f) || endless(f)
+        case_without_line("endless tail call", "local f(n) = f(n + 1) tailstrict; f(0)", |fault| {
+            recursion(fault) || endless(fault)
         }),
         case_without_line(
             "calls inside long sums",
             format!("local f(n) = f(n - 1){}; f(0)", " + 1".repeat(9_000)),
-            |f| recursion(f) || exhausted(f),
+            |fault| recursion(fault) || exhausted(fault),
         ),
         case("two calls each", "{ a: local f(n) = f(n - 1) + f(n - 1); f(1e9) }", recursion),
         case_without_line(
@@ -196,13 +206,13 @@ fn cases() -> Vec<Case> {
             "std.foldl(function(a, b) a + b, std.range(0, 2000000000), 0)",
             endless,
         ),
-        case("endless import", "{ a: import 'build.jsonnet' }.a.a.a", |f| {
-            recursion(f) || runtime(f)
+        case("endless import", "{ a: import 'build.jsonnet' }.a.a.a", |fault| {
+            recursion(fault) || runtime(fault)
         }),
         case_without_line(
             "deep value",
             "local f(n) = std.foldl(function(a, b) [a], std.range(1, n), 0); f(200000)",
-            |f| too_deep(f) || exhausted(f),
+            |fault| too_deep(fault) || exhausted(fault),
         ),
         case_without_line(
             "deep equality",
@@ -219,24 +229,33 @@ fn cases() -> Vec<Case> {
             "std.length(std.foldl(function(a, b) a + 'xxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxx', std.range(1, 8000000), ''))",
             exhausted,
         ),
-        // Values that are too large for the evaluator.
+    ]
+}
+
+/// Returns the cases whose values are too large for the evaluator.
+fn size_cases() -> Vec<Case> {
+    vec![
         case_without_line(
             "doubling text",
             "local f(n) = if n == 0 then 'x' else local a = f(n - 1); a + a; f(60)",
-            |f| exhausted(f) || panicked(f),
+            |fault| exhausted(fault) || panicked(fault),
         ),
         case_without_line(
             "long array",
             "std.length(std.map(function(x) [x], std.makeArray(1000000000, function(i) i)))",
-            |f| exhausted(f) || panicked(f),
+            |fault| exhausted(fault) || panicked(fault),
         ),
-        case_without_line("long text", "'x' * 1e18", |f| exhausted(f) || panicked(f)),
-        case_without_line("longer text", "'xyz' * 1e19", |f| exhausted(f) || panicked(f)),
-        case_without_line("wide format", "'%1000000000d' % 5 * 1e9", |f| {
-            exhausted(f) || panicked(f)
+        case_without_line("long text", "'x' * 1e18", |fault| exhausted(fault) || panicked(fault)),
+        case_without_line("longer text", "'xyz' * 1e19", |fault| {
+            exhausted(fault) || panicked(fault)
         }),
-        case_without_line("repeat", "std.repeat([1], 1e11)", |f| runtime(f) || exhausted(f)),
-        case_without_line("range", "std.range(0, 4e9)", |f| runtime(f) || exhausted(f)),
+        case_without_line("wide format", "'%1000000000d' % 5 * 1e9", |fault| {
+            exhausted(fault) || panicked(fault)
+        }),
+        case_without_line("repeat", "std.repeat([1], 1e11)", |fault| {
+            runtime(fault) || exhausted(fault)
+        }),
+        case_without_line("range", "std.range(0, 4e9)", |fault| runtime(fault) || exhausted(fault)),
         case_without_line(
             "deep JSON",
             "std.parseJson(std.foldl(function(a, b) a + '[', std.range(1, 200000), ''))",
@@ -245,17 +264,22 @@ fn cases() -> Vec<Case> {
         case_without_line(
             "many aliases in YAML",
             "std.parseYaml(std.join('\\n', ['a: &a [x,x,x,x,x,x,x,x,x]'] + ['%s: &%s [%s]' % [std.char(98 + i), std.char(98 + i), std.join(',', std.repeat(['*' + std.char(97 + i)], 9))] for i in std.range(0, 20)]))",
-            |f| exhausted(f) || runtime(f) || panicked(f),
+            |fault| exhausted(fault) || runtime(fault) || panicked(fault),
         ),
-        case_without_line("long answer", "std.repeat('x', 9000000)", |f| {
-            matches!(f, Fault::AnswerTooLong { .. })
+        case_without_line("long answer", "std.repeat('x', 9000000)", |fault| {
+            matches!(fault, Fault::AnswerTooLong { .. })
         }),
         case_without_line(
             "many traces",
             "std.foldl(function(a, b) std.trace(std.repeat('x', 10000), a), std.range(0, 1000000000), 0)",
             endless,
         ),
-        // Access to files outside the project.
+    ]
+}
+
+/// Returns the cases that access files outside the project.
+fn access_cases() -> Vec<Case> {
+    vec![
         case("absolute import", "{ a: import '/outside/secret' }", import),
         case("import of a parent", "{ a: importstr '../outside/secret' }", import),
         case("import of a device", "{ a: importbin '/dev/zero' }", import),
@@ -266,16 +290,21 @@ fn cases() -> Vec<Case> {
         case("long import", format!("{{ a: import '{}' }}", "x/".repeat(10_000)), import),
         case("computed import", "{ a: import ('a' + 'b') }", runtime),
         case("environment", "{ a: std.extVar('HOME') }", runtime),
-        case("source of a parent", format!("{BUILD}{{ a: a.source('..').nar }}"), |f| {
-            matches!(f, Fault::Source { .. })
+        case("source of a parent", format!("{BUILD}{{ a: a.source('..').nar }}"), |fault| {
+            matches!(fault, Fault::Source { .. })
         }),
-        // Misuse of the library.
+    ]
+}
+
+/// Returns the cases that misuse the library.
+fn library_cases() -> Vec<Case> {
+    vec![
         case(
             "derivation that needs itself",
             format!(
                 "{BUILD}{{ a: a.derivation({{ name: 'a', steps: [{{ run: '/build/a' }}], inputs: {{ a: $.a }} }}) }}"
             ),
-            |f| matches!(f, Fault::Cycle { .. }),
+            |fault| matches!(fault, Fault::Cycle { .. }),
         ),
         case(
             "endless inputs",
@@ -289,21 +318,23 @@ fn cases() -> Vec<Case> {
             format!(
                 "{BUILD}local deep = std.foldl(function(a, b) [a], std.range(1, 5000), 0); {{ a: a.derivation({{ name: 'a', steps: [], stdin: {{ a: deep }} }}) }}"
             ),
-            |f| too_deep(f) || runtime(f) || matches!(f, Fault::CallsTooDeep { .. }),
+            |fault| {
+                too_deep(fault) || runtime(fault) || matches!(fault, Fault::CallsTooDeep { .. })
+            },
         ),
         case(
             "many steps",
             format!(
                 "{BUILD}{{ a: a.derivation({{ name: 'a', steps: std.makeArray(5000, function(i) {{ run: '/build/a' }}) }}) }}"
             ),
-            |f| matches!(f, Fault::Derivation { .. }),
+            |fault| matches!(fault, Fault::Derivation { .. }),
         ),
         case(
             "long derivation",
             format!(
                 "{BUILD}{{ a: a.derivation({{ name: 'a', steps: [{{ run: '/build/a', args: [std.repeat('x', 5000000)] }}] }}) }}"
             ),
-            |f| matches!(f, Fault::Derivation { .. }),
+            |fault| matches!(fault, Fault::Derivation { .. }),
         ),
         case(
             "forged handle",
@@ -371,7 +402,9 @@ fn check(case: &Case) -> Result<String, String> {
     let text = error.to_string();
     let short: String = text.chars().take(110).collect();
     let report = format!("{:.1} s: {short}", took.as_secs_f64());
-    let escapes = text.contains(|c: char| c.is_control() && c != '\n' && c != '\t');
+    let escapes = text.contains(|character: char| {
+        character.is_control() && character != '\n' && character != '\t'
+    });
     let leaks = text.contains(&*root.path().to_string_lossy());
     let has_line = error.at.as_ref().is_some_and(|at| at.line > 0) || !case.has_line;
     match () {
@@ -402,7 +435,7 @@ fn valid_project_is_evaluated() {
         run(&root.path(), Some("a.x"), Mode::Build, |_| {}).expect("the project is valid");
     assert_eq!(evaluation.roots[0].attribute, "a.x");
     assert_eq!(evaluation.roots[0].main.as_deref(), Some("m"));
-    assert_eq!(evaluation.roots[0].output.as_ref().map(|o| o.as_str()), Some("x"));
+    assert_eq!(evaluation.roots[0].output.as_ref().map(|output| output.as_str()), Some("x"));
     assert_eq!((evaluation.derivations.len(), evaluation.sources.len()), (1, 1));
     let list = run(&root.path(), None, Mode::List, |_| {}).expect("the project is valid");
     assert_eq!(list.attributes[0].description.as_deref(), Some("d"));

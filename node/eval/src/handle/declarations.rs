@@ -6,7 +6,12 @@ use jrsonnet_evaluator::{IStr, ObjValueBuilder, Result, Val};
 use protocol::{id::DerivationId, name::Name};
 
 use super::{LazyDerivation, State};
-use crate::{Fault, json, native::lazy, notes::Node, session::Session};
+use crate::{
+    Fault, json,
+    native::lazy,
+    notes::{Declaration, Node},
+    session::Session,
+};
 
 const FIELD: &str = "billOfMaterials";
 
@@ -26,16 +31,23 @@ pub(super) fn inherit(output: Val, from: &Val) -> Val {
     let field = extended.field(name.clone()).hide();
     field
         .try_thunk(lazy(move || Ok(from.get(name)?.unwrap_or_default())))
-        .expect("it is the only field");
+        .expect("the object has no other field");
     Val::Obj(extended.build())
 }
 
-/// Reads the field of a handle of `node`, or of a source. `user` is the derivation that has it as an input.
+/// The place where a handle is an input.
+#[derive(Clone, Copy)]
+pub(crate) struct Use<'u> {
+    pub(super) user: &'u Rc<LazyDerivation>,
+    pub(super) input: &'u Name,
+}
+
+/// Reads the field of a handle. `node` is the handle's derivation, or `None` for a source.
 pub(crate) fn read(
     session: &Session,
     handle: &Val,
     node: Option<&Rc<LazyDerivation>>,
-    user: Option<(&Rc<LazyDerivation>, &Name)>,
+    used: Option<Use<'_>>,
 ) -> Result<()> {
     let Val::Obj(handle) = handle else { return Ok(()) };
     let name = INTERNED.with(IStr::clone);
@@ -43,32 +55,25 @@ pub(crate) fn read(
         return Ok(());
     }
     if !session.notes.borrow().handles.contains_key(handle) {
-        let text =
-            json::write(session, &handle.get(name)?.unwrap_or_default(), None, &mut |token| {
-                Err(session.fail(Fault::Text { handle: token.described() }))
-            })?;
+        let text = json::write_data(session, &handle.get(name)?.unwrap_or_default())?;
         // Through a value, the error has no position in a text that the author has never seen.
-        let field =
-            serde_json::from_str(&text).and_then(serde_json::from_value).map_err(|error| {
-                session.fail(Fault::Derivation {
-                    name: node
-                        .or(user.map(|it| it.0))
-                        .map(|it| it.display_name())
-                        .unwrap_or_default(),
-                    rule: format!("`{FIELD}`: {error}"),
-                })
-            })?;
-        session
-            .notes
-            .borrow_mut()
-            .handles
-            .insert(handle.clone(), (node.map(|it| it.clone() as _), field));
+        let field = serde_json::from_str(&text).and_then(serde_json::from_value);
+        let field = field.map_err(|error| {
+            let blamed = node.or(used.map(|used| used.user));
+            session.fail(Fault::Derivation {
+                name: blamed.map(|blamed| blamed.display_name()).unwrap_or_default(),
+                rule: format!("`{FIELD}`: {error}"),
+            })
+        })?;
+        let node = node.map(|node| node.clone() as Rc<dyn Node>);
+        session.notes.borrow_mut().handles.insert(handle.clone(), Declaration { node, field });
     }
+    let Some(Use { user, input }) = used else { return Ok(()) };
     let mut pending = session.notes.borrow_mut();
-    if pending.handles[handle].1.is_tool {
-        pending.tools.extend(user.map(|(user, input)| (user.clone() as _, input.clone())));
+    if pending.handles[handle].field.is_tool {
+        pending.tools.push((user.clone(), input.clone()));
     } else if node.is_none() {
-        pending.sources.extend(user.map(|(user, _)| (user.clone() as _, handle.clone())));
+        pending.sources.push((user.clone(), handle.clone()));
     }
     Ok(())
 }
