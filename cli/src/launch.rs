@@ -12,11 +12,11 @@ use std::{
 use platform::paths::Real as _;
 
 use node::{
-    profile::{
-        LAUNCH, LaunchError, Profile,
-        commands::{Commands, Reporter},
+    profile::{LAUNCH, LaunchError, Profile},
+    run::{
+        Event, RunError,
+        internal::commands::{Commands, Reporter},
     },
-    run::{Event, RunError},
 };
 use protocol::name::Name;
 use report::{

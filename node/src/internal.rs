@@ -3,6 +3,7 @@
 use std::{path::PathBuf, sync::Arc};
 
 pub use bom;
+pub use exec::internal::probe;
 
 use crate::{
     Machine,
@@ -27,7 +28,7 @@ pub use crate::{
         release::by_name::{OpenedRelease, open_release},
     },
 };
-pub use local::records::Records;
+pub use local::internal::records::Records;
 
 /// Exports the public items of private modules under the modules' names.
 macro_rules! export {

@@ -52,7 +52,7 @@ pub mod build {
     pub use exec::{
         Abort, BuildError, Builder, Built, Call, Failure, FrameError, Limits, ModuleError, Modules,
         Options, Progress, Refused, Region, Tier, Usage, check, compile, fingerprint,
-        function_name, optimize, probe, worker_main,
+        function_name, optimize, worker_main,
     };
 }
 

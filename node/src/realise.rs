@@ -40,7 +40,7 @@ use protocol::{
     nar,
     output::{Output, Outputs},
 };
-use store::{Fact, LookupError, Realisation, Store, failed};
+use store::{Fact, LookupError, Realisation, Store, internal::failed};
 use tokio::{sync::Semaphore, task::JoinSet};
 use trust::verdict::Verdict;
 
@@ -710,7 +710,7 @@ fn obtain(
     let mut is_by_hash = false;
     let mut progress = |progress| {
         if let fetch::Progress::Trying { location } = &progress {
-            is_by_hash = fetch::origin::is_by_hash(location);
+            is_by_hash = fetch::internal::origin::is_by_hash(location);
         }
         observer.on_event(id, Event::Fetching(progress));
     };

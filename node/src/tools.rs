@@ -8,7 +8,7 @@ use std::{
 
 use local::document;
 use protocol::{format::Format, id::NarHash, name::Name};
-use run::profile::projects::generation_name;
+use run::internal::projects::generation_name;
 use serde::{Deserialize, Serialize};
 
 use crate::sets::Pin;

@@ -2,3 +2,7 @@
 
 pub mod secret;
 pub mod swarm;
+
+pub mod spelling {
+    pub use crate::spelling::*;
+}

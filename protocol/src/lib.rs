@@ -67,8 +67,7 @@ pub mod rebuild_request;
 mod recipe;
 pub mod release;
 pub mod site;
-#[doc(hidden)]
-pub mod spelling;
+mod spelling;
 pub mod sri;
 pub mod statement;
 pub mod text;

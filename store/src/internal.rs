@@ -65,3 +65,11 @@ pub fn evict(store: &Store, nars: &[NarHash]) -> Result<(), LookupError> {
     }
     Ok(())
 }
+
+pub mod cores {
+    pub use crate::cores::*;
+}
+
+pub mod failed {
+    pub use crate::failed::*;
+}

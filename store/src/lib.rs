@@ -40,15 +40,13 @@ mod client;
 mod client_error;
 mod connections;
 mod conversion;
-#[doc(hidden)]
-pub mod cores;
+mod cores;
 mod disk;
 mod entries;
 mod error;
 mod fact;
 mod facts;
-#[doc(hidden)]
-pub mod failed;
+mod failed;
 mod feeds;
 mod forget;
 mod gc;

@@ -14,8 +14,10 @@ use std::{
 };
 
 use cap_std::{ambient_authority, fs::Dir};
-use platform::paths;
-use platform::trees::{self, Kind, entry_kind, special_file_name};
+use platform::{
+    paths,
+    trees::{self, Kind, entry_kind, special_file_name},
+};
 use protocol::{
     glob::Glob,
     id::NarHash,

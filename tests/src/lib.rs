@@ -35,7 +35,7 @@ use std::{
     process::{Command, Stdio},
 };
 
-use platform::process::STRICT;
+use platform::internal::STRICT;
 use serde_json::Value;
 pub use skip::skip;
 

@@ -23,3 +23,7 @@ pub fn secret_from_signature(document: &Document) -> Option<Secret> {
         document.terms().admins.iter().find_map(|admin| document.signatures.get(admin))?;
     Some(Secret::derive(signature.to_text().as_bytes()))
 }
+
+pub mod words {
+    pub use crate::policy::words::*;
+}

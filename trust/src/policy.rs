@@ -15,8 +15,7 @@
 
 mod compile;
 mod rule;
-#[doc(hidden)]
-pub mod words;
+pub(crate) mod words;
 
 use std::{fmt, ops::Index, time::Duration};
 

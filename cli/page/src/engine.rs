@@ -14,15 +14,13 @@ use protocol::id::NarHash;
 use sandbox::{
     errno::Abort,
     execution::{Engine, LoadError, read_module},
+    internal::requests::{self, Request},
     memory::Memory as _,
     module::{self, Refused},
     rewrite::{is_own_trap, rewrite},
     spawn::{self, SpawnError},
     vfs::{Id, Vfs},
-    wasi::{
-        End, Guest,
-        requests::{self, Request},
-    },
+    wasi::{End, Guest},
 };
 
 use crate::host::{self, GuestMemory};

@@ -3,7 +3,7 @@
 use std::fmt;
 
 use node::{
-    attest::news::Obstacle,
+    attest::internal::news::Obstacle,
     machine::Standing,
     mirror::{Fault, internal::Invitation},
 };
@@ -14,7 +14,8 @@ use trust::{
     coalition::{Exposure, who_can_fool},
     date::Day,
     group::{Document, PackageSet},
-    policy::{PackagePolicy, Policy, words},
+    internal::words,
+    policy::{PackagePolicy, Policy},
 };
 
 use crate::{
@@ -47,8 +48,7 @@ impl fmt::Display for Admins {
 }
 
 /// Describes the policy of a document in words, with one line for each part.
-#[doc(hidden)]
-pub fn rules(document: &Document) -> Vec<String> {
+pub(crate) fn rules(document: &Document) -> Vec<String> {
     let policy = Policy::compile(&document.terms().policy, document.members(), 0)
         .expect("parsing a document checks this");
     words::rules(&policy).iter().map(|rule| escape_line(rule)).collect()

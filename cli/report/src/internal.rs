@@ -74,3 +74,16 @@ pub fn duties(duties: &Duties) -> Vec<String> {
     );
     lines
 }
+
+/// Describes the policy of a document in words, with one line for each part.
+pub fn group_rules(document: &trust::group::Document) -> Vec<String> {
+    group::rules(document)
+}
+
+/// Returns the names under which an installation could judge a package.
+pub fn possible_names(
+    package: &protocol::name::Name,
+    states: &[&node::judgement::TrustState],
+) -> Vec<protocol::name::Name> {
+    crate::policy::possible_names(package, states)
+}

@@ -60,7 +60,7 @@ pub fn preset_names() -> String {
 
 /// Returns the packages to which a part of the policy applies, as text.
 pub fn packages(view: &PackagePolicy<'_>) -> String {
-    trust::policy::words::packages(view)
+    trust::internal::words::packages(view)
 }
 
 /// Describes a part of the policy in one line.
@@ -99,8 +99,7 @@ pub struct Change {
 
 /// Returns the names under which an installation could judge a package. Only a build file tells the
 /// name of a download, so an unknown name stands for each one that has a rule.
-#[doc(hidden)]
-pub fn possible_names(package: &Name, states: &[&TrustState]) -> Vec<Name> {
+pub(crate) fn possible_names(package: &Name, states: &[&TrustState]) -> Vec<Name> {
     let parts = states
         .iter()
         .filter(|_| *package == Name::unknown())

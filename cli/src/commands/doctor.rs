@@ -285,7 +285,7 @@ fn clients() -> [Check; 5] {
         client(
             "cargo",
             "fetches `crate:…`",
-            node::fetch::release::CRATES.is_none().then_some(for_crates),
+            node::fetch::internal::release::CRATES.is_none().then_some(for_crates),
         ),
         client(
             "go",

@@ -14,7 +14,7 @@ use node::{
         tools::Tools,
     },
     machine::BuildOptions,
-    profile::projects,
+    run::internal::projects,
     shell::{find_command, quote, search_path},
 };
 use protocol::plain::escape_line;

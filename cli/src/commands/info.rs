@@ -3,7 +3,7 @@
 use std::process::ExitCode;
 
 use node::{
-    internal::{PackageName, bills, bom::bill::Contents, pinning},
+    internal::{PackageName, bills, bom::internal::bill::Contents, pinning},
     machine::{Entry, Error, Supply},
 };
 use protocol::plain::escape_line;

@@ -97,7 +97,7 @@ impl Push {
         let Some(group) = &pushed.group else { return Ok((pushed, None)) };
         let link = node::internal::link(call, group, self.url.clone())?;
         let page = catalogue::group_packages(call)
-            .map(|packages| web::group_page::render(group, &link, &packages));
+            .map(|packages| web::internal::group_page::render(group, &link, &packages));
         // A job must still commit its votes.
         if let Err(error) = page.and_then(|html| pushing::write_page(call, &self.place, html)) {
             context

@@ -58,12 +58,15 @@ impl Sbom {
             return Err(unclear(format!("there are {} packages", found.len())));
         };
         let document = match self.format {
-            Format::Cyclonedx => bom::cyclonedx::document(&subject.bill),
+            Format::Cyclonedx => bom::internal::cyclonedx::document(&subject.bill),
             Format::Spdx => {
                 let time = std::env::var("SOURCE_DATE_EPOCH")
                     .ok()
                     .and_then(|seconds| seconds.parse::<u32>().ok());
-                bom::spdx::document(&subject.bill, &output::time(time.unwrap_or(0).into()))
+                bom::internal::spdx::document(
+                    &subject.bill,
+                    &output::time(time.unwrap_or(0).into()),
+                )
             }
         };
         match context.json {

@@ -218,7 +218,8 @@ fn accepted(context: &Context, store: &Arc<Store>) -> Result<BTreeSet<(ActionId,
     };
     let mut accepted = BTreeSet::new();
     for action in store.attested_actions()? {
-        for package in report::policy::possible_names(&package_name(store, &action)?, &[&judgement])
+        for package in
+            report::internal::possible_names(&package_name(store, &action)?, &[&judgement])
         {
             if matches!(judgement.verdict(&action, &package)?.outcome, Outcome::Accepted { .. }) {
                 accepted.insert((action, package));

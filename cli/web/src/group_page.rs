@@ -2,9 +2,9 @@
 
 use maud::{DOCTYPE, Markup, PreEscaped, html};
 use node::{
-    fetch::release,
+    fetch::internal::release,
     machine::Match,
-    mirror::{hosting::GENERATOR, internal::Invitation},
+    mirror::internal::{Invitation, hosting::GENERATOR},
     shell::quote,
 };
 use report::{group, output::count};
@@ -50,7 +50,7 @@ pub fn render(document: &Document, link: &Invitation, packages: &[Match]) -> Str
                     }
                 }
                 ul {
-                    @for rule in group::rules(document) { li.sentence { (rule.replace('`', "")) "." } }
+                    @for rule in report::internal::group_rules(document) { li.sentence { (rule.replace('`', "")) "." } }
                     li { "A change needs " (group::Admins::new(document)) "." }
                 }
                 h2 id="packages" { "Packages" }

@@ -12,7 +12,8 @@ macro_rules! themed {
 }
 
 pub mod dashboard;
+mod group_page;
 #[doc(hidden)]
-pub mod group_page;
+pub mod internal;
 mod listener;
 pub mod site;

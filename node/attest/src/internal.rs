@@ -2,3 +2,7 @@
 
 pub mod audience;
 pub mod ties;
+
+pub mod news {
+    pub use crate::news::*;
+}

@@ -11,8 +11,7 @@ pub mod internal;
 pub mod intoto;
 pub mod judgement;
 pub mod key;
-#[doc(hidden)]
-pub mod news;
+mod news;
 pub mod sharing;
 pub mod summary;
 

@@ -4,7 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use eval::{Derivations, Root, notes::Declared};
+use eval::{Derivations, Root, internal::notes::Declared};
 use protocol::{
     derivation::{Build, Derivation, Input, Kind, Recipe},
     id::DerivationId,

@@ -6,15 +6,13 @@
 //! ```
 #![forbid(unsafe_code)]
 
-#[doc(hidden)]
-pub mod bill;
+mod bill;
 mod component;
-#[doc(hidden)]
-pub mod cyclonedx;
+mod cyclonedx;
 mod graph;
+#[doc(hidden)]
+pub mod internal;
 mod licenses;
-#[doc(hidden)]
-pub mod osv;
+mod osv;
 mod purl;
-#[doc(hidden)]
-pub mod spdx;
+mod spdx;

@@ -12,16 +12,16 @@ mod config;
 mod flags;
 mod graph;
 mod ignored;
+#[doc(hidden)]
+pub mod internal;
 mod lock;
 mod manifest;
-#[doc(hidden)]
-pub mod modules;
+mod modules;
 mod outline;
 mod paths;
 mod platform;
 mod profile;
-#[doc(hidden)]
-pub mod project;
+mod project;
 mod schema;
 mod units;
 mod workspace;

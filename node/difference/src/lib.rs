@@ -19,9 +19,10 @@
 
 mod archive;
 mod bytes;
-#[doc(hidden)]
-pub mod component;
+mod component;
 mod content;
+#[doc(hidden)]
+pub mod internal;
 mod limits;
 mod render;
 #[cfg(test)]

@@ -32,30 +32,28 @@ mod answers;
 mod attribute;
 mod cached;
 mod cargo;
-#[doc(hidden)]
-pub mod checkout;
+mod checkout;
 mod contents;
 mod error;
 mod files;
 mod handle;
 mod imports;
+#[doc(hidden)]
+pub mod internal;
 mod json;
 mod library;
 mod native;
 mod nesting;
-#[doc(hidden)]
-pub mod notes;
+mod notes;
 mod omitted;
 mod parent;
-#[doc(hidden)]
-pub mod probe;
+mod probe;
 mod read;
 mod run;
 mod session;
 mod standard;
 mod stderr;
-#[doc(hidden)]
-pub mod warning;
+mod warning;
 mod wire;
 mod worker;
 

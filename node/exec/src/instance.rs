@@ -3,11 +3,9 @@
 use std::sync::{Arc, OnceLock};
 
 use sandbox::{
+    internal::requests::{self, Request},
     spawn::{self, SpawnError},
-    wasi::{
-        self, End, Guest,
-        requests::{self, Request},
-    },
+    wasi::{self, End, Guest},
 };
 use wasmtime::{
     AsContextMut, Caller, Linker, Memory, Module, Result, Store, ThrownException, Trap, TypedFunc,

@@ -20,13 +20,14 @@ mod executor;
 mod files;
 mod frames;
 mod instance;
+#[doc(hidden)]
+pub mod internal;
 mod job;
 mod limits;
 mod loader;
 mod modules;
 mod optimizer;
-#[doc(hidden)]
-pub mod probe;
+mod probe;
 mod programs;
 pub mod remote;
 mod supervisor;

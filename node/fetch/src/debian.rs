@@ -180,7 +180,6 @@ impl SourceIndex {
 }
 
 /// A machine with its own mirror may reach no other server.
-#[doc(hidden)]
 pub fn reads_security_archive(config: &Config) -> bool {
     config.mirrors.debian.is_none() || config.mirrors.rewrite(SECURITY.public).is_some()
 }

@@ -37,32 +37,26 @@ mod cargo;
 mod client;
 mod config;
 mod debian;
-#[doc(hidden)]
-pub mod debian_version;
+mod debian_version;
 mod error;
 mod fallback;
 mod forward;
-#[doc(hidden)]
-pub mod git;
+mod git;
 mod go;
 mod http;
 #[doc(hidden)]
-pub mod logins;
+pub mod internal;
+mod logins;
 pub mod newest;
 mod npm;
-#[doc(hidden)]
-pub mod origin;
+mod origin;
 mod partial;
-#[doc(hidden)]
-pub mod probe;
-#[doc(hidden)]
-pub mod project;
+mod probe;
+mod project;
 mod proxy;
 mod pypi;
-#[doc(hidden)]
-pub mod release;
-#[doc(hidden)]
-pub mod service;
+mod release;
+mod service;
 mod settings;
 
 pub use self::{

@@ -22,9 +22,6 @@ use super::{
     pypi,
 };
 
-#[doc(hidden)]
-pub use debian::reads_security_archive;
-
 /// Maximum length of the list of references in a Git repository, in bytes.
 const REFERENCES_BYTES_MAX: u64 = 64 << 20;
 

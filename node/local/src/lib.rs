@@ -5,9 +5,10 @@ pub mod builtin;
 pub mod cache;
 pub mod document;
 pub mod ignored;
-pub mod originals;
 #[doc(hidden)]
-pub mod records;
+pub mod internal;
+pub mod originals;
+mod records;
 pub mod source;
 pub mod tree;
 pub mod verified;

@@ -13,7 +13,7 @@ use std::{
     time::Duration,
 };
 
-use fetch::{FetchError, Web, logins::Logins};
+use fetch::{FetchError, Web, internal::logins::Logins};
 use trust::{
     group::{Chain, Document, GroupError},
     limits::GROUP_BYTES_MAX,

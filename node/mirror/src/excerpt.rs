@@ -149,7 +149,6 @@ impl Excerpt {
 }
 
 /// Returns `true` if an index matches `tail`, the range of a feed's file from its checkpoint on.
-#[doc(hidden)]
 pub fn is_valid_index(key: &AttesterKey, index: Vec<u8>, tail: &[u8]) -> bool {
     Excerpt::verify(key, index, tail).is_some()
 }

@@ -12,8 +12,7 @@ mod destination;
 pub mod diskless;
 mod excerpt;
 mod feed_file;
-#[doc(hidden)]
-pub mod hosting;
+mod hosting;
 pub mod index;
 #[doc(hidden)]
 pub mod internal;
@@ -31,8 +30,6 @@ use protocol::{
     key::AttesterKey,
 };
 
-#[doc(hidden)]
-pub use self::excerpt::is_valid_index;
 pub use self::{
     client::{Fault, LightFeeds, Mirrors, Problem, Wanted},
     destination::{Destination, PushError},

@@ -29,8 +29,7 @@ pub fn archives(to: &Destination, store: &Store, nars: &[NarHash]) -> Result<Vec
 }
 
 /// Like [`archives`]. With `splits`, a large archive becomes several files.
-#[doc(hidden)]
-pub fn archives_or_parts(
+pub(crate) fn archives_or_parts(
     to: &Destination,
     store: &Store,
     nars: &[NarHash],

@@ -7,6 +7,8 @@
 #![forbid(unsafe_code)]
 
 mod files;
+#[doc(hidden)]
+pub mod internal;
 pub mod profile;
 pub mod program;
 mod resolve;

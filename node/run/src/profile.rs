@@ -21,15 +21,13 @@
 //! opens the store.
 
 mod allowed;
-#[doc(hidden)]
-pub mod commands;
+pub(crate) mod commands;
 mod copies;
 mod extras;
 mod launch;
 mod launcher;
 mod manifest;
-#[doc(hidden)]
-pub mod projects;
+pub(crate) mod projects;
 mod variables;
 
 use std::{

@@ -6,11 +6,13 @@ use std::{
     path::{Component, Path, PathBuf},
 };
 
-use platform::paths;
 pub(crate) use platform::posix::fs::open_exactly;
-use platform::posix::{
-    fs::{Mode, OFlags, PASS_THROUGH},
-    io::{Errno, OwnedFd, Result},
+use platform::{
+    paths,
+    posix::{
+        fs::{Mode, OFlags, PASS_THROUGH},
+        io::{Errno, OwnedFd, Result},
+    },
 };
 
 /// Maximum number of symlinks in one path, as on Linux.

@@ -81,7 +81,7 @@ impl Running {
         // A component uses the streams of this process.
         let inherited = family.inherited.take().into_iter().flatten();
         for (number, descriptor) in inherited.filter(|(number, _)| *number < 3) {
-            platform::children::redirect(number, &descriptor.fd)
+            platform::internal::children::redirect(number, &descriptor.fd)
                 .map_err(|error| cannot_start(io::Error::from(error).into()))?;
         }
         self.run_component(&component)

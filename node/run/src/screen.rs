@@ -9,8 +9,8 @@ use std::{
 };
 
 use platform::{
+    internal::termios::{self, Settings},
     posix::io::{OwnedFd, Result, fcntl_dupfd_cloexec, is_terminal, standard, writev},
-    termios::{self, Settings},
 };
 
 /// Followed by `h`, this sequence shows the alternate screen. `l` leaves it.

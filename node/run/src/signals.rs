@@ -109,8 +109,8 @@ impl Signals {
     pub(crate) fn fork(&self) -> Result<i32, Errno> {
         let old = self.first_bell().ok_or(Errno::NOSYS)?.newest();
         let new = Bell::new().ok().flatten().ok_or(Errno::MFILE)?;
-        host::watch_too(SIGCHLD).or(Err(Errno::NOSYS))?;
-        platform::children::fork(|| {
+        platform::internal::watch_signal_too(SIGCHLD).or(Err(Errno::NOSYS))?;
+        platform::internal::children::fork(|| {
             old.next.get_or_init(|| new.into());
             self.pending.store(0, SeqCst);
         })
@@ -200,7 +200,7 @@ impl Signals {
             && self.watcher.get().is_some()
         {
             // If this fails, the signal keeps its default action.
-            let _ = host::watch_too(signal as i32);
+            let _ = platform::internal::watch_signal_too(signal as i32);
         }
         Some(match new {
             Some(new) => disposition.swap(new.min(HANDLE), SeqCst),

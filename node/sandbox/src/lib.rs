@@ -16,6 +16,8 @@ pub mod errno;
 pub mod execution;
 pub mod failure;
 mod imports;
+#[doc(hidden)]
+pub mod internal;
 pub mod memory;
 pub mod module;
 pub mod recorder;

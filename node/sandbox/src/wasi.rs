@@ -9,8 +9,7 @@
 mod calls;
 mod pipe;
 mod progress;
-#[doc(hidden)]
-pub mod requests;
+pub(crate) mod requests;
 
 use std::{
     iter,

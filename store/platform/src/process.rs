@@ -15,8 +15,7 @@ pub use crate::family::process::*;
 pub use crate::types::Death;
 
 /// The variable with which tests make the kernel kill a worker at a forbidden system call.
-#[doc(hidden)]
-pub const STRICT: &str = "ASSIZE_TEST_STRICT";
+pub(crate) const STRICT: &str = "ASSIZE_TEST_STRICT";
 
 /// Returns the command `assize worker <kind>`. The worker gets only the variables that the system
 /// needs, because others may contain secrets.

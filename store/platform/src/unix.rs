@@ -1,6 +1,5 @@
 //! Linux and macOS. `system` has what differs between them.
 
-#[doc(hidden)]
 pub mod children;
 pub(crate) mod files;
 pub(crate) mod host;
@@ -15,6 +14,5 @@ pub mod signals;
 #[cfg_attr(target_os = "macos", path = "unix/macos.rs")]
 pub(crate) mod system;
 pub mod terminal;
-#[doc(hidden)]
 pub mod termios;
 pub(crate) mod trees;

@@ -1,7 +1,6 @@
 //! Windows 10 and later. `unix` documents the functions.
 #![allow(unsafe_code, reason = "the standard library lacks these calls")]
 
-#[doc(hidden)]
 pub mod children;
 pub(crate) mod files;
 pub(crate) mod host;
@@ -14,7 +13,6 @@ pub mod records;
 pub mod signals;
 pub(crate) mod system;
 pub mod terminal;
-#[doc(hidden)]
 pub mod termios;
 pub(crate) mod trees;
 

@@ -2,7 +2,9 @@
 
 use std::io::{self, IsTerminal as _};
 
-use node::{fetch::logins::SECRET_BYTES_MAX, internal::logins, machine::Error, mirror::Address};
+use node::{
+    fetch::internal::logins::SECRET_BYTES_MAX, internal::logins, machine::Error, mirror::Address,
+};
 use report::{
     Context,
     exit::{CliError, Code},

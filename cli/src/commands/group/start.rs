@@ -131,7 +131,7 @@ impl Start {
 
     /// Returns the shell command with which the job installs Assize.
     fn installer(&self) -> Result<String, CliError> {
-        let released = node::fetch::release::PUBLIC.filter(|url| !url.is_empty());
+        let released = node::fetch::internal::release::PUBLIC.filter(|url| !url.is_empty());
         let released =
             released.map(|url| format!("curl -fsSL {} | sh", quote(&format!("{url}/install.sh"))));
         self.install.clone().or(released).ok_or_else(|| {

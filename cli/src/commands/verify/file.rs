@@ -124,7 +124,7 @@ fn explain(error: Error) -> CliError {
 }
 
 fn compare(expected: &[u8], found: &[u8]) -> Result<Difference, CliError> {
-    let sides = match [expected, found].map(difference::component::sections) {
+    let sides = match [expected, found].map(difference::internal::component::sections) {
         [Some(left), Some(right)] if left != right => [left, right].map(|sections| {
             Assembly::Directory(
                 sections

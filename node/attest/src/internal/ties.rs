@@ -5,7 +5,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use local::records::Records;
+use local::internal::records::Records;
 use protocol::id::GroupId;
 use serde::{Deserialize, Serialize};
 

@@ -8,7 +8,7 @@ use std::{
     sync::Arc,
 };
 
-use fetch::{Config, service::Service};
+use fetch::{Config, internal::service::Service};
 use serde::de::DeserializeOwned;
 use trust::date::Day;
 

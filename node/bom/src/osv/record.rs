@@ -58,7 +58,7 @@ struct Range {
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 enum Version {
     First,
-    Debian(fetch::debian_version::Key),
+    Debian(fetch::internal::debian_version::Key),
     Python(pep440_rs::Version),
     Semantic(semver::Version),
     Tag(String),
@@ -79,7 +79,7 @@ impl Query {
         let bare = text.trim_start_matches('v');
         Some(match self.family() {
             _ if text == "0" => Version::First,
-            "Debian" => Version::Debian(fetch::debian_version::key(text)),
+            "Debian" => Version::Debian(fetch::internal::debian_version::key(text)),
             "PyPI" => Version::Python(text.parse().ok()?),
             "GIT" => Version::Tag(bare.into()),
             _ => {

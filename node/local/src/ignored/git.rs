@@ -7,8 +7,11 @@ use std::{
     process::{Command, Output},
 };
 
-use platform::paths::{Real as _, folded};
-use platform::{host::USES_CRLF, trees::HAS_MODES};
+use platform::{
+    host::USES_CRLF,
+    paths::{Real as _, folded},
+    trees::HAS_MODES,
+};
 use store::Conversion;
 
 /// The start of the file that Git LFS leaves in place of one that it has not downloaded.

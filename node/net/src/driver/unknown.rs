@@ -16,8 +16,10 @@ use std::{
     },
 };
 
-use platform::files::Positioned as _;
-use platform::locks::{self, Access};
+use platform::{
+    files::Positioned as _,
+    locks::{self, Access},
+};
 use protocol::{
     evidence::{self, Equivocation, Evidence, EvidenceError, KeyProofs, UnverifiedEvidence},
     feed::{FeedError, Head},

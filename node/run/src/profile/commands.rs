@@ -282,7 +282,7 @@ impl Commands {
             let _ = writev(writer, &[IoSlice::new(&[1])]);
         }
         let code = (self.report)(command, view, ended);
-        platform::children::exit(code)
+        platform::internal::children::exit(code)
     }
 }
 

@@ -6,7 +6,8 @@
 use std::{collections::BTreeSet, ffi::OsString, path::Path, sync::Arc};
 
 use platform::{
-    children, paths,
+    internal::children,
+    paths,
     posix::io::{Errno, Result},
 };
 

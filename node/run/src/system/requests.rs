@@ -192,7 +192,7 @@ impl Call<'_> {
         let [user, effective_user, group, effective_group] = process::identity();
         *words = [user, effective_user, group, effective_group, std::process::id(), 0, 0, 0]
             .map(i64::from);
-        words[5..7].copy_from_slice(&platform::children::relatives().map(i64::from));
+        words[5..7].copy_from_slice(&platform::internal::children::relatives().map(i64::from));
         Ok(())
     }
 

@@ -139,7 +139,7 @@ impl Call {
         std::fs::create_dir_all(&parent)?;
         let work = tempfile::Builder::new().prefix("client-").tempdir_in(parent)?;
         let confirmed = self.block_on_thread(move || {
-            fetch::origin::confirm(&fetch, &config, work.path(), &AtomicBool::new(false))
+            fetch::internal::origin::confirm(&fetch, &config, work.path(), &AtomicBool::new(false))
         })?;
         Ok(match confirmed {
             Ok(()) => Answer::SameFile,

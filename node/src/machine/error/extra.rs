@@ -49,7 +49,7 @@ pub enum ExtraError {
     #[error("the project's pinned tools are unknown until you run `assize use`")]
     InactiveTools,
     #[error(transparent)]
-    Advisories(#[from] bom::osv::DataError),
+    Advisories(#[from] bom::internal::osv::DataError),
 }
 
 /// The nearest thing to a package that does not exist.

@@ -3,8 +3,8 @@
 use std::io;
 
 use attest::internal::audience;
-use fetch::logins::Logins;
-use local::records::Records;
+use fetch::internal::logins::Logins;
+use local::internal::records::Records;
 use mirror::Address;
 
 use crate::machine::{Machine, Result};

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, path::PathBuf};
 
-use bom::{
+use bom::internal::{
     bill::{Bill, Component},
     osv::{self, Advisory, Answers, Query},
 };

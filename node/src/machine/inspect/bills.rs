@@ -1,6 +1,6 @@
 //! Finds the bill of materials of a package, a release or an installed program.
 
-use bom::bill::{Bill, Contents};
+use bom::internal::bill::{Bill, Contents};
 use eval::{Evaluation, Mode};
 
 use run::profile::Installed;

@@ -7,8 +7,10 @@ use std::{
 
 use cargo_plan::{
     Outline, Platform,
-    modules::{self, Module},
-    project,
+    internal::{
+        modules::{self, Module},
+        project,
+    },
 };
 use local::{document, ignored::Checkout, tree::Packed};
 use platform::paths::Real as _;
@@ -127,9 +129,9 @@ fn lock(call: &Call, directory: &Path) {
         return;
     }
     let manifest = directory.join("Cargo.toml");
-    match call
-        .fetching(move |config, scratch| fetch::project::generate_lock(&manifest, config, scratch))
-    {
+    match call.fetching(move |config, scratch| {
+        fetch::internal::project::generate_lock(&manifest, config, scratch)
+    }) {
         Ok(_) => call.machine.tell(Notice::LockedCrates),
         Err(cause) => call.machine.tell(Notice::CratesNotLocked(&cause)),
     }

@@ -10,7 +10,7 @@ use std::{
 };
 
 use eval::{Evaluation, Mode, Request};
-use fetch::git;
+use fetch::internal::git;
 use local::tree::{Packed, Tree};
 use platform::paths::Real as _;
 use protocol::{name::Name, output::Output};

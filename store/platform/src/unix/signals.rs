@@ -91,8 +91,7 @@ pub fn watch(
 }
 
 /// Adds a signal after [`watch`].
-#[doc(hidden)]
-pub fn watch_too(signal: i32) -> io::Result<()> {
+pub(crate) fn watch_too(signal: i32) -> io::Result<()> {
     if RINGER.load(SeqCst) < 0 {
         return Err(io::ErrorKind::NotConnected.into());
     }

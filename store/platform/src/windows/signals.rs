@@ -37,8 +37,7 @@ pub fn watch(
     super::checked(unsafe { SetConsoleCtrlHandler(Some(handle), 1) })
 }
 
-#[doc(hidden)]
-pub fn watch_too(_: i32) -> io::Result<()> {
+pub(crate) fn watch_too(_: i32) -> io::Result<()> {
     Err(io::ErrorKind::Unsupported.into())
 }
 

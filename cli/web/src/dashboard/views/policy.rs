@@ -78,7 +78,7 @@ pub(in crate::dashboard) fn policy(
             "Your policy decides whose agreement you need before you use a build."
             @if let Some(preset) = preset { " It follows the preset " strong { (preset) } "." }
         }
-        ul.lines.card { @for rule in trust::policy::words::rules(current) { li.sentence { (page::prose(&rule)) "." } } }
+        ul.lines.card { @for rule in trust::internal::words::rules(current) { li.sentence { (page::prose(&rule)) "." } } }
         h2 { "Try another policy" }
         p { "This changes nothing. It only shows which verdicts would be different." }
         form method="get" action="/policy" {

@@ -1,0 +1,17 @@
+//! Items that only the other crates of Assize need. Any release may change them.
+
+pub mod bill {
+    pub use crate::bill::*;
+}
+
+pub mod cyclonedx {
+    pub use crate::cyclonedx::*;
+}
+
+pub mod osv {
+    pub use crate::osv::*;
+}
+
+pub mod spdx {
+    pub use crate::spdx::*;
+}

@@ -1,0 +1,9 @@
+//! Items that only the other crates of Assize need. Any release may change them.
+
+pub mod commands {
+    pub use crate::profile::commands::*;
+}
+
+pub mod projects {
+    pub use crate::profile::projects::*;
+}
