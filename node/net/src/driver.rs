@@ -127,6 +127,9 @@ const STREAM_TIMEOUT: Duration = Duration::from_secs(10);
 /// Interval at which the store, the roster and the list of peers are checked for changes.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
+/// Maximum time for which a member's node delays its end until a peer has its last votes.
+pub(crate) const FAREWELL_TIMEOUT: Duration = Duration::from_secs(4);
+
 /// An error that can occur while starting a node.
 #[derive(Debug, thiserror::Error)]
 pub enum DriverError {
@@ -351,7 +354,7 @@ impl Driver {
                 command = commands.recv(), if farewell.is_none() => match command {
                     Some(Command::Stop) | None => {
                         self.read_changed_feeds();
-                        farewell = Some(Instant::now() + crate::internal::FAREWELL_TIMEOUT);
+                        farewell = Some(Instant::now() + FAREWELL_TIMEOUT);
                     }
                     Some(command) => self.on_command(command),
                 },

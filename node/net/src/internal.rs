@@ -10,8 +10,7 @@ pub use crate::{
     query::{Company, Shortage, Unavailable},
 };
 
-/// Maximum time for which a member's node delays its end until a peer has its last votes.
-pub const FAREWELL_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(4);
+pub const FAREWELL_TIMEOUT: std::time::Duration = crate::driver::FAREWELL_TIMEOUT;
 
 /// Sets the rate that all connections share which a node relays.
 pub fn limit_relay(driver: &Driver, bytes_per_second: u64) {

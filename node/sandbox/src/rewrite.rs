@@ -399,7 +399,7 @@ enum Kind {
 
 impl Kind {
     /// Classifies an instruction by its proposal and its name in `wasmparser`.
-    const fn of(proposal: &str, name: &str) -> Self {
+    const fn from_name(proposal: &str, name: &str) -> Self {
         match proposal.as_bytes() {
             b"mvp" | b"sign_extension" | b"saturating_float_to_int" | b"bulk_memory" | b"simd" => {}
             b"reference_types" | b"tail_call" | b"threads" | b"exceptions" => {}
@@ -424,7 +424,7 @@ impl Kind {
         }
     }
 
-    fn of_type(ty: BlockType) -> Self {
+    fn from_type(ty: BlockType) -> Self {
         match ty {
             BlockType::Type(ty) if !is_supported(ty) => Self::Unsupported,
             _ => Self::Other,
@@ -438,17 +438,17 @@ macro_rules! kind {
     ($proposal:ident LocalTee $index:ident) => { Kind::Local($index) };
     ($proposal:ident MemoryGrow $index:ident) => { Kind::MemoryGrow($index) };
     ($proposal:ident TableGrow $index:ident) => { Kind::TableGrow($index) };
-    ($proposal:ident Block $ty:ident) => { Kind::of_type($ty) };
-    ($proposal:ident Loop $ty:ident) => { Kind::of_type($ty) };
-    ($proposal:ident If $ty:ident) => { Kind::of_type($ty) };
-    ($proposal:ident TryTable $table:ident) => { Kind::of_type($table.ty) };
-    ($proposal:ident TypedSelect $ty:ident) => { Kind::of_type(BlockType::Type($ty)) };
+    ($proposal:ident Block $ty:ident) => { Kind::from_type($ty) };
+    ($proposal:ident Loop $ty:ident) => { Kind::from_type($ty) };
+    ($proposal:ident If $ty:ident) => { Kind::from_type($ty) };
+    ($proposal:ident TryTable $table:ident) => { Kind::from_type($table.ty) };
+    ($proposal:ident TypedSelect $ty:ident) => { Kind::from_type(BlockType::Type($ty)) };
     ($proposal:ident RefNull $ty:ident) => {
-        RefType::new(true, $ty).map_or(Kind::Unsupported, |ty| Kind::of_type(BlockType::Type(ty.into())))
+        RefType::new(true, $ty).map_or(Kind::Unsupported, |ty| Kind::from_type(BlockType::Type(ty.into())))
     };
     ($proposal:ident $name:ident $($argument:ident)*) => {{
         let _ = ($($argument,)*);
-        const { Kind::of(stringify!($proposal), stringify!($name)) }
+        const { Kind::from_name(stringify!($proposal), stringify!($name)) }
     }};
 }
 

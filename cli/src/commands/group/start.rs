@@ -37,8 +37,8 @@ const KEY_FILE: &str = "ci.key";
 /// Found a group: draft its document, sign it, join it, and publish it
 ///
 /// On a terminal, asks for what the options omit. You become the admin, and a majority of the members
-/// must agree on each package. Votes count for 30 days after a member's last signature. Prints the link,
-/// and what each member does next.
+/// must agree on each package. Votes count for 30 days after a member's last signature. Prints the
+/// link, and what each member does next.
 ///
 /// Without `--mirror` or `--node`, the link leads to this machine's node.
 #[derive(clap::Args, Debug)]

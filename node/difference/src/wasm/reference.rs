@@ -36,13 +36,13 @@ impl Reference {
                 Some(Self::Type { ty, table })
             }
             Operator::Block { blockty } | Operator::Loop { blockty } | Operator::If { blockty } => {
-                Self::of_block(blockty)
+                Self::from_block(blockty)
             }
             _ => None,
         }
     }
 
-    fn of_block(ty: BlockType) -> Option<Self> {
+    fn from_block(ty: BlockType) -> Option<Self> {
         match ty {
             BlockType::FuncType(ty) => Some(Self::Type { ty, table: 0 }),
             BlockType::Empty | BlockType::Type(_) => None,
@@ -89,9 +89,9 @@ macro_rules! find {
     (GlobalSet $global:ident) => { Some(Reference::Global($global)) };
     (CallIndirect $ty:ident $table:ident) => { Some(Reference::Type { ty: $ty, table: $table }) };
     (ReturnCallIndirect $ty:ident $table:ident) => { Some(Reference::Type { ty: $ty, table: $table }) };
-    (Block $ty:ident) => { Reference::of_block($ty) };
-    (Loop $ty:ident) => { Reference::of_block($ty) };
-    (If $ty:ident) => { Reference::of_block($ty) };
+    (Block $ty:ident) => { Reference::from_block($ty) };
+    (Loop $ty:ident) => { Reference::from_block($ty) };
+    (If $ty:ident) => { Reference::from_block($ty) };
     ($op:ident $($arg:ident)*) => {{
         $(let _ = $arg;)*
         None
