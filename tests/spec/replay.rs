@@ -106,11 +106,11 @@ macro_rules! replayed {
         fn every_target_is_replayed_and_fuzzed() {
             let known: Vec<_> = TARGETS.iter().map(|target| target.name).collect();
             assert_eq!(known, [$(stringify!($name)),*]);
-            let manifest = fs::read_to_string(tests_dir().join("fuzz/Cargo.toml")).unwrap();
+            let manifest = fs::read_to_string(tests_dir().join("spec/fuzz/Cargo.toml")).unwrap();
             for name in &known {
                 let binary = format!("[[bin]]\nname = \"{name}\"\npath = \"targets/{name}.rs\"\n");
                 assert!(manifest.contains(&binary), "fuzz/Cargo.toml has no {name}");
-                let body = fs::read_to_string(tests_dir().join(format!("fuzz/targets/{name}.rs"))).unwrap();
+                let body = fs::read_to_string(tests_dir().join(format!("spec/fuzz/targets/{name}.rs"))).unwrap();
                 assert!(body.contains(&format!("tests::fuzz::{name}(data)")), "{body}");
             }
             assert_eq!(manifest.matches("[[bin]]").count(), known.len());
