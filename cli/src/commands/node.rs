@@ -192,11 +192,12 @@ impl Run {
             }
             host::report(Service::Ready);
             driver.run(received).await;
-            chores.stop(SHUTDOWN_TIMEOUT).await;
+
             // From this point on, another node can start. That node will wait for the store instead
             // of failing.
             drop(service);
             host::report(Service::Stopping);
+            chores.stop(SHUTDOWN_TIMEOUT).await;
             // Wait until all requests have been answered or dropped, and the socket has been
             // removed.
             let _ = tokio::time::timeout(SHUTDOWN_TIMEOUT, controlled).await;
