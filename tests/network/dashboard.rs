@@ -193,7 +193,7 @@ fn browser_shows_all_pages_without_errors() {
         ("overview", "disagreements"),
         ("packages", "double"),
         ("disagreements", "mallory"),
-        ("attesters", "proofs verified"),
+        ("builders", "proofs verified"),
         ("builds", "not watched: a "),
         ("policy", "majority"),
         ("peers", "connected"),
