@@ -66,7 +66,8 @@ class Groups(LabCase):
         self.assertEqual(eve.json("store df")["archives"]["files"], 0)
 
         new_link = alice.json("group change --private --yes")["link"]
-        self.assertIn("current link", dave.run("fetch b", 10))
+        # Depending on the votes that Dave has by now, the package is pending or absent.
+        self.assertRegex(dave.shell("assize fetch b").stderr, "(?s)current link.*\nerror: ")
         dave.join(new_link)
         dave.run("fetch b")
 

@@ -79,7 +79,7 @@ class Guide(LabCase):
         # Only the laptop has this package, and only a relay can reach it.
         laptop.move(Router(self.lab))
         laptop.run("build --share numbers.primes")
-        until(lambda: user.can("fetch numbers.primes --policy bob"))
+        until(lambda: user.can("fetch numbers.primes --policy '1 of bob'"))
 
         for machine in (server, laptop):
             machine.reboot()

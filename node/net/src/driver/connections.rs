@@ -150,7 +150,7 @@ impl Driver {
     pub(super) fn on_identified(&mut self, peer: PeerId, id: ConnectionId, info: identify::Info) {
         let is_server = self.add_to_table(peer, &info);
         let Some(link) = self.connected.get_mut(&peer) else { return };
-        link.is_relay = info.protocols.contains(&crate::RELAY_HOP);
+
         link.listens_at = info.listen_addrs.iter().map(without_node).collect();
         link.listens_at
             .retain(|address| is_server && addresses::is_credible(address, &link.address));
@@ -161,6 +161,8 @@ impl Driver {
             link.connections.get_mut(&id).filter(|connection| !connection.endpoint.is_relayed())
         {
             connection.observed = Some(without_node(&info.observed_addr));
+            // On a relayed connection, even a relay does not offer that service.
+            link.is_relay = info.protocols.contains(&crate::RELAY_HOP);
             if connection.is_unsolicited {
                 self.on_reached_at(without_node(&info.observed_addr));
             }
