@@ -62,6 +62,17 @@ class Peers(LabCase):
         hub.run("build --share -f set b")
         until(lambda: laptop.can("why -f set b"))
 
+    def test_relay_drops_the_old_connection_of_a_moved_laptop(self):
+        hub = self.lab.server("hub").start("--listen /ip4/0.0.0.0/tcp/4720")
+        laptop = self.lab.laptop("laptop").connect(hub).start()
+        until(lambda: laptop.is_reachable("relayed"))
+        [old] = hub.status()["peers"].values()
+        router = Router(self.lab)
+        laptop.move(router)
+        until(lambda: router.ip in str(hub.status()["peers"]))
+        # Failed pings would take longer.
+        until(lambda: not hub.sh(f"ss -Hnt state established dst {old.split('/')[2]}"), 10)
+
     def test_remembered_server_replaces_the_first_node(self):
         self.lab.write_set("{ a: text('a') }")
         hub = self.lab.server("hub").start()

@@ -103,7 +103,10 @@ impl Driver {
         if !is_first {
             // After hole punching, the direct connection replaces the relayed one.
             if is_direct {
-                link.address = address;
+                link.address = address.clone();
+            }
+            if is_direct && is_incoming {
+                self.close_left_behind(peer, &address);
             }
             return self.start_over(peer);
         }
@@ -136,6 +139,23 @@ impl Driver {
         self.emit(NodeEvent::Disconnected { node: peer.to_string() });
         if let Some(node) = node_id::from_peer_id(&peer) {
             self.input(Input::Disconnected { node });
+        }
+    }
+
+    /// Closes the connections from a peer's former public address. Until their pings failed, a relay
+    /// would send the peer's callers into them.
+    fn close_left_behind(&mut self, peer: PeerId, new: &Multiaddr) {
+        let public_ip = |address| addresses::ip(address).filter(|_| addresses::is_public(address));
+        let Some((link, new_ip)) = self.connected.get(&peer).zip(public_ip(new)) else { return };
+        for (id, Connection { endpoint, .. }) in &link.connections {
+            let old = endpoint.get_remote_address();
+            if endpoint.is_listener()
+                && !endpoint.is_relayed()
+                && public_ip(old).is_some_and(|old_ip| old_ip.is_ipv4() == new_ip.is_ipv4())
+                && addresses::group(old) != addresses::group(new)
+            {
+                self.swarm.close_connection(*id);
+            }
         }
     }
 
