@@ -37,6 +37,15 @@ impl PackageName {
         })
     }
 
+    /// Returns the release for a command that takes no files. Its name may end like that of one.
+    pub(crate) fn as_release(&self) -> Option<Reference> {
+        match self {
+            Self::Release(reference) => Some(reference.clone()),
+            Self::ReleaseFile(path) => path.to_str()?.parse().ok(),
+            Self::Attribute(_) | Self::Link(_) => None,
+        }
+    }
+
     /// Returns the name by which a program was installed.
     pub fn from_installed(program: &Installed) -> Result<Self, LinkError> {
         let from = &program.from;
@@ -104,6 +113,13 @@ mod tests {
             Ok(PackageName::Link(_)) => "link",
             Err(_) => "error",
         }
+    }
+
+    #[test]
+    fn release_can_be_named_like_a_file() {
+        let release = |text| PackageName::parse(text, None).unwrap().as_release();
+        assert_eq!(release("alice/tally.assize").unwrap().name.as_str(), "tally.assize");
+        assert_eq!(release("tally.assize"), None);
     }
 
     #[test]

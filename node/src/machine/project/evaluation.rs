@@ -24,8 +24,8 @@ impl Call {
         mode: Mode,
     ) -> Result<(PathBuf, Evaluation)> {
         if let Some(text) = attribute
-            && let Ok(PackageName::Release(reference)) =
-                PackageName::parse(text, project.file.as_deref())
+            && let Ok(package) = PackageName::parse(text, project.file.as_deref())
+            && let Some(reference) = package.as_release()
             && !self.defines(project, attribute)?
         {
             return Ok((

@@ -80,7 +80,7 @@ impl Call {
         }
         let output = plan.outputs.iter().flatten().max_by_key(|output| output.output == "out");
         let was_built_here = plan.lines.iter().any(|(_, verdict)| verdict.is_none());
-        let is_of_group = !matches!(package, PackageName::Release(_))
+        let is_of_group = package.as_release().is_none()
             && self.is_judged_by_group(&call.project_path(project, false)?);
         if let Some(Err(error)) = is_of_group.then(|| self.check_quorum(&store)) {
             return Ok((entry, Supply::Refused { reason: error.to_string() }));
