@@ -46,7 +46,7 @@ const REQUIRED: &str = "";
 enum Request<'t> {
     /// The text [`REQUIRED`].
     Required,
-    /// `dep:NAME`.
+    /// An optional dependency, written as `dep:NAME`.
     Dependency(&'t str),
     /// `DEPENDENCY/FEATURE`, or `DEPENDENCY?/FEATURE`. The question mark stays in the name.
     DependencyFeature {

@@ -67,7 +67,10 @@ class Groups(LabCase):
 
         new_link = alice.json("group change --private --yes")["link"]
         # Depending on the votes that Dave has by now, the package is pending or absent.
-        self.assertRegex(dave.shell("assize fetch b").stderr, "(?s)current link.*\nerror: ")
+        refused = dave.shell("assize fetch b")
+        self.assertIn(refused.returncode, (10, 20))
+        self.assertIn("current link", refused.stderr)
+        self.assertFalse(dave.has(alice.json("build b")[0]["nar"]))
         dave.join(new_link)
         dave.run("fetch b")
 
