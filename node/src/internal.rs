@@ -44,11 +44,14 @@ export! {
     catalogue from crate::machine::inspect;
     compiler_recipes from crate::machine::build;
     failed_inputs from crate::machine::inspect;
+    listings from crate::machine::votes;
     logins from crate::machine::group;
+    packages from crate::machine::votes;
     pinning from crate::machine::install;
     producers from crate::machine::votes;
     pushing from crate::machine::group;
     rival_versions from crate::machine::group;
+    subjects from crate::machine::votes;
     tools from crate;
     unpacking from crate::machine::build;
     verifying from crate::machine::release;

@@ -72,6 +72,12 @@ pub fn describe(notice: &Notice<'_>) -> Vec<Message> {
             dispute(action, &fact)
         }
         Notice::DissentUnknown(cause) => warning(format!("cannot look for dissent: {cause}")),
+        Notice::SearchingSet => {
+            note("evaluating the group's packages to find names; later commands are faster")
+        }
+        Notice::SearchUnfinished => {
+            note("not all packages of the group were searched; run the command again to go on")
+        }
         Notice::HidesCommand(hidden) => return hidden_command(hidden),
         Notice::SecurityGap { program, gap } => {
             warning(format!("`{program}` may lack security fixes for {gap}"))

@@ -60,6 +60,9 @@ pub enum Notice<'n> {
         voters: &'n [&'n str],
     },
     DissentUnknown(&'n Error),
+    /// The group's packages are being evaluated, to find the one that has an action.
+    SearchingSet,
+    SearchUnfinished,
 
     // Programs.
     /// A new command has the name of another program on the `PATH`.

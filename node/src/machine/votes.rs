@@ -2,7 +2,10 @@
 
 mod dissent;
 pub(crate) mod judging;
+pub(crate) mod listings;
+pub(crate) mod packages;
 pub(crate) mod peers;
 pub(crate) mod producers;
 pub(crate) mod roster;
 pub(crate) mod signing;
+pub(crate) mod subjects;

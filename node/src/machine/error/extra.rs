@@ -34,6 +34,10 @@ pub enum ExtraError {
     PushMayLeak,
     #[error("the running node could make the private group's archives public")]
     LeavesWhileServing,
+    #[error("no known build has produced these bytes: {}", escape_line(.0))]
+    NoProducer(String),
+    #[error(transparent)]
+    PartialHash(protocol::id::IdError),
     #[error("you did not agree; nothing was built")]
     Declined,
     #[error("the project does not pin `{}`", escape_line(.0))]

@@ -1,6 +1,6 @@
 //! Finds the action that has produced an output, or a file in one.
 
-use std::sync::Arc;
+use std::{fs, io, path::Path, sync::Arc};
 
 use protocol::{
     id::{ActionId, NarHash},
@@ -13,11 +13,37 @@ use store::{Archive, Store};
 
 use crate::machine::{Call, Result};
 
+/// Maximum size of a file whose producer is sought, in bytes.
+const FILE_BYTES_MAX: u64 = 1 << 30;
+
 /// The thing whose producer is sought.
 pub enum Wanted<'w> {
     Output(NarHash),
     /// A file with this content. Votes name only whole outputs, so the output must be in the store.
     File(&'w [u8]),
+}
+
+impl Wanted<'_> {
+    /// Returns `true` if an archive is the wanted output, or contains the wanted file.
+    pub(super) fn is_in(&self, store: &Store, nar: &NarHash) -> bool {
+        match self {
+            Self::Output(wanted) => wanted == nar,
+            Self::File(file) => {
+                let has_file = |archive| files(&archive).any(|(_, content)| content == *file);
+                store.contains(nar) && store.open_nar(nar).is_ok_and(has_file)
+            }
+        }
+    }
+}
+
+/// Reads a file that a build is said to have produced.
+pub fn read_file(path: &Path) -> io::Result<Vec<u8>> {
+    let found = fs::metadata(path)?;
+    match found.len() {
+        _ if !found.is_file() => Err(io::Error::other("it is not a regular file")),
+        ..=FILE_BYTES_MAX => fs::read(path),
+        _ => Err(io::Error::other(format!("it is larger than {FILE_BYTES_MAX} bytes"))),
+    }
 }
 
 /// An action, with its output that is or contains the wanted thing.
@@ -49,15 +75,9 @@ pub(crate) fn files(archive: &Archive) -> impl Iterator<Item = (String, &[u8])> 
 pub fn find(call: &Call, store: &Arc<Store>, wanted: &Wanted<'_>) -> Result<Option<Origin>> {
     call.require_whole_feeds(store)?;
     let trust = call.judgement(store, None)?;
-    let contains = |nar: &NarHash, file: &[u8]| {
-        store.contains(nar)
-            && store
-                .open_nar(nar)
-                .is_ok_and(|archive| files(&archive).any(|(_, content)| content == file))
-    };
     let is_wanted = |output: &&Output| match wanted {
-        Wanted::Output(nar) => output.nar == *nar,
-        Wanted::File(file) => output.size > file.len() as u64 && contains(&output.nar, file),
+        Wanted::File(file) if output.size <= file.len() as u64 => false,
+        _ => wanted.is_in(store, &output.nar),
     };
     let mut claimed = Vec::new();
     for built in store.realisations()? {
@@ -80,8 +100,8 @@ pub fn find(call: &Call, store: &Arc<Store>, wanted: &Wanted<'_>) -> Result<Opti
         // A committed file also passes through the steps that only copy sources.
         let is_passed_on = matches!(
             (wanted, store.action(&action)?),
-            (Wanted::File(file), Some(protocol::action::Action::Build(build)))
-                if build.sources.iter().any(|source| contains(&build.inputs[source], file))
+            (Wanted::File(_), Some(protocol::action::Action::Build(build)))
+                if build.sources.iter().any(|source| wanted.is_in(store, &build.inputs[source]))
         );
         if !is_passed_on {
             let rank = Rank {

@@ -1,0 +1,262 @@
+//! The packages that a user has or can get, and the search for the one that has an action.
+//!
+//! Statements name no package. The names come from evaluations on this machine, so no builder or
+//! peer can choose them.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    path::PathBuf,
+    time::{Duration, Instant},
+};
+
+use attest::judgement::{TrustState, displayed_name};
+use eval::{Evaluation, Mode};
+use local::tree::Tree;
+use protocol::{id::ActionId, name::Name};
+use run::profile::Installed;
+use store::Store;
+use trust::group::PackageSet;
+
+use super::packages::JudgedPackage;
+use crate::{
+    machine::{
+        Call, Error, Project, ProjectError, Result, notice::Notice, package_name::PackageName,
+    },
+    tools::Tools,
+};
+
+/// Maximum duration of one search. The next search goes on from there, because of the cache.
+const SEARCH_TIMEOUT: Duration = Duration::from_secs(20);
+
+/// Time after which the user is told about a search.
+const SEARCH_GRACE: Duration = Duration::from_secs(2);
+
+/// A package that has not been evaluated yet.
+#[derive(Clone)]
+pub struct Listing {
+    /// The command, or the attribute.
+    pub name: String,
+    pub place: Place,
+}
+
+#[derive(Clone)]
+pub enum Place {
+    /// The project in the current directory pins the program.
+    Pinned(Installed),
+    Installed(Installed),
+    /// A set of the group has the package. The set may be current, waiting or replaced.
+    Set(PackageSet),
+}
+
+impl Listing {
+    pub fn program(&self) -> Option<&Installed> {
+        match &self.place {
+            Place::Pinned(program) | Place::Installed(program) => Some(program),
+            Place::Set(_) => None,
+        }
+    }
+}
+
+/// Returns the pinned programs, and then the installed ones.
+pub fn programs(call: &Call) -> Result<Vec<Listing>> {
+    let profile = call.machine.profile()?;
+    // Pins that the user has not approved have no generation.
+    let pinned =
+        Tools::find().ok().flatten().and_then(|tools| profile.read(&tools.generation()).ok());
+    let pinned = pinned.into_iter().flat_map(|generation| generation.programs);
+    let listing = |name: Name, place| Listing { name: name.to_string(), place };
+    let mut all = Vec::from_iter(pinned.map(|(name, tool)| listing(name, Place::Pinned(tool))));
+    let installed = profile.programs()?.into_iter();
+    all.extend(installed.map(|(name, program)| listing(name, Place::Installed(program))));
+    Ok(all)
+}
+
+/// Returns the packages that the members build in a set.
+pub fn in_set(set: &PackageSet) -> impl Iterator<Item = Listing> {
+    let place = Place::Set(PackageSet { attributes: Vec::new(), ..set.clone() });
+    set.attributes.iter().map(move |name| Listing { name: name.clone(), place: place.clone() })
+}
+
+/// Returns the group's current set, the waiting one, and the replaced ones that are still here.
+fn sets(call: &Call) -> Result<Vec<PackageSet>> {
+    let Some(membership) = call.machine.group_file().read()? else { return Ok(Vec::new()) };
+    let latest = membership.chain.current();
+    let store = call.machine.store()?;
+    let is_here = |set: &&PackageSet| {
+        store.contains(&set.nar) || Tree::find(call.machine.cache(), &set.nar).is_some()
+    };
+    let versions = membership.chain.versions().iter().rev();
+    let earlier = versions.flat_map(|version| version.terms().packages.iter().rev());
+    let mut seen = BTreeSet::new();
+    let all = [latest.packages(attest::now()), latest.packages(u64::MAX)].into_iter();
+    Ok(all.chain(earlier.filter(is_here)).filter(|set| seen.insert(set.nar)).cloned().collect())
+}
+
+/// Evaluates and judges a package, and builds nothing. Returns `None` for a program that no known
+/// recipe gives.
+pub fn judge(call: &Call, trust: &TrustState, listing: &Listing) -> Result<Option<JudgedPackage>> {
+    let call = &call.without_builds();
+    match &listing.place {
+        Place::Pinned(program) | Place::Installed(program) => {
+            judge_program(call, trust, &listing.name, program)
+        }
+        Place::Set(set) => {
+            let project = Project::at(call.set_directory(set)?);
+            let (directory, evaluation) = evaluate(call, &project, &listing.name)?;
+            JudgedPackage::new(trust, listing.name.clone(), directory, evaluation).map(Some)
+        }
+    }
+}
+
+/// Returns an incomplete evaluation if the recipe reads outputs that are not here.
+fn evaluate(call: &Call, project: &Project, attribute: &str) -> Result<(PathBuf, Evaluation)> {
+    match call.evaluate(project, Some(attribute), Mode::Build) {
+        Err(Error::Project(ProjectError::NotFetched(needed))) => {
+            Ok((call.project_path(project, false)?, *needed))
+        }
+        evaluated => evaluated,
+    }
+}
+
+/// Finds the recipe of an installed output. The group may have replaced its set since.
+fn judge_program(
+    call: &Call,
+    trust: &TrustState,
+    command: &str,
+    program: &Installed,
+) -> Result<Option<JudgedPackage>> {
+    let attempt = |call: &Call, trust: &TrustState, project: &Project, attribute: &str| {
+        let (directory, evaluation) = match evaluate(call, project, attribute) {
+            Err(Error::Interrupted) => return Err(Error::Interrupted),
+            Err(_) => return Ok(None),
+            Ok(evaluated) => evaluated,
+        };
+        let mut package = JudgedPackage::new(trust, command.into(), directory, evaluation)?;
+        package.installed = Some(program.nar);
+        let is_recipe = package.last_step().is_some_and(|last| last.may_give(&program.nar));
+        Ok(is_recipe.then_some(package))
+    };
+    let from = &program.from;
+    let name = PackageName::from_installed(program)?;
+    if let PackageName::Link(author) = &name {
+        let call = call.trusting(author)?;
+        let trust = call.judgement(&call.machine.store()?, None)?;
+        return attempt(&call, &trust, &from.into(), &author.reference().to_string());
+    }
+    let found = attempt(call, trust, &from.into(), &from.attribute)?;
+    if found.is_some() || from.file.is_some() || !matches!(name, PackageName::Attribute(_)) {
+        return Ok(found);
+    }
+    let earlier = sets(call)?.into_iter().skip(1).flat_map(|set| call.set_directory(&set));
+    for directory in earlier.chain(call.machine.builtin.files.in_cache(call.machine.cache())) {
+        if let Some(found) = attempt(call, trust, &Project::at(directory), &from.attribute)? {
+            return Ok(Some(found));
+        }
+    }
+    Ok(None)
+}
+
+/// Passes the packages that have one of the `wanted` actions to `found`, with the user's own first.
+/// Each action is found only once.
+pub fn search(
+    call: &Call,
+    trust: &TrustState,
+    mut wanted: BTreeSet<ActionId>,
+    mut found: impl FnMut(JudgedPackage, Vec<ActionId>),
+) -> Result<()> {
+    if wanted.is_empty() {
+        return Ok(());
+    }
+    let begun = Instant::now();
+    let quiet = call.unattended();
+    let sets = sets(call)?;
+    let mut has_told = false;
+    for listing in programs(call)?.into_iter().chain(sets.iter().flat_map(in_set)) {
+        if wanted.is_empty() {
+            break;
+        }
+        if begun.elapsed() > SEARCH_TIMEOUT {
+            call.machine.tell(Notice::SearchUnfinished);
+            break;
+        }
+        if begun.elapsed() > SEARCH_GRACE && !std::mem::replace(&mut has_told, true) {
+            call.machine.tell(Notice::SearchingSet);
+        }
+        if remembered_actions(call, &listing).is_some_and(|all| lacks_all(&all, &wanted)) {
+            continue;
+        }
+        // One broken package must not hide the names in the others.
+        let Ok(Some(package)) = judge(&quiet, trust, &listing) else { continue };
+        remember_actions(call, &listing, &package);
+        let actions = package.steps.iter().map(|step| step.action);
+        let here = Vec::from_iter(actions.filter(|action| wanted.remove(action)));
+        if !here.is_empty() {
+            found(package, here);
+        }
+    }
+    Ok(())
+}
+
+/// Returns the key of a package's actions in the cache. They depend on this store's votes.
+fn cache_key(call: &Call, listing: &Listing) -> Option<String> {
+    let Place::Set(set) = &listing.place else { return None };
+    Some(format!("actions {:?} {} {}", call.machine.home(), set.nar, listing.name))
+}
+
+fn remembered_actions(call: &Call, listing: &Listing) -> Option<Vec<u8>> {
+    call.machine.cache().get(cache_key(call, listing)?.as_bytes())
+}
+
+fn remember_actions(call: &Call, listing: &Listing, package: &JudgedPackage) {
+    if let Some(key) = cache_key(call, listing).filter(|_| package.is_complete()) {
+        let ids = package.steps.iter().flat_map(|step| *step.action.as_bytes());
+        call.machine.cache().put(key.as_bytes(), &Vec::from_iter(ids));
+    }
+}
+
+fn lacks_all(remembered: &[u8], wanted: &BTreeSet<ActionId>) -> bool {
+    let (ids, _) = remembered.as_chunks();
+    !ids.iter().any(|id| wanted.contains(&ActionId::from_bytes(*id)))
+}
+
+/// The place of an action in a package.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Label {
+    pub package: String,
+    pub version: Option<String>,
+    /// The name of the derivation, unless that is the package's last one.
+    pub step: Option<Name>,
+}
+
+impl Label {
+    pub fn new(package: &JudgedPackage, action: &ActionId) -> Self {
+        let is_last = package.last_step().is_some_and(|last| last.action == *action);
+        let step = package.step_with_action(action).filter(|_| !is_last);
+        Self {
+            package: package.name.trim_matches('"').into(),
+            version: package.version().map(Into::into),
+            step: step.map(|step| step.name.clone()),
+        }
+    }
+}
+
+/// Names actions after their packages, or else after the builds on this machine. Leaves out those
+/// that have no name.
+pub fn labels(
+    call: &Call,
+    store: &Store,
+    trust: &TrustState,
+    actions: BTreeSet<ActionId>,
+) -> Result<BTreeMap<ActionId, Label>> {
+    let mut labels = BTreeMap::new();
+    for action in &actions {
+        let name = displayed_name(store, action)?;
+        if name != Name::unknown() {
+            labels.insert(*action, Label { package: name.to_string(), version: None, step: None });
+        }
+    }
+    search(call, trust, actions, |package, found| {
+        labels.extend(found.iter().map(|action| (*action, Label::new(&package, action))));
+    })?;
+    Ok(labels)
+}

@@ -1,0 +1,262 @@
+//! Judges every step of a package.
+//!
+//! A resolution ends at the first step that is not accepted. An audit must also name the steps
+//! after that one, so it goes on with the outputs that have the most votes. Nothing that a build or
+//! a download uses comes from here.
+
+use std::{collections::BTreeMap, path::PathBuf};
+
+use attest::judgement::TrustState;
+use eval::Evaluation;
+use protocol::{
+    action::Action,
+    derivation::Derivation,
+    graph::Graph,
+    id::{ActionId, DerivationId, NarHash},
+    name::Name,
+    output::Outputs,
+};
+use store::LookupError;
+use trust::{
+    resolve::{OutputSource, ResolveError},
+    verdict::{Outcome, Verdict},
+};
+
+use crate::machine::{Result, project::evaluation::roots};
+
+/// A derivation whose action is known.
+pub struct Step {
+    pub derivation: DerivationId,
+    pub name: Name,
+    pub action: ActionId,
+    pub verdict: Verdict,
+    /// The outputs that this machine would use, or else those with the most votes.
+    pub outputs: Option<Outputs>,
+    /// `None` if the outputs are neither accepted nor built here.
+    pub source: Option<OutputSource>,
+}
+
+impl Step {
+    /// Returns `true` if the user must hear that a builder has got other outputs.
+    pub fn is_contested(&self) -> bool {
+        let Verdict { outcome, reasoning } = &self.verdict;
+        let has_other =
+            reasoning.sides.iter().any(|side| Some(&side.outputs) != self.outputs.as_ref());
+        *outcome == Outcome::Disputed
+            || reasoning.alarm
+            || self.source == Some(OutputSource::Local) && has_other
+    }
+
+    /// Returns `true` if this machine would use that archive as an output of this step.
+    pub fn gives(&self, nar: &NarHash) -> bool {
+        self.source.is_some() && self.outputs.iter().any(|outputs| has(outputs, nar))
+    }
+
+    /// Returns `true` if this machine or a builder has got that archive.
+    pub fn may_give(&self, nar: &NarHash) -> bool {
+        let voted = self.verdict.reasoning.sides.iter().map(|side| &side.outputs);
+        self.outputs.iter().chain(voted).any(|outputs| has(outputs, nar))
+    }
+}
+
+fn has(outputs: &Outputs, nar: &NarHash) -> bool {
+    outputs.values().any(|output| output.nar == *nar)
+}
+
+/// The verdict on a whole package, from the worst to the best.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, serde::Serialize)]
+#[serde(rename_all = "camelCase")]
+pub enum Status {
+    Disputed,
+    /// The outputs are accepted or built here, but a builder has got other ones.
+    Dissent,
+    Untrusted,
+    Pending,
+    /// The policy lacks votes, but this machine has executed the last step.
+    BuiltHere,
+    /// The recipe reads accepted outputs that this machine has not downloaded.
+    Unknown,
+    Accepted,
+}
+
+impl Status {
+    pub fn is_contested(self) -> bool {
+        matches!(self, Self::Disputed | Self::Dissent)
+    }
+}
+
+/// An evaluated package with the verdicts on its steps.
+pub struct JudgedPackage {
+    /// The name by which the user knows the package.
+    pub name: String,
+    /// The root directory of its project.
+    pub directory: PathBuf,
+    pub evaluation: Evaluation,
+    /// Each step comes after its inputs. A step is left out if nobody has built one of them.
+    pub steps: Vec<Step>,
+    /// Number of derivations, with those that `steps` leaves out.
+    pub total: usize,
+    /// The output that is installed or pinned.
+    pub installed: Option<NarHash>,
+    positions: BTreeMap<DerivationId, usize>,
+}
+
+impl JudgedPackage {
+    pub(crate) fn new(
+        trust: &TrustState,
+        name: String,
+        directory: PathBuf,
+        evaluation: Evaluation,
+    ) -> Result<Self> {
+        let order = inputs_first(&evaluation)?;
+        let mut package = Self {
+            name,
+            directory,
+            evaluation,
+            steps: Vec::new(),
+            total: order.len(),
+            installed: None,
+            positions: BTreeMap::new(),
+        };
+        package.judge_steps(trust, &order, 0)?;
+        // After a tie, it may be the second side that the builders have gone on with.
+        let reached = package.steps.len();
+        if reached < package.total && package.status() == Status::Disputed {
+            package.judge_steps(trust, &order, 1)?;
+            if package.steps.len() <= reached {
+                package.judge_steps(trust, &order, 0)?;
+            }
+        }
+        Ok(package)
+    }
+
+    /// `side` is the rank of the side to follow where no outputs are accepted.
+    fn judge_steps(
+        &mut self,
+        trust: &TrustState,
+        order: &[DerivationId],
+        side: usize,
+    ) -> Result<()> {
+        self.steps.clear();
+        self.positions.clear();
+        for derivation in order.iter().copied() {
+            let Some(definition) = self.action(&derivation) else { continue };
+            let name = self.derivation(&derivation).name().clone();
+            let action = definition.id();
+            let (known, verdict) = trust.outputs(&action, Some(&definition), &name)?;
+            let (outputs, source) = known.unzip();
+            let sides = &verdict.reasoning.sides;
+            let outputs =
+                outputs.or_else(|| Some(sides.get(side).or(sides.first())?.outputs.clone()));
+            self.positions.insert(derivation, self.steps.len());
+            self.steps.push(Step { derivation, name, action, verdict, outputs, source });
+        }
+        Ok(())
+    }
+
+    pub fn derivation(&self, id: &DerivationId) -> &Derivation {
+        &self.evaluation.derivations[id]
+    }
+
+    pub fn step(&self, derivation: &DerivationId) -> Option<&Step> {
+        self.positions.get(derivation).map(|position| &self.steps[*position])
+    }
+
+    pub fn step_with_action(&self, action: &ActionId) -> Option<&Step> {
+        self.steps.iter().rfind(|step| step.action == *action)
+    }
+
+    /// Returns the action of a derivation, or `None` if nobody has built one of its inputs.
+    pub fn action(&self, derivation: &DerivationId) -> Option<Action> {
+        let input = |id: &DerivationId, output: &Name| {
+            Some(self.step(id)?.outputs.as_ref()?.get(output)?.nar)
+        };
+        self.derivation(derivation).resolve(input).ok()
+    }
+
+    /// Returns the package's own derivation, unless there are several or it is not known yet.
+    pub fn root(&self) -> Option<&eval::Root> {
+        match &self.evaluation.roots[..] {
+            [only] if !self.evaluation.is_incomplete => Some(only),
+            _ => None,
+        }
+    }
+
+    pub fn version(&self) -> Option<&str> {
+        self.root()?.version.as_deref()
+    }
+
+    /// Returns the step that gives the package's outputs.
+    pub fn last_step(&self) -> Option<&Step> {
+        self.step(&self.root()?.derivation)
+    }
+
+    /// Returns `true` if every step is accepted or built here.
+    pub fn is_complete(&self) -> bool {
+        !self.evaluation.is_incomplete
+            && self.steps.len() == self.total
+            && self.steps.iter().all(|step| step.source.is_some())
+    }
+
+    /// Returns the step that decides the status: the first one with a fault, or else the last one.
+    pub fn deciding_step(&self) -> Option<&Step> {
+        let open = || self.steps.iter().filter(|step| step.source.is_none());
+        (open().find(|step| step.is_contested()))
+            .or_else(|| self.steps.iter().find(|step| step.is_contested()))
+            .or_else(|| open().next())
+            .or(self.steps.last())
+    }
+
+    /// Returns `true` if another output than the installed one is accepted.
+    pub fn is_overruled(&self) -> bool {
+        let installed = self.last_step().zip(self.installed);
+        installed.is_some_and(|(last, nar)| last.source.is_some() && !last.gives(&nar))
+    }
+
+    pub fn status(&self) -> Status {
+        let Some(step) = self.deciding_step() else { return Status::Unknown };
+        match (&step.verdict.outcome, step.source) {
+            _ if self.is_overruled() => Status::Disputed,
+            (Outcome::Disputed, _) => Status::Disputed,
+            _ if step.is_contested() => Status::Dissent,
+            (Outcome::Pending, None) => Status::Pending,
+            (_, None) => Status::Untrusted,
+            _ if self.evaluation.is_incomplete => Status::Unknown,
+            (Outcome::Accepted { .. }, Some(_)) => Status::Accepted,
+            (_, Some(_)) => Status::BuiltHere,
+        }
+    }
+
+    /// Returns the builders whose votes count for the used outputs of all steps.
+    pub fn builders(&self) -> Vec<&Name> {
+        let voters = |step| agreeing(step).collect::<Vec<_>>();
+        let in_both = |mut all: Vec<_>, next: Vec<_>| {
+            all.retain(|name| next.contains(name));
+            all
+        };
+        self.steps.iter().map(voters).reduce(in_both).unwrap_or_default()
+    }
+}
+
+fn agreeing(step: &Step) -> impl Iterator<Item = &Name> {
+    let sides = step.verdict.reasoning.sides.iter();
+    let used = sides.filter(|side| Some(&side.outputs) == step.outputs.as_ref());
+    used.flat_map(|side| &side.votes).filter(|vote| vote.counts).map(|vote| &vote.voter)
+}
+
+/// Returns the derivations that the roots need, each after its inputs.
+fn inputs_first(evaluation: &Evaluation) -> Result<Vec<DerivationId>, ResolveError<LookupError>> {
+    let graph = Graph::new(&evaluation.derivations, &roots(evaluation))?;
+    let nodes = graph.nodes();
+    let mut waiting = Vec::from_iter(nodes.iter().map(|node| node.dependencies.len()));
+    let mut ready = Vec::from_iter((0..nodes.len()).filter(|index| waiting[*index] == 0));
+    let mut order = Vec::with_capacity(nodes.len());
+    while let Some(index) = ready.pop() {
+        order.push(nodes[index].id);
+        for dependent in &nodes[index].dependents {
+            waiting[*dependent] -= 1;
+            ready.extend((waiting[*dependent] == 0).then_some(*dependent));
+        }
+    }
+    Ok(order)
+}

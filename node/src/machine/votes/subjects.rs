@@ -1,0 +1,176 @@
+//! Finds what the user asks about in an audit: a package, a command, a file, an output or an action.
+
+use std::{path::Path, sync::Arc};
+
+use attest::judgement::TrustState;
+use eval::{BUILD_FILE, Mode};
+use platform::{paths::Real as _, shell::find_command};
+use protocol::id::{ActionId, NarHash};
+use run::profile::{CURRENT, Installed};
+use store::{PrefixMatch, Store};
+
+use super::{
+    listings::{self, Listing, Place},
+    packages::JudgedPackage,
+    producers::{self, Origin, Wanted},
+};
+use crate::machine::{
+    Call, Error, Project, Result, error::extra::ExtraError, install::pinning, single_root,
+};
+
+pub enum Subject {
+    /// A package of a project or a set, or the one that a command starts.
+    Package(JudgedPackage),
+    Action {
+        id: ActionId,
+        /// The output that the user has named, or that contains their file.
+        output: Option<Origin>,
+        /// A package that has the action as a step, if one is known.
+        package: Option<JudgedPackage>,
+    },
+}
+
+impl Subject {
+    pub fn package(&self) -> Option<&JudgedPackage> {
+        match self {
+            Self::Package(package) => Some(package),
+            Self::Action { package, .. } => package.as_ref(),
+        }
+    }
+}
+
+/// Finds the meaning of `text`, after asking the group for new votes. A name means the first of
+/// these: a pinned tool, a package of the project, an installed program, a package of the set, a
+/// file, and a command on the `PATH`.
+pub fn find(call: &Call, store: &Arc<Store>, project: &Project, text: &str) -> Result<Subject> {
+    call.ask_mirrors(store)?;
+    let finder = Finder { call, store };
+    if text.starts_with("act:") {
+        return finder.action(call.find_action(store, project, text)?, None);
+    }
+    if text.starts_with("nar:") {
+        return finder.output(&Wanted::Output(complete_hash(store, text)?), text);
+    }
+    if let Some(pinned) = pinning::pinned(&call.machine, project, text)? {
+        return finder.program(text, Place::Pinned(pinned));
+    }
+    let installed = pinning::started_by(&call.machine, text);
+    let has_project = project.is_named() || Path::new(BUILD_FILE).exists();
+    // If no vote names the installed output, the package's verdict says whose votes are missing.
+    if let Some(program) = installed.clone().filter(|_| !has_project)
+        && let found @ (Ok(_) | Err(Error::Interrupted)) =
+            finder.program(text, Place::Installed(program))
+    {
+        return found;
+    }
+    let path = Path::new(text);
+    let is_path = text.contains(['/', '\\', '.']);
+    let error = match finder.attribute(project, text) {
+        Err(error) if path.is_file() && (is_path || error.is_missing()) => {
+            return finder.file(path);
+        }
+        Err(error) if error.is_missing() => error,
+        found => return found,
+    };
+    if let Some(program) = installed {
+        return finder.program(text, Place::Installed(program));
+    }
+    if project.is_named() {
+        return Err(error);
+    }
+    if has_project
+        && call.machine.group()?.is_some()
+        && let Ok(found) = finder.attribute(&Project::builtin(), text)
+    {
+        return Ok(found);
+    }
+    find_command(text).filter(|_| !is_path).map_or(Err(error), |command| finder.file(&command))
+}
+
+struct Finder<'f> {
+    call: &'f Call,
+    store: &'f Arc<Store>,
+}
+
+impl Finder<'_> {
+    /// Each use must get the state anew, because an evaluation or a search can bring statements.
+    fn trust(&self) -> Result<TrustState> {
+        self.call.judgement(self.store, None)
+    }
+
+    fn attribute(&self, project: &Project, attribute: &str) -> Result<Subject> {
+        let (directory, evaluation) = self.call.evaluate(project, Some(attribute), Mode::Build)?;
+        let name = crate::machine::label(single_root(&evaluation, attribute)?);
+        Ok(Subject::Package(JudgedPackage::new(&self.trust()?, name, directory, evaluation)?))
+    }
+
+    /// The subject is the installed output, which the package may no longer give.
+    fn program(&self, command: &str, place: Place) -> Result<Subject> {
+        let listing = Listing { name: command.into(), place };
+        if let Some(package) = listings::judge(self.call, &self.trust()?, &listing)? {
+            return Ok(Subject::Package(package));
+        }
+        let program = listing.program().expect("the callers pass programs");
+        self.claimed_output(&Wanted::Output(program.nar), command)
+    }
+
+    fn file(&self, path: &Path) -> Result<Subject> {
+        if let Some((command, program)) = self.launched_by(path) {
+            return self.program(&command, Place::Installed(program));
+        }
+        let unreadable = |source| Error::Unreadable { path: path.into(), source };
+        let content = producers::read_file(path).map_err(unreadable)?;
+        self.output(&Wanted::File(&content), &path.to_string_lossy())
+    }
+
+    /// Returns the command and the program of one of this store's launchers.
+    fn launched_by(&self, path: &Path) -> Option<(String, Installed)> {
+        let profile = self.call.machine.profile().ok()?;
+        let path = path.real().ok()?;
+        let generations = store::roots::directory(self.store.home()).real().ok()?;
+        let generation = match path.parent() == profile.bin().real().ok().as_deref() {
+            true => CURRENT,
+            false => path.parent()?.strip_prefix(generations).ok()?.parent()?.to_str()?,
+        };
+        let file = path.file_name()?.to_str()?;
+        let command = file.strip_suffix(std::env::consts::EXE_SUFFIX).unwrap_or(file);
+        let (_, program) = profile.command(generation, &command.parse().ok()?).ok()?;
+        Some((command.into(), program))
+    }
+
+    /// Looks at the user's programs first, which spares a search of all statements.
+    fn output(&self, wanted: &Wanted<'_>, shown: &str) -> Result<Subject> {
+        for listing in listings::programs(self.call)? {
+            let nar = listing.program().map(|program| program.nar);
+            if let Some(nar) = nar.filter(|nar| wanted.is_in(self.store, nar))
+                && let Some(package) = listings::judge(self.call, &self.trust()?, &listing)?
+                && let Some(last) = package.last_step()
+            {
+                let origin = Origin { action: last.action, nar, is_used: last.gives(&nar) };
+                let id = last.action;
+                return Ok(Subject::Action { id, output: Some(origin), package: Some(package) });
+            }
+        }
+        self.claimed_output(wanted, shown)
+    }
+
+    fn claimed_output(&self, wanted: &Wanted<'_>, shown: &str) -> Result<Subject> {
+        let origin = producers::find(self.call, self.store, wanted)?;
+        let origin = origin.ok_or_else(|| ExtraError::NoProducer(shown.into()))?;
+        self.action(origin.action, Some(origin))
+    }
+
+    fn action(&self, id: ActionId, output: Option<Origin>) -> Result<Subject> {
+        let mut package = None;
+        listings::search(self.call, &self.trust()?, [id].into(), |found, _| package = Some(found))?;
+        Ok(Subject::Action { id, output, package })
+    }
+}
+
+/// Parses the hash of an archive, or completes one that this machine has built.
+fn complete_hash(store: &Store, text: &str) -> Result<NarHash> {
+    match (text.parse(), store.find_prefix(text)?) {
+        (Ok(nar), _) | (_, PrefixMatch::Nar(nar)) => Ok(nar),
+        (Err(error), _) => Err(ExtraError::PartialHash(error).into()),
+    }
+}
