@@ -219,10 +219,11 @@ impl Machine {
             }
             assert!(
                 Instant::now() < end,
-                "{attribute}: exit code {}, expected {code}\n{}{}",
+                "{attribute}: exit code {}, expected {code}\n{}{}the node's log:\n{}",
                 output.code,
                 output.out,
-                output.err
+                output.err,
+                Vec::from_iter(self.log.iter().flat_map(mpsc::Receiver::try_iter)).join("\n")
             );
             thread::sleep(Duration::from_millis(100));
         }

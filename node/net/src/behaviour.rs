@@ -32,7 +32,9 @@ use libp2p::{
 use protocol::{limits, message};
 use replication::internal::peering::{INCOMING_PEERS_MAX, OUTGOING_PEERS_MAX};
 
-use super::{BLOB, Config, QUERY, gate::Gate, handshakes, providers::Providers, streams};
+use super::{
+    BLOB, Config, QUERY, gate::Gate, handshakes, providers::Providers, relay_client, streams,
+};
 
 /// Name and version of Assize's protocols, as reported by `identify`.
 const FAMILY: &str = "/assize/1";
@@ -85,7 +87,7 @@ pub(crate) struct Behaviour {
     pub(crate) kad: kad::Behaviour<Providers>,
     pub(crate) reach: autonat::v2::client::Behaviour,
     reach_others: autonat::v2::server::Behaviour,
-    relayed: relay::client::Behaviour,
+    relayed: relay_client::Behaviour,
     pub(crate) relay: Toggle<relay::Behaviour>,
     dcutr: dcutr::Behaviour,
     pub(crate) identify: identify::Behaviour,
@@ -143,7 +145,7 @@ impl Behaviour {
             kad: kademlia(local),
             reach: autonat::v2::client::Behaviour::default(),
             reach_others: autonat::v2::server::Behaviour::default(),
-            relayed,
+            relayed: relay_client::Behaviour(relayed),
             relay: relay.into(),
             dcutr: dcutr::Behaviour::new(local),
             identify: identify::Behaviour::new(identify),

@@ -38,6 +38,7 @@ pub mod peers;
 mod ports;
 mod providers;
 mod query;
+mod relay_client;
 mod relay_rate;
 mod streams;
 
